@@ -1,6 +1,11 @@
-//! Test templates of Antithesis. Their commands check the rules of their own scheduling.
+//! The workload of Antithesis test templates.
+//!
+//! The prefix of a command's file name says when it may run. Each command here checks those rules
+//! itself, with marker files on a volume that both containers share.
 
-use crate::Project;
+use insta::assert_snapshot;
+
+use crate::support::{CALM, Output, Project, exit};
 
 const SERVICES: &str = r#"
   client:
@@ -14,7 +19,9 @@ const SERVICES: &str = r#"
     volumes: ['./main:/opt/antithesis/test/v1/main', 'state:/state']
 volumes: {state: }"#;
 
-const COMMANDS: [(&str, &str); 9] = [
+/// The file name and the script of each command. `none FILES` asserts that no such marker exists,
+/// and `work ROLE` keeps a marker `*.ROLE` for two seconds.
+const COMMANDS: [(&str, &str); 8] = [
     ("first_a", "test -e ready; sleep 1; mkdir first"),
     ("first_b", "test -e ready; mkdir first"),
     ("parallel_driver_a", "test -e first; none *.serial single end; work parallel"),
@@ -23,26 +30,26 @@ const COMMANDS: [(&str, &str); 9] = [
     ("anytime_a", "test -e first; none end; work anytime"),
     ("eventually_a", "mkdir end; before=$(echo *); sleep 3; test \"$before\" = \"$(echo *)\""),
     ("finally_a", "mkdir end; none *.*"),
-    ("helper_a", "false"),
 ];
 
 fn project() -> Project {
-    let project = Project::compose(SERVICES, "seeds_per_boot = 4\nfaults = ['pause', 'partition']");
+    let project =
+        Project::compose(SERVICES, "seeds_per_boot = 4\nfaults.kinds = ['pause', 'partition']");
     let start = "#!/bin/sh -e\ncd /state; none() { for name; do test ! -e $name; done; }
         work() { : >$HOSTNAME$$.$1; sleep 2; rm $HOSTNAME$$.$1; }";
-    project.shell("mkdir main", "").has(0, &[]);
     for (name, script) in COMMANDS {
-        project.write(&format!("main/{name}"), format!("{start}\n{script}"));
+        project.write_executable(&format!("main/{name}"), format!("{start}\n{script}"));
     }
-    project.shell("chmod +x main/*", "").has(0, &[]);
+    // A helper is not a command, so it must never run.
+    project.write_executable("main/helper_a", "#!/bin/sh\nfalse");
     project
 }
 
 #[test]
 fn commands_run_as_their_prefixes_say() {
-    let done = project().run("sweep --seeds 0..16 --jobs 1 -v");
-    for (name, _) in &COMMANDS[..8] {
-        done.has(0, &[&format!("{name} succeeds")]);
+    let output = project().run("sweep --seeds 0..16 --jobs 1 -v");
+    for (name, _) in COMMANDS {
+        output.has(exit::OK, &[&format!("{name} succeeds")]);
     }
 }
 
@@ -52,8 +59,40 @@ fn command_that_fails_is_a_finding() {
     project.write("main/finally_a", "#!/bin/sh\necho rows are missing; exit 1");
     project
         .run("sweep --jobs 1 --shrink-limit 0s")
-        .has(10, &["test-command", "finally_a on client", "rows are missing"]);
-    project
-        .run("run --seed 0 --set test_template=other")
-        .has(2, &["no container runs a test template"]);
+        .has(exit::SAFETY, &["test-command", "finally_a on client", "rows are missing"]);
+}
+
+#[test]
+fn unknown_template_is_refused() {
+    let output = project().run("run --seed 0 --set test_template=other");
+    assert_snapshot!(output.exits(exit::BAD_INPUT).redacted());
+}
+
+/// Runs a template whose only command is this script.
+fn run_singleton(script: &str, config: &str) -> Output {
+    let project = Project::compose(&SERVICES.replace("scale: 2", "scale: 1"), config);
+    project.write_executable("main/singleton_driver_a", format!("#!/bin/sh\n{script}"));
+    project.run(CALM)
+}
+
+#[test]
+fn report_of_a_pass() {
+    assert_snapshot!(run_singleton("true", "").exits(exit::OK).redacted());
+}
+
+#[test]
+fn report_of_a_failing_command() {
+    let output = run_singleton("echo rows are missing; exit 1", "");
+    assert_snapshot!(output.exits(exit::SAFETY).redacted());
+}
+
+#[test]
+fn templates_run_beside_a_suite_only_if_the_file_asks_for_them() {
+    let suite = "[workload.suite]\ncommand = 'sleep 1'";
+    run_singleton("false", suite).exits(exit::OK);
+
+    let both = format!("{suite}\n[workload.antithesis]");
+    run_singleton("true", &both).exits(exit::OK);
+    run_singleton("false", &both).has(exit::SAFETY, &["test-command"]);
+    run_singleton("true", &both.replace("sleep 1", "false")).has(exit::SAFETY, &["suite-passes"]);
 }

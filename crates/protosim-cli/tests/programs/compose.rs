@@ -1,20 +1,10 @@
-//! The services of a Compose file, in an image with a shell.
+//! Compose services behave as they do in Docker: start order, names, restarts, signals and volumes.
+//!
+//! In the services below, `<<: *sh` selects a small image and makes `command` a shell script.
 
-use crate::Project;
+use insta::assert_snapshot;
 
-impl Project {
-    /// In `services`, the alias `*sh` is a container whose command is a script.
-    pub(crate) fn compose(services: &str, settings: &str) -> Self {
-        let project = Self::new("shop", &format!("compose = 'compose.yaml'\n{settings}"));
-        let start = "x-sh: &sh {image: 'oci:image', entrypoint: [sh, -ec]}\nservices:";
-        project.write("compose.yaml", [start, &services.replace('$', "$$")].concat());
-        project.image(
-            "programs sh sleep cat mv rm mkdir getent flock; mkdir files/seed; touch files/seed/a
-            layer; commit",
-        );
-        project
-    }
-}
+use crate::support::{Project, exit};
 
 #[test]
 fn services_start_in_order_and_find_each_other() {
@@ -37,7 +27,7 @@ fn services_start_in_order_and_find_each_other() {
   unused: {image: 'oci:missing', profiles: [debug]}
   w: {<<: *sh, command: [sleep 999], deploy: {replicas: 2}}
 networks: {other: }";
-    Project::compose(services, "").run_calm().has_in_order(&[
+    Project::compose(services, "").run_calm_with_logs().has_in_order(&[
         "db up",
         "migrate 0::/",
         "database: 10.0.0.2",
@@ -57,9 +47,9 @@ fn restart_keeps_the_files_but_not_the_memory() {
     restart: on-failure:1
     volumes: [/seed]
     tmpfs: /run";
-    let done = Project::compose(services, "").run_calm();
-    done.has(13, &["/lib x x\n", "/seed x x\n", "exits with code 3"]);
-    assert_eq!(done.1.matches("app /run x\n").count(), 2, "{}", done.1);
+    let output = Project::compose(services, "").run_calm_with_logs();
+    output.has(exit::CRASH, &["/lib x x\n", "/seed x x\n", "exits with code 3"]);
+    assert_eq!(output.text.matches("app /run x\n").count(), 2, "{}", output.text);
 }
 
 #[test]
@@ -70,10 +60,13 @@ fn process_one_ignores_a_stop_signal_without_a_handler() {
   once: {<<: *sh, command: [echo migrated]}
   trap: {<<: *sh, command: ['trap \"exit 7\" USR1; sleep 999 & wait'], stop_signal: SIGUSR1}";
     let step = r#"{"at": "1s", "do": {"terminate": {"node": "all-servers"}}, "for": "1s"}"#;
-    let done = Project::compose(services, "").run_steps(step, "--trace full");
-    done.has(0, &["ignores the signal", "dies of SIGTERM", "exits with code 7"]);
-    let killed = done.1.lines().find(|line| line.contains("after its grace period")).unwrap();
-    assert!(killed.contains("3.000") && !done.1.contains("migrated"), "{}", done.1);
+    let output = Project::compose(services, "").run_steps(step, "--trace full");
+    output.has(exit::OK, &["ignores the signal", "dies of SIGTERM", "exits with code 7"]);
+    output.lacks("migrated");
+
+    // The signal comes at 1 s, and the grace period of `deaf` is 2 s.
+    let killed = output.text.lines().find(|line| line.contains("after its grace period")).unwrap();
+    assert!(killed.contains("3.000"), "{}", output.text);
 }
 
 #[test]
@@ -91,7 +84,7 @@ fn volumes_are_shared_and_never_change_the_host() {
     volumes: ['data:/seed', '.:/p', './missing:/out']
 volumes: {data: }";
     let project = Project::compose(services, "");
-    project.shell("mkdir host; echo host >host/text; touch host/old", "").has(0, &[]);
+    project.shell("mkdir host; echo host >host/text; touch host/old").exits(exit::OK);
     let step = r#"{"at": "500ms", "do": {"power-loss": {"node": "reader"}}, "for": "1s"},
         {"at": "6s", "do": {"heal": {}}}"#;
     project.run_steps(step, "--logs -").has_in_order(&[
@@ -100,7 +93,7 @@ volumes: {data: }";
         "'d/b': Read-only",
     ]);
     assert_eq!(
-        project.shell("echo host/* missin* $(cat host/text)", "").1,
+        project.shell("echo host/* missin* $(cat host/text)").text,
         "host/old host/text missin* host\n"
     );
 }
@@ -114,26 +107,28 @@ fn lock_on_a_shared_volume_excludes_other_containers() {
     scale: 3
     volumes: ['data:/seed']
 volumes: {data: }";
-    Project::compose(services, "").run_calm().has_in_order(&[" x\n", " xx\n", " xxx\n"]);
+    Project::compose(services, "").run_calm_with_logs().has_in_order(&[" x\n", " xx\n", " xxx\n"]);
 }
 
 #[test]
 fn init_names_the_line_and_the_remedy_of_a_mistake() {
-    for (line, error, hint) in [
-        ("network_mode: host", "`network_mode` is not simulated", "publish `ports`"),
-        ("pid: host", "`pid` is not simulated", "`!reset`"),
-        ("volumes: ['/run/docker.sock:/s']", "docker.sock of the host", "remove this volume"),
-        ("volumes: ['data:/data']", "`data` is not defined", "top-level `volumes`"),
-        ("comand: x", "unknown key `comand`", "spelling"),
-        ("user: ${NO_SUCH_USER:?}", "NO_SUCH_USER needs a value", "`.env`"),
-        ("env_file: missing", "cannot read", "create it"),
-        ("ports: [70000]", "invalid port", "8080:80"),
-        ("depends_on: [app]", "depends on itself", "cycle"),
+    let mut errors = String::new();
+    for line in [
+        "network_mode: host",
+        "pid: host",
+        "volumes: ['/run/docker.sock:/s']",
+        "volumes: ['data:/data']",
+        "comand: x",
+        "user: ${NO_SUCH_USER:?}",
+        "env_file: missing",
+        "ports: [70000]",
+        "depends_on: [app]",
     ] {
         let project = Project::empty("mistake");
         project.write("compose.yaml", format!("services:\n  app:\n    image: x\n    {line}\n"));
-        project.run("init").has(2, &["compose.yaml:4:", line, error, hint]);
+        errors += &project.run("init").error_for(line);
     }
+    assert_snapshot!(errors);
 }
 
 #[test]
@@ -144,8 +139,8 @@ fn unhealthy_dependency_is_not_overlooked() {
   app: {{<<: *sh, command: [sleep 999], depends_on: {{db: {{condition: service_healthy}}}}}}
   db: {{<<: *sh, command: ['{command}'], healthcheck: {{test: test -e /up, interval: 1s}}}}"
         );
-        Project::compose(&services, "").run_calm()
+        Project::compose(&services, "").run_calm_with_logs()
     };
-    run("true").has(13, &["which it never was"]);
-    run("sleep 9; : >/up; sleep 999").has(0, &["`retries`, which db has exceeded"]);
+    run("true").has(exit::CRASH, &["which it never was"]);
+    run("sleep 9; : >/up; sleep 999").has(exit::OK, &["`retries`, which db has exceeded"]);
 }

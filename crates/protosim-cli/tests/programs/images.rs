@@ -1,24 +1,16 @@
 //! Container images and their cache. The ignored test needs Buildah, curl and `docker-registry`.
+//!
+//! In the scripts that build images, `programs` copies programs of the host into `files/`, `layer`
+//! turns that directory into the next layer, and `commit` writes the image with its settings.
 
-use crate::{Done, Project};
+use crate::support::{Project, exit};
 
 const FILE: &str = "parameters.image = 'oci:image'\nmachines.box.image = '{image}'";
-
-impl Project {
-    /// Builds `oci:image` with the functions of `image.sh`.
-    pub(crate) fn image(&self, commands: &str) {
-        self.shell(&format!("{}{commands}", include_str!("image.sh")), "").has(0, &[]);
-    }
-
-    pub(crate) fn run_calm(&self) -> Done {
-        self.run("run --seed 0 --profile calm --logs -")
-    }
-}
 
 #[test]
 fn machine_sees_all_layers_with_their_owners_and_settings() {
     let project = Project::new("layers", FILE);
-    project.image(
+    project.build_image(
         r#"programs sh id stat mv rm rmdir cat
         cd files; mkdir etc old opaque; touch old/a old/b opaque/a; ln -s /old link
         echo app:x:7:8::/home:/bin/sh >etc/passwd; echo staff:x:50:app >etc/group
@@ -34,7 +26,7 @@ fn machine_sees_all_layers_with_their_owners_and_settings() {
     );
     // The second run shows that the first has not changed the cache.
     for _ in 0..2 {
-        project.run_calm().has_in_order(&[
+        project.run_calm_with_logs().has_in_order(&[
             "hello world /home /old 8 50 /old/b /old/text /old/twin /opaque/sub\n",
             "7:9 640",
             "0:0 755",
@@ -44,11 +36,8 @@ fn machine_sees_all_layers_with_their_owners_and_settings() {
         ]);
     }
     let hash = |cache: &str| {
-        let variables = [("XDG_CACHE_HOME", &*project.0.join(cache))];
-        project.run_with(&variables, "run --seed 3 --format json").record()["trace_hash"]
-            .as_str()
-            .unwrap()
-            .to_owned()
+        let variables = [("XDG_CACHE_HOME", &*project.directory.join(cache))];
+        project.run_with(&variables, "run --seed 3 --format json").trace_hash()
     };
     assert_eq!(hash("target/cache"), hash("target/elsewhere"));
 }
@@ -56,15 +45,15 @@ fn machine_sees_all_layers_with_their_owners_and_settings() {
 #[test]
 fn layers_write_only_into_the_cache() {
     let project = Project::new("contained", FILE);
-    project.image(
+    project.build_image(
         r#"mkdir outside; touch outside/kept; programs sh; ln -s "$PWD/outside" files/link; layer
         touch files/a files/b files/c files/d
         layer --transform "s|^./a|link/a|;s|^./b|$PWD/outside/b|;s|^./c|link/.wh.kept|" \
             --transform "s|^./d|../../../../../../outside/d|"
         commit '"Cmd": ["sh", "-c", "echo /link/* /outside/*"]'"#,
     );
-    project.run_calm().has(0, &["box /link/a /link/b /outside/d\n"]);
-    assert_eq!(project.shell("ls -A outside", "").1, "kept\n");
+    project.run_calm_with_logs().has(exit::OK, &["box /link/a /link/b /outside/d\n"]);
+    assert_eq!(project.shell("ls -A outside").text, "kept\n");
 }
 
 #[test]
@@ -86,19 +75,19 @@ fn unusable_image_is_an_error_and_leaves_the_cache_valid() {
         (String::new(), "oci:missing", "No such file"),
         (String::new(), "oci:image:v2", "does not name exactly one image"),
     ] {
-        project.image(&format!("{BUILD}; {damage}"));
+        project.build_image(&format!("{BUILD}; {damage}"));
         project
             .run(&format!("run --seed 0 --set image={image}"))
-            .has(2, &["protosim.toml:2:", error, "hint:"]);
-        assert_eq!(project.shell("find target/cache/protosim -mindepth 2", "").1, "");
+            .has(exit::BAD_INPUT, &["protosim.toml:2:", error, "hint:"]);
+        assert_eq!(project.shell("find target/cache/protosim -mindepth 2").text, "");
     }
-    project.run_calm().has(0, &[]);
+    project.run_calm_with_logs().exits(exit::OK);
 }
 
 #[test]
 #[ignore = "needs Buildah and a registry"]
 fn images_of_real_tools_run_from_each_source() {
     let project = Project::new("real", FILE);
-    project.image("programs echo");
-    project.shell(include_str!("sources.sh"), "").has(0, &[]);
+    project.build_image("programs echo");
+    project.shell(include_str!("sources.sh")).exits(exit::OK);
 }

@@ -5,11 +5,11 @@
 use std::collections::VecDeque;
 use std::fs::{self, File};
 use std::io::{self, Write as _};
-use std::os::unix::fs::PermissionsExt as _;
 
+use insta::assert_snapshot;
 use serde_json::{Value, json};
 
-use crate::{Done, Project};
+use crate::support::{Output, Project, exit};
 
 /// Each workload with the property that nodes violate if they share nothing.
 const WORKLOADS: [(&str, &str); 9] = [
@@ -43,7 +43,7 @@ fn apply(state: &mut Value, request: &Value, is_counter: bool) -> Value {
         }
         "add" => drop(push(value, request["element"].clone())),
         "read" if is_counter => return json!({"value": value.as_i64().unwrap_or(0)}),
-        "read" if std::env::args().any(|it| it == "broadcast") => {
+        "read" if std::env::args().any(|argument| argument == "broadcast") => {
             return json!({"messages": state["messages"]});
         }
         "read" => return json!({"value": value}),
@@ -55,8 +55,9 @@ fn apply(state: &mut Value, request: &Value, is_counter: bool) -> Value {
             let mut logs = json!({});
             for (key, first) in request["offsets"].as_object().unwrap() {
                 let log = (1..).zip(state[json!(key).to_string()].as_array().into_iter().flatten());
-                logs[key] =
-                    json!(log.filter(|it| Some(it.0) >= first.as_u64()).collect::<Vec<_>>());
+                logs[key] = json!(
+                    log.filter(|(offset, _)| Some(*offset) >= first.as_u64()).collect::<Vec<_>>()
+                );
             }
             return json!({"msgs": logs});
         }
@@ -107,26 +108,29 @@ impl Node {
     }
 
     /// Works with the state in a service, or in a file.
-    fn serve(&mut self, place: &str, work: impl Fn(&mut Value) -> Value) -> Value {
-        if place.ends_with("file") {
+    fn serve(&mut self, storage: &str, work: impl Fn(&mut Value) -> Value) -> Value {
+        if storage.ends_with("file") {
             let mut state =
                 serde_json::from_slice(&fs::read("state").unwrap_or_default()).unwrap_or_default();
             let reply = work(&mut state);
             fs::write("new", state.to_string()).unwrap();
-            let sync =
-                |path| (place == "synced-file").then(|| File::open(path).unwrap().sync_all());
+            let sync = |path| {
+                if storage == "synced-file" {
+                    File::open(path).unwrap().sync_all().unwrap();
+                }
+            };
             sync("new");
             fs::rename("new", "state").unwrap();
             sync(".");
             return reply;
         }
         loop {
-            let old = self.ask(place, &json!({"type": "read", "key": 0}))["value"].clone();
+            let old = self.ask(storage, &json!({"type": "read", "key": 0}))["value"].clone();
             let mut new = old.clone();
             let reply = work(&mut new);
             let mut cas = json!({"type": "cas", "key": 0, "from": old, "to": new});
             cas["create_if_not_exists"] = true.into();
-            if new == old || self.ask(place, &cas)["type"] == "cas_ok" {
+            if new == old || self.ask(storage, &cas)["type"] == "cas_ok" {
                 return reply;
             }
         }
@@ -136,15 +140,15 @@ impl Node {
 #[test]
 #[ignore = "a program for the simulated machines"]
 fn node() {
-    let Ok(place) = std::env::var("PLACE") else { return };
-    let is_counter = std::env::args().any(|it| it.ends_with("counter"));
+    let Ok(storage) = std::env::var("STORAGE") else { return };
+    let is_counter = std::env::args().any(|argument| argument.ends_with("counter"));
     let output = File::options().write(true).open("/dev/fd/3").unwrap();
     let mut node = Node { name: Value::Null, output, requests: VecDeque::new() };
     loop {
         let message = node.requests.pop_front().unwrap_or_else(Node::receive);
         let request = &message["body"];
         node.name = message["dest"].clone();
-        let mut reply = node.serve(&place, |state| apply(state, request, is_counter));
+        let mut reply = node.serve(&storage, |state| apply(state, request, is_counter));
         if reply["type"].is_null() {
             reply["type"] = json!(format!("{}_ok", request["type"].as_str().unwrap()));
         }
@@ -156,55 +160,70 @@ fn node() {
 /// A directory in which `node` is this script.
 fn with_script(name: &str, script: &str) -> Project {
     let project = Project::empty(name);
-    project.write("node", format!("#!/bin/sh\n{script}\n"));
-    fs::set_permissions(project.0.join("node"), fs::Permissions::from_mode(0o755)).unwrap();
+    project.write_executable("node", format!("#!/bin/sh\n{script}\n"));
     project
 }
 
-/// Tests [`node`] with its state in `place`.
-fn run(place: &str, workload: &str, more: &str) -> (Project, Done) {
-    let script = r#"PLACE=$2 exec "$1" --ignored --exact maelstrom::node "$3" 3>&1 >&2"#;
-    let project = with_script(&format!("{place}-{workload}"), script);
+struct NodeTest {
+    project: Project,
+    output: Output,
+}
+
+/// Tests [`node`] with its state in `storage`: a `file` or `synced-file` of its own, or one of
+/// Maelstrom's shared services, such as `lin-kv`.
+fn run(storage: &str, workload: &str, more: &str) -> NodeTest {
+    let script = r#"STORAGE=$2 exec "$1" --ignored --exact maelstrom::node "$3" 3>&1 >&2"#;
+    let project = with_script(&format!("{storage}-{workload}"), script);
     let program = std::env::current_exe().unwrap();
     let options = format!("-w {workload} --bin node --time-limit 2 --rate 20 {more}");
-    let done = project
-        .run(&format!("maelstrom test {options} -- {} {place} {workload}", program.display()));
-    (project, done)
+    let output = project
+        .run(&format!("maelstrom test {options} -- {} {storage} {workload}", program.display()));
+    NodeTest { project, output }
 }
 
 #[test]
 fn each_workload_passes_a_right_node_and_fails_a_wrong_one() {
     let sweep = "--node-count 2 --concurrency 2n --test-count 2 --jobs 1 --count-failures";
-    run("file", "echo", sweep).1.has(0, &["82 of 82 ok", "0.00 between servers, 2.00 in all"]);
+    run("file", "echo", sweep)
+        .output
+        .has(exit::OK, &["82 of 82 ok", "0.00 between servers, 2.00 in all"]);
     for (workload, property) in WORKLOADS {
-        run("lin-kv", workload, &format!("{sweep} --availability total")).1.has(0, &[]);
-        run("file", workload, sweep).1.has(11, &[property, "2 failed"]);
+        run("lin-kv", workload, &format!("{sweep} --availability total")).output.exits(exit::OK);
+        run("file", workload, sweep).output.has(exit::BAD_HISTORY, &[property, "2 failed"]);
     }
 }
 
 #[test]
 fn sequential_store_has_stale_reads() {
     let sweep = "--node-count 2 --test-count 2 --jobs 1 --count-failures --consistency-models";
-    run("seq-kv", "txn-list-append", &format!("{sweep} strong-session-serializable")).1.has(0, &[]);
-    run("seq-kv", "txn-list-append", &format!("{sweep} strict-serializable")).1.has(11, &[]);
+    run("seq-kv", "txn-list-append", &format!("{sweep} strong-session-serializable"))
+        .output
+        .exits(exit::OK);
+    run("seq-kv", "txn-list-append", &format!("{sweep} strict-serializable"))
+        .output
+        .exits(exit::BAD_HISTORY);
 }
 
 #[test]
 fn only_servers_have_latency() {
-    let (_, done) = run("lin-kv", "lin-kv", "--node-count 1 --latency 10 --seed 1");
-    done.has(0, &["lin-kv: linearizable", "maximum 40.2 ms"]);
+    let NodeTest { output, .. } = run("lin-kv", "lin-kv", "--node-count 1 --latency 10 --seed 1");
+    output.has(exit::OK, &["lin-kv: linearizable", "maximum 40.2 ms"]);
 }
 
 #[test]
 fn power_loss_is_found_shrunk_and_replayed() {
     let sweep = "--node-count 1 --nemesis-interval 0.5 --test-count 4 --jobs 1 --nemesis";
-    run("file", "broadcast", &format!("{sweep} kill,pause,clock")).1.has(0, &[]);
-    run("synced-file", "broadcast", &format!("{sweep} power-loss")).1.has(0, &[]);
-    let (project, done) = run("file", "broadcast", &format!("{sweep} power-loss --max-failures 1"));
-    done.has(11, &["but the final read in operation", "sends broadcast_ok {", "Shrunk from"]);
-    let mut lines = done.1.lines().map(str::trim);
+    run("file", "broadcast", &format!("{sweep} kill,pause,clock")).output.exits(exit::OK);
+    run("synced-file", "broadcast", &format!("{sweep} power-loss")).output.exits(exit::OK);
+    let NodeTest { project, output } =
+        run("file", "broadcast", &format!("{sweep} power-loss --max-failures 1"));
+    output.has(
+        exit::BAD_HISTORY,
+        &["but the final read in operation", "sends broadcast_ok {", "Shrunk from"],
+    );
+    let mut lines = output.text.lines().map(str::trim);
     let command = lines.find_map(|line| line.strip_prefix("reproduce   protosim ")).unwrap();
-    project.run(command).has(11, &["n0 crashes (power loss)"]);
+    project.run(command).has(exit::BAD_HISTORY, &["n0 crashes (power loss)"]);
 }
 
 #[test]
@@ -217,12 +236,20 @@ fn mistakes_in_the_protocol_are_named() {
     let init = reply("c100", r#""type":"init_ok""#);
     let after_init = |dest, body| format!("{init}; {}", reply(dest, body));
     for (script, code, text) in [
-        ("echo hello".to_owned(), 13, "Logs belong on stderr"),
-        (":".to_owned(), 12, "has not flushed a reply to `init`"),
-        (reply("c100", r#""type":"ok""#), 13, "its `type` must be `init_ok`"),
-        (after_init("n7", r#""type":"hello""#), 13, "no node is named `n7`"),
-        (after_init("c0", r#""type":"echo_ok","echo":1"#), 13, "its `echo` must be that of"),
-        (after_init("c0", r#""type":"error","code":11"#), 11, "0 of 1 requests succeeded"),
+        ("echo hello".to_owned(), exit::CRASH, "Logs belong on stderr"),
+        (":".to_owned(), exit::NO_PROGRESS, "has not flushed a reply to `init`"),
+        (reply("c100", r#""type":"ok""#), exit::CRASH, "its `type` must be `init_ok`"),
+        (after_init("n7", r#""type":"hello""#), exit::CRASH, "no node is named `n7`"),
+        (
+            after_init("c0", r#""type":"echo_ok","echo":1"#),
+            exit::CRASH,
+            "its `echo` must be that of",
+        ),
+        (
+            after_init("c0", r#""type":"error","code":11"#),
+            exit::BAD_HISTORY,
+            "0 of 1 requests succeeded",
+        ),
     ] {
         let project = with_script("protocol", &format!("{script}; while read line; do :; done"));
         let command =
@@ -235,8 +262,8 @@ fn mistakes_in_the_protocol_are_named() {
 fn node_that_refuses_all_work_does_not_pass() {
     let init = r#"echo '{"src":"n0","dest":"c100","body":{"type":"init_ok","in_reply_to":1}}'"#;
     let project = with_script("silent", &format!("read line; {init}; while read line; do :; done"));
-    let done = project.run("maelstrom --bin node --node-count 1 --time-limit 1 --seed 1");
-    done.has(12, &["requests-answered", "from any node: no reply within 1s"]);
+    let output = project.run("maelstrom --bin node --node-count 1 --time-limit 1 --seed 1");
+    output.has(exit::NO_PROGRESS, &["requests-answered", "from any node: no reply within 1s"]);
 }
 
 #[test]
@@ -246,20 +273,44 @@ fn bad_options_are_refused() {
         "steps.json",
         r#"{"format": 1, "steps": [{"at": "1s", "do": {"kill": {"node": "r5"}}}]}"#,
     );
-    for (options, text) in [
-        ("-w echo", "--bin <FILE>"),
-        ("--bin missing", "--bin: cannot read missing"),
-        ("--bin steps.json", "is neither an ELF executable nor a script"),
-        ("--bin missing –-nemesis partition", "`–-nemesis` has a long dash"),
-        ("--bin node -w queue", "possible values: echo, unique-ids"),
-        ("--bin node --concurrency 30n", "expected 1 to 96 clients"),
-        ("--bin node --rate 1e3", "expected a number such as"),
-        ("--bin node --rate 100000", "at most 500000 requests"),
-        ("--bin node --nodes a,lin-kv", "the name `lin-kv` is taken"),
-        ("--bin node --consistency-models best", "protosim checks read-uncommitted"),
-        ("--bin node --nemesys kill", "unexpected argument '--nemesys'"),
-        ("--bin node run steps.json", "`services` belongs to the simulator, and never fails"),
+    let mut errors = String::new();
+    for options in [
+        "-w echo",
+        "--bin missing",
+        "--bin steps.json",
+        "--bin missing –-nemesis partition",
+        "--bin node -w queue",
+        "--bin node --concurrency 30n",
+        "--bin node --rate 1e3",
+        "--bin node --rate 100000",
+        "--bin node --nodes a,lin-kv",
+        "--bin node --consistency-models best",
+        "--bin node --nemesys kill",
+        "--bin node run steps.json",
     ] {
-        project.run(&format!("maelstrom {options}")).has(2, &[text]);
+        errors += &project.run(&format!("maelstrom {options}")).error_for(options);
     }
+    assert_snapshot!(errors);
+}
+
+/// Sends one request to a node that replies with these fields.
+fn generate_one_id(reply: &str) -> Output {
+    let script = format!(
+        r#"read line; echo '{{"src":"n0","dest":"c100","body":{{"in_reply_to":1,"type":"init_ok"}}}}'
+        read line; echo '{{"src":"n0","dest":"c0","body":{{"in_reply_to":1,{reply}}}}}'
+        while read line; do :; done"#
+    );
+    with_script("one-id", &script)
+        .run("maelstrom -w unique-ids --bin node --node-count 1 --time-limit 1 --rate 1 --seed 1")
+}
+
+#[test]
+fn report_of_a_pass() {
+    let output = generate_one_id(r#""type":"generate_ok","id":7"#);
+    assert_snapshot!(output.exits(exit::OK).redacted());
+}
+
+#[test]
+fn report_of_a_wrong_reply() {
+    assert_snapshot!(generate_one_id(r#""type":"ok""#).exits(exit::CRASH).redacted());
 }

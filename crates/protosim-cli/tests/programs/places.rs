@@ -1,51 +1,69 @@
-//! Stalls and failpoints at places in the code, and coverage. The ignored tests need Go or gdb.
+//! Stalls and failpoints at code locations, and coverage. The ignored tests need Go or gdb.
+//!
+//! The programs in `places/` are one bank in three languages. With `mode=racy`, `serve` relies on a
+//! balance that it read before it released its lock, so two tellers can overdraw the account.
+//! Comments mark lines for the tests: that `window`, one that `never` runs, and one that is
+//! `inlined`.
 
-use crate::Project;
+use crate::debugger::run_gdb;
+use crate::support::{Project, exit};
 
 const FILE: &str = "timeout = '50ms'\nforbid = ['overdrawn']\n[parameters]\nmode = 'safe'\n\
                     [machines.bank]\nrun = '{dir}/bank {mode}'";
 const RACES: &str = "sweep --only-faults stall --set mode=racy";
 
-/// A bank in one language: its file, its text, and the command that builds it.
-struct Bank(&'static str, &'static str, &'static str);
+/// The bank in one language.
+struct Bank {
+    file: &'static str,
+    source: &'static str,
+    build_command: &'static str,
+}
 
-const C: Bank = Bank("bank.c", include_str!("places/bank.c"), "cc -O2 -g -pthread bank.c -o bank");
-const GO: Bank = Bank(
-    "bank.go",
-    include_str!("places/bank.go"),
-    "GOCACHE=$PWD/target/go go build -ldflags='-s -w' bank.go",
-);
-const PYTHON: Bank = Bank("bank.py", include_str!("places/bank.py"), "install bank.py bank");
+const C: Bank = Bank {
+    file: "bank.c",
+    source: include_str!("places/bank.c"),
+    build_command: "cc -O2 -g -pthread bank.c -o bank",
+};
+const GO: Bank = Bank {
+    file: "bank.go",
+    source: include_str!("places/bank.go"),
+    build_command: "GOCACHE=$PWD/target/go go build -ldflags='-s -w' bank.go",
+};
+const PYTHON: Bank = Bank {
+    file: "bank.py",
+    source: include_str!("places/bank.py"),
+    build_command: "install bank.py bank",
+};
 
 impl Bank {
     fn build(&self) -> Project {
         let project = Project::new("bank", FILE);
-        project.write(self.0, self.1);
-        project.shell(self.2, "").has(0, &[]);
+        project.write(self.file, self.source);
+        project.shell(self.build_command).exits(exit::OK);
         project
     }
 
     /// The number of the line with this comment.
     fn line(&self, comment: &str) -> usize {
-        1 + self.1.lines().position(|line| line.ends_with(comment)).unwrap()
+        1 + self.source.lines().position(|line| line.ends_with(comment)).unwrap()
     }
 
     fn has_its_race_explained(&self, project: &Project) {
         // A hold within the first lock shows the race too: the others then wait right behind it.
-        let frame = format!("{}:", self.0);
-        project.run(RACES).has(10, &["1 fault and", "serve (", &frame, "overtaken by"]);
-        let window = format!("{}:{}", self.0, self.line("window"));
+        let frame = format!("{}:", self.file);
+        project.run(RACES).has(exit::SAFETY, &["1 fault and", "serve (", &frame, "overtaken by"]);
+        let window = format!("{}:{}", self.file, self.line("window"));
         let stall = format!(r#""node": "bank", "at": "{window}", "span": "30ms", "times": 9"#);
         let step = format!(r#"{{"at": "0s", "do": {{"stall": {{{stall}}}}}}}"#);
-        project.run("replay latest --exact --set mode=racy").has(10, &["as recorded"]);
-        project.run_steps(&step, "--set mode=racy").has(10, &[&format!("{window})")]);
-        project.run("sweep --only-faults stall --seeds 0..20").has(0, &[]);
+        project.run("replay latest --exact --set mode=racy").has(exit::SAFETY, &["as recorded"]);
+        project.run_steps(&step, "--set mode=racy").has(exit::SAFETY, &[&format!("{window})")]);
+        project.run("sweep --only-faults stall --seeds 0..20").exits(exit::OK);
     }
 
     fn has_its_lines_covered(&self, project: &Project) {
         // A sweep compares its first seed with another process, which has no coverage.
-        let done = project.run("sweep --seeds 0..4 --coverage");
-        let gaps = done.has(0, &[]).1.split_once("never ran").unwrap().1;
+        let output = project.run("sweep --seeds 0..4 --coverage");
+        let (_, gaps) = output.exits(exit::OK).text.split_once("never ran").unwrap();
         assert!(gaps.contains("audit") && !gaps.contains("deposit"), "{gaps}");
         let lcov = project.read("target/protosim/lcov.info");
         for (comment, count) in [("never", 0), ("inlined", 1), ("window", 1)] {
@@ -54,15 +72,15 @@ impl Bank {
     }
 }
 
-fn power_loss_at(place: &str, nth: u32) -> String {
+fn power_loss_at(location: &str, nth: u32) -> String {
     let on =
-        format!(r#"{{"moment": "event", "kind": "Reached", "text": "{place}", "nth": {nth}}}"#);
+        format!(r#"{{"moment": "event", "kind": "Reached", "text": "{location}", "nth": {nth}}}"#);
     format!(r#"{{"on": {on}, "do": {{"power-loss": {{"node": "bank"}}}}, "for": "1ms"}}"#)
 }
 
 fn loses_power_at_the_fourth_call(project: &Project, function: &str) {
-    let done = project.run_steps(&power_loss_at(function, 4), "--trace grid");
-    let (before, after) = done.has(0, &[]).1.split_once("power-loss").unwrap();
+    let output = project.run_steps(&power_loss_at(function, 4), "--trace grid");
+    let (before, after) = output.exits(exit::OK).text.split_once("power-loss").unwrap();
     assert_eq!(before.matches("logs served").count(), 3, "{before}");
     assert!(!after.contains("reaches"), "{after}");
 }
@@ -74,7 +92,7 @@ fn race_between_two_locks_is_shrunk_to_one_hold() {
 
 #[test]
 fn race_in_python_names_its_function() {
-    PYTHON.build().run(RACES).has(10, &["overdrawn", "serve (", "teller ("]);
+    PYTHON.build().run(RACES).has(exit::SAFETY, &["overdrawn", "serve (", "teller ("]);
 }
 
 #[test]
@@ -95,11 +113,11 @@ fn stripped_go_has_functions_and_lines() {
 #[ignore = "needs gdb"]
 fn debugger_runs_back_across_a_hold() {
     let project = C.build();
-    project.run(RACES).has(10, &[]);
-    let script = "break serve; reverse-continue; reverse-continue; delete; stepi 200; continue; print balance";
-    project
-        .debug("--set mode=racy --at violation", script)
-        .has(0, &["Breakpoint 1, serve", "= -1"]);
+    project.run(RACES).exits(exit::SAFETY);
+    let script = "break serve; reverse-continue; reverse-continue; delete; stepi 200; \
+                  continue; print balance";
+    run_gdb(&project, "--set mode=racy --at violation", script)
+        .has(exit::OK, &["Breakpoint 1, serve", "= -1"]);
 }
 
 #[test]
@@ -112,7 +130,7 @@ fn seeds_depend_neither_on_workers_nor_on_coverage() {
     let alone = failures("--jobs 1");
     assert!(alone.as_array().unwrap().len() > 2, "{alone}");
     assert_eq!(failures("--jobs 3 --coverage"), alone);
-    let hashes = |more| project.run(&format!("hashes --only-faults stall --seeds {more}")).1;
+    let hashes = |more| project.run(&format!("hashes --only-faults stall --seeds {more}")).text;
     assert!(hashes("0..12").ends_with(&hashes("6..12 --cold")));
 }
 
@@ -121,30 +139,36 @@ fn fault_waits_for_a_function_or_a_line() {
     let project = C.build();
     loses_power_at_the_fourth_call(&project, "serve");
     let line = |comment| power_loss_at(&format!("bank.c:{}", C.line(comment)), 1);
-    project.run_steps(&line("inlined"), "").has(0, &["crash 1"]);
-    project.run_steps(&line("never"), "").has(2, &["never fired"]);
+    project.run_steps(&line("inlined"), "").has(exit::OK, &["power-loss 1"]);
+    project.run_steps(&line("never"), "").has(exit::BAD_INPUT, &["never fired"]);
     let stall = r#"{"at": "0s", "do": {"stall": {"node": "bank", "at": "audit", "span": "1ms"}}}"#;
-    project.run_steps(stall, "").has(0, &["no thread has been held"]);
+    project.run_steps(stall, "").has(exit::OK, &["no thread has been held"]);
 }
 
 #[test]
 fn wrong_names_never_pass() {
     let project = C.build();
-    let done = project.run_steps(&power_loss_at("sevre", 1), "");
-    assert!(done.0 != 0 && done.1.contains("no program has code for `sevre`"), "{}", done.1);
-    project.run_steps(&power_loss_at("bank.c:x", 1), "").has(2, &["steps.json", "names no code"]);
-    project.run("sweep --focus sevre").has(2, &["the focus `sevre` matches no"]);
-    project.run("sweep --focus since:nothing").has(2, &["name a commit"]);
+    let output = project.run_steps(&power_loss_at("sevre", 1), "");
+    assert!(
+        output.code != exit::OK && output.text.contains("no program has code for `sevre`"),
+        "{}",
+        output.text
+    );
+    project
+        .run_steps(&power_loss_at("bank.c:x", 1), "")
+        .has(exit::BAD_INPUT, &["steps.json", "names no code"]);
+    project.run("sweep --focus sevre").has(exit::BAD_INPUT, &["the focus `sevre` matches no"]);
+    project.run("sweep --focus since:nothing").has(exit::BAD_INPUT, &["name a commit"]);
 }
 
 #[test]
 fn focus_strikes_the_changed_function() {
     let project = C.build();
-    project.write(C.0, C.1.replace("// window", ""));
+    project.write(C.file, C.source.replace("// window", ""));
     let git = "git init -q && git add bank.c && git -c user.name=a -c user.email=a@b commit -qm a";
-    project.shell(git, "").has(0, &[]);
-    project.run("sweep --seeds 0..1 --focus since:HEAD").has(0, &["no code of the focus"]);
-    project.write(C.0, C.1);
+    project.shell(git).exits(exit::OK);
+    project.run("sweep --seeds 0..1 --focus since:HEAD").has(exit::OK, &["no code of the focus"]);
+    project.write(C.file, C.source);
     let draw = |seed| {
         project
             .run(&format!("run --seed {seed} --focus since:HEAD --write-scenario target/s.json"));
@@ -162,10 +186,11 @@ fn hold_ends_when_another_process_has_changed_its_memory() {
         int main() { int *word = mmap(0, 4, 3, MAP_SHARED | MAP_ANONYMOUS, -1, 0);\n\
           if (fork()) for (usleep(200000);; usleep(10000)) ++*word;\n\
           usleep(100000); dprintf(1, \"overdrawn by %d.\\n\", load(word)); }";
-    let project = Bank(C.0, source, "cc -O2 -fcf-protection=none bank.c -o bank").build();
+    let build_command = "cc -O2 -fcf-protection=none bank.c -o bank";
+    let project = Bank { source, build_command, ..C }.build();
     for (is_early, value) in [(true, "by 1."), (false, "by 5.")] {
         let stall = format!(r#""at": "load", "span": "145ms", "until-overtaken": {is_early}"#);
         let step = format!(r#"{{"at": "0s", "do": {{"stall": {{"node": "bank", {stall}}}}}}}"#);
-        project.run_steps(&step, "").has(10, &[value, "about to use from 0 to 1"]);
+        project.run_steps(&step, "").has(exit::SAFETY, &[value, "about to use from 0 to 1"]);
     }
 }

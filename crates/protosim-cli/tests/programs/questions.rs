@@ -1,8 +1,9 @@
-//! `replay` answers questions about a run.
+//! `replay` answers questions about a run: which faults are active at a moment (`--at`), and which
+//! steps matter (`--without`).
 
 use serde_json::json;
 
-use crate::Project;
+use crate::support::{Project, exit};
 
 const SCENARIO: &str = r#"{"format": 1, "duration": "2s", "steps": [
     {"at": "100ms", "do": {"power-loss": {"node": "r0"}}},
@@ -14,7 +15,11 @@ const SCENARIO: &str = r#"{"format": 1, "duration": "2s", "steps": [
 ]}"#;
 
 fn project(name: &str) -> Project {
-    let project = Project::new(name, "[machines.db]\nrun = 'sleep 1000'\ncheck = 'sleep 2'");
+    // The suite keeps the run going after the faults have stopped.
+    let project = Project::new(
+        name,
+        "[machines.db]\nrun = 'sleep 1000'\n[workload.suite]\ncommand = 'sleep 4'",
+    );
     project.write("steps.json", SCENARIO);
     project
 }
@@ -28,13 +33,13 @@ fn moment_lists_no_fault_that_has_ended() {
         ("1500ms", json!(["terminate {db}"])),
         ("3s", json!([])),
     ] {
-        let done = project.run(&format!("replay steps.json --at {at} --format json"));
-        assert_eq!(done.has(0, &[]).record()["faults"], faults, "at {at}");
+        let output = project.run(&format!("replay steps.json --at {at} --format json"));
+        assert_eq!(output.exits(exit::OK).record()["faults"], faults, "at {at}");
     }
 }
 
 #[test]
 fn omitted_steps_are_sentences_with_the_names_of_machines() {
-    let done = project("without").run("replay steps.json --without each");
-    done.has(0, &["at 0.100000s: crash db\n", "terminate db, for 9s\n"]);
+    let output = project("without").run("replay steps.json --without each");
+    output.has(exit::OK, &["at 0.100000s: power-loss db\n", "terminate db, for 9s\n"]);
 }

@@ -7,7 +7,7 @@ mod browser;
 use serde_json::{Value, json};
 
 use self::browser::Browser;
-use crate::Project;
+use crate::support::{Project, exit};
 
 const READER: &str = include_str!("../../../../tests/tests/report/reader.js");
 
@@ -20,10 +20,10 @@ fn lost_write_and_fatal_line_come_first() {
           touch used; sync; sleep 3; for name in a b c d e f; do seq 5000 > $name; done; sleep 99"""
     "#;
     let crash = r#"{"at": "4s", "do": {"power-loss": {"node": "db"}}, "for": "1s"}"#;
-    let done = Project::new("cause", file).run_steps(crash, "");
-    let first = done.has(13, &[]).1.split("\n\n").nth(1).unwrap();
+    let output = Project::new("cause", file).run_steps(crash, "");
+    let first = output.exits(exit::CRASH).text.split("\n\n").nth(1).unwrap();
     for part in ["Likely cause", "db crashes", "was never synced", "db logs fatal: bad log"] {
-        assert!(first.contains(part), "no `{part}` at the start of:\n{}", done.1);
+        assert!(first.contains(part), "no `{part}` at the start of:\n{}", output.text);
     }
 }
 
@@ -32,7 +32,7 @@ fn perfetto_gets_named_threads_and_the_durations_of_calls() {
     let file = "[machines.db]\nrun = 'sleep 0.25; echo up; sleep 99'\nready.log = 'up'";
     let project = Project::new("perfetto", file);
     let crash = r#"{"at": "1s", "do": {"power-loss": {"node": "db"}}, "for": "1s"}"#;
-    let hash = |flags| project.run_steps(crash, flags).has(0, &[]).record()["trace_hash"].clone();
+    let hash = |flags| project.run_steps(crash, flags).exits(exit::OK).trace_hash();
     assert_eq!(hash("--format json"), hash("--format json --perfetto trace"));
     let events: Vec<Value> = serde_json::from_str(&project.read("trace")).unwrap();
     let named = |name: &'static str| events.iter().filter(move |event| event["name"] == name);
@@ -53,13 +53,15 @@ fn perfetto_gets_named_threads_and_the_durations_of_calls() {
 /// The likely cause is a guess, and seeds depend on the installed servers. So this takes the first
 /// of a few failures for which the terminal shows `cause`.
 #[expect(clippy::float_arithmetic, reason = "the page has times in seconds")]
-fn read_failure(project: &Project, options: &str, [cause, filter]: [&str; 2]) -> Value {
+fn read_failure(project: &Project, options: &str, cause: &str, filter: &str) -> Value {
     let sweep = format!("{options}sweep --jobs 1 --shrink-limit 0s --max-failures 1 --seeds");
-    let mut texts = (0..4).map(|n| project.run(&format!("{sweep} {}..{n}99", 100 * n)).1);
+    let mut texts = (0..4).map(|n| project.run(&format!("{sweep} {}..{n}99", 100 * n)).text);
     let has_cause = |part: &str| part.contains("Likely cause") && part.contains(cause);
     assert!(texts.any(|text| text.split("\n\n").any(has_cause)), "no cause has `{cause}`");
-    let mut failures = project.0.join("target/protosim/latest/failures").read_dir().unwrap();
-    let mut browser = Browser::start(&project.0.join("target"));
+
+    let mut failures =
+        project.directory.join("target/protosim/latest/failures").read_dir().unwrap();
+    let mut browser = Browser::start(&project.directory.join("target"));
     browser.open(&failures.next().unwrap().unwrap().path().join("report.html"));
     let script = include_str!("report.js");
     let found = browser.run(&format!("{READER}\nconst FILTER = {filter:?};\n{script}"));
@@ -69,21 +71,25 @@ fn read_failure(project: &Project, options: &str, [cause, filter]: [&str; 2]) ->
     shows(&found, "suspects", cause);
     shows(&found, "held", "no-crash");
     shows(&found, "requests", "median");
+
+    // The command on the page must stop at the selected moment.
     let (_, time) = found["command"].as_str().unwrap().split_once("scenario.json --at ").unwrap();
-    let time: f64 = time.split_once("s --exec ").unwrap().0.parse().unwrap();
+    let (seconds, _) = time.split_once("s --exec ").unwrap();
+    let time: f64 = seconds.parse().unwrap();
     assert!((time - found["moment"].as_f64().unwrap()).abs() < 1e-6, "{found}");
     found
 }
 
-fn read_example(name: &str, options: &str, texts: [&str; 2]) -> Value {
+/// As [`read_failure`], for a copy of a directory in `examples/`.
+fn read_example(name: &str, options: &str, cause: &str, filter: &str) -> Value {
     let project = Project::empty(name);
     let directory = format!("{}/../../examples/{name}", env!("CARGO_MANIFEST_DIR"));
     for entry in std::fs::read_dir(directory).unwrap().map(Result::unwrap) {
         if entry.path().is_file() {
-            std::fs::copy(entry.path(), project.0.join(entry.file_name())).unwrap();
+            std::fs::copy(entry.path(), project.directory.join(entry.file_name())).unwrap();
         }
     }
-    read_failure(&project, options, texts)
+    read_failure(&project, options, cause, filter)
 }
 
 #[track_caller]
@@ -95,8 +101,8 @@ fn shows(found: &Value, part: &str, text: &str) {
 #[ignore = "it needs Chromium and Python, so only .ci/run runs it"]
 fn page_of_a_store_names_the_unsynced_write() {
     let project = Project::empty("store");
-    project.run("init store").has(0, &[]);
-    let found = read_failure(&project, "", ["finds that", ""]);
+    project.run("init store").exits(exit::OK);
+    let found = read_failure(&project, "", "finds that", "");
     shows(&found, "suspects", "/data/log");
     shows(&found, "violated", "linearizable");
     shows(&found, "painted", "server.py");
@@ -106,27 +112,28 @@ fn page_of_a_store_names_the_unsynced_write() {
 #[ignore = "it needs Chromium and Python, so only .ci/run runs it"]
 fn page_of_jobs_names_the_repeated_call_and_a_command_that_works() {
     let project = Project::empty("jobs");
-    project.run("init jobs").has(0, &[]);
-    let found = read_failure(&project, "", ["the same as at", "paid"]);
-    assert_eq!(found["violated"], json!(["duplicated"]));
+    project.run("init jobs").exits(exit::OK);
+    let found = read_failure(&project, "", "the same as at", "paid");
+    assert_eq!(found["violated"], json!(["no-duplicate-jobs"]));
     shows(&found, "suspects", "order=77");
-    shows(&found, "held", "lost");
+    shows(&found, "held", "no-lost-jobs");
     shows(&found, "painted", "worker.py");
     let command = found["command"].as_str().unwrap().strip_prefix("protosim ").unwrap();
-    let done = project.run(&format!("{command} expr 123456 + 1"));
-    assert!(done.1.contains("123457"), "{}", done.1);
+    let output = project.run(&format!("{command} expr 123456 + 1"));
+    assert!(output.text.contains("123457"), "{}", output.text);
 }
 
 #[test]
 #[ignore = "it needs Chromium and Redis, so only .ci/run runs it"]
 fn page_of_sentinel_has_commands_and_the_clock_of_the_logs() {
-    let found = read_example("sentinel", "", ["redis-", "+switch-master"]);
+    let found = read_example("sentinel", "", "redis-", "+switch-master");
     assert_eq!(found["lanes"], json!(["redis-0", "redis-1", "redis-2"]));
     shows(&found, "painted", "--sentinel");
     shows(&found, "painted", "SMEMBERS set");
     shows(&found, "logs", "+switch-master");
     for line in found["logs"].as_array().unwrap() {
-        let [utc, text] = [0, 1].map(|place| line[place].as_str().unwrap());
+        let utc = line[0].as_str().unwrap();
+        let text = line[1].as_str().unwrap();
         let second = utc.split(['T', '.']).nth(1).unwrap();
         assert!(text.contains(second) && text.contains("+switch-master"), "{line}");
     }
@@ -135,7 +142,7 @@ fn page_of_sentinel_has_commands_and_the_clock_of_the_logs() {
 #[test]
 #[ignore = "it needs Chromium and etcd, so only .ci/run runs it"]
 fn page_of_etcd_shows_which_member_has_answered() {
-    let found = read_example("etcd", "--set reads=serializable ", ["etcd-", ""]);
+    let found = read_example("etcd", "--set reads=serializable ", "etcd-", "");
     shows(&found, "violated", "linearizable");
     shows(&found, "painted", "POST /v3/kv/");
 }
@@ -143,7 +150,7 @@ fn page_of_etcd_shows_which_member_has_answered() {
 #[test]
 #[ignore = "it needs Chromium and PostgreSQL, so only .ci/run runs it"]
 fn page_of_orders_names_the_repeated_statement() {
-    let found = read_example("orders", "", ["the same as at", ""]);
+    let found = read_example("orders", "", "the same as at", "");
     shows(&found, "painted", "INSERT INTO payments");
-    shows(&found, "held", "forbidden-log");
+    shows(&found, "held", "no-forbidden-log");
 }

@@ -1,9 +1,11 @@
-//! Different bugs have different signatures, and reports have the user's names.
+//! Different bugs have different signatures, and reports use the user's names.
+//!
+//! A signature is the hash by which a sweep groups failures, and by which `--known` excuses them.
 
 use std::collections::{BTreeMap, BTreeSet};
 
 use crate::store::store;
-use crate::{Done, Project};
+use crate::support::{CALM, Output, Project, exit};
 
 /// A machine `db`, and one client of this model that runs `script` for each `$line`.
 fn with_client(name: &str, model: &str, script: &str) -> Project {
@@ -11,19 +13,20 @@ fn with_client(name: &str, model: &str, script: &str) -> Project {
         name,
         &format!(
             "forbid = ['corrupt']\n[machines.db]\nrun = 'sleep 1000'\n\
-             [workload]\nclient = 'sh {{dir}}/client'\nmodel = '{model}'\nclients = 1"
+             [workload.model]\nclient = 'sh {{dir}}/client'\ntype = '{model}'\nclients = 1"
         ),
     );
     project.write("client", format!("while read line; do {script}; done"));
     project
 }
 
+/// A shell command that reports a successful operation with this value.
 fn answer(value: &str) -> String {
     format!(r#"echo '{{"outcome": "ok", "value":' {value} '}}'"#)
 }
 
-fn signature(done: &Done) -> String {
-    done.record()["signature"].as_str().expect(&done.1).to_owned()
+fn signature(output: &Output) -> String {
+    output.record()["signature"].as_str().expect(&output.text).to_owned()
 }
 
 #[test]
@@ -32,16 +35,16 @@ fn known_anomaly_excuses_no_other_kind() {
     let stale = signature(&project.run("run --seed 0 --profile calm --format json"));
     project.write("known.txt", format!("{stale}  reads see no writes"));
     let sweep = "sweep --seeds 0..3 --profile calm --known known.txt --shrink-limit 0s";
-    project.run(sweep).has(0, &["KNOWN", "a stale read"]);
+    project.run(sweep).has(exit::OK, &["KNOWN", "a stale read"]);
     project.write("client", format!("while read line; do {}; done", answer("1")));
-    project.run(sweep).has(11, &["a value that was never written"]);
+    project.run(sweep).has(exit::BAD_HISTORY, &["a value that was never written"]);
 }
 
 #[test]
 fn run_reports_all_properties_that_it_violates() {
     let project = with_client("both", "register", &format!("{}; echo corrupt >&2", answer("1")));
     let read = r#"{"at": "1ms", "do": {"request": {"from": "c0", "operation": "read k0"}}}"#;
-    project.run_steps(read, "").has(11, &["linearizable", "forbidden-log"]);
+    project.run_steps(read, "").has(exit::BAD_HISTORY, &["linearizable", "no-forbidden-log"]);
 }
 
 #[test]
@@ -54,7 +57,7 @@ fn crash_is_named_after_its_fatal_line_and_its_process() {
         let project = Project::new(name, &file);
         project.write("start", script);
         let died = format!("{} on db dies of SIGABRT", child.file_name().unwrap().display());
-        project.run("run --seed 0").has(13, &[&died, fatal]);
+        project.run("run --seed 0").has(exit::CRASH, &[&died, fatal]);
         signature(&project.run("run --seed 0 --format json"))
     };
     let first = crash("first", "FATAL: no page", "see the manual");
@@ -66,7 +69,7 @@ fn crash_is_named_after_its_fatal_line_and_its_process() {
 fn scenarios_and_reports_have_the_names_of_the_user() {
     let project = store("names");
     let report = project.run("sweep --seeds 0..60 --max-failures 1 --jobs 1");
-    let mut text = report.has(11, &["write k"]).1.clone();
+    let mut text = report.has(exit::BAD_HISTORY, &["write k"]).text.clone();
     project.run("shrink latest --out kept.json");
     text += &project.read("kept.json");
     for seed in 0..8 {
@@ -77,34 +80,51 @@ fn scenarios_and_reports_have_the_names_of_the_user() {
     {
         assert!(!text.contains(word), "`{word}` in:\n{text}");
     }
-    project.run("replay kept.json").has(11, &[]);
+    project.run("replay kept.json").exits(exit::BAD_HISTORY);
 }
 
 #[test]
 fn ids_must_be_unique() {
-    let run =
-        |name, id| with_client(name, "unique-ids", &answer(id)).run("run --seed 0 --profile calm");
-    run("fresh", "$((id += 1))").has(0, &["all IDs unique"]);
-    run("wrapping", "$((id = (id + 1) % 5))").has(11, &["unique", "both got"]);
+    let run = |name, id| with_client(name, "unique-ids", &answer(id)).run(CALM);
+    run("fresh", "$((id += 1))").has(exit::OK, &["all IDs unique"]);
+    run("wrapping", "$((id = (id + 1) % 5))").has(exit::BAD_HISTORY, &["unique", "both got"]);
 }
 
 const SYNC: &str = "os.fsync(log.fileno())";
 const ANSWER: &str = r#"answer = values.get(request["key"])"#;
 
-/// Mistakes in the corrected server of `protosim init`, as a text and its replacement.
-const MISTAKES: [(&str, &str, &str); 8] = [
-    ("a missing sync", SYNC, "pass"),
-    ("a missing flush", "log.flush()", "pass"),
-    ("a constant answer", ANSWER, "answer = 1"),
-    (
-        "a stale cache",
-        ANSWER,
-        r#"answer = values.setdefault(("cache", request["key"]), values.get(request["key"]))"#,
-    ),
-    ("a wrong key", ANSWER, "answer = next(iter(values.values()), None)"),
-    ("no tolerance for torn lines", "except ValueError", "except KeyError"),
-    ("a stale lock file", "log.seek(0)", r#"log.seek(0); open("pid", "x")"#),
-    ("a deadlock", "log.flush()", "log.flush(); log.tell() > 200 and lock.acquire()"),
+/// A bug to plant in the corrected server of `protosim init`, by replacing `old` with `new`.
+struct Mistake {
+    name: &'static str,
+    old: &'static str,
+    new: &'static str,
+}
+
+const MISTAKES: [Mistake; 8] = [
+    Mistake { name: "a missing sync", old: SYNC, new: "pass" },
+    Mistake { name: "a missing flush", old: "log.flush()", new: "pass" },
+    Mistake { name: "a constant answer", old: ANSWER, new: "answer = 1" },
+    Mistake {
+        name: "a stale cache",
+        old: ANSWER,
+        new: r#"answer = values.setdefault(("cache", request["key"]), values.get(request["key"]))"#,
+    },
+    Mistake { name: "a wrong key", old: ANSWER, new: "answer = next(iter(values.values()), None)" },
+    Mistake {
+        name: "no tolerance for torn lines",
+        old: "except ValueError",
+        new: "except KeyError",
+    },
+    Mistake {
+        name: "a stale lock file",
+        old: "log.seek(0)",
+        new: r#"log.seek(0); open("pid", "x")"#,
+    },
+    Mistake {
+        name: "a deadlock",
+        old: "log.flush()",
+        new: "log.flush(); log.tell() > 200 and lock.acquire()",
+    },
 ];
 
 #[test]
@@ -114,16 +134,16 @@ fn mistakes_in_the_first_server_have_different_signatures() {
     project.run("init");
     let correct = project.read("server.py").replace(&format!("# {SYNC}"), SYNC);
     let mut found = BTreeMap::new();
-    for (mistake, text, replacement) in MISTAKES {
-        assert!(correct.contains(text), "{mistake}");
-        project.write("server.py", correct.replace(text, replacement));
+    for Mistake { name, old, new } in MISTAKES {
+        assert!(correct.contains(old), "{name}");
+        project.write("server.py", correct.replace(old, new));
         let sweep =
             project.run("sweep --seeds 0..30 --count-failures --shrink-limit 0s --format json");
-        let failures = sweep.record()["failures"].as_array().expect(&sweep.1).clone();
+        let failures = sweep.record()["failures"].as_array().expect(&sweep.text).clone();
         let signatures: BTreeSet<_> =
-            failures.iter().map(|it| it["signature"].to_string()).collect();
-        assert!((1..=3).contains(&signatures.len()), "{mistake}: {}", sweep.1);
-        found.insert(mistake, signatures);
+            failures.iter().map(|failure| failure["signature"].to_string()).collect();
+        assert!((1..=3).contains(&signatures.len()), "{name}: {}", sweep.text);
+        found.insert(name, signatures);
     }
     assert!(found.values().flatten().collect::<BTreeSet<_>>().len() >= 6, "{found:?}");
 }

@@ -1,4 +1,5 @@
-//! A run as a value: pauses, forks, faults and commands.
+//! The library API for a run in progress: pausing it, forking it, injecting faults and running
+//! commands. None of these may change the original run.
 
 use std::sync::{Arc, Barrier};
 
@@ -10,11 +11,11 @@ use protosim_engine::faults::{Fault, Selector};
 use protosim_engine::run::Verdict;
 use protosim_engine::scenario::{Overrides, Profile};
 
-use crate::Project;
 use crate::store::store;
+use crate::support::{Project, exit};
 
 fn load(project: &Project) -> Arc<Cluster> {
-    Cluster::load(&project.0.join("protosim.toml"), Flags::default()).unwrap()
+    Cluster::load(&project.directory.join("protosim.toml"), Flags::default()).unwrap()
 }
 
 fn calm(cluster: &Arc<Cluster>) -> Scenario {
@@ -31,7 +32,9 @@ fn fork_of_a_fork_ends_like_the_straight_run() {
     for seed in (0..10).map(Seed::new) {
         let scenario = cluster.draw(seed, &Overrides::default());
         let straight = Simulation::boot(&cluster, &scenario).unwrap().finish();
-        let (stream, end) = (&mut seed.stream("forks"), straight.virtual_time.as_ns());
+        let end = straight.virtual_time.as_ns();
+
+        let mut stream = seed.stream("forks");
         let mut copies = vec![Simulation::boot(&cluster, &scenario).unwrap()];
         for _ in 0..2 {
             let last = copies.last_mut().unwrap();
@@ -41,10 +44,8 @@ fn fork_of_a_fork_ends_like_the_straight_run() {
         }
         for copy in copies {
             let outcome = copy.finish();
-            assert_eq!(
-                (outcome.trace_hash, &outcome.verdict),
-                (straight.trace_hash, &straight.verdict)
-            );
+            assert_eq!(outcome.trace_hash, straight.trace_hash);
+            assert_eq!(outcome.verdict, straight.verdict);
         }
     }
 }
@@ -58,7 +59,8 @@ fn faults_and_commands_in_a_fork_leave_the_original_alone() {
     let mut run = Simulation::boot(&cluster, &scenario).unwrap();
     run.run_until(ms(100));
 
-    let (mut fork, node) = (run.fork(), Selector::new("db"));
+    let mut fork = run.fork();
+    let node = Selector::new("db");
     fork.inject(&Fault::PowerLoss { nodes: node.clone() }).unwrap();
     assert_eq!(fork.exec("db", "true"), Err(SimulationError::Off("db".to_owned())));
     fork.inject(&Fault::Restart { node }).unwrap();
@@ -87,13 +89,16 @@ fn different_clusters_run_at_once() {
     let barrier = Barrier::new(2);
     let together = || {
         barrier.wait();
-        let mut runs = clusters.each_ref().map(|it| Simulation::boot(it, &calm(it)).unwrap());
+        let mut runs =
+            clusters.each_ref().map(|cluster| Simulation::boot(cluster, &calm(cluster)).unwrap());
         for step in 0..100 {
-            runs.iter_mut().for_each(|run| run.run_until(ms(100 * step)));
+            for run in &mut runs {
+                run.run_until(ms(100 * step));
+            }
         }
         assert_eq!(
             runs.map(|run| run.finish().trace_hash),
-            expected.each_ref().map(|it| it.trace_hash)
+            expected.each_ref().map(|outcome| outcome.trace_hash)
         );
     };
     std::thread::scope(|scope| {
@@ -105,7 +110,7 @@ fn different_clusters_run_at_once() {
 #[test]
 fn command_runs_at_any_moment_and_leaves_the_run_as_it_was() {
     let file =
-        "forbid = ['four']\nmachines.db.run = 'sh {dir}/count'\nworkload.command = 'sleep 9'";
+        "forbid = ['four']\nmachines.db.run = 'sh {dir}/count'\nworkload.suite.command = 'sleep 9'";
     let project = Project::new("", file);
     project.write(
         "count",
@@ -114,12 +119,12 @@ fn command_runs_at_any_moment_and_leaves_the_run_as_it_was() {
     let scenario = r#"{"format": 1, "duration": "9s"}"#;
     project.write("run.json", scenario);
     let at = |moment| project.run(&format!("replay run.json --at {moment} --exec db cat n"));
-    at("2s").has(0, &["2.000000s  db$ cat n\none\n"]);
-    at("log:three").has(0, &["cat n\nthree\n"]);
-    at("violation").has(0, &["cat n\nfour\n"]);
-    at("log:five").has(2, &["no line of this run has `five`"]);
-    at("soon").has(2, &["may also be `violation`"]);
-    let hash = |more| project.run(&format!("replay run.json --format json{more}")).record();
-    assert_eq!(hash(" --exec db rm n")["trace_hash"], hash("")["trace_hash"]);
-    project.run("replay run.json --exec web true").has(2, &["use one of: db, c0"]);
+    at("2s").has(exit::OK, &["2.000000s  db$ cat n\none\n"]);
+    at("log:three").has(exit::OK, &["cat n\nthree\n"]);
+    at("violation").has(exit::OK, &["cat n\nfour\n"]);
+    at("log:five").has(exit::BAD_INPUT, &["no line of this run has `five`"]);
+    at("soon").has(exit::BAD_INPUT, &["may also be `violation`"]);
+    let hash = |more| project.run(&format!("replay run.json --format json{more}")).trace_hash();
+    assert_eq!(hash(" --exec db rm n"), hash(""));
+    project.run("replay run.json --exec web true").has(exit::BAD_INPUT, &["use one of: db, c0"]);
 }

@@ -1,5 +1,13 @@
-//! The way of a user, from a sweep to a regression. This executable is also the server and the
-//! client of a small store.
+//! A user's workflow with the model workload, from a sweep to a regression.
+//!
+//! This executable is also the server and the client of a small key-value store. The parameter
+//! `sync` selects the server's bug:
+//!
+//! - `yes`: none.
+//! - `no`, the default: it does not sync its directory after a rename.
+//! - `after-rename`: it syncs a new file only after it has renamed it.
+//! - `rewrite`: it rewrites its files in place when it starts.
+//! - `until-restart`: it accepts no writes after a restart.
 
 #![expect(clippy::disallowed_methods, reason = "the store is an ordinary program")]
 
@@ -11,11 +19,12 @@ use std::time::Duration;
 
 use serde_json::{Value, json};
 
-use crate::Project;
+use crate::support::{CALM, Project, exit, guest_command};
 
 const TIMEOUT: Option<Duration> = Some(Duration::from_secs(1));
 
-/// Keeps each register in a file.
+/// Keeps each register in a file. With `STORE_BACKEND`, it forwards requests to that address
+/// instead.
 #[test]
 #[ignore = "a program for the simulated machines"]
 fn server() {
@@ -43,10 +52,14 @@ fn server() {
                 return Ok(());
             }
             fs::write("new", request["value"].to_string())?;
-            let (file, is_late) = (File::open("new")?, sync == "after-rename");
-            (!is_late).then(|| file.sync_all()).transpose()?;
-            fs::rename("new", key)?;
-            is_late.then(|| file.sync_all()).transpose()?;
+            let file = File::open("new")?;
+            if sync == "after-rename" {
+                fs::rename("new", key)?;
+                file.sync_all()?;
+            } else {
+                file.sync_all()?;
+                fs::rename("new", key)?;
+            }
         }
         if sync != "no" {
             File::open(".")?.sync_all()?;
@@ -63,6 +76,9 @@ fn server() {
 #[test]
 #[ignore = "a program for the simulated machines"]
 fn client() {
+    if std::env::var("STORE_SYNC").is_err() {
+        return;
+    }
     let ask = |request: String| -> io::Result<Value> {
         let mut stream = TcpStream::connect("store:7000")?;
         stream.set_read_timeout(TIMEOUT)?;
@@ -71,23 +87,23 @@ fn client() {
         BufReader::new(stream).read_line(&mut line)?;
         Ok(serde_json::from_str(&line)?)
     };
-    for request in std::env::var("STORE_SYNC").into_iter().flat_map(|_| io::stdin().lines()) {
+    for request in io::stdin().lines() {
         let reply = match ask(request.unwrap()) {
             Ok(value) => json!({"outcome": "ok", "value": value}),
             Err(error) => json!({"outcome": "unknown", "error": error.to_string()}),
         };
+        // The test harness may have left a line unfinished.
         writeln!(io::stdout(), "\n{reply}").unwrap();
     }
 }
 
 pub(crate) fn store(name: &str) -> Project {
-    let program = std::env::current_exe().unwrap();
-    let run = |test| format!("'{} --ignored --exact store::{test}'", program.display());
-    let (server, client) = (run("server"), run("client"));
+    let server = guest_command("store::server");
+    let client = guest_command("store::client");
     let file = format!(
         "[parameters]\nsync = 'no'\n[environment]\nSTORE_SYNC = '{{sync}}'\n\
-         [machines.store]\nrun = {server}\nready = {{ port = 7000 }}\n\
-         [workload]\nclient = {client}\nmodel = 'register'\nclients = 2\nrequests = 20\n"
+         [machines.store]\nrun = '{server}'\nready = {{ port = 7000 }}\n\
+         [workload.model]\nclient = '{client}'\ntype = 'register'\nclients = 2\nrequests = 20\n"
     );
     Project::new(name, &file)
 }
@@ -96,19 +112,19 @@ pub(crate) fn store(name: &str) -> Project {
 fn sweep_finds_a_missing_sync_and_its_regression_passes_with_the_fix() {
     let project = store("sweep");
     let found = project.run("sweep --seeds 0..60 --max-failures 1 --jobs 1");
-    found.has(11, &["store crashes (power loss", "no order explains"]);
+    found.has(exit::BAD_HISTORY, &["store crashes (power loss", "no order explains"]);
     let shrunk = project.run("shrink latest --out kept.json --format json").record();
     assert_eq!(shrunk["faults"], 1, "{shrunk}");
     assert!(shrunk["requests"].as_u64() <= Some(3), "{shrunk}");
-    project.run("replay latest --exact").has(11, &["as recorded"]);
-    project.run("replay kept.json --set sync=yes").has(0, &[]);
-    project.run("--set sync=yes sweep --seeds 0..30 --out fixed").has(0, &["30 passed"]);
+    project.run("replay latest --exact").has(exit::BAD_HISTORY, &["as recorded"]);
+    project.run("replay kept.json --set sync=yes").exits(exit::OK);
+    project.run("--set sync=yes sweep --seeds 0..30 --out fixed").has(exit::OK, &["30 passed"]);
 
-    let failures = fs::read_dir(project.0.join("target/protosim/latest/failures")).unwrap();
+    let failures = fs::read_dir(project.directory.join("target/protosim/latest/failures")).unwrap();
     let history = failures.flatten().next().unwrap().path().join("history.jsonl");
-    project.run(&format!("check --initial absent {}", history.display())).has(11, &[]);
-    project.write("protosim.toml", project.read("protosim.toml") + "# edited");
-    project.run("replay latest").has(11, &["changed     protosim.toml"]);
+    project.run(&format!("check --initial absent {}", history.display())).exits(exit::BAD_HISTORY);
+    project.append_config("# edited");
+    project.run("replay latest").has(exit::BAD_HISTORY, &["changed     protosim.toml"]);
 }
 
 #[test]
@@ -132,7 +148,7 @@ fn shrinker_removes_a_request_that_only_triggers_a_fault() {
 fn report_shows_the_request_that_a_stop_interrupts() {
     // The failure itself names no request, and later requests follow the interrupted one.
     let project = store("interrupted");
-    project.write("protosim.toml", project.read("protosim.toml") + "check = 'false'");
+    project.append_config("[checks.fails]\ncommand = 'false'");
     let request =
         |at, text| json!({"at": at, "do": {"request": {"from": "c0", "operation": text}}});
     let sync = json!({"moment": "event", "kind": "Syncing"});
@@ -140,17 +156,22 @@ fn report_shows_the_request_that_a_stop_interrupts() {
     let steps =
         [kill, request("10ms", "write k0 7"), request("3s", "read k1"), request("4s", "read k1")];
     let steps = steps.map(|step| step.to_string()).join(",");
-    let done = project.run_steps(&steps, "");
-    done.has(10, &[r#"store ← c0 `{"f":"write""#]);
+    let output = project.run_steps(&steps, "");
+    output.has(exit::SAFETY, &[r#"store ← c0 `{"f":"write""#]);
 
     // The same with a database behind the server.
     let file = project.read("protosim.toml");
     let run = file.lines().find(|line| line.starts_with("run")).unwrap();
-    let db = format!("environment.STORE_BACKEND = 'db:7000'\n[machines.db]\n{run}\n[workload]");
-    project.write("protosim.toml", file.replace("[workload]", &db));
-    let done = project.run_steps(&steps.replace("store", "db"), "");
+    let db =
+        format!("environment.STORE_BACKEND = 'db:7000'\n[machines.db]\n{run}\n[workload.model]");
+    project.write("protosim.toml", file.replace("[workload.model]", &db));
+    let output = project.run_steps(&steps.replace("store", "db"), "");
     for hop in ["store ← c0", "db ← store"] {
-        assert!(done.1.lines().any(|it| it.contains(hop) && it.contains("write")), "{}", done.1);
+        assert!(
+            output.text.lines().any(|line| line.contains(hop) && line.contains("write")),
+            "{}",
+            output.text
+        );
     }
 }
 
@@ -158,14 +179,14 @@ fn report_shows_the_request_that_a_stop_interrupts() {
 fn report_names_a_server_that_listens_on_loopback() {
     let project = store("loopback");
     let host = "[environment]\nSTORE_HOST = '127.0.0.1'";
-    project.write("protosim.toml", project.read("protosim.toml").replace("[environment]", host));
-    project.run("run --seed 0 --profile calm").has(12, &["7000 of store is open only on loopback"]);
+    project.edit_config("[environment]", host);
+    project.run(CALM).has(exit::NO_PROGRESS, &["7000 of store is open only on loopback"]);
 }
 
 #[test]
 fn sweep_finds_a_loss_during_recovery() {
     let found = store("recovery").run("--set sync=rewrite sweep --seeds 0..40 --max-failures 1");
-    found.has(11, &["store crashes (power loss"]);
+    found.has(exit::BAD_HISTORY, &["store crashes (power loss"]);
 }
 
 #[test]
@@ -184,55 +205,62 @@ fn explore_cuts_the_power_after_each_call_and_during_the_recovery() {
         let flags = "--durability --base base.json --max-failures 1 --jobs 1";
         project.run(&format!("--set sync={sync} explore {flags} --faults {faults}"))
     };
-    explore("yes", 1).has(0, &["1 power loss", "all of them"]);
-    explore("after-rename", 1).has(11, &["(power loss after `rename` of /data/new)"]);
-    explore("rewrite", 1).has(0, &[]);
-    explore("rewrite", 2).has(11, &["(power loss after `openat` of /data/k0)"]);
+    explore("yes", 1).has(exit::OK, &["1 power loss", "all of them"]);
+    explore("after-rename", 1)
+        .has(exit::BAD_HISTORY, &["(power loss after `rename` of /data/new)"]);
+    explore("rewrite", 1).exits(exit::OK);
+    explore("rewrite", 2).has(exit::BAD_HISTORY, &["(power loss after `openat` of /data/k0)"]);
 }
 
 #[test]
-fn decay_must_not_change_an_answer() {
+fn bit_rot_must_not_change_an_answer() {
     let request = |at, operation| {
         format!(
             r#"{{"at": "{at}", "do": {{"request": {{"from": "c0", "operation": "{operation}"}}}}}}"#
         )
     };
-    let decay = r#"{"at": "1s", "do": {"bit-rot": {"node": "store"}}}"#;
-    let steps = format!("{}, {decay}, {}", request("1ms", "write k0 7"), request("2s", "read k0"));
-    store("decay").run_steps(&steps, "--set sync=yes").has(11, &["finds that /data/k0 has"]);
+    let bit_rot = r#"{"at": "1s", "do": {"bit-rot": {"node": "store"}}}"#;
+    let steps =
+        format!("{}, {bit_rot}, {}", request("1ms", "write k0 7"), request("2s", "read k0"));
+    store("bit-rot")
+        .run_steps(&steps, "--set sync=yes")
+        .has(exit::BAD_HISTORY, &["finds that /data/k0 has"]);
 }
 
 #[test]
-fn server_may_refuse_to_work_after_decay() {
+fn server_may_refuse_to_work_after_bit_rot() {
     let script = "test -e data || echo 1 > data; sync; while cmp -s data good; do sleep 0.1; done";
     let file = format!("[machines.db]\nrun = '{script}'\nfiles = {{ good = \"1\\n\" }}");
     let steps = r#"{"at": "1s", "do": {"bit-rot": {"node": "db"}}}"#;
     let expected = ["db finds that /data/data has", "exits with code 0", "did not check progress"];
-    Project::new("refusal", &file).run_steps(steps, "--trace grid").has(0, &expected);
+    Project::new("refusal", &file).run_steps(steps, "--trace grid").has(exit::OK, &expected);
 }
 
 #[test]
 fn store_that_only_reads_after_a_restart_has_not_recovered() {
     let arguments =
         "--set sync=until-restart sweep --seeds 0..40 --max-failures 1 --shrink-limit 0s";
-    store("read-only").run(arguments).has(12, &["c0 has no result of `write k0 "]);
+    store("read-only").run(arguments).has(exit::NO_PROGRESS, &["c0 has no result of `write k0 "]);
 }
 
 #[test]
 fn cold_runs_equal_those_from_a_snapshot() {
     let project = store("cold");
     let hashes = project.run("hashes --seeds 0..30");
-    assert_eq!(hashes.has(0, &[]).1, project.run("hashes --seeds 0..30 --cold").1);
+    assert_eq!(hashes.exits(exit::OK).text, project.run("hashes --seeds 0..30 --cold").text);
 }
 
 #[test]
 fn run_writes_its_calls_packets_and_files() {
     let project = store("capture");
     let write = r#"{"at": "1ms", "do": {"request": {"from": "c0", "operation": "write k1 77"}}}"#;
-    let hash = |flags| project.run_steps(write, flags).has(0, &[]).record()["trace_hash"].clone();
+    let hash = |flags| project.run_steps(write, flags).exits(exit::OK).trace_hash();
     assert_eq!(hash("--format json"), hash("--format json --strace calls --pcap pcap --files at"));
     assert!(
-        project.read("calls").lines().any(|it| it.contains(" store ") && it.contains("fsync("))
+        project
+            .read("calls")
+            .lines()
+            .any(|line| line.contains(" store ") && line.contains("fsync("))
     );
     assert!(project.read("pcap").contains(r#""value":77"#));
     assert_eq!(project.read("at/store/data/k1"), "77");
@@ -240,9 +268,9 @@ fn run_writes_its_calls_packets_and_files() {
 
 #[test]
 fn mutate_shows_that_the_test_notices_lost_disks() {
-    let done = store("mutate").run("--set sync=yes mutate --seeds 0..12 --format json");
-    let line = done.1.lines().find(|line| line.contains("loses the whole disk"));
-    assert!(line.expect(&done.1).contains("noticed"), "{}", done.1);
+    let output = store("mutate").run("--set sync=yes mutate --seeds 0..12 --format json");
+    let line = output.text.lines().find(|line| line.contains("loses the whole disk"));
+    assert!(line.expect(&output.text).contains("noticed"), "{}", output.text);
 }
 
 #[test]
@@ -251,7 +279,7 @@ fn server_may_stop_after_an_error_of_its_disk() {
     let project = Project::new("disk", &format!("[machines.db]\nrun = '{script}'"));
     let steps = r#"{"at": "1s", "do": {"write-error": {"node": "db"}}, "for": "1s"}"#;
     let expected = ["fails with EIO", "exits with code 0", "db is ready"];
-    project.run_steps(steps, "--trace grid").has(0, &expected);
+    project.run_steps(steps, "--trace grid").has(exit::OK, &expected);
 }
 
 #[test]
@@ -265,8 +293,8 @@ fn aborts() {
 #[test]
 fn crash_has_a_backtrace() {
     let project = store("crash");
-    project.write("protosim.toml", project.read("protosim.toml").replace("::server", "::aborts"));
-    project.run("run --seed 0").has(13, &["dies of SIGABRT", "The stack of", "aborts"]);
+    project.edit_config("::server", "::aborts");
+    project.run("run --seed 0").has(exit::CRASH, &["dies of SIGABRT", "The stack of", "aborts"]);
 }
 
 #[test]
@@ -287,16 +315,17 @@ fn spins() {
 #[test]
 fn failure_records_its_spin_loops() {
     let project = store("spin");
-    project.write("protosim.toml", project.read("protosim.toml").replace("::server", "::spins"));
-    project.run("run --seed 0").has(13, &["exits with code 0"]);
-    project.run("shrink latest --out kept.json").has(13, &[]);
+    project.edit_config("::server", "::spins");
+    project.run("run --seed 0").has(exit::CRASH, &["exits with code 0"]);
+    project.run("shrink latest --out kept.json").exits(exit::CRASH);
     let kept = project.read("kept.json");
     assert!(kept.contains("spin_loops"), "{kept}");
-    project.run("replay latest --exact").has(13, &["as recorded"]);
+    project.run("replay latest --exact").has(exit::CRASH, &["as recorded"]);
     // The loop of another file would be in the middle of an instruction.
     let mut other: Value = serde_json::from_str(&kept).unwrap();
     let known = &mut other["cluster"]["spin_loops"][0];
-    (known["hash"], known["offset"]) = (json!("0"), json!(known["offset"].as_u64().unwrap() + 1));
+    known["hash"] = json!("0");
+    known["offset"] = json!(known["offset"].as_u64().unwrap() + 1);
     project.write("other.json", other.to_string());
-    project.run("replay other.json").has(13, &["exits with code 0"]);
+    project.run("replay other.json").has(exit::CRASH, &["exits with code 0"]);
 }

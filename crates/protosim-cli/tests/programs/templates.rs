@@ -1,28 +1,37 @@
-//! A store as its own model: templates, dumps and twins.
+//! The store workload: commands are drawn from templates, and dumps of the state are compared.
+//!
+//! After a stop, the store is compared with a *twin*: a fork of the run without that fault.
+//!
+//! The store is `log_store.py`, whose arguments plant bugs: it `miscounts` when it replays its log,
+//! is `lazy` about syncing, or `splits` its log into several files. With `follow`, it is a replica.
 
+use insta::assert_snapshot;
 use serde_json::{Value, json};
 
-use crate::{Done, Project};
+use crate::support::{Output, Project, exit};
 
 const TEMPLATES: &str = "templates.all = '''\n> set {id} 0\nadd {id} {1|2|3}\nset {id} {a|b}\n\
                          stamp {id}\nsync\n'''\ndump.value = 'get {id}'\nsettle = '10ms'";
 
-/// `log_store.py` with these mistakes. `machines` has further keys, and `workload` too.
+/// `log_store.py` with these mistakes. `machines` and `workload` are further keys of those tables.
 fn store(name: &str, mistakes: &str, machines: &str, workload: &str) -> Project {
     let file = format!(
         "[machines]\ndb.run = 'python3 -IS {{dir}}/store.py {mistakes}'\ndb.ready.port = 7000\n\
-         {machines}\n[workload]\ndriver = 'lines --port 7000'\nsequences = 10\n{TEMPLATES}\n{workload}"
+         {machines}\n[workload.store]\ndriver = 'lines --port 7000'\nsequences = 10\n\
+         {TEMPLATES}\n{workload}"
     );
     let project = Project::new(name, &file);
     project.write("store.py", include_str!("log_store.py"));
     project
 }
 
-/// Runs batches that are 100 ms apart. A power loss keeps nothing that was not synced.
-fn run(project: &Project, batches: &[&[&str]], steps: &[Value], backup: Option<&str>) -> Done {
+/// Runs batches that are 100 ms apart. A power loss keeps nothing that was not synced. `backup` is
+/// the time of a backup.
+fn run(project: &Project, batches: &[&[&str]], steps: &[Value], backup: Option<&str>) -> Output {
     let batch = |(slot, commands)| json!({"at": format!("{}ms", 100 * slot), "commands": commands});
     let batches: Vec<_> = batches.iter().enumerate().map(batch).collect();
-    let cluster = json!({"batches": batches, "keeps": "nothing", "backup": backup});
+    let store = json!({"batches": batches, "backup": backup});
+    let cluster = json!({"workloads": {"store": store}, "keeps": "nothing"});
     let scenario = json!({"format": 1, "cluster": cluster, "duration": "5s", "steps": steps});
     project.write("steps.json", scenario.to_string());
     project.run("run steps.json")
@@ -35,67 +44,74 @@ fn stop(fault: &str, at: &str) -> Value {
 /// Stamps have the time and a random number, so only a twin can know them.
 #[test]
 fn correct_store_passes_with_all_faults() {
-    let machines = "db.backup = 'cp all.log backup || : >backup; sync'\n\
-                    db.restore = 'cp backup all.log'\n\
-                    copy = { run = 'python3 -IS {dir}/store.py follow', ready.port = 7000 }";
-    let project = store("", "", machines, "servers = ['db', 'copy']");
+    let replica = "copy = { run = 'python3 -IS {dir}/store.py follow', ready.port = 7000 }";
+    let workload = "servers = ['db', 'copy']\nbackup = 'cp all.log backup || : >backup; sync'\n\
+                    restore = 'cp backup all.log'";
+    let project = store("", "", replica, workload);
     project
         .run("sweep --seeds 0..12 --jobs 2 -v --shrink-limit 0s")
-        .has(0, &["power-loss", "kill", "comparison"]);
+        .has(exit::OK, &["power-loss", "kill", "comparison"]);
 }
 
 #[test]
 fn difference_is_shrunk_to_its_arguments_and_named_by_its_path() {
     let project = store("", "miscounts", "", "");
-    let done = project.run("sweep --profile calm --jobs 1");
-    done.has(10, &["the dump differs at value/*", "add seq", " 2  -> ", "and 1 request"]);
-    done.has(10, &["before  2", "after   1"]);
-    store("masked", "miscounts", "", "mask = ['^value/']").run("run --seed 0").has(0, &["0 were"]);
+    let output = project.run("sweep --profile calm --jobs 1");
+    output
+        .has(exit::SAFETY, &["the dump differs at value/*", "add seq", " 2  -> ", "and 1 request"]);
+    output.has(exit::SAFETY, &["before  2", "after   1"]);
+    store("masked", "miscounts", "", "mask = ['^value/']")
+        .run("run --seed 0")
+        .has(exit::OK, &["0 were"]);
 }
 
 #[test]
 fn difference_that_each_restart_shows_is_not_blamed_on_a_power_loss() {
-    let done = run(
+    let output = run(
         &store("", "miscounts", "", ""),
         &[&["add seq000 2"]],
         &[stop("power-loss", "1s")],
         None,
     );
-    assert!(!done.has(10, &["same-after-restart"]).1.contains("durable"), "{}", done.1);
+    output.has(exit::SAFETY, &["same-after-restart"]).lacks("durable");
 }
 
 #[test]
 fn difference_leaves_out_what_a_power_loss_may_take() {
     let project = store("allowed", "miscounts lazy", "", "durable_after = 'sync'");
     let batches: &[&[&str]] = &[&["add seq000 2"], &["sync"], &["stamp seq000"]];
-    let done = run(&project, batches, &[stop("power-loss", "1s")], None);
-    assert!(!done.has(10, &["same-after-restart"]).1.contains("value/stamp"), "{}", done.1);
+    let output = run(&project, batches, &[stop("power-loss", "1s")], None);
+    output.has(exit::SAFETY, &["same-after-restart"]).lacks("value/stamp");
 }
 
 #[test]
 fn command_that_reaches_only_the_restarted_store_is_no_false_alarm() {
     // The power fails while the client connects, and its second SYN is answered.
-    let (project, crash) = (store("reconnected", "", "", ""), [stop("power-loss", "100010us")]);
-    let done = run(&project, &[&["set seq000 a"], &["stamp seq000"]], &crash, None);
-    done.has(0, &["a command whose outcome is unknown"]);
+    let project = store("reconnected", "", "", "");
+    let crash = [stop("power-loss", "100010us")];
+    let output = run(&project, &[&["set seq000 a"], &["stamp seq000"]], &crash, None);
+    output.has(exit::OK, &["a command whose outcome is unknown"]);
 }
 
 #[test]
 fn power_loss_may_take_only_what_the_promise_allows() {
     let batches: &[&[&str]] = &[&["set seq000 a"], &["sync"], &["set seq000 b", "set seq001 b"]];
-    let (crash, lost) =
-        ([stop("power-loss", "1s")], "after a power loss, an acknowledged command is lost");
-    run(&store("strict", "lazy", "", ""), batches, &crash, None).has(10, &["durable", lost]);
-    run(&store("kill", "lazy", "", ""), batches, &[stop("kill", "1s")], None).has(0, &[]);
-    run(&store("barrier", "lazy", "", "durable_after = 'sync'"), batches, &crash, None).has(0, &[]);
-    run(&store("young", "lazy", "", "durable_after = '850ms'"), batches, &crash, None).has(0, &[]);
+    let crash = [stop("power-loss", "1s")];
+    let lost = "after a power loss, an acknowledged command is lost";
+    run(&store("strict", "lazy", "", ""), batches, &crash, None)
+        .has(exit::SAFETY, &["durable", lost]);
+    run(&store("kill", "lazy", "", ""), batches, &[stop("kill", "1s")], None).exits(exit::OK);
+    run(&store("barrier", "lazy", "", "durable_after = 'sync'"), batches, &crash, None)
+        .exits(exit::OK);
+    run(&store("young", "lazy", "", "durable_after = '850ms'"), batches, &crash, None)
+        .exits(exit::OK);
     run(&store("old", "lazy", "", "durable_after = '750ms'"), batches, &crash, None)
-        .has(10, &[lost]);
+        .has(exit::SAFETY, &[lost]);
     let single = ["lost although later ones are not", "(a power loss)"];
-    run(&store("single", "lazy splits", "", ""), batches, &crash, None).has(10, &single);
+    run(&store("single", "lazy splits", "", ""), batches, &crash, None).has(exit::SAFETY, &single);
     let hole = "a command of seq000 is lost, although a later one of seq001 is not";
     run(&store("hole", "lazy splits", "", "durable_after = 'sync'"), batches, &crash, None)
-        .has(10, &[hole]);
+        .has(exit::SAFETY, &[hole]);
 }
 
 #[test]
@@ -104,8 +120,9 @@ fn power_loss_can_wait_for_a_reply_that_comes_before_a_sync() {
     let step = [json!({"on": on, "do": {"power-loss": {"node": "db"}}, "for": "10ms"})];
     let batches: &[&[&str]] = &[&["set seq000 a"]];
     run(&store("lazy", "lazy", "", ""), batches, &step, None)
-        .has(10, &["replies before /data/all.log"]);
-    run(&store("correct", "", "", ""), batches, &step, None).has(2, &["the trigger never fired"]);
+        .has(exit::SAFETY, &["replies before /data/all.log"]);
+    run(&store("correct", "", "", ""), batches, &step, None)
+        .has(exit::BAD_INPUT, &["the trigger never fired"]);
 }
 
 #[test]
@@ -114,18 +131,22 @@ fn replica_upgrade_and_backup_each_have_a_property() {
     let wrong = "python3 -IS {dir}/store.py miscounts";
     let copy = format!("copy = {{ run = '{wrong} follow', ready.port = 7000 }}");
     let replica = store("replica", "", &copy, "servers = ['db', 'copy']");
-    run(&replica, batches, &[], None).has(10, &["replicas-converge", "db    4", "copy  2"]);
+    run(&replica, batches, &[], None)
+        .has(exit::SAFETY, &["replicas-converge", "db    4", "copy  2"]);
     let upgrade = store("upgrade", "", &format!("db.upgrade = '{wrong}'"), "");
-    run(&upgrade, batches, &[stop("upgrade", "1s")], None).has(10, &["same-after-upgrade"]);
+    run(&upgrade, batches, &[stop("upgrade", "1s")], None)
+        .has(exit::SAFETY, &["same-after-upgrade"]);
 
     let backup = |name, then: &str| {
-        let keys = format!("db.backup = 'cp all.log b; {then}'\ndb.restore = 'cat b >all.log; :'");
-        run(&store(name, "", &keys, ""), batches, &[], Some("50ms"))
+        let keys = format!("backup = 'cp all.log b; {then}'\nrestore = 'cat b >all.log; :'");
+        run(&store(name, "", "", &keys), batches, &[], Some("50ms"))
     };
-    backup("synced", "sync").has(0, &[]);
-    backup("unsynced", ":").has(10, &["after the restore of a backup, an acknowledged command"]);
-    backup("edited", "sed -i s/2/7/ b; sync").has(10, &["same-after-restore"]);
-    backup("fails", "echo no room >&2; false").has(12, &["`backup` fails", "no room"]);
+    backup("synced", "sync").exits(exit::OK);
+    backup("unsynced", ":")
+        .has(exit::SAFETY, &["after the restore of a backup, an acknowledged command"]);
+    backup("edited", "sed -i s/2/7/ b; sync").has(exit::SAFETY, &["same-after-restore"]);
+    backup("fails", "echo no room >&2; false")
+        .has(exit::NO_PROGRESS, &["`backup` fails", "no room"]);
 }
 
 #[test]
@@ -135,16 +156,17 @@ fn templates_without_a_driver_are_commands_for_the_shell() {
         .write("ask", "exec 3<>/dev/tcp/$1/7000; shift; echo $* >&3; head -1 <&3 | grep -v error");
     let file = project.read("protosim.toml").replace("driver = 'lines --port 7000'", "");
     project.write("protosim.toml", file.replace("'get", "'bash {dir}/ask {server} get"));
-    let ask = |command| format!("bash {}/ask {{server}} {command}", project.0.display());
-    run(&project, &[&[&ask("add seq000 1"), &ask("no seq001")]], &[], None).has(0, &["(50 %)"]);
-    run(&project, &[&[&ask("add seq000 2")]], &[], None).has(10, &["differs at value/*"]);
+    let ask = |command| format!("bash {}/ask {{server}} {command}", project.directory.display());
+    run(&project, &[&[&ask("add seq000 1"), &ask("no seq001")]], &[], None)
+        .has(exit::OK, &["(50 %)"]);
+    run(&project, &[&[&ask("add seq000 2")]], &[], None).has(exit::SAFETY, &["differs at value/*"]);
 }
 
 #[test]
 fn client_has_operations_and_verdicts_of_its_own() {
     let project = Project::new(
         "",
-        "machines.db.run = 'sleep 1000'\n[workload]\nclient = 'sh {dir}/client'\n\
+        "machines.db.run = 'sleep 1000'\n[workload.store]\nclient = 'sh {dir}/client'\n\
          templates.bank = 'transfer {id} {1|2|500} {quietly|}'",
     );
     project.write(
@@ -154,33 +176,49 @@ fn client_has_operations_and_verdicts_of_its_own() {
            echo '{"outcome": "ok"}'; done"#,
     );
     let parts = ["FAIL  seed 0  no-overdraft", "balance is -400", "500 to db", "and 1 request"];
-    project.run("sweep --profile calm --jobs 1").has(10, &parts);
+    project.run("sweep --profile calm --jobs 1").has(exit::SAFETY, &parts);
 }
 
 #[test]
 fn run_in_which_all_commands_are_errors_has_a_caveat() {
-    run(&store("", "", "", ""), &[&["no seq000"]], &[], None).has(0, &["no command has succeeded"]);
+    run(&store("", "", "", ""), &[&["no seq000"]], &[], None)
+        .has(exit::OK, &["no command has succeeded"]);
 }
 
 #[test]
-fn mistakes_in_the_keys_have_a_place_and_a_remedy() {
-    for (keys, words) in [
-        ("templates.a = 'true {id}'", "nothing would be compared"),
-        ("templates.a = 'true {v}'\ndump.a = 'true'", "there is no domain `v`, in `true {v}`"),
-        ("templates.a = 'true {a|b'\ndump.a = 'true'", "never closed"),
-        ("templates.a = '{v}'\ndomains.v = 'a{v}'\ndump.a = 'true'", "refers to itself"),
-        ("templates.a = '> true'\ndump.a = 'true'", "belongs to no sequence"),
-        ("templates.a = ''\ndump.a = 'true'", "expected a command on each line"),
-        ("templates.a = 'a'\ndump.a = 'a'\nmodel = 'set'", "`model` has no effect"),
-        ("templates.a = 'a'\ndump.a = 'a'\ndriver = 'sqlite'", "with `templates`, use one of"),
-        ("command = 'true'\nmask = ['a']", "`mask` has no effect"),
-        ("command = 'true'\n[machines.b]\nrun = 'true'\nbackup = 'true'", "set both"),
-    ] {
-        let project = Project::new("", &format!("machines.a.run = 'sleep 9'\n[workload]\n{keys}"));
-        project.run("run --seed 0").has(2, &[words, "protosim.toml:"]);
-    }
+fn mistakes_in_the_keys_have_a_location_and_a_remedy() {
+    let mistakes = [
+        "templates.a = 'true {id}'",
+        "templates.a = 'true {v}'\ndump.a = 'true'",
+        "templates.a = 'true {a|b'\ndump.a = 'true'",
+        "templates.a = '{v}'\ndomains.v = 'a{v}'\ndump.a = 'true'",
+        "templates.a = '> true'\ndump.a = 'true'",
+        "templates.a = ''\ndump.a = 'true'",
+        "templates.a = 'a'\ndump.a = 'a'\ntype = 'set'",
+        "templates.a = 'a'\ndump.a = 'a'\ndriver = 'sqlite'",
+        "templates.a = 'a'\nclient = 'sh'\nmask = ['a']",
+        "templates.a = 'a'\ndump.a = 'a'\nbackup = 'true'",
+    ];
+    let prefix = "machines.a.run = 'sleep 9'\n[workload.store]";
+    assert_snapshot!(Project::empty("mistakes").config_errors(prefix, &mistakes));
+}
+
+#[test]
+fn batch_with_two_commands_of_one_sequence_is_refused() {
     let twice = run(&store("", "", "", ""), &[&["set seq000 a", "set seq000 b"]], &[], None);
-    twice.has(2, &["a batch has one command of a sequence"]);
+    twice.has(exit::BAD_INPUT, &["a batch has one command of a sequence"]);
+}
+
+#[test]
+fn report_of_a_pass() {
+    let output = run(&store("correct", "", "", ""), &[&["add seq000 2"]], &[], None);
+    assert_snapshot!(output.exits(exit::OK).redacted());
+}
+
+#[test]
+fn report_of_a_difference() {
+    let output = run(&store("wrong", "miscounts", "", ""), &[&["add seq000 2"]], &[], None);
+    assert_snapshot!(output.exits(exit::SAFETY).redacted());
 }
 
 #[test]
@@ -188,11 +226,13 @@ fn pass_says_what_it_has_not_compared() {
     let batches: &[&[&str]] = &[&["set seq000 a"]];
     let edited = |name, old, new| {
         let project = store(name, "", "", "");
-        project.write("protosim.toml", project.read("protosim.toml").replace(old, new));
+        project.edit_config(old, new);
         run(&project, batches, &[], None)
     };
-    edited("typo", "'get {id}'", "'no {id}'").has(0, &["no command of the dump has succeeded"]);
-    edited("no-stop", "[machines]", "faults = []\n[machines]").has(0, &["no dump was compared"]);
-    let slow = store("slow", "", "db.backup = 'sleep 2'\ndb.restore = 'true'", "");
-    run(&slow, batches, &[stop("kill", "1s")], Some("50ms")).has(0, &["has interrupted it"]);
+    edited("typo", "'get {id}'", "'no {id}'")
+        .has(exit::OK, &["no command of the dump has succeeded"]);
+    edited("no-stop", "[machines]", "faults.kinds = []\n[machines]")
+        .has(exit::OK, &["no dump was compared"]);
+    let slow = store("slow", "", "", "backup = 'sleep 2'\nrestore = 'true'");
+    run(&slow, batches, &[stop("kill", "1s")], Some("50ms")).has(exit::OK, &["has interrupted it"]);
 }

@@ -3,7 +3,7 @@
 use std::io::{BufRead as _, BufReader};
 use std::process::{Command, Stdio};
 
-use crate::Project;
+use crate::support::{CALM, Project, exit, guest_command};
 
 const ENDLESS_BOOT: &str = r#"
     recovery = "1h"
@@ -17,7 +17,7 @@ fn boot_shows_its_logs_and_its_progress_while_it_runs() {
     let project = Project::new("endless", ENDLESS_BOOT);
     let mut child = Command::new(env!("CARGO_BIN_EXE_protosim"))
         .args("run --seed 0 --profile calm --logs - --run-limit 60s".split(' '))
-        .current_dir(&project.0)
+        .current_dir(&project.directory)
         .stderr(Stdio::piped())
         .spawn()
         .unwrap();
@@ -33,15 +33,19 @@ fn boot_shows_its_logs_and_its_progress_while_it_runs() {
 
 #[test]
 fn run_limit_names_the_busiest_thread() {
-    let done = Project::new("endless", ENDLESS_BOOT).run("run --seed 0 --run-limit 2s");
-    assert!(done.1.contains("UNKNOWN") && done.1.contains("(`sh`) of /"), "{}", done.1);
+    let output = Project::new("endless", ENDLESS_BOOT).run("run --seed 0 --run-limit 2s");
+    assert!(
+        output.text.contains("UNKNOWN") && output.text.contains("(`sh`) of /"),
+        "{}",
+        output.text
+    );
 }
 
-/// Runs one of the programs below, which are ignored tests of this executable.
+/// A machine that runs [`guest`]. `program` says whether it spins before or after it is ready.
 fn project_with(program: &str) -> Project {
     let executable = std::env::current_exe().unwrap();
-    let (directory, executable) = (executable.parent().unwrap().display(), executable.display());
-    let run = format!("{executable} --ignored --exact watching::guest --nocapture");
+    let directory = executable.parent().unwrap().display();
+    let run = format!("{} --nocapture", guest_command("watching::guest"));
     let file = format!(
         "path = [\"{directory}\"]\n[machines.db]\nrun = \"{run}\"\nready.log = \"ready\"\n\
          environment.GUEST = \"{program}\"\n"
@@ -79,9 +83,10 @@ fn observed_run_starts_again_if_it_finds_a_spin_loop() {
     for program in ["spins-in-the-boot", "spins-in-the-run"] {
         let project = project_with(program);
         let run = |more| project.run(&format!("run --seed 0 --profile calm --format json{more}"));
-        let (plain, observed) = (run(""), run(" --logs target.log --trace steps"));
-        observed.has(0, &["starts again"]);
-        assert_eq!(plain.record()["trace_hash"].as_str().unwrap(), observed.record()["trace_hash"]);
+        let plain = run("");
+        let observed = run(" --logs target.log --trace steps");
+        observed.has(exit::OK, &["starts again"]);
+        assert_eq!(plain.trace_hash(), observed.trace_hash());
         assert_eq!(project.read("target.log").matches("waits").count(), 1);
     }
 }
@@ -89,23 +94,31 @@ fn observed_run_starts_again_if_it_finds_a_spin_loop() {
 #[test]
 fn failed_boot_says_what_was_not_simulated() {
     let file = "[machines.db]\nrun = \"pivot_root . .\"\nready.port = 1\n";
-    let done = Project::new("root", file).run("run --seed 0 --profile calm");
-    assert!(done.1.contains("in the boot") && done.1.contains("not simulated: "), "{}", done.1);
+    let output = Project::new("root", file).run(CALM);
+    assert!(
+        output.text.contains("in the boot") && output.text.contains("not simulated: "),
+        "{}",
+        output.text
+    );
 }
 
 #[test]
 fn sweep_of_one_seed_compares_it_with_another_process() {
     // Only the first process has made the directory of its sweep after its boot.
     let file = "[machines.db]\nrun = \"ls {dir}/target/protosim; exec sleep 1000\"\n";
-    let done =
+    let output =
         Project::new("differs", file).run("sweep --seeds 5..6 --profile calm --shrink-limit 0s");
-    assert!(done.0 != 0 && done.1.contains("(in another process): seed 5"), "{}", done.1);
+    assert!(
+        output.code != exit::OK && output.text.contains("(in another process): seed 5"),
+        "{}",
+        output.text
+    );
 }
 
 #[test]
 fn output_of_a_sweep_does_not_change_its_runs() {
     let project = Project::new("lists", "[machines.db]\nrun = \"ls {dir}; exec sleep 1000\"\n");
-    let before = project.run("hashes --seeds 5..6").1;
-    project.run("sweep --seeds 5..6 --out results/first").has(0, &[]);
-    assert_eq!(project.run("hashes --seeds 5..6").1, before);
+    let before = project.run("hashes --seeds 5..6").text;
+    project.run("sweep --seeds 5..6 --out results/first").exits(exit::OK);
+    assert_eq!(project.run("hashes --seeds 5..6").text, before);
 }
