@@ -50,7 +50,7 @@ PINNED = {"celery=5.3.6": ["kombu==5.3.7", "redis==5.0.8"], "bullmq=6.1.2": ["io
 Row = collections.namedtuple("Row", "bug test affected control symptom needs unless says",
                              defaults=[(), (), ""])
 HISTORY = "^linearizable"
-SQLITE = "^(strict serializable|forbidden-log|requests-answered|no-crash)"
+SQLITE = "^(strict serializable|no-forbidden-log|requests-answered|no-crash)"
 ROWS = {
     1: Row("Redis with Sentinel loses acknowledged writes, by design", "sentinel/protosim.toml",
            "redis-server=8.8.0", "redis-server=8.8.0 --set wait=2", HISTORY),
@@ -88,20 +88,21 @@ ROWS = {
             "systems/zookeeper/single.toml", "libzookeeper-java=3.8.0",
             "libzookeeper-java=3.8.0 --set rehearsal=yes", "^no-crash.*No snapshot found"),
     15: Row("APScheduler 1083: the scheduler stops", "queues/apscheduler.toml",
-            "apscheduler=3.11.0", None, "^stuck"),
-    16: Row("SAQ 162: no more jobs run", "queues/saq.toml", "saq=0.16.3", "saq=0.26.4", "^stuck"),
+            "apscheduler=3.11.0", None, "^jobs-complete"),
+    16: Row("SAQ 162: no more jobs run", "queues/saq.toml", "saq=0.16.3", "saq=0.26.4",
+            "^jobs-complete"),
     17: Row("Dramatiq 527: a delayed job never runs", "queues/dramatiq.toml", "dramatiq=1.14.0",
-            None, "^lost.*outage"),
+            None, "^no-lost-jobs.*outage"),
     18: Row("BullMQ 2466: a worker takes no more jobs", "queues/bullmq.toml", "bullmq=5.4.2",
-            "bullmq=6.9.0", "^stuck"),
+            "bullmq=6.9.0", "^jobs-complete"),
     19: Row("BullMQ 4585: a worker takes no more jobs", "queues/bullmq.toml", "bullmq=6.1.2",
-            "bullmq=6.9.0", "^stuck"),
-    20: Row("RQ 1553: a job is lost", "queues/rq.toml", "rq=1.12.0", None, "^lost",
+            "bullmq=6.9.0", "^jobs-complete"),
+    20: Row("RQ 1553: a job is lost", "queues/rq.toml", "rq=1.12.0", None, "^no-lost-jobs",
             says=r"Its state\s+(JobStatus.)?(queued|QUEUED)"),
     21: Row("RQ 2061: a healthy job is marked as failed", "queues/rq.toml", "rq=1.16.1",
-            "rq=2.0.0", "^misreported", says="stuck in intermediate queue"),
+            "rq=2.0.0", "^accurate-job-status", says="stuck in intermediate queue"),
     22: Row("Celery 8091: a worker takes no more jobs", "queues/celery.toml", "celery=5.3.6", None,
-            "^stuck"),
+            "^jobs-complete"),
     23: Row("Redis: with I/O threads, `appendfsync always` replies before it syncs",
             "stores/redis/protosim.toml", "redis-server=8.8.0",
             "redis-server=8.8.0 --set io_threads=1", r"^durable .after a power loss\)"),
@@ -265,7 +266,8 @@ def shrink(number, flags, seed, known):
         sys.exit(f"{shrunk} does not replay")
     size = re.search(r"Shrunk from .* to .* events, (\d+) faults? and (\d+) request", report)
     result = json.loads(shrunk.read_text())
-    commands = sum(len(batch["commands"]) for batch in result["cluster"].get("batches", []))
+    store = result["cluster"].get("workloads", {}).get("store", {})
+    commands = sum(len(batch["commands"]) for batch in store.get("batches", []))
     # The listings of jobs are requests too, but no part of the cause.
     jobs = sum("submit" in json.dumps(step) for step in result.get("steps", []))
     jobs += (result.get("workload") or {}).get("requests", 0)
