@@ -151,7 +151,7 @@ impl<P: Protocol> Test<P> {
 
     /// A client gives its request up after this time, as most clients do. The model then allows
     /// both: it took effect, or it never will. By default, clients never give up.
-    pub fn give_up_after(mut self, span: Span) -> Self {
+    pub fn request_timeout(mut self, span: Span) -> Self {
         self.rules.give_up = Some(span);
         self
     }

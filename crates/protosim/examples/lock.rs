@@ -340,7 +340,7 @@ mod tests {
     /// The history then allows both: the request took effect, or never will.
     #[test]
     fn clients_may_give_up() {
-        super::test(false).give_up_after(super::HOLD).seeds(0..100).run();
+        super::test(false).request_timeout(super::HOLD).seeds(0..100).run();
     }
 
     #[test]
