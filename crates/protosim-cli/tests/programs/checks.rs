@@ -34,7 +34,7 @@ fn check_is_retried_for_as_long_as_within_allows() {
     checked("soon", &format!("{late}\nwithin = '2m'")).run(CALM).exits(exit::OK);
     checked("slow", &format!("{late}\nwithin = '20s'"))
         .run(CALM)
-        .has(exit::NO_PROGRESS, &["after 20s", "not yet"]);
+        .has(exit::NO_PROGRESS, &["After 20s", "not yet"]);
 
     let always = "command = 'test ! -e dirty'\nholds = 'always'";
     checked("patient", &format!("{always}\nwithin = '5s'")).run(CALM).exits(exit::OK);

@@ -15,7 +15,8 @@ use crate::store::store;
 use crate::support::{Project, exit};
 
 fn load(project: &Project) -> Arc<Cluster> {
-    Cluster::load(&project.directory.join("protosim.toml"), Flags::default()).unwrap()
+    let path = project.directory.join("protosim.toml");
+    protosim_config::load(&path, protosim_workloads::REGISTRY, Flags::default()).unwrap()
 }
 
 fn calm(cluster: &Arc<Cluster>) -> Scenario {
