@@ -180,8 +180,9 @@ pub enum DeterminismWarning {
 /// This needs the [`Allocator`], x86-64 and memory protection keys. Otherwise it only logs the
 /// reason. The calling thread should then create the objects that all workers use often.
 ///
-/// From now on, that thread and all workers allocate in shared memory. So unsafe code that forks must
-/// follow POSIX strictly: the child may not allocate, free or change heap objects before `exec`.
+/// From now on, that thread and all workers allocate in shared memory. So unsafe code that forks
+/// must follow POSIX strictly: the child may not allocate, free or change heap objects before
+/// `exec`.
 pub fn enable_migration() {
     native::migration::enable();
 }

@@ -85,6 +85,7 @@ impl Host {
                 "their memory is in sparse files of many terabytes, which need `ulimit -f unlimited`",
             ));
         }
+
         let mut executable = memory_file("protosim-stub")?;
         executable.write_all(STUB)?;
         let host = Self {
@@ -130,6 +131,7 @@ impl Host {
             debug!("the boot cache is off for this command");
             return boot();
         };
+
         if self.options.coverage.is_some() {
             debug!("the boot cache is off: coverage needs the programs to really run");
             return boot();
@@ -234,8 +236,9 @@ impl Host {
     }
 }
 
-/// Whether the kernel runs on another kind of CPU than this process, or has filters for system calls
-/// that this process cannot ask about. Emulators of single programs hide only the obvious signs.
+/// Whether the kernel runs on another kind of CPU than this process, or has filters for system
+/// calls that this process cannot ask about. Emulators of single programs hide only the obvious
+/// signs.
 fn is_emulated() -> bool {
     // Older kernels lack this file.
     if let Ok(real_cpu) = std::fs::read_to_string("/proc/sys/kernel/arch")

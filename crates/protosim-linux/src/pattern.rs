@@ -72,6 +72,7 @@ impl FromStr for Pattern {
             let lines = parse_lines(lines).ok_or_else(error)?;
             return Ok(Self::Source(path.to_owned(), lines));
         }
+
         if is_source_file(text) {
             return Ok(Self::Source(text.to_owned(), Self::ALL_LINES));
         }

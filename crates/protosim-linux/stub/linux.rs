@@ -30,8 +30,8 @@ pub(crate) const PR_SET_NO_NEW_PRIVS: u64 = 38;
 pub(crate) const SECCOMP_SET_MODE_FILTER: u64 = 1;
 pub(crate) const SECCOMP_FILTER_FLAG_SPEC_ALLOW: u64 = 4;
 
-/// Bit sets of clock IDs: `CLOCK_REALTIME` and its coarse variant; `CLOCK_MONOTONIC`, its coarse and
-/// raw variants, and `CLOCK_BOOTTIME`.
+/// Bit sets of clock IDs: `CLOCK_REALTIME` and its coarse variant; `CLOCK_MONOTONIC`, its coarse
+/// and raw variants, and `CLOCK_BOOTTIME`.
 pub(crate) const REALTIME_CLOCKS: u32 = 1 << 0 | 1 << 5;
 pub(crate) const MONOTONIC_CLOCKS: u32 = 1 << 1 | 1 << 6 | 1 << 4 | 1 << 7;
 

@@ -22,10 +22,12 @@ fn add(address: u64, length: u64) -> Option<()> {
     if address < LOWEST_ADDRESS || length > DATA_HALF as u64 - at {
         return None;
     }
+
     // SAFETY: the target is within the mailbox's data, to which no reference points.
     if !unsafe { arch::copy(mailbox.data(at, length)? as u64, address, length) } {
         return None;
     }
+
     mailbox::store(slot, &[at, address, length]);
     mailbox.prefetch_count.set(count as u64 + 1);
     Some(())
@@ -50,12 +52,14 @@ pub(crate) fn instruction(address: u64) {
     mailbox::store(&mailbox().instruction, &words::<2>(address));
 }
 
-/// Prefetches for a guest that has just stopped: the buffers of its syscall, or else its instruction.
+/// Prefetches for a guest that has just stopped: the buffers of its syscall, or else its
+/// instruction.
 pub(crate) fn collect(signal: i32, registers: &[u64]) {
     mailbox().prefetch_count.set(0);
     if signal != SIGSYS {
         return instruction(registers[arch::PC]);
     }
+
     // SAFETY: the simulator maps the table before a guest runs, and until then no number is in its
     // bounds. Any bits are valid in it, and the guest is stopped.
     let row = |number: usize| unsafe { (*(PREFETCH_TABLE as *const PrefetchTable))[number] };
@@ -63,6 +67,7 @@ pub(crate) fn collect(signal: i32, registers: &[u64]) {
     if number >= size_of::<PrefetchTable>() / size_of::<[[u16; 2]; 6]>() {
         return;
     }
+
     let args = arch::ARGUMENTS.map(|index| registers[index]);
     for (index, [rule, size]) in row(number).into_iter().enumerate() {
         let address = args[index];

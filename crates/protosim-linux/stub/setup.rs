@@ -67,7 +67,8 @@ pub(crate) extern "C" fn start() -> ! {
         syscall(sys::PRCTL, [PR_SET_NAME, c"protosim-guest".as_ptr() as u64]);
         syscall(sys::CLOSE_RANGE, [CODE_FD + 1, u32::MAX.into()]);
         syscall(sys::SETRLIMIT, [RLIMIT_CORE, [0u64; 2].as_ptr() as u64]);
-        // The first stack and the vDSO of Linux have random addresses, and the latter the real time.
+        // The first stack and the vDSO of Linux have random addresses, and the latter the real
+        // time.
         syscall(sys::MUNMAP, [0, STUB]);
         syscall(sys::MUNMAP, [end, arch::USER_SPACE_END - end]);
     }
@@ -167,6 +168,7 @@ fn install_filter() {
         [TRAP; 3],
     ];
     let program = [filter.as_flattened().len() as u64, filter.as_ptr() as u64];
+
     // The flag keeps Linux from slowing the process down with mitigations meant for sandboxes.
     let args = [SECCOMP_SET_MODE_FILTER, SECCOMP_FILTER_FLAG_SPEC_ALLOW, program.as_ptr() as u64];
     // SAFETY: `program` has the layout of `sock_fprog`, and Linux only reads it.

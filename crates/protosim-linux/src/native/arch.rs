@@ -32,7 +32,8 @@ impl CpuFeatures {
     }
 }
 
-/// What an instruction does. Offsets outside the code assume that the file is laid out as in memory.
+/// What an instruction does. Offsets outside the code assume that the file is laid out as in
+/// memory.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) enum Effect {
     /// It uses memory that may be outside its stack.

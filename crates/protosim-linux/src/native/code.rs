@@ -3,8 +3,9 @@
 //! Processes map these copies instead of the originals. A private mapping shows later changes
 //! of its file, so one write sets a breakpoint in all processes and snapshots of a host.
 //!
-//! A *module* is the copy of one program. All modules are in one sparse file, [`STRIDE`] bytes apart,
-//! and a *position* is an offset in that file. Unlike an address, it is the same in all processes.
+//! A *module* is the copy of one program. All modules are in one sparse file, [`STRIDE`] bytes
+//! apart, and a *position* is an offset in that file. Unlike an address, it is the same in all
+//! processes.
 
 use std::collections::BTreeMap;
 use std::fs::File;
@@ -88,12 +89,14 @@ impl Code {
         if module.checks_itself {
             self.warn(DeterminismWarning::ChecksItself(name.clone()));
         }
+
         if let Some(coverage) = &self.coverage {
             coverage.visits.watch(&mut module);
         }
         module.program.release();
         self.modules.all.push(module);
         self.starts.insert(name, start);
+
         // Known spin loops may belong to the new program.
         self.armed = 0;
         Ok(())
@@ -134,6 +137,7 @@ impl Code {
                 self.modules.module(first).program.describe(offsets)
             }
         };
+
         // Reading debug information is costly, so adjacent frames of one module share it.
         let parts =
             stack.chunk_by(|one, next| module(one).is_some() && module(one) == module(next));

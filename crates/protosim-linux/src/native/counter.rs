@@ -83,6 +83,7 @@ pub(crate) fn without<T>(work: impl FnOnce() -> T) -> T {
     if migration::is_migrating() {
         return work();
     }
+
     if PREVIOUS_HANDLER.get().is_some_and(Option::is_some) && COUNTER.get() == Counter::Needed {
         COUNTER.set(Counter::Unneeded);
     }

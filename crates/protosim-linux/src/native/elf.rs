@@ -1,7 +1,7 @@
 //! Reads ELF files: where their code is, where their functions begin, and what they import.
 //!
-//! Patches, breakpoints and stack traces all rest on this. A guest can execute any file, so malformed
-//! tables give empty results instead of errors.
+//! Patches, breakpoints and stack traces all rest on this. A guest can execute any file, so
+//! malformed tables give empty results instead of errors.
 
 use std::ops::Range;
 
@@ -119,6 +119,7 @@ impl<'a> Elf<'a> {
         let mut all: Vec<_> = symbols
             .map(|symbol| (symbol.address(), symbol.size(), symbol.name().unwrap_or("")))
             .collect();
+
         // Of several names, the public one has the fewest underscores.
         all.sort_by_key(|(.., name)| name.starts_with('_'));
 
@@ -133,6 +134,7 @@ impl<'a> Elf<'a> {
                 all.extend(entry.map(|entry| (entry.initial_address(), entry.len(), "")));
             }
         }
+
         let in_file =
             |(address, size, name)| Some((self.clip((self.offset_of(address)?, size)), name));
         all.into_iter().filter_map(in_file).collect()
@@ -157,6 +159,7 @@ impl<'a> Elf<'a> {
         let is_entry = |at: u64| {
             tables.iter().flatten().any(|table| at.wrapping_sub(table.address()) < table.size())
         };
+
         let symbols = self.file.dynamic_symbol_table();
         let import = |(address, relocation): (u64, object::Relocation)| {
             let import = match relocation.target() {
@@ -167,6 +170,7 @@ impl<'a> Elf<'a> {
             };
             Some((address.wrapping_add(shift), import))
         };
+
         let relocations = self.file.dynamic_relocations().into_iter().flatten();
         relocations.filter(|(address, _)| is_entry(*address)).filter_map(import).collect()
     }

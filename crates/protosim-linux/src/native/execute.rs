@@ -196,6 +196,7 @@ impl<'a> Thread<'a> {
             let repetition = if is_generated { Repetition::Any } else { Repetition::All };
             stepping = Stepping::Searching(CycleFinder::new(QUICK_SEARCH_STEPS, repetition));
         }
+
         loop {
             let stop = match (breakpoint.take(), &stepping) {
                 (Some(position), _) => self.step_over(position)?,
@@ -448,7 +449,8 @@ impl<'a> Thread<'a> {
     fn exchange(&mut self) -> Result<Stop, Failure> {
         let Self { stub, registers, turn, watchdog, .. } = self;
         stub.push(operation::RESUME, [])?;
-        // The guest computes the time from the final readings and the number of reads that are left.
+        // The guest computes the time from the final readings and the number of reads that are
+        // left.
         let mut last = turn.clocks;
         last.advance(u64::from(turn.clock_reads) * CLOCK_READ);
         let mailbox = stub.mailbox();

@@ -3,8 +3,8 @@
 //! A location such as `WAL.Save` may match several instructions. Each is given by its *position* in
 //! the file of all patched programs, and each such program is a *module*.
 //!
-//! A thread's turn sets the breakpoints that it needs. They stay until a turn that does not want them
-//! hits them. So machines and forks with different locations can take turns on the same code.
+//! A thread's turn sets the breakpoints that it needs. They stay until a turn that does not want
+//! them hits them. So machines and forks with different locations can take turns on the same code.
 
 use std::collections::BTreeMap;
 

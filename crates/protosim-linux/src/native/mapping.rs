@@ -1,8 +1,8 @@
 //! Applies the simulated kernel's `mmap`, `munmap`, `mprotect` and `mremap` to a real process.
 //!
 //! The kernel has chosen all addresses already, and the calls are only queued in the stub. An
-//! executable mapping of a file gets the patched copy of that file instead. A *position* is an offset
-//! in the file that holds these copies.
+//! executable mapping of a file gets the patched copy of that file instead. A *position* is an
+//! offset in the file that holds these copies.
 
 use std::io;
 use std::ops::Range;
@@ -176,6 +176,7 @@ fn note_protection(
         }
         stub.code_map.remove(range);
     }
+
     let generated = stub.code_map.protect(range, protection);
     for part in &generated {
         mprotect(stub, part, CodeMap::guarded(protection))?;

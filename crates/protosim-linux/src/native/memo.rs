@@ -7,7 +7,8 @@
 //! The kernel always runs, and no caller has to say which runs begin alike. Any difference in a
 //! scenario, a setting or a file that matters to a program shows as another request.
 //!
-//! The backlog of a whole boot would be too large. So a boot that leaves its [`Archive`] starts again.
+//! The backlog of a whole boot would be too large. So a boot that leaves its [`Archive`] starts
+//! again.
 
 mod archive;
 mod platform;

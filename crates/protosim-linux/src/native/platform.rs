@@ -1,8 +1,9 @@
-//! The real processes of one machine. They implement [`Platform`], through which the simulated kernel
-//! runs threads and accesses their memory.
+//! The real processes of one machine. They implement [`Platform`], through which the simulated
+//! kernel runs threads and accesses their memory.
 //!
 //! Each address space, or *space*, lives in a [`Stub`]. Changes are queued until a reply is needed,
-//! so most methods cannot fail. The first failure is kept instead, and ends the next turn of a thread.
+//! so most methods cannot fail. The first failure is kept instead, and ends the next turn of a
+//! thread.
 
 mod image;
 
@@ -152,10 +153,12 @@ impl Processes {
             self.flush();
             self.current = Some(space);
         }
+
         self.or_fail(self.shared.swap_in().map(drop));
         if self.failure.is_some() {
             return None;
         }
+
         let stub = self.spaces.get_mut(&space).expect("the kernel uses only its own spaces");
         let attempt = || {
             // Copy on write: another space or a snapshot still needs the process as it is.
@@ -165,6 +168,7 @@ impl Processes {
             }
             work(&mut stub.borrow_mut())
         };
+
         match attempt() {
             Ok(result) => Some(result),
             Err(failure) => {

@@ -132,6 +132,7 @@ impl Program {
             });
             return found.map(|function| (function, function.entry)).collect();
         }
+
         let lines = self.lines();
         let wanted: Vec<_> = lines.files.iter().map(|path| pattern.lines_of(path)).collect();
         if wanted.iter().all(Option::is_none) {
@@ -170,6 +171,7 @@ impl Program {
                 inner.map(|function| function.range.start + offset).collect()
             }
         };
+
         // After a rebuild, an offset may point into the middle of an instruction.
         let snap = |at| sites::next_instruction(self.bytes(), &self.function_at(at)?.range, at);
         offsets.into_iter().filter_map(snap).collect()

@@ -54,7 +54,8 @@ impl SharedMemory {
         Rc::clone(&self.file)
     }
 
-    /// An independent copy. It costs nothing if this memory is swapped out, and is invalid after an error.
+    /// An independent copy. It costs nothing if this memory is swapped out, and is invalid after an
+    /// error.
     pub(super) fn fork(&self) -> (Self, io::Result<()>) {
         let result = if self.swap.borrow().is_none() { self.file.swap_out() } else { Ok(()) };
         (Self { file: Rc::clone(&self.file), swap: Rc::new(Swap::clone(&self.swap)) }, result)

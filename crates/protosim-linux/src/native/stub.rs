@@ -73,11 +73,13 @@ impl Stub {
         executable: &File,
     ) -> Result<Self, Error> {
         let slot = pool.slot().map_err(io::Error::from)?;
-        // The stub has no arguments. It finds its three files as standard streams, its mailbox at the
-        // position of the first one, and the ID of its parent in that mailbox.
+
+        // The stub has no arguments. It finds its three files as standard streams, its mailbox at
+        // the position of the first one, and the ID of its parent in that mailbox.
         slot.mailbox().result.set(std::process::id().into());
         slot.mailbox().ticket.set(FIRST_TICKET.into());
         (&pool.mailboxes).seek(io::SeekFrom::Start(slot.offset))?;
+
         // Its own process group also keeps the terminal's Ctrl-C away from it.
         let child = Command::new(format!("/proc/self/fd/{}", executable.as_raw_fd()))
             .arg0("protosim-stub")
@@ -94,6 +96,7 @@ impl Stub {
         if let Some(errno) = stub.errno() {
             return Err(Error::NoSeccomp(io::Error::from_raw_os_error(errno)));
         }
+
         if stub.pool.is_in_arena {
             migration::admit(&mut stub)?;
         }
@@ -257,6 +260,7 @@ impl Stub {
         for (words, request) in mailbox.requests.iter().zip(&self.requests) {
             mailbox::store(words, request);
         }
+
         mailbox.request_count.set(self.requests.len() as u64);
         mailbox.ticket.set(self.ticket.into());
         if self.reserved_range.is_some() {
@@ -337,6 +341,7 @@ impl Stub {
                 return Ok(());
             }
         };
+
         // The exact figure is costly, and rarely needed.
         if resident <= limit {
             return Ok(());

@@ -1,10 +1,11 @@
-//! A *survey* finds the instructions at which threads share memory, by sampling their accesses. Later
-//! runs preempt threads there, to provoke race conditions.
+//! A *survey* finds the instructions at which threads share memory, by sampling their accesses.
+//! Later runs preempt threads there, to provoke race conditions.
 //!
-//! At first, breakpoints cover all functions. A function that runs is decoded, and keeps them only at
-//! its *candidates*: its uses of memory and of locks. Each of those records one visit, and is armed
-//! again a few times when another thread runs. The idea of sampling by code, which gives rare
-//! instructions the same attention as hot ones, is from `DataCollider` (Erickson et al., OSDI 2010).
+//! At first, breakpoints cover all functions. A function that runs is decoded, and keeps them only
+//! at its *candidates*: its uses of memory and of locks. Each of those records one visit, and is
+//! armed again a few times when another thread runs. The idea of sampling by code, which gives rare
+//! instructions the same attention as hot ones, is from `DataCollider` (Erickson et al., OSDI
+//! 2010).
 //!
 //! A *module* is a patched program, and a *position* identifies an instruction among all modules.
 
@@ -125,6 +126,7 @@ impl Surveyor {
         if !thread.has_siblings && thread.shared.is_empty() && self.focus.is_empty() {
             return;
         }
+
         for (_, positions) in map.copies(&(0..u64::MAX)) {
             let module = modules.module_mut(positions.start);
             let surveyed =
@@ -175,6 +177,7 @@ impl Surveyor {
         if is_new {
             self.discover(position, modules);
         }
+
         if !modules.take(position, Purpose::Sample) {
             return is_new;
         }
@@ -208,6 +211,7 @@ impl Surveyor {
                 found.retain(|(_, kind)| *kind != Kind::Call);
             }
         }
+
         for (offset, kind) in found {
             let candidate = Candidate {
                 kind,
@@ -234,6 +238,7 @@ impl Surveyor {
         if !candidate.machines.contains(&thread.machine) {
             candidate.machines.push(thread.machine);
         }
+
         let (module, offset) = modules.at(position);
         let access = match candidate.kind {
             Kind::Call if self.modules[&(position - offset)].origin == Origin::Interpreter => {
@@ -251,6 +256,7 @@ impl Surveyor {
                     .map(|access| (access.range.start, access.writes))
             }
         };
+
         let Some((address, writes)) = access else { return false };
         let is_ordinary = candidate.kind == Kind::Access;
         let (process, address, sharing) = match thread.shared_offset(address) {
@@ -260,6 +266,7 @@ impl Surveyor {
             None if is_ordinary => (Some(thread.pid), address, Sharing::Possible),
             None => (Some(thread.pid), address, Sharing::Intended),
         };
+
         candidate.sharing = candidate.sharing.max(sharing);
         let thread_id =
             if candidate.is_go { sites::goroutine(registers) } else { thread.tid.into() };
@@ -288,6 +295,7 @@ impl Surveyor {
         let mut starts: Vec<u64> = covered.map(|(start, _)| *start).collect();
         starts.sort_by_key(|start| modules.module(*start).program.hash);
         let mut sites = Vec::new();
+
         for start in starts {
             let module = modules.module_mut(start);
             let program = Arc::clone(&module.program);

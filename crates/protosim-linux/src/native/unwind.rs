@@ -36,6 +36,7 @@ pub(super) fn walk(
         [Registers::PC, Registers::SP, Registers::FP].map(|index| registers.0[index]);
     let mut next = Some(Frame { pc, sp, fp, link: arch::link(registers) });
     let mut stack = Vec::new();
+
     while let Some(frame) = next
         && frame.pc != 0
         && stack.len() < FRAMES_MAX
@@ -63,16 +64,19 @@ fn unwind(
     section.set_vendor(arch::DWARF_VENDOR);
     let mut context = gimli::UnwindContext::new();
     let row = entry.unwind_info_for_address(&section, &bases, &mut context, address).ok()?;
+
     // The canonical frame address is the caller's stack pointer.
     let sp = match *row.cfa() {
         CfaRule::RegisterAndOffset { register: SP, offset } => frame.sp.wrapping_add_signed(offset),
         CfaRule::RegisterAndOffset { register: FP, offset } => frame.fp.wrapping_add_signed(offset),
         _ => return None,
     };
+
     let mut saved = |register| match row.register(register) {
         RegisterRule::Offset(offset) => read(sp.wrapping_add_signed(offset)),
         _ => None,
     };
+
     Some(Frame {
         pc: saved(RA).unwrap_or(frame.link),
         link: 0,

@@ -1,7 +1,7 @@
 //! Collects code coverage. Each function and line has a breakpoint until its first *visit*.
 //!
-//! All workers of a sweep record the offsets of their visits here. The report then maps them back to
-//! functions and source files, and leaves out code that is not the user's.
+//! All workers of a sweep record the offsets of their visits here. The report then maps them back
+//! to functions and source files, and leaves out code that is not the user's.
 
 #![expect(clippy::disallowed_types, reason = "the hosts of a sweep share their coverage")]
 
@@ -45,6 +45,7 @@ impl Visits {
         let program = Arc::clone(&self.lock().entry(module.program.hash).or_insert(new).program);
         let lines = program.lines();
         let origins: Vec<_> = lines.files.iter().map(|path| Origin::of_source(path)).collect();
+
         for function in watched(&program) {
             let rows = lines.within(&function.range).iter();
             let offsets =
@@ -127,10 +128,12 @@ impl Visited {
         let found = patterns.iter().flat_map(|pattern| program.find(pattern));
         let found: BTreeSet<_> = found.map(|(function, _)| function.range.start).collect();
         let origins: Vec<_> = lines.files.iter().map(|path| Origin::of_source(path)).collect();
+
         // Code without lines among code with lines was built by someone else.
         let unknown = if origins.contains(&Origin::Own) { Origin::Library } else { Origin::Own };
         let mut sources = self.sources(lines);
         let mut functions = BTreeMap::<String, FunctionCoverage>::new();
+
         for function in watched(program) {
             let rows = lines.within(&function.range);
             let origin = rows.first().map_or(unknown, |row| origins[row.file]);
@@ -151,6 +154,7 @@ impl Visited {
             source.is_wanted = true;
             coverage.has_run |= source.has_run_any_line(function, rows);
         }
+
         let mut files = BTreeMap::new();
         for ((path, source), origin) in lines.files.iter().zip(sources).zip(origins) {
             let is_wanted = source.is_wanted

@@ -517,6 +517,7 @@ impl Context {
         if base != WORKER_BASE {
             return;
         }
+
         // The fault is in the handover itself, so there is no worker that could move.
         if setup::is_on_signal_stack(self.registers[SP]) {
             crate::exit(1);
@@ -526,6 +527,7 @@ impl Context {
         if info.signal == SIGSYS {
             self.registers[PC] -= SYSCALL_LENGTH;
         }
+
         let (vectors, size) = self.vectors();
         // SAFETY: these are the worker's registers, and the frames of this handler own nothing.
         unsafe { forward_fault(&self.registers, vectors, size) }
@@ -550,6 +552,7 @@ impl Context {
             }
             _ => return false,
         }
+
         clock.reads_left.set(left);
         let cycles = 2 * (clock.last_monotonic.get() - left * CLOCK_READ);
         self.registers[RAX] = cycles & u64::from(u32::MAX);

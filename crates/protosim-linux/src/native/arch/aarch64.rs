@@ -72,17 +72,20 @@ pub(crate) fn check_host() -> Result<(), Error> {
     if auxiliary(libc::AT_PAGESZ) != PAGE {
         return unsuitable("its pages do not have 4 KiB. Use another kernel, or a virtual machine");
     }
+
     // This points into the first stack, which is at the top of the address space.
     if auxiliary(libc::AT_RANDOM) >> 47 != 1 {
         return unsuitable(
             "its addresses do not have 48 bits. Use another kernel, or a virtual machine",
         );
     }
+
     if !features().missing.is_empty() {
         return unsuitable(
             "its CPU lacks the atomic instructions of ARMv8.1, or the cryptographic ones",
         );
     }
+
     // A breakpoint that is set at one address would not show at the others.
     if caches & PHYSICAL_INDEX != PHYSICAL_INDEX {
         return unsuitable(

@@ -37,12 +37,14 @@ impl<'a> Thread<'a> {
             Some(position) => self.step_over(position)?,
             None => self.step()?,
         };
+
         if stop.is_step() && !arch::can_step(&instruction) {
             arch::hide_step(self.stub, self.registers)?;
         }
         if stop.is_step() {
             return Ok(None);
         }
+
         if arch::is_protection_fault(&stop) && self.emulate(&stop) {
             return Ok(None);
         }

@@ -4,9 +4,9 @@
 //! and of itself, so one comparison finds both a change of the boot and damage to the file. Either
 //! one only costs time.
 //!
-//! An entry has 16 bytes of hash, 4 bytes of size, and its contents. Between the replies are *blobs*,
-//! which hold memory and are read by offset. A recording goes to a locked *draft*, and is published
-//! by a rename.
+//! An entry has 16 bytes of hash, 4 bytes of size, and its contents. Between the replies are
+//! *blobs*, which hold memory and are read by offset. A recording goes to a locked *draft*, and is
+//! published by a rename.
 
 use std::fmt::Display;
 use std::fs::{self, DirBuilder, File};
@@ -235,6 +235,7 @@ impl Recording {
             }
             other => other?,
         }
+
         // The last owner of the lock may have published the file meanwhile.
         if file.metadata()?.ino() != fs::metadata(draft)?.ino() {
             return Err(io::Error::other("another worker has just recorded it"));

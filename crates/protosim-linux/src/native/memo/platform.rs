@@ -1,9 +1,10 @@
 //! A platform that executes only what its host does not remember.
 //!
 //! It sits between the simulated kernel and the real [`Processes`]. Their *state* is a hash of all
-//! requests so far. While the [`Memo`] knows the replies, requests only join a *backlog*. At the first
-//! unknown one, the processes *catch up*: they execute the backlog from their latest checkpoint on.
-//! During the *playback* of a cached boot, there are neither processes nor a backlog.
+//! requests so far. While the [`Memo`] knows the replies, requests only join a *backlog*. At the
+//! first unknown one, the processes *catch up*: they execute the backlog from their latest
+//! checkpoint on. During the *playback* of a cached boot, there are neither processes nor a
+//! backlog.
 
 use std::cell::RefCell;
 use std::hash::Hash;
@@ -136,6 +137,7 @@ impl Memoized {
         {
             return Some(reply);
         }
+
         if self.is_playback() {
             return None;
         }
@@ -172,6 +174,7 @@ impl Memoized {
             self.catch_up();
             return read(&mut self.processes, bytes);
         }
+
         let reply = self.ask((source, bytes.len()), |processes| {
             read(processes, bytes);
             bytes.to_vec()
@@ -302,6 +305,7 @@ impl Platform for Memoized {
         if !self.remembers() || turn.surveyed.is_some() {
             return self.directly().run(space, registers, turn);
         }
+
         // Each host has its own numbers for code locations.
         let host = (!turn.tripwires.is_empty()).then(|| self.memo.borrow().host);
         let before = *registers;
@@ -321,6 +325,7 @@ impl Platform for Memoized {
             );
             return trap;
         }
+
         if self.is_playback() {
             return Trap::Failed(Failure::Diverged);
         }

@@ -1,8 +1,8 @@
 //! Saves the real processes of a machine in the boot cache, and restores them in a later command.
 //!
 //! This is what CRIU does, but a stub has no state other than its memory and its vector registers.
-//! An [`Image`] describes the mappings. The pages that a process has changed are *blobs* in the cache
-//! file, the [`Archive`]. Patched programs, or *modules*, are built again from their files.
+//! An [`Image`] describes the mappings. The pages that a process has changed are *blobs* in the
+//! cache file, the [`Archive`]. Patched programs, or *modules*, are built again from their files.
 
 use std::collections::BTreeSet;
 use std::fs::{self, File};
@@ -91,6 +91,7 @@ impl Processes {
     ) -> io::Result<Image> {
         let files: BTreeSet<_> = files.flat_map(fs::canonicalize).collect();
         let mut shared = Vec::new();
+
         for part in self.used_shared(0..SHARED_SIZE) {
             for start in part.clone().step_by(CHUNK as usize) {
                 let mut bytes = vec![0; CHUNK.min(part.end - start) as usize];
@@ -124,6 +125,7 @@ impl Processes {
         for chunk in image.shared {
             self.write_shared(chunk.start, &archive.blob(chunk.contents)?);
         }
+
         let code = Rc::clone(&self.code);
         let files = Rc::clone(&self.files);
         for module in &image.modules {
@@ -140,6 +142,7 @@ impl Processes {
                 code.borrow_mut().copy(name, offset..offset + length, || files.borrow().map(name));
             copy.map_err(refused("copy the code of a program"))
         };
+
         for (space, Process { mappings, code_map, vectors }) in image.spaces {
             self.spaces.insert(Space(space), Rc::clone(&self.empty));
             self.modify(Space(space), |stub| {
@@ -157,6 +160,7 @@ impl Processes {
                 stub.set_vectors(&read(archive, vectors)?)
             });
         }
+
         self.flush();
         match &self.failure {
             Some(failure) => Err(io::Error::other(failure.clone())),
@@ -222,6 +226,7 @@ impl Mapping {
             }
             other => return Err(io::Error::other(format!("unknown mapping {other:?}"))),
         };
+
         Ok(Self {
             range: mapping::addresses(map),
             protection,
@@ -242,6 +247,7 @@ impl Mapping {
         if self.length() > MAPPING_MAX {
             return Err(io::Error::other("a mapping is too large to search for changed pages"));
         }
+
         let mut entries = vec![[0; ENTRY_SIZE]; (self.length() / PAGE) as usize];
         let first_entry = self.range.start / PAGE * ENTRY_SIZE as u64;
         pagemap.read_exact_at(entries.as_flattened_mut(), first_entry)?;
@@ -283,6 +289,7 @@ impl Mapping {
                 [start, length, protection.into(), flags, fd, self.offset],
             )
         };
+
         match self.source {
             Source::Zeros => map(ZEROS, 0),
             Source::Code => map(PRIVATE, CODE_FD),
@@ -291,6 +298,7 @@ impl Mapping {
                 mapping::map_file(stub, &self.range, protection, path, self.offset)
             }
         }?;
+
         for chunk in self.private {
             stub.write(chunk.start, &read(archive, chunk.contents)?)?;
         }

@@ -73,7 +73,8 @@ impl<'a> Table<'a> {
 
     fn parse(bytes: &'a [u8]) -> Option<Self> {
         let count = number(bytes, 8, 1).filter(|count| (PROBES..bytes.len()).contains(count))?;
-        // From Go 1.16 on, the header lists the offsets of five parts, starting at the word `first`.
+        // From Go 1.16 on, the header lists the offsets of five parts, starting at the word
+        // `first`.
         let (version, first) = match bytes[0] {
             0xfb => {
                 let index = &bytes[16..];
@@ -95,6 +96,7 @@ impl<'a> Table<'a> {
             0xf0 | 0xf1 => (Version::Go1_18, 4),
             _ => return None,
         };
+
         let part = |word: usize| bytes.get(number(bytes, 8, first + word)?..);
         let [names, files, paths, values, index] =
             [part(0)?, part(1)?, part(2)?, part(3)?, part(4)?];
@@ -129,7 +131,8 @@ impl<'a> Table<'a> {
         number(record.get(self.address_size()..)?, 4, field)
     }
 
-    /// Decodes a table of a function: each value, with the distance from the start at which it ends.
+    /// Decodes a table of a function: each value, with the distance from the start at which it
+    /// ends.
     fn values(&self, function: usize, field: usize) -> impl Iterator<Item = (u32, u64)> {
         let start = self.field(function, field).filter(|start| *start != 0);
         let bytes = start.and_then(|start| self.values.get(start..)).unwrap_or_default();

@@ -1,7 +1,8 @@
 //! Distinguishes a user's own code from that of runtimes and well-known libraries, by its names.
 //! Coverage and the search for race conditions concentrate on the former.
 //!
-//! The lists below are separated by spaces. Those of sources hold substrings, and most others prefixes.
+//! The lists below are separated by spaces. Those of sources hold substrings, and most others
+//! prefixes.
 
 use super::function::Function;
 use crate::native::elf::Elf;

@@ -279,6 +279,7 @@ impl Context {
         if info.signal == SIGALRM {
             return None;
         }
+
         match step::end(&mut self.registers, info.signal == SIGTRAP) {
             End::Done => info = SigInfo::STEP,
             End::Interrupted if step::is_displaced(info.address) => {

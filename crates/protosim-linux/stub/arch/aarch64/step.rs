@@ -1,9 +1,9 @@
 //! Single steps without a trap flag, which ARM64 offers only through `ptrace`.
 //!
 //! A copy of the instruction runs in a page of the stub, followed by breakpoints. gdb calls that
-//! displaced stepping. Each signal makes an exclusive store fail, so one step covers everything from
-//! an exclusive load to its store, and the copy of the store gets a load of its own. That is atomic,
-//! because no other thread runs.
+//! displaced stepping. Each signal makes an exclusive store fail, so one step covers everything
+//! from an exclusive load to its store, and the copy of the store gets a load of its own. That is
+//! atomic, because no other thread runs.
 
 use core::sync::atomic::{AtomicU64, Ordering::Relaxed};
 
@@ -39,15 +39,18 @@ pub(super) fn begin(registers: &mut [u64; 34]) {
     if instruction.0 == 0 || !address.is_multiple_of(4) {
         return RESERVED.store(0, Relaxed);
     }
+
     let relative = |distance| address.wrapping_add_signed(distance);
     // The instruction with another displacement, which has this many bits from bit 5 on.
     let retargeted = |bits: u32, at: u64| {
         instruction.0 & !(!(u32::MAX << bits) << 5) | ((at - COPY) as u32 / 4) << 5
     };
+
     let mut code = [0, 0, instruction.0];
     let mut entry = COPY;
     let mut target = 0;
     let mut constant = [0; 16];
+
     // Jumps and address computations are emulated here, and the thread starts at a breakpoint.
     match instruction.flow() {
         Flow::Jump(distance) => {
@@ -78,6 +81,7 @@ pub(super) fn begin(registers: &mut [u64; 34]) {
         }
         Flow::Plain | Flow::ExclusiveLoad | Flow::ExclusiveStore => {}
     }
+
     if entry == TAKEN && instruction.is_call() {
         registers[LR] = address + 4;
     }
@@ -88,6 +92,7 @@ pub(super) fn begin(registers: &mut [u64; 34]) {
         (CONSTANT as *mut [u8; 16]).write(constant);
         publish(SLOT, CONSTANT - SLOT);
     }
+
     ORIGIN.store(address, Relaxed);
     TARGET.store(target, Relaxed);
     registers[PC] = entry;

@@ -1,5 +1,5 @@
-//! Decodes which memory an instruction reads and writes, for watchpoints and for surveys. The classes
-//! and bit fields are those of the section "Loads and Stores" in Arm's index by encoding.
+//! Decodes which memory an instruction reads and writes, for watchpoints and for surveys. The
+//! classes and bit fields are those of the section "Loads and Stores" in Arm's index by encoding.
 
 use protosim_kernel::platform::{Access, Registers};
 
@@ -28,6 +28,7 @@ pub(super) fn operand(instruction: Instruction) -> Option<Operand> {
         writes: !reads,
         is_atomic: false,
     };
+
     let atomic =
         |size, reads, writes| Operand { offset: Some(0), size, reads, writes, is_atomic: true };
     Some(match instruction.bits(27, 3) {
@@ -86,6 +87,7 @@ fn structure_size(instruction: Instruction) -> u64 {
         };
         return registers << (3 + instruction.bits(30, 1));
     }
+
     let scale = match instruction.bits(14, 2) {
         2 => 2 + instruction.bits(10, 1),
         3 => instruction.bits(10, 2),
@@ -100,6 +102,7 @@ pub(crate) fn accesses(code: &[u8], Registers(registers): &Registers) -> Vec<Acc
     let Some(Operand { offset, size, reads, writes, .. }) = operand(instruction) else {
         return Vec::new();
     };
+
     let offset = offset.unwrap_or_else(|| {
         // As an index, register 31 is zero. `uxtw` and `sxtw` use only the lower half.
         let index =

@@ -59,10 +59,12 @@ pub(crate) fn find(elf: &Elf<'_>) -> Vec<u64> {
             .step_by(4)
             .any(|at| Instruction::at(bytes, at) == Instruction::RETURN)
     };
+
     let is_real = |start: u64| {
         value(Instruction::at(bytes, start)).is_some()
             && (returns_soon(start) || elf.function_start(start).is_some())
     };
+
     let matches = elf.code().into_iter().flat_map(|code| {
         let all = memchr_iter(MRS, &bytes[code.start as usize..code.end as usize]);
         all.map(move |at| code.start + at as u64)
@@ -70,8 +72,8 @@ pub(crate) fn find(elf: &Elf<'_>) -> Vec<u64> {
     matches.filter(|last| last % 4 == 3 && is_real(last - 3)).collect()
 }
 
-/// Executes the next instruction if it is sensitive, with or without a patch. The counter also needs
-/// one of the turn's clock reads.
+/// Executes the next instruction if it is sensitive, with or without a patch. The counter also
+/// needs one of the turn's clock reads.
 pub(crate) fn emulate(code: [u8; CODE_SIZE], registers: &mut Registers, turn: &mut Turn) -> bool {
     let instruction = Instruction::at(&code, 0);
     let result = match value(instruction) {
@@ -87,6 +89,7 @@ pub(crate) fn emulate(code: [u8; CODE_SIZE], registers: &mut Registers, turn: &m
         }
         Some(Value::Counter) | None => return false,
     };
+
     instruction.set_target(&mut registers.0, result);
     registers.0[Registers::PC] += 4;
     true

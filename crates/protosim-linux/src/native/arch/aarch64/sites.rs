@@ -1,5 +1,5 @@
-//! Finds *sites* for a survey: the instructions by which a function may interact with another thread.
-//! These are memory accesses, atomic operations, and calls, which may take a lock.
+//! Finds *sites* for a survey: the instructions by which a function may interact with another
+//! thread. These are memory accesses, atomic operations, and calls, which may take a lock.
 //!
 //! `bytes` is always a whole executable, and functions are ranges of offsets in it.
 

@@ -15,6 +15,7 @@ pub(crate) fn accesses(code: &[u8], Registers(registers): &Registers) -> Vec<Acc
         _ if register.is_segment_register() => Some(0),
         _ => register.is_gpr().then(|| registers[super::index(register)]),
     };
+
     let access = |used: &UsedMemory| {
         use OpAccess::{CondRead, CondWrite, Read, ReadCondWrite, ReadWrite, Write};
         let is_string = instruction.is_string_instruction();
@@ -30,6 +31,7 @@ pub(crate) fn accesses(code: &[u8], Registers(registers): &Registers) -> Vec<Acc
             writes: matches!(used.access(), Write | CondWrite | ReadWrite | ReadCondWrite),
         })
     };
+
     InstructionInfoFactory::new()
         .info(&instruction)
         .used_memory()

@@ -87,6 +87,7 @@ fn call_sites(elf: &Elf<'_>, segment: &Range<u64>) -> Vec<CallSite> {
             }
         }
     }
+
     sites.sort_unstable();
     sites
 }
@@ -97,6 +98,7 @@ pub(in crate::native) fn detours(elf: &Elf<'_>, program: &str) -> Option<Detours
         debug!(program, "no segment can hold trampolines: each system call costs a signal");
         return None;
     };
+
     let bytes = elf.bytes();
     let room = (segment.end.next_multiple_of(PAGE).min(bytes.len() as u64) - segment.end) as usize;
 
@@ -114,6 +116,7 @@ pub(in crate::native) fn detours(elf: &Elf<'_>, program: &str) -> Option<Detours
         );
         sites.truncate(capacity);
     }
+
     if sites.is_empty() {
         return None;
     }
@@ -129,6 +132,7 @@ pub(in crate::native) fn detours(elf: &Elf<'_>, program: &str) -> Option<Detours
         trampolines.extend(jump(after_lea, segment.end));
         jumps.push(Jump { offset, code: jump(offset, start) });
     }
+
     jumps.sort_unstable_by_key(|jump| jump.offset);
     Some(Detours { jumps, start: segment.end, trampolines })
 }

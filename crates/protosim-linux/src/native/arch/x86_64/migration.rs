@@ -3,8 +3,8 @@
 //! A system call otherwise costs two context switches, with cold caches after each. Read the design
 //! page, `docs/in-process.md`, before you change anything here.
 //!
-//! - A *worker* is a coroutine that runs simulations. Its stack and heap are in the [`arena`], which
-//!   its stubs map too. It *parks* where it would wait for a stub's reply.
+//! - A *worker* is a coroutine that runs simulations. Its stack and heap are in the [`arena`],
+//! which   its stubs map too. It *parks* where it would wait for a stub's reply.
 //! - Its *owner thread* is the ordinary thread that has called [`migrating`].
 //! - Its *hosting process* is the stub in which it currently runs.
 //! - Its *resumer* is whichever of these two has resumed it last.
@@ -264,6 +264,7 @@ pub(crate) fn migrating(work: impl FnOnce()) {
         worker.has_ended.store(true, Relaxed);
         return_to_owner();
     };
+
     let mut body: &mut dyn FnMut() = &mut body;
     // With a random start, no constant that a guest writes by accident is likely to be a token.
     worker.sequence.set(Key::unique().0 as u32);
@@ -283,6 +284,7 @@ pub(crate) fn migrating(work: impl FnOnce()) {
             worker.abandon();
         }
     }
+
     if let Some(Err(panic)) = result {
         resume_unwind(panic);
     }
@@ -294,10 +296,12 @@ fn new_region() -> Option<&'static Region> {
         debug!("a worker stays on its thread: in-process system calls are not enabled");
         return None;
     };
+
     if let Err(reason) = arena.text() {
         debug!(%reason, "a worker stays on its thread");
         return None;
     }
+
     match arena.new_region() {
         Ok(region) => {
             debug!(region = region.index(), "a worker handles system calls in-process");
@@ -324,8 +328,8 @@ pub(crate) fn time() -> Option<Duration> {
     Some(Duration::from_nanos(worker.time.load(Relaxed)))
 }
 
-/// Posts a request to a stub that has [admitted](admit) the calling worker. Returns inside that stub
-/// once it has replied, or on the owner thread if the reply is late.
+/// Posts a request to a stub that has [admitted](admit) the calling worker. Returns inside that
+/// stub once it has replied, or on the owner thread if the reply is late.
 pub(crate) fn post(mailbox: &Mailbox, ticket: u32, pid: Pid) {
     let region = Region::current().expect("a stub stays with its worker");
     // A stub has a stack guard only for the worker that has allocated its mailbox.

@@ -103,10 +103,14 @@ fn is_query(bytes: &[u8], start: usize, at: usize) -> bool {
         Some(Mnemonic::Xgetbv) => Register::RCX,
         _ => return false,
     };
+
     let loads_argument = |instruction: &Instruction| {
         let is_load = matches!(instruction.mnemonic(), Mnemonic::Mov | Mnemonic::Lea)
-            || instruction.mnemonic() == Mnemonic::Xor && instruction.op0_register() == instruction.op1_register();
-        is_load && instruction.op0_register().size() >= 4 && instruction.op0_register().full_register() == argument
+            || instruction.mnemonic() == Mnemonic::Xor
+                && instruction.op0_register() == instruction.op1_register();
+        is_load
+            && instruction.op0_register().size() >= 4
+            && instruction.op0_register().full_register() == argument
     };
     code.iter().rev().take(8).any(loads_argument) && code.iter().all(is_plausible)
 }
@@ -161,6 +165,7 @@ pub(crate) fn emulate(
     if let Some(first) = code.iter_mut().find(|byte| matches!(**byte, PATCH | ESCAPE)) {
         *first = ESCAPE;
     }
+
     let Some(instruction) = decode(&code, 0, 0).find(is_emulated) else { return false };
     let old = registers.0;
     let target = instruction.op0_register();
@@ -169,6 +174,7 @@ pub(crate) fn emulate(
         let kept = if register.size() == 2 { old[index(register)] & !0xffff } else { 0 };
         registers.0[index(register)] = kept | value & u64::MAX >> (64 - 8 * register.size());
     };
+
     let mut flags = old[Registers::FLAGS];
     match instruction.mnemonic() {
         Mnemonic::Cpuid => {
@@ -194,6 +200,7 @@ pub(crate) fn emulate(
             flags = flags & !STATUS_FLAGS | CARRY_FLAG;
         }
     }
+
     registers.0[Registers::FLAGS] = flags;
     registers.0[Registers::PC] += instruction.len() as u64;
     true

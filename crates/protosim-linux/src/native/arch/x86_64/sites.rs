@@ -1,5 +1,5 @@
-//! Finds *sites* for a survey: the instructions by which a function may interact with another thread.
-//! These are memory accesses, atomic operations, and calls, which may take a lock.
+//! Finds *sites* for a survey: the instructions by which a function may interact with another
+//! thread. These are memory accesses, atomic operations, and calls, which may take a lock.
 //!
 //! `bytes` is always a whole executable, and functions are ranges of offsets in it.
 
@@ -21,12 +21,16 @@ pub(crate) fn next_instruction(bytes: &[u8], function: &Range<u64>, offset: u64)
     let is_plain = |instruction: &Instruction| {
         super::can_step(&bytes[instruction.ip() as usize..]) && !instruction.is_string_instruction()
     };
-    decode(bytes, function).find(|instruction| instruction.ip() >= offset && is_plain(instruction)).map(|instruction| instruction.ip())
+    decode(bytes, function)
+        .find(|instruction| instruction.ip() >= offset && is_plain(instruction))
+        .map(|instruction| instruction.ip())
 }
 
 /// The offsets of the instructions of a function that have an effect.
 pub(crate) fn find(bytes: &[u8], function: &Range<u64>) -> Vec<(u64, Effect)> {
-    decode(bytes, function).filter_map(|instruction| Some((instruction.ip(), effect(&instruction)?))).collect()
+    decode(bytes, function)
+        .filter_map(|instruction| Some((instruction.ip(), effect(&instruction)?)))
+        .collect()
 }
 
 fn effect(instruction: &Instruction) -> Option<Effect> {
@@ -53,7 +57,8 @@ fn effect(instruction: &Instruction) -> Option<Effect> {
 pub(crate) fn plt_slot(bytes: &[u8], offset: u64) -> Option<u64> {
     const ENTRY_SIZE: u64 = 16;
     let entry = offset..offset.checked_add(ENTRY_SIZE)?;
-    let jump = decode(bytes, &entry).find(|instruction| instruction.mnemonic() != Mnemonic::Endbr64)?;
+    let jump =
+        decode(bytes, &entry).find(|instruction| instruction.mnemonic() != Mnemonic::Endbr64)?;
     let is_entry = jump.is_jmp_near_indirect() && jump.is_ip_rel_memory_operand();
     is_entry.then(|| jump.ip_rel_memory_address())
 }

@@ -39,8 +39,8 @@ const SIZE: u64 = REGION_SIZE << u8::BITS;
 /// Rust probes each page of a large frame, so an overflow faults well within this.
 const GUARD_SIZE: u64 = 16 * PAGE;
 
-/// The offset in a region at which its stack ends. The busy end of the stack shares a huge page with
-/// the start of the heap.
+/// The offset in a region at which its stack ends. The busy end of the stack shares a huge page
+/// with the start of the heap.
 const STACK_END: u64 = (8 << 20) + HUGE_PAGE / 8;
 
 /// The header of a region, between its stack and its heap.
@@ -53,7 +53,8 @@ pub(super) struct Region {
 impl Region {
     /// # Safety
     ///
-    /// The arena must be mapped. The heap of the result may be used only if it has been initialized.
+    /// The arena must be mapped. The heap of the result may be used only if it has been
+    /// initialized.
     pub(super) unsafe fn get(index: u8) -> &'static Self {
         // SAFETY: the simulator never unmaps the arena, and zeros are a valid region.
         unsafe { &*((ARENA + u64::from(index) * REGION_SIZE + STACK_END) as *const Self) }
@@ -203,10 +204,12 @@ fn check_requirements() -> Result<(), Unavailable> {
     if unsafe { libc::syscall(libc::SYS_pkey_alloc, 0, 0) } <= 0 {
         return Err(Unavailable::NoProtectionKeys(io::Error::last_os_error()));
     }
+
     // The replacement for `memmove` uses it.
     if !is_x86_feature_detected!("avx") {
         return Err(Unavailable::NoAvx);
     }
+
     if limits_file_size() {
         return Err(Unavailable::FileSizeLimit);
     }
@@ -235,7 +238,8 @@ pub(crate) fn mailbox_file() -> Option<File> {
     if !super::is_migrating() {
         return None;
     }
-    // A stub finds its mailbox at the file position, which a mere `dup` would share between workers.
+    // A stub finds its mailbox at the file position, which a mere `dup` would share between
+    // workers.
     let path = format!("/proc/self/fd/{}", Arena::get()?.file.as_raw_fd());
     let file = File::options().read(true).write(true).open(path);
     if let Err(error) = &file {

@@ -28,8 +28,8 @@ pub(super) fn crash() -> ! {
 ///
 /// # Safety
 ///
-/// `from` must be writable. `to` must come from this function or from [`prepare`], must be mapped in
-/// this process, and must be used only once.
+/// `from` must be writable. `to` must come from this function or from [`prepare`], must be mapped
+/// in this process, and must be used only once.
 #[unsafe(naked)]
 pub(super) unsafe extern "C" fn switch(from: *mut u64, to: u64) {
     naked_asm!(

@@ -1,11 +1,12 @@
 //! Lets a worker use `std::process::Command`, which calls `fork` where `posix_spawn` is not enough.
 //!
-//! A worker's stack is shared memory, so a parent and its child would overwrite each other's frames.
-//! For that reason, children do not inherit it. This module wraps the executable's calls of `fork`,
-//! and gives the child a private copy at the same address. `pthread_atfork` cannot do that, because
-//! the child needs its stack before any handler runs.
+//! A worker's stack is shared memory, so a parent and its child would overwrite each other's
+//! frames. For that reason, children do not inherit it. This module wraps the executable's calls of
+//! `fork`, and gives the child a private copy at the same address. `pthread_atfork` cannot do that,
+//! because the child needs its stack before any handler runs.
 //!
-//! The heap stays shared. The child of a `Command` only reads it, and the parent waits for the `exec`.
+//! The heap stays shared. The child of a `Command` only reads it, and the parent waits for the
+//! `exec`.
 
 use std::ops::Range;
 use std::sync::OnceLock;

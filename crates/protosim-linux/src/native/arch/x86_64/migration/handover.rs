@@ -50,7 +50,8 @@ pub(super) trait Owner {
 pub(super) struct Lost;
 
 impl Handover {
-    /// Offers the parked worker to a stub, and posts its request. Returns the futex to wake, if any.
+    /// Offers the parked worker to a stub, and posts its request. Returns the futex to wake, if
+    /// any.
     pub(super) fn release_to_stub<'a>(
         &self,
         destination: Destination,

@@ -87,7 +87,8 @@ impl Heap {
         while self.is_locked.swap(true, Ordering::Acquire) {
             std::thread::yield_now();
         }
-        // SAFETY: the arena initializes a heap before it gives out its region, and we hold the lock.
+        // SAFETY: the arena initializes a heap before it gives out its region, and we hold the
+        // lock.
         let result = work(unsafe { (*self.state.get()).assume_init_mut() });
         self.is_locked.store(false, Ordering::Release);
         result

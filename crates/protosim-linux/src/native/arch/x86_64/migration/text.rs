@@ -46,6 +46,7 @@ impl Text {
         let Some(executable) = maps.iter().find(|map| addresses(map).contains(&own_code)) else {
             return Err(Unavailable::Layout("the executable is above the arena"));
         };
+
         if maps.iter().any(|map| map.inode != executable.inode && map.inode != ANONYMOUS) {
             return Err(Unavailable::Layout("libraries are below the arena"));
         }
@@ -64,6 +65,7 @@ impl Text {
                 && map.perms.contains(MMPermissions::READ)
                 && !map.perms.contains(MMPermissions::WRITE)
         };
+
         let constant_count = maps.iter().take_while(is_constant).count();
         let (unchanged, relro) = match &maps[..constant_count] {
             [unchanged @ .., last] if !last.perms.contains(MMPermissions::EXECUTE) => {
@@ -71,6 +73,7 @@ impl Text {
             }
             _ => return Err(Unavailable::Layout("the executable has no RELRO segment")),
         };
+
         // SAFETY: this is the last read-only mapping of the executable, and holds no code.
         unsafe { fork::install_wrapper(&relro)? };
 
