@@ -176,7 +176,8 @@ fn wait_for_input(call: &Call<'_>, id: FileId, end: End, size: usize) -> Outcome
     if discipline.has(ICANON) {
         return if discipline.is_readable() { Ok(()) } else { Err(would_block(call.kernel, id)) };
     }
-    let (least, unread) = (usize::from(discipline.key(VMIN)), discipline.unread());
+    let least = usize::from(discipline.key(VMIN));
+    let unread = discipline.unread();
     let timeout = u64::from(discipline.key(VTIME)) * DECISECOND;
     let until = match least {
         0 => Some(call.attempt.started + timeout),

@@ -35,7 +35,8 @@ pub fn vdso_image() -> Vec<u8> {
     let mut symbols = ElfSymbol::ZERO.to_bytes();
     let mut strings = vec![0];
     for (text, address) in VDSO_NAMES.iter().zip(VDSO_FUNCTIONS) {
-        let (name, value) = (strings.len() as u32, address - VDSO);
+        let name = strings.len() as u32;
+        let value = address - VDSO;
         ElfSymbol { name, info: GLOBAL_FUNCTION, other: 0, section: 1, value, size: 1 }
             .encode(&mut symbols);
         strings.extend(text.bytes().chain([0]));

@@ -93,7 +93,8 @@ impl SignalFrame {
     pub(crate) const fn new(old: &Registers, cause: &Interruption, _: Handler, _: u64) -> Self {
         const ESR_HEADER: u64 = 16 << 32 | 0x4553_5201;
         let Interruption { info, stack, mask, exception: [syndrome, _], fault_address } = *cause;
-        let (registers, rest) = (old.for_ptrace(), SignalContext::ZERO);
+        let registers = old.for_ptrace();
+        let rest = SignalContext::ZERO;
         Self {
             context: SignalContext { info, stack, mask, fault_address, registers, ..rest },
             syndrome: [if syndrome == 0 { 0 } else { ESR_HEADER }, syndrome],
@@ -127,7 +128,8 @@ impl Registers {
     /// Enters a function that never returns, with a null pointer as its argument.
     pub(crate) const fn enter_function(&mut self, function: u64) {
         self.0[Self::SP] &= !15;
-        (self.0[Self::PC], self.0[0]) = (function, 0);
+        self.0[Self::PC] = function;
+        self.0[0] = 0;
     }
 
     pub(crate) const fn for_ptrace(&self) -> UserRegisters {
@@ -140,6 +142,7 @@ impl Registers {
         self.0[..3].copy_from_slice(&[signal.into(), frame, frame + SigInfo::SIZE as u64]);
         self.0[Self::FP] = frame + (SignalFrame::SIZE - <[u64; 2]>::SIZE) as u64;
         self.0[Self::LR] = restorer.unwrap_or(sigreturn);
-        (self.0[Self::SP], self.0[Self::PC]) = (frame, function);
+        self.0[Self::SP] = frame;
+        self.0[Self::PC] = function;
     }
 }

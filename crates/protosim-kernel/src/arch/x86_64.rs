@@ -68,7 +68,8 @@ const fn segment_base(address: u64) -> Result<u64, Errno> {
 
 pub(crate) fn arch_prctl(call: &mut Call<'_>, command: u32, address: u64) -> Outcome {
     let Registers(registers) = &mut call.thread().registers;
-    let (fs, gs) = (registers[Registers::FS_BASE], registers[Registers::GS_BASE]);
+    let fs = registers[Registers::FS_BASE];
+    let gs = registers[Registers::GS_BASE];
     match command {
         ARCH_SET_GS => registers[Registers::GS_BASE] = segment_base(address)?,
         ARCH_SET_FS => registers[Registers::FS_BASE] = segment_base(address)?,
@@ -161,14 +162,17 @@ impl Registers {
     /// Enters a function that never returns, with a null pointer as its argument.
     pub(crate) const fn enter_function(&mut self, function: u64) {
         self.0[Self::SP] = (self.0[Self::SP].wrapping_sub(RED_ZONE) & !15).wrapping_sub(8);
-        (self.0[Self::PC], self.0[Self::RDI]) = (function, 0);
+        self.0[Self::PC] = function;
+        self.0[Self::RDI] = 0;
     }
 
     #[rustfmt::skip]
     pub(crate) const fn for_ptrace(&self) -> UserRegisters {
         let [r8, r9, r10, r11, r12, r13, r14, r15, rdi, rsi, rbp, rbx, rdx, rax, rcx, rsp, rip,
              flags, fs_base, gs_base] = self.0;
-        let (syscall, cs, ss) = (u64::MAX, 0x33, 0x2b);
+        let syscall = u64::MAX;
+        let cs = 0x33;
+        let ss = 0x2b;
         [r15, r14, r13, r12, rbp, rbx, r11, r10, r9, r8, rax, rcx, rdx, rsi, rdi, syscall, rip, cs,
          flags, rsp, ss, fs_base, gs_base, 0, 0, 0, 0]
     }

@@ -169,7 +169,8 @@ fn start(call: &mut Call<'_>, id: FileId, iocb: &Iocb) -> Outcome<Started> {
 
 fn transfer(call: &mut Call<'_>, id: FileId, iocb: &Iocb, buffers: &Buffers) -> Outcome<Started> {
     let writes = matches!(iocb.command, IOCB_CMD_PWRITE | IOCB_CMD_PWRITEV);
-    let (file, offset) = (&call.kernel.files[id], io::offset_with(iocb.offset, iocb.rw_flags)?);
+    let file = &call.kernel.files[id];
+    let offset = io::offset_with(iocb.offset, iocb.rw_flags)?;
     let is_allowed = if writes { file.is_writable() } else { file.is_readable() };
     if !is_allowed {
         return Err(Errno::EBADF.into());
@@ -234,7 +235,8 @@ pub(crate) fn collect(
         poll::wait(call, timeout)?;
     }
     let events = context(call, ring)?.events.iter().take(most as usize);
-    let (count, bytes) = (events.len(), events.flat_map(|it| it.to_bytes()).collect::<Vec<_>>());
+    let count = events.len();
+    let bytes = events.flat_map(|it| it.to_bytes()).collect::<Vec<_>>();
     call.write(address, &bytes)?;
     let context = context(call, ring)?;
     context.events.drain(..count);
@@ -269,7 +271,8 @@ pub(crate) fn cancel(call: &mut Call<'_>, ring: u64, address: u64) -> Outcome {
 
 pub(crate) fn destroy(call: &mut Call<'_>, ring: u64) -> Outcome {
     context(call, ring)?;
-    let (key, aio) = ((call.space, ring), &mut call.kernel.fs.aio);
+    let key = (call.space, ring);
+    let aio = &mut call.kernel.fs.aio;
     if aio.pending.iter().any(|it| it.0.context == key && matches!(it.1, Awaited::Disk(_))) {
         return Err(Stop::Blocked { until: None, on_signal: OnSignal::Wait });
     }

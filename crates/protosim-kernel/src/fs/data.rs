@@ -77,7 +77,8 @@ pub(crate) fn read(
     size: usize,
     offset: Option<u64>,
 ) -> Outcome<Vec<u8>> {
-    let (node, start) = (node_of(call.kernel, id), *position(call.kernel, id));
+    let node = node_of(call.kernel, id);
+    let start = *position(call.kernel, id);
     let start = offset.unwrap_or(start);
     if call.kernel.files[id].flags & O_PATH != 0 {
         return Err(Errno::EBADF.into());
@@ -190,8 +191,8 @@ pub(crate) fn lseek(call: &mut Call<'_>, descriptor: u64, offset: i64, whence: u
         Node::Unnamed(_) if is_assertions(call.kernel, id) => return Ok(0),
         Node::Unnamed(_) => return Err(Errno::ESPIPE.into()),
     };
-    let (start, pages) =
-        (offset as u64, file.filter(|file| file.host_path.is_none()).map(|file| &file.cache.pages));
+    let start = offset as u64;
+    let pages = file.filter(|file| file.host_path.is_none()).map(|file| &file.cache.pages);
     let target = match whence {
         SEEK_SET => Some(start),
         SEEK_CUR => position(call.kernel, id).checked_add_signed(offset),
@@ -254,7 +255,8 @@ pub(crate) fn ftruncate(call: &mut Call<'_>, descriptor: u64, size: u64) -> Outc
 
 pub(crate) fn fallocate(call: &mut Call<'_>, fd: u64, mode: u32, start: u64, size: u64) -> Outcome {
     let id = usable(call, fd)?;
-    let (node, action) = (node_of(call.kernel, id), mode & !FALLOC_FL_KEEP_SIZE);
+    let node = node_of(call.kernel, id);
+    let action = mode & !FALLOC_FL_KEEP_SIZE;
     let ino = match call.kernel.fs.tree.regular(&node) {
         _ if (start as i64) < 0 || size as i64 <= 0 => Err(Errno::EINVAL),
         _ if mode == FALLOC_FL_PUNCH_HOLE => Err(Errno::EOPNOTSUPP),
@@ -270,9 +272,11 @@ pub(crate) fn fallocate(call: &mut Call<'_>, fd: u64, mode: u32, start: u64, siz
     if mode & FALLOC_FL_KEEP_SIZE == 0 && start + size > call.kernel.fs.tree.file(ino).cache.size {
         check_size(call, start + size)?;
     }
-    let (end, fs) = (start + size, &mut call.kernel.fs);
+    let end = start + size;
+    let fs = &mut call.kernel.fs;
     let file = fs.tree.file(ino);
-    let (old, zeroed) = (file.cache.size, file.cache.clip(start, size));
+    let old = file.cache.size;
+    let zeroed = file.cache.clip(start, size);
     let mut reserved = file.reserved.clone();
     if action == FALLOC_FL_PUNCH_HOLE {
         reserved.remove(start.div_ceil(PAGE)..end / PAGE);
@@ -350,7 +354,8 @@ pub(crate) fn is_spliceable(call: &mut Call<'_>, id: FileId) -> bool {
 type End = (FileId, u64);
 
 fn copy(call: &mut Call<'_>, from: End, to: End, size: u64) -> Outcome {
-    let (source, target) = (io::read_offset(call, from.1)?, io::read_offset(call, to.1)?);
+    let source = io::read_offset(call, from.1)?;
+    let target = io::read_offset(call, to.1)?;
     let start = source.unwrap_or_else(|| *position(call.kernel, from.0));
     let bytes = io::take(call, from.0, size as usize, Some(start))?;
     let count = io::give_some(call, to.0, &bytes, target)?;
@@ -368,7 +373,8 @@ fn is_regular(call: &mut Call<'_>, id: FileId) -> bool {
 }
 
 pub(crate) fn sendfile(call: &mut Call<'_>, to: u64, from: u64, offset: u64, size: u64) -> Outcome {
-    let (from, to) = (usable(call, from)?, usable(call, to)?);
+    let from = usable(call, from)?;
+    let to = usable(call, to)?;
     if !is_regular(call, from) || call.kernel.files[to].flags & O_APPEND != 0 {
         return Err(Errno::EINVAL.into());
     }
@@ -382,7 +388,8 @@ pub(crate) fn copy_file_range(
     size: u64,
     flags: u32,
 ) -> Outcome {
-    let (from, to) = (usable(call, from)?, usable(call, to)?);
+    let from = usable(call, from)?;
+    let to = usable(call, to)?;
     let nodes = [from, to].map(|id| node_of(call.kernel, id));
     if nodes.iter().any(|node| Vfs::of(call).is_directory(node)) {
         return Err(Errno::EISDIR.into());

@@ -100,7 +100,8 @@ pub(crate) fn set_fault(kernel: &mut Kernel, fault: DiskFault, is_on: bool) {
 /// Notes that a call about a node fails because of the disk, and returns the error.
 pub(super) fn fail(kernel: &mut Kernel, syscall: Sysno, ino: Ino, error: Errno) -> Errno {
     let FileSystem { disk, tree, .. } = &mut kernel.fs;
-    let (name, path) = (syscall.name(), tree.display(ino));
+    let name = syscall.name();
+    let path = tree.display(ino);
     disk.errors.insert(format!("`{name}` of {path} fails with {}", error.name().unwrap_or("")));
     error
 }
@@ -130,7 +131,8 @@ pub(super) fn latency(kernel: &mut Kernel, ino: Ino) -> Nanos {
 
 pub(super) fn check_read(call: &mut Call<'_>, ino: Ino, range: &Range<u64>) -> Result<(), Errno> {
     let fs = &call.kernel.fs;
-    let (inode, file) = (&fs.tree[ino], fs.tree.file(ino));
+    let inode = &fs.tree[ino];
+    let file = fs.tree.file(ino);
     let fails = fs.disk.has(DiskFault::ReadError)
         && inode.is_on_disk()
         && file.mirror.is_none()
@@ -156,7 +158,8 @@ pub(super) fn write_back(kernel: &mut Kernel, ino: Ino, sequence: u64) {
 
 /// Corrupts a sector on the disk that holds data, in a file below `directory` that a program wrote.
 pub(crate) fn decay(kernel: &mut Kernel, directory: &str, seed: Seed) -> Option<String> {
-    let (tree, prefix) = (&mut kernel.fs.tree, format!("{}/", directory.trim_end_matches('/')));
+    let tree = &mut kernel.fs.tree;
+    let prefix = format!("{}/", directory.trim_end_matches('/'));
     let has_data = |bytes: &[u8]| bytes.iter().any(|byte| *byte != 0);
     let candidates = tree.nodes.iter().filter(|(ino, inode)| {
         let on_disk = |file: &File| file.disk.pages.values().any(|page| has_data(&page[..]));

@@ -87,7 +87,8 @@ impl FileSystem {
     /// Reports an event of a node to the watches of its directory, and to its own.
     pub(super) fn notify(&mut self, ino: Ino, event: u32) {
         if !self.watchers.instances.is_empty() {
-            let (inode, event) = (&self.tree[ino], event | self.kind_flag(ino));
+            let inode = &self.tree[ino];
+            let event = event | self.kind_flag(ino);
             let excluding =
                 if inode.links == 0 && event & IN_ATTRIB == 0 { IN_EXCL_UNLINK } else { 0 };
             if inode.parent != ino {
@@ -107,7 +108,8 @@ impl FileSystem {
 
     fn notify_move(&mut self, ino: Ino, from: &Link, to: &Link, replaced: Option<Ino>) {
         self.watchers.last_cookie += 1;
-        let (cookie, kind) = (self.watchers.last_cookie, self.kind_flag(ino));
+        let cookie = self.watchers.last_cookie;
+        let kind = self.kind_flag(ino);
         self.watchers.send(from.directory, IN_MOVED_FROM | kind, cookie, &from.name);
         self.watchers.send(to.directory, IN_MOVED_TO | kind, cookie, &to.name);
         replaced.inspect(|old| self.watchers.send(*old, IN_ATTRIB | kind, 0, b""));
@@ -189,7 +191,8 @@ pub(crate) fn remove_watch(call: &mut Call<'_>, descriptor: u64, watch: u32) -> 
 
 pub(crate) fn read(call: &mut Call<'_>, id: FileId, size: usize) -> Outcome<Vec<u8>> {
     let is_nonblocking = call.kernel.files[id].is_nonblocking();
-    let (queue, mut bytes) = (&mut instance(call, id)?.queue, Vec::new());
+    let queue = &mut instance(call, id)?.queue;
+    let mut bytes = Vec::new();
     while let Some(event) = queue.pop_front_if(|event| bytes.len() + event.len() <= size) {
         bytes.extend(event);
     }

@@ -58,7 +58,9 @@ impl Tree {
             };
             replaced.extend(self.entries(directory).cache.insert(name.clone(), ino));
             let inode = &mut self[ino];
-            (inode.parent, inode.name, inode.changed) = (directory, name, clocks.realtime);
+            inode.parent = directory;
+            inode.name = name;
+            inode.changed = clocks.realtime;
             inode.links += 1;
             inode.holds += 1;
         }
@@ -75,7 +77,8 @@ impl Tree {
             return links.into_iter().for_each(|link| self.store(link));
         }
         self.sequence += 1;
-        let (sequence, time) = (self.sequence, clocks.monotonic);
+        let sequence = self.sequence;
+        let time = clocks.monotonic;
         self.journal.push(Operation {
             sequence,
             time,
@@ -105,7 +108,8 @@ impl Tree {
     /// Tells for each operation whether it is wanted, or whether a wanted one builds on it: by
     /// using one of its names, or by removing its directory.
     pub(super) fn closure(&self, is_wanted: impl Fn(usize, &Operation) -> bool) -> Vec<bool> {
-        let (mut names, mut directories) = (BTreeSet::new(), BTreeSet::new());
+        let mut names = BTreeSet::new();
+        let mut directories = BTreeSet::new();
         let mut chosen = vec![false; self.journal.len()];
         for (index, operation) in self.journal.iter().enumerate().rev() {
             let mut own = operation.links.iter().map(|link| (link.directory, &link.name));

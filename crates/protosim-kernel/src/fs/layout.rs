@@ -203,15 +203,16 @@ impl Vfs<'_> {
     /// The machine's own directory at an absolute path. A missing one is made, and one of the host
     /// is covered by one that shows the same names.
     pub(super) fn own_directory(&mut self, path: &[u8]) -> Result<Ino, Errno> {
-        let (clocks, mut ino) = (self.kernel.clocks, ROOT);
+        let clocks = self.kernel.clocks;
+        let mut ino = ROOT;
         for name in path.split(|byte| *byte == b'/').filter(|name| !name.is_empty()) {
             ino = match self.resolve(Node::Own(ino), name, Last::Follow)?.node {
                 Some(node) if !self.is_directory(&node) => return Err(Errno::ENOTDIR),
                 Some(Node::Own(child)) => child,
                 Some(Node::Host(host)) => {
                     let (above, name) = host.rsplit_once('/').expect("the path is absolute");
-                    let (parent, kind) =
-                        (self.own_directory(above.as_bytes())?, directory(Some(&host)));
+                    let parent = self.own_directory(above.as_bytes())?;
+                    let kind = directory(Some(&host));
                     let cover = self.tree().put(parent, name.as_bytes(), kind, 0o755, clocks);
                     self.tree()[cover].volume = Volume::ReadOnly;
                     cover
@@ -257,7 +258,8 @@ pub(crate) fn install(
 
 /// The paths and the contents of all regular files that programs or `install` have made.
 pub(crate) fn export(kernel: &Kernel, platform: &mut dyn Platform) -> Vec<(String, Image)> {
-    let (mut files, mut directories) = (Vec::new(), vec![(String::new(), ROOT)]);
+    let mut files = Vec::new();
+    let mut directories = vec![(String::new(), ROOT)];
     while let Some((above, ino)) = directories.pop() {
         let tree = &kernel.fs.tree;
         for (name, child) in tree[ino].entries().into_iter().flat_map(|entries| &entries.cache) {

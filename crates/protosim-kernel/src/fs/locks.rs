@@ -135,7 +135,8 @@ const fn wait_for_remote(kernel: &Kernel) -> Stop {
 }
 
 pub(crate) fn flock(call: &mut Call<'_>, descriptor: u64, operation: u32) -> Outcome {
-    let (id, kind) = (usable(call, descriptor)?, operation & !LOCK_NB);
+    let id = usable(call, descriptor)?;
+    let kind = operation & !LOCK_NB;
     if ![LOCK_SH, LOCK_EX, LOCK_UN].contains(&kind) {
         return Err(Errno::EINVAL.into());
     }
@@ -160,7 +161,8 @@ pub(crate) fn flock(call: &mut Call<'_>, descriptor: u64, operation: u32) -> Out
 
 /// The range of a `struct flock`.
 fn range(call: &mut Call<'_>, id: FileId, request: &Flock) -> Result<Range<u64>, Errno> {
-    let (node, tree) = (node_of(call.kernel, id), &call.kernel.fs.tree);
+    let node = node_of(call.kernel, id);
+    let tree = &call.kernel.fs.tree;
     let base = match (u32::from(request.whence), &node) {
         (SEEK_SET, _) => 0,
         (SEEK_CUR, _) => handle(call.kernel, id).map_or(0, |handle| handle.position),
@@ -186,7 +188,8 @@ fn range(call: &mut Call<'_>, id: FileId, request: &Flock) -> Result<Range<u64>,
 /// Blocks, unless processes would wait for each other in a cycle. Like Linux, this follows ten
 /// steps.
 fn wait(call: &mut Call<'_>, wanted: Lock) -> Outcome {
-    let (tasks, locks) = (&call.kernel.tasks, &mut call.kernel.fs.locks);
+    let tasks = &call.kernel.tasks;
+    let locks = &mut call.kernel.fs.locks;
     locks.awaited.retain(|tid, (started, _)| tasks.blocked_since(*tid) == Some(*started));
     let holders = std::iter::successors(locks.obstacle(&wanted), |held| {
         let mut awaited = locks.awaited.values().map(|(_, lock)| lock);
@@ -205,10 +208,11 @@ fn wait(call: &mut Call<'_>, wanted: Lock) -> Outcome {
 /// `F_GETLK`, `F_SETLK`, `F_SETLKW` and their `F_OFD_` forms.
 pub(crate) fn lock_range(call: &mut Call<'_>, id: FileId, command: u32, address: u64) -> Outcome {
     let request: Flock = call.read_struct(address)?;
-    let (kind, range) = (request.kind, range(call, id, &request)?);
+    let kind = request.kind;
+    let range = range(call, id, &request)?;
     let owner = if command < F_OFD_GETLK { Owner::Process(call.pid) } else { Owner::File(id) };
-    let (is_test, waits) =
-        (matches!(command, F_GETLK | F_OFD_GETLK), matches!(command, F_SETLKW | F_OFD_SETLKW));
+    let is_test = matches!(command, F_GETLK | F_OFD_GETLK);
+    let waits = matches!(command, F_SETLKW | F_OFD_SETLKW);
     if kind > F_UNLCK
         || (is_test && kind == F_UNLCK)
         || (command >= F_OFD_GETLK && request.pid != 0)
@@ -216,7 +220,8 @@ pub(crate) fn lock_range(call: &mut Call<'_>, id: FileId, command: u32, address:
         return Err(Errno::EINVAL.into());
     }
     let lock = Lock { node: node_of(call.kernel, id), owner, range, is_exclusive: kind == F_WRLCK };
-    let (file, locks) = (&call.kernel.files[id], &mut call.kernel.fs.locks);
+    let file = &call.kernel.files[id];
+    let locks = &mut call.kernel.fs.locks;
     let is_allowed =
         (kind != F_RDLCK || file.is_readable()) && (kind != F_WRLCK || file.is_writable());
     match locks.obstacle(&lock) {
@@ -224,7 +229,8 @@ pub(crate) fn lock_range(call: &mut Call<'_>, id: FileId, command: u32, address:
         Some(Lock { owner, range, is_exclusive, .. }) if is_test => {
             let pid = if let Owner::Process(pid) = owner { *pid } else { u32::MAX };
             let length = if range.end == END { 0 } else { range.end - range.start };
-            let (kind, start) = ((*is_exclusive).into(), range.start as i64);
+            let kind = (*is_exclusive).into();
+            let start = range.start as i64;
             let found = Flock { kind, whence: 0, start, length: length as i64, pid, ..request };
             call.write(address, &found.to_bytes())?;
         }

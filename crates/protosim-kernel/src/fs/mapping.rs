@@ -88,7 +88,8 @@ pub(super) fn read(platform: &mut dyn Platform, file: &File, range: Range<u64>) 
 
 /// What programs have written through mappings and the cache lacks, for the pages of a range.
 fn stores(platform: &mut dyn Platform, file: &File, range: &Range<u64>) -> Vec<Edit> {
-    let (size, wanted) = (file.cache.size, pages(&(range.start..range.end.min(file.cache.size))));
+    let size = file.cache.size;
+    let wanted = pages(&(range.start..range.end.min(file.cache.size)));
     let mirror = file.mirror.filter(|mirror| mirror.is_writable && !wanted.is_empty());
     let Some(Mirror { region, .. }) = mirror else { return Vec::new() };
     let mut candidates: BTreeSet<_> =
@@ -102,7 +103,8 @@ fn stores(platform: &mut dyn Platform, file: &File, range: &Range<u64>) -> Vec<E
         let old = file.cache.read(range.clone());
         let new = Some(read(platform, file, range)).filter(|new| *new != old)?;
         let differs = |index: &usize| old[*index] != new[*index];
-        let (first, last) = ((0..new.len()).find(differs)?, (0..new.len()).rfind(differs)?);
+        let first = (0..new.len()).find(differs)?;
+        let last = (0..new.len()).rfind(differs)?;
         Some(Edit::Write(page * PAGE + first as u64, new[first..=last].into()))
     });
     edits.collect()

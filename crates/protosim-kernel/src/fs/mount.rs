@@ -38,7 +38,8 @@ pub(crate) fn mount(
     platform: &mut dyn Platform,
     mount: &Mount,
 ) -> Result<(), Errno> {
-    let (clocks, number) = (kernel.clocks, kernel.fs.mounts);
+    let clocks = kernel.clocks;
+    let number = kernel.fs.mounts;
     kernel.fs.mounts = number.checked_add(1).ok_or(Errno::ENOSPC)?;
     let mut vfs = Vfs::new(kernel, platform);
     let (above, name) = mount.target.rsplit_once('/').ok_or(Errno::EINVAL)?;

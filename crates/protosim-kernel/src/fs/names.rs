@@ -76,7 +76,8 @@ pub(crate) fn symlink(call: &mut Call<'_>, target: u64, at: At) -> Outcome {
 
 /// Makes the node of a Unix socket for `bind`, and returns a number that identifies it.
 pub(crate) fn bind_socket(call: &mut Call<'_>, path: &[u8]) -> Result<u64, Errno> {
-    let (place, mode) = (path::place(call, path, Last::Name)?, 0o777 & !call.process().umask);
+    let place = path::place(call, path, Last::Name)?;
+    let mode = 0o777 & !call.process().umask;
     let result = create(call, &place, Kind::Socket, mode);
     result.map_err(|error| if error == Errno::EEXIST { Errno::EADDRINUSE } else { error })
 }
@@ -98,7 +99,8 @@ pub(crate) fn link(call: &mut Call<'_>, old: At, new: At, flags: u64) -> Outcome
         return Err(Errno::EINVAL.into());
     }
     let old = if flags & AT_SYMLINK_FOLLOW == 0 { old.no_follow() } else { old };
-    let (node, place) = (old.with(flags).node(call)?, new.place(call, Last::Name)?);
+    let node = old.with(flags).node(call)?;
+    let place = new.place(call, Last::Name)?;
     let parent = vacancy(call, &place, false)?;
     let ino = Vfs::of(call).changeable(&node).map_err(|_| Errno::EXDEV)?;
     let descriptors = &call.kernel.tasks.process(call.pid).descriptors.0;
@@ -142,7 +144,8 @@ pub(crate) fn unlink(call: &mut Call<'_>, at: At, flags: u32) -> Outcome {
     if flags & !AT_REMOVEDIR != 0 {
         return Err(Errno::EINVAL.into());
     }
-    let (place, is_directory) = (at.place(call, Last::Name)?, flags != 0);
+    let place = at.place(call, Last::Name)?;
+    let is_directory = flags != 0;
     match (&place.name[..], is_directory) {
         (b"" | b"." | b"..", false) => return Err(Errno::EISDIR.into()),
         (b"", true) => return Err(Errno::EBUSY.into()),
@@ -166,7 +169,8 @@ pub(crate) fn rename(call: &mut Call<'_>, old: At, new: At, flags: u32) -> Outco
     if flags > RENAME_EXCHANGE {
         return Err(Errno::EINVAL.into());
     }
-    let (old, new) = (old.place(call, Last::Name)?, new.place(call, Last::Name)?);
+    let old = old.place(call, Last::Name)?;
+    let new = new.place(call, Last::Name)?;
     let mut vfs = Vfs::of(call);
     let (from, to) = match (vfs.changeable(&old.directory), vfs.changeable(&new.directory)) {
         (Ok(from), Ok(to)) if vfs.kernel.fs.tree[from].volume == vfs.kernel.fs.tree[to].volume => {

@@ -72,7 +72,8 @@ impl Vfs<'_> {
         let source = entries.source.as_ref()?.child(name)?;
         let ino = self.import(directory, name, &source)?;
         let inode = &mut self.tree()[ino];
-        (inode.links, inode.holds) = (1, 1);
+        inode.links = 1;
+        inode.holds = 1;
         let name = Arc::clone(&inode.name);
         let entries = self.tree().entries(directory);
         entries.cache.insert(Arc::clone(&name), ino);

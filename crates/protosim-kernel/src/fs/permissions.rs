@@ -109,7 +109,8 @@ pub(super) fn subject(call: &mut Call<'_>, at: At) -> Result<Option<Ino>, Errno>
 
 pub(crate) fn chmod(call: &mut Call<'_>, at: At, mut mode: u32) -> Outcome {
     let Some(ino) = subject(call, at)? else { return Ok(0) };
-    let (inode, caller) = (&call.kernel.fs.tree[ino], call.credentials());
+    let inode = &call.kernel.fs.tree[ino];
+    let caller = call.credentials();
     if inode.mode() & S_IFMT == S_IFLNK {
         return Err(Errno::EOPNOTSUPP.into());
     }

@@ -57,7 +57,8 @@ impl Persistence {
 
 /// A number from 0 to `count`. Each of the two ends has a third of the chances.
 fn cut(seed: Seed, count: usize, purpose: &str, subject: &[u64]) -> usize {
-    let (draw, choices) = (seed.draw(purpose, subject), count as u64 + 1);
+    let draw = seed.draw(purpose, subject);
+    let choices = count as u64 + 1;
     [0, count, (draw / 3 % choices) as usize][(draw % 3) as usize]
 }
 
@@ -90,7 +91,8 @@ impl Draws {
         let count = file.changes.len();
         if let Some([_, size, bytes]) = persistence.parts() {
             let [size, bytes] = [size, bytes].map(|is_kept| if is_kept { count } else { 0 });
-            let (common, tear) = (Some(bytes), None);
+            let common = Some(bytes);
+            let tear = None;
             return Self { seed, count, common, unit: PAGE, size, tear, is_short: false };
         }
         let point = cut(seed, count, "cut of file", &[]);
@@ -103,7 +105,8 @@ impl Draws {
             _ => (None, SECTOR, size),
         };
         let change = cut(seed, count - 1, "torn change", &[]);
-        let (edit, has_start) = (&file.changes[change].edit, seed.below(4, "torn side", &[]) > 0);
+        let edit = &file.changes[change].edit;
+        let has_start = seed.below(4, "torn side", &[]) > 0;
         let Range { start, end } = edit.range();
         let offset = start + 1 + seed.below((end - start).saturating_sub(1), "torn byte", &[]);
         let is_torn =
@@ -157,10 +160,12 @@ impl Draws {
 /// What the disk has of a file with unsynced changes, and a phrase about the rest without a
 /// subject.
 fn recover(file: &File, draws: &Draws) -> (Image, Option<String>) {
-    let (mut image, size) = (file.disk.clone(), draws.final_size(file));
+    let mut image = file.disk.clone();
+    let size = draws.final_size(file);
     // Beyond this, a truncation that is lost has freed the blocks, and later bytes went to others.
     let mut freed = SIZE_MAX;
-    let (mut first_lost, mut lost_bytes) = (None, 0);
+    let mut first_lost = None;
+    let mut lost_bytes = 0;
     for (index, change) in file.changes.iter().enumerate() {
         let mut is_lost =
             index >= draws.size && matches!(change.edit, Edit::Shrink(_) | Edit::Grow(_));
@@ -182,7 +187,8 @@ fn recover(file: &File, draws: &Draws) -> (Image, Option<String>) {
             if let Edit::Write(offset, bytes) = &change.edit {
                 let kept = if lands { size.clamp(piece.start, piece.end) } else { piece.start };
                 let missing = piece.end.min(file.cache.size).saturating_sub(kept);
-                (lost_bytes, is_lost) = (lost_bytes + missing, is_lost || missing > 0);
+                lost_bytes = lost_bytes + missing;
+                is_lost = is_lost || missing > 0;
                 if lands {
                     image.write(piece.start, &bytes[within(&piece, *offset)]);
                 }
@@ -196,7 +202,8 @@ fn recover(file: &File, draws: &Draws) -> (Image, Option<String>) {
     }
     Edit::Shrink(size).apply(&mut image);
     let phrase = first_lost.map(|change| {
-        let (call, offset) = (change.call.name(), change.edit.range().start);
+        let call = change.call.name();
+        let offset = change.edit.range().start;
         let mut phrase = match change.edit {
             Edit::Write(..) => format!("lost {lost_bytes} bytes: `{call}` at offset {offset}"),
             Edit::Zero(_) | Edit::Shrink(_) | Edit::Grow(_) => format!("lost a change: `{call}`"),
@@ -223,7 +230,8 @@ fn describe(tree: &Tree, operation: &Operation) -> String {
             if link.directory == ROOT { String::new() } else { tree.display(link.directory) };
         format!("{directory}/{}", String::from_utf8_lossy(&link.name))
     });
-    let (call, paths) = (operation.call.name(), paths.collect::<Vec<_>>().join(" to "));
+    let call = operation.call.name();
+    let paths = paths.collect::<Vec<_>>().join(" to ");
     let directory = tree.display(operation.links[operation.links.len() - 1].directory);
     format!("`{call}` of {paths} is undone: the directory {directory} was not synced afterwards")
 }
@@ -272,8 +280,11 @@ fn mount(tree: &mut Tree) {
         if let Some(inode) = old.remove(&ino) {
             tree.nodes.insert(ino, inode);
             let inode = &mut tree[ino];
-            (inode.parent, inode.name, inode.links, inode.holds, inode.opens) =
-                (parent, name, 0, 0, 0);
+            inode.parent = parent;
+            inode.name = name;
+            inode.links = 0;
+            inode.holds = 0;
+            inode.opens = 0;
             let is_shared = inode.is_shared();
             match &mut inode.kind {
                 Kind::File(file) if is_shared || file.host_path.is_some() => file.mirror = None,
@@ -305,7 +316,8 @@ pub(crate) fn lose_power(
 ) -> Vec<String> {
     let dirty = Vfs::new(kernel, platform).dirty_files(Nanos::MAX);
     super::clear_memory(kernel);
-    let (tree, disk) = (&mut kernel.fs.tree, &mut kernel.fs.disk);
+    let tree = &mut kernel.fs.tree;
+    let disk = &mut kernel.fs.disk;
     // Half of the losses stay within the default, so that many failures need no more than that.
     let is_strict = disk.is_strict
         && disk.persistence == Persistence::Random

@@ -42,7 +42,8 @@ const FILES: &[(&str, Generator)] = &[
     ("/proc/filesystems", |_| "nodev\tsysfs\nnodev\ttmpfs\nnodev\tproc\n\text4\n".into()),
     ("/proc/cmdline", |_| "root=/dev/sda1\n".into()),
     ("/proc/loadavg", |kernel| {
-        let ([running, total, _], pids) = (procfs::census(kernel), procfs::pids(kernel));
+        let [running, total, _] = procfs::census(kernel);
+        let pids = procfs::pids(kernel);
         format!("0.00 0.00 0.00 {running}/{total} {}\n", pids[pids.len() - 1])
     }),
     ("/proc/meminfo", meminfo),
@@ -117,7 +118,8 @@ fn meminfo(kernel: &Kernel) -> String {
 }
 
 fn stat(kernel: &Kernel) -> String {
-    let (count, idle) = (u64::from(kernel.config.processors), kernel.now() / (10 * MILLISECOND));
+    let count = u64::from(kernel.config.processors);
+    let idle = kernel.now() / (10 * MILLISECOND);
     let mut text = format!("cpu  0 0 0 {} 0 0 0 0 0 0\n", idle * count);
     for index in 0..count {
         _ = writeln!(text, "cpu{index} 0 0 0 {idle} 0 0 0 0 0 0");
@@ -131,7 +133,8 @@ fn stat(kernel: &Kernel) -> String {
 }
 
 fn uptime(kernel: &Kernel) -> String {
-    let (seconds, hundredths) = (kernel.now() / SECOND, kernel.now() % SECOND / (10 * MILLISECOND));
+    let seconds = kernel.now() / SECOND;
+    let hundredths = kernel.now() % SECOND / (10 * MILLISECOND);
     format!("{seconds}.{hundredths:02} {seconds}.{hundredths:02}\n")
 }
 
@@ -145,8 +148,11 @@ fn processors(kernel: &Kernel) -> String {
 fn uuid(seed: u64, subject: u64) -> String {
     let word =
         |index, bits: u32| crate::random::Seed(seed).below(1 << bits, "uuid", &[subject, index]);
-    let (a, b, c, d, e) =
-        (word(0, 32), word(1, 16), word(2, 12), word(3, 14) | 0x8000, word(4, 48));
+    let a = word(0, 32);
+    let b = word(1, 16);
+    let c = word(2, 12);
+    let d = word(3, 14) | 0x8000;
+    let e = word(4, 48);
     format!("{a:08x}-{b:04x}-4{c:03x}-{d:04x}-{e:012x}\n")
 }
 

@@ -187,13 +187,16 @@ impl Replica<'_> {
                     .unsupported("moving a file into a volume of another machine".into());
             }
             Action::Link { from } => {
-                let (ino, new) = (self.find(from)?, self.entry(path)?);
+                let ino = self.find(from)?;
+                let new = self.entry(path)?;
                 self.relink(ino, vec![Link { node: Some(ino), ..new }]);
             }
             Action::Rename { from, is_exchange } => {
-                let (old, new) = (self.entry(from)?, self.entry(path));
+                let old = self.entry(from)?;
+                let new = self.entry(path);
                 let left = new.as_ref().and_then(|new| new.node).filter(|_| *is_exchange);
-                let (ino, mut links) = (old.node?, vec![Link { node: left, ..old }]);
+                let ino = old.node?;
+                let mut links = vec![Link { node: left, ..old }];
                 links.extend(new.map(|new| Link { node: Some(ino), ..new }));
                 self.relink(ino, links);
             }
@@ -214,8 +217,9 @@ impl Replica<'_> {
             Action::Attributes { owner, permissions, modified } => {
                 let ino = self.find(path)?;
                 let inode = &mut self.vfs.tree()[ino];
-                (inode.owner, inode.permissions, inode.modified) =
-                    (*owner, *permissions, *modified);
+                inode.owner = *owner;
+                inode.permissions = *permissions;
+                inode.modified = *modified;
             }
         }
         Some(())

@@ -61,7 +61,8 @@ impl Vfs<'_> {
     }
 
     fn status(&mut self, node: &Node) -> Result<Status, Errno> {
-        let (mode, number) = (self.mode(node)?, number(node));
+        let mode = self.mode(node)?;
+        let number = number(node);
         let at = |time, device, owner| {
             let [accessed, modified, changed, born] = [Timespec::new(time); _];
             Status {
@@ -82,7 +83,8 @@ impl Vfs<'_> {
         let caller = self.caller.and_then(|(pid, _)| self.kernel.tasks.credentials(pid));
         let caller = caller.map(|credentials| credentials.owner()).unwrap_or_default();
         if let Some(device) = self.terminal(node) {
-            let (special, number) = (device.number(), device.number().into());
+            let special = device.number();
+            let number = device.number().into();
             return Ok(Status { special, number, ..at(EPOCH, PROC, caller) });
         }
         Ok(match node {
@@ -233,7 +235,8 @@ pub(crate) fn statx(call: &mut Call<'_>, at: At, flags: u64, mask: u32, address:
 pub(crate) fn statfs(call: &mut Call<'_>, at: At, address: u64) -> Outcome {
     const NODES: u64 = 1 << 24;
     const VALID_AND_NOATIME: u64 = 0x420;
-    let (device, fs) = (status(call, at)?.device, &call.kernel.fs);
+    let device = status(call, at)?.device;
+    let fs = &call.kernel.fs;
     let (magic, blocks, free, is_read_only) = match device {
         DISK | DATA | MOUNTED.. => (EXT4_SUPER_MAGIC, CAPACITY, fs.room(ROOT), false),
         HOST => (EXT4_SUPER_MAGIC, CAPACITY, 0, true),
@@ -282,7 +285,8 @@ pub(crate) fn utimes(call: &mut Call<'_>, at: At, address: u64) -> Outcome {
         ..SECOND => Ok(Some(time)),
         _ => Err(Errno::EINVAL),
     });
-    let (accessed, modified) = (accessed?, modified?);
+    let accessed = accessed?;
+    let modified = modified?;
     if accessed.or(modified).is_none() {
         return Ok(0);
     }

@@ -74,7 +74,8 @@ impl Flush {
         }
         call.kernel.events.push(Event::Syncing(path));
         let until = call.kernel.now() + disk::latency(call.kernel, ino);
-        let (syscall, sequence) = (call.number, call.kernel.fs.tree.sequence);
+        let syscall = call.number;
+        let sequence = call.kernel.fs.tree.sequence;
         Some(Self { syscall, scope, ino, until, sequence, is_ending: false })
     }
 
@@ -90,7 +91,8 @@ impl Flush {
         } else if self.is_ending {
             return Some(self.finish(vfs));
         }
-        (self.is_ending, self.until) = (true, vfs.kernel.now() + 1);
+        self.is_ending = true;
+        self.until = vfs.kernel.now() + 1;
         disk::crash_point(vfs.kernel, self.syscall, crate::Phase::During, self.ino);
         None
     }
@@ -129,7 +131,8 @@ pub(super) struct Syncs {
 
 /// Makes sure that a write-back follows a change.
 pub(super) fn schedule(kernel: &mut Kernel) {
-    let (now, fs) = (kernel.now(), &mut kernel.fs);
+    let now = kernel.now();
+    let fs = &mut kernel.fs;
     fs.syncs.next_write_back.get_or_insert(now + DIRTY_EXPIRE);
     if fs.tree.journal.len() > JOURNAL_MAX {
         fs.tree.commit(|index, _| index < JOURNAL_MAX / 2);
@@ -173,7 +176,8 @@ impl Vfs<'_> {
     fn flush(&mut self, ino: Ino, sequence: u64) -> bool {
         let errors = self.tree().file(ino).errors;
         disk::write_back(self.kernel, ino, sequence);
-        let (now, fs) = (self.kernel.now(), &mut self.kernel.fs);
+        let now = self.kernel.now();
+        let fs = &mut self.kernel.fs;
         let file = fs.tree.file(ino);
         let is_mapped = file.mirror.is_some_and(|mirror| mirror.is_writable);
         if file.changes.is_empty() && file.stale.is_empty() && !is_mapped {
@@ -303,7 +307,8 @@ pub(super) fn expire(kernel: &mut Kernel, platform: &mut dyn Platform) {
     if deadline(kernel).is_none_or(|deadline| now < deadline) {
         return;
     }
-    let (since, mut vfs) = (now.saturating_sub(DIRTY_EXPIRE), Vfs::new(kernel, platform));
+    let since = now.saturating_sub(DIRTY_EXPIRE);
+    let mut vfs = Vfs::new(kernel, platform);
     for ino in vfs.dirty_files(since) {
         vfs.tree().update(ino, File::evict);
         vfs.flush(ino, u64::MAX);

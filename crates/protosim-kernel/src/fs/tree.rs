@@ -137,7 +137,8 @@ impl Inode {
     }
 
     pub(super) const fn touch(&mut self, now: Nanos) {
-        (self.modified, self.changed) = (Timespec::new(now), now);
+        self.modified = Timespec::new(now);
+        self.changed = now;
     }
 }
 
@@ -174,7 +175,8 @@ impl Tree {
         let (nodes, journal) = Default::default();
         let mut tree = Self { nodes, journal, sequence: 0, used: 0, last: ROOT - 1, owner };
         tree.create(ROOT, b"", Kind::Directory(Entries::default()), 0o755, now);
-        (tree[ROOT].links, tree[ROOT].holds) = (1, 1);
+        tree[ROOT].links = 1;
+        tree[ROOT].holds = 1;
         tree
     }
 
@@ -236,7 +238,8 @@ impl Tree {
     pub(super) fn update<T>(&mut self, ino: Ino, change: impl FnOnce(&mut File) -> T) -> T {
         let Kind::File(file) = &mut self[ino].kind else { unreachable!("the caller has checked") };
         let before = file.blocks;
-        let (result, after) = (change(file), file.blocks);
+        let result = change(file);
+        let after = file.blocks;
         self.used = self.used + after - before;
         result
     }

@@ -15,7 +15,8 @@ fn find(call: &mut Call<'_>, at: At, name: u64, wanted: u32) -> Result<(Ino, Vec
         Err(Errno::ENAMETOOLONG) => None,
         name => Some(name?).filter(|name| !name.is_empty()),
     };
-    let (name, node) = (name.ok_or(Errno::ERANGE)?, at.node(call)?);
+    let name = name.ok_or(Errno::ERANGE)?;
+    let node = at.node(call)?;
     let mut vfs = Vfs::of(call);
     let is_stored = matches!(vfs.mode(&node)? & S_IFMT, S_IFREG | S_IFDIR);
     match name.split_inclusive(|byte| *byte == b'.').next().unwrap_or_default() {
@@ -63,7 +64,8 @@ pub(crate) fn set(
     } else if size > XATTR_SIZE_MAX.into() {
         return Err(Errno::E2BIG.into());
     }
-    let (value, (ino, name)) = (call.read(address, size as usize)?, find(call, at, name, WRITE)?);
+    let value = call.read(address, size as usize)?;
+    let (ino, name) = find(call, at, name, WRITE)?;
     let attributes = &mut call.kernel.fs.tree[ino].attributes;
     let after = attributes.iter().filter(|it| *it.0 != name).chain([(&name, &value)]);
     let total: usize = after.map(|(name, value)| HEADER_SIZE + name.len() + value.len()).sum();

@@ -244,13 +244,16 @@ impl Connection {
     }
 
     fn header(&mut self, control: Control, options: &Options) -> Segment {
-        let (window, acknowledged) = (self.window(options), self.receiver.received);
+        let window = self.window(options);
+        let acknowledged = self.receiver.received;
         self.receiver.limit = acknowledged + window;
         if self.receiver.early.is_empty() {
             self.receiver.urgency = Urgency::None;
         }
         self.receiver.ack_at = None;
-        let (tags, offset, window) = (self.tags, self.sender.sent, window as u32);
+        let tags = self.tags;
+        let offset = self.sender.sent;
+        let window = window as u32;
         Segment { control, tags, offset, acknowledged, window, ..Segment::default() }
     }
 
@@ -299,7 +302,8 @@ impl Connection {
     /// Sends all that the window and Nagle's algorithm allow, and an acknowledgement that is due.
     pub(super) fn transmit(&mut self, options: &Options, now: Nanos) {
         while self.state == State::Established {
-            let (unsent, frame) = (self.unsent(), self.segment_size());
+            let unsent = self.unsent();
+            let frame = self.segment_size();
             let Sender { acknowledged, sent, limit, end, small_end, .. } = self.sender;
             let mut count = unsent.min(limit.saturating_sub(sent) as usize).min(SEGMENT_MAX);
             let uses_nagle = !options.is_on(TCP_NODELAY) && end.is_none();
@@ -367,7 +371,8 @@ impl Connection {
             }
             _ => {}
         }
-        (self.heard_at, self.probes) = (now, (0, 0));
+        self.heard_at = now;
+        self.probes = (0, 0);
         if matches!(segment.control, Control::Syn | Control::SynAck | Control::Probe) {
             self.receiver.ack_at = Some(now);
         }
@@ -408,7 +413,8 @@ impl Connection {
 
     fn take_data(&mut self, segment: Segment, common: &mut Common, now: Nanos) {
         let Segment { control, offset, urgency, data, .. } = segment;
-        let (end, before) = (offset + data.len() as u64, self.receiver.received);
+        let end = offset + data.len() as u64;
+        let before = self.receiver.received;
         if end > before && !data.is_empty() && common.shutdown == Shutdown::BOTH {
             return self.abort(common, Errno::ECONNRESET);
         }

@@ -109,8 +109,8 @@ pub(super) fn ioctl(call: &mut Call<'_>, request: u32, argument: u64) -> Outcome
 
 /// `SIOCGIFCONF`.
 fn list(call: &mut Call<'_>, argument: u64) -> Outcome {
-    let (room, buffer) =
-        (call.read_struct::<u32>(argument)? as usize, call.read_struct::<u64>(argument + 8)?);
+    let room = call.read_struct::<u32>(argument)? as usize;
+    let buffer = call.read_struct::<u64>(argument + 8)?;
     let entry = |each: Interface| name(each).bytes(&sockaddr(each.address)).padded(REQUEST_SIZE).0;
     let mut entries = all(&call.kernel.config).map(entry).concat();
     if buffer != 0 {

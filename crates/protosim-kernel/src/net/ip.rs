@@ -170,7 +170,8 @@ pub(super) fn deliver_looped(kernel: &mut Kernel) {
 
 /// Delivers a packet from another machine.
 pub(crate) fn receive(kernel: &mut Kernel, packet: Packet) {
-    let (from, to) = ((packet.from, packet.ports.0), (packet.to, packet.ports.1));
+    let from = (packet.from, packet.ports.0);
+    let to = (packet.to, packet.ports.1);
     let (to, from) = kernel.net.ip.flows.inward((to.into(), from.into()));
     deliver(kernel, from, to, packet.body);
 }

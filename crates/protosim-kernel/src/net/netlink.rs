@@ -58,7 +58,9 @@ pub(super) fn send(call: &mut Call<'_>, key: Key, request: &[u8]) -> usize {
     if socket.port == 0 {
         socket.port = call.pid;
     }
-    let (kind, sequence, port) = (request.u16_at(4), request.u32_at(8), socket.port);
+    let kind = request.u16_at(4);
+    let sequence = request.u32_at(8);
+    let port = socket.port;
     let message = |kind: u16, flags: u16, body: &[u8]| {
         let header = Record::default().u32((HEADER_SIZE + body.len()) as u32).u16(kind).u16(flags);
         header.u32(sequence).u32(port).bytes(body).0
@@ -131,7 +133,8 @@ fn address(interface: Interface) -> Record {
     let scope = if interface.address.is_loopback() { SCOPE_HOST } else { 0 };
     let header =
         Record::default().bytes(&[Family::Inet as u8, prefix(interface), PERMANENT, scope]);
-    let (own, label) = (interface.address.octets(), [interface.name.as_bytes(), &[0]].concat());
+    let own = interface.address.octets();
+    let label = [interface.name.as_bytes(), &[0]].concat();
     let attributes: [(u16, &[u8]); _] =
         [(1 /* IFA_ADDRESS */, &own), (2 /* IFA_LOCAL */, &own), (3 /* IFA_LABEL */, &label)];
     let record = entry(header.u32(interface.index), &attributes);
@@ -153,7 +156,8 @@ const RTA_PREFSRC: u16 = 7;
 
 /// The route to the machine's own network.
 fn local_route(interface: Interface) -> Record {
-    let (network, own) = (interface.address & interface.netmask, interface.address);
+    let network = interface.address & interface.netmask;
+    let own = interface.address;
     let attributes: [(u16, &[u8]); _] =
         [(RTA_DST, &network.octets()), (RTA_PREFSRC, &own.octets())];
     entry(route(interface, prefix(interface), SCOPE_LINK), &attributes)

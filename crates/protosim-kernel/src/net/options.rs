@@ -268,7 +268,8 @@ pub(crate) fn get(
 
 fn value(kernel: &mut Kernel, socket: SocketId, level: u32, name: u32) -> Option<Record> {
     let net = &mut kernel.net;
-    let (common, record) = (net.common(socket), Record::default());
+    let common = net.common(socket);
+    let record = Record::default();
     let options = &common.options;
     Some(match (level, name, socket) {
         (SOL_SOCKET, SO_TYPE, _) => record.u32(common.kind as u32),

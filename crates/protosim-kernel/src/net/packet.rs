@@ -85,7 +85,8 @@ impl Segment {
     /// The answer of a machine that does not know the connection.
     pub(super) fn reset(&self) -> Self {
         let acknowledged = self.offset + self.data.len() as u64;
-        let (tags, offset) = ((self.tags.1, self.tags.0), self.acknowledged);
+        let tags = (self.tags.1, self.tags.0);
+        let offset = self.acknowledged;
         Self { control: Control::Reset, tags, offset, acknowledged, ..Self::default() }
     }
 }
@@ -108,7 +109,9 @@ impl Packet {
     /// A datagram that answers this one.
     #[must_use]
     pub const fn reply(&self, data: Vec<u8>) -> Self {
-        let (from, to, ports) = (self.to, self.from, (self.ports.1, self.ports.0));
+        let from = self.to;
+        let to = self.from;
+        let ports = (self.ports.1, self.ports.0);
         Self { from, to, ports, body: Body::Datagram(data, Marks::DEFAULT) }
     }
 
@@ -191,7 +194,8 @@ impl Packet {
         let Body::Segment(Segment { control: Control::Syn, tags, .. }) = self.body else {
             return None;
         };
-        let (ports, body) = ((self.ports.1, self.ports.0), Body::HostUnreachable { tag: tags.0 });
+        let ports = (self.ports.1, self.ports.0);
+        let body = Body::HostUnreachable { tag: tags.0 };
         Some(Self { from: self.to, to: self.from, ports, body })
     }
 
@@ -199,7 +203,8 @@ impl Packet {
     #[must_use]
     pub fn refusal(&self) -> Option<Self> {
         let Body::Segment(segment) = &self.body else { return None };
-        let (ports, body) = ((self.ports.1, self.ports.0), Body::Segment(segment.reset()));
+        let ports = (self.ports.1, self.ports.0);
+        let body = Body::Segment(segment.reset());
         let reset = Self { from: self.to, to: self.from, ports, body };
         (segment.control != Control::Reset).then_some(reset)
     }

@@ -108,7 +108,8 @@ impl Pipe {
 }
 
 fn open_end(call: &mut Call<'_>, key: Key, flags: u32) -> Outcome {
-    let (reads, writes) = (flags & O_ACCMODE != O_WRONLY, flags & O_ACCMODE != O_RDONLY);
+    let reads = flags & O_ACCMODE != O_WRONLY;
+    let writes = flags & O_ACCMODE != O_RDONLY;
     let pipe = &mut call.kernel.net.pipes[key];
     let partners = if reads { pipe.writers } else { pipe.readers };
     let earlier_partners = partners.ever_opened - partners.open;

@@ -52,7 +52,9 @@ fn table<'a>(kernel: &Kernel, is_ipv6: bool, rows: impl Iterator<Item = Row<'a>>
     let lines = rows.filter(|row| row.common.family == family).enumerate().map(|(slot, row)| {
         let [local, peer] =
             [row.local, row.peer.unwrap_or_else(|| address::unbound(family))].map(show);
-        let (state, (unread, unsent), inode) = (row.state as u8, row.queued, inode(kernel, row.id));
+        let state = row.state as u8;
+        let (unread, unsent) = row.queued;
+        let inode = inode(kernel, row.id);
         format!(
             "{slot:4}: {local} {peer} {state:02X} {unsent:08X}:{unread:08X} 00:00000000 00000000 \
              {USER:5}        0 {inode} 1 0000000000000000 0\n"
@@ -63,7 +65,8 @@ fn table<'a>(kernel: &Kernel, is_ipv6: bool, rows: impl Iterator<Item = Row<'a>>
 
 pub(crate) fn tcp(kernel: &Kernel, is_ipv6: bool) -> String {
     let rows = kernel.net.tcp.sockets.iter().filter_map(|(key, socket)| {
-        let (common, connection) = (&socket.common, socket.connection.as_ref());
+        let common = &socket.common;
+        let connection = socket.connection.as_ref();
         let state = match connection.map(|connection| connection.state) {
             _ if socket.is_listening() => Shown::Listen,
             None | Some(State::Closed) => return None,
@@ -74,10 +77,8 @@ pub(crate) fn tcp(kernel: &Kernel, is_ipv6: bool) -> String {
             Some(State::Established) => Shown::Established,
             Some(State::TimeWait) => Shown::TimeWait,
         };
-        let (peer, queued) = (
-            connection.map(|it| it.peer),
-            socket.queued().unwrap_or_else(|_| (socket.unaccepted(), 0)),
-        );
+        let peer = connection.map(|it| it.peer);
+        let queued = socket.queued().unwrap_or_else(|_| (socket.unaccepted(), 0));
         Some(Row { id: SocketId::Tcp(key), common, local: socket.local, peer, state, queued })
     });
     table(kernel, is_ipv6, rows)
@@ -104,7 +105,8 @@ pub(crate) fn unix(kernel: &Kernel) -> String {
     for (key, socket) in kernel.net.unix.sockets.iter() {
         let flags = if socket.is_listening() { ACCEPTS_CONNECTIONS } else { 0 };
         let state = if socket.peer.is_some() { CONNECTED } else { UNCONNECTED };
-        let (kind, inode) = (socket.common.kind as u8, inode(kernel, SocketId::Unix(key)));
+        let kind = socket.common.kind as u8;
+        let inode = inode(kernel, SocketId::Unix(key));
         let name = match &*String::from_utf8_lossy(&socket.name) {
             "" => String::new(),
             name if name.starts_with('\0') => format!(" {}", name.replace('\0', "@")),

@@ -83,7 +83,8 @@ pub(crate) fn splice(
     size: u64,
     flags: u32,
 ) -> Outcome {
-    let (from, to) = (End::new(call, from, source)?, End::new(call, to, target)?);
+    let from = End::new(call, from, source)?;
+    let to = End::new(call, to, target)?;
     let count = copy(call, [from, to], size, flags)?;
     if let Some(pipe) = from.pipe {
         pipe.skip(&mut call.kernel.net, count);
@@ -105,7 +106,8 @@ pub(crate) fn vmsplice(
     [address, count]: [u64; 2],
     flags: u32,
 ) -> Outcome {
-    let (wait, file) = (waiting(flags)?, fs::usable(call, descriptor)?);
+    let wait = waiting(flags)?;
+    let file = fs::usable(call, descriptor)?;
     let buffers = call.read_buffers(address, count)?;
     if buffers.size() == 0 {
         return Ok(0);

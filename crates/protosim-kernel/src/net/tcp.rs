@@ -61,8 +61,12 @@ pub(super) struct Socket {
 impl Socket {
     pub(super) fn new(common: Common) -> Self {
         let local = address::unbound(common.family);
-        let (owner, listener, connection) = (Owner::File, None, None);
-        let (bound, is_connecting, timer) = (local, false, None);
+        let owner = Owner::File;
+        let listener = None;
+        let connection = None;
+        let bound = local;
+        let is_connecting = false;
+        let timer = None;
         Self { common, local, bound, owner, listener, connection, is_connecting, timer }
     }
 
@@ -179,13 +183,16 @@ fn end_time_waits(kernel: &mut Kernel) {
 /// Changes the connection of a socket, if it has one. Then sends its segments, sets its timer, and
 /// frees what it no longer needs.
 fn drive(kernel: &mut Kernel, key: Key, change: impl FnOnce(&mut Connection, &mut Common)) {
-    let (now, layer) = (kernel.now(), &mut kernel.net.tcp);
+    let now = kernel.now();
+    let layer = &mut kernel.net.tcp;
     let Some(socket) = layer.sockets.get_mut(key) else { return };
     let Some(connection) = &mut socket.connection else { return };
     let before = connection.state;
     change(connection, &mut socket.common);
     connection.transmit(&socket.common.options, now);
-    let (local, peer, state) = (socket.local, connection.peer, connection.state);
+    let local = socket.local;
+    let peer = connection.peer;
+    let state = connection.state;
     let segments = std::mem::take(&mut connection.outbox);
     let timer = connection.deadline(&socket.common.options);
     if timer != socket.timer {
@@ -193,7 +200,8 @@ fn drive(kernel: &mut Kernel, key: Key, change: impl FnOnce(&mut Connection, &mu
         layer.timers.extend(timer.map(|at| (at, key)));
         socket.timer = timer;
     }
-    let (owner, bound) = (socket.owner, socket.bound);
+    let owner = socket.owner;
+    let bound = socket.bound;
     if state == State::Closed && before != State::Closed {
         layer.connections.remove(&(local, peer));
         if bound.port() == 0 {
@@ -244,7 +252,8 @@ fn open(kernel: &mut Kernel, key: Key, peer: SocketAddr, syn: Option<&Segment>) 
     // The real time tells connections from those before a power loss.
     let subject = [key, address::subject(peer), kernel.clocks.realtime];
     let tag = kernel.seed.draw("initial sequence number", &subject) as u32;
-    let (now, is_local) = (kernel.now(), ip::is_own(&kernel.config, peer.ip()));
+    let now = kernel.now();
+    let is_local = ip::is_own(&kernel.config, peer.ip());
     let socket = &mut kernel.net.tcp.sockets[key];
     let options = &socket.common.options;
     socket.connection = Some(Connection::open((peer, is_local), tag, syn, options, now));
@@ -253,7 +262,8 @@ fn open(kernel: &mut Kernel, key: Key, peer: SocketAddr, syn: Option<&Segment>) 
 }
 
 pub(super) fn arrive(kernel: &mut Kernel, from: SocketAddr, to: SocketAddr, segment: Segment) {
-    let (now, layer) = (kernel.now(), &kernel.net.tcp);
+    let now = kernel.now();
+    let layer = &kernel.net.tcp;
     let is_full = |key: Key| {
         let listener = layer.sockets[key].listener.as_ref();
         listener.is_some_and(|listener| listener.established.len() > listener.backlog)
@@ -383,7 +393,8 @@ pub(super) fn connect(kernel: &mut Kernel, key: Key, name: &[u8]) -> Result<(), 
 fn start(kernel: &mut Kernel, key: Key, name: &[u8]) -> Result<(), Errno> {
     end_time_waits(kernel);
     let Socket { common, local, .. } = &kernel.net.tcp.sockets[key];
-    let (to, port) = (address::decode(common.family, name)?, local.port());
+    let to = address::decode(common.family, name)?;
+    let port = local.port();
     let (source, peer) = ip::route(&kernel.config, common, local.ip(), to)?;
     if ip::is_group(&kernel.config, peer.ip()) {
         return Err(Errno::ENETUNREACH);
@@ -402,7 +413,8 @@ fn start(kernel: &mut Kernel, key: Key, name: &[u8]) -> Result<(), Errno> {
     };
     kernel.net.tcp.place(key, (source, port.ok_or(Errno::EADDRNOTAVAIL)?).into());
     let socket = &mut kernel.net.tcp.sockets[key];
-    (socket.is_connecting, socket.common.shutdown) = (true, Shutdown::default());
+    socket.is_connecting = true;
+    socket.common.shutdown = Shutdown::default();
     open(kernel, key, peer, None);
     Ok(())
 }
@@ -419,8 +431,11 @@ fn disconnect(kernel: &mut Kernel, key: Key) {
     }
     drive(kernel, key, |connection, common| connection.abort(common, Errno::ECONNRESET));
     let socket = &mut kernel.net.tcp.sockets[key];
-    (socket.listener, socket.connection, socket.is_connecting) = (None, None, false);
-    (socket.common.error, socket.common.shutdown) = (None, Shutdown::default());
+    socket.listener = None;
+    socket.connection = None;
+    socket.is_connecting = false;
+    socket.common.error = None;
+    socket.common.shutdown = Shutdown::default();
     socket.common.wake();
     let bound = socket.bound;
     kernel.net.tcp.place(key, bound);
@@ -441,7 +456,8 @@ pub(super) fn send(kernel: &mut Kernel, key: Key, bytes: &[u8]) -> Result<usize,
         }
         _ => return Err(Errno::EPIPE),
     }
-    let (now, mut count) = (kernel.now(), 0);
+    let now = kernel.now();
+    let mut count = 0;
     drive(kernel, key, |connection, common| {
         count = connection.write(bytes, &common.options, now);
         // A short write asks for a wakeup, even if the peer makes room at once.

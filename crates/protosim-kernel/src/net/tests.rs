@@ -77,7 +77,8 @@ impl World {
     fn step(&mut self, end: Nanos) -> bool {
         for event in self.kernels.each_mut().map(|kernel| kernel.events.split_off(0)).concat() {
             let Event::Packet(packet) = event else { panic!("unexpected {event:?}") };
-            let (number, Weather { loss, copies, delay }) = (self.sent.len(), self.weather);
+            let number = self.sent.len();
+            let Weather { loss, copies, delay } = self.weather;
             let happens = |rate, what| self.seed.below(100, what, &[number as u64]) < rate;
             for copy in u64::from(happens(loss, "loss"))..=u64::from(happens(copies, "copy")) {
                 let delay = MILLISECOND + self.seed.below(delay, "delay", &[number as u64, copy]);
@@ -123,14 +124,17 @@ fn server_name() -> Vec<u8> {
 
 /// Both sides write their text in pieces, end it, and read that of the other.
 fn exchange(world: &mut World, keys: [Key; 2], texts: &[Vec<u8>; 2]) -> [Vec<u8>; 2] {
-    let (mut written, mut read, mut has_ended) = ([0; 2], [Vec::new(), Vec::new()], [false; 2]);
+    let mut written = [0; 2];
+    let mut read = [Vec::new(), Vec::new()];
+    let mut has_ended = [false; 2];
     let largest = 1 << (6 + world.seed.below(12, "largest piece", &[]));
     let mut idle_rounds = 0;
     for round in 0.. {
         idle_rounds += 1;
         for (side, key) in keys.into_iter().enumerate() {
             let size = |what| 1 + world.seed.below(largest, what, &[round, side as u64]) as usize;
-            let (rest, sizes) = (&texts[side][written[side]..], [size("write"), size("read")]);
+            let rest = &texts[side][written[side]..];
+            let sizes = [size("write"), size("read")];
             if !rest.is_empty() {
                 match world.write(side, key, &rest[..rest.len().min(sizes[0])]) {
                     Ok(count) => written[side] += count,
@@ -193,7 +197,8 @@ fn a_request_and_its_answer_take_two_packets() {
     let listener = world.listen();
     let keys = world.connect(listener);
     for turn in 0..40 {
-        let (from, to) = (turn % 2, 1 - turn % 2);
+        let from = turn % 2;
+        let to = 1 - turn % 2;
         world.write(from, keys[from], b"hello").unwrap();
         while world.read(to, keys[to], 9).is_err() {
             assert!(world.step(Nanos::MAX));
@@ -271,7 +276,8 @@ fn packets_have_the_format_of_the_wire() {
     let hex = |packet: Packet| {
         packet.to_ipv4().iter().map(|byte| format!("{byte:02x}")).collect::<String>()
     };
-    let (control, tags) = (Control::Syn, (0xf2ba_75f5, 0));
+    let control = Control::Syn;
+    let tags = (0xf2ba_75f5, 0);
     let body = Body::Segment(Segment { control, tags, window: 1 << 17, ..Segment::default() });
     assert_eq!(
         hex(Packet { ports: (50_418, 7000), body, ..datagram(b"") }),

@@ -59,7 +59,8 @@ fn send(call: &mut Call<'_>, file: FileId, message: Outgoing<'_>, flags: u32) ->
         }
     };
     let common = call.kernel.net.common(socket);
-    let (timeout, done) = (common.options.send_timeout, call.attempt.progress);
+    let timeout = common.options.send_timeout;
+    let done = call.attempt.progress;
     if error == Errno::EPIPE
         && done == 0
         && flags & MSG_NOSIGNAL == 0
@@ -93,7 +94,8 @@ pub(crate) fn sendto(
 }
 
 pub(crate) fn sendmsg(call: &mut Call<'_>, descriptor: u64, address: u64, flags: u32) -> Outcome {
-    let (file, header) = (call.file_id(descriptor)?, call.read_struct::<Msghdr>(address)?);
+    let file = call.file_id(descriptor)?;
+    let header = call.read_struct::<Msghdr>(address)?;
     let to = match header.name {
         0 => Vec::new(),
         name => read_name(call, name, header.name_size.min(128).into())?,
@@ -120,7 +122,8 @@ fn read_control(
     if size > 1 << 17 {
         return Err(Errno::ENOBUFS);
     }
-    let (control, mut messages) = (call.read(address, size as usize)?, Vec::new());
+    let control = call.read(address, size as usize)?;
+    let mut messages = Vec::new();
     let mut rest = &control[..];
     while rest.len() >= Cmsghdr::SIZE {
         let header = Cmsghdr::from_bytes(rest);
@@ -166,7 +169,8 @@ pub(crate) fn sendmmsg(
 }
 
 fn receive(call: &mut Call<'_>, file: FileId, size: usize, flags: u32) -> Outcome<Incoming> {
-    let (socket, peeks) = (socket_in(call, file)?, flags & MSG_PEEK != 0);
+    let socket = socket_in(call, file)?;
+    let peeks = flags & MSG_PEEK != 0;
     let received = match socket {
         _ if flags & MSG_OOB != 0 => Err(Errno::EINVAL),
         _ if flags & MSG_ERRQUEUE != 0 => return Err(Errno::EAGAIN.into()),
@@ -213,7 +217,8 @@ fn receive_into(
     buffers: &Buffers,
     flags: u32,
 ) -> Outcome<(u64, Incoming)> {
-    let (socket, size) = (socket_in(call, file)?, buffers.size());
+    let socket = socket_in(call, file)?;
+    let size = buffers.size();
     let is_stream = call.kernel.net.common(socket).kind == Type::Stream;
     let wants_all = is_stream && flags & MSG_WAITALL != 0 && may_wait(call, file, flags);
     loop {
@@ -229,7 +234,8 @@ fn receive_into(
                 return Ok((partial(done, stop)?, Incoming::default()));
             }
         };
-        let (length, wants_length) = (incoming.bytes.len() as u64, flags & MSG_TRUNC != 0);
+        let length = incoming.bytes.len() as u64;
+        let wants_length = flags & MSG_TRUNC != 0;
         let copied = match socket {
             SocketId::Tcp(_) if wants_length => length,
             SocketId::Tcp(_) | SocketId::Udp(_) | SocketId::Unix(_) | SocketId::Netlink(_) => call
@@ -256,7 +262,8 @@ pub(crate) fn recvfrom(
     flags: u32,
     (name, name_size): (u64, u64),
 ) -> Outcome {
-    let (file, buffers) = (call.file_id(descriptor)?, Buffers::new([(address, size)])?);
+    let file = call.file_id(descriptor)?;
+    let buffers = Buffers::new([(address, size)])?;
     let (count, incoming) = receive_into(call, file, &buffers, flags)?;
     discard(call, &incoming.files);
     if name != 0 {
@@ -266,7 +273,8 @@ pub(crate) fn recvfrom(
 }
 
 pub(crate) fn recvmsg(call: &mut Call<'_>, descriptor: u64, address: u64, flags: u32) -> Outcome {
-    let (file, header) = (call.file_id(descriptor)?, call.read_struct::<Msghdr>(address)?);
+    let file = call.file_id(descriptor)?;
+    let header = call.read_struct::<Msghdr>(address)?;
     let buffers = read_buffers(call, &header)?;
     let (count, incoming) = receive_into(call, file, &buffers, flags)?;
     let room = if header.control == 0 { 0 } else { header.control_size as usize };
@@ -296,7 +304,9 @@ fn control_messages(
         control.u64(length as u64).u32(level).u32(kind).bytes(contents).padded(end.min(room))
     };
     let fits = |control: &Record, size| control.0.len() + Cmsghdr::SIZE + size <= room;
-    let (mut control, mut numbers, mut is_cut) = (Record::default(), Record::default(), false);
+    let mut control = Record::default();
+    let mut numbers = Record::default();
+    let mut is_cut = false;
     for (level, kind, contents) in &incoming.control {
         is_cut |= !fits(&control, contents.len());
         if fits(&control, 0) {
@@ -325,7 +335,8 @@ pub(crate) fn recvmmsg(
     flags: u32,
     timeout: u64,
 ) -> Outcome {
-    let (count, flags) = (u64::from(count).min(1024), flags & !MSG_WAITALL);
+    let count = u64::from(count).min(1024);
+    let flags = flags & !MSG_WAITALL;
     let until = call.read_timespec(timeout)?.map(|timeout| call.attempt.started + timeout);
     for index in call.attempt.progress..count {
         let entry = entries.wrapping_add(index * BATCH_ENTRY_SIZE);

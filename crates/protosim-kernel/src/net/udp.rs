@@ -106,7 +106,8 @@ pub(super) fn bind(kernel: &mut Kernel, key: Key, name: &[u8]) -> Result<(), Err
         return Err(Errno::EADDRINUSE);
     }
     let socket = &mut kernel.net.udp[key];
-    (socket.local, socket.bound) = (address, address);
+    socket.local = address;
+    socket.bound = address;
     port(kernel, key).map(drop)
 }
 
@@ -129,7 +130,8 @@ pub(super) fn connect(kernel: &mut Kernel, key: Key, name: &[u8]) -> Result<(), 
         ((source, port(kernel, key)?).into(), Some(peer))
     };
     let socket = &mut kernel.net.udp[key];
-    (socket.local, socket.peer) = (local, peer);
+    socket.local = local;
+    socket.peer = peer;
     Ok(())
 }
 
@@ -150,7 +152,8 @@ pub(super) fn send(kernel: &mut Kernel, key: Key, message: Outgoing<'_>) -> Resu
         return Err(Errno::EPIPE);
     }
     let marks = ancillary::marks(&common.options, to.ip(), message.control)?;
-    let (from, body) = ((source, port).into(), Body::Datagram(message.bytes.to_vec(), marks));
+    let from = (source, port).into();
+    let body = Body::Datagram(message.bytes.to_vec(), marks);
     let loops = to.ip().is_multicast() && common.options.is_on(IP_MULTICAST_LOOP);
     if loops || ip::is_broadcast(&kernel.config, to.ip()) {
         ip::loop_back(kernel, from, to, body.clone());

@@ -72,7 +72,8 @@ pub(super) struct Socket {
 
 impl Socket {
     pub(super) fn new(common: Common) -> Self {
-        let (name, queue) = (Vec::new(), VecDeque::new());
+        let name = Vec::new();
+        let queue = VecDeque::new();
         Self { common, name, peer: None, listener: None, queue, charged: 0 }
     }
 
@@ -224,7 +225,8 @@ pub(super) fn connect(call: &mut Call<'_>, key: Key, name: &[u8]) -> Result<(), 
     }
     let target = find(call, key, name)?;
     let layer = &mut call.kernel.net.unix;
-    let (own, server) = (&layer.sockets[key], &layer.sockets[target]);
+    let own = &layer.sockets[key];
+    let server = &layer.sockets[target];
     let name = server.name.clone();
     if is_connectionless {
         if server.peer.is_some() && !server.is_connected_to(key) {
@@ -266,7 +268,8 @@ pub(super) fn accept(kernel: &mut Kernel, key: Key) -> Result<(Key, Vec<u8>), Er
 fn receiver(call: &mut Call<'_>, key: Key, to: &[u8]) -> Result<Key, Errno> {
     let sockets = &mut call.kernel.net.unix.sockets;
     let socket = &sockets[key];
-    let (kind, peer) = (socket.common.kind, socket.peer.as_ref().map(|peer| peer.key));
+    let kind = socket.common.kind;
+    let peer = socket.peer.as_ref().map(|peer| peer.key);
     match (kind, peer) {
         (Type::Stream, Some(_)) if !to.is_empty() => Err(Errno::EISCONN),
         (Type::Stream, None) if !to.is_empty() => Err(Errno::EOPNOTSUPP),
@@ -285,7 +288,8 @@ fn receiver(call: &mut Call<'_>, key: Key, to: &[u8]) -> Result<Key, Errno> {
 pub(super) fn send(call: &mut Call<'_>, key: Key, message: Outgoing<'_>) -> Result<usize, Errno> {
     let target = receiver(call, key, message.to)?;
     let sockets = &mut call.kernel.net.unix.sockets;
-    let (socket, peer) = (&sockets[key], &sockets[target]);
+    let socket = &sockets[key];
+    let peer = &sockets[target];
     let buffer = socket.common.options.get(SO_SNDBUF) as usize;
     let count = match socket.common.kind {
         Type::Stream if message.bytes.is_empty() => return Ok(0),
@@ -302,7 +306,8 @@ pub(super) fn send(call: &mut Call<'_>, key: Key, message: Outgoing<'_>) -> Resu
     if socket.charged >= buffer || peer.is_crowded(key) {
         return Err(Errno::EAGAIN);
     }
-    let (bytes, files) = (message.bytes[..count].to_vec(), message.files.to_vec());
+    let bytes = message.bytes[..count].to_vec();
+    let files = message.files.to_vec();
     files.iter().for_each(|file| call.kernel.files.retain(*file));
     let message =
         Message { bytes, read: 0, files, sender: key, pid: call.pid, name: socket.name.clone() };
@@ -331,7 +336,8 @@ pub(super) fn receive(
         }
         return layer.sockets[key].common.take_error().map(|()| Incoming::default());
     };
-    let (mut incoming, pid) = (Incoming::default(), first.pid);
+    let mut incoming = Incoming::default();
+    let pid = first.pid;
     let passes_credentials = socket.common.options.is_on(SO_PASSCRED);
     if passes_credentials {
         incoming.control.push((SOL_SOCKET, SCM_CREDENTIALS, credentials(&kernel.tasks, pid)));

@@ -118,7 +118,8 @@ pub(crate) fn control(
 ) -> Outcome {
     let event =
         if operation == EPOLL_CTL_DEL { EpollEvent::ZERO } else { call.read_struct(event)? };
-    let (id, file) = (call.file_id(epoll)?, call.file_id(descriptor)?);
+    let id = call.file_id(epoll)?;
+    let file = call.file_id(descriptor)?;
     let object = &call.kernel.files[file].object;
     if matches!(object, Object::Node(_)) {
         return Err(Errno::EPERM.into());
@@ -133,7 +134,8 @@ pub(crate) fn control(
     if operation == EPOLL_CTL_ADD && nests_badly(call.kernel, id, file, 0) {
         return Err(Errno::ELOOP.into());
     }
-    let (epoll, key) = (instance_mut(call.kernel, id)?, (descriptor as u32, file));
+    let epoll = instance_mut(call.kernel, id)?;
+    let key = (descriptor as u32, file);
     match (operation, epoll.interests.contains_key(&key)) {
         (EPOLL_CTL_ADD, true) => return Err(Errno::EEXIST.into()),
         (EPOLL_CTL_DEL | EPOLL_CTL_MOD, false) => return Err(Errno::ENOENT.into()),
@@ -142,7 +144,9 @@ pub(crate) fn control(
             epoll.turns += 1;
             epoll.controls += 1;
             epoll.quiet_at = None;
-            let (events, data, turn) = (event.events | ERR | HUP, event.data, epoll.turns);
+            let events = event.events | ERR | HUP;
+            let data = event.data;
+            let turn = epoll.turns;
             let interest = Interest { events, data, reported: None, turn, is_network };
             epoll.interests.insert(key, interest);
         }

@@ -78,7 +78,8 @@ fn select_sets(
 ) -> Outcome {
     let count = u64::try_from(count).map_err(|_| Errno::EINVAL)?;
     let count = count.min(call.process().limits.open_files()) as usize;
-    let (mut ready, mut results) = (0, Vec::new());
+    let mut ready = 0;
+    let mut results = Vec::new();
     for (address, wanted) in [(read, IN | HUP | ERR), (write, OUT | ERR), (except, PRI)] {
         if address == 0 {
             continue;

@@ -63,7 +63,8 @@ fn arm(kernel: &mut Kernel, id: FileId, next: Option<Nanos>) -> Result<(), Errno
 
 /// Takes the number of expiries, unless it is zero.
 pub(super) fn take(kernel: &mut Kernel, id: FileId) -> Result<Option<u64>, Errno> {
-    let (now, timer) = (kernel.now(), *timer(kernel, id)?);
+    let now = kernel.now();
+    let timer = *timer(kernel, id)?;
     if timer.expiries(now) == 0 {
         return Ok(None);
     }
@@ -97,11 +98,13 @@ pub(crate) fn create(call: &mut Call<'_>, clock: u64, flags: u32) -> Outcome {
 
 pub(crate) fn set(call: &mut Call<'_>, descriptor: u64, flags: u32, new: u64, old: u64) -> Outcome {
     let setting: Itimerspec = call.read_struct(new)?;
-    let (interval, value) = (setting.interval.get()?, setting.value.get()?);
+    let interval = setting.interval.get()?;
+    let value = setting.value.get()?;
     if flags & !(TFD_TIMER_ABSTIME | TFD_TIMER_CANCEL_ON_SET) != 0 {
         return Err(Errno::EINVAL.into());
     }
-    let (id, clocks) = (call.file_id(descriptor)?, call.kernel.clocks);
+    let id = call.file_id(descriptor)?;
+    let clocks = call.kernel.clocks;
     let timer = timer(call.kernel, id)?;
     let before = timer.itimerspec(clocks.monotonic);
     timer.interval = interval;
@@ -115,7 +118,8 @@ pub(crate) fn set(call: &mut Call<'_>, descriptor: u64, flags: u32, new: u64, ol
 }
 
 pub(crate) fn get(call: &mut Call<'_>, descriptor: u64, address: u64) -> Outcome {
-    let (id, now) = (call.file_id(descriptor)?, call.kernel.now());
+    let id = call.file_id(descriptor)?;
+    let now = call.kernel.now();
     let setting = timer(call.kernel, id)?.itimerspec(now);
     call.write(address, &setting)?;
     Ok(0)

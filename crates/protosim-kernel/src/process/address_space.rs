@@ -42,7 +42,8 @@ impl Area {
     fn split_off(&mut self, address: u64) -> Self {
         let skipped = address - self.range.start;
         let mut rest = self.clone();
-        (self.range.end, rest.range.start) = (address, address);
+        self.range.end = address;
+        rest.range.start = address;
         if let Backing::Host(_, offset) | Backing::Shared(offset) = &mut rest.backing {
             *offset += skipped;
         }

@@ -75,7 +75,8 @@ impl Core {
         let mut start = ElfHeader::new(ET_CORE, segments.len() as u16).to_bytes();
         segments.iter().for_each(|segment| segment.encode(&mut start));
         file.write_all(&[start, notes].concat())?;
-        let (mut chunk, zeros) = (vec![0; CHUNK], vec![0; CHUNK]);
+        let mut chunk = vec![0; CHUNK];
+        let zeros = vec![0; CHUNK];
         for segment in &segments[1..] {
             for done in (0..segment.file_size).step_by(CHUNK) {
                 let length = tracee.read(segment.address + done, &mut chunk);
@@ -114,16 +115,20 @@ fn notes(tracee: &mut Tracee, signal: Signal) -> Vec<u8> {
     let mut tids: Vec<_> = tracee.threads.keys().copied().collect();
     tids.sort_by_key(|tid| *tid != tracee.tid);
     for tid in tids {
-        let (signal, registers) = (signal.0.into(), tracee.threads[&tid].registers.for_ptrace());
+        let signal = signal.0.into();
+        let registers = tracee.threads[&tid].registers.for_ptrace();
         let status = PrStatus { signal, tid, registers, has_vectors: 1, ..PrStatus::ZERO };
         add(NT_PRSTATUS, &status.to_bytes());
         tracee.vectors(tid).iter().for_each(|vectors| add(NT_PRFPREG, vectors));
     }
     let name = truncated(tracee.program.rsplit('/').next().unwrap_or_default());
-    let (pid, command) = (tracee.pid, truncated(&tracee.program));
+    let pid = tracee.pid;
+    let command = truncated(&tracee.program);
     add(NT_PRPSINFO, &PrPsInfo { pid, name, command, ..PrPsInfo::ZERO }.to_bytes());
     add(NT_AUXV, &tracee.auxiliary);
-    let (mut count, mut ranges, mut paths) = (0, Vec::new(), Vec::new());
+    let mut count = 0;
+    let mut ranges = Vec::new();
+    let mut paths = Vec::new();
     for area in tracee.memory.areas() {
         if let Backing::Host(path, offset) = &area.backing {
             count += 1;

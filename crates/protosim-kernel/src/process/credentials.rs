@@ -169,7 +169,8 @@ fn assign(call: &mut Call<'_>, class: Class, new: Ids) {
     if old.contains(0) && !new.contains(0) {
         capabilities.ambient = 0;
         if !process.settings.keeps_capabilities {
-            (capabilities.permitted, capabilities.effective) = (0, 0);
+            capabilities.permitted = 0;
+            capabilities.effective = 0;
         }
     }
     capabilities.follow(old.effective, new.effective, u64::MAX);

@@ -103,7 +103,8 @@ impl Call<'_> {
             let registers = self.thread().registers;
             let stack = self.platform.stack(self.space, &registers);
             let backtrace = self.platform.describe(&stack);
-            let (job, program) = (self.process().job, self.process().program.clone());
+            let job = self.process().job;
+            let program = self.process().program.clone();
             super::tracing::note_crash(self, signal);
             let has_parent = self.process().parent != INIT;
             self.kernel.events.push(Event::Crashed { job, program, signal, has_parent, backtrace });
@@ -117,7 +118,8 @@ impl Call<'_> {
         let action = self.process().action(info.signal);
         let vector_size = self.platform.vector_size();
         let thread = self.thread();
-        let (old, stack) = (thread.registers, thread.alternate_stack);
+        let old = thread.registers;
+        let stack = thread.alternate_stack;
         let pointer = old.0[Registers::SP];
         let switches = action.flags & SA_ONSTACK != 0 && stack.size > 0 && !stack.contains(pointer);
         let top = if switches {
@@ -167,7 +169,8 @@ pub(super) fn sigreturn(call: &mut Call<'_>) -> Outcome {
     let restore = |call: &mut Call<'_>| {
         let address = call.thread().registers.0[Registers::SP];
         let context: SignalContext = call.read_struct(address)?;
-        let (vectors, size) = (context.vectors(address), call.platform.vector_size());
+        let vectors = context.vectors(address);
+        let size = call.platform.vector_size();
         if let Some(vectors) = vectors {
             call.kernel.tasks.memory(call.space).check(vectors, size, false)?;
         }

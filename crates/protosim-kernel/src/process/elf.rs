@@ -94,7 +94,8 @@ impl Elf {
     /// Maps the segments into the caller's address space, `base` bytes above their addresses.
     pub(super) fn load(&self, call: &mut Call<'_>, base: u64) {
         for segment in &self.segments {
-            let (address, protection) = (base + segment.address, segment.protection);
+            let address = base + segment.address;
+            let protection = segment.protection;
             let start = address - address % PAGE;
             let filled = if segment.file_size == 0 { start } else { address + segment.file_size };
             let zeros = filled.next_multiple_of(PAGE);

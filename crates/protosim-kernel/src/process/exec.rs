@@ -27,7 +27,8 @@ const STRINGS_MAX: usize = 2 << 20;
 type Strings = Vec<Vec<u8>>;
 
 fn read_strings(call: &mut Call<'_>, mut address: u64) -> Result<Strings, Errno> {
-    let (mut strings, mut size) = (Vec::new(), 0);
+    let mut strings = Vec::new();
+    let mut size = 0;
     while address != 0 && size < STRINGS_MAX {
         // Pointers are read in batches, because each read is a round trip to the process.
         let batch = call.read(address, ((PAGE - address % PAGE) as usize & !7).clamp(8, 512))?;
@@ -79,8 +80,8 @@ fn execute_with_lists(
     arguments: u64,
     environment: u64,
 ) -> Outcome {
-    let (mut arguments, environment) =
-        (read_strings(call, arguments)?, read_strings(call, environment)?);
+    let mut arguments = read_strings(call, arguments)?;
+    let environment = read_strings(call, environment)?;
     if arguments.is_empty() {
         arguments.push(Vec::new());
     }
@@ -140,8 +141,8 @@ fn reset_process(call: &mut Call<'_>, path: &[u8]) {
     let mut thread = Thread::new(call.pid, Vec::new(), 0);
     thread.rename(name);
     thread.priority = call.thread().priority;
-    (thread.mask, thread.pending) =
-        (call.thread().mask, std::mem::take(&mut call.thread().pending));
+    thread.mask = call.thread().mask;
+    thread.pending = std::mem::take(&mut call.thread().pending);
     exit::forget_threads(call.kernel, call.platform, call.pid);
     call.tid = call.pid;
     call.kernel.tasks.threads.insert(call.tid, thread);
@@ -156,7 +157,8 @@ fn reset_process(call: &mut Call<'_>, path: &[u8]) {
     let process = call.process();
     let old = std::mem::replace(&mut process.space, space);
     process.vfork_parent = None;
-    (process.has_executed, process.exit_signal) = (true, Some(Signal::CHLD));
+    process.has_executed = true;
+    process.exit_signal = Some(Signal::CHLD);
     process.settings = process.settings.after_exec();
     process.actions.retain(|_, action| action.handler == SIG_IGN);
     process.timers.retain(|id, _| *id == time::ALARM);
@@ -185,7 +187,8 @@ fn load(
     program.load(call, base);
     let heap = (base + program.end).next_multiple_of(PAGE);
     call.kernel.tasks.memory(call.space).heap = heap..heap;
-    let (mut entry, mut linker_base) = (base.wrapping_add(program.entry), 0);
+    let mut entry = base.wrapping_add(program.entry);
+    let mut linker_base = 0;
     if let Some(linker) = linker {
         let free =
             call.kernel.tasks.memory(call.space).find_free(linker.end.next_multiple_of(PAGE));
@@ -196,7 +199,8 @@ fn load(
     let stack = STACK_TOP - call.process().limits.stack()..STACK_TOP;
     memory::map(call, Area::anonymous(stack, PROT_READ | PROT_WRITE));
 
-    let (command_line, variables) = (joined(arguments), joined(environment));
+    let command_line = joined(arguments);
+    let variables = joined(environment);
     let machine = Record::default().bytes(MACHINE.as_bytes()).padded(8).0;
     let text = [&call.entropy(16), &machine[..], &command_line, &variables, path, &[0; 9]].concat();
     let random = STACK_TOP - text.len() as u64;
@@ -237,7 +241,8 @@ fn load(
     call.platform.write(call.space, pointer, &words);
 
     let Registers(registers) = &mut call.thread().registers;
-    (registers[Registers::PC], registers[Registers::SP]) = (entry, pointer);
+    registers[Registers::PC] = entry;
+    registers[Registers::SP] = pointer;
     let boundary = next - variables.len() as u64;
     call.process().arguments = boundary - command_line.len() as u64..boundary;
     call.process().environment = boundary..next;
@@ -254,7 +259,8 @@ pub(crate) fn start(
     let name = command.arguments.first().ok_or(Error::EmptyCommand)?;
     let directory = fs::directory(kernel, platform, command.directory.as_bytes())
         .map_err(|error| Error::Directory(command.directory.clone(), error))?;
-    let (pid, space) = (kernel.tasks.new_pid(), platform.create());
+    let pid = kernel.tasks.new_pid();
+    let space = platform.create();
     let mut process = Process {
         job,
         credentials: Credentials::new(&command.user),
@@ -294,7 +300,8 @@ pub(crate) fn start(
     kernel.tasks.threads.insert(pid, Thread::new(pid, Vec::new(), 0));
     kernel.tasks.spaces.insert(space, AddressSpace::default());
     let attempt = Attempt { started: kernel.now(), ..Attempt::default() };
-    let (number, args) = (Sysno::execve, [0; 6]);
+    let number = Sysno::execve;
+    let args = [0; 6];
     let call = &mut Call { kernel, platform, pid, tid: pid, space, number, args, attempt };
     let result = search_and_execute(call, job, command);
     call.process().leads_job = result.is_ok();

@@ -117,13 +117,15 @@ fn reparent_children(kernel: &mut Kernel, pid: Pid, mut heir: Pid) {
     }
     let zombies = kernel.tasks.zombies.extract_if(.., |_, zombie| zombie.process.parent == pid);
     for (child, mut zombie) in Vec::from_iter(zombies) {
-        (zombie.process.parent, zombie.process.exit_signal) = (heir, Some(Signal::CHLD));
+        zombie.process.parent = heir;
+        zombie.process.exit_signal = Some(Signal::CHLD);
         report_end(kernel, child, zombie);
     }
     for child in kernel.tasks.pids() {
         let orphan = kernel.tasks.process(child);
         if orphan.parent == pid {
-            (orphan.parent, orphan.exit_signal) = (heir, Some(Signal::CHLD));
+            orphan.parent = heir;
+            orphan.exit_signal = Some(Signal::CHLD);
             if let Some(signal) = orphan.settings.death_signal {
                 signal::send(kernel, child, None, Info::user(signal, pid));
             }

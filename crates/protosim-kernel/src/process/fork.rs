@@ -50,7 +50,8 @@ pub(crate) fn clone(
     parent_tid: u64,
     rest: [u64; 2],
 ) -> Outcome {
-    let (flags, [child_tid, tls]) = (flags.into(), clone_arguments(rest));
+    let flags = flags.into();
+    let [child_tid, tls] = clone_arguments(rest);
     create(call, Request { flags, stack, parent_tid, child_tid, tls, pidfd: parent_tid })
 }
 
@@ -70,7 +71,8 @@ pub(crate) fn clone3(call: &mut Call<'_>, address: u64, size: u64) -> Outcome {
     if flags & CSIGNAL != 0 || exit_signal > _NSIG.into() || (stack == 0) != (stack_size == 0) {
         return Err(Errno::EINVAL.into());
     }
-    let (flags, stack) = (flags | exit_signal, stack.wrapping_add(stack_size));
+    let flags = flags | exit_signal;
+    let stack = stack.wrapping_add(stack_size);
     create(call, Request { flags, stack, parent_tid, child_tid, tls, pidfd })
 }
 
@@ -108,7 +110,8 @@ fn create_once(call: &mut Call<'_>, request: Request) -> Outcome<Pid> {
     let mut child = Thread::new(pid, call.thread().name.clone(), call.free_vector_area());
     call.activate_vectors();
     call.platform.save_vectors(call.space, call.vector_address(child.vector_area));
-    (child.registers, child.mask) = (call.thread().registers, call.thread().mask);
+    child.registers = call.thread().registers;
+    child.mask = call.thread().mask;
     child.priority = call.thread().priority;
     child.registers.0[Registers::RESULT] = 0;
     if request.stack != 0 {

@@ -118,7 +118,8 @@ fn wait(call: &mut Call<'_>, key: Key, bits: u32, until: Option<u64>) -> Outcome
 
 /// Applies the operation of `FUTEX_WAKE_OP` to a word, and returns whether its condition held.
 fn modify(call: &mut Call<'_>, address: u64, code: u32) -> Result<bool, Errno> {
-    let (mut argument, bound) = ((code << 8) as i32 >> 20, (code << 20) as i32 >> 20);
+    let mut argument = (code << 8) as i32 >> 20;
+    let bound = (code << 20) as i32 >> 20;
     if code >> 31 == 1 {
         argument = 1 << (argument & 31);
     }
@@ -140,8 +141,8 @@ pub(crate) fn set_robust_list(call: &mut Call<'_>, head: u64) -> Outcome {
 /// Marks the robust mutexes of an ending thread, so that their next owners know.
 pub(super) fn exit_robust_list(call: &mut Call<'_>) -> Option<()> {
     let head = call.thread().robust_list;
-    let (mut entry, offset) =
-        (call.read_struct::<u64>(head).ok()?, call.read_struct::<u64>(head + 8).ok()?);
+    let mut entry = call.read_struct::<u64>(head).ok()?;
+    let offset = call.read_struct::<u64>(head + 8).ok()?;
     let mut entries = vec![call.read_struct::<u64>(head + 16).ok()?];
     while entry != head && entries.len() < 2048 {
         entries.push(entry);

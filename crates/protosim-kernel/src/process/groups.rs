@@ -53,7 +53,8 @@ pub(crate) fn getsid(call: &Call<'_>, pid: Pid) -> Outcome {
 
 pub(crate) fn setpgid(call: &mut Call<'_>, pid: Pid, group: Pid) -> Outcome {
     let pid = if pid == 0 { call.pid } else { pid };
-    let (group, session) = (if group == 0 { pid } else { group }, call.process().session);
+    let group = if group == 0 { pid } else { group };
+    let session = call.process().session;
     let tasks = &mut call.kernel.tasks;
     if (group as i32) < 0 || tasks.owner(pid) != pid {
         return Err(Errno::EINVAL.into());
@@ -78,6 +79,7 @@ pub(crate) fn setsid(call: &mut Call<'_>) -> Outcome {
     if call.kernel.tasks.session_of(pid).is_some() {
         return Err(Errno::EPERM.into());
     }
-    (call.process().group, call.process().session) = (pid, pid);
+    call.process().group = pid;
+    call.process().session = pid;
     Ok(pid.into())
 }

@@ -138,7 +138,8 @@ pub(crate) fn mmap(
     flags: u64,
     (descriptor, offset): (u64, u64),
 ) -> Outcome {
-    let (protection, is_shared) = (protection & 7, flags & MAP_SHARED != 0);
+    let protection = protection & 7;
+    let is_shared = flags & MAP_SHARED != 0;
     let file = (flags & MAP_ANONYMOUS == 0).then(|| fs::usable(call, descriptor)).transpose()?;
     if length == 0 || !offset.is_multiple_of(PAGE) {
         return Err(Errno::EINVAL.into());
@@ -257,7 +258,8 @@ pub(crate) fn mremap(
     } else if !matches!(flags, 0 | MREMAP_MAYMOVE | 3) || length == 0 {
         return Err(Errno::EINVAL.into());
     }
-    let (old, length) = (pages(address, old_length)?, pages(0, length)?.end);
+    let old = pages(address, old_length)?;
+    let length = pages(0, length)?.end;
     let memory = call.kernel.tasks.memory(call.space);
     let area = memory.area_at(address).filter(|area| old.end <= area.range.end);
     let shared_offset = area.ok_or(Errno::EFAULT)?.shared_offset(address);
@@ -324,7 +326,8 @@ pub(crate) fn brk(call: &mut Call<'_>, end: u64) -> Outcome {
     if !(heap.start..ADDRESS_END).contains(&end) {
         return Ok(heap.end);
     }
-    let (old, new) = (heap.end.next_multiple_of(PAGE), end.next_multiple_of(PAGE));
+    let old = heap.end.next_multiple_of(PAGE);
+    let new = end.next_multiple_of(PAGE);
     if new > old && !memory.is_free(&(old..new)) {
         return Ok(heap.end);
     }

@@ -15,7 +15,8 @@ pub(super) struct Operand {
 impl Operand {
     /// That of the caller's next instruction, if it has one that can change.
     pub(super) fn of(call: &mut Call<'_>) -> Option<Self> {
-        let (space, registers) = (call.space, call.thread().registers);
+        let space = call.space;
+        let registers = call.thread().registers;
         let range = call.platform.accesses(space, &registers).into_iter().next()?.range;
         let size = size_of::<u64>().min((range.end - range.start) as usize);
         let operand = Self { space, address: range.start, size, value: 0 };
@@ -30,7 +31,8 @@ impl Operand {
 
     /// `None` if the caller cannot write to it.
     fn read(&self, call: &mut Call<'_>) -> Option<u64> {
-        let (memory, mut bytes) = (call.kernel.tasks.spaces.get(&self.space)?, [0; 8]);
+        let memory = call.kernel.tasks.spaces.get(&self.space)?;
+        let mut bytes = [0; 8];
         memory.check(self.address, self.size as u64, true).ok()?;
         match memory.area_at(self.address)?.shared_offset(self.address) {
             Some(offset) => call.platform.read_shared(offset, &mut bytes[..self.size]),

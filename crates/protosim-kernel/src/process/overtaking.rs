@@ -54,13 +54,16 @@ fn name(call: &mut Call<'_>) -> String {
 pub(super) fn begin(call: &mut Call<'_>, at: HeldAt, span: Nanos) {
     call.kernel.events.push(Event::Held { thread: call.tid, at, span });
     let Some(mut held) = call.kernel.scheduler.held.take() else { return };
-    let (space, registers) = (call.space, call.thread().registers);
+    let space = call.space;
+    let registers = call.thread().registers;
     let operand = if let HeldAt::Place(_) = at { Operand::of(call) } else { None };
     let script = python::stack(call);
     let stack = call.platform.stack(space, &registers);
     held.retain(|earlier| (&earlier.stack, &earlier.script) != (&stack, &script));
     held.drain(..held.len().saturating_sub(KEPT - 1));
-    let (thread, tid, until) = (name(call), call.tid, call.kernel.now().saturating_add(span));
+    let thread = name(call);
+    let tid = call.tid;
+    let until = call.kernel.now().saturating_add(span);
     held.push(HeldThread {
         thread,
         at,
@@ -87,7 +90,8 @@ pub(super) fn end(call: &mut Call<'_>, tid: Pid) {
 /// Notes a turn of the caller, and the call with which it has ended.
 pub(super) fn note_turn(call: &mut Call<'_>, number: Option<Sysno>) {
     let Some(mut all) = call.kernel.scheduler.held.take() else { return };
-    let (now, tid) = (call.kernel.now(), call.tid);
+    let now = call.kernel.now();
+    let tid = call.tid;
     for held in all.iter_mut().filter(|held| now < held.until && held.tid != tid) {
         let index = held.others.iter().position(|other| other.tid == tid).unwrap_or_else(|| {
             held.others.push(Overtaker {

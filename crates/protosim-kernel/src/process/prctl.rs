@@ -44,7 +44,8 @@ impl Thread {
 }
 
 pub(crate) fn prctl(call: &mut Call<'_>, option: u32, value: u64) -> Outcome {
-    let (old, has_more) = (call.process().settings, call.args[2..5] != [0; 3]);
+    let old = call.process().settings;
+    let has_more = call.args[2..5] != [0; 3];
     let flag = if value > 1 { Err(Errno::EINVAL) } else { Ok(value == 1) };
     let new = &mut call.process().settings;
     match option {

@@ -58,7 +58,8 @@ impl Preemption {
 
 /// The tripwires of the caller's next turn.
 pub(super) fn tripwires(call: &mut Call<'_>) -> Vec<Tripwire> {
-    let (now, spared_until) = (call.kernel.now(), call.thread().spared_until);
+    let now = call.kernel.now();
+    let spared_until = call.thread().spared_until;
     let Preemption { stalls, failpoints, .. } = &call.kernel.scheduler.holds.preemption;
     let failpoints = failpoints.iter().map(|(_, place)| Tripwire { place: *place, visits: 1 });
     let armed = stalls.iter().filter(|stall| stall.is_armed(now, spared_until));
@@ -68,7 +69,8 @@ pub(super) fn tripwires(call: &mut Call<'_>) -> Vec<Tripwire> {
 /// Takes those tripwires back, before any time has passed. Holds the caller if it has hit one.
 pub(super) fn end_turn(call: &mut Call<'_>, tripwires: &[Tripwire]) {
     watch_operands(call);
-    let (now, spared_until) = (call.kernel.now(), call.thread().spared_until);
+    let now = call.kernel.now();
+    let spared_until = call.thread().spared_until;
     let preemption = &mut call.kernel.scheduler.holds.preemption;
     let (of_failpoints, of_stalls) = tripwires.split_at(preemption.failpoints.len());
     for ((name, _), _) in
@@ -85,7 +87,8 @@ pub(super) fn end_turn(call: &mut Call<'_>, tripwires: &[Tripwire]) {
         if tripwire.visits == 0 {
             let hold = active.stall.hold;
             active.tripwire.visits = u64::from(hold.after) + 1;
-            (active.done, active.busy_until) = (active.done + 1, now.saturating_add(hold.span));
+            active.done = active.done + 1;
+            active.busy_until = now.saturating_add(hold.span);
             longest = longest.max(Some((hold.span, index)));
         }
     }
@@ -129,14 +132,16 @@ fn watch_operands(call: &mut Call<'_>) {
 /// The caller has done its work for now, so the threads that it has overtaken go on. Later changes
 /// of the same memory often repair what the first one has broken.
 pub(super) fn release_overtaken(call: &mut Call<'_>) {
-    let (now, waiters) = (call.kernel.now(), &mut call.kernel.scheduler.holds.preemption.waiters);
+    let now = call.kernel.now();
+    let waiters = &mut call.kernel.scheduler.holds.preemption.waiters;
     let released: Vec<_> = waiters.extract_if(.., |it| it.overtaker == Some(call.tid)).collect();
     for Waiter { tid, stall, since, .. } in released {
         let Some(thread) = call.kernel.tasks.threads.get_mut(&tid) else { continue };
         if let State::Preempted { until } = &mut thread.state
             && now < *until
         {
-            (*until, thread.spared_until) = (now, now + (now - since));
+            *until = now;
+            thread.spared_until = now + (now - since);
             call.kernel.scheduler.holds.preemption.stalls[stall].busy_until = now;
             call.kernel.events.push(Event::Released { thread: tid, overtaker: call.tid });
             overtaking::end(call, tid);
@@ -151,7 +156,9 @@ pub(super) fn surveyed(call: &mut Call<'_>) -> Option<SurveyedThread> {
     let writable = areas.filter(|area| area.protection & PROT_WRITE != 0);
     let shared =
         writable.filter_map(|it| Some((it.range.clone(), it.shared_offset(it.range.start)?)));
-    let (shared, pid, tid) = (shared.collect(), call.pid, call.tid);
+    let shared = shared.collect();
+    let pid = call.pid;
+    let tid = call.tid;
     let has_siblings = call.kernel.tasks.tids(pid).len() > 1;
     Some(SurveyedThread { machine, pid, tid, has_siblings, shared })
 }

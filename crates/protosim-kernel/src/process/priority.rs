@@ -69,7 +69,8 @@ pub(crate) fn getpriority(call: &Call<'_>, which: u32, who: u32) -> Outcome {
 }
 
 pub(crate) fn setpriority(call: &mut Call<'_>, which: u32, who: u32, nice: i32) -> Outcome {
-    let (nice, mut result) = (nice.clamp(*NICE.start(), *NICE.end()), Ok(0));
+    let nice = nice.clamp(*NICE.start(), *NICE.end());
+    let mut result = Ok(0);
     for (tid, old) in select(call, which, who)? {
         set(call, tid, Priority { nice: nice.max(old.nice), ..old })?;
         if nice < old.nice {
@@ -142,7 +143,8 @@ pub(crate) fn setscheduler(
     from: u64,
 ) -> Outcome {
     let tid = tid.try_into().or(Err(Errno::EINVAL))?;
-    let (level, old) = (call.read_optional(from)?.ok_or(Errno::EINVAL)?, get(call, tid)?);
+    let level = call.read_optional(from)?.ok_or(Errno::EINVAL)?;
+    let old = get(call, tid)?;
     match policy.unwrap_or(old.policy) & !SCHED_RESET_ON_FORK {
         SCHED_DEADLINE => Err(Errno::EINVAL.into()),
         policy if !range(policy)?.contains(&level) => Err(Errno::EINVAL.into()),

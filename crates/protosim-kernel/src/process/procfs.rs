@@ -173,7 +173,9 @@ pub(crate) fn read(
     name: &str,
 ) -> Option<Vec<u8>> {
     let tasks = &kernel.tasks;
-    let (pid, process, thread) = (tasks.owner(id), tasks.find(id), tasks.threads.get(&id));
+    let pid = tasks.owner(id);
+    let process = tasks.find(id);
+    let thread = tasks.threads.get(&id);
     let (_, generate) = FILES.iter().find(|file| file.0 == name)?;
     Some(generate(&Task { kernel, id, pid, is_thread, process, thread }, platform))
 }

@@ -78,8 +78,8 @@ enum Activity {
 pub(crate) fn last_activity(kernel: &Kernel) -> Option<(String, String)> {
     let (tid, activity) = kernel.scheduler.last?;
     let thread = kernel.tasks.threads.get(&tid)?;
-    let (name, program) =
-        (thread.name.escape_ascii(), &kernel.tasks.processes[&thread.pid].program);
+    let name = thread.name.escape_ascii();
+    let program = &kernel.tasks.processes[&thread.pid].program;
     let activity = match activity {
         Activity::Call(number) => format!("calling `{number}`"),
         Activity::Other(words) => words.to_owned(),
@@ -107,7 +107,8 @@ impl<'a> Call<'a> {
     /// The context of a thread outside of a call.
     pub(super) fn idle(kernel: &'a mut Kernel, platform: &'a mut dyn Platform, tid: Pid) -> Self {
         let pid = kernel.tasks.threads[&tid].pid;
-        let (space, attempt) = (kernel.tasks.processes[&pid].space, Attempt::default());
+        let space = kernel.tasks.processes[&pid].space;
+        let attempt = Attempt::default();
         Self {
             kernel,
             platform,
@@ -227,7 +228,8 @@ fn step(call: &mut Call<'_>) {
         State::Preempted { .. } => execute(call, true),
         State::Entering { .. } => enter(call),
         State::Blocked(blocked) => {
-            (call.number, call.attempt) = (blocked.number, blocked.attempt);
+            call.number = blocked.number;
+            call.attempt = blocked.attempt;
             serve(call);
             call.attempt.release_file(call.kernel, call.platform);
         }
@@ -315,7 +317,8 @@ fn encode(result: Result<u64, Errno>) -> u64 {
 
 /// Makes one attempt at a call.
 fn serve(call: &mut Call<'_>) {
-    let (progress, Registers(caller)) = (call.attempt.progress, call.thread().registers);
+    let progress = call.attempt.progress;
+    let Registers(caller) = call.thread().registers;
     call.thread().is_asleep = false;
     let result = match table::dispatch(call) {
         Ok(value) => Ok(value),

@@ -53,7 +53,8 @@ pub(crate) fn shmget(call: &mut Call<'_>, key: u32, size: u64, flags: u64) -> Ou
         None if size == 0 || size > REGION_SIZE => Errno::EINVAL,
         None if flags & SHM_HUGETLB != 0 => Errno::ENOMEM,
         None => {
-            let (mode, region) = (flags as u32 & 0o777, call.kernel.regions.allocate()?);
+            let mode = flags as u32 & 0o777;
+            let region = call.kernel.regions.allocate()?;
             let owner = call.credentials().owner();
             let Segments { by_id, created } = &mut call.kernel.tasks.segments;
             *created += 1;
@@ -66,8 +67,8 @@ pub(crate) fn shmget(call: &mut Call<'_>, key: u32, size: u64, flags: u64) -> Ou
 
 pub(crate) fn shmat(call: &mut Call<'_>, id: u64, address: u64, flags: u64) -> Outcome {
     let segment = find(call, id)?;
-    let (space, length) =
-        (call.kernel.tasks.memory(call.space), segment.size.next_multiple_of(PAGE));
+    let space = call.kernel.tasks.memory(call.space);
+    let length = segment.size.next_multiple_of(PAGE);
     let range = if address == 0 {
         space.find_free(length)?
     } else {
@@ -77,7 +78,8 @@ pub(crate) fn shmat(call: &mut Call<'_>, id: u64, address: u64, flags: u64) -> O
         return Err(Errno::EINVAL.into());
     }
     let protection = if flags & SHM_RDONLY == 0 { PROT_READ | PROT_WRITE } else { PROT_READ };
-    let (start, backing) = (range.start, Backing::Shared(segment.region));
+    let start = range.start;
+    let backing = Backing::Shared(segment.region);
     memory::map(call, Area { range, protection, is_shared: true, backing, file: None });
     Ok(start)
 }

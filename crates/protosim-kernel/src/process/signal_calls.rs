@@ -65,8 +65,8 @@ pub(crate) fn sigprocmask(call: &mut Call<'_>, how: u32, new: u64, old: u64) -> 
 }
 
 pub(crate) fn sigaltstack(call: &mut Call<'_>, new: u64, old: u64) -> Outcome {
-    let (before, pointer) =
-        (call.thread().alternate_stack, call.thread().registers.0[Registers::SP]);
+    let before = call.thread().alternate_stack;
+    let pointer = call.thread().registers.0[Registers::SP];
     if new != 0 {
         let SigStack { start, flags, size, .. } = call.read_struct(new)?;
         let stack = AlternateStack { start, size };
@@ -215,7 +215,9 @@ pub(crate) fn read_signals(
 ) -> Outcome<Vec<u8>> {
     let encode = |Info { signal, code, fields: [sender, value] }| {
         let (status, value) = if signal == Signal::CHLD { (value, 0) } else { (0, value) };
-        let (signal, status, int) = (signal.0.into(), status as u32, value as u32);
+        let signal = signal.0.into();
+        let status = status as u32;
+        let int = value as u32;
         SignalfdInfo { signal, code, sender, status, int, pointer: value, ..SignalfdInfo::ZERO }
             .to_bytes()
     };

@@ -13,7 +13,8 @@ impl Call<'_> {
     pub(crate) fn entropy(&mut self, count: usize) -> Vec<u8> {
         let process = self.process();
         process.draws += 1;
-        let (job, draws) = (process.job.0.into(), process.draws);
+        let job = process.job.0.into();
+        let draws = process.draws;
         self.kernel.seed.bytes(count, "entropy", &[job, self.pid.into(), draws])
     }
 }
@@ -36,7 +37,8 @@ pub(crate) fn uname(call: &mut Call<'_>, result: u64) -> Outcome {
 }
 
 pub(crate) fn sysinfo(call: &mut Call<'_>, result: u64) -> Outcome {
-    let (memory, threads) = (call.kernel.config.memory, call.kernel.tasks.threads.len());
+    let memory = call.kernel.config.memory;
+    let threads = call.kernel.tasks.threads.len();
     let uptime = call.kernel.now() / SECOND;
     let info = Sysinfo {
         uptime,

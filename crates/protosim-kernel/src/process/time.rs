@@ -81,7 +81,8 @@ fn cpu_time(call: &Call<'_>, clock: u32) -> Option<Nanos> {
         CLOCK_THREAD_CPUTIME_ID => (0, true),
         _ => (!clock >> OWNER_SHIFT, clock & PER_THREAD != 0),
     };
-    let (tasks, owner) = (&call.kernel.tasks, if owner == 0 { call.tid } else { owner });
+    let tasks = &call.kernel.tasks;
+    let owner = if owner == 0 { call.tid } else { owner };
     Some(if is_thread { tasks.threads.get(&owner)?.cpu_time } else { tasks.find(owner)?.cpu_time })
 }
 
@@ -142,7 +143,8 @@ pub(crate) fn nanosleep(
     time: u64,
     left: u64,
 ) -> Outcome {
-    let (clock, time) = (ClockId::new(clock)?, call.read_timespec(time)?.ok_or(Errno::EFAULT)?);
+    let clock = ClockId::new(clock)?;
+    let time = call.read_timespec(time)?.ok_or(Errno::EFAULT)?;
     if clock == ClockId::CpuTime {
         return Err(call.unsupported("on CPU time", Errno::EOPNOTSUPP));
     }
@@ -234,7 +236,8 @@ pub(crate) fn timer_settime(
     new: u64,
     old: u64,
 ) -> Outcome {
-    let (new, clocks) = (call.read_optional::<Itimerspec>(new)?, call.kernel.clocks);
+    let new = call.read_optional::<Itimerspec>(new)?;
+    let clocks = call.kernel.clocks;
     let timer = call.process().timers.get_mut(&id).filter(|_| id != ALARM).ok_or(Errno::EINVAL)?;
     let [interval, left] = timer.setting(clocks.monotonic);
     if let Some(new) = new {
@@ -244,7 +247,8 @@ pub(crate) fn timer_settime(
         } else {
             clocks.deadline(timer.clock, time)
         };
-        (timer.interval, timer.due) = (new.interval.get()?, (time > 0).then_some(due));
+        timer.interval = new.interval.get()?;
+        timer.due = (time > 0).then_some(due);
     }
     call.write_optional(old, &[interval, left].map(Timespec::new).to_bytes())?;
     Ok(0)

@@ -113,7 +113,8 @@ impl Tracee {
     /// Lets the thread call a function. Returns what that writes before it makes any other call.
     pub(super) fn output_of(mut self, function: u64) -> Vec<u8> {
         const OUTPUT_MAX: usize = 1 << 20;
-        let (mut registers, mut output) = (self.threads[&self.tid].registers, Vec::new());
+        let mut registers = self.threads[&self.tid].registers;
+        let mut output = Vec::new();
         registers.enter_function(function);
         while let Some(turn) = self.turn.as_mut().filter(|_| output.len() < OUTPUT_MAX)
             && self.platform.run(self.space, &mut registers, turn) == Trap::Call
@@ -152,7 +153,8 @@ impl Tracee {
 
     /// The vector registers of a thread, as `ptrace` gives them for `NT_PRFPREG`.
     pub fn vectors(&mut self, tid: u32) -> Option<UserVectors> {
-        let (address, mut bytes) = (self.threads.get(&tid)?.vectors, UserVectors::ZERO);
+        let address = self.threads.get(&tid)?.vectors;
+        let mut bytes = UserVectors::ZERO;
         if self.memory.vectors_of == Some(tid) {
             self.platform.save_vectors(self.space, address);
         }

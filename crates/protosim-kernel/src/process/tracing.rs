@@ -58,7 +58,8 @@ impl AddressSpace {
 
 /// Runs one turn of the caller.
 pub(super) fn run(call: &mut Call<'_>, turn: &mut Turn) -> Trap {
-    let (number, space) = (call.kernel.scheduler.turns, call.space);
+    let number = call.kernel.scheduler.turns;
+    let space = call.space;
     call.kernel.scheduler.turns += 1;
     let Some(tracer) = call.kernel.scheduler.tracer.clone() else {
         return call.platform.run(space, &mut call.kernel.tasks.thread(call.tid).registers, turn);
@@ -75,7 +76,9 @@ pub(super) fn run(call: &mut Call<'_>, turn: &mut Turn) -> Trap {
     let mut probe = call.kernel.tasks.memory(space).probe(own, Pace::WholeTurn);
     let registers = &mut call.kernel.tasks.thread(call.tid).registers;
     let trap = call.platform.probe(space, registers, turn, &mut probe);
-    let (pid, tid, end) = (call.pid, call.tid, registers.0[Registers::PC]);
+    let pid = call.pid;
+    let tid = call.tid;
+    let end = registers.0[Registers::PC];
     tracer.turns.push(TurnRecord { number, space, pid, tid, program, end, crash: None });
     tracer.hits.extend(probe.is_hit.then_some(number));
     trap.expect("a whole turn ends with a trap")

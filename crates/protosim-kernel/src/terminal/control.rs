@@ -39,7 +39,8 @@ pub(super) fn acquire(call: &mut Call<'_>, end: End) -> Result<(), Errno> {
     let is_first = call.kernel.terminals.controlling(call.pid).is_none();
     let terminal = end.terminal(call.kernel);
     if is_leader && is_first && terminal.session.is_none() {
-        (terminal.session, terminal.foreground) = (Some(call.pid), Some(call.pid));
+        terminal.session = Some(call.pid);
+        terminal.foreground = Some(call.pid);
     }
     if terminal.session == Some(call.pid) { Ok(()) } else { Err(Errno::EPERM) }
 }
@@ -72,7 +73,8 @@ pub(super) fn signal_foreground(kernel: &mut Kernel, end: End, signal: Signal) {
 
 /// Stops a background group that uses its terminal. The call is repeated when the group continues.
 pub(super) fn require_foreground(call: &mut Call<'_>, end: End, signal: Signal) -> Outcome<()> {
-    let (group, is_deaf) = (call.process().group, call.blocks_or_ignores(signal));
+    let group = call.process().group;
+    let is_deaf = call.blocks_or_ignores(signal);
     let is_background = is_own(call, end) && end.terminal(call.kernel).foreground != Some(group);
     if !is_background || is_deaf && signal == Signal::TTOU {
         return Ok(());

@@ -270,7 +270,8 @@ impl Discipline {
     /// Passes a character to the master.
     pub(super) fn print(&mut self, byte: u8) {
         let modes = if self.termios.output & OPOST == 0 { 0 } else { self.termios.output };
-        let (column, to_tab) = (self.column, TAB_WIDTH - self.column % TAB_WIDTH);
+        let column = self.column;
+        let to_tab = TAB_WIDTH - self.column % TAB_WIDTH;
         let after_feed = if modes & ONLRET == 0 { column } else { 0 };
         let (bytes, column): (&[u8], _) = match byte {
             b'\n' if modes & ONLCR != 0 => (b"\r\n", 0),

@@ -10,7 +10,8 @@ use crate::kernel::Kernel;
 pub(crate) fn attach(call: &mut Call<'_>, cells: [u16; 2]) -> Outcome {
     let index = call.kernel.terminals.create().ok_or(Errno::ENOSPC)?;
     let terminal = End { index, is_master: true }.terminal(call.kernel);
-    (terminal.is_locked, terminal.is_users) = (false, true);
+    terminal.is_locked = false;
+    terminal.is_users = true;
     terminal.size.cells = cells;
     let input = super::open(call, Device::Slave(index), O_RDWR)?;
     descriptors::dup(call, input, 0, false)?;
@@ -27,7 +28,8 @@ pub(crate) fn type_keys(kernel: &mut Kernel, keys: &[u8]) {
     kernel.changes += 1;
     for key in keys {
         let terminal = end.terminal(kernel);
-        (terminal.edges, terminal.last_input) = (terminal.edges + 1, now);
+        terminal.edges = terminal.edges + 1;
+        terminal.last_input = now;
         terminal.reader.set(None);
         if let Some(signal) = terminal.discipline.receive(*key) {
             control::signal_foreground(kernel, end, signal);

@@ -24,9 +24,11 @@ pub(super) struct TaskPath<'a> {
 
 impl Vfs<'_> {
     pub(super) fn task_path<'a>(&self, path: &'a str) -> Option<TaskPath<'a>> {
-        let (tasks, mut names) = (&self.kernel.tasks, path.strip_prefix("/proc/")?.split('/'));
+        let tasks = &self.kernel.tasks;
+        let mut names = path.strip_prefix("/proc/")?.split('/');
         let id = names.next()?.parse().ok().filter(|id| tasks.exists(*id))?;
-        let (pid, names) = (tasks.owner(id), Vec::from_iter(names));
+        let pid = tasks.owner(id);
+        let names = Vec::from_iter(names);
         // Containers often write their logs to the streams of process 1.
         let is_main =
             pid == INIT && self.kernel.config.image.is_some() && names.first() == Some(&"fd");

@@ -53,7 +53,8 @@ impl Connection {
 
     /// When [`Self::expire`] has work.
     pub(in crate::net) fn deadline(&self, options: &Options) -> Option<Nanos> {
-        let (retry, keepalive) = (self.retry_at(options), self.keepalive_at(options));
+        let retry = self.retry_at(options);
+        let keepalive = self.keepalive_at(options);
         let timers = [self.receiver.ack_at, retry, keepalive, self.abandoned_at()];
         timers.into_iter().flatten().min().filter(|_| !self.is_over())
     }
@@ -81,7 +82,8 @@ impl Connection {
     }
 
     fn retry(&mut self, Retry { since, count, .. }: Retry, common: &mut Common, now: Nanos) {
-        let (options, is_orphan) = (&common.options, self.orphaned_at.is_some());
+        let options = &common.options;
+        let is_orphan = self.orphaned_at.is_some();
         let is_probing = !self.is_opening() && self.sender.sent == self.sender.acknowledged;
         let gives_up = match (self.state, user_timeout(options)) {
             (State::SynReceived, _) if count >= SYN_ACK_RETRIES => true,

@@ -31,7 +31,8 @@ impl Usage {
     pub(super) fn of(task: &Task<'_>) -> Self {
         let [mut total, mut code, mut data, mut stack] = [0; 4];
         for area in areas(task) {
-            let (size, is_stack) = (size(area), area.range.end == STACK_TOP);
+            let size = size(area);
+            let is_stack = area.range.end == STACK_TOP;
             total += size;
             code += size * u64::from(area.protection & PROT_EXEC != 0);
             data +=
@@ -51,7 +52,8 @@ pub(super) fn statm(task: &Task<'_>) -> String {
 fn heading(task: &Task<'_>, area: &Area) -> String {
     let allowed = |(letter, bit)| if area.protection & bit == 0 { '-' } else { letter };
     let rights = [('r', PROT_READ), ('w', PROT_WRITE), ('x', PROT_EXEC)].map(allowed);
-    let (rights, sharing) = (String::from_iter(rights), if area.is_shared { 's' } else { 'p' });
+    let rights = String::from_iter(rights);
+    let sharing = if area.is_shared { 's' } else { 'p' };
     let is_heap = task.space().is_some_and(|space| area.range.contains(&space.heap.start));
     let (path, offset) = match area.file {
         Some((file, offset)) => (fs::path_of(task.kernel, file), offset),
@@ -59,7 +61,9 @@ fn heading(task: &Task<'_>, area: &Area) -> String {
         None if is_heap => ("[heap]".to_owned(), 0),
         None => (String::new(), 0),
     };
-    let (start, end, inode) = (area.range.start, area.range.end, u8::from(area.file.is_some()));
+    let start = area.range.start;
+    let end = area.range.end;
+    let inode = u8::from(area.file.is_some());
     format!("{start:08x}-{end:08x} {rights}{sharing} {offset:08x} 00:00 {inode} {path}\n")
 }
 

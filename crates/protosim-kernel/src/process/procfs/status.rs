@@ -39,14 +39,16 @@ impl Task<'_> {
 }
 
 pub(super) fn stat(task: &Task<'_>) -> String {
-    let (id, name, (state, _)) = (task.id, String::from_utf8_lossy(task.name()), task.state());
+    let id = task.id;
+    let name = String::from_utf8_lossy(task.name());
+    let (state, _) = task.state();
     let [parent, group, session] = task.relatives();
     let (terminal, foreground) = task.kernel.terminals.describe(session).unwrap_or((0, -1));
     let [time, children_time, started] =
         task.field(|it| [it.cpu_time, it.children_time, it.started]).map(|it| it / CLOCK_TICK);
     let time = task.thread.filter(|_| task.is_thread).map_or(time, |it| it.cpu_time / CLOCK_TICK);
-    let (Priority { nice, policy, .. }, Usage { total, resident, .. }) =
-        (task.priority(), Usage::of(task));
+    let Priority { nice, policy, .. } = task.priority();
+    let Usage { total, resident, .. } = Usage::of(task);
     let [pending, _, blocked, ignored, caught] = task.signals().map(|set| set as i32 & i32::MAX);
     let [arguments, environment, end] =
         task.field(|it| [it.arguments.start, it.environment.start, it.environment.end]);
@@ -97,7 +99,8 @@ fn cpu_list(mask: u64) -> String {
 }
 
 pub(super) fn status(task: &Task<'_>) -> String {
-    let (&Task { id, pid, .. }, (letter, state)) = (task, task.state());
+    let &Task { id, pid, .. } = task;
+    let (letter, state) = task.state();
     let [parent, group, session] = task.relatives();
     let [pending, shared, blocked, ignored, caught] = task.signals();
     let affinity = task.priority().affinity(&task.kernel.config);
