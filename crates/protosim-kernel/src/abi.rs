@@ -22,7 +22,8 @@ pub(crate) use crate::arch::{
     MAP_32BIT, MINSIGSTKSZ, O_DIRECT, O_DIRECTORY, O_LARGEFILE, O_NOFOLLOW,
 };
 
-/// The user and the group of processes by default. Many servers refuse to run as root.
+/// The default user and group ID of processes. It is not 0, since many servers refuse to run as
+/// root.
 pub(crate) const USER: u32 = 1000;
 
 /// Gives constants the type of the argument or the field that holds them.

@@ -1,4 +1,8 @@
 //! A system call in progress: its arguments, the memory of its caller, and how it waits.
+//!
+//! The scheduler passes a [`Call`] to each syscall handler. A blocked call has no stack: its
+//! handler returns [`Stop::Blocked`], and later runs again from the top. Each such run is an
+//! *attempt*.
 
 use crate::abi::*;
 use crate::clock::Nanos;
@@ -24,7 +28,7 @@ pub(crate) enum Stop {
     },
 }
 
-/// What the handler of a signal does to a blocked call.
+/// How a blocked call ends when a signal handler interrupts it. See `signal(7)`.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) enum OnSignal {
     /// The call starts again under `SA_RESTART`, and fails with `EINTR` otherwise.
@@ -33,7 +37,7 @@ pub(crate) enum OnSignal {
     Fail,
     /// The call returns this value, such as the bytes that it has written so far.
     Return(u64),
-    /// The signal waits for the call, as it does for a disk.
+    /// The call is uninterruptible, like disk I/O. The signal stays pending until it returns.
     Wait,
 }
 
@@ -46,7 +50,14 @@ impl From<Errno> for Stop {
 /// Blocks without a timeout, as a `read` of an empty pipe does.
 pub(crate) const BLOCKED: Stop = Stop::Blocked { until: None, on_signal: OnSignal::Restart };
 
-/// What a call keeps while it is blocked.
+/// Bytes that a call has copied from its caller's memory.
+#[derive(Clone, Debug)]
+pub(crate) struct CachedRead {
+    address: u64,
+    bytes: Vec<u8>,
+}
+
+/// The state that a call keeps from one attempt to the next.
 #[derive(Clone, Debug, Default)]
 pub(crate) struct Attempt {
     /// When the program made the call. Timeouts count from here.
@@ -55,8 +66,8 @@ pub(crate) struct Attempt {
     pub(crate) is_retry: bool,
     /// Zero at first. A handler may note here how far it has come.
     pub(crate) progress: u64,
-    /// What the call has read from the caller's memory. Linux reads arguments once, too.
-    pub(crate) reads: Vec<(u64, Vec<u8>)>,
+    /// Later attempts reuse these bytes, because Linux reads the arguments of a call only once.
+    pub(crate) reads: Vec<CachedRead>,
     /// The open file that the first argument names, once the handler has looked it up.
     pub(crate) file: Option<FileId>,
     /// Whether the call has a reference to `file`. As on Linux, a blocked call goes on with its
@@ -65,22 +76,34 @@ pub(crate) struct Attempt {
 }
 
 impl Attempt {
+    /// The first bytes that the call has read at exactly this address.
+    pub(crate) fn bytes_read_at(&self, address: u64) -> Option<&[u8]> {
+        let read = self.reads.iter().find(|read| read.address == address)?;
+        Some(&read.bytes)
+    }
+
+    /// Keeps the call's file open while the call is blocked.
     pub(crate) fn hold_file(&mut self, kernel: &mut Kernel) {
-        let is_open = |file: &FileId| kernel.files.get(*file).is_some();
-        if let Some(file) = self.file.filter(|file| !self.holds_file && is_open(file)) {
+        if !self.holds_file
+            && let Some(file) = self.file
+            && kernel.files.get(file).is_some()
+        {
             kernel.files.retain(file);
             self.holds_file = true;
         }
     }
 
+    /// Drops the reference that [`Self::hold_file`] has taken, if any.
     pub(crate) fn release_file(&self, kernel: &mut Kernel, platform: &mut dyn Platform) {
-        if let Some(file) = self.file.filter(|_| self.holds_file) {
+        if self.holds_file
+            && let Some(file) = self.file
+        {
             descriptors::release(kernel, platform, file);
         }
     }
 }
 
-/// The context of a handler.
+/// The context of a syscall handler: the machine, the calling thread, and its arguments.
 #[derive(Debug)]
 pub(crate) struct Call<'a> {
     pub(crate) kernel: &'a mut Kernel,
@@ -93,7 +116,8 @@ pub(crate) struct Call<'a> {
     pub(crate) attempt: Attempt,
 }
 
-/// The most bytes that one call transfers. Linux has a higher limit, so callers expect less.
+/// The most bytes that one call transfers. Linux has a higher limit, but programs must handle short
+/// transfers anyway.
 pub(crate) const TRANSFER_MAX: u64 = 1 << 28;
 
 impl Call<'_> {
@@ -110,6 +134,8 @@ impl Call<'_> {
         if descriptor != self.args[0] {
             return self.process().descriptors.get(descriptor);
         }
+
+        // Once the call has blocked, it keeps its file even if the descriptor is closed or reused.
         if !self.attempt.holds_file {
             self.attempt.file = self.process().descriptors.get(descriptor).ok();
         }
@@ -129,15 +155,16 @@ impl Call<'_> {
 
     /// Copies bytes out of the caller's memory.
     pub(crate) fn read(&mut self, address: u64, length: usize) -> Result<Vec<u8>, Errno> {
-        let is_same = |read: &&(u64, Vec<u8>)| read.0 == address && read.1.len() == length;
-        if let Some((_, bytes)) = self.attempt.reads.iter().rev().find(is_same) {
-            return Ok(bytes.clone());
+        let is_same = |read: &&CachedRead| read.address == address && read.bytes.len() == length;
+        if let Some(cached) = self.attempt.reads.iter().rev().find(is_same) {
+            return Ok(cached.bytes.clone());
         }
-        self.kernel.tasks.memory(self.space).check(address, length as u64, false)?;
+
+        self.kernel.tasks.memory(self.space).check_readable(address, length as u64)?;
         let mut bytes = vec![0; length];
         if length > 0 {
             self.platform.read(self.space, address, &mut bytes);
-            self.attempt.reads.push((address, bytes.clone()));
+            self.attempt.reads.push(CachedRead { address, bytes: bytes.clone() });
         }
         Ok(bytes)
     }
@@ -148,7 +175,10 @@ impl Call<'_> {
 
     /// Reads a structure, unless the address is null.
     pub(crate) fn read_optional<T: Layout>(&mut self, address: u64) -> Result<Option<T>, Errno> {
-        (address != 0).then(|| self.read_struct(address)).transpose()
+        if address == 0 {
+            return Ok(None);
+        }
+        self.read_struct(address).map(Some)
     }
 
     /// Reads a `timespec`, unless the address is null.
@@ -158,10 +188,13 @@ impl Call<'_> {
 
     /// Reads a C string of at most `limit` bytes, its terminator included.
     pub(crate) fn read_string(&mut self, address: u64, limit: usize) -> Result<Vec<u8>, Errno> {
+        const CHUNK_SIZE: u64 = 256;
+
         let mut string = Vec::new();
         while string.len() < limit {
+            // A chunk never crosses a page boundary, because the next page may be unmapped.
             let next = address.wrapping_add(string.len() as u64);
-            let part = self.read(next, (PAGE - next % PAGE).min(256) as usize)?;
+            let part = self.read(next, (PAGE - next % PAGE).min(CHUNK_SIZE) as usize)?;
             let end = part.iter().position(|byte| *byte == 0);
             string.extend_from_slice(&part[..end.unwrap_or(part.len())]);
             if end.is_some() && string.len() < limit {
@@ -177,7 +210,7 @@ impl Call<'_> {
 
     /// Copies bytes into the caller's memory.
     pub(crate) fn write(&mut self, address: u64, bytes: &[u8]) -> Result<(), Errno> {
-        self.kernel.tasks.memory(self.space).check(address, bytes.len() as u64, true)?;
+        self.kernel.tasks.memory(self.space).check_writable(address, bytes.len() as u64)?;
         if !bytes.is_empty() {
             self.platform.write(self.space, address, bytes);
         }
@@ -195,16 +228,14 @@ impl Call<'_> {
             return Err(Errno::EINVAL);
         }
         let bytes = self.read(address, count as usize * Iovec::SIZE)?;
-        Buffers::new(
-            bytes.chunks(Iovec::SIZE).map(Iovec::from_bytes).map(|it| (it.base, it.length)),
-        )
+        Buffers::new(bytes.chunks(Iovec::SIZE).map(Iovec::from_bytes).collect())
     }
 
     /// Copies the contents of `buffers` out of the caller's memory.
     pub(crate) fn gather(&mut self, buffers: &Buffers) -> Result<Vec<u8>, Errno> {
         let mut bytes = Vec::new();
-        for (address, length) in &buffers.0 {
-            bytes.append(&mut self.read(*address, *length as usize)?);
+        for buffer in &buffers.parts {
+            bytes.append(&mut self.read(buffer.base, buffer.length as usize)?);
         }
         Ok(bytes)
     }
@@ -212,47 +243,56 @@ impl Call<'_> {
     /// Fills `buffers` with as many of `bytes` as fit, and returns their number.
     pub(crate) fn scatter(&mut self, buffers: &Buffers, bytes: &[u8]) -> Result<u64, Errno> {
         let mut rest = bytes;
-        for (address, length) in &buffers.0 {
-            let (part, after) = rest.split_at(rest.len().min(*length as usize));
-            self.write(*address, part)?;
+        for buffer in &buffers.parts {
+            let (part, after) = rest.split_at(rest.len().min(buffer.length as usize));
+            self.write(buffer.base, part)?;
             rest = after;
         }
         Ok((bytes.len() - rest.len()) as u64)
     }
 }
 
-/// Addresses and lengths in the caller's memory, together at most [`TRANSFER_MAX`] bytes.
+/// A scatter-gather list in the caller's memory, of at most [`TRANSFER_MAX`] bytes in total.
 #[derive(Debug)]
-pub(crate) struct Buffers(Vec<(u64, u64)>);
+pub(crate) struct Buffers {
+    parts: Vec<Iovec>,
+}
 
 impl Buffers {
-    pub(crate) fn new(parts: impl IntoIterator<Item = (u64, u64)>) -> Result<Self, Errno> {
-        let all = Self(parts.into_iter().collect());
-        let is_valid = all.0.iter().all(|(_, length)| *length as i64 >= 0);
-        if is_valid { Ok(all.first(TRANSFER_MAX)) } else { Err(Errno::EINVAL) }
+    fn new(parts: Vec<Iovec>) -> Result<Self, Errno> {
+        // `readv(2)`: lengths must fit into an `ssize_t`.
+        if parts.iter().any(|part| (part.length as i64) < 0) {
+            return Err(Errno::EINVAL);
+        }
+        Ok(Self { parts }.first(TRANSFER_MAX))
     }
 
-    /// What is left after the first `count` bytes.
+    /// One contiguous buffer.
+    pub(crate) fn single(base: u64, length: u64) -> Result<Self, Errno> {
+        Self::new(vec![Iovec { base, length }])
+    }
+
+    /// The same buffers without their first `count` bytes.
     pub(crate) fn after(&self, mut count: u64) -> Self {
-        let rest = self.0.iter().map(|(address, length)| {
-            let skipped = count.min(*length);
+        let rest = self.parts.iter().map(|part| {
+            let skipped = count.min(part.length);
             count -= skipped;
-            (address.wrapping_add(skipped), length - skipped)
+            Iovec { base: part.base.wrapping_add(skipped), length: part.length - skipped }
         });
-        Self(rest.collect())
+        Self { parts: rest.collect() }
     }
 
-    /// The first `count` bytes.
+    /// The same buffers, truncated to `count` bytes.
     pub(crate) fn first(&self, mut count: u64) -> Self {
-        let parts = self.0.iter().map(|(address, length)| {
-            let kept = count.min(*length);
-            count -= kept;
-            (*address, kept)
+        let parts = self.parts.iter().map(|part| {
+            let length = count.min(part.length);
+            count -= length;
+            Iovec { base: part.base, length }
         });
-        Self(parts.collect())
+        Self { parts: parts.collect() }
     }
 
     pub(crate) fn size(&self) -> usize {
-        self.0.iter().map(|(_, length)| *length as usize).sum()
+        self.parts.iter().map(|part| part.length as usize).sum()
     }
 }

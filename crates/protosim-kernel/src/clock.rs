@@ -1,8 +1,11 @@
 //! The clocks of a machine.
+//!
+//! Time is an input: the simulator sets both clocks before each step, and the scheduler advances
+//! them a little for each syscall. All kernel timers run on the monotonic clock.
 
 use crate::abi::*;
 
-/// A span, or a reading of a clock, in nanoseconds. Deadlines are readings of the monotonic clock.
+/// A duration or a clock reading, in nanoseconds. Deadlines are readings of the monotonic clock.
 pub(crate) type Nanos = u64;
 
 pub(crate) const MICROSECOND: Nanos = 1_000;
@@ -28,6 +31,8 @@ pub(crate) enum ClockId {
 }
 
 impl ClockId {
+    /// Interprets a `clockid_t`. The variants of a clock, such as the coarse one, all read the
+    /// same.
     pub(crate) fn new(number: u64) -> Result<Self, Errno> {
         match number as u32 {
             CLOCK_REALTIME | CLOCK_REALTIME_COARSE | CLOCK_REALTIME_ALARM | CLOCK_TAI => {
@@ -39,6 +44,7 @@ impl ClockId {
             | CLOCK_BOOTTIME
             | CLOCK_BOOTTIME_ALARM => Ok(Self::Monotonic),
             CLOCK_PROCESS_CPUTIME_ID | CLOCK_THREAD_CPUTIME_ID => Ok(Self::CpuTime),
+            // `clock_getcpuclockid(3)` encodes a process or a thread in a negative ID.
             _ if (number as i32) < 0 && number as u32 & CLOCKFD != CLOCKFD => Ok(Self::CpuTime),
             _ => Err(Errno::EINVAL),
         }

@@ -1,4 +1,5 @@
-//! What a machine is, and what it runs.
+//! The settings with which the simulator creates a machine ([`Config`]) and starts a program on it
+//! ([`Command`]).
 
 use std::net::{Ipv4Addr, SocketAddrV4};
 
@@ -21,7 +22,7 @@ pub struct Config {
     pub visible: Vec<String>,
     /// A container image. It is the machine's writable root, and replaces all of those directories.
     pub image: Option<Source>,
-    /// The ports of this machine that lead to others.
+    /// The local ports that are forwarded to other machines.
     pub forwards: Vec<Forward>,
     /// The number of CPUs that programs see, from 1 to 64.
     pub processors: u32,
@@ -61,13 +62,13 @@ pub struct Command {
     pub directory: String,
     /// The rows and columns of the user's terminal, if that replaces the standard streams.
     pub terminal: Option<[u16; 2]>,
-    /// Who runs it.
+    /// The user that the program runs as.
     pub user: User,
     /// The resource limits that differ from the default: the resource, the soft and the hard limit.
     pub limits: Vec<(usize, [u64; 2])>,
 }
 
-/// The numbers of a user and a group.
+/// A user ID and a group ID.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct Owner {
     /// The user ID.
@@ -103,7 +104,7 @@ pub struct User {
 /// A local port whose packets go to another machine, like a published port of a container.
 #[derive(Clone, Copy, Debug)]
 pub struct Forward {
-    /// The address that programs use. An unspecified one stands for all of this machine.
+    /// The address that programs use. `0.0.0.0` matches every address of this machine.
     pub from: SocketAddrV4,
     /// The real receiver.
     pub to: SocketAddrV4,

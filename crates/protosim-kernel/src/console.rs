@@ -1,9 +1,12 @@
 //! The standard streams of jobs. To a program they look like pipes that are never full.
+//!
+//! A *job* is a command that the simulator has started, with all its descendants. The simulator
+//! supplies its input, and receives each line of its output as an [`Event::Line`].
 
 use std::collections::{BTreeMap, VecDeque};
 
 use crate::abi::*;
-use crate::call::{BLOCKED, Call, Outcome};
+use crate::call::{Call, Outcome};
 use crate::descriptors::FileId;
 use crate::event::{Event, Job, Stream};
 use crate::kernel::Kernel;
@@ -12,16 +15,19 @@ use crate::poll::{self, Readiness};
 /// A longer line is split, so that output without line ends needs bounded memory.
 const LINE_MAX: usize = 1 << 20;
 
+/// The stream that an open file refers to.
 #[derive(Clone, Copy, Debug)]
 pub(crate) enum Console {
     Input(Job),
     Output(Job, Stream),
 }
 
+/// The unread standard input of a job.
 #[derive(Clone, Debug, Default)]
 struct Input {
     bytes: VecDeque<u8>,
     is_closed: bool,
+    /// Counts writes and the close, for edge-triggered epoll.
     arrivals: u64,
 }
 
@@ -33,12 +39,18 @@ pub(crate) struct Consoles {
 }
 
 impl Consoles {
-    /// Appends to the input of a job. `None` ends it.
-    pub(crate) fn feed(&mut self, job: Job, bytes: Option<&[u8]>) {
+    /// Appends to the standard input of a job.
+    pub(crate) fn write_input(&mut self, job: Job, bytes: &[u8]) {
         let input = self.inputs.entry(job).or_default();
         input.arrivals += 1;
-        input.is_closed |= bytes.is_none();
-        input.bytes.extend(bytes.unwrap_or_default());
+        input.bytes.extend(bytes);
+    }
+
+    /// Makes a job see end-of-file once it has read the remaining input.
+    pub(crate) fn close_input(&mut self, job: Job) {
+        let input = self.inputs.entry(job).or_default();
+        input.arrivals += 1;
+        input.is_closed = true;
     }
 }
 
@@ -51,8 +63,7 @@ pub(crate) fn read(
     let Console::Input(job) = console else { return Err(Errno::EBADF.into()) };
     let input = call.kernel.consoles.inputs.entry(job).or_default();
     if input.bytes.is_empty() && !input.is_closed && size > 0 {
-        let is_nonblocking = call.kernel.files[id].is_nonblocking();
-        return Err(if is_nonblocking { Errno::EAGAIN.into() } else { BLOCKED });
+        return Err(poll::would_block(call.kernel, id));
     }
     Ok(input.bytes.drain(..size.min(input.bytes.len())).collect())
 }
@@ -63,12 +74,14 @@ pub(crate) fn available(kernel: &Kernel, console: Console) -> u32 {
     kernel.consoles.inputs.get(&job).map_or(0, |input| input.bytes.len() as u32)
 }
 
+/// Reports each line that `bytes` completes, and buffers the rest.
 pub(crate) fn write(kernel: &mut Kernel, console: Console, bytes: &[u8]) -> u64 {
     let Console::Output(job, stream) = console else { return 0 };
     let line = kernel.consoles.lines.entry((job, stream)).or_default();
     for part in bytes.split_inclusive(|byte| *byte == b'\n') {
         line.extend_from_slice(part);
-        if line.pop_if(|byte| *byte == b'\n').is_some() || line.len() >= LINE_MAX {
+        let is_complete = line.pop_if(|byte| *byte == b'\n').is_some();
+        if is_complete || line.len() >= LINE_MAX {
             let text = String::from_utf8_lossy(&std::mem::take(line)).into_owned();
             kernel.events.push(Event::Line { job, stream, text });
         }
@@ -90,7 +103,7 @@ pub(crate) fn readiness(kernel: &Kernel, console: Console) -> Readiness {
         return Readiness { events: poll::OUT, ..Readiness::default() };
     };
     let Some(input) = kernel.consoles.inputs.get(&job) else { return Readiness::default() };
-    let readable = if input.bytes.is_empty() { 0 } else { poll::IN };
-    let events = readable | if input.is_closed { poll::HUP } else { 0 };
+    let events =
+        poll::when(!input.bytes.is_empty(), poll::IN) | poll::when(input.is_closed, poll::HUP);
     Readiness { events, read_edges: input.arrivals, write_edges: 0 }
 }

@@ -1,4 +1,8 @@
-//! Open files, and the descriptors that name them.
+//! File descriptors, and the syscalls that work on any of them: `dup`, `fcntl` and `ioctl`.
+//!
+//! As in `open(2)`, there are three levels. A [`Descriptor`] belongs to a process, and refers to an
+//! [`OpenFile`], which gives access to an [`Object`] such as a socket. Open files are reference
+//! counted by hand, because closing one needs the whole kernel, and a snapshot must be a deep copy.
 
 use std::collections::BTreeMap;
 use std::ops::{Index, IndexMut};
@@ -15,6 +19,13 @@ use crate::{fs, net, poll, terminal};
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
 pub(crate) struct FileId(pub(crate) u64);
 
+impl FileId {
+    /// The inode number that programs see for a file without a name, such as a socket.
+    pub(crate) const fn inode_number(self) -> u64 {
+        self.0
+    }
+}
+
 /// What an open file gives access to.
 #[derive(Clone, Debug)]
 pub(crate) enum Object {
@@ -24,6 +35,7 @@ pub(crate) enum Object {
     Pipe(net::PipeEnd),
     /// An instance of epoll, an eventfd, a timerfd or a pidfd.
     Notifier(poll::Notifier),
+    /// A signalfd for these signals.
     Signals(SignalSet),
     Inotify,
     Console(Console),
@@ -36,6 +48,7 @@ pub(crate) struct OpenFile {
     pub(crate) object: Object,
     /// The access mode and the status flags, as `F_GETFL` returns them.
     pub(crate) flags: u32,
+    /// Counts its users, such as descriptors, mappings and blocked calls.
     references: u32,
 }
 
@@ -57,6 +70,7 @@ impl OpenFile {
 #[derive(Clone, Debug, Default)]
 pub(crate) struct OpenFiles {
     files: BTreeMap<FileId, OpenFile>,
+    /// The number of files ever opened, which is also the latest ID.
     opened: u64,
 }
 
@@ -74,8 +88,8 @@ impl OpenFiles {
         self.files.get(&id)
     }
 
-    pub(crate) fn find(&self, is_meant: impl Fn(&Object) -> bool) -> Option<FileId> {
-        self.files.iter().find(|(_, file)| is_meant(&file.object)).map(|(id, _)| *id)
+    pub(crate) fn find(&self, is_match: impl Fn(&Object) -> bool) -> Option<FileId> {
+        self.files.iter().find(|(_, file)| is_match(&file.object)).map(|(id, _)| *id)
     }
 
     pub(crate) fn iter(&self) -> impl Iterator<Item = &OpenFile> {
@@ -108,6 +122,8 @@ pub(crate) fn release(kernel: &mut Kernel, platform: &mut dyn Platform, id: File
     if kernel.files[id].references > 0 {
         return;
     }
+
+    // The close may unblock other threads, such as the reader of a pipe.
     kernel.changes += 1;
     match kernel.files.files.remove(&id).expect("the file was just used").object {
         Object::Node(handle) => fs::close(kernel, platform, id, &handle),
@@ -127,11 +143,13 @@ pub(crate) struct Descriptor {
 
 /// The descriptors of a process. Each holds a reference to its file.
 #[derive(Clone, Debug, Default)]
-pub(crate) struct Descriptors(pub(crate) BTreeMap<u32, Descriptor>);
+pub(crate) struct Descriptors {
+    pub(crate) by_number: BTreeMap<u32, Descriptor>,
+}
 
 impl Descriptors {
     pub(crate) fn get(&self, number: u64) -> Result<FileId, Errno> {
-        self.0.get(&(number as u32)).map(|descriptor| descriptor.file).ok_or(Errno::EBADF)
+        self.by_number.get(&(number as u32)).map(|descriptor| descriptor.file).ok_or(Errno::EBADF)
     }
 }
 
@@ -142,7 +160,8 @@ pub(crate) fn close(
     pid: Pid,
     number: u32,
 ) -> Result<(), Errno> {
-    let file = kernel.tasks.process(pid).descriptors.0.remove(&number).ok_or(Errno::EBADF)?.file;
+    let descriptors = &mut kernel.tasks.process(pid).descriptors;
+    let file = descriptors.by_number.remove(&number).ok_or(Errno::EBADF)?.file;
     fs::descriptor_closed(kernel, pid, file);
     release(kernel, platform, file);
     Ok(())
@@ -152,12 +171,19 @@ impl Call<'_> {
     /// The lowest unused descriptor from `least` on.
     pub(crate) fn free_descriptor(&mut self, least: u32) -> Result<u32, Errno> {
         let process = self.process();
-        let all = &process.descriptors.0;
+        let all = &process.descriptors.by_number;
+
         // A search through a table without gaps would make opening many files quadratic.
         let has_gaps = all.last_key_value().is_some_and(|(last, _)| *last as usize >= all.len());
         let least = if has_gaps { least } else { least.max(all.len() as u32) };
-        let used = all.range(least..).map(|(number, _)| *number);
-        let free = least + used.zip(least..).take_while(|(used, next)| used == next).count() as u32;
+
+        let mut free = least;
+        for (&used, _) in all.range(least..) {
+            if used != free {
+                break;
+            }
+            free += 1;
+        }
         if u64::from(free) < process.limits.open_files() { Ok(free) } else { Err(Errno::EMFILE) }
     }
 
@@ -172,7 +198,7 @@ impl Call<'_> {
         let number = self
             .free_descriptor(least)
             .inspect_err(|_| release(self.kernel, self.platform, file))?;
-        self.process().descriptors.0.insert(number, Descriptor { file, closes_on_exec });
+        self.process().descriptors.by_number.insert(number, Descriptor { file, closes_on_exec });
         Ok(number.into())
     }
 }
@@ -181,9 +207,12 @@ pub(crate) fn close_range(call: &mut Call<'_>, first: u32, last: u32, flags: u32
     if first > last || flags & !(CLOSE_RANGE_UNSHARE | CLOSE_RANGE_CLOEXEC) != 0 {
         return Err(Errno::EINVAL.into());
     }
-    let descriptors = call.process().descriptors.0.range_mut(first..=last);
+
+    let descriptors = call.process().descriptors.by_number.range_mut(first..=last);
     if flags & CLOSE_RANGE_CLOEXEC != 0 {
-        descriptors.for_each(|(_, descriptor)| descriptor.closes_on_exec = true);
+        for (_, descriptor) in descriptors {
+            descriptor.closes_on_exec = true;
+        }
     } else {
         for number in descriptors.map(|(number, _)| *number).collect::<Vec<_>>() {
             close(call.kernel, call.platform, call.pid, number)?;
@@ -192,6 +221,7 @@ pub(crate) fn close_range(call: &mut Call<'_>, first: u32, last: u32, flags: u32
     Ok(0)
 }
 
+/// Duplicates `old` to the lowest free descriptor that is at least `least`.
 pub(crate) fn dup(call: &mut Call<'_>, old: u64, least: u32, closes_on_exec: bool) -> Outcome {
     let file = call.file_id(old)?;
     if u64::from(least) >= call.process().limits.open_files() {
@@ -202,13 +232,20 @@ pub(crate) fn dup(call: &mut Call<'_>, old: u64, least: u32, closes_on_exec: boo
 }
 
 pub(crate) fn dup2(call: &mut Call<'_>, old: u64, new: u32) -> Outcome {
-    if old as u32 == new { Ok(call.file_id(old).map(|_| old)?) } else { dup3(call, old, new, 0) }
+    // `dup2(2)` does nothing if both are the same valid descriptor, whereas `dup3` fails.
+    if old as u32 == new {
+        call.file_id(old)?;
+        return Ok(old);
+    }
+    dup3(call, old, new, 0)
 }
 
 pub(crate) fn dup3(call: &mut Call<'_>, old: u64, new: u32, flags: u32) -> Outcome {
     if old as u32 == new || flags & !O_CLOEXEC != 0 {
         return Err(Errno::EINVAL.into());
     }
+
+    // If `old` is invalid, `new` must stay open.
     call.file_id(old)?;
     if u64::from(new) >= call.process().limits.open_files() {
         return Err(Errno::EBADF.into());
@@ -220,20 +257,22 @@ pub(crate) fn dup3(call: &mut Call<'_>, old: u64, new: u32, flags: u32) -> Outco
 }
 
 fn set_closes_on_exec(call: &mut Call<'_>, number: u64, value: bool) -> Outcome {
-    let descriptor = call.process().descriptors.0.get_mut(&(number as u32));
+    let descriptor = call.process().descriptors.by_number.get_mut(&(number as u32));
     descriptor.ok_or(Errno::EBADF)?.closes_on_exec = value;
     Ok(0)
 }
 
 pub(crate) fn fcntl(call: &mut Call<'_>, number: u64, command: u32, argument: u64) -> Outcome {
     const SETTABLE: u32 = O_APPEND | O_NONBLOCK | O_DIRECT | O_NOATIME;
+
     let id = call.file_id(number)?;
     match command {
         F_DUPFD => dup(call, number, argument as u32, false),
         F_DUPFD_CLOEXEC => dup(call, number, argument as u32, true),
-        F_GETFD => Ok(call.process().descriptors.0[&(number as u32)].closes_on_exec.into()),
-        F_SETFD => set_closes_on_exec(call, number, argument & 1 != 0),
+        F_GETFD => Ok(call.process().descriptors.by_number[&(number as u32)].closes_on_exec.into()),
+        F_SETFD => set_closes_on_exec(call, number, argument as u32 & FD_CLOEXEC != 0),
         F_GETFL => Ok(call.kernel.files[id].flags.into()),
+        // `open(2)` allows only the commands above on an `O_PATH` descriptor.
         _ if call.kernel.files[id].flags & O_PATH != 0 => Err(Errno::EBADF.into()),
         F_SETFL => {
             if argument as u32 & FASYNC != 0 {
@@ -258,7 +297,9 @@ pub(crate) fn fcntl(call: &mut Call<'_>, number: u64, command: u32, argument: u6
 pub(crate) fn ioctl(call: &mut Call<'_>, number: u64, request: u32, argument: u64) -> Outcome {
     let id = fs::usable(call, number)?;
     let outcome = serve_ioctl(call, number, id, request, argument);
-    // Programs find out whether a file is a terminal by trying. A terminal reports for itself.
+
+    // `ENOTTY` usually means a request that is not simulated, which the user should learn about.
+    // But `isatty` expects that error, and terminals report their unsupported requests themselves.
     let is_probe = request.to_le_bytes()[1] == TERMINAL_IOCTL_TYPE;
     let is_terminal = matches!(call.kernel.files[id].object, Object::Terminal(_));
     if outcome == Err(Errno::ENOTTY.into()) && !is_probe && !is_terminal {

@@ -1,4 +1,5 @@
-//! The reasons why a machine refuses a request.
+//! The errors that [`Machine`](crate::Machine) returns to the simulator. Programs get an [`Errno`]
+//! instead.
 
 use crate::abi::*;
 
@@ -19,6 +20,7 @@ pub enum Error {
     Install(String, Errno),
 }
 
+/// Describes an error number, with the likely cause where the standard text would mislead.
 fn explain(error: Errno) -> &'static str {
     match error {
         Errno::ENOENT => "no such file (it or its interpreter is missing, or not visible)",

@@ -1,4 +1,7 @@
-//! What a machine reports.
+//! The output of a machine: packets, log lines, exits and the effects of faults.
+//!
+//! The kernel queues [`Event`]s while it runs, and [`Machine::run`](crate::Machine::run) returns
+//! them. One call of that method is a *step*.
 
 use std::fmt;
 
@@ -73,11 +76,11 @@ pub enum Event {
     Reached(&'static str),
     /// A fault has stopped a thread.
     Held {
-        /// The number of the thread.
+        /// The thread ID.
         thread: u32,
         /// What it is about to do.
         at: HeldAt,
-        /// How long the thread stands still, in nanoseconds.
+        /// How long the thread is paused, in nanoseconds.
         span: u64,
     },
     /// A hold has ended early.
@@ -96,12 +99,12 @@ pub enum Event {
     Failed(RunError),
 }
 
-/// Where a thread stands still. `Display` gives words such as ``before `fsync` ``.
+/// Where a thread is paused. `Display` gives a phrase such as ``before `fsync` ``.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum HeldAt {
     /// Before the system call with this name.
     Call(&'static str),
-    /// At the place in the code with this name.
+    /// At the code location with this name.
     Place(&'static str),
 }
 

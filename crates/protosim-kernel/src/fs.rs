@@ -77,12 +77,16 @@ use tree::Ino;
 /// A clone shares all nodes and pages with its original, until one of the two changes them.
 #[derive(Clone, Debug)]
 pub(crate) struct FileSystem {
+    /// The machine's own inodes.
     tree: tree::Tree,
     pub(crate) disk: disk::Disk,
+    /// Syncs in progress, and the files that await write-back.
     syncs: sync::Syncs,
     aio: aio::Aio,
     locks: locks::Locks,
+    /// The inotify instances.
     watchers: inotify::Watchers,
+    /// The volumes that are shared with other machines.
     shares: sharing::Shares,
     /// The number of mounts that have been added.
     mounts: u8,
@@ -124,6 +128,7 @@ pub(crate) fn expire(kernel: &mut Kernel, platform: &mut dyn Platform) {
 /// Anything that a path or a descriptor can lead to.
 #[derive(Clone, Debug, PartialEq, Eq)]
 enum Node {
+    /// An inode of the simulated machine.
     Own(Ino),
     /// A file of the host, which has the same path here.
     Host(Arc<str>),
@@ -139,9 +144,9 @@ pub(crate) struct Handle {
     node: Node,
     /// In bytes, or in entries of a directory.
     position: u64,
-    /// What a file in `/proc` had when it was last read from its start.
+    /// The contents of a `/proc` file, generated when it was last read from its start.
     text: Rc<[u8]>,
-    /// What a directory had when it was last read from its start.
+    /// The entries of a directory, captured when it was last read from its start.
     listing: Rc<[names::Entry]>,
     /// How many failed write-backs of the file this handle need not report any more.
     seen_errors: u64,
@@ -149,17 +154,24 @@ pub(crate) struct Handle {
     is_linkable: bool,
     /// Whether a process runs the file, which forbids writing to it.
     is_executed: bool,
-    /// The event of inotify that closing it causes, or zero.
+    /// The inotify event that closing it causes, or zero.
     close_event: u32,
 }
 
-/// What an operation on files needs. Unlike a [`Call`], it also exists outside of programs.
+/// The thread on whose behalf a file operation runs.
+#[derive(Clone, Copy, Debug)]
+struct Caller {
+    pid: Pid,
+    tid: Pid,
+}
+
+/// The context of a file operation. Unlike a [`Call`], it also exists outside of syscalls.
 #[derive(Debug)]
 struct Vfs<'a> {
     kernel: &'a mut Kernel,
     platform: &'a mut dyn Platform,
-    /// The process and the thread that `/proc/self` and `/proc/thread-self` name.
-    caller: Option<(Pid, Pid)>,
+    /// It determines permissions and `/proc/self`. It is `None` when the simulator itself acts.
+    caller: Option<Caller>,
 }
 
 impl<'a> Vfs<'a> {
@@ -168,7 +180,8 @@ impl<'a> Vfs<'a> {
     }
 
     fn of(call: &'a mut Call<'_>) -> Self {
-        Self { kernel: call.kernel, platform: call.platform, caller: Some((call.pid, call.tid)) }
+        let caller = Some(Caller { pid: call.pid, tid: call.tid });
+        Self { kernel: call.kernel, platform: call.platform, caller }
     }
 
     const fn tree(&mut self) -> &mut tree::Tree {
@@ -191,7 +204,7 @@ pub(crate) fn usable(call: &mut Call<'_>, descriptor: u64) -> Result<FileId, Err
     if call.kernel.files[id].flags & O_PATH == 0 { Ok(id) } else { Err(Errno::EBADF) }
 }
 
-/// Whether this is `/dev/assertions`, which the SDKs of Antithesis treat as a regular file.
+/// Whether this is `/dev/assertions`, which the Antithesis SDKs treat as a regular file.
 fn is_assertions(kernel: &Kernel, id: FileId) -> bool {
     use crate::{console::Console, event::Stream};
     matches!(kernel.files[id].object, Object::Console(Console::Output(_, Stream::Assertions)))

@@ -1,4 +1,8 @@
 //! Reading from, writing to and polling any kind of open file.
+//!
+//! This module dispatches on the kind of file. [`read`] and [`write()`] are the syscalls, which use
+//! the caller's memory. [`read_bytes`] and [`write_bytes`] use kernel buffers, so `sendfile` and
+//! `splice` can share them.
 
 use crate::abi::*;
 use crate::call::{Buffers, Call, OnSignal, Outcome, Stop};
@@ -8,19 +12,20 @@ use crate::poll::Readiness;
 use crate::process::{self, Pid};
 use crate::{console, fs, net, poll, terminal};
 
-/// Takes at most `size` bytes from a file: at `offset`, or at its position.
-pub(crate) fn take(
+/// Reads at most `size` bytes: at `offset` if there is one, and otherwise at the file position.
+pub(crate) fn read_bytes(
     call: &mut Call<'_>,
     id: FileId,
     size: usize,
     offset: Option<u64>,
 ) -> Outcome<Vec<u8>> {
     let file = &call.kernel.files[id];
+    check_seekable(&file.object, offset)?;
+    if !file.is_readable() {
+        return Err(Errno::EBADF.into());
+    }
+
     match file.object {
-        _ if offset.is_some() && !matches!(file.object, Object::Node(_)) => {
-            Err(Errno::ESPIPE.into())
-        }
-        _ if !file.is_readable() => Err(Errno::EBADF.into()),
         Object::Node(_) => fs::read(call, id, size, offset),
         Object::Socket(_) | Object::Pipe(_) => net::read(call, id, size),
         Object::Notifier(_) => poll::read(call, id, size),
@@ -31,14 +36,20 @@ pub(crate) fn take(
     }
 }
 
-/// Gives bytes to a file, at `offset` or at its position. Returns how many it has accepted.
-pub(crate) fn give(call: &mut Call<'_>, id: FileId, bytes: &[u8], offset: Option<u64>) -> Outcome {
+/// Writes at `offset` or at the file position. Returns the number of bytes written.
+pub(crate) fn write_bytes(
+    call: &mut Call<'_>,
+    id: FileId,
+    bytes: &[u8],
+    offset: Option<u64>,
+) -> Outcome {
     let file = &call.kernel.files[id];
+    check_seekable(&file.object, offset)?;
+    if !file.is_writable() {
+        return Err(Errno::EBADF.into());
+    }
+
     match file.object {
-        _ if offset.is_some() && !matches!(file.object, Object::Node(_)) => {
-            Err(Errno::ESPIPE.into())
-        }
-        _ if !file.is_writable() => Err(Errno::EBADF.into()),
         Object::Node(_) => fs::write(call, id, bytes, offset),
         Object::Socket(_) | Object::Pipe(_) => net::write(call, id, bytes),
         Object::Notifier(_) => poll::write(call, id, bytes),
@@ -48,14 +59,14 @@ pub(crate) fn give(call: &mut Call<'_>, id: FileId, bytes: &[u8], offset: Option
     }
 }
 
-/// As [`give`], but it waits only until the file has accepted some of the bytes.
-pub(crate) fn give_some(
+/// As [`write_bytes`], but it waits only until the file has accepted some of the bytes.
+pub(crate) fn write_some(
     call: &mut Call<'_>,
     id: FileId,
     bytes: &[u8],
     offset: Option<u64>,
 ) -> Outcome {
-    match give(call, id, bytes, offset) {
+    match write_bytes(call, id, bytes, offset) {
         Err(Stop::Blocked { on_signal: OnSignal::Return(count @ 1..), .. }) => Ok(count),
         outcome => outcome,
     }
@@ -64,7 +75,16 @@ pub(crate) fn give_some(
 /// Reads an offset in a file, unless the address is null.
 pub(crate) fn read_offset(call: &mut Call<'_>, address: u64) -> Result<Option<u64>, Errno> {
     let offset = call.read_optional(address)?;
-    check_offset(offset).map(|()| offset)
+    check_offset(offset)?;
+    Ok(offset)
+}
+
+/// `pread(2)` and `pwrite(2)` require a file that can seek.
+const fn check_seekable(object: &Object, offset: Option<u64>) -> Result<(), Errno> {
+    if offset.is_some() && !matches!(object, Object::Node(_)) {
+        return Err(Errno::ESPIPE);
+    }
+    Ok(())
 }
 
 fn check_offset(offset: Option<u64>) -> Result<(), Errno> {
@@ -74,7 +94,7 @@ fn check_offset(offset: Option<u64>) -> Result<(), Errno> {
 pub(crate) fn read(call: &mut Call<'_>, fd: u64, to: &Buffers, offset: Option<u64>) -> Outcome {
     check_offset(offset)?;
     let id = call.file_id(fd)?;
-    let bytes = take(call, id, to.size(), offset)?;
+    let bytes = read_bytes(call, id, to.size(), offset)?;
     Ok(call.scatter(to, &bytes)?)
 }
 
@@ -82,7 +102,7 @@ pub(crate) fn write(call: &mut Call<'_>, fd: u64, from: &Buffers, offset: Option
     check_offset(offset)?;
     let id = call.file_id(fd)?;
     let bytes = call.gather(from)?;
-    give(call, id, &bytes, offset)
+    write_bytes(call, id, &bytes, offset)
 }
 
 /// Applies [`read`] or [`write()`] to an array of `iovec`.
@@ -99,7 +119,12 @@ pub(crate) fn vectored(
 
 /// The offset of `preadv2` and `pwritev2`, if their flags are known.
 pub(crate) fn offset_with(offset: u64, flags: u32) -> Result<Option<u64>, Errno> {
-    if flags > 0x1f { Err(Errno::EOPNOTSUPP) } else { Ok((offset != u64::MAX).then_some(offset)) }
+    const KNOWN_FLAGS: u32 = RWF_HIPRI | RWF_DSYNC | RWF_SYNC | RWF_NOWAIT | RWF_APPEND;
+    if flags & !KNOWN_FLAGS != 0 {
+        return Err(Errno::EOPNOTSUPP);
+    }
+    // `preadv2(2)`: an offset of -1 selects the file position.
+    if offset as i64 == -1 { Ok(None) } else { Ok(Some(offset)) }
 }
 
 /// What the thread `tid` could do with a file without blocking.

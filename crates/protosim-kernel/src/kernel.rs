@@ -1,4 +1,7 @@
 //! The state of a machine.
+//!
+//! [`Kernel`] has one field for each subsystem. Subsystems are mostly free functions that take the
+//! whole kernel, because a syscall often touches several of them.
 
 use std::collections::BTreeSet;
 use std::sync::Arc;
@@ -31,10 +34,12 @@ pub(crate) struct Kernel {
     pub(crate) alarms: crate::poll::timerfd::Alarms,
     pub(crate) consoles: Consoles,
     pub(crate) terminals: Terminals,
+    /// The events that the simulator has not collected yet.
     pub(crate) events: Vec<Event>,
     /// Counts what may end the wait of a blocked call. See [`Stop::Blocked`](crate::call::Stop).
     pub(crate) changes: u64,
     pub(crate) regions: Regions,
+    /// The unsupported features that the user has already been told about.
     reported: BTreeSet<String>,
 }
 
@@ -59,14 +64,22 @@ impl Kernel {
         }
     }
 
-    /// Forgets all that a power loss takes, except for the file system, which does so itself.
+    /// Discards the state that a power loss destroys. The file system is reset separately.
     pub(crate) fn reset(&mut self) {
         self.net = Network::default();
         self.terminals = Terminals::default();
         self.clocks.monotonic = 0;
-        (self.tasks, self.files, self.consoles, self.alarms) = Default::default();
+        self.tasks = Tasks::default();
+        self.files = OpenFiles::default();
+        self.consoles = Consoles::default();
+        self.alarms.clear();
         self.scheduler.holds = Holds::default();
-        self.scheduler.held.iter_mut().flatten().for_each(|held| held.until = 0);
+
+        // Recorded holds stay for the report. They must not look active now that the clock is at
+        // zero.
+        for held in self.scheduler.held.iter_mut().flatten() {
+            held.until = 0;
+        }
     }
 
     pub(crate) const fn now(&self) -> Nanos {

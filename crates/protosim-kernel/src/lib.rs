@@ -4,6 +4,9 @@
 //! commands, packets, clock readings and a seed. It does no I/O of its own. A [`Platform`] executes
 //! the instructions of the programs and returns at each call. gVisor has the same split.
 //!
+//! To follow a syscall, start at `process/scheduler.rs`, which runs a thread until it traps.
+//! `syscalls/table.rs` then names the handler, and `call.rs` explains how handlers block.
+//!
 //! This crate makes no promise of stability. Users run the command `protosim`.
 
 #![expect(

@@ -1,4 +1,7 @@
 //! A simulated computer, as the rest of the simulator sees it.
+//!
+//! [`Machine`] is the crate's public interface. It pairs the kernel's state with the platform that
+//! executes the programs, and delegates to the subsystems. The submodules add methods by topic.
 
 mod container;
 mod debugging;
@@ -24,6 +27,7 @@ use crate::{Error, console, fs};
 pub struct Machine {
     kernel: Kernel,
     platform: Box<dyn Platform>,
+    /// The number of jobs ever started, which is also the latest ID.
     jobs: u32,
 }
 
@@ -105,31 +109,32 @@ impl Machine {
     pub fn start(&mut self, command: &Command) -> Result<Job, Error> {
         self.jobs += 1;
         let job = Job(self.jobs);
-        exec::start(&mut self.kernel, &mut *self.platform, job, command).map(|()| job)
+        exec::start(&mut self.kernel, &mut *self.platform, job, command)?;
+        Ok(job)
     }
 
     /// Appends bytes to the standard input of a job.
     pub fn write_input(&mut self, job: Job, bytes: &[u8]) {
         self.kernel.changes += 1;
-        self.kernel.consoles.feed(job, Some(bytes));
+        self.kernel.consoles.write_input(job, bytes);
     }
 
     /// Ends the standard input of a job.
     pub fn close_input(&mut self, job: Job) {
         self.kernel.changes += 1;
-        self.kernel.consoles.feed(job, None);
+        self.kernel.consoles.close_input(job);
     }
 
     /// Ends the lines that jobs have begun, so that the next [`run`](Self::run) reports them.
     pub fn end_lines(&mut self) {
-        (1..=self.jobs).for_each(|job| console::flush(&mut self.kernel, Job(job)));
+        for job in 1..=self.jobs {
+            console::flush(&mut self.kernel, Job(job));
+        }
     }
 
     /// Sends a signal to the first process of a job.
     pub fn signal(&mut self, job: Job, signal: Signal) {
-        if let Some((pid, _)) =
-            self.kernel.tasks.of_job(job).into_iter().find(|(_, is_first)| *is_first)
-        {
+        if let Some(pid) = self.kernel.tasks.job_leader(job) {
             process::send_from_outside(&mut self.kernel, pid, signal);
         }
     }
@@ -137,7 +142,7 @@ impl Machine {
     /// Ends all processes of a job with `SIGKILL`. The kernel closes their sockets, and keeps the
     /// data that they have not synced.
     pub fn kill(&mut self, job: Job) {
-        for (pid, _) in self.kernel.tasks.of_job(job) {
+        for pid in self.kernel.tasks.of_job(job) {
             exit::end_process(
                 &mut self.kernel,
                 &mut *self.platform,
@@ -152,11 +157,14 @@ impl Machine {
     /// and with its monotonic clock at zero. Returns what was lost, in phrases for a report.
     pub fn lose_power(&mut self, seed: u64) -> Vec<String> {
         self.end_lines();
-        self.kernel.tasks.spaces().for_each(|space| self.platform.destroy(space));
+        for space in self.kernel.tasks.spaces() {
+            self.platform.destroy(space);
+        }
         let lost = fs::lose_power(&mut self.kernel, &mut *self.platform, Seed(seed));
         self.kernel.regions.free_all(&mut *self.platform);
         self.kernel.reset();
-        // Processes get their old numbers again, but other random bytes.
+
+        // Process IDs start over, so with the old seed each boot would get the same random bytes.
         self.kernel.seed = Seed(self.kernel.seed.draw("boot", &[]));
         lost
     }
@@ -191,7 +199,8 @@ impl Machine {
     #[must_use]
     pub fn is_loopback_only(&self, port: u16) -> bool {
         let mut addresses = net::listeners(&self.kernel, port);
-        self.is_listening(port) && addresses.all(|it| it.ip().to_canonical().is_loopback())
+        self.is_listening(port)
+            && addresses.all(|address| address.ip().to_canonical().is_loopback())
     }
 
     /// Describes the thread that has run last, and what it was doing, unless it has ended.
@@ -205,8 +214,7 @@ impl Machine {
         self.kernel.scheduler.is_tracing = is_on;
     }
 
-    /// A hash of all calls so far: thread, time, number, arguments, result and place in the
-    /// program.
+    /// A hash of all syscalls so far: thread, time, number, arguments, result and call site.
     #[must_use]
     pub const fn hash(&self) -> u64 {
         self.kernel.scheduler.hash

@@ -2,6 +2,9 @@
 //!
 //! [`calls`] and [`transfer`] decode the calls and do all blocking. Below them, each protocol has a
 //! module whose functions return `EAGAIN` where a call would wait.
+//!
+//! This file has the state of all protocols, and routes the generic file operations to the right
+//! one. Packets for other machines leave as events, and the simulator's network carries them.
 
 mod address;
 mod ancillary;
@@ -43,6 +46,10 @@ pub(crate) use pipe::{
 };
 pub(crate) use tcp::{deadline, expire, listeners, reset_connections};
 
+// The `ioctl` requests of `netdevice(7)` lie between these.
+const FIRST_INTERFACE_REQUEST: u32 = 0x8910;
+const LAST_INTERFACE_REQUEST: u32 = 0x89ff;
+
 /// The sockets and pipes of a machine. A power loss replaces it by a new one.
 #[derive(Clone, Debug, Default)]
 pub(crate) struct Network {
@@ -54,6 +61,7 @@ pub(crate) struct Network {
     pipes: Table<pipe::Pipe>,
 }
 
+/// A socket's protocol, and its key in the table of that protocol.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) enum SocketId {
     Tcp(Key),
@@ -72,6 +80,7 @@ impl Network {
             + self.pipes.version()
     }
 
+    /// The part of a socket that all protocols share.
     fn common(&self, socket: SocketId) -> &Common {
         match socket {
             SocketId::Tcp(key) => &self.tcp.sockets[key].common,
@@ -110,17 +119,22 @@ pub(crate) fn write(call: &mut Call<'_>, file: FileId, bytes: &[u8]) -> Outcome 
     transfer::write(call, file, bytes)
 }
 
+/// The requests for sockets and pipes. Most ask for the number of bytes in a queue.
 pub(crate) fn ioctl(call: &mut Call<'_>, file: FileId, request: u32, argument: u64) -> Outcome {
     let net = &call.kernel.net;
     let count = match (&call.kernel.files[file].object, request) {
         (Object::Pipe(end), FIONREAD) => pipe::unread(net, *end),
-        (Object::Socket(SocketId::Tcp(key)), FIONREAD) => net.tcp.sockets[*key].queued()?.0,
-        (Object::Socket(SocketId::Tcp(key)), TIOCOUTQ) => net.tcp.sockets[*key].queued()?.1,
+        (Object::Socket(SocketId::Tcp(key)), FIONREAD) => net.tcp.sockets[*key].queued()?.unread,
+        (Object::Socket(SocketId::Tcp(key)), TIOCOUTQ) => {
+            net.tcp.sockets[*key].queued()?.unacknowledged
+        }
         (Object::Socket(SocketId::Udp(key)), FIONREAD) => net.udp[*key].next_size(),
         (Object::Socket(SocketId::Unix(key)), FIONREAD) => net.unix.sockets[*key].unread()?,
         (Object::Socket(SocketId::Unix(key)), TIOCOUTQ) => net.unix.in_flight(*key),
         (Object::Socket(_), TIOCOUTQ | SIOCATMARK) => 0,
-        (Object::Socket(_), 0x8910..=0x89ff) => return interfaces::ioctl(call, request, argument),
+        (Object::Socket(_), FIRST_INTERFACE_REQUEST..=LAST_INTERFACE_REQUEST) => {
+            return interfaces::ioctl(call, request, argument);
+        }
         (_, FIOASYNC) => {
             // nginx needs the request to succeed, and does without the signal.
             call.kernel.unsupported("SIGIO".to_owned());

@@ -1,5 +1,9 @@
 //! What the kernel needs of a real computer: address spaces that execute instructions, memory that
 //! they share, and a read-only view of the host's files.
+//!
+//! The kernel does no I/O, and calls a [`Platform`] for all of this. `protosim-linux` implements
+//! the trait with real processes. The kernel runs a thread for one [`Turn`] at a time, which ends
+//! with a [`Trap`].
 
 mod places;
 mod probe;
@@ -36,7 +40,8 @@ pub const SHARED_SIZE: u64 = 1 << 62;
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Hash)]
 pub struct Space(pub u32);
 
-/// What a thread needs in order to run without the kernel for a while.
+/// The inputs of a turn: the instructions that a thread executes between two entries into the
+/// kernel.
 #[derive(Clone, Debug, Hash)]
 pub struct Turn {
     /// The clocks. Each read advances both by [`Turn::CLOCK_READ`].
@@ -46,9 +51,9 @@ pub struct Turn {
     /// Whether the platform wants to look for a spin loop at once. The kernel keeps this from one
     /// turn of a thread to the next.
     pub may_spin: bool,
-    /// The places at which the turn may end.
+    /// The breakpoints at which the turn may end.
     pub tripwires: Vec<Tripwire>,
-    /// Whether the last turn has ended at one, so that the first instruction is no new visit.
+    /// Whether the last turn ended at a tripwire, which the first instruction must not hit again.
     pub is_resuming: bool,
     /// The thread, if the platform should sample its uses of memory.
     pub surveyed: Option<SurveyedThread>,
@@ -88,7 +93,7 @@ impl Turn {
 /// The reason why a thread has stopped.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub enum Trap {
-    /// It makes a system call. The program counter points behind the instruction.
+    /// It makes a system call. The program counter points past the instruction.
     Call,
     /// The CPU has raised an exception.
     Fault {
@@ -256,7 +261,7 @@ pub trait Platform: Debug {
     /// The address of a function that an executable or a library of an address space exports.
     fn export(&mut self, space: Space, name: &str) -> Option<u64>;
 
-    /// Looks up a place in the code. It may be in a program that is loaded later.
+    /// Looks up a named code location. It may be in a program that is loaded later.
     fn place(&mut self, name: &str) -> PlaceId;
 
     /// Reads shared memory: a sparse array of [`SHARED_SIZE`] bytes, which are zero at first.

@@ -1,4 +1,7 @@
 //! `poll`, `select` and epoll, and the files that exist to be waited for.
+//!
+//! There are no wait queues. Every kind of file computes its [`Readiness`] on demand, and a blocked
+//! call asks again whenever the machine's state has changed.
 
 pub(crate) mod epoll;
 pub(crate) mod eventfd;
@@ -14,14 +17,13 @@ use crate::process::{Pid, pidfd};
 
 pub(crate) use timerfd::{deadline, expire};
 
-/// `POLLIN` with its synonym `POLLRDNORM`.
-pub(crate) const IN: u32 = 0x41;
-pub(crate) const PRI: u32 = 2;
-/// `POLLOUT` with its synonym `POLLWRNORM`.
-pub(crate) const OUT: u32 = 0x104;
-pub(crate) const ERR: u32 = 8;
-pub(crate) const HUP: u32 = 0x10;
-pub(crate) const RDHUP: u32 = 0x2000;
+// Event bits, which are the same for `poll(2)` and epoll. `IN` and `OUT` include their synonyms.
+pub(crate) const IN: u32 = POLLIN | POLLRDNORM;
+pub(crate) const PRI: u32 = POLLPRI;
+pub(crate) const OUT: u32 = POLLOUT | POLLWRNORM;
+pub(crate) const ERR: u32 = POLLERR;
+pub(crate) const HUP: u32 = POLLHUP;
+pub(crate) const RDHUP: u32 = POLLRDHUP;
 
 /// `events` if the condition holds, and none otherwise.
 pub(crate) const fn when(condition: bool, events: u32) -> u32 {
@@ -39,9 +41,11 @@ pub(crate) struct Readiness {
     pub(crate) write_edges: u64,
 }
 
+/// An open file whose only purpose is to signal events.
 #[derive(Clone, Debug)]
 pub(crate) enum Notifier {
     Epoll(epoll::Epoll),
+    /// An eventfd.
     Counter(eventfd::Counter),
     Timer(timerfd::Timer),
     /// A pidfd.
@@ -60,23 +64,30 @@ pub(crate) fn would_block(kernel: &Kernel, id: FileId) -> Stop {
     if kernel.files[id].is_nonblocking() { Errno::EAGAIN.into() } else { BLOCKED }
 }
 
+/// Reads the 64-bit count of an eventfd or a timerfd. The other notifiers cannot be read.
 pub(crate) fn read(call: &mut Call<'_>, id: FileId, size: usize) -> Outcome<Vec<u8>> {
     let value = match notifier(call.kernel, id)? {
-        Notifier::Counter(counter) if size >= 8 => counter.take(),
-        Notifier::Timer(_) if size >= 8 => timerfd::take(call.kernel, id)?,
+        Notifier::Counter(counter) if size >= u64::SIZE => counter.take(),
+        Notifier::Timer(_) if size >= u64::SIZE => timerfd::take(call.kernel, id)?,
         Notifier::Epoll(_) | Notifier::Counter(_) | Notifier::Timer(_) | Notifier::Process(_) => {
             return Err(Errno::EINVAL.into());
         }
     };
-    Ok(value.ok_or_else(|| would_block(call.kernel, id))?.to_le_bytes().to_vec())
+    let Some(value) = value else { return Err(would_block(call.kernel, id)) };
+    Ok(value.to_bytes())
 }
 
+/// Adds to an eventfd. The other notifiers cannot be written.
 pub(crate) fn write(call: &mut Call<'_>, id: FileId, bytes: &[u8]) -> Outcome {
     let counter = eventfd::counter(call.kernel, id)?;
-    if bytes.len() != 8 || bytes.u64_at(0) == u64::MAX {
+    // `eventfd(2)` takes a 64-bit integer, other than the largest one.
+    if bytes.len() != u64::SIZE || bytes.u64_at(0) == u64::MAX {
         return Err(Errno::EINVAL.into());
     }
-    if counter.add(bytes.u64_at(0)) { Ok(8) } else { Err(would_block(call.kernel, id)) }
+    if !counter.add(bytes.u64_at(0)) {
+        return Err(would_block(call.kernel, id));
+    }
+    Ok(u64::SIZE as u64)
 }
 
 pub(crate) fn readiness(kernel: &Kernel, tid: Pid, notifier: &Notifier) -> Readiness {

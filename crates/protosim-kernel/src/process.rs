@@ -1,4 +1,8 @@
 //! Processes and threads: their state, and the table of all of them.
+//!
+//! This file has the data, and the submodules have the syscalls and the scheduler. A thread is only
+//! a set of registers here. The memory of a process lives in the platform, and is identified by a
+//! [`Space`]. A *job* is a command that the simulator has started, with all its descendants.
 
 pub(crate) mod address_space;
 pub(crate) mod capabilities;
@@ -59,7 +63,7 @@ use crate::event::{Exit, Job};
 use crate::fs::Directory;
 use crate::platform::{Registers, Space};
 
-/// The number of a process or a thread. The first thread has the number of its process.
+/// A process or thread ID. The main thread has the ID of its process.
 pub(crate) type Pid = u32;
 
 /// The parent of the first process of a job, and of orphans. It belongs to root, and never runs.
@@ -70,6 +74,7 @@ pub(crate) struct Process {
     pub(crate) job: Job,
     pub(crate) credentials: credentials::Credentials,
     pub(crate) descriptors: Descriptors,
+    /// The working directory.
     pub(crate) directory: Directory,
     pub(crate) umask: u32,
     pub(crate) limits: Limits,
@@ -86,16 +91,18 @@ pub(crate) struct Process {
     parent: Pid,
     pub(crate) group: Pid,
     pub(crate) session: Pid,
-    /// Whether its end is the end of its job.
+    /// Whether it is the first process of its job, whose exit is reported to the simulator.
     leads_job: bool,
     /// The thread that waits in `vfork` until this process calls `execve` or ends.
     vfork_parent: Option<Pid>,
     /// The signal that its parent gets when it ends.
     exit_signal: Option<Signal>,
     settings: Settings,
+    /// The dispositions from `sigaction`. All other signals have their default action.
     actions: BTreeMap<Signal, Action>,
+    /// The pending signals that any of its threads may take.
     pending: Vec<Info>,
-    /// Counts the signals that have become pending.
+    /// Counts the signals that have become pending, for edge-triggered epoll on a signalfd.
     signals: u64,
     is_stopped: bool,
     /// A stop or a continuation that `wait` has not reported yet, as its status.
@@ -115,9 +122,10 @@ pub(crate) struct Thread {
     name: Vec<u8>,
     priority: Priority,
     pub(crate) registers: Registers,
-    /// Its place in [`VECTOR_AREAS`](crate::platform::VECTOR_AREAS).
+    /// The index of its slot in [`VECTOR_AREAS`](crate::platform::VECTOR_AREAS).
     vector_area: u64,
     state: State,
+    /// The signals that it blocks.
     mask: SignalSet,
     /// The mask to restore when the current call has ended.
     saved_mask: Option<SignalSet>,
@@ -125,21 +133,31 @@ pub(crate) struct Thread {
     alternate_stack: AlternateStack,
     /// The address that is cleared when the thread ends.
     clear_tid: u64,
+    /// The address from `set_robust_list(2)`.
     robust_list: u64,
+    /// Its entry in the queue of a futex.
     waiter: Option<Waiter>,
     /// Whether its blocked call waits only for time, signals and futexes, and so not for any
     /// change.
     is_asleep: bool,
     /// How often in a row it has polled without progress.
     polls: u32,
-    /// Its last call, and how often in a row it has made that one without blocking.
-    repeats: (Sysno, u32),
+    repeats: Repeats,
+    /// The platform's hint that it may be in a spin loop, kept from one turn to the next.
     may_spin: bool,
     /// Repeated stalls do not hold it before this time.
     spared_until: Nanos,
     cpu_time: Nanos,
 }
 
+/// A thread's last syscall, and how often in a row it has repeated that call without blocking.
+#[derive(Clone, Copy, Debug)]
+struct Repeats {
+    syscall: Sysno,
+    count: u32,
+}
+
+/// The scheduling state of a thread.
 #[derive(Clone, Debug)]
 enum State {
     /// It executes instructions, from this time on.
@@ -150,13 +168,14 @@ enum State {
     Entering {
         from: Nanos,
     },
-    /// It stands still at a place in its code. Signals wait for the end of its next turn.
+    /// A fault has paused it at a code location. Signals wait for the end of its next turn.
     Preempted {
         until: Nanos,
     },
     Blocked(Box<Blocked>),
 }
 
+/// A syscall that waits for its next attempt.
 #[derive(Clone, Debug)]
 struct Blocked {
     number: Sysno,
@@ -185,7 +204,7 @@ impl Thread {
             waiter: None,
             is_asleep: false,
             polls: 0,
-            repeats: (Sysno::execve, 0),
+            repeats: Repeats { syscall: Sysno::execve, count: 0 },
             may_spin: false,
             spared_until: 0,
             cpu_time: 0,
@@ -209,9 +228,11 @@ pub(crate) struct Tasks {
     threads: BTreeMap<Pid, Thread>,
     zombies: BTreeMap<Pid, Zombie>,
     spaces: BTreeMap<Space, AddressSpace>,
+    /// System V shared memory.
     segments: Segments,
+    /// The number of threads and processes ever created.
     created: u32,
-    /// Counts waits on futexes, which end in their order.
+    /// Counts futex waits, so that waiters can be woken in FIFO order.
     waits: u64,
 }
 
@@ -234,13 +255,13 @@ impl Tasks {
         self.processes.iter().chain(zombies).map(|(pid, process)| (*pid, process))
     }
 
-    /// The process or the zombie to which the number of a process or a thread belongs.
+    /// Looks up a process or a zombie by its own ID or by the ID of one of its threads.
     fn find(&self, id: Pid) -> Option<&Process> {
         let zombie = || self.zombies.get(&id).map(|zombie| &zombie.process);
         self.processes.get(&self.owner(id)).or_else(zombie)
     }
 
-    /// The number of a thread's process. Any other number stays as it is.
+    /// The ID of a thread's process. Any other ID is returned unchanged.
     pub(crate) fn owner(&self, id: Pid) -> Pid {
         self.threads.get(&id).map_or(id, |thread| thread.pid)
     }
@@ -264,10 +285,17 @@ impl Tasks {
         self.threads.iter().filter(|(_, thread)| thread.pid == pid).map(|(tid, _)| *tid).collect()
     }
 
-    /// The processes of a job, each with whether it is the first one.
-    pub(crate) fn of_job(&self, job: Job) -> Vec<(Pid, bool)> {
+    /// The live processes of a job.
+    pub(crate) fn of_job(&self, job: Job) -> Vec<Pid> {
         let members = self.processes.iter().filter(|(_, process)| process.job == job);
-        members.map(|(pid, process)| (*pid, process.leads_job)).collect()
+        members.map(|(pid, _)| *pid).collect()
+    }
+
+    /// The first process of a job, unless it has ended.
+    pub(crate) fn job_leader(&self, job: Job) -> Option<Pid> {
+        let (pid, _) =
+            self.processes.iter().find(|(_, process)| process.job == job && process.leads_job)?;
+        Some(*pid)
     }
 
     /// When a thread made the call in which it is blocked.
@@ -280,9 +308,12 @@ impl Tasks {
         self.spaces.keys().copied()
     }
 
-    /// The first numbers belong to the system on a real machine too.
+    /// Allocates an ID. IDs are not reused until a power loss.
     const fn new_pid(&mut self) -> Pid {
+        // Low IDs belong to the system on a real machine too.
+        const FIRST_PID: Pid = 100;
+        let pid = FIRST_PID + self.created;
         self.created += 1;
-        99 + self.created
+        pid
     }
 }

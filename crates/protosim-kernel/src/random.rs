@@ -1,4 +1,8 @@
 //! Keyed draws. A value depends on the seed, its purpose and its subject, and on no earlier draw.
+//!
+//! The *purpose* names the kind of decision, such as `"schedule"`, and the *subject* identifies the
+//! occasion, such as a file and a page. There is no generator state, so when the shrinker removes
+//! one event, unrelated decisions stay the same.
 
 use xxhash_rust::xxh3::xxh3_64_with_seed;
 
@@ -7,7 +11,7 @@ use xxhash_rust::xxh3::xxh3_64_with_seed;
 pub(crate) struct Seed(pub(crate) u64);
 
 impl Seed {
-    /// A uniform value. `purpose` is an input of all seeds, so it must never be renamed.
+    /// A uniform value. Renaming a `purpose` changes the runs of all seeds.
     pub(crate) fn draw(self, purpose: &str, subject: &[u64]) -> u64 {
         let first = xxh3_64_with_seed(purpose.as_bytes(), self.0);
         subject.iter().fold(first, |hash, word| xxh3_64_with_seed(&word.to_le_bytes(), hash))
@@ -15,6 +19,7 @@ impl Seed {
 
     /// A uniform value in `0..bound`.
     pub(crate) fn below(self, bound: u64, purpose: &str, subject: &[u64]) -> u64 {
+        // Scale the draw, read as a fraction of 2^64, to the bound.
         ((u128::from(self.draw(purpose, subject)) * u128::from(bound)) >> 64) as u64
     }
 

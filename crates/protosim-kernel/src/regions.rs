@@ -1,5 +1,8 @@
 //! The division of a machine's shared memory. Each mapped file and each anonymous shared mapping
 //! has a region of its own, of which only the used pages cost anything.
+//!
+//! The platform provides that memory as one huge sparse array. A region is identified by its
+//! offset.
 
 use std::collections::BTreeSet;
 
@@ -12,17 +15,22 @@ pub(crate) const REGION_SIZE: u64 = 1 << 44;
 #[derive(Clone, Debug, Default)]
 pub(crate) struct Regions {
     used: BTreeSet<u64>,
+    /// The offset at which the search for a free region starts.
     next: u64,
 }
 
 impl Regions {
     /// Reserves a region, which is zero, and returns its offset.
     pub(crate) fn allocate(&mut self) -> Result<u64, Errno> {
-        let mut offsets =
-            (0..SHARED_SIZE).step_by(REGION_SIZE as usize).map(|it| (self.next + it) % SHARED_SIZE);
-        let region = offsets.find(|it| self.used.insert(*it)).ok_or(Errno::ENOMEM)?;
-        self.next = region + REGION_SIZE;
-        Ok(region)
+        for distance in (0..SHARED_SIZE).step_by(REGION_SIZE as usize) {
+            let region = (self.next + distance) % SHARED_SIZE;
+            let was_free = self.used.insert(region);
+            if was_free {
+                self.next = region + REGION_SIZE;
+                return Ok(region);
+            }
+        }
+        Err(Errno::ENOMEM)
     }
 
     pub(crate) fn free(&mut self, platform: &mut dyn Platform, region: u64) {

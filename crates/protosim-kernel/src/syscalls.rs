@@ -46,6 +46,7 @@ pub(crate) fn arguments_of(number: Sysno) -> &'static [Argument] {
     declaration(number).map_or(&[], |syscall| syscall.arguments)
 }
 
+/// An entry of the syscall table, without its handler.
 #[derive(Clone, Copy, Debug)]
 pub(crate) struct Declaration {
     #[cfg_attr(not(test), expect(dead_code, reason = "a test compares it with the documentation"))]
@@ -80,25 +81,27 @@ enum Trait {
     Polls,
 }
 
-fn has(number: Sysno, wanted: Trait) -> bool {
+fn has_trait(number: Sysno, wanted: Trait) -> bool {
     declaration(number).is_some_and(|syscall| syscall.traits.contains(&wanted))
 }
 
+/// See [`Trait::Local`].
 pub(crate) fn is_local(number: Sysno) -> bool {
-    has(number, Trait::Local)
+    has_trait(number, Trait::Local)
 }
 
 /// Whether a syscall that has not blocked is one round of a busy loop, if it is repeated often.
 pub(crate) fn made_no_progress(number: Sysno, result: Result<u64, Errno>) -> bool {
-    if has(number, Trait::Polls) {
+    if has_trait(number, Trait::Polls) {
         return result == Ok(0);
     }
-    has(number, Trait::Idle) || matches!(result, Err(Errno::EAGAIN | Errno::ETIMEDOUT))
+    has_trait(number, Trait::Idle) || matches!(result, Err(Errno::EAGAIN | Errno::ETIMEDOUT))
 }
 
-/// The same for an event loop that is told of an event again and again, and never takes it.
+/// Whether a syscall only checks for events. An event loop that makes no other calls is spinning on
+/// an event that it never consumes.
 pub(crate) fn only_looks(number: Sysno, result: Result<u64, Errno>) -> bool {
-    has(number, Trait::Polls) || number == Sysno::epoll_ctl && result.is_err()
+    has_trait(number, Trait::Polls) || number == Sysno::epoll_ctl && result.is_err()
 }
 
 #[cfg(test)]
@@ -112,13 +115,15 @@ mod tests {
             [Support::Full, Support::Partial, Support::Ignored, Support::Denied, Support::Absent]
         {
             let numbers = (0..=Sysno::last().id() as usize).filter_map(Sysno::new);
-            let numbers =
-                numbers.filter(|it| declaration(*it).is_some_and(|it| it.support == support));
+            let numbers = numbers.filter(|number| {
+                declaration(*number).is_some_and(|entry| entry.support == support)
+            });
             let mut names: Vec<_> = numbers.map(|number| format!("`{number}`")).collect();
             names.sort();
             table +=
                 &format!("| {} | {} |\n", format!("{support:?}").to_lowercase(), names.join(" "));
         }
+
         let path = concat!(env!("CARGO_MANIFEST_DIR"), "/../../docs/linux.md");
         let page = std::fs::read_to_string(path).unwrap();
         assert!(page.contains(&table), "replace the table in docs/linux.md by this one:\n{table}");

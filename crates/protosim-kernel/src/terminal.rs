@@ -1,4 +1,7 @@
 //! Pseudoterminals. The master plays the keyboard and the screen, and programs use the slave.
+//!
+//! This file opens, reads, writes and polls both ends, as `pty(7)` describes. Between them sits the
+//! line [`Discipline`], which buffers, edits and echoes the characters.
 
 mod control;
 mod discipline;
@@ -51,6 +54,7 @@ impl Device {
 /// An open side of a terminal.
 #[derive(Clone, Copy, Debug)]
 pub(crate) struct End {
+    /// The terminal's number in `/dev/pts`.
     index: u8,
     is_master: bool,
 }
@@ -61,7 +65,7 @@ impl End {
     }
 
     fn terminal(self, kernel: &mut Kernel) -> &mut Terminal {
-        kernel.terminals.0.get_mut(&self.index).expect("an open file keeps its terminal")
+        kernel.terminals.by_index.get_mut(&self.index).expect("an open file keeps its terminal")
     }
 }
 
@@ -84,22 +88,34 @@ struct Terminal {
     edges: u64,
     /// Whether the user of the simulator is the master.
     is_users: bool,
-    /// The thread that has last looked for input, and when.
-    reader: Cell<Option<(Pid, Nanos)>>,
+    /// The latest read or poll. It is a `Cell` because polling has only shared access.
+    reader: Cell<Option<Reader>>,
+}
+
+/// A thread that has looked for input. It shows the simulator that a shell is waiting at its
+/// prompt.
+#[derive(Clone, Copy, Debug)]
+struct Reader {
+    tid: Pid,
+    looked_at: Nanos,
 }
 
 /// The terminals of a machine, by their numbers in `/dev/pts`.
 #[derive(Clone, Debug, Default)]
-pub(crate) struct Terminals(BTreeMap<u8, Terminal>);
+pub(crate) struct Terminals {
+    by_index: BTreeMap<u8, Terminal>,
+}
 
 impl Terminals {
+    /// The entries of `/dev/pts`.
     pub(crate) fn devices(&self) -> impl Iterator<Item = Device> {
-        let open = self.0.iter().filter(|(_, terminal)| !terminal.is_hung_up);
+        let open = self.by_index.iter().filter(|(_, terminal)| !terminal.is_hung_up);
         open.map(|(index, _)| Device::Slave(*index)).chain([Device::Multiplexer])
     }
 
+    /// Adds a terminal with the lowest free number, unless all are taken.
     fn create(&mut self) -> Option<u8> {
-        let index = (0..=u8::MAX).find(|index| !self.0.contains_key(index))?;
+        let index = (0..=u8::MAX).find(|index| !self.by_index.contains_key(index))?;
         let terminal = Terminal {
             discipline: Discipline::new(),
             size: Winsize::ZERO,
@@ -113,39 +129,46 @@ impl Terminals {
             is_users: false,
             reader: Cell::default(),
         };
-        self.0.insert(index, terminal);
+        self.by_index.insert(index, terminal);
         Some(index)
     }
 }
 
 pub(crate) fn open(call: &mut Call<'_>, device: Device, flags: u32) -> Outcome {
-    let kept = flags & !(O_CREAT | O_EXCL | O_NOCTTY | O_TRUNC);
+    let status_flags = flags & !(O_CREAT | O_EXCL | O_NOCTTY | O_TRUNC);
     let Device::Slave(index) = device else {
         let index = call.kernel.terminals.create();
         let index = index.ok_or_else(|| call.unsupported("beyond 256 terminals", Errno::ENOSPC))?;
-        return call.open(Object::Terminal(End { index, is_master: true }), kept);
+        return call.open(Object::Terminal(End { index, is_master: true }), status_flags);
     };
     let end = End { index, is_master: false };
     let terminal = end.terminal(call.kernel);
     if terminal.is_locked || terminal.is_hung_up {
         return Err(Errno::EIO.into());
     }
+
     *terminal.slaves.get_or_insert(0) += 1;
     if flags & O_NOCTTY == 0 && flags & O_ACCMODE != O_WRONLY {
+        // The open succeeds even if the terminal cannot become the controlling one.
         control::acquire(call, end).ok();
     }
-    call.open(Object::Terminal(end), kept)
+    call.open(Object::Terminal(end), status_flags)
 }
 
 pub(crate) fn close(kernel: &mut Kernel, end: End) {
     if end.is_master {
         control::hang_up(kernel, end);
     }
+
     let terminal = end.terminal(kernel);
     terminal.edges += 1;
-    terminal.slaves = terminal.slaves.map(|count| count - u32::from(!end.is_master));
+    if !end.is_master
+        && let Some(slaves) = &mut terminal.slaves
+    {
+        *slaves -= 1;
+    }
     if terminal.is_hung_up && terminal.slaves.unwrap_or(0) == 0 {
-        kernel.terminals.0.remove(&end.index);
+        kernel.terminals.by_index.remove(&end.index);
     }
 }
 
@@ -157,13 +180,18 @@ pub(crate) fn read(call: &mut Call<'_>, id: FileId, end: End, size: usize) -> Ou
         control::require_foreground(call, end, Signal::TTIN)?;
         wait_for_input(call, id, end, size)?;
     }
+
     let terminal = end.terminal(call.kernel);
     let output = &mut terminal.discipline.output;
-    let bytes = match output.len() {
-        _ if !end.is_master => terminal.discipline.read(size),
-        0 if terminal.slaves == Some(0) => return Err(Errno::EIO.into()),
-        0 => return Err(would_block(call.kernel, id)),
-        length => output.drain(..size.min(length)).collect(),
+    let bytes = if !end.is_master {
+        terminal.discipline.read(size)
+    } else if !output.is_empty() {
+        output.drain(..size.min(output.len())).collect()
+    } else if terminal.slaves == Some(0) {
+        // After the last slave has closed, Linux gives the master an error instead of end-of-file.
+        return Err(Errno::EIO.into());
+    } else {
+        return Err(would_block(call.kernel, id));
     };
     terminal.edges += 1;
     Ok(bytes)
@@ -171,29 +199,36 @@ pub(crate) fn read(call: &mut Call<'_>, id: FileId, end: End, size: usize) -> Ou
 
 /// Blocks until there is a line, or for as long as `VMIN` and `VTIME` say.
 fn wait_for_input(call: &Call<'_>, id: FileId, end: End, size: usize) -> Outcome<()> {
-    let Terminal { discipline, last_input, reader, .. } = &call.kernel.terminals.0[&end.index];
-    reader.set(Some((call.tid, call.kernel.now())));
+    let Terminal { discipline, last_input, reader, .. } =
+        &call.kernel.terminals.by_index[&end.index];
+    reader.set(Some(Reader { tid: call.tid, looked_at: call.kernel.now() }));
     if discipline.has(ICANON) {
         return if discipline.is_readable() { Ok(()) } else { Err(would_block(call.kernel, id)) };
     }
+
     let least = usize::from(discipline.key(VMIN));
     let unread = discipline.unread();
     let timeout = u64::from(discipline.key(VTIME)) * DECISECOND;
-    let until = match least {
-        0 => Some(call.attempt.started + timeout),
-        _ => (unread > 0 && timeout > 0).then(|| call.attempt.started.max(*last_input) + timeout),
+
+    // `termios(3)`: without a minimum, the timeout limits the whole read. With one, it limits the
+    // gap between bytes, and starts only after the first byte.
+    let until = if least == 0 {
+        Some(call.attempt.started + timeout)
+    } else if unread > 0 && timeout > 0 {
+        Some(call.attempt.started.max(*last_input) + timeout)
+    } else {
+        None
     };
     if unread >= least.clamp(1, size) || until.is_some_and(|until| until <= call.kernel.now()) {
         return Ok(());
     }
-    match call.kernel.files[id].is_nonblocking() {
-        true if unread > 0 => Ok(()),
-        true => Err(Errno::EAGAIN.into()),
-        false => Err(Stop::Blocked { until, on_signal: OnSignal::Restart }),
+    if call.kernel.files[id].is_nonblocking() {
+        return if unread > 0 { Ok(()) } else { Err(Errno::EAGAIN.into()) };
     }
+    Err(Stop::Blocked { until, on_signal: OnSignal::Restart })
 }
 
-/// While it blocks, `attempt.progress` counts the accepted bytes.
+/// Types on the master, or prints on the slave. `attempt.progress` counts the accepted bytes.
 pub(crate) fn write(call: &mut Call<'_>, id: FileId, end: End, bytes: &[u8]) -> Outcome {
     let terminal = end.terminal(call.kernel);
     if terminal.is_hung_up {
@@ -202,6 +237,7 @@ pub(crate) fn write(call: &mut Call<'_>, id: FileId, end: End, bytes: &[u8]) -> 
     if terminal.discipline.has(TOSTOP) && !end.is_master {
         control::require_foreground(call, end, Signal::TTOU)?;
     }
+
     let now = call.kernel.now();
     for byte in bytes.iter().skip(call.attempt.progress as usize) {
         let terminal = end.terminal(call.kernel);
@@ -212,6 +248,7 @@ pub(crate) fn write(call: &mut Call<'_>, id: FileId, end: End, bytes: &[u8]) -> 
                 count => Err(Stop::Blocked { until: None, on_signal: OnSignal::Return(count) }),
             };
         }
+
         terminal.edges += 1;
         call.attempt.progress += 1;
         if end.is_master {
@@ -228,8 +265,8 @@ pub(crate) fn write(call: &mut Call<'_>, id: FileId, end: End, bytes: &[u8]) -> 
 
 pub(crate) fn readiness(kernel: &Kernel, tid: Pid, end: End) -> Readiness {
     let Terminal { discipline, is_hung_up, slaves, edges, reader, .. } =
-        &kernel.terminals.0[&end.index];
-    reader.set(Some((tid, kernel.now())));
+        &kernel.terminals.by_index[&end.index];
+    reader.set(Some(Reader { tid, looked_at: kernel.now() }));
     let events = if end.is_master {
         when(!discipline.output.is_empty(), IN) | when(*slaves == Some(0), HUP)
     } else {

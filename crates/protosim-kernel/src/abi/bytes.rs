@@ -1,10 +1,15 @@
 //! Conversions between values and the bytes of C types, in little-endian order.
+//!
+//! Handlers use these to exchange data with guest memory, without `unsafe` code. [`Layout`] is for
+//! structures of a fixed size. [`Record`] writes, and [`Fields`] reads, messages of variable
+//! length.
 
 /// A C type of a fixed size.
 pub(crate) trait Layout: Copy {
     const SIZE: usize;
     const ZERO: Self;
 
+    /// Appends exactly [`Self::SIZE`] bytes.
     fn encode(self, bytes: &mut Vec<u8>);
 
     /// Takes a value from the start of `bytes`, which must be long enough.
@@ -44,7 +49,9 @@ impl<T: Layout, const N: usize> Layout for [T; N] {
     const ZERO: Self = [T::ZERO; N];
 
     fn encode(self, bytes: &mut Vec<u8>) {
-        self.into_iter().for_each(|item| item.encode(bytes));
+        for item in self {
+            item.encode(bytes);
+        }
     }
 
     fn decode(bytes: &mut &[u8]) -> Self {
@@ -76,9 +83,28 @@ pub(crate) use layout;
 
 /// Builds a message of variable length, field by field.
 #[derive(Debug, Default)]
-pub(crate) struct Record(pub(crate) Vec<u8>);
+pub(crate) struct Record {
+    bytes: Vec<u8>,
+}
 
 impl Record {
+    /// A message that starts with `bytes`.
+    pub(crate) const fn new(bytes: Vec<u8>) -> Self {
+        Self { bytes }
+    }
+
+    pub(crate) fn into_bytes(self) -> Vec<u8> {
+        self.bytes
+    }
+
+    pub(crate) fn as_bytes(&self) -> &[u8] {
+        &self.bytes
+    }
+
+    pub(crate) const fn len(&self) -> usize {
+        self.bytes.len()
+    }
+
     pub(crate) fn u16(self, value: u16) -> Self {
         self.bytes(&value.to_le_bytes())
     }
@@ -92,13 +118,13 @@ impl Record {
     }
 
     pub(crate) fn bytes(mut self, bytes: &[u8]) -> Self {
-        self.0.extend_from_slice(bytes);
+        self.bytes.extend_from_slice(bytes);
         self
     }
 
-    /// Appends zeros until the structure has `size` bytes.
+    /// Appends zeros until the message has `size` bytes. A longer message is truncated.
     pub(crate) fn padded(mut self, size: usize) -> Self {
-        self.0.resize(size, 0);
+        self.bytes.resize(size, 0);
         self
     }
 }

@@ -1,4 +1,7 @@
-//! The structures that are equal on all 64-bit CPUs. Padding is explicit.
+//! The C structures whose layout is the same on x86-64 and ARM64.
+//!
+//! Each is named after its counterpart in Linux: `PollFd` is `struct pollfd`. Padding is explicit.
+//! Fields called `pad`, `end`, `unused` or `rest` are padding, or members that are not simulated.
 
 use super::Layout as _;
 use super::{Errno, layout};
@@ -82,6 +85,8 @@ impl Timespec {
         Self { seconds: time / SECOND, nanos: time % SECOND }
     }
 
+    /// Validates the fields, and converts them to nanoseconds.
+    ///
     /// Like Linux, this saturates at 292 years. So the sum of two times never overflows.
     pub(crate) fn get(self) -> Result<Nanos, Errno> {
         if (self.seconds as i64) < 0 || self.nanos >= SECOND {
@@ -108,7 +113,7 @@ impl Timeval {
 }
 
 impl ElfHeader {
-    /// The header of a file without sections, whose table of segments follows at once.
+    /// The header of a file without sections, whose program headers follow it directly.
     pub(crate) const fn new(kind: u16, segment_count: u16) -> Self {
         Self {
             ident: ELF_IDENT,

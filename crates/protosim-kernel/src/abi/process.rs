@@ -2,6 +2,8 @@
 
 use super::layout;
 
+// See `ioprio_set(2)`. An I/O priority has its class in the high bits, and its level in the low
+// ones.
 pub(crate) const IOPRIO_WHO_PROCESS: u32 = 1;
 pub(crate) const IOPRIO_CLASS_SHIFT: u32 = 13;
 pub(crate) const IOPRIO_CLASS_NONE: u32 = 0;
@@ -10,7 +12,7 @@ pub(crate) const IOPRIO_CLASS_BE: u32 = 2;
 pub(crate) const IOPRIO_CLASS_IDLE: u32 = 3;
 pub(crate) const IOPRIO_NR_LEVELS: u32 = 8;
 
-/// In place of a user or a group, this keeps the current one.
+/// Passed as a user or group ID, this keeps the current one. C code writes it as -1.
 pub(crate) const UNCHANGED_ID: u32 = u32::MAX;
 
 /// The device numbers of `/dev/tty`, `/dev/ptmx` and `/dev/pts/0`.

@@ -1,4 +1,6 @@
 //! The registers, constants and layouts of Linux on ARM64.
+//!
+//! `x86_64.rs` exports the same names. Some items and parameters exist here only for that reason.
 
 use std::sync::LazyLock;
 
@@ -13,6 +15,7 @@ pub const MACHINE: &str = "aarch64";
 pub const ELF_MACHINE: u16 = 183;
 /// The length of the instruction `svc`.
 pub(crate) const SYSCALL_SIZE: u64 = 4;
+/// Unlike on x86-64, functions keep no data below the stack pointer.
 pub(crate) const RED_ZONE: u64 = 0;
 
 pub(crate) const VDSO_NAMES: [&str; 3] =
@@ -25,7 +28,7 @@ pub(crate) const CAPABILITIES: &[[u64; 2]] = &[[AT_HWCAP as u64, 0x1fb]];
 pub(crate) type UserRegisters = [u64; 34];
 pub(crate) type UserVectors = [u8; 528];
 
-/// There is no such flag.
+/// ARM64 lacks this flag, so a test for it is never true.
 pub(crate) const MAP_32BIT: u64 = 0;
 pub(crate) const MINSIGSTKSZ: u64 = 5120;
 pub(crate) const O_DIRECTORY: u32 = 0x4000;
@@ -33,7 +36,7 @@ pub(crate) const O_NOFOLLOW: u32 = 0x8000;
 pub(crate) const O_DIRECT: u32 = 0x10000;
 pub(crate) const O_LARGEFILE: u32 = 0x20000;
 
-/// The room of a signal frame for records, such as that of the vector registers.
+/// The bytes that a signal frame reserves for extension records, such as the vector registers.
 const RECORDS_SIZE: u64 = 4096;
 
 layout! {
@@ -52,6 +55,7 @@ layout! {
     }
 }
 
+/// Translates an ARM64 syscall number to the x86-64 syscall of the same name.
 pub(crate) fn syscall(number: usize) -> Option<Sysno> {
     static NAMES: LazyLock<[Option<Sysno>; 512]> = LazyLock::new(|| {
         std::array::from_fn(|number| match syscalls::aarch64::Sysno::new(number)?.name() {
@@ -62,11 +66,12 @@ pub(crate) fn syscall(number: usize) -> Option<Sysno> {
     *NAMES.get(number)?
 }
 
-/// Sorts the last arguments of `clone`: first the address for the thread's ID, then its storage.
+/// Puts the last two arguments of `clone(2)` into the order `[child_tid, tls]`.
 pub(crate) const fn clone_arguments([storage, child_tid]: [u64; 2]) -> [u64; 2] {
     [child_tid, storage]
 }
 
+/// Never called, because ARM64 has no number for it. The shared syscall table needs the name.
 pub(crate) fn arch_prctl(_: &mut Call<'_>, _: u32, _: u64) -> Outcome {
     Err(Errno::ENOSYS.into())
 }
@@ -85,13 +90,17 @@ impl SignalContext {
 
 impl SignalFrame {
     /// The addresses of the frame and of the vector registers, on a stack that ends at `top`.
-    pub(crate) const fn place(top: u64, _vector_size: u64) -> (u64, u64) {
+    pub(crate) const fn addresses(top: u64, _vector_size: u64) -> (u64, u64) {
         let vectors = top.wrapping_sub(RECORDS_SIZE) & !15;
         (vectors.wrapping_sub(SignalContext::SIZE as u64), vectors)
     }
 
+    /// Linux's `rt_sigframe` for a thread that had the registers `old`. The platform fills in the
+    /// vector registers.
     pub(crate) const fn new(old: &Registers, cause: &Interruption, _: Handler, _: u64) -> Self {
+        // The size and the magic number of an `esr_context` record.
         const ESR_HEADER: u64 = 16 << 32 | 0x4553_5201;
+
         let Interruption { info, stack, mask, exception: [syndrome, _], fault_address } = *cause;
         let registers = old.for_ptrace();
         let rest = SignalContext::ZERO;
@@ -108,6 +117,7 @@ impl SignalFrame {
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Hash)]
 pub struct Registers(pub [u64; 35]);
 
+/// Indices of registers. `NUMBER`, `ARGUMENTS` and `RESULT` are the convention of `syscall(2)`.
 #[expect(missing_docs, reason = "these are the usual names")]
 impl Registers {
     pub const FP: usize = 29;
@@ -132,14 +142,17 @@ impl Registers {
         self.0[0] = 0;
     }
 
+    /// The registers in the order of `user_pt_regs`, which core files use too.
     pub(crate) const fn for_ptrace(&self) -> UserRegisters {
         let [registers @ .., _] = self.0;
         registers
     }
 
+    /// Sets up the call `function(signal, &siginfo, &ucontext)`.
     pub(crate) fn enter_handler(&mut self, Handler { signal, function, restorer, frame }: Handler) {
         let [.., sigreturn] = VDSO_FUNCTIONS;
         self.0[..3].copy_from_slice(&[signal.into(), frame, frame + SigInfo::SIZE as u64]);
+        // Unwinders reach the interrupted function through `SignalFrame::caller`.
         self.0[Self::FP] = frame + (SignalFrame::SIZE - <[u64; 2]>::SIZE) as u64;
         self.0[Self::LR] = restorer.unwrap_or(sigreturn);
         self.0[Self::SP] = frame;

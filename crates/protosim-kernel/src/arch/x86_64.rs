@@ -1,4 +1,6 @@
 //! The registers, constants and layouts of Linux on x86-64.
+//!
+//! `aarch64.rs` exports the same names. Functions that do nothing here have work to do there.
 
 use super::{Handler, Interruption, Sysno};
 use crate::abi::{Errno, Layout as _, SigInfo, SigStack, Timespec, layout};
@@ -38,6 +40,10 @@ const ARCH_GET_GS: u32 = 0x1004;
 const ARCH_GET_CPUID: u32 = 0x1011;
 const ARCH_SET_CPUID: u32 = 0x1012;
 
+/// The selectors of the code and stack segments of a 64-bit process.
+const USER_CS: u16 = 0x33;
+const USER_SS: u16 = 0x2b;
+
 layout! {
     EpollEvent { events: u32, pad: [u8; 0], data: u64 }
     Stat {
@@ -57,15 +63,17 @@ pub(crate) const fn syscall(number: usize) -> Option<Sysno> {
     Sysno::new(number)
 }
 
-/// Sorts the last arguments of `clone`: first the address for the thread's ID, then its storage.
+/// Puts the last two arguments of `clone(2)` into the order `[child_tid, tls]`.
 pub(crate) const fn clone_arguments(arguments: [u64; 2]) -> [u64; 2] {
     arguments
 }
 
+/// Validates a new base for `fs` or `gs`, which must be within the program's address range.
 const fn segment_base(address: u64) -> Result<u64, Errno> {
     if address < ADDRESS_END { Ok(address) } else { Err(Errno::EPERM) }
 }
 
+/// `arch_prctl(2)`, with which libc sets up thread-local storage.
 pub(crate) fn arch_prctl(call: &mut Call<'_>, command: u32, address: u64) -> Outcome {
     let Registers(registers) = &mut call.thread().registers;
     let fs = registers[Registers::FS_BASE];
@@ -96,11 +104,16 @@ impl SignalContext {
 
 impl SignalFrame {
     /// The addresses of the frame and of the vector registers, on a stack that ends at `top`.
-    pub(crate) const fn place(top: u64, vector_size: u64) -> (u64, u64) {
+    pub(crate) const fn addresses(top: u64, vector_size: u64) -> (u64, u64) {
+        // `xsave` requires 64-byte alignment.
         let vectors = top.wrapping_sub(vector_size) & !63;
-        ((vectors.wrapping_sub(Self::SIZE as u64) & !15).wrapping_sub(8), vectors)
+        // A function expects a 16-byte aligned stack onto which a return address has been pushed.
+        let aligned = vectors.wrapping_sub(Self::SIZE as u64) & !15;
+        (aligned.wrapping_sub(8), vectors)
     }
 
+    /// Linux's `rt_sigframe` for a thread that had the registers `old`. The platform saves the
+    /// vector registers separately, at the address `vectors`.
     pub(crate) fn new(
         old: &Registers,
         cause: &Interruption,
@@ -108,7 +121,8 @@ impl SignalFrame {
         vectors: u64,
     ) -> Self {
         const XSTATE_AND_STRICT_SS: u64 = 7;
-        const CS_GS_FS_SS: [u16; 4] = [0x33, 0, 0, 0x2b];
+        const CS_GS_FS_SS: [u16; 4] = [USER_CS, 0, 0, USER_SS];
+
         let Interruption { info, stack, mask, exception, fault_address } = *cause;
         let [registers @ .., _, _] = old.0;
         let context = SignalContext {
@@ -131,6 +145,7 @@ impl SignalFrame {
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Hash)]
 pub struct Registers(pub [u64; 20]);
 
+/// Indices of registers. `NUMBER`, `ARGUMENTS` and `RESULT` are the convention of `syscall(2)`.
 #[expect(missing_docs, reason = "these are the usual names")]
 impl Registers {
     pub const R8: usize = 0;
@@ -161,24 +176,28 @@ impl Registers {
 
     /// Enters a function that never returns, with a null pointer as its argument.
     pub(crate) const fn enter_function(&mut self, function: u64) {
+        // Skip the red zone, and align the stack as if `call` had pushed a return address.
         self.0[Self::SP] = (self.0[Self::SP].wrapping_sub(RED_ZONE) & !15).wrapping_sub(8);
         self.0[Self::PC] = function;
         self.0[Self::RDI] = 0;
     }
 
+    /// The registers in the order of `user_regs_struct`, which core files use too.
     #[rustfmt::skip]
     pub(crate) const fn for_ptrace(&self) -> UserRegisters {
         let [r8, r9, r10, r11, r12, r13, r14, r15, rdi, rsi, rbp, rbx, rdx, rax, rcx, rsp, rip,
              flags, fs_base, gs_base] = self.0;
         let syscall = u64::MAX;
-        let cs = 0x33;
-        let ss = 0x2b;
+        let cs = USER_CS as u64;
+        let ss = USER_SS as u64;
         [r15, r14, r13, r12, rbp, rbx, r11, r10, r9, r8, rax, rcx, rdx, rsi, rdi, syscall, rip, cs,
          flags, rsp, ss, fs_base, gs_base, 0, 0, 0, 0]
     }
 
+    /// Sets up the call `function(signal, &siginfo, &ucontext)`.
     pub(crate) const fn enter_handler(&mut self, Handler { signal, function, frame, .. }: Handler) {
         const DIRECTION_FLAG: u64 = 0x400;
+
         let context = frame + u64::SIZE as u64;
         self.0[Self::PC] = function;
         self.0[Self::SP] = frame;
@@ -186,6 +205,8 @@ impl Registers {
         self.0[Self::RDI] = signal as u64;
         self.0[Self::RSI] = context + SignalContext::SIZE as u64;
         self.0[Self::RDX] = context;
+
+        // The System V ABI requires this flag to be clear when a function is entered.
         self.0[Self::FLAGS] &= !DIRECTION_FLAG;
     }
 }

@@ -1,4 +1,8 @@
-//! The calls that read and change the bytes of files.
+//! The syscalls that read and change file contents: `read`, `write`, `lseek`, `truncate`,
+//! `fallocate` and the in-kernel copies.
+//!
+//! They work on the page cache. Each modification is an [`Edit`] that passes through [`change`],
+//! which logs it as unsynced, so that a power loss can undo it.
 
 use super::file::{Change, Edit, SIZE_MAX};
 use super::image::{SECTOR, pages};
@@ -17,6 +21,11 @@ use crate::process::Signal;
 /// The entropy of the kernel, which is constant since Linux 5.18.
 pub(super) const ENTROPY_BITS: u32 = 256;
 
+// The most bytes that one in-kernel copy moves. Both calls may copy less than was requested.
+const COPY_MAX: u64 = 1 << 26;
+const COPY_TO_STREAM_MAX: u64 = 1 << 20;
+
+/// Changes the cache of a file, without logging the edit.
 pub(super) fn edit_cache(kernel: &mut Kernel, ino: Ino, edit: &Edit) {
     let tree = &mut kernel.fs.tree;
     tree[ino].touch(kernel.clocks.realtime);
@@ -33,10 +42,12 @@ pub(super) fn record(kernel: &mut Kernel, ino: Ino, call: Sysno, edit: Edit) {
         tree.sequence += 1;
         let sequence = tree.sequence;
         tree.update(ino, |file| file.log(Change { sequence, call, edit }));
-        sync::dirtied(kernel, ino);
+        sync::mark_dirty(kernel, ino);
     }
 }
 
+/// Applies a program's edit with all its effects: seals, inotify, mappings, the log and a crash
+/// point.
 fn change(call: &mut Call<'_>, ino: Ino, edit: Edit) -> Result<(), Errno> {
     call.kernel.fs.tree.file(ino).check_edit(&edit)?;
     call.kernel.fs.notify(ino, IN_MODIFY);
@@ -51,10 +62,12 @@ fn change(call: &mut Call<'_>, ino: Ino, edit: Edit) -> Result<(), Errno> {
 /// Checks that the caller may give a file this size, and returns the largest size that it may.
 fn check_size(call: &mut Call<'_>, size: u64) -> Result<u64, Errno> {
     let limit = call.process().limits.file_size();
+    // `getrlimit(2)`: exceeding `RLIMIT_FSIZE` also sends a signal.
     if size > limit {
         call.raise(Signal::XFSZ);
     }
-    Some(limit.min(SIZE_MAX)).filter(|limit| size <= *limit).ok_or(Errno::EFBIG)
+    let limit = limit.min(SIZE_MAX);
+    if size > limit { Err(Errno::EFBIG) } else { Ok(limit) }
 }
 
 fn position(kernel: &mut Kernel, id: FileId) -> &mut u64 {
@@ -63,6 +76,7 @@ fn position(kernel: &mut Kernel, id: FileId) -> &mut u64 {
 
 /// ext4 and xfs refuse direct I/O unless its offset, its length and its buffer are aligned.
 fn check_direct(call: &Call<'_>, id: FileId, ino: Ino, at: u64, size: usize) -> Result<(), Errno> {
+    // The buffer's address is at hand only for the calls that have a single buffer.
     let plain = [Sysno::read, Sysno::write, Sysno::pread64, Sysno::pwrite64];
     let address = if plain.contains(&call.number) { call.args[1] } else { 0 };
     let is_direct =
@@ -71,6 +85,7 @@ fn check_direct(call: &Call<'_>, id: FileId, ino: Ino, at: u64, size: usize) -> 
     if is_direct && !is_aligned { Err(Errno::EINVAL) } else { Ok(()) }
 }
 
+/// Reads at `offset`, or else at the file position, which then advances.
 pub(crate) fn read(
     call: &mut Call<'_>,
     id: FileId,
@@ -78,13 +93,15 @@ pub(crate) fn read(
     offset: Option<u64>,
 ) -> Outcome<Vec<u8>> {
     let node = node_of(call.kernel, id);
-    let start = *position(call.kernel, id);
-    let start = offset.unwrap_or(start);
+    let current = *position(call.kernel, id);
+    let start = offset.unwrap_or(current);
     if call.kernel.files[id].flags & O_PATH != 0 {
         return Err(Errno::EBADF.into());
-    } else if Vfs::of(call).is_directory(&node) {
+    }
+    if Vfs::of(call).is_directory(&node) {
         return Err(Errno::EISDIR.into());
     }
+
     let bytes = match node {
         Node::Own(ino) => match &call.kernel.fs.tree[ino].kind {
             Kind::File(file) if let Some(path) = &file.host_path => {
@@ -108,6 +125,7 @@ pub(crate) fn read(
         },
         Node::Host(path) => host::read(call.platform, &path, start, size)?,
         Node::Proc(path) => {
+            // Keep the text between reads, so that its pieces are consistent.
             let mut text = handle(call.kernel, id).expect("the file is a node").text.clone();
             if start == 0 || text.is_empty() {
                 text = Vfs::of(call).proc_text(&path).ok_or(Errno::ESRCH)?.into();
@@ -126,16 +144,33 @@ pub(crate) fn read(
 
 /// The flags of an open file, with the `RWF_` flags of one write.
 pub(super) fn write_flags(kernel: &Kernel, id: FileId, extra: u32) -> u32 {
-    let added = [(RWF_DSYNC, O_DSYNC), (RWF_SYNC, __O_SYNC | O_DSYNC), (RWF_APPEND, O_APPEND)];
-    let added = added.into_iter().filter(|(bit, _)| extra & bit != 0);
-    added.fold(kernel.files[id].flags, |flags, (_, flag)| flags | flag)
+    let mut flags = kernel.files[id].flags;
+    if extra & RWF_DSYNC != 0 {
+        flags |= O_DSYNC;
+    }
+    if extra & RWF_SYNC != 0 {
+        flags |= __O_SYNC | O_DSYNC;
+    }
+    if extra & RWF_APPEND != 0 {
+        flags |= O_APPEND;
+    }
+    flags
 }
 
+/// Writes to the cache, and then waits for the disk if the write is synchronous.
 pub(crate) fn write(call: &mut Call<'_>, id: FileId, bytes: &[u8], offset: Option<u64>) -> Outcome {
     let extra = if call.number == Sysno::pwritev2 { call.args[5] as u32 } else { 0 };
     let flags = write_flags(call.kernel, id, extra);
-    let count = sync::written(call).map_or_else(|| store(call, id, bytes, offset, flags), Ok)?;
-    Scope::of_write(id, flags, count).map_or(Ok(count), |scope| sync::wait(call, scope, count))
+
+    // The handler runs again after it has waited for the disk, and must not write twice.
+    let count = match sync::written(call) {
+        Some(count) => count,
+        None => store(call, id, bytes, offset, flags)?,
+    };
+    match Scope::of_write(id, flags, count) {
+        Some(scope) => sync::wait(call, scope, count),
+        None => Ok(count),
+    }
 }
 
 /// Writes to the cache. It never blocks.
@@ -149,15 +184,26 @@ pub(super) fn store(
     if let Node::Proc(path) = node_of(call.kernel, id) {
         return Ok(Vfs::of(call).proc_write(&path, bytes)?);
     }
+
     let Node::Own(ino) = node_of(call.kernel, id) else { return Err(Errno::EBADF.into()) };
     let current = *position(call.kernel, id);
     let inode = &call.kernel.fs.tree[ino];
-    let Some(file) = inode.file().filter(|_| !bytes.is_empty()) else {
-        let is_full = matches!(inode.kind, Kind::Device(Device::Full));
-        return if is_full { Err(Errno::ENOSPC.into()) } else { Ok(bytes.len() as u64) };
-    };
+    if matches!(inode.kind, Kind::Device(Device::Full)) {
+        return Err(Errno::ENOSPC.into());
+    }
+
+    // The other devices discard what they get.
+    let Some(file) = inode.file() else { return Ok(bytes.len() as u64) };
+    if bytes.is_empty() {
+        return Ok(0);
+    }
+
+    // On Linux, `O_APPEND` overrides even the offset of `pwrite(2)`.
     let start = if flags & O_APPEND == 0 { offset.unwrap_or(current) } else { file.cache.size };
     check_direct(call, id, ino, start, bytes.len())?;
+
+    // A write is cut short at the size limit, and at the first new page that the disk has no room
+    // for. It fails only if not even one byte fits.
     let end = check_size(call, start + 1)?.min(start + bytes.len() as u64);
     let file = call.kernel.fs.tree.file(ino);
     let first_without_room = file.holes(&(start..end)).nth(call.kernel.fs.room(ino) as usize);
@@ -166,8 +212,10 @@ pub(super) fn store(
         return Err(disk::fail(call.kernel, call.number, ino, Errno::ENOSPC).into());
     }
     if start + count < end {
+        // The call succeeds, but the report must mention the full disk.
         disk::fail(call.kernel, call.number, ino, Errno::ENOSPC);
     }
+
     change(call, ino, Edit::Write(start, bytes[..count as usize].into()))?;
     if offset.is_none() {
         *position(call.kernel, id) = start + count;
@@ -178,10 +226,14 @@ pub(super) fn store(
 pub(crate) fn lseek(call: &mut Call<'_>, descriptor: u64, offset: i64, whence: u32) -> Outcome {
     let id = usable(call, descriptor)?;
     let node = node_of(call.kernel, id);
+
     // Only the cache knows holes, and a writable mapping may have filled them.
-    if let (SEEK_DATA | SEEK_HOLE, Some(ino)) = (whence, call.kernel.fs.tree.regular(&node)) {
-        Vfs::of(call).absorb(ino, &(offset as u64..SIZE_MAX));
+    if matches!(whence, SEEK_DATA | SEEK_HOLE)
+        && let Some(ino) = call.kernel.fs.tree.regular(&node)
+    {
+        Vfs::of(call).absorb_stores(ino, &(offset as u64..SIZE_MAX));
     }
+
     let tree = &call.kernel.fs.tree;
     let file = tree.regular(&node).map(|ino| tree.file(ino));
     let size = match &node {
@@ -191,32 +243,39 @@ pub(crate) fn lseek(call: &mut Call<'_>, descriptor: u64, offset: i64, whence: u
         Node::Unnamed(_) if is_assertions(call.kernel, id) => return Ok(0),
         Node::Unnamed(_) => return Err(Errno::ESPIPE.into()),
     };
+
     let start = offset as u64;
+    // A file on the host has no pages here, and counts as data from start to end.
     let pages = file.filter(|file| file.host_path.is_none()).map(|file| &file.cache.pages);
     let target = match whence {
-        SEEK_SET => Some(start),
         SEEK_CUR => position(call.kernel, id).checked_add_signed(offset),
         SEEK_END => size.checked_add_signed(offset),
         SEEK_DATA | SEEK_HOLE if start >= size => return Err(Errno::ENXIO.into()),
-        SEEK_DATA => {
-            let next = pages.map_or(Some(&0), |it| it.range(start / PAGE..).map(|it| it.0).next());
-            Some(start.max(next.ok_or(Errno::ENXIO)? * PAGE))
+        SEEK_DATA if let Some(pages) = pages => {
+            let (page, _) = pages.range(start / PAGE..).next().ok_or(Errno::ENXIO)?;
+            Some(start.max(page * PAGE))
         }
-        SEEK_HOLE => {
-            let hole = pages.and_then(|it| (start / PAGE..).find(|page| !it.contains_key(page)));
-            Some(hole.map_or(size, |page| (page * PAGE).clamp(start, size)))
+        SEEK_SET | SEEK_DATA => Some(start),
+        // `lseek(2)`: the end of the file counts as a hole.
+        SEEK_HOLE if let Some(pages) = pages => {
+            let hole = (start / PAGE..).find(|page| !pages.contains_key(page));
+            hole.map(|page| (page * PAGE).clamp(start, size))
         }
+        SEEK_HOLE => Some(size),
         _ => None,
     };
+
     let target = target.filter(|target| *target as i64 >= 0).ok_or(Errno::EINVAL)?;
     *position(call.kernel, id) = target;
     Ok(target)
 }
 
 pub(super) fn resize(call: &mut Call<'_>, ino: Ino, size: u64) -> Outcome {
-    match size.cmp(&call.kernel.fs.tree.file(ino).cache.size) {
-        _ if (size as i64) < 0 => return Err(Errno::EINVAL.into()),
+    if (size as i64) < 0 {
+        return Err(Errno::EINVAL.into());
+    }
 
+    match size.cmp(&call.kernel.fs.tree.file(ino).cache.size) {
         std::cmp::Ordering::Less => change(call, ino, Edit::Shrink(size))?,
         std::cmp::Ordering::Equal => {
             call.kernel.fs.tree[ino].touch(call.kernel.clocks.realtime);
@@ -238,6 +297,7 @@ pub(crate) fn truncate(call: &mut Call<'_>, at: At, size: u64) -> Outcome {
         S_IFDIR => return Err(Errno::EISDIR.into()),
         _ => return Err(Errno::EINVAL.into()),
     }
+
     let ino = vfs.changeable(&node)?;
     vfs.copy_up(&node)?;
     super::open::check_not_executed(call.kernel, &node)?;
@@ -257,57 +317,80 @@ pub(crate) fn fallocate(call: &mut Call<'_>, fd: u64, mode: u32, start: u64, siz
     let id = usable(call, fd)?;
     let node = node_of(call.kernel, id);
     let action = mode & !FALLOC_FL_KEEP_SIZE;
-    let ino = match call.kernel.fs.tree.regular(&node) {
-        _ if (start as i64) < 0 || size as i64 <= 0 => Err(Errno::EINVAL),
-        _ if mode == FALLOC_FL_PUNCH_HOLE => Err(Errno::EOPNOTSUPP),
-        _ if ![0, FALLOC_FL_PUNCH_HOLE, FALLOC_FL_ZERO_RANGE].contains(&action) => {
-            return Err(call.unsupported(format_args!("{mode:#x}"), Errno::EOPNOTSUPP));
-        }
-        _ if !call.kernel.files[id].is_writable() => Err(Errno::EBADF),
-        None if matches!(node, Node::Unnamed(_)) => Err(Errno::ESPIPE),
-        None => Err(Errno::ENODEV),
-        Some(_) if start + size > SIZE_MAX => Err(Errno::EFBIG),
-        Some(ino) => Ok(ino),
-    }?;
-    if mode & FALLOC_FL_KEEP_SIZE == 0 && start + size > call.kernel.fs.tree.file(ino).cache.size {
-        check_size(call, start + size)?;
+    if (start as i64) < 0 || size as i64 <= 0 {
+        return Err(Errno::EINVAL.into());
     }
+
+    // `fallocate(2)`: punching a hole requires `FALLOC_FL_KEEP_SIZE`.
+    if mode == FALLOC_FL_PUNCH_HOLE {
+        return Err(Errno::EOPNOTSUPP.into());
+    }
+    if ![0, FALLOC_FL_PUNCH_HOLE, FALLOC_FL_ZERO_RANGE].contains(&action) {
+        return Err(call.unsupported(format_args!("{mode:#x}"), Errno::EOPNOTSUPP));
+    }
+    if !call.kernel.files[id].is_writable() {
+        return Err(Errno::EBADF.into());
+    }
+    if matches!(node, Node::Unnamed(_)) {
+        return Err(Errno::ESPIPE.into());
+    }
+
+    let ino = call.kernel.fs.tree.regular(&node).ok_or(Errno::ENODEV)?;
     let end = start + size;
+    if end > SIZE_MAX {
+        return Err(Errno::EFBIG.into());
+    }
+
+    let grows = mode & FALLOC_FL_KEEP_SIZE == 0 && end > call.kernel.fs.tree.file(ino).cache.size;
+    if grows {
+        check_size(call, end)?;
+    }
+
+    // Work on a copy of the reservations, so that a full disk leaves the file unchanged.
     let fs = &mut call.kernel.fs;
     let file = fs.tree.file(ino);
-    let old = file.cache.size;
     let zeroed = file.cache.clip(start, size);
     let mut reserved = file.reserved.clone();
     if action == FALLOC_FL_PUNCH_HOLE {
+        // Only pages that lie entirely within the hole are freed.
         reserved.remove(start.div_ceil(PAGE)..end / PAGE);
     } else {
         reserved.insert(pages(&(start..end)));
     }
+
     let blocks = file.blocks_with(&reserved);
     if blocks > file.blocks + fs.room(ino) {
         return Err(disk::fail(call.kernel, call.number, ino, Errno::ENOSPC).into());
     }
-    fs.tree.update(ino, |file| (file.reserved, file.blocks) = (reserved, blocks));
+
+    fs.tree.update(ino, |file| {
+        file.reserved = reserved;
+        file.blocks = blocks;
+    });
+
     if action != 0 && !zeroed.is_empty() {
         change(call, ino, Edit::Zero(zeroed))?;
     }
-    if mode & FALLOC_FL_KEEP_SIZE == 0 && end > old {
+    if grows {
         change(call, ino, Edit::Grow(end))?;
     }
     Ok(0)
 }
 
-/// Of all advice, only that to drop the cache has an effect that a program can see.
+/// `posix_fadvise(2)`. Only dropping the cache has an effect that a program can see.
 pub(crate) fn advise(call: &mut Call<'_>, descriptor: u64, size: u64, advice: u32) -> Outcome {
     let id = usable(call, descriptor)?;
     let node = node_of(call.kernel, id);
-    match call.kernel.fs.tree.regular(&node) {
-        None if matches!(node, Node::Unnamed(_)) => return Err(Errno::ESPIPE.into()),
-        _ if advice > POSIX_FADV_NOREUSE || (size as i64) < 0 => return Err(Errno::EINVAL.into()),
-        Some(ino) if advice == POSIX_FADV_DONTNEED => {
-            call.kernel.fs.tree.update(ino, super::file::File::evict);
-        }
-        _ => {}
+    if matches!(node, Node::Unnamed(_)) {
+        return Err(Errno::ESPIPE.into());
+    }
+    if advice > POSIX_FADV_NOREUSE || (size as i64) < 0 {
+        return Err(Errno::EINVAL.into());
+    }
+    if advice == POSIX_FADV_DONTNEED
+        && let Some(ino) = call.kernel.fs.tree.regular(&node)
+    {
+        call.kernel.fs.tree.update(ino, super::file::File::evict);
     }
     Ok(0)
 }
@@ -334,9 +417,11 @@ pub(crate) fn ioctl(call: &mut Call<'_>, id: FileId, request: u32, argument: u64
             call.write(argument, &ENTROPY_BITS.to_bytes())?;
             return Ok(0);
         }
+        // Like ext4, this file system has no reflinks. `cp` then falls back to copying.
         (FICLONE, ..) => return Err(Errno::EOPNOTSUPP.into()),
         _ => return Err(Errno::ENOTTY.into()),
     };
+
     let left = size.wrapping_sub(*position(call.kernel, id)) as u32;
     call.write(argument, &left.to_le_bytes())?;
     Ok(0)
@@ -347,22 +432,29 @@ pub(crate) fn is_spliceable(call: &mut Call<'_>, id: FileId) -> bool {
     let node = node_of(call.kernel, id);
     Vfs::of(call)
         .mode(&node)
-        .is_ok_and(|it| matches!(it & S_IFMT, S_IFREG | S_IFCHR | S_IFIFO | S_IFSOCK))
+        .is_ok_and(|mode| matches!(mode & S_IFMT, S_IFREG | S_IFCHR | S_IFIFO | S_IFSOCK))
 }
 
-/// One end of a copy: an open file, and the address of an offset or null for its position.
-type End = (FileId, u64);
+/// The source or the target of a copy.
+#[derive(Clone, Copy, Debug)]
+struct End {
+    file: FileId,
+    /// The address of an offset to use and update, or null for the file position.
+    offset_address: u64,
+}
 
 fn copy(call: &mut Call<'_>, from: End, to: End, size: u64) -> Outcome {
-    let source = io::read_offset(call, from.1)?;
-    let target = io::read_offset(call, to.1)?;
-    let start = source.unwrap_or_else(|| *position(call.kernel, from.0));
-    let bytes = io::take(call, from.0, size as usize, Some(start))?;
-    let count = io::give_some(call, to.0, &bytes, target)?;
-    call.write_optional(to.1, &(target.unwrap_or(0) + count).to_le_bytes())?;
-    call.write_optional(from.1, &(start + count).to_le_bytes())?;
+    let source = io::read_offset(call, from.offset_address)?;
+    let target = io::read_offset(call, to.offset_address)?;
+
+    // Read at an explicit offset: the source must advance only by what the target accepts.
+    let start = source.unwrap_or_else(|| *position(call.kernel, from.file));
+    let bytes = io::read_bytes(call, from.file, size as usize, Some(start))?;
+    let count = io::write_some(call, to.file, &bytes, target)?;
+    call.write_optional(to.offset_address, &(target.unwrap_or(0) + count).to_le_bytes())?;
+    call.write_optional(from.offset_address, &(start + count).to_le_bytes())?;
     if source.is_none() {
-        *position(call.kernel, from.0) = start + count;
+        *position(call.kernel, from.file) = start + count;
     }
     Ok(count)
 }
@@ -378,8 +470,9 @@ pub(crate) fn sendfile(call: &mut Call<'_>, to: u64, from: u64, offset: u64, siz
     if !is_regular(call, from) || call.kernel.files[to].flags & O_APPEND != 0 {
         return Err(Errno::EINVAL.into());
     }
-    let limit = if is_regular(call, to) { 1 << 26 } else { 1 << 20 };
-    copy(call, (from, offset), (to, 0), size.min(limit))
+    let limit = if is_regular(call, to) { COPY_MAX } else { COPY_TO_STREAM_MAX };
+    let from = End { file: from, offset_address: offset };
+    copy(call, from, End { file: to, offset_address: 0 }, size.min(limit))
 }
 
 pub(crate) fn copy_file_range(
@@ -393,17 +486,18 @@ pub(crate) fn copy_file_range(
     let nodes = [from, to].map(|id| node_of(call.kernel, id));
     if nodes.iter().any(|node| Vfs::of(call).is_directory(node)) {
         return Err(Errno::EISDIR.into());
-    } else if flags != 0 || !is_regular(call, from) || !is_regular(call, to) {
+    }
+    if flags != 0 || !is_regular(call, from) || !is_regular(call, to) {
         return Err(Errno::EINVAL.into());
-    } else if call.kernel.files[to].flags & O_APPEND != 0 {
+    }
+    if call.kernel.files[to].flags & O_APPEND != 0 {
         return Err(Errno::EBADF.into());
     }
-    if let Some(ino) = call
-        .kernel
-        .fs
-        .tree
-        .regular(&nodes[0])
-        .filter(|_| nodes[0] == nodes[1] && !call.attempt.is_retry)
+
+    // `copy_file_range(2)`: ranges within one file must not overlap.
+    if nodes[0] == nodes[1]
+        && !call.attempt.is_retry
+        && let Some(ino) = call.kernel.fs.tree.regular(&nodes[0])
     {
         let source = io::read_offset(call, source)?.unwrap_or_else(|| *position(call.kernel, from));
         let target = io::read_offset(call, target)?.unwrap_or_else(|| *position(call.kernel, to));
@@ -412,5 +506,6 @@ pub(crate) fn copy_file_range(
             return Err(Errno::EINVAL.into());
         }
     }
-    copy(call, (from, source), (to, target), size.min(1 << 26))
+    let from = End { file: from, offset_address: source };
+    copy(call, from, End { file: to, offset_address: target }, size.min(COPY_MAX))
 }

@@ -1,4 +1,8 @@
 //! The disk: its size, its speed and its failures.
+//!
+//! The bytes are stored with each file. This module decides how long a sync takes, and whether a
+//! read or a *write-back*, the transfer of dirty pages to the disk, fails. Its random decisions are
+//! keyed by the file, so activity on one file does not change what happens to another.
 
 use std::collections::BTreeSet;
 use std::ops::Range;
@@ -34,7 +38,8 @@ pub enum DiskFault {
     Full,
     /// No sync and no write-back finishes.
     Hang,
-    /// A sync of a file succeeds and does nothing. No program survives that, so it tests a test.
+    /// A sync of a file succeeds and does nothing. No program survives that, so it shows whether a
+    /// test can detect lost data at all.
     IgnoresFiles,
     /// The same for a directory, whose names only a sync of their own files makes durable.
     IgnoresDirectories,
@@ -83,7 +88,8 @@ impl FileSystem {
     /// The number of free pages in the volume of a node.
     pub(super) fn room(&self, ino: Ino) -> u64 {
         let is_full = self.disk.has(DiskFault::Full) && self.tree[ino].is_on_disk();
-        (if is_full { self.disk.limit } else { CAPACITY }).saturating_sub(self.tree.used)
+        let capacity = if is_full { self.disk.limit } else { CAPACITY };
+        capacity.saturating_sub(self.tree.used)
     }
 }
 
@@ -92,7 +98,12 @@ pub(crate) fn set_fault(kernel: &mut Kernel, fault: DiskFault, is_on: bool) {
     kernel.changes += 1;
     if !is_on {
         fs.disk.faults.remove(&fault);
-    } else if fs.disk.faults.insert(fault) && fault == DiskFault::Full {
+        return;
+    }
+
+    let is_new = fs.disk.faults.insert(fault);
+    if is_new && fault == DiskFault::Full {
+        // Leave up to three pages free, so that the disk can also fill up in the middle of a write.
         fs.disk.limit = fs.tree.used + kernel.seed.below(4, "room on disk", &[fs.tree.used]);
     }
 }
@@ -106,14 +117,15 @@ pub(super) fn fail(kernel: &mut Kernel, syscall: Sysno, ino: Ino, error: Errno) 
     error
 }
 
-/// Marks a moment at which a power loss can leave other states than at the one before.
+/// Marks a moment at which a power loss has new possible outcomes. The machine then returns to the
+/// simulator, which may cut the power.
 pub(super) fn crash_point(kernel: &mut Kernel, syscall: Sysno, phase: Phase, ino: Ino) {
     kernel.fs.disk.is_at_crash_point = true;
     let point = CrashPoint { phase, syscall, path: kernel.fs.tree.display(ino) };
     kernel.events.push(Event::CrashPoint(point));
 }
 
-/// The subject of the next draw about a node.
+/// The key of the next random decision about a node.
 fn next_draw(kernel: &mut Kernel, ino: Ino) -> [u64; 2] {
     let inode = &mut kernel.fs.tree[ino];
     inode.draws += 1;
@@ -129,15 +141,17 @@ pub(super) fn latency(kernel: &mut Kernel, ino: Ino) -> Nanos {
     usual * u64::from(kernel.fs.disk.latency) / 100
 }
 
+/// Fails a read that would have to go to a disk with [`DiskFault::ReadError`].
 pub(super) fn check_read(call: &mut Call<'_>, ino: Ino, range: &Range<u64>) -> Result<(), Errno> {
     let fs = &call.kernel.fs;
     let inode = &fs.tree[ino];
     let file = fs.tree.file(ino);
-    let fails = fs.disk.has(DiskFault::ReadError)
-        && inode.is_on_disk()
-        && file.mirror.is_none()
-        && !pieces(range.clone(), PAGE).all(|page| file.is_dirty(&page));
-    if fails { Err(fail(call.kernel, call.number, ino, Errno::EIO)) } else { Ok(()) }
+    if !fs.disk.has(DiskFault::ReadError) || !inode.is_on_disk() {
+        return Ok(());
+    }
+    let is_cached =
+        file.mirror.is_some() || pieces(range.clone(), PAGE).all(|page| file.is_dirty(&page));
+    if is_cached { Ok(()) } else { Err(fail(call.kernel, call.number, ino, Errno::EIO)) }
 }
 
 /// Writes the changes of a file up to a sequence number, or fails to.
@@ -146,9 +160,14 @@ pub(super) fn write_back(kernel: &mut Kernel, ino: Ino, sequence: u64) {
     if fs.tree.file(ino).changes.first().is_none_or(|change| change.sequence > sequence) {
         return;
     }
-    if !fs.disk.faults.remove(&DiskFault::OneWriteError) && !fs.disk.has(DiskFault::WriteError) {
+
+    let fails =
+        fs.disk.faults.remove(&DiskFault::OneWriteError) || fs.disk.has(DiskFault::WriteError);
+    if !fails {
         return fs.tree.update(ino, |file| file.write_back(sequence));
     }
+
+    // Half of the failures write nothing, and the others a random half of the pages.
     let subject = next_draw(kernel, ino);
     let seed = Seed(kernel.seed.draw("failed write-back", &subject));
     let is_partial = seed.below(2, "is partial", &[]) == 0;
@@ -156,7 +175,7 @@ pub(super) fn write_back(kernel: &mut Kernel, ino: Ino, sequence: u64) {
     kernel.fs.tree.update(ino, |file| file.fail_write_back(sequence, lands));
 }
 
-/// Corrupts a sector on the disk that holds data, in a file below `directory` that a program wrote.
+/// Bit rot: corrupts a nonzero sector of a file below `directory` that a program has written.
 pub(crate) fn decay(kernel: &mut Kernel, directory: &str, seed: Seed) -> Option<String> {
     let tree = &mut kernel.fs.tree;
     let prefix = format!("{}/", directory.trim_end_matches('/'));
@@ -168,14 +187,18 @@ pub(crate) fn decay(kernel: &mut Kernel, directory: &str, seed: Seed) -> Option<
             && inode.file().is_some_and(on_disk)
             && tree.display(**ino).starts_with(&prefix)
     });
+
     // The least draw wins, so the choice stays when other files and sectors come or go.
-    let (&ino, inode) = candidates.min_by_key(|(_, it)| seed.draw("decayed file", &[it.key]))?;
+    let (&ino, inode) =
+        candidates.min_by_key(|(_, inode)| seed.draw("decayed file", &[inode.key]))?;
     let disk = &inode.file()?.disk;
     let sectors = disk.pages.iter().flat_map(|(number, page)| {
         (number * PAGE..).step_by(SECTOR as usize).zip(page.chunks(SECTOR as usize))
     });
+
     let sectors = sectors.filter(|(_, bytes)| has_data(bytes)).map(|(start, _)| start);
     let start = sectors.min_by_key(|start| seed.draw("decayed sector", &[*start]))?;
+
     let mut bytes = disk.read(disk.clip(start, SECTOR));
     let how = match seed.below(3, "kind of decay", &[]) {
         0 => {
@@ -192,12 +215,14 @@ pub(crate) fn decay(kernel: &mut Kernel, directory: &str, seed: Seed) -> Option<
             "a flipped bit"
         }
     };
+
     tree.update(ino, |file| {
         file.disk.write(start, &bytes);
+        // Evict the cached page, so that the next read sees the damage.
         file.stale.insert(start / PAGE);
         file.evict();
     });
     let phrase = format!("{} has {how} in the sector at offset {start}", tree.display(ino));
-    super::sync::dirtied(kernel, ino);
+    super::sync::mark_dirty(kernel, ino);
     Some(phrase)
 }

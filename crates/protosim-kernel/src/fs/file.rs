@@ -1,4 +1,9 @@
 //! A regular file: its bytes in the cache, its bytes on the disk, and the changes between the two.
+//!
+//! Programs see the page cache. Each [`Edit`] is applied to it at once, and is logged until a
+//! *write-back* applies it to the disk too. A power loss replays only parts of that log. A page is
+//! *dirty* while the log touches it, and *stale* if a failed write-back or bit rot has left the
+//! disk with other bytes than the clean page.
 
 use std::collections::BTreeSet;
 use std::ops::Range;
@@ -12,6 +17,7 @@ use crate::regions::REGION_SIZE;
 /// The largest size of a file.
 pub(super) const SIZE_MAX: u64 = REGION_SIZE;
 
+/// One modification of a file's contents.
 #[derive(Clone, Debug)]
 pub(super) enum Edit {
     /// Bytes at an offset.
@@ -53,15 +59,17 @@ impl Edit {
 
     /// About the bytes of the simulator's memory that it occupies.
     fn weight(&self) -> u64 {
-        64 + if let Self::Write(_, bytes) = self { bytes.len() as u64 } else { 0 }
+        const OVERHEAD: u64 = 64;
+        if let Self::Write(_, bytes) = self { OVERHEAD + bytes.len() as u64 } else { OVERHEAD }
     }
 }
 
 /// An edit that is not yet known to be on the disk.
 #[derive(Clone, Debug)]
 pub(super) struct Change {
-    /// Its place among all changes of the machine's contents and names.
+    /// Its position among all changes of the machine's contents and names.
     pub(super) sequence: u64,
+    /// The syscall that made it, for reports.
     pub(super) call: Sysno,
     pub(super) edit: Edit,
 }
@@ -69,6 +77,7 @@ pub(super) struct Change {
 /// The copy of a mapped file in shared memory.
 #[derive(Clone, Copy, Debug)]
 pub(super) struct Mirror {
+    /// Its offset in the machine's shared memory.
     pub(super) region: u64,
     /// Whether programs can write to it. Then it may be newer than the cache.
     pub(super) is_writable: bool,
@@ -76,10 +85,12 @@ pub(super) struct Mirror {
 
 #[derive(Clone, Debug, Default)]
 pub(super) struct File {
-    /// The file of the host that has the bytes. The cache then has only their number.
+    /// The host file that has the bytes, until it is opened for writing. The cache then has only
+    /// the size.
     pub(super) host_path: Option<Arc<str>>,
     pub(super) cache: Image,
     pub(super) disk: Image,
+    /// The log, oldest first.
     pub(super) changes: Vec<Change>,
     /// The sum of the weights of `changes`.
     pub(super) weight: u64,
@@ -113,6 +124,7 @@ impl File {
         }
     }
 
+    /// A file without unsynced changes, as after a reboot.
     pub(super) fn recovered(disk: Image) -> Self {
         Self { blocks: disk.pages.len() as u64, cache: disk.clone(), disk, ..Self::default() }
     }
@@ -162,6 +174,8 @@ impl File {
     /// Writes the changes up to a sequence number to the disk.
     pub(super) fn write_back(&mut self, sequence: u64) {
         for Change { edit, .. } in self.take(sequence) {
+            // If no later change is left, the cache has the final bytes. Sharing its pages saves a
+            // copy.
             if self.changes.is_empty() && matches!(edit, Edit::Write(..)) {
                 for page in pages(&edit.range()) {
                     self.disk.share(&self.cache, page);
@@ -203,6 +217,7 @@ impl File {
         if self.mirror.is_some() || self.stale.is_empty() {
             return;
         }
+
         for page in std::mem::take(&mut self.stale) {
             if self.is_dirty(&(page * PAGE..(page + 1) * PAGE)) {
                 self.stale.insert(page);

@@ -1,4 +1,7 @@
-//! The files of the host. All that programs learn about them follows from paths and contents.
+//! Read-only access to the host's files, such as programs and libraries.
+//!
+//! All that a program learns about them follows from their paths and contents. Real timestamps
+//! would make a run differ between hosts.
 
 use std::sync::Arc;
 
@@ -9,6 +12,7 @@ use crate::platform::{HostFile, Platform};
 /// The time of all files that are older than the machine: the start of the year 2000.
 pub(super) const EPOCH: Nanos = 946_684_800 * SECOND;
 
+/// The path of a directory entry, or `None` if its name is not UTF-8.
 pub(super) fn join(directory: &str, name: &[u8]) -> Option<Arc<str>> {
     Some([directory, "/", str::from_utf8(name).ok()?].concat().into())
 }
@@ -17,7 +21,7 @@ pub(super) fn size(platform: &mut dyn Platform, path: &str) -> u64 {
     match platform.host_file(path) {
         Some(HostFile::Regular { size, .. }) => size,
         Some(HostFile::Link(target)) => target.len() as u64,
-        Some(HostFile::Directory | HostFile::Forbidden { .. }) | None => 4096,
+        Some(HostFile::Directory | HostFile::Forbidden { .. }) | None => PAGE,
     }
 }
 
@@ -35,6 +39,7 @@ pub(super) fn read(
     Ok(bytes)
 }
 
+/// The modification time that programs see.
 pub(super) fn modified(platform: &mut dyn Platform, path: &str) -> Nanos {
     compiled_at(platform, path).unwrap_or(EPOCH)
 }
@@ -50,8 +55,17 @@ fn compiled_at(platform: &mut dyn Platform, path: &str) -> Option<Nanos> {
     if !is_installed || platform.host_file(&cache)? != HostFile::Directory {
         return None;
     }
+
     let prefix = format!("{module}.");
-    let name = platform.host_directory(&cache).into_iter().find(|it| it.starts_with(&prefix))?;
-    let header = read(platform, &format!("{cache}/{name}"), 0, 16).ok()?;
-    (header.len() == 16 && header.u32_at(4) == 0).then(|| u64::from(header.u32_at(8)) * SECOND)
+    let name =
+        platform.host_directory(&cache).into_iter().find(|name| name.starts_with(&prefix))?;
+
+    // The header has four words: a magic number, flags, the source's time, and its size. Any flag
+    // means that the source is checked by its hash instead.
+    let header = read(platform, &format!("{cache}/{name}"), 0, <[u32; 4]>::SIZE).ok()?;
+    if header.len() != <[u32; 4]>::SIZE {
+        return None;
+    }
+    let [_, flags, seconds, _] = <[u32; 4]>::from_bytes(&header);
+    if flags == 0 { Some(u64::from(seconds) * SECOND) } else { None }
 }

@@ -1,10 +1,14 @@
 //! The bytes of a file, as sparse pages that clones share.
-
-use crate::abi::*;
+//!
+//! Each file has one [`Image`] for its cache and one for the disk. Pages are copied on write, so
+//! these two, and all snapshots of a machine, cost only their differences. The type is unrelated to
+//! container images.
 
 use std::collections::BTreeMap;
 use std::ops::Range;
 use std::sync::Arc;
+
+use crate::abi::*;
 
 /// The unit that a disk writes atomically.
 pub(super) const SECTOR: u64 = 512;
@@ -13,7 +17,7 @@ pub(super) const SECTOR: u64 = 512;
 #[derive(Clone, Debug, Default)]
 pub struct Image {
     pub(super) size: u64,
-    /// By their numbers. A missing page has zeros, and so has the rest of the last one.
+    /// The pages by their numbers. Missing pages read as zeros, as do the bytes beyond `size`.
     pub(super) pages: BTreeMap<u64, Arc<[u8; PAGE as usize]>>,
 }
 
@@ -63,7 +67,7 @@ impl Image {
         bytes
     }
 
-    /// Leaves the size as it is.
+    /// Stores bytes, without changing the size.
     pub(super) fn write(&mut self, offset: u64, bytes: &[u8]) {
         for piece in pieces(offset..offset + bytes.len() as u64, PAGE) {
             let number = piece.start / PAGE;
@@ -79,11 +83,14 @@ impl Image {
         self.pages.range(pages(range)).map(|(number, _)| part(*number)).collect()
     }
 
+    /// Zeroes a range. Whole pages become holes.
     pub(super) fn zero(&mut self, range: &Range<u64>) {
         for piece in self.present(range) {
-            match piece.end - piece.start {
-                PAGE => drop(self.pages.remove(&(piece.start / PAGE))),
-                length => self.write(piece.start, &vec![0; length as usize]),
+            let length = piece.end - piece.start;
+            if length == PAGE {
+                self.pages.remove(&(piece.start / PAGE));
+            } else {
+                self.write(piece.start, &vec![0; length as usize]);
             }
         }
     }

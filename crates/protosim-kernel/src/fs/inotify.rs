@@ -1,4 +1,7 @@
 //! Events about files, as `inotify(7)` describes them. The host's files never have any.
+//!
+//! The rest of the file system calls the `notify` methods as it changes files. They queue an event
+//! in each instance that watches the file or its directory.
 
 use std::collections::{BTreeMap, VecDeque};
 
@@ -7,7 +10,7 @@ use super::path::{At, READ};
 use super::tree::{Ino, Name};
 use super::{FileSystem, Node, Vfs};
 use crate::abi::*;
-use crate::call::{BLOCKED, Call, Outcome};
+use crate::call::{Call, Outcome};
 use crate::descriptors::{FileId, Object};
 use crate::kernel::Kernel;
 use crate::poll::{self, Readiness};
@@ -15,26 +18,41 @@ use crate::poll::{self, Readiness};
 /// The default of `fs.inotify.max_queued_events`.
 pub(super) const QUEUE_MAX: usize = 16_384;
 
+/// The size of `struct inotify_event`. The name after it is padded to a multiple of this.
+const HEADER_SIZE: usize = 16;
+
+#[derive(Clone, Debug)]
+struct Watch {
+    node: Node,
+    mask: u32,
+}
+
+/// The state behind one inotify descriptor.
 #[derive(Clone, Debug, Default)]
 struct Instance {
-    /// Nodes and masks, by their watch descriptors.
-    watches: BTreeMap<u32, (Node, u32)>,
+    /// By their watch descriptors.
+    watches: BTreeMap<u32, Watch>,
     last_watch: u32,
     /// Each is a `struct inotify_event` with its name.
     queue: VecDeque<Vec<u8>>,
+    /// Counts the queued events, for edge-triggered epoll.
     arrivals: u64,
 }
 
 impl Instance {
     /// Like Linux, this drops an event that repeats the last unread one.
     fn push(&mut self, watch: u32, mask: u32, cookie: u32, name: &[u8]) {
-        let length = if name.is_empty() { 0 } else { (name.len() + 1).next_multiple_of(16) };
+        let length =
+            if name.is_empty() { 0 } else { (name.len() + 1).next_multiple_of(HEADER_SIZE) };
         let event = match self.queue.len() {
             ..QUEUE_MAX => {
                 let header = Record::default().u32(watch).u32(mask).u32(cookie).u32(length as u32);
-                header.bytes(name).padded(16 + length).0
+                header.bytes(name).padded(HEADER_SIZE + length).into_bytes()
             }
-            QUEUE_MAX => Record::default().u32(u32::MAX).u32(IN_Q_OVERFLOW).padded(16).0,
+            // A full queue gets one overflow event, with the watch descriptor -1.
+            QUEUE_MAX => {
+                Record::default().u32(u32::MAX).u32(IN_Q_OVERFLOW).padded(HEADER_SIZE).into_bytes()
+            }
             _ => return,
         };
         if self.queue.back() != Some(&event) {
@@ -43,18 +61,26 @@ impl Instance {
         }
     }
 
+    /// The descriptor and the mask of the watch on a node.
     fn find(&self, node: &Node) -> Option<(u32, u32)> {
-        self.watches.iter().find(|(_, it)| it.0 == *node).map(|(watch, it)| (*watch, it.1))
+        let (descriptor, watch) = self.watches.iter().find(|(_, watch)| watch.node == *node)?;
+        Some((*descriptor, watch.mask))
     }
 
-    fn remove(&mut self, watch: u32) -> Option<()> {
-        self.watches.remove(&watch).map(|_| self.push(watch, IN_IGNORED, 0, b""))
+    /// Returns whether the watch existed.
+    fn remove(&mut self, watch: u32) -> bool {
+        let existed = self.watches.remove(&watch).is_some();
+        if existed {
+            self.push(watch, IN_IGNORED, 0, b"");
+        }
+        existed
     }
 }
 
 #[derive(Clone, Debug, Default)]
 pub(super) struct Watchers {
     instances: BTreeMap<FileId, Instance>,
+    /// A cookie pairs the two events of a rename.
     last_cookie: u32,
 }
 
@@ -86,16 +112,19 @@ impl FileSystem {
 
     /// Reports an event of a node to the watches of its directory, and to its own.
     pub(super) fn notify(&mut self, ino: Ino, event: u32) {
-        if !self.watchers.instances.is_empty() {
-            let inode = &self.tree[ino];
-            let event = event | self.kind_flag(ino);
-            let excluding =
-                if inode.links == 0 && event & IN_ATTRIB == 0 { IN_EXCL_UNLINK } else { 0 };
-            if inode.parent != ino {
-                self.watchers.send_unless(excluding, inode.parent, event, 0, &inode.name);
-            }
-            self.watchers.send_unless(excluding, ino, event, 0, b"");
+        if self.watchers.instances.is_empty() {
+            return;
         }
+
+        let inode = &self.tree[ino];
+        let event = event | self.kind_flag(ino);
+        let excluding = if inode.links == 0 && event & IN_ATTRIB == 0 { IN_EXCL_UNLINK } else { 0 };
+
+        // The root is its own parent.
+        if inode.parent != ino {
+            self.watchers.send_unless(excluding, inode.parent, event, 0, &inode.name);
+        }
+        self.watchers.send_unless(excluding, ino, event, 0, b"");
     }
 
     /// Ends the watches of a node that has lost its last name or its last open file, if it has no
@@ -112,9 +141,14 @@ impl FileSystem {
         let kind = self.kind_flag(ino);
         self.watchers.send(from.directory, IN_MOVED_FROM | kind, cookie, &from.name);
         self.watchers.send(to.directory, IN_MOVED_TO | kind, cookie, &to.name);
-        replaced.inspect(|old| self.watchers.send(*old, IN_ATTRIB | kind, 0, b""));
+        if let Some(old) = replaced {
+            self.watchers.send(old, IN_ATTRIB | kind, 0, b"");
+        }
+
         self.watchers.send(ino, IN_MOVE_SELF, 0, b"");
-        replaced.inspect(|old| self.notify_release(*old, 1));
+        if let Some(old) = replaced {
+            self.notify_release(old, 1);
+        }
     }
 
     /// Reports a change of names, just before it is made.
@@ -123,10 +157,13 @@ impl FileSystem {
         let named =
             |directory: Ino, name: &Name| self.tree[directory].entries()?.cache.get(name).copied();
         match links {
+            // A new name. The link count is an attribute, so the node's own watchers hear of it
+            // too.
             [Link { directory, name, node: Some(_) }] => {
                 self.watchers.send(ino, IN_ATTRIB, 0, b"");
                 self.watchers.send(*directory, IN_CREATE | kind, 0, name);
             }
+            // A removal.
             [Link { directory, name, node: None }] => {
                 if kind != IN_ISDIR {
                     self.watchers.send(ino, IN_ATTRIB, 0, b"");
@@ -134,6 +171,7 @@ impl FileSystem {
                 self.notify_release(ino, 1);
                 self.watchers.send(*directory, IN_DELETE | kind, 0, name);
             }
+            // `RENAME_EXCHANGE`, which counts as two moves.
             [from @ Link { node: Some(other), .. }, to] => {
                 self.notify_move(ino, from, to, None);
                 self.notify_move(*other, to, from, None);
@@ -166,41 +204,50 @@ pub(crate) fn add_watch(call: &mut Call<'_>, descriptor: u64, at: At, mask: u32)
     if mask == 0 || mask & (IN_MASK_ADD | IN_MASK_CREATE) == IN_MASK_ADD | IN_MASK_CREATE {
         return Err(Errno::EINVAL.into());
     }
-    let node = if mask & IN_DONT_FOLLOW == 0 { at } else { at.no_follow() }.node(call)?;
+
+    let at = if mask & IN_DONT_FOLLOW == 0 { at } else { at.no_follow() };
+    let node = at.node(call)?;
     if mask & IN_ONLYDIR != 0 && !Vfs::of(call).is_directory(&node) {
         return Err(Errno::ENOTDIR.into());
     }
+
     Vfs::of(call).check_access(&node, READ)?;
     super::sharing::report_local(call.kernel, &node, "inotify");
+
+    // An instance has at most one watch for each node, so a second call modifies it.
     let instance = instance(call, id)?;
     let (watch, old) = match instance.find(&node) {
         Some(_) if mask & IN_MASK_CREATE != 0 => return Err(Errno::EEXIST.into()),
         Some(found) => found,
         None => (instance.last_watch + 1, 0),
     };
+
     instance.last_watch = instance.last_watch.max(watch);
-    instance.watches.insert(watch, (node, if mask & IN_MASK_ADD == 0 { mask } else { mask | old }));
+    let mask = if mask & IN_MASK_ADD == 0 { mask } else { mask | old };
+    instance.watches.insert(watch, Watch { node, mask });
     Ok(watch.into())
 }
 
 pub(crate) fn remove_watch(call: &mut Call<'_>, descriptor: u64, watch: u32) -> Outcome {
     let id = call.file_id(descriptor)?;
-    instance(call, id)?.remove(watch).ok_or(Errno::EINVAL)?;
+    if !instance(call, id)?.remove(watch) {
+        return Err(Errno::EINVAL.into());
+    }
     Ok(0)
 }
 
 pub(crate) fn read(call: &mut Call<'_>, id: FileId, size: usize) -> Outcome<Vec<u8>> {
-    let is_nonblocking = call.kernel.files[id].is_nonblocking();
     let queue = &mut instance(call, id)?.queue;
+    if queue.is_empty() {
+        return Err(poll::would_block(call.kernel, id));
+    }
     let mut bytes = Vec::new();
     while let Some(event) = queue.pop_front_if(|event| bytes.len() + event.len() <= size) {
         bytes.extend(event);
     }
-    match (bytes.is_empty(), queue.is_empty()) {
-        (false, _) => Ok(bytes),
-        (true, false) => Err(Errno::EINVAL.into()),
-        (true, true) => Err(if is_nonblocking { Errno::EAGAIN.into() } else { BLOCKED }),
-    }
+
+    // Events are never split, so the buffer must hold at least the first one.
+    if bytes.is_empty() { Err(Errno::EINVAL.into()) } else { Ok(bytes) }
 }
 
 pub(crate) fn ioctl(call: &mut Call<'_>, id: FileId, request: u32, address: u64) -> Outcome {

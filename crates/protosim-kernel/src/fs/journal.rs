@@ -1,4 +1,9 @@
-//! Changes of names, on their way from the cache to the disk.
+//! The journal: changes of directory entries, on their way from the cache to the disk.
+//!
+//! Each create, link, unlink or rename is an [`Operation`], which a power loss may undo until it is
+//! *committed*. POSIX promises a commit only for a sync of the directory. Real file systems also
+//! save a name when its file is synced. Such an operation is *implied*: it stays in the journal,
+//! but only the strict setting can lose it.
 
 use std::collections::BTreeSet;
 
@@ -11,6 +16,7 @@ use crate::clock::{Clocks, Nanos};
 pub(super) struct Link {
     pub(super) directory: Ino,
     pub(super) name: Name,
+    /// The new target of the name, or `None` to remove it.
     pub(super) node: Option<Ino>,
 }
 
@@ -23,19 +29,23 @@ impl Link {
 /// What one call has done to names. It reaches the disk as a whole, or not at all.
 #[derive(Clone, Debug)]
 pub(super) struct Operation {
+    /// Its position among all changes of the machine's contents and names.
     pub(super) sequence: u64,
     /// On the monotonic clock.
     pub(super) time: Nanos,
     pub(super) call: Sysno,
     /// The node that gets or loses a name.
     pub(super) subject: Ino,
+    /// One name, or the old and the new name of a rename.
     pub(super) links: Vec<Link>,
+    /// Whether the subject gets its first name.
     pub(super) is_creation: bool,
     /// A directory that it removes.
     removed: Option<Ino>,
     /// Whether ext4, xfs and btrfs all have it on the disk by now, although POSIX does not say so.
     pub(super) is_implied: bool,
-    /// Whether xfs and btrfs have it on the disk, and ext4 will with the next commit of its journal.
+    /// Whether xfs and btrfs have it on the disk, and ext4 will with the next commit of its
+    /// journal.
     awaits_ext4: bool,
 }
 
@@ -46,9 +56,9 @@ impl Operation {
 }
 
 impl Tree {
-    /// Changes names in the cache.
+    /// Changes names in the cache, and logs that as one operation.
     pub(super) fn relink(&mut self, call: Sysno, subject: Ino, links: Vec<Link>, clocks: Clocks) {
-        let is_creation = self[subject].holds == 0;
+        let is_creation = self[subject].durable_links == 0;
         let mut replaced = Vec::new();
         for Link { directory, name, node } in links.iter().cloned() {
             self[directory].touch(clocks.realtime);
@@ -62,8 +72,9 @@ impl Tree {
             inode.name = name;
             inode.changed = clocks.realtime;
             inode.links += 1;
-            inode.holds += 1;
+            inode.durable_links += 1;
         }
+
         let mut removed = None;
         for ino in replaced {
             self[ino].links -= 1;
@@ -71,11 +82,17 @@ impl Tree {
             if self[ino].links == 0 && self[ino].entries().is_some() {
                 removed = Some(ino);
             }
-            self.collect(ino);
+            self.free_if_unused(ino);
         }
+
+        // Other volumes cannot lose single operations, so they need no journal.
         if !self[links[0].directory].is_on_disk() {
-            return links.into_iter().for_each(|link| self.store(link));
+            for link in links {
+                self.store(link);
+            }
+            return;
         }
+
         self.sequence += 1;
         let sequence = self.sequence;
         let time = clocks.monotonic;
@@ -94,27 +111,38 @@ impl Tree {
 
     /// Changes a name on the disk.
     fn store(&mut self, Link { directory, name, node }: Link) {
-        let released = match node {
-            _ if self.get(directory).is_none() => node,
-            Some(ino) => self.entries(directory).disk.insert(name, ino),
-            None => self.entries(directory).disk.remove(&name),
+        let released = if self.get(directory).is_none() {
+            // The directory is gone, so the new name is dropped at once.
+            node
+        } else if let Some(ino) = node {
+            self.entries(directory).disk.insert(name, ino)
+        } else {
+            self.entries(directory).disk.remove(&name)
         };
         if let Some(ino) = released {
-            self[ino].holds -= 1;
-            self.collect(ino);
+            self[ino].durable_links -= 1;
+            self.free_if_unused(ino);
         }
     }
 
-    /// Tells for each operation whether it is wanted, or whether a wanted one builds on it: by
-    /// using one of its names, or by removing its directory.
-    pub(super) fn closure(&self, is_wanted: impl Fn(usize, &Operation) -> bool) -> Vec<bool> {
+    /// Returns a flag for each operation: whether it is wanted, or a wanted one depends on it. An
+    /// operation depends on earlier ones that use one of its names, or the directory that it
+    /// removes.
+    pub(super) fn with_dependencies(
+        &self,
+        is_wanted: impl Fn(usize, &Operation) -> bool,
+    ) -> Vec<bool> {
         let mut names = BTreeSet::new();
         let mut directories = BTreeSet::new();
         let mut chosen = vec![false; self.journal.len()];
+
+        // Dependencies point to the past, so one backward pass finds them all.
         for (index, operation) in self.journal.iter().enumerate().rev() {
             let mut own = operation.links.iter().map(|link| (link.directory, &link.name));
             chosen[index] = is_wanted(index, operation)
-                || own.any(|name| names.contains(&name) || directories.contains(&name.0));
+                || own.any(|(directory, name)| {
+                    names.contains(&(directory, name)) || directories.contains(&directory)
+                });
             if chosen[index] {
                 names.extend(operation.links.iter().map(|link| (link.directory, &link.name)));
                 directories.extend(operation.removed);
@@ -125,10 +153,12 @@ impl Tree {
 
     /// Writes the wanted operations to the disk, with those that they build on.
     pub(super) fn commit(&mut self, is_wanted: impl Fn(usize, &Operation) -> bool) {
-        let chosen = self.closure(is_wanted);
+        let chosen = self.with_dependencies(is_wanted);
         for (operation, is_chosen) in std::mem::take(&mut self.journal).into_iter().zip(chosen) {
             if is_chosen {
-                operation.links.into_iter().for_each(|link| self.store(link));
+                for link in operation.links {
+                    self.store(link);
+                }
             } else {
                 self.journal.push(operation);
             }
@@ -137,9 +167,12 @@ impl Tree {
 
     /// What `fsync` of a directory promises: its names, as they were at `sequence`.
     pub(super) fn sync_directory(&mut self, directory: Ino, sequence: u64) {
-        // On btrfs, a file that was moved here can keep its old name as well.
+        // On btrfs, a file that was moved here can keep its old name as well. So split each such
+        // rename in two, of which only the arrival touches this directory.
         let mut index = 0;
-        while let Some(operation) = self.journal.get(index).filter(|it| it.sequence <= sequence) {
+        while let Some(operation) = self.journal.get(index)
+            && operation.sequence <= sequence
+        {
             if let [Link { directory: from, node: None, .. }, to] = &operation.links[..]
                 && *from != directory
                 && to.directory == directory
@@ -153,7 +186,9 @@ impl Tree {
             }
             index += 1;
         }
-        let is_wanted = |it: &Operation| it.sequence <= sequence && it.touches(directory);
+
+        let is_wanted =
+            |operation: &Operation| operation.sequence <= sequence && operation.touches(directory);
         self.commit_ext4(self.latest(is_wanted));
         self.commit(|_, operation| is_wanted(operation));
     }
@@ -173,8 +208,11 @@ impl Tree {
 
     /// Notes that `fdatasync` has written to a file. On xfs and btrfs, that saves its new name too.
     pub(super) fn imply_except_on_ext4(&mut self, ino: Ino, sequence: u64) {
-        let own = self.journal.iter_mut().filter(|it| it.subject == ino && it.sequence <= sequence);
-        own.for_each(|operation| operation.awaits_ext4 = true);
+        for operation in &mut self.journal {
+            if operation.subject == ino && operation.sequence <= sequence {
+                operation.awaits_ext4 = true;
+            }
+        }
     }
 
     /// Notes that ext4 has committed its journal up to `sequence`.
@@ -183,7 +221,8 @@ impl Tree {
     }
 
     fn imply_all(&mut self, is_wanted: impl Fn(&Operation) -> bool) {
-        let chosen = self.closure(|_, operation| !operation.is_implied && is_wanted(operation));
+        let chosen =
+            self.with_dependencies(|_, operation| !operation.is_implied && is_wanted(operation));
         for (operation, is_chosen) in self.journal.iter_mut().zip(chosen) {
             operation.is_implied |= is_chosen;
         }
@@ -191,6 +230,9 @@ impl Tree {
 
     /// The sequence number of the last wanted operation, or 0.
     fn latest(&self, is_wanted: impl Fn(&Operation) -> bool) -> u64 {
-        self.journal.iter().rfind(|it| is_wanted(it)).map_or(0, |it| it.sequence)
+        self.journal
+            .iter()
+            .rfind(|operation| is_wanted(operation))
+            .map_or(0, |operation| operation.sequence)
     }
 }

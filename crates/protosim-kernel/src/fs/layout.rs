@@ -1,11 +1,15 @@
-//! The files that a machine has before any program runs, and those that it has afterwards.
+//! The initial directory tree of a machine, and the simulator's own access to it: [`install`] adds
+//! files, and [`export`] reads them back.
+//!
+//! A machine with a container image has that image as its root. Any other one gets a small
+//! skeleton, in which the host's system directories are visible read-only.
 
 use std::fmt::Write as _;
 
 use super::file::File;
 use super::host::EPOCH;
 use super::journal::Link;
-use super::path::Last;
+use super::path::LastLink;
 use super::tree::{Device, Entries, Ino, Kind, ROOT, Tree, Volume};
 use super::{Image, Node, Source, Vfs};
 use crate::abi::*;
@@ -41,6 +45,7 @@ const KERNEL_OPTIONS: &str = "64BIT ADVISE_SYSCALLS AIO BINFMT_ELF BINFMT_SCRIPT
     EXT4_FS FILE_LOCKING FUTEX HIGH_RES_TIMERS INET INOTIFY_USER IPV6 IP_MULTICAST MEMFD_CREATE \
     MMU NET POSIX_TIMERS PROC_FS SHMEM SIGNALFD SMP SYSFS TIMERFD TMPFS TTY UNIX UNIX98_PTYS";
 
+/// An empty directory, through which the entries of the host directory `lower` show.
 fn directory(lower: Option<&str>) -> Kind {
     Kind::Directory(Entries { lower: lower.map(Into::into), ..Entries::default() })
 }
@@ -61,6 +66,7 @@ impl Tree {
         self.commit(|_, operation| ancestry.contains(&operation.subject));
     }
 
+    /// Each row has a path, the host directory that shows through it, a mode and a volume.
     fn add_directories(&mut self, directories: &[(&str, Option<&str>, u32, Volume)]) {
         for (path, lower, mode, volume) in directories {
             let ino =
@@ -93,6 +99,7 @@ impl Tree {
             ino = match (entries.cache.get(name), names.peek()) {
                 (Some(child), _) => *child,
                 (None, None) => self.put(ino, name, kind.clone(), mode, clocks),
+                // A new directory here could hide one of the host.
                 (None, Some(_)) if entries.lower.is_some() => return None,
                 (None, Some(_)) => self.put(ino, name, directory(None), 0o755, clocks),
             };
@@ -107,13 +114,16 @@ fn settings(config: &Config) -> [(&'static str, Vec<u8>); 10] {
     for (name, address) in &config.hosts {
         _ = writeln!(hosts, "{address}\t{name}");
     }
+
     let passwd = format!(
         "root:x:0:0:root:/root:/bin/sh\nuser:x:{USER}:{USER}:user:/home/user:/bin/sh\n\
          nobody:x:65534:65534:nobody:/nonexistent:/bin/false\n"
     );
+
     // RFC 8536: no transitions, and one type of local time with a name of four bytes.
-    let zone = Record::default().bytes(b"TZif2").padded(39).bytes(b"\x01\0\0\0\x04").padded(50);
-    let zone = zone.bytes(b"UTC\0").0;
+    // A version 2 file has this block twice, and then a POSIX `TZ` string.
+    let zone = Record::new(b"TZif2".into()).padded(39).bytes(b"\x01\0\0\0\x04").padded(50);
+    let zone = zone.bytes(b"UTC\0").into_bytes();
     [
         ("group", format!("root:x:0:\nuser:x:{USER}:\nnogroup:x:65534:\n").into()),
         ("host.conf", "multi on\n".into()),
@@ -132,7 +142,10 @@ fn settings(config: &Config) -> [(&'static str, Vec<u8>); 10] {
 }
 
 pub(super) fn tree(config: &Config) -> Tree {
-    config.image.as_ref().map_or_else(|| host_tree(config), image_tree)
+    match &config.image {
+        Some(image) => image_tree(image),
+        None => host_tree(config),
+    }
 }
 
 fn image_tree(image: &Source) -> Tree {
@@ -173,7 +186,9 @@ fn host_tree(config: &Config) -> Tree {
     for (name, contents) in settings(config) {
         tree.provide(&format!("/etc/{name}"), &Kind::File(File::with(&contents)), 0o644);
     }
-    let options: String = KERNEL_OPTIONS.split(' ').map(|it| format!("CONFIG_{it}=y\n")).collect();
+
+    let options: String =
+        KERNEL_OPTIONS.split(' ').map(|option| format!("CONFIG_{option}=y\n")).collect();
     tree.provide(
         &format!("/boot/config-{RELEASE}"),
         &Kind::File(File::with(options.as_bytes())),
@@ -185,10 +200,18 @@ fn host_tree(config: &Config) -> Tree {
             tree[ino].owner = Owner::ROOT;
         }
     }
+
     let visible = config.visible.iter().map(|path| path.trim_end_matches('/'));
     let mut visible: Vec<_> = visible.chain(SYSTEM).collect();
+
+    // Parents come before their children.
     visible.sort_unstable();
-    for path in visible.into_iter().filter(|path| !path.split('/').take(2).eq(["", "dev"])) {
+    for path in visible {
+        // The host's devices always stay hidden.
+        if path == "/dev" || path.starts_with("/dev/") {
+            continue;
+        }
+
         // A directory that the machine has itself, such as `/tmp`, gets the host's names as well.
         if let Some(ino) = tree.provide(path, &Kind::Mount(Node::Host(path.into())), 0o755)
             && tree[ino].entries().is_some()
@@ -206,7 +229,7 @@ impl Vfs<'_> {
         let clocks = self.kernel.clocks;
         let mut ino = ROOT;
         for name in path.split(|byte| *byte == b'/').filter(|name| !name.is_empty()) {
-            ino = match self.resolve(Node::Own(ino), name, Last::Follow)?.node {
+            ino = match self.resolve(Node::Own(ino), name, LastLink::Follow)?.node {
                 Some(node) if !self.is_directory(&node) => return Err(Errno::ENOTDIR),
                 Some(Node::Own(child)) => child,
                 Some(Node::Host(host)) => {
@@ -236,8 +259,11 @@ pub(crate) fn install(
 ) -> Result<(), Errno> {
     let clocks = kernel.clocks;
     let mut vfs = Vfs::new(kernel, platform);
-    let (above, name) =
-        path.rsplit_once('/').filter(|_| path.starts_with('/')).ok_or(Errno::EINVAL)?;
+    if !path.starts_with('/') {
+        return Err(Errno::EINVAL);
+    }
+
+    let (above, name) = path.rsplit_once('/').ok_or(Errno::EINVAL)?;
     let Some(contents) = contents else {
         let ino = vfs.own_directory(path.as_bytes())?;
         let inode = &mut vfs.tree()[ino];
@@ -247,6 +273,7 @@ pub(crate) fn install(
         }
         return Ok(());
     };
+
     let parent = vfs.own_directory(above.as_bytes())?;
     let old = vfs.child(&Node::Own(parent), name.as_bytes());
     if name.is_empty() || old.is_some_and(|old| vfs.is_directory(&old)) {
@@ -268,11 +295,12 @@ pub(crate) fn export(kernel: &Kernel, platform: &mut dyn Platform) -> Vec<(Strin
                 Some(file) if *child > kernel.fs.last_built_in && file.host_path.is_none() => {
                     files.push((path, super::mapping::snapshot(platform, file)));
                 }
+                // Only a directory has entries, so visiting anything else does nothing.
                 Some(_) | None => directories.push((path, *child)),
             }
         }
     }
-    files.sort_by(|a, b| a.0.cmp(&b.0));
+    files.sort_by(|(left, _), (right, _)| left.cmp(right));
     files
 }
 

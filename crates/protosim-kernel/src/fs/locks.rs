@@ -1,4 +1,8 @@
 //! Advisory locks: of whole files with `flock`, and of ranges with `fcntl`.
+//!
+//! `flock(2)` locks, POSIX record locks and open file description (OFD) locks share one list, and
+//! differ in their [`Owner`]. The list also has the locks that other machines hold on shared
+//! volumes. Waiters are not queued: a blocked call simply tries again.
 
 use std::collections::BTreeMap;
 use std::net::Ipv4Addr;
@@ -18,18 +22,19 @@ const END: u64 = 1 << 63;
 /// How often a call tries again for a lock of another machine, which cannot wake it.
 const REMOTE_RETRY: Nanos = 5 * MILLISECOND;
 
+/// The longest chain of waiting processes in which Linux finds a deadlock. See `fcntl(2)`.
+const DEADLOCK_DEPTH_MAX: usize = 10;
+
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 enum Owner {
+    /// The owner of a POSIX record lock.
     Process(Pid),
     /// The owner of an `F_OFD_` lock.
     File(FileId),
     /// These locks conflict only with each other.
     Flock(FileId),
     /// Another machine that shares the file.
-    Remote {
-        machine: Ipv4Addr,
-        is_flock: bool,
-    },
+    Remote { machine: Ipv4Addr, is_flock: bool },
 }
 
 impl Owner {
@@ -61,12 +66,19 @@ impl Lock {
     }
 }
 
+/// A thread's request for a lock that it had to wait for.
+#[derive(Clone, Debug)]
+struct Wait {
+    /// When the call was made, which distinguishes it from the thread's later calls.
+    started: Nanos,
+    lock: Lock,
+}
+
 #[derive(Clone, Debug, Default)]
 pub(super) struct Locks {
     held: Vec<Lock>,
-    /// What threads have waited for, with the start of their call. A signal may have ended the
-    /// call.
-    awaited: BTreeMap<Pid, (Nanos, Lock)>,
+    /// By thread, for deadlock detection. An entry can outlive its call.
+    awaited: BTreeMap<Pid, Wait>,
 }
 
 impl Locks {
@@ -78,7 +90,9 @@ impl Locks {
     /// Drops all locks of another machine, or else of this one.
     pub(super) fn clear(&mut self, machine: Option<Ipv4Addr>) {
         self.held.retain(|lock| lock.owner.machine() != machine);
-        self.awaited.retain(|_, _| machine.is_some());
+        if machine.is_none() {
+            self.awaited.clear();
+        }
     }
 
     /// Adds a lock that another machine has on its replica of `node`.
@@ -91,7 +105,7 @@ impl Locks {
         self.held.retain(|lock| lock.owner != Owner::File(id) && lock.owner != Owner::Flock(id));
     }
 
-    fn obstacle(&self, wanted: &Lock) -> Option<&Lock> {
+    fn first_conflict(&self, wanted: &Lock) -> Option<&Lock> {
         self.held.iter().filter(|lock| lock.conflicts(wanted)).min_by_key(|lock| lock.range.start)
     }
 
@@ -110,7 +124,8 @@ impl Locks {
     fn take(&mut self, mut new: Lock) {
         self.release(&new);
         self.held.retain(|old| {
-            let joins = (old.owner, old.is_exclusive) == (new.owner, new.is_exclusive)
+            let joins = old.owner == new.owner
+                && old.is_exclusive == new.is_exclusive
                 && (old.range.end == new.range.start || old.range.start == new.range.end)
                 && old.node == new.node;
             if joins {
@@ -122,7 +137,7 @@ impl Locks {
     }
 }
 
-/// A process closes one descriptor of any kind of file, which drops its POSIX locks on the node.
+/// `fcntl(2)`: closing any descriptor of a file drops all POSIX locks that the process has on it.
 pub(crate) fn descriptor_closed(kernel: &mut Kernel, pid: Pid, id: FileId) {
     if kernel.files[id].flags & O_PATH == 0 {
         let node = node_of(kernel, id);
@@ -140,17 +155,24 @@ pub(crate) fn flock(call: &mut Call<'_>, descriptor: u64, operation: u32) -> Out
     if ![LOCK_SH, LOCK_EX, LOCK_UN].contains(&kind) {
         return Err(Errno::EINVAL.into());
     }
+
     let Some(node) = handle(call.kernel, id).map(|handle| handle.node.clone()) else {
         return Ok(0);
     };
     let lock = Lock { node, owner: Owner::Flock(id), range: 0..END, is_exclusive: kind == LOCK_EX };
+
     // Linux gives up the old lock before it waits for the new one.
     let locks = &mut call.kernel.fs.locks;
     let count = locks.held.len();
     locks.release(&lock);
-    call.kernel.changes += u64::from(locks.held.len() < count);
-    match locks.obstacle(&lock) {
-        _ if kind == LOCK_UN => {}
+    if locks.held.len() < count {
+        call.kernel.changes += 1;
+    }
+    if kind == LOCK_UN {
+        return Ok(0);
+    }
+
+    match locks.first_conflict(&lock) {
         Some(_) if operation & LOCK_NB != 0 => return Err(Errno::EAGAIN.into()),
         Some(held) if held.owner.machine().is_some() => return Err(wait_for_remote(call.kernel)),
         Some(_) => return Err(BLOCKED),
@@ -170,6 +192,8 @@ fn range(call: &mut Call<'_>, id: FileId, request: &Flock) -> Result<Range<u64>,
         (SEEK_END, _) => tree.regular(&node).map_or(0, |ino| tree.file(ino).cache.size),
         _ => return Err(Errno::EINVAL),
     };
+
+    // A length of zero reaches to the end of the file, and a negative one extends backwards.
     let start = i128::from(base) + i128::from(request.start);
     let (start, end) = match i128::from(request.length) {
         0 => (start, END.into()),
@@ -185,24 +209,40 @@ fn range(call: &mut Call<'_>, id: FileId, request: &Flock) -> Result<Range<u64>,
     }
 }
 
-/// Blocks, unless processes would wait for each other in a cycle. Like Linux, this follows ten
-/// steps.
+/// Blocks, unless processes would wait for each other in a cycle. Like Linux, this detects
+/// deadlocks only among POSIX record locks.
 fn wait(call: &mut Call<'_>, wanted: Lock) -> Outcome {
     let tasks = &call.kernel.tasks;
     let locks = &mut call.kernel.fs.locks;
-    locks.awaited.retain(|tid, (started, _)| tasks.blocked_since(*tid) == Some(*started));
-    let holders = std::iter::successors(locks.obstacle(&wanted), |held| {
-        let mut awaited = locks.awaited.values().map(|(_, lock)| lock);
-        locks.obstacle(awaited.find(|lock| lock.owner == held.owner)?)
+    locks.awaited.retain(|tid, wait| tasks.blocked_since(*tid) == Some(wait.started));
+
+    // Go from the conflicting lock to the one that its owner waits for, and so on.
+    let holders = std::iter::successors(locks.first_conflict(&wanted), |held| {
+        let mut awaited = locks.awaited.values().map(|wait| &wait.lock);
+        locks.first_conflict(awaited.find(|lock| lock.owner == held.owner)?)
     });
-    let is_cycle = holders.take(10).any(|held| held.owner == wanted.owner);
+    let is_cycle = holders.take(DEADLOCK_DEPTH_MAX).any(|held| held.owner == wanted.owner);
     if let Owner::Process(_) = wanted.owner {
         if is_cycle {
             return Err(Errno::EDEADLK.into());
         }
-        locks.awaited.insert(call.tid, (call.attempt.started, wanted));
+        locks.awaited.insert(call.tid, Wait { started: call.attempt.started, lock: wanted });
     }
     Err(BLOCKED)
+}
+
+/// The answer of `F_GETLK` about a conflicting lock.
+const fn describe(lock: &Lock, request: Flock) -> Flock {
+    let Range { start, end } = lock.range;
+    Flock {
+        kind: if lock.is_exclusive { F_WRLCK } else { F_RDLCK },
+        whence: SEEK_SET as u16,
+        start: start as i64,
+        length: if end == END { 0 } else { (end - start) as i64 },
+        // A lock that no local process owns has the process ID -1.
+        pid: if let Owner::Process(pid) = lock.owner { pid } else { u32::MAX },
+        ..request
+    }
 }
 
 /// `F_GETLK`, `F_SETLK`, `F_SETLKW` and their `F_OFD_` forms.
@@ -210,32 +250,38 @@ pub(crate) fn lock_range(call: &mut Call<'_>, id: FileId, command: u32, address:
     let request: Flock = call.read_struct(address)?;
     let kind = request.kind;
     let range = range(call, id, &request)?;
-    let owner = if command < F_OFD_GETLK { Owner::Process(call.pid) } else { Owner::File(id) };
+    let is_ofd = command >= F_OFD_GETLK;
+    let owner = if is_ofd { Owner::File(id) } else { Owner::Process(call.pid) };
     let is_test = matches!(command, F_GETLK | F_OFD_GETLK);
     let waits = matches!(command, F_SETLKW | F_OFD_SETLKW);
-    if kind > F_UNLCK
-        || (is_test && kind == F_UNLCK)
-        || (command >= F_OFD_GETLK && request.pid != 0)
-    {
+    if kind > F_UNLCK || (is_test && kind == F_UNLCK) || (is_ofd && request.pid != 0) {
         return Err(Errno::EINVAL.into());
     }
+
     let lock = Lock { node: node_of(call.kernel, id), owner, range, is_exclusive: kind == F_WRLCK };
+    if is_test {
+        let answer = match call.kernel.fs.locks.first_conflict(&lock) {
+            Some(held) => describe(held, request).to_bytes(),
+            // Only the first field changes.
+            None => F_UNLCK.to_bytes(),
+        };
+        call.write(address, &answer)?;
+        return Ok(0);
+    }
+
     let file = &call.kernel.files[id];
     let locks = &mut call.kernel.fs.locks;
     let is_allowed =
         (kind != F_RDLCK || file.is_readable()) && (kind != F_WRLCK || file.is_writable());
-    match locks.obstacle(&lock) {
-        None if is_test => call.write(address, &F_UNLCK.to_le_bytes())?,
-        Some(Lock { owner, range, is_exclusive, .. }) if is_test => {
-            let pid = if let Owner::Process(pid) = owner { *pid } else { u32::MAX };
-            let length = if range.end == END { 0 } else { range.end - range.start };
-            let kind = (*is_exclusive).into();
-            let start = range.start as i64;
-            let found = Flock { kind, whence: 0, start, length: length as i64, pid, ..request };
-            call.write(address, &found.to_bytes())?;
-        }
-        _ if !is_allowed => return Err(Errno::EBADF.into()),
-        _ if kind == F_UNLCK => locks.release(&lock),
+    if !is_allowed {
+        return Err(Errno::EBADF.into());
+    }
+    if kind == F_UNLCK {
+        locks.release(&lock);
+        return Ok(0);
+    }
+
+    match locks.first_conflict(&lock) {
         Some(held) if waits && held.owner.machine().is_some() => {
             return Err(wait_for_remote(call.kernel));
         }

@@ -28,8 +28,11 @@ pub(crate) fn map(
     may_write: bool,
 ) -> Result<Backing, Errno> {
     let node = node_of(call.kernel, id);
+    if Vfs::of(call).is_directory(&node) {
+        return Err(Errno::ENODEV);
+    }
+
     let ino = match &node {
-        _ if Vfs::of(call).is_directory(&node) => return Err(Errno::ENODEV),
         Node::Own(ino) => *ino,
         Node::Host(path) => return Ok(Backing::Host(path.to_string(), offset)),
         Node::Proc(_) | Node::Unnamed(_) => return Err(Errno::ENODEV),
@@ -37,6 +40,7 @@ pub(crate) fn map(
     if let Kind::Device(Device::Zero) = call.kernel.fs.tree[ino].kind {
         return Ok(Backing::Anonymous);
     }
+
     let file = call.kernel.fs.tree[ino].file().ok_or(Errno::ENODEV)?;
     if let Some(path) = &file.host_path {
         return Ok(Backing::Host(path.to_string(), offset));
@@ -47,6 +51,7 @@ pub(crate) fn map(
     if offset >= SIZE_MAX {
         return Err(Errno::EOVERFLOW);
     }
+
     let mut mirror = if let Some(mirror) = file.mirror {
         mirror
     } else {
@@ -59,10 +64,13 @@ pub(crate) fn map(
     if may_write {
         super::sharing::report_local(call.kernel, &node, "writable mappings");
     }
+
     mirror.is_writable |= may_write;
     call.kernel.fs.tree.update(ino, |file| file.mirror = Some(mirror));
+
+    // The program can now write at any time, so the periodic write-back must look at the file.
     if may_write && call.kernel.fs.tree[ino].is_on_disk() {
-        sync::dirtied(call.kernel, ino);
+        sync::mark_dirty(call.kernel, ino);
     }
     Ok(Backing::Shared(mirror.region + offset))
 }
@@ -86,22 +94,31 @@ pub(super) fn read(platform: &mut dyn Platform, file: &File, range: Range<u64>) 
     }
 }
 
-/// What programs have written through mappings and the cache lacks, for the pages of a range.
+/// The writes through mappings that the cache lacks, as one edit for each changed page of a range.
 fn stores(platform: &mut dyn Platform, file: &File, range: &Range<u64>) -> Vec<Edit> {
     let size = file.cache.size;
     let wanted = pages(&(range.start..range.end.min(file.cache.size)));
-    let mirror = file.mirror.filter(|mirror| mirror.is_writable && !wanted.is_empty());
-    let Some(Mirror { region, .. }) = mirror else { return Vec::new() };
+    let Some(Mirror { region, is_writable: true }) = file.mirror else { return Vec::new() };
+    if wanted.is_empty() {
+        return Vec::new();
+    }
+
+    // A page can differ only if one side has data there. The platform's answer depends on the host,
+    // but the comparison below removes that influence.
     let mut candidates: BTreeSet<_> =
-        file.cache.pages.range(wanted.clone()).map(|it| *it.0).collect();
+        file.cache.pages.range(wanted.clone()).map(|(page, _)| *page).collect();
     for used in platform.used_shared(region + wanted.start * PAGE..region + wanted.end * PAGE) {
         let used = pages(&(used.start.saturating_sub(region)..used.end - region));
         candidates.extend(used.filter(|page| wanted.contains(page)));
     }
+
     let edits = candidates.into_iter().filter_map(|page| {
         let range = page * PAGE..size.min((page + 1) * PAGE);
         let old = file.cache.read(range.clone());
-        let new = Some(read(platform, file, range)).filter(|new| *new != old)?;
+        let new = read(platform, file, range);
+        if new == old {
+            return None;
+        }
         let differs = |index: &usize| old[*index] != new[*index];
         let first = (0..new.len()).find(differs)?;
         let last = (0..new.len()).rfind(differs)?;
@@ -113,13 +130,15 @@ fn stores(platform: &mut dyn Platform, file: &File, range: &Range<u64>) -> Vec<E
 /// The newest bytes of a whole file.
 pub(super) fn snapshot(platform: &mut dyn Platform, file: &File) -> Image {
     let mut image = file.cache.clone();
-    stores(platform, file, &(0..SIZE_MAX)).iter().for_each(|edit| edit.apply(&mut image));
+    for edit in stores(platform, file, &(0..SIZE_MAX)) {
+        edit.apply(&mut image);
+    }
     image
 }
 
 impl Vfs<'_> {
     /// Takes what programs have written through mappings into the cache, for the pages of a range.
-    pub(super) fn absorb(&mut self, ino: Ino, range: &Range<u64>) {
+    pub(super) fn absorb_stores(&mut self, ino: Ino, range: &Range<u64>) {
         for edit in stores(self.platform, self.kernel.fs.tree.file(ino), range) {
             data::record(self.kernel, ino, Sysno::mmap, edit);
         }
@@ -128,11 +147,17 @@ impl Vfs<'_> {
     /// Applies an edit to the mirror, just before the cache gets it.
     pub(super) fn mirror(&mut self, ino: Ino, edit: &Edit) {
         let file = self.kernel.fs.tree.file(ino);
-        let (Some(mirror), size) = (file.mirror, file.cache.size) else { return };
-        self.absorb(ino, &edit.range());
+        let Some(mirror) = file.mirror else { return };
+        let size = file.cache.size;
+
+        // Earlier writes through the mapping must precede this edit in the log.
+        self.absorb_stores(ino, &edit.range());
+
+        // Bytes that a program has stored beyond the end must not appear when the file grows.
         if mirror.is_writable {
             self.clear(mirror.region + size..mirror.region + edit.size_after(size));
         }
+
         match edit {
             Edit::Write(offset, bytes) => self.platform.write_shared(mirror.region + offset, bytes),
             Edit::Zero(_) | Edit::Shrink(_) | Edit::Grow(_) => {
@@ -141,6 +166,7 @@ impl Vfs<'_> {
         }
     }
 
+    /// Zeroes shared memory. Partial pages at the ends are overwritten, and whole pages are freed.
     fn clear(&mut self, range: Range<u64>) {
         let first = range.start.next_multiple_of(PAGE).min(range.end);
         let last = (range.end / PAGE * PAGE).max(first);
@@ -155,8 +181,9 @@ impl Vfs<'_> {
     /// Frees the mirror of a file that is no longer open, and so no longer mapped.
     pub(super) fn drop_mirror(&mut self, ino: Ino) {
         let Some(Mirror { region, .. }) = self.tree().file(ino).mirror else { return };
-        if self.tree()[ino].holds > 0 {
-            self.absorb(ino, &(0..SIZE_MAX));
+        // The last writes matter only if the file has a name, or can regain one in a power loss.
+        if self.tree()[ino].durable_links > 0 {
+            self.absorb_stores(ino, &(0..SIZE_MAX));
         }
         self.kernel.regions.free(self.platform, region);
         self.tree().update(ino, |file| file.mirror = None);

@@ -1,8 +1,11 @@
-//! The volumes of a container.
+//! The mounts of a container: volumes, bind mounts and `tmpfs`.
+//!
+//! The simulator adds them before any program runs. There is no mount table: a mount replaces the
+//! entry in its parent directory, and its inodes are tagged with their [`Volume`].
 
 use super::journal::Link;
 use super::overlay::Source;
-use super::path::Last;
+use super::path::LastLink;
 use super::tree::{Entries, Kind, Volume};
 use super::{Node, Vfs};
 use crate::abi::*;
@@ -14,7 +17,7 @@ use crate::platform::Platform;
 pub struct Mount {
     /// The absolute path on the machine.
     pub target: String,
-    /// What it has at first. Without a source, it is an empty directory.
+    /// Its initial contents. Without a source, it is an empty directory.
     pub source: Option<Source>,
     /// Where its changes go. They never reach the source.
     pub storage: Storage,
@@ -44,19 +47,24 @@ pub(crate) fn mount(
     let mut vfs = Vfs::new(kernel, platform);
     let (above, name) = mount.target.rsplit_once('/').ok_or(Errno::EINVAL)?;
     let above = vfs.own_directory(above.as_bytes())?;
-    let place = vfs.resolve(Node::Own(above), name.as_bytes(), Last::Name)?;
-    let place = vfs.resolve(Node::Own(above), name.as_bytes(), Last::Follow).unwrap_or(place);
-    let (Node::Own(parent), false) = (place.directory, matches!(&*place.name, b"" | b"." | b".."))
-    else {
+
+    // If the target is a symbolic link, mount where it leads. If that fails, replace the link.
+    let lookup = vfs.resolve(Node::Own(above), name.as_bytes(), LastLink::Name)?;
+    let lookup = vfs.resolve(Node::Own(above), name.as_bytes(), LastLink::Follow).unwrap_or(lookup);
+    if lookup.is_root_or_dots() {
         return Err(Errno::EINVAL);
-    };
+    }
+
+    let Node::Own(parent) = lookup.directory else { return Err(Errno::EINVAL) };
+
     let ino = if let Some(source) = &mount.source {
-        vfs.import(parent, &place.name, source).ok_or(Errno::ENOENT)?
+        vfs.import(parent, &lookup.name, source).ok_or(Errno::ENOENT)?
     } else {
         let mode = if mount.storage == Storage::Memory { 0o1777 } else { 0o755 };
         let kind = Kind::Directory(Entries::default());
-        vfs.tree().create(parent, &place.name, kind, mode, clocks.realtime)
+        vfs.tree().create(parent, &lookup.name, kind, mode, clocks.realtime)
     };
+
     kernel.fs.tree.name_durably(ino, clocks);
     kernel.fs.tree[ino].volume = match &mount.storage {
         Storage::Shared(path) => {
@@ -74,11 +82,14 @@ pub(crate) fn mount(
 pub(crate) fn clear_memory(kernel: &mut Kernel) {
     let tree = &mut kernel.fs.tree;
     let mut removals = Vec::new();
-    for (directory, inode) in tree.nodes.iter().filter(|(_, it)| it.volume == Volume::Memory) {
+    for (directory, inode) in tree.nodes.iter().filter(|(_, inode)| inode.volume == Volume::Memory)
+    {
         let names = inode.entries().into_iter().flat_map(|entries| &entries.cache);
         let volatile = names.filter(|(_, ino)| tree.is_volatile(**ino));
         removals.extend(volatile.map(|(name, ino)| (*ino, Link::new(*directory, name, None))));
     }
+
+    // The deepest names go first, while their directories still exist.
     removals.sort_by_key(|(_, link)| std::cmp::Reverse(tree.ancestry(link.directory).count()));
     for (ino, link) in removals {
         tree.relink(Sysno::unlink, ino, vec![link], kernel.clocks);

@@ -1,15 +1,21 @@
-//! The calls that make, remove and list names.
+//! The syscalls that create, remove and list directory entries: `mkdir`, `link`, `unlink`,
+//! `rename`, `getdents64` and their relatives.
+//!
+//! Most of the code is checks, whose order decides which error a program sees. Each change then
+//! goes through [`relink`] as a list of [`Link`]s, each of which sets or removes one name.
 
 use super::file::File;
 use super::journal::Link;
-use super::path::{self, At, Last, Place, Target, WRITE};
+use super::path::{self, At, LastLink, Lookup, Target, WRITE};
 use super::tree::{Entries, Ino, Kind};
 use super::{Node, Vfs, disk, handle, permissions, proc, sharing, status, usable};
 use crate::abi::*;
 use crate::call::{Call, Outcome};
 use crate::descriptors::Object;
 
+/// Changes the names of `subject` in the cache, from where they reach the disk later.
 fn relink(call: &mut Call<'_>, subject: Ino, links: Vec<Link>) {
+    // The observers come first, because they need the old names.
     if call.kernel.fs.tree[links[0].directory].is_on_disk() {
         disk::crash_point(call.kernel, call.number, crate::Phase::After, subject);
     }
@@ -20,23 +26,34 @@ fn relink(call: &mut Call<'_>, subject: Ino, links: Vec<Link>) {
 }
 
 /// The directory in which a new name can be made.
-fn vacancy(call: &mut Call<'_>, place: &Place, is_directory: bool) -> Result<Ino, Errno> {
-    match place.node {
+fn parent_for_new_name(
+    call: &mut Call<'_>,
+    lookup: &Lookup,
+    is_directory: bool,
+) -> Result<Ino, Errno> {
+    match lookup.node {
         Some(_) => Err(Errno::EEXIST),
-        None if place.has_slash && !is_directory => Err(Errno::ENOENT),
-        None => Vfs::of(call).writable_directory(&place.directory),
+        None if lookup.has_trailing_slash && !is_directory => Err(Errno::ENOENT),
+        None => Vfs::of(call).writable_directory(&lookup.directory),
     }
 }
 
-pub(super) fn create(call: &mut Call<'_>, at: &Place, kind: Kind, mode: u32) -> Result<Ino, Errno> {
-    let parent = vacancy(call, at, matches!(kind, Kind::Directory(_)))?;
+/// Creates a node under a name that must not exist yet.
+pub(super) fn create(
+    call: &mut Call<'_>,
+    at: &Lookup,
+    kind: Kind,
+    mode: u32,
+) -> Result<Ino, Errno> {
+    let parent = parent_for_new_name(call, at, matches!(kind, Kind::Directory(_)))?;
     if matches!(kind, Kind::Socket | Kind::Fifo) {
         sharing::report_local(call.kernel, &at.directory, "sockets and FIFOs");
     }
+
     let ino = permissions::create(call, parent, &at.name, kind, mode);
     if call.kernel.fs.room(parent) == 0 {
         let error = disk::fail(call.kernel, call.number, ino, Errno::ENOSPC);
-        call.kernel.fs.tree.collect(ino);
+        call.kernel.fs.tree.free_if_unused(ino);
         return Err(error);
     }
     relink(call, ino, vec![Link::new(parent, &at.name, Some(ino))]);
@@ -44,8 +61,8 @@ pub(super) fn create(call: &mut Call<'_>, at: &Place, kind: Kind, mode: u32) -> 
 }
 
 fn make(call: &mut Call<'_>, at: At, kind: Kind, mode: u32) -> Outcome {
-    let place = at.place(call, Last::Name)?;
-    create(call, &place, kind, mode)?;
+    let lookup = at.lookup(call, LastLink::Name)?;
+    create(call, &lookup, kind, mode)?;
     Ok(0)
 }
 
@@ -76,15 +93,15 @@ pub(crate) fn symlink(call: &mut Call<'_>, target: u64, at: At) -> Outcome {
 
 /// Makes the node of a Unix socket for `bind`, and returns a number that identifies it.
 pub(crate) fn bind_socket(call: &mut Call<'_>, path: &[u8]) -> Result<u64, Errno> {
-    let place = path::place(call, path, Last::Name)?;
+    let lookup = path::lookup(call, path, LastLink::Name)?;
     let mode = 0o777 & !call.process().umask;
-    let result = create(call, &place, Kind::Socket, mode);
+    let result = create(call, &lookup, Kind::Socket, mode);
     result.map_err(|error| if error == Errno::EEXIST { Errno::EADDRINUSE } else { error })
 }
 
 /// The number of the socket's node at a path, for `connect`.
 pub(crate) fn find_socket(call: &mut Call<'_>, path: &[u8]) -> Result<u64, Errno> {
-    let node = path::place(call, path, Last::Follow)?.node.ok_or(Errno::ENOENT)?;
+    let node = path::lookup(call, path, LastLink::Follow)?.node.ok_or(Errno::ENOENT)?;
     let mut vfs = Vfs::of(call);
     match node {
         Node::Own(ino) if vfs.mode(&node)? & S_IFMT == S_IFSOCK => {
@@ -95,32 +112,43 @@ pub(crate) fn find_socket(call: &mut Call<'_>, path: &[u8]) -> Result<u64, Errno
 }
 
 pub(crate) fn link(call: &mut Call<'_>, old: At, new: At, flags: u64) -> Outcome {
-    if flags as u32 & !0x1400 != 0 {
+    if flags as u32 & !(AT_SYMLINK_FOLLOW | AT_EMPTY_PATH) as u32 != 0 {
         return Err(Errno::EINVAL.into());
     }
+
     let old = if flags & AT_SYMLINK_FOLLOW == 0 { old.no_follow() } else { old };
     let node = old.with(flags).node(call)?;
-    let place = new.place(call, Last::Name)?;
-    let parent = vacancy(call, &place, false)?;
+    let lookup = new.lookup(call, LastLink::Name)?;
+    let parent = parent_for_new_name(call, &lookup, false)?;
     let ino = Vfs::of(call).changeable(&node).map_err(|_| Errno::EXDEV)?;
-    let descriptors = &call.kernel.tasks.process(call.pid).descriptors.0;
-    let mut objects = descriptors.values().map(|it| &call.kernel.files[it.file].object);
-    let is_linkable =
-        objects.any(|it| matches!(it, Object::Node(it) if it.is_linkable && it.node == node));
+
+    // `open(2)`: a file without a name can get one only if it was made with `O_TMPFILE`.
+    let descriptors = &call.kernel.tasks.process(call.pid).descriptors.by_number;
+    let mut objects =
+        descriptors.values().map(|descriptor| &call.kernel.files[descriptor.file].object);
+    let is_linkable = objects.any(|object| {
+        let Object::Node(handle) = object else { return false };
+        handle.is_linkable && handle.node == node
+    });
     let tree = &call.kernel.fs.tree;
-    match &tree[ino] {
-        inode if inode.volume != tree[parent].volume => return Err(Errno::EXDEV.into()),
-        inode if inode.entries().is_some() => return Err(Errno::EPERM.into()),
-        inode if inode.links == 0 && !is_linkable => return Err(Errno::ENOENT.into()),
-        _ => relink(call, ino, vec![Link::new(parent, &place.name, Some(ino))]),
+    if tree[ino].volume != tree[parent].volume {
+        return Err(Errno::EXDEV.into());
     }
+    // Directories cannot have hard links.
+    if tree[ino].entries().is_some() {
+        return Err(Errno::EPERM.into());
+    }
+    if tree[ino].links == 0 && !is_linkable {
+        return Err(Errno::ENOENT.into());
+    }
+    relink(call, ino, vec![Link::new(parent, &lookup.name, Some(ino))]);
     Ok(0)
 }
 
-/// The node at a place, unless it is the top of another volume.
-fn movable(call: &Call<'_>, parent: Ino, place: &Place) -> Result<Option<Ino>, Errno> {
+/// The node that a name refers to, if any. A mount point cannot be moved or removed.
+fn movable(call: &Call<'_>, parent: Ino, lookup: &Lookup) -> Result<Option<Ino>, Errno> {
     let tree = &call.kernel.fs.tree;
-    match place.node {
+    match lookup.node {
         None => Ok(None),
         Some(Node::Own(ino)) if tree[ino].volume == tree[parent].volume => Ok(Some(ino)),
         Some(_) => Err(Errno::EBUSY),
@@ -129,6 +157,7 @@ fn movable(call: &Call<'_>, parent: Ino, place: &Place) -> Result<Option<Ino>, E
 
 /// Checks that a node can be removed by a call that expects a directory, or that expects none.
 fn check_removal(call: &mut Call<'_>, ino: Ino, is_directory: bool) -> Result<(), Errno> {
+    // A directory from an image may have entries that have not been looked up yet.
     Vfs::of(call).adopt_all(ino);
     match (call.kernel.fs.tree[ino].entries(), is_directory) {
         (Some(_), false) => Err(Errno::EISDIR),
@@ -140,37 +169,41 @@ fn check_removal(call: &mut Call<'_>, ino: Ino, is_directory: bool) -> Result<()
     }
 }
 
+/// `unlink(2)`, or `rmdir(2)` with `AT_REMOVEDIR`.
 pub(crate) fn unlink(call: &mut Call<'_>, at: At, flags: u32) -> Outcome {
     if flags & !AT_REMOVEDIR != 0 {
         return Err(Errno::EINVAL.into());
     }
-    let place = at.place(call, Last::Name)?;
+
+    let lookup = at.lookup(call, LastLink::Name)?;
     let is_directory = flags != 0;
-    match (&place.name[..], is_directory) {
+    match (&lookup.name[..], is_directory) {
         (b"" | b"." | b"..", false) => return Err(Errno::EISDIR.into()),
         (b"", true) => return Err(Errno::EBUSY.into()),
         (b".", true) => return Err(Errno::EINVAL.into()),
         (b"..", true) => return Err(Errno::ENOTEMPTY.into()),
         _ => {}
     }
-    let parent = Vfs::of(call).changeable(&place.directory)?;
-    let ino = movable(call, parent, &place)?.ok_or(Errno::ENOENT)?;
-    Vfs::of(call).writable_directory(&place.directory)?;
+
+    let parent = Vfs::of(call).changeable(&lookup.directory)?;
+    let ino = movable(call, parent, &lookup)?.ok_or(Errno::ENOENT)?;
+    Vfs::of(call).writable_directory(&lookup.directory)?;
     permissions::check_sticky(call, parent, ino)?;
     check_removal(call, ino, is_directory)?;
-    if place.has_slash && !is_directory {
+    if lookup.has_trailing_slash && !is_directory {
         return Err(Errno::ENOTDIR.into());
     }
-    relink(call, ino, vec![Link::new(parent, &place.name, None)]);
+    relink(call, ino, vec![Link::new(parent, &lookup.name, None)]);
     Ok(0)
 }
 
 pub(crate) fn rename(call: &mut Call<'_>, old: At, new: At, flags: u32) -> Outcome {
-    if flags > RENAME_EXCHANGE {
+    if !matches!(flags, 0 | RENAME_NOREPLACE | RENAME_EXCHANGE) {
         return Err(Errno::EINVAL.into());
     }
-    let old = old.place(call, Last::Name)?;
-    let new = new.place(call, Last::Name)?;
+
+    let old = old.lookup(call, LastLink::Name)?;
+    let new = new.lookup(call, LastLink::Name)?;
     let mut vfs = Vfs::of(call);
     let (from, to) = match (vfs.changeable(&old.directory), vfs.changeable(&new.directory)) {
         (Ok(from), Ok(to)) if vfs.kernel.fs.tree[from].volume == vfs.kernel.fs.tree[to].volume => {
@@ -179,31 +212,52 @@ pub(crate) fn rename(call: &mut Call<'_>, old: At, new: At, flags: u32) -> Outco
         (Err(error), Err(_)) => return Err(error.into()),
         _ => return Err(Errno::EXDEV.into()),
     };
-    if [&old, &new].iter().any(|place| matches!(&place.name[..], b"" | b"." | b"..")) {
+    if old.is_root_or_dots() || new.is_root_or_dots() {
         return Err(Errno::EBUSY.into());
     }
+
     let ino = movable(call, from, &old)?.ok_or(Errno::ENOENT)?;
     let other = movable(call, to, &new)?;
     let tree = &call.kernel.fs.tree;
     let is_directory = tree[ino].entries().is_some();
     let contains = |outer: Ino, inner: Ino| tree.ancestry(inner).any(|above| above == outer);
-    match other {
-        Some(_) if flags == RENAME_NOREPLACE => Err(Errno::EEXIST),
-        None if flags == RENAME_EXCHANGE => Err(Errno::ENOENT),
-        _ if !is_directory && (old.has_slash || new.has_slash) => Err(Errno::ENOTDIR),
-        _ if contains(ino, to) => Err(Errno::EINVAL),
-        Some(other) if contains(other, from) => {
-            Err(if flags == RENAME_EXCHANGE { Errno::EINVAL } else { Errno::ENOTEMPTY })
+    let is_exchange = flags == RENAME_EXCHANGE;
+    if flags == RENAME_NOREPLACE && other.is_some() {
+        return Err(Errno::EEXIST.into());
+    }
+    if is_exchange && other.is_none() {
+        return Err(Errno::ENOENT.into());
+    }
+    if !is_directory && (old.has_trailing_slash || new.has_trailing_slash) {
+        return Err(Errno::ENOTDIR.into());
+    }
+
+    // A directory cannot become its own descendant.
+    if contains(ino, to) {
+        return Err(Errno::EINVAL.into());
+    }
+    if let Some(other) = other {
+        if contains(other, from) {
+            return Err(if is_exchange { Errno::EINVAL } else { Errno::ENOTEMPTY }.into());
         }
-        Some(other) if other == ino => return Ok(0),
-        Some(other) if flags != RENAME_EXCHANGE => check_removal(call, other, is_directory),
-        _ => Ok(()),
-    }?;
+
+        // `rename(2)` does nothing if both names are links to the same file.
+        if other == ino {
+            return Ok(0);
+        }
+        if !is_exchange {
+            check_removal(call, other, is_directory)?;
+        }
+    }
+
     Vfs::of(call).writable_directory(&old.directory)?;
     Vfs::of(call).writable_directory(&new.directory)?;
     permissions::check_sticky(call, from, ino)?;
-    other.map_or(Ok(()), |other| permissions::check_sticky(call, to, other))?;
-    let left = other.filter(|_| flags == RENAME_EXCHANGE);
+    if let Some(other) = other {
+        permissions::check_sticky(call, to, other)?;
+    }
+
+    let left = if is_exchange { other } else { None };
     relink(call, ino, vec![Link::new(from, &old.name, left), Link::new(to, &new.name, Some(ino))]);
     Ok(0)
 }
@@ -212,6 +266,8 @@ pub(crate) fn readlink(call: &mut Call<'_>, at: At, address: u64, size: u64) -> 
     if size as i32 <= 0 {
         return Err(Errno::EINVAL.into());
     }
+
+    // `readlinkat(2)` takes an empty path for the descriptor itself, but only if that is a link.
     let node = at.no_follow().node(call).or_else(|error| {
         let link = at.no_follow().or_empty().node(call)?;
         Vfs::of(call).target(&link).map(|_| link).ok_or(error)
@@ -220,6 +276,7 @@ pub(crate) fn readlink(call: &mut Call<'_>, at: At, address: u64, size: u64) -> 
         Target::Path(path) => path,
         Target::Open(id) => path::path_of(call.kernel, id).into(),
     };
+
     text.truncate(size as u32 as usize);
     call.write(address, &text)?;
     Ok(text.len() as u64)
@@ -229,12 +286,14 @@ pub(crate) fn readlink(call: &mut Call<'_>, at: At, address: u64, size: u64) -> 
 #[derive(Clone, Debug)]
 pub(super) struct Entry {
     name: Vec<u8>,
+    /// The inode number.
     number: u64,
     mode: u32,
 }
 
 impl Vfs<'_> {
-    /// The machine's own directories have the order of a hash, as on ext4. The seed is its key.
+    /// The entries of a directory. As on ext4, the machine's own are in hash order. The hash
+    /// depends on the seed, which exposes programs that rely on an order.
     fn list(&mut self, directory: &Node) -> Vec<Entry> {
         let bytes = |names: Vec<String>| names.into_iter().map(String::into_bytes).collect();
         let names: Vec<Vec<u8>> = match directory {
@@ -256,6 +315,7 @@ impl Vfs<'_> {
             },
             Node::Unnamed(_) => Vec::new(),
         };
+
         let entry = |name: Vec<u8>| {
             let node = self.child(directory, &name)?;
             Some(Entry { name, number: status::number(&node), mode: self.mode(&node).ok()? })
@@ -264,8 +324,12 @@ impl Vfs<'_> {
     }
 }
 
+/// The size of `struct linux_dirent64` without the name.
+const DIRENT_HEADER_SIZE: usize = 19;
+
 pub(crate) fn getdents(call: &mut Call<'_>, descriptor: u64, address: u64, size: u32) -> Outcome {
     let id = usable(call, descriptor)?;
+    // Work on a copy of the handle, so that an error leaves its position unchanged.
     let mut state = handle(call.kernel, id).ok_or(Errno::ENOTDIR)?.clone();
     if Vfs::of(call).mode(&state.node)? & S_IFMT != S_IFDIR {
         return Err(Errno::ENOTDIR.into());
@@ -273,22 +337,30 @@ pub(crate) fn getdents(call: &mut Call<'_>, descriptor: u64, address: u64, size:
     if matches!(state.node, Node::Own(ino) if call.kernel.fs.tree[ino].links == 0) {
         return Err(Errno::ENOENT.into());
     }
+
+    // The listing is captured once, so that changes during a scan do not shift the positions.
     if state.position == 0 || state.listing.is_empty() {
         state.listing = Vfs::of(call).list(&state.node).into();
     }
+
     let mut bytes = Vec::new();
     for Entry { name, number, mode } in state.listing.iter().skip(state.position as usize) {
-        let length = (20 + name.len()).next_multiple_of(8);
+        let length = (DIRENT_HEADER_SIZE + name.len() + 1).next_multiple_of(8);
         if bytes.len() + length > size as usize {
             if bytes.is_empty() {
                 return Err(Errno::EINVAL.into());
             }
             break;
         }
+
         state.position += 1;
         let record = Record::default().u64(*number).u64(state.position).u16(length as u16);
-        bytes.append(&mut record.bytes(&[(mode >> 12) as u8]).bytes(name).padded(length).0);
+
+        // The `DT_` constants are the type bits of the mode.
+        let file_type = (mode >> 12) as u8;
+        bytes.extend(record.bytes(&[file_type]).bytes(name).padded(length).into_bytes());
     }
+
     call.write(address, &bytes)?;
     call.kernel.files[id].object = Object::Node(state);
     Ok(bytes.len() as u64)

@@ -2,6 +2,8 @@
 //!
 //! A name becomes one of the machine's own when it is first looked up. The bytes of a file stay on
 //! the host until it is opened for writing. So a large image costs only what programs use.
+//!
+//! Taking over a name is called *adopting* it. As in overlayfs, copying the bytes is a *copy-up*.
 
 use std::collections::BTreeMap;
 use std::sync::Arc;
@@ -14,7 +16,7 @@ use crate::abi::*;
 use crate::config::Owner;
 use crate::platform::HostFile;
 
-/// What an unprivileged user cannot store in the host's own file system.
+/// The owner and mode of a file in an image, which an unprivileged user cannot store on the host.
 #[derive(Clone, Copy, Debug)]
 pub struct Attributes {
     /// The owner of a file. Those below a directory inherit it.
@@ -56,7 +58,9 @@ impl Vfs<'_> {
             }
             HostFile::Link(target) => Kind::Link(target.as_bytes().into()),
         };
-        let mode = source.attributes.get(&*source.path).map_or(mode, |it| it.permissions);
+
+        let mode =
+            source.attributes.get(&*source.path).map_or(mode, |attributes| attributes.permissions);
         let modified = host::modified(self.platform, &source.path);
         let ino = self.tree().create(parent, name, kind, mode, modified);
         self.tree()[ino].owner = source.owner;
@@ -66,14 +70,16 @@ impl Vfs<'_> {
     /// Takes a name from the source of a directory, as if it had always been on the disk.
     pub(super) fn adopt(&mut self, directory: Ino, name: &[u8]) -> Option<Ino> {
         let entries = self.kernel.fs.tree[directory].entries()?;
+        // A name is adopted only once. Otherwise a deleted file would come back.
         if entries.adopted.contains(name) || entries.cache.contains_key(name) {
             return None;
         }
+
         let source = entries.source.as_ref()?.child(name)?;
         let ino = self.import(directory, name, &source)?;
         let inode = &mut self.tree()[ino];
         inode.links = 1;
-        inode.holds = 1;
+        inode.durable_links = 1;
         let name = Arc::clone(&inode.name);
         let entries = self.tree().entries(directory);
         entries.cache.insert(Arc::clone(&name), ino);
@@ -93,7 +99,10 @@ impl Vfs<'_> {
 
     /// The file of the host's system that a debugger's shell finds in place of a missing one.
     pub(super) fn host_tool(&self, directory: Ino, name: &[u8]) -> Option<Node> {
-        let fs = Some(&self.kernel.fs).filter(|fs| fs.has_host_tools)?;
+        let fs = &self.kernel.fs;
+        if !fs.has_host_tools {
+            return None;
+        }
         let path = host::join(fs.tree.display(directory).trim_end_matches('/'), name)?;
         SYSTEM.iter().any(|system| path.starts_with(system)).then_some(Node::Host(path))
     }

@@ -1,4 +1,8 @@
 //! The resolution of paths, as `path_resolution(7)` describes it, and working directories.
+//!
+//! The syscall table describes a path argument as an [`At`]. Handlers resolve that to a [`Node`] if
+//! the file must exist, or to a [`Lookup`] if they create or remove its name. A walk crosses freely
+//! between the machine's own inodes, the host's files and `/proc`.
 
 use super::proc::{Entry, missing};
 use super::tree::{Ino, Kind, ROOT};
@@ -10,18 +14,22 @@ use crate::kernel::Kernel;
 use crate::platform::{HostFile, Platform};
 use crate::poll::Notifier;
 
+/// The most symbolic links that Linux follows in one resolution.
 const LINKS_MAX: u32 = 40;
 
 /// The restrictions that keep a path below its start.
 const SCOPED: u32 = RESOLVE_BENEATH | RESOLVE_IN_ROOT;
 
+// The permission bits of one class of users, which are also the modes of `access(2)`.
 pub(super) const READ: u32 = 4;
 pub(super) const WRITE: u32 = 2;
 pub(super) const EXECUTE: u32 = 1;
 
 /// A working directory. It does not keep a removed directory alive.
 #[derive(Clone, Debug)]
-pub(crate) struct Directory(Node);
+pub(crate) struct Directory {
+    node: Node,
+}
 
 /// The arguments with which a call names a file.
 #[derive(Clone, Copy, Debug)]
@@ -37,10 +45,12 @@ pub(crate) struct At {
 }
 
 impl At {
+    /// A path relative to a directory descriptor, as `openat` takes it.
     pub(crate) const fn new(descriptor: u64, path: u64) -> Self {
         Self { descriptor, path: Some(path), flags: 0, restrictions: 0, needs_access: false }
     }
 
+    /// A path relative to the working directory.
     pub(crate) const fn path(path: u64) -> Self {
         Self::new(AT_FDCWD as u64, path)
     }
@@ -81,6 +91,7 @@ impl At {
 
     /// Sets the `RESOLVE_` flags of `openat2`.
     pub(super) fn restricted(self, flags: u64) -> Result<Self, Errno> {
+        // `RESOLVE_CACHED` is the highest flag, and the two scopes exclude each other.
         let is_valid = flags < (2 * RESOLVE_CACHED).into() && flags as u32 & SCOPED != SCOPED;
         if is_valid { Ok(Self { restrictions: flags as u32, ..self }) } else { Err(Errno::EINVAL) }
     }
@@ -95,9 +106,10 @@ impl At {
         self.with(AT_EMPTY_PATH)
     }
 
+    /// The node of the descriptor, at which a relative path starts.
     fn start(self, call: &mut Call<'_>) -> Result<Node, Errno> {
         if self.descriptor as i32 == AT_FDCWD && self.path.is_some() {
-            return Ok(call.process().directory.0.clone());
+            return Ok(call.process().directory.node.clone());
         }
         let id = if self.needs_access {
             usable(call, self.descriptor)
@@ -107,27 +119,28 @@ impl At {
         Ok(node_of(call.kernel, id))
     }
 
+    /// Reads the path from the caller's memory. Returns `None` if the descriptor itself is meant.
     fn read(self, call: &mut Call<'_>) -> Result<Option<Vec<u8>>, Errno> {
         let may_be_empty = self.flags & AT_EMPTY_PATH != 0;
-        let address = self.path.filter(|address| *address != 0 || !may_be_empty);
-        let path = address.map(|address| call.read_path(address)).transpose()?;
-        Ok(path.filter(|path| !path.is_empty() || !may_be_empty))
+        let Some(address) = self.path else { return Ok(None) };
+        if address == 0 && may_be_empty {
+            return Ok(None);
+        }
+        let path = call.read_path(address)?;
+        if path.is_empty() && may_be_empty { Ok(None) } else { Ok(Some(path)) }
     }
 
-    fn resolve(self, call: &mut Call<'_>, path: &[u8], last: Last) -> Result<Place, Errno> {
+    fn resolve(self, call: &mut Call<'_>, path: &[u8], last: LastLink) -> Result<Lookup, Errno> {
         let is_relative = path.first().is_some_and(|first| *first != b'/');
         let root =
             if self.restrictions & SCOPED == 0 { Node::Own(ROOT) } else { self.start(call)? };
         let start = if is_relative { self.start(call)? } else { root.clone() };
-        Vfs::of(call).walk(
-            start,
-            path,
-            last,
-            &mut Walk { root, restrictions: self.restrictions, links: 0 },
-        )
+        let mut walk = Walk { root, restrictions: self.restrictions, links: 0 };
+        Vfs::of(call).walk(start, path, last, &mut walk)
     }
 
-    pub(super) fn place(self, call: &mut Call<'_>, last: Last) -> Result<Place, Errno> {
+    /// Resolves a path whose last component need not exist.
+    pub(super) fn lookup(self, call: &mut Call<'_>, last: LastLink) -> Result<Lookup, Errno> {
         let path = self.read(call)?.unwrap_or_default();
         self.resolve(call, &path, last)
     }
@@ -140,34 +153,44 @@ impl At {
     /// The node, which must exist.
     pub(super) fn node(self, call: &mut Call<'_>) -> Result<Node, Errno> {
         let Some(path) = self.read(call)? else { return self.start(call) };
-        let last = if self.flags & AT_SYMLINK_NOFOLLOW == 0 { Last::Follow } else { Last::Keep };
+        let last =
+            if self.flags & AT_SYMLINK_NOFOLLOW == 0 { LastLink::Follow } else { LastLink::Keep };
         self.resolve(call, &path, last)?.node.ok_or(Errno::ENOENT)
     }
 }
 
 /// Resolves a path from the caller's working directory.
-pub(super) fn place(call: &mut Call<'_>, path: &[u8], last: Last) -> Result<Place, Errno> {
+pub(super) fn lookup(call: &mut Call<'_>, path: &[u8], last: LastLink) -> Result<Lookup, Errno> {
     At::path(0).resolve(call, path, last)
 }
 
 /// What happens to a symbolic link at the end of a path.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(super) enum Last {
+pub(super) enum LastLink {
     Follow,
     /// It is followed only if a slash comes after it.
     Keep,
-    /// The call is about the name, and checks a slash after it by itself.
+    /// It is never followed. The call is about the name, and checks a trailing slash itself.
     Name,
 }
 
-/// Where a path ends.
+/// The result of resolving a path: its last component, and the directory that contains it.
 #[derive(Debug)]
-pub(super) struct Place {
+pub(super) struct Lookup {
     pub(super) directory: Node,
     /// It may be `.` or `..`, and is empty for the root.
     pub(super) name: Vec<u8>,
+    /// `None` if the name does not exist.
     pub(super) node: Option<Node>,
-    pub(super) has_slash: bool,
+    /// Whether the path has a trailing slash, which only a directory may have.
+    pub(super) has_trailing_slash: bool,
+}
+
+impl Lookup {
+    /// Whether the name is not a real directory entry, which could be replaced or moved.
+    pub(super) fn is_root_or_dots(&self) -> bool {
+        matches!(&self.name[..], b"" | b"." | b"..")
+    }
 }
 
 /// Where a symbolic link leads.
@@ -182,7 +205,9 @@ pub(super) enum Target {
 #[derive(Debug)]
 struct Walk {
     root: Node,
+    /// The `RESOLVE_` flags of `openat2(2)`.
     restrictions: u32,
+    /// The number of symbolic links followed so far.
     links: u32,
 }
 
@@ -194,7 +219,8 @@ impl Walk {
 
     /// The directory that a leading slash leads to, and `..` never leaves.
     fn top(&self) -> Result<Node, Errno> {
-        self.forbid(RESOLVE_BENEATH, Errno::EXDEV).map(|()| self.root.clone())
+        self.forbid(RESOLVE_BENEATH, Errno::EXDEV)?;
+        Ok(self.root.clone())
     }
 
     /// Accounts for a symbolic link in a directory. Those of a process in `/proc` are *magic*.
@@ -217,70 +243,98 @@ impl Vfs<'_> {
         if is_allowed { Ok(()) } else { Err(Errno::EXDEV) }
     }
 
-    pub(super) fn resolve(&mut self, start: Node, path: &[u8], last: Last) -> Result<Place, Errno> {
+    pub(super) fn resolve(
+        &mut self,
+        start: Node,
+        path: &[u8],
+        last: LastLink,
+    ) -> Result<Lookup, Errno> {
         self.walk(start, path, last, &mut Walk { root: Node::Own(ROOT), restrictions: 0, links: 0 })
     }
 
+    /// Resolves a path component by component, and recurses for each symbolic link.
     fn walk(
         &mut self,
         start: Node,
         path: &[u8],
-        last: Last,
+        last: LastLink,
         walk: &mut Walk,
-    ) -> Result<Place, Errno> {
+    ) -> Result<Lookup, Errno> {
         let start = if *path.first().ok_or(Errno::ENOENT)? == b'/' {
             self.check_step(walk, &start, &walk.root)?;
             walk.top()?
         } else {
             start
         };
-        let has_slash = path.ends_with(b"/");
-        let follows_last = last == Last::Follow || (last == Last::Keep && has_slash);
-        let mut place =
-            Place { directory: start.clone(), name: Vec::new(), node: Some(start), has_slash };
+        let has_trailing_slash = path.ends_with(b"/");
+        let follows_last =
+            last == LastLink::Follow || (last == LastLink::Keep && has_trailing_slash);
+        let mut lookup = Lookup {
+            directory: start.clone(),
+            name: Vec::new(),
+            node: Some(start),
+            has_trailing_slash,
+        };
+
         let mut names = path.split(|byte| *byte == b'/').filter(|name| !name.is_empty()).peekable();
         while let Some(name) = names.next() {
-            let directory = place.node.ok_or(Errno::ENOENT)?;
+            let directory = lookup.node.ok_or(Errno::ENOENT)?;
             self.check_directory(&directory)?;
             if name.len() > NAME_MAX {
                 return Err(Errno::ENAMETOOLONG);
             }
+
             let is_at_top = name == b".." && directory == walk.root;
             let node = if is_at_top { Some(walk.top()?) } else { self.child(&directory, name) };
-            node.iter().try_for_each(|node| self.check_step(walk, &directory, node))?;
-            if let (None, Node::Proc(directory)) = (&node, &directory) {
+            if let Some(node) = &node {
+                self.check_step(walk, &directory, node)?;
+            } else if let Node::Proc(directory) = &directory {
                 missing::report(self.kernel, directory, name, names.clone());
             }
-            let follows = follows_last || names.peek().is_some();
-            let target = node.as_ref().filter(|_| follows).and_then(|node| self.target(node));
-            let name = if names.peek().is_none() { name.to_vec() } else { Vec::new() };
-            place = Place { directory, name, node, has_slash: false };
+
+            let is_last = names.peek().is_none();
+            let target = match &node {
+                Some(node) if follows_last || !is_last => self.target(node),
+                Some(_) | None => None,
+            };
+
+            // Only the last name is returned, so the others need no copy.
+            let name = if is_last { name.to_vec() } else { Vec::new() };
+            lookup = Lookup { directory, name, node, has_trailing_slash: false };
             if target.is_some() {
-                walk.follow(&place.directory)?;
+                walk.follow(&lookup.directory)?;
             }
+
             match target {
                 Some(Target::Path(path)) => {
-                    place = self.walk(place.directory, &path, Last::Follow, walk)?;
+                    lookup = self.walk(lookup.directory, &path, LastLink::Follow, walk)?;
                 }
-                Some(Target::Open(id)) => place.node = Some(node_of(self.kernel, id)),
+                Some(Target::Open(id)) => lookup.node = Some(node_of(self.kernel, id)),
                 None => {}
             }
         }
-        place.has_slash |= has_slash;
-        match &place.node {
-            Some(node) if has_slash && last != Last::Name && !self.is_directory(node) => {
-                Err(Errno::ENOTDIR)
-            }
-            Some(_) | None => Ok(place),
+
+        lookup.has_trailing_slash |= has_trailing_slash;
+        if has_trailing_slash
+            && last != LastLink::Name
+            && let Some(node) = &lookup.node
+            && !self.is_directory(node)
+        {
+            return Err(Errno::ENOTDIR);
         }
+        Ok(lookup)
     }
 
+    /// Looks up one name, without checking permissions or following a symbolic link.
     pub(super) fn child(&mut self, directory: &Node, name: &[u8]) -> Option<Node> {
         let node = match (directory, name) {
             (_, b".") => directory.clone(),
             (Node::Own(ino), b"..") => Node::Own(self.tree().get(*ino)?.parent),
             (Node::Host(path) | Node::Proc(path), b"..") => {
-                let mut names = path.rsplit_once('/')?.0.split('/').skip(1);
+                // The parent may be one of the machine's own directories, so walk down from the
+                // root.
+                let (parent, _) = path.rsplit_once('/')?;
+                let mut names = parent.split('/').skip(1);
                 names.try_fold(Node::Own(ROOT), |up, name| self.child(&up, name.as_bytes()))?
             }
             (Node::Own(ino), _) => {
@@ -300,9 +354,12 @@ impl Vfs<'_> {
             (Node::Proc(path), _) => Node::Proc(host::join(path, name)?),
             (Node::Unnamed(_), _) => return None,
         };
+
+        // Host and `/proc` nodes are mere paths, whose existence is still to be checked.
         self.mode(&node).is_ok().then_some(node)
     }
 
+    /// Where a node leads, if it is a symbolic link.
     pub(super) fn target(&mut self, node: &Node) -> Option<Target> {
         match node {
             Node::Own(ino) => {
@@ -357,13 +414,14 @@ impl Vfs<'_> {
 
     /// Checks that the user may look up names in a node.
     fn check_directory(&mut self, node: &Node) -> Result<(), Errno> {
-        match self.mode(node)? {
-            mode if mode & S_IFMT != S_IFDIR => Err(Errno::ENOTDIR),
-            mode => self.check_mode(node, mode, EXECUTE),
+        let mode = self.mode(node)?;
+        if mode & S_IFMT != S_IFDIR {
+            return Err(Errno::ENOTDIR);
         }
+        self.check_mode(node, mode, EXECUTE)
     }
 
-    /// The number of a node that programs may change.
+    /// The inode number of a node that programs may change.
     pub(super) fn changeable(&mut self, node: &Node) -> Result<Ino, Errno> {
         let Node::Own(ino) = node else { return Err(Errno::EROFS) };
         let inode = self.tree().get(*ino).ok_or(Errno::ENOENT)?;
@@ -373,6 +431,7 @@ impl Vfs<'_> {
     /// Checks a sum of [`READ`], [`WRITE`] and [`EXECUTE`].
     pub(super) fn check_access(&mut self, node: &Node, wanted: u32) -> Result<(), Errno> {
         let mode = self.mode(node)?;
+        // Devices, FIFOs and sockets stay writable on a read-only file system.
         let is_stored = !matches!(node, Node::Proc(_));
         if wanted & WRITE != 0 && is_stored && matches!(mode & S_IFMT, S_IFREG | S_IFDIR | S_IFLNK)
         {
@@ -381,7 +440,7 @@ impl Vfs<'_> {
         self.check_mode(node, mode, wanted)
     }
 
-    /// The number of a directory in which the user may add and remove names.
+    /// The inode number of a directory in which the user may add and remove names.
     pub(super) fn writable_directory(&mut self, node: &Node) -> Result<Ino, Errno> {
         self.check_access(node, WRITE)?;
         let ino = self.changeable(node)?;
@@ -398,8 +457,8 @@ pub(super) fn path(kernel: &Kernel, node: &Node) -> Vec<u8> {
         }
         Node::Host(path) | Node::Proc(path) => path.as_bytes().to_vec(),
         Node::Unnamed(id) => match kernel.files[*id].object {
-            Object::Socket(_) => format!("socket:[{}]", id.0).into(),
-            Object::Pipe(_) | Object::Console(_) => format!("pipe:[{}]", id.0).into(),
+            Object::Socket(_) => format!("socket:[{}]", id.inode_number()).into(),
+            Object::Pipe(_) | Object::Console(_) => format!("pipe:[{}]", id.inode_number()).into(),
             Object::Terminal(end) => end.device().path().into(),
             Object::Notifier(Notifier::Epoll(_)) => "anon_inode:[eventpoll]".into(),
             Object::Notifier(Notifier::Counter(_)) => "anon_inode:[eventfd]".into(),
@@ -419,7 +478,7 @@ pub(crate) fn path_of(kernel: &Kernel, id: FileId) -> String {
 
 impl Directory {
     pub(super) fn path(&self, kernel: &Kernel) -> Vec<u8> {
-        path(kernel, &self.0)
+        path(kernel, &self.node)
     }
 }
 
@@ -430,15 +489,15 @@ pub(crate) fn directory(
     path: &[u8],
 ) -> Result<Directory, Errno> {
     let mut vfs = Vfs::new(kernel, platform);
-    let node = vfs.resolve(Node::Own(ROOT), path, Last::Follow)?.node.ok_or(Errno::ENOENT)?;
+    let node = vfs.resolve(Node::Own(ROOT), path, LastLink::Follow)?.node.ok_or(Errno::ENOENT)?;
     vfs.check_directory(&node)?;
-    Ok(Directory(node))
+    Ok(Directory { node })
 }
 
 pub(crate) fn chdir(call: &mut Call<'_>, at: At) -> Outcome {
     let node = at.node(call)?;
     Vfs::of(call).check_directory(&node)?;
-    call.process().directory = Directory(node);
+    call.process().directory = Directory { node };
     Ok(0)
 }
 
@@ -450,11 +509,13 @@ pub(crate) fn chroot(call: &mut Call<'_>, at: At) -> Outcome {
 
 pub(crate) fn getcwd(call: &mut Call<'_>, address: u64, size: u64) -> Outcome {
     let directory = call.process().directory.clone();
-    if let Node::Own(ino) = directory.0
+    // `getcwd(3)` fails if the working directory has been removed.
+    if let Node::Own(ino) = directory.node
         && call.kernel.fs.tree.get(ino).is_none_or(|inode| inode.links == 0)
     {
         return Err(Errno::ENOENT.into());
     }
+
     let mut path = directory.path(call.kernel);
     path.push(0);
     if path.len() as u64 > size {

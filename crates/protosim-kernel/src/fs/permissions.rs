@@ -1,4 +1,5 @@
-//! Owners and modes: who may use a file, and who may change that.
+//! File permissions: the checks of `path_resolution(7)`, and `access(2)`, `chmod(2)` and
+//! `chown(2)`.
 
 use super::path::{At, EXECUTE, READ, WRITE};
 use super::tree::{Ino, Kind};
@@ -13,8 +14,10 @@ use crate::process::credentials::Credentials;
 /// Without the permission to execute, the set-group-ID bit has another meaning.
 const GRANTS_GROUP: u32 = S_ISGID | S_IXGRP;
 
+/// Whether a process has all the `wanted` permissions on a file.
 fn allows(credentials: &Credentials, owner: Owner, mode: u32, wanted: u32) -> bool {
     let is_directory = mode & S_IFMT == S_IFDIR;
+    // Only the first class that matches counts, even if a later one would grant more.
     let mut granted = if credentials.owner().user == owner.user {
         mode >> 6
     } else if credentials.is_member(owner.group) {
@@ -23,6 +26,7 @@ fn allows(credentials: &Credentials, owner: Owner, mode: u32, wanted: u32) -> bo
         mode
     };
     if credentials.has(CAP_DAC_OVERRIDE) {
+        // Even root can execute a file only if it has an execute bit.
         granted |= READ | WRITE | if is_directory || mode & S_IXUGO != 0 { EXECUTE } else { 0 };
     } else if credentials.has(CAP_DAC_READ_SEARCH) {
         granted |= READ | if is_directory { EXECUTE } else { 0 };
@@ -34,7 +38,7 @@ impl Vfs<'_> {
     /// Checks the mode of a node. Only the machine's own nodes differ from one user to another.
     pub(super) fn check_mode(&self, node: &Node, mode: u32, wanted: u32) -> Result<(), Errno> {
         let is_allowed = if let Node::Own(ino) = node {
-            let caller = self.caller.and_then(|(pid, _)| self.kernel.tasks.credentials(pid));
+            let caller = self.caller.and_then(|caller| self.kernel.tasks.credentials(caller.pid));
             caller
                 .is_none_or(|caller| allows(caller, self.kernel.fs.tree[*ino].owner, mode, wanted))
         } else {
@@ -54,10 +58,15 @@ pub(super) fn create(
 ) -> Ino {
     let mut owner = call.credentials().owner();
     let tree = &mut call.kernel.fs.tree;
+
+    // `inode(7)`: a set-group-ID directory passes on its group, and to subdirectories the bit too.
     if tree[parent].permissions & S_ISGID != 0 {
         owner.group = tree[parent].owner.group;
-        mode |= if matches!(kind, Kind::Directory(_)) { S_ISGID } else { 0 };
+        if matches!(kind, Kind::Directory(_)) {
+            mode |= S_ISGID;
+        }
     }
+
     let ino = tree.create(parent, name, kind, mode, call.kernel.clocks.realtime);
     tree[ino].owner = owner;
     ino
@@ -91,10 +100,14 @@ pub(crate) fn access(call: &mut Call<'_>, at: At, wanted: u32) -> Outcome {
     if wanted > READ | WRITE | EXECUTE {
         return Err(Errno::EINVAL.into());
     }
+
+    // `access(2)` uses the real IDs, for the directories on the path too. So swap them in
+    // meanwhile.
     let effective = call.credentials().clone();
     if !at.has(AT_EACCESS) {
         call.process().credentials = effective.real();
     }
+
     let result = at.node(call).and_then(|node| Vfs::of(call).check_access(&node, wanted));
     call.process().credentials = effective;
     result?;
@@ -114,13 +127,18 @@ pub(crate) fn chmod(call: &mut Call<'_>, at: At, mut mode: u32) -> Outcome {
     if inode.mode() & S_IFMT == S_IFLNK {
         return Err(Errno::EOPNOTSUPP.into());
     }
+
     check_owner(call, ino)?;
-    if (inode.permissions ^ mode) & S_IXUGO != 0 {
-        inode.file().map_or(Ok(()), |file| file.check_seals(F_SEAL_EXEC))?;
+    let changes_execute_bits = (inode.permissions ^ mode) & S_IXUGO != 0;
+    if changes_execute_bits && let Some(file) = inode.file() {
+        file.check_seals(F_SEAL_EXEC)?;
     }
+
+    // `chmod(2)` silently drops this bit if the caller is not in the file's group.
     if !caller.is_member(inode.owner.group) && !caller.has(CAP_FSETID) {
         mode &= !S_ISGID;
     }
+
     call.kernel.fs.tree[ino].permissions = mode & 0o7777;
     Vfs::of(call).attributes_changed(ino);
     Ok(0)
@@ -130,16 +148,22 @@ pub(crate) fn chown(call: &mut Call<'_>, at: At, user: u32, group: u32) -> Outco
     let ino = subject(call, at)?;
     let caller = call.credentials();
     let old = ino.map_or_else(|| caller.owner(), |ino| call.kernel.fs.tree[ino].owner);
-    let or = |id, kept| if id == UNCHANGED_ID { kept } else { id };
-    let new = Owner { user: or(user, old.user), group: or(group, old.group) };
-    let stays_own = [old.user, new.user] == [caller.owner().user; 2]
+    let or_current = |id, kept| if id == UNCHANGED_ID { kept } else { id };
+    let new = Owner { user: or_current(user, old.user), group: or_current(group, old.group) };
+
+    // Without `CAP_CHOWN`, only the owner may change a file's group, and only to one of its own.
+    let stays_own = old.user == caller.owner().user
+        && new.user == old.user
         && (new.group == old.group || caller.is_member(new.group));
     if !stays_own && !caller.has(CAP_CHOWN) && [user, group] != [UNCHANGED_ID; 2] {
         return Err(Errno::EPERM.into());
     }
+
     let Some(ino) = ino else { return Ok(0) };
     let inode = &mut call.kernel.fs.tree[ino];
     inode.owner = new;
+
+    // `chown(2)` clears the bits with which an executable would run as its new owner.
     if inode.entries().is_none() {
         let grants_group = inode.permissions & GRANTS_GROUP == GRANTS_GROUP;
         inode.permissions &= !(S_ISUID | if grants_group { S_ISGID } else { 0 });

@@ -1,15 +1,19 @@
-//! What is on the disk after a power loss.
+//! Crash consistency: decides what is on the disk after a power loss.
 //!
-//! Unsynced changes of a file are a sequence. Each sector, and the size, were last written at some
-//! point of it: their *cut*. Unsynced changes of names are one sequence with one cut, like a
-//! journal. The strict setting adds a torn sector, and names in any order.
+//! The unsynced changes of a file form a sequence. Each sector, and the file's size, was last
+//! written at some point of that sequence, its *cut*: a cut of `n` means that the first `n` changes
+//! have landed. Unsynced changes of names form one sequence with one cut, like a journal.
+//!
+//! By default, only outcomes that ext4, xfs or btrfs can produce are drawn. The *strict* setting
+//! adds what POSIX also allows: a torn sector, and names that land in any order. [`lose_power`] is
+//! the entry point.
 
 use std::ops::Range;
 
 use xxhash_rust::xxh3::xxh3_64;
 
 use super::Vfs;
-use super::file::{Edit, File, SIZE_MAX};
+use super::file::{Change, Edit, File, SIZE_MAX};
 use super::image::{Image, SECTOR, pieces, within};
 use super::journal::Operation;
 use super::tree::{Ino, Kind, ROOT, Tree};
@@ -22,6 +26,7 @@ use crate::random::Seed;
 /// Ends each phrase about a loss that only the strict setting allows.
 pub const STRICT_ONLY: &str = " (only with the strict setting)";
 
+/// The most losses that a report lists.
 const PHRASES_MAX: usize = 12;
 
 /// Which unsynced changes survive a power loss. Real file systems can show each of these.
@@ -41,25 +46,37 @@ pub enum Persistence {
     Everything,
 }
 
+/// The kinds of unsynced changes that survive.
+#[derive(Clone, Copy, Debug)]
+struct Survivors {
+    names: bool,
+    sizes: bool,
+    bytes: bool,
+}
+
 impl Persistence {
-    /// Whether names, sizes and bytes survive, unless that is drawn.
-    const fn parts(self) -> Option<[bool; 3]> {
+    /// `None` if the seed decides.
+    const fn survivors(self) -> Option<Survivors> {
         match self {
             Self::Random => None,
-            Self::Nothing => Some([false, false, false]),
-            Self::Names => Some([true, false, false]),
-            Self::Sizes => Some([true, true, false]),
-            Self::Contents => Some([false, true, true]),
-            Self::Everything => Some([true, true, true]),
+            Self::Nothing => Some(Survivors { names: false, sizes: false, bytes: false }),
+            Self::Names => Some(Survivors { names: true, sizes: false, bytes: false }),
+            Self::Sizes => Some(Survivors { names: true, sizes: true, bytes: false }),
+            Self::Contents => Some(Survivors { names: false, sizes: true, bytes: true }),
+            Self::Everything => Some(Survivors { names: true, sizes: true, bytes: true }),
         }
     }
 }
 
-/// A number from 0 to `count`. Each of the two ends has a third of the chances.
+/// Draws how many of `count` changes have landed: none, all, or a uniform number, with equal
+/// chances.
 fn cut(seed: Seed, count: usize, purpose: &str, subject: &[u64]) -> usize {
     let draw = seed.draw(purpose, subject);
-    let choices = count as u64 + 1;
-    [0, count, (draw / 3 % choices) as usize][(draw % 3) as usize]
+    match draw % 3 {
+        0 => 0,
+        1 => count,
+        _ => (draw / 3 % (count as u64 + 1)) as usize,
+    }
 }
 
 /// A sector that the power loss has interrupted.
@@ -67,19 +84,40 @@ fn cut(seed: Seed, count: usize, purpose: &str, subject: &[u64]) -> usize {
 struct Tear {
     /// The index of the change of which one side has arrived.
     change: usize,
+    /// The file offset of the tear, which is within a sector.
     offset: u64,
+    /// Whether the new bytes are those before the tear, and not those after it.
     has_start: bool,
 }
 
-/// The draws for one file.
+impl Tear {
+    fn draw(seed: Seed, changes: &[Change]) -> Option<Self> {
+        let change = cut(seed, changes.len() - 1, "torn change", &[]);
+        let edit = &changes[change].edit;
+        if !matches!(edit, Edit::Write(..)) || seed.below(2, "tear", &[]) != 0 {
+            return None;
+        }
+
+        let Range { start, end } = edit.range();
+        let offset = start + 1 + seed.below((end - start).saturating_sub(1), "torn byte", &[]);
+        if offset >= end || offset.is_multiple_of(SECTOR) {
+            return None;
+        }
+        Some(Self { change, offset, has_start: seed.below(4, "torn side", &[]) > 0 })
+    }
+}
+
+/// The random decisions about one file.
 #[derive(Debug)]
 struct Draws {
     seed: Seed,
+    /// The number of unsynced changes.
     count: usize,
     /// The cut of all sectors, if they share one.
     common: Option<usize>,
     /// Otherwise, the number of bytes that share one.
     unit: u64,
+    /// The cut of the file's size.
     size: usize,
     tear: Option<Tear>,
     /// Whether the last append that survives may end early.
@@ -89,35 +127,37 @@ struct Draws {
 impl Draws {
     fn new(seed: Seed, file: &File, persistence: Persistence, is_strict: bool) -> Self {
         let count = file.changes.len();
-        if let Some([_, size, bytes]) = persistence.parts() {
-            let [size, bytes] = [size, bytes].map(|is_kept| if is_kept { count } else { 0 });
-            let common = Some(bytes);
+        if let Some(survivors) = persistence.survivors() {
+            let size = if survivors.sizes { count } else { 0 };
+            let common = Some(if survivors.bytes { count } else { 0 });
             let tear = None;
             return Self { seed, count, common, unit: PAGE, size, tear, is_short: false };
         }
+
         let point = cut(seed, count, "cut of file", &[]);
+        // Prefer a late size, because an early one would cut off most appended data.
         let size = cut(seed, count, "cut of size", &[0]).max(cut(seed, count, "cut of size", &[1]));
-        let (common, unit, size) = match seed.below(8, "order of sectors", &[]) {
+        let (mut common, unit, mut size) = match seed.below(8, "order of sectors", &[]) {
+            // Nothing has landed.
             0 => (Some(0), PAGE, 0),
+            // A prefix of the changes has landed.
             1 | 2 => (Some(point), PAGE, point),
+            // The same, but the size is ahead of the data.
             3 => (Some(point), PAGE, count),
+            // Pages, or else sectors, have landed independently of each other.
             4 | 5 => (None, PAGE, size),
             _ => (None, SECTOR, size),
         };
-        let change = cut(seed, count - 1, "torn change", &[]);
-        let edit = &file.changes[change].edit;
-        let has_start = seed.below(4, "torn side", &[]) > 0;
-        let Range { start, end } = edit.range();
-        let offset = start + 1 + seed.below((end - start).saturating_sub(1), "torn byte", &[]);
-        let is_torn =
-            is_strict && matches!(edit, Edit::Write(..)) && seed.below(2, "tear", &[]) == 0;
-        let tear = (is_torn && offset < end && !offset.is_multiple_of(SECTOR)).then_some(Tear {
-            change,
-            offset,
-            has_start,
-        });
-        let size = tear.map_or(size, |_| size.max(change + 1));
-        let common = common.map(|it| tear.map_or(it, |_| change));
+
+        let tear = if is_strict { Tear::draw(seed, &file.changes) } else { None };
+        if let Some(tear) = tear {
+            // The torn write was in progress: the size must cover it, and a prefix ends just before
+            // it.
+            size = size.max(tear.change + 1);
+            if common.is_some() {
+                common = Some(tear.change);
+            }
+        }
         let is_short = seed.below(3, "short append", &[]) == 0;
         Self { seed, count, common, unit, size, tear, is_short }
     }
@@ -128,7 +168,8 @@ impl Draws {
         pieces(range.start..split, SECTOR).chain(pieces(split..range.end, SECTOR)).map(|piece| {
             let cut = match self.tear {
                 Some(tear) if tear.offset / SECTOR == piece.start / SECTOR => {
-                    tear.change + usize::from((piece.start < tear.offset) == tear.has_start)
+                    let is_new_side = (piece.start < tear.offset) == tear.has_start;
+                    if is_new_side { tear.change + 1 } else { tear.change }
                 }
                 _ => self.common.unwrap_or_else(|| {
                     cut(self.seed, self.count, "cut of sector", &[piece.start / self.unit])
@@ -138,16 +179,20 @@ impl Draws {
         })
     }
 
-    /// An append can end early: where a page ends, or where a sector is torn.
+    /// The file's size after the power loss. The last append can end early: where a page ends, or
+    /// where a sector is torn.
     fn final_size(&self, file: &File) -> u64 {
         let Some((last, earlier)) = file.changes[..self.size].split_last() else {
             return file.disk.size;
         };
-        let before = earlier.iter().fold(file.disk.size, |size, it| it.edit.size_after(size));
+        let before =
+            earlier.iter().fold(file.disk.size, |size, change| change.edit.size_after(size));
         let after = last.edit.size_after(before);
         if !matches!(last.edit, Edit::Write(..)) || !self.is_short {
             return after;
         }
+
+        // The page boundaries within the appended bytes.
         let ends = (before.max(last.edit.range().start) / PAGE + 1)..after.div_ceil(PAGE);
         match self.tear {
             Some(tear) if tear.change == earlier.len() && tear.offset > before => tear.offset,
@@ -157,11 +202,12 @@ impl Draws {
     }
 }
 
-/// What the disk has of a file with unsynced changes, and a phrase about the rest without a
-/// subject.
+/// Replays the parts of a file's unsynced changes that have landed. Returns the resulting contents,
+/// and a description of any loss.
 fn recover(file: &File, draws: &Draws) -> (Image, Option<String>) {
     let mut image = file.disk.clone();
     let size = draws.final_size(file);
+
     // Beyond this, a truncation that is lost has freed the blocks, and later bytes went to others.
     let mut freed = SIZE_MAX;
     let mut first_lost = None;
@@ -171,6 +217,7 @@ fn recover(file: &File, draws: &Draws) -> (Image, Option<String>) {
             index >= draws.size && matches!(change.edit, Edit::Shrink(_) | Edit::Grow(_));
         let ranges = match &change.edit {
             Edit::Write(..) => vec![change.edit.range()],
+            // The old size stays, but the zeroed tail of the last page may still have landed.
             Edit::Shrink(end) if is_lost => {
                 let tail = *end..end.next_multiple_of(PAGE).min(freed).max(*end);
                 freed = freed.min(tail.end);
@@ -182,13 +229,14 @@ fn recover(file: &File, draws: &Draws) -> (Image, Option<String>) {
             }
             Edit::Zero(range) => image.present(range),
         };
+
         for (piece, cut) in ranges.into_iter().flat_map(|range| draws.parts(range)) {
             let lands = index < cut && piece.start < freed;
             if let Edit::Write(offset, bytes) = &change.edit {
                 let kept = if lands { size.clamp(piece.start, piece.end) } else { piece.start };
                 let missing = piece.end.min(file.cache.size).saturating_sub(kept);
-                lost_bytes = lost_bytes + missing;
-                is_lost = is_lost || missing > 0;
+                lost_bytes += missing;
+                is_lost |= missing > 0;
                 if lands {
                     image.write(piece.start, &bytes[within(&piece, *offset)]);
                 }
@@ -198,33 +246,51 @@ fn recover(file: &File, draws: &Draws) -> (Image, Option<String>) {
                 is_lost = true;
             }
         }
-        first_lost = first_lost.or_else(|| is_lost.then_some(change));
+
+        if is_lost && first_lost.is_none() {
+            first_lost = Some(change);
+        }
     }
+
     Edit::Shrink(size).apply(&mut image);
-    let phrase = first_lost.map(|change| {
-        let call = change.call.name();
-        let offset = change.edit.range().start;
-        let mut phrase = match change.edit {
-            Edit::Write(..) => format!("lost {lost_bytes} bytes: `{call}` at offset {offset}"),
-            Edit::Zero(_) | Edit::Shrink(_) | Edit::Grow(_) => format!("lost a change: `{call}`"),
-        } + " was never synced";
-        if size != file.cache.size {
-            phrase += &format!(", and the size is {size} instead of {}", file.cache.size);
-        } else if matches!(change.edit, Edit::Write(..))
-            && change.edit.range().end <= size
-            && image.read(change.edit.range()).iter().all(|byte| *byte == 0)
-        {
-            phrase += ", and reads as zeros";
-        }
-        if let Some(tear) = draws.tear.filter(|tear| tear.offset <= size) {
-            phrase += &format!(", and a sector is torn at offset {}{STRICT_ONLY}", tear.offset);
-        }
-        phrase
-    });
+    let phrase =
+        first_lost.map(|change| describe_loss(file, &image, change, lost_bytes, draws.tear));
     (image, phrase)
 }
 
-fn describe(tree: &Tree, operation: &Operation) -> String {
+/// Describes a file's loss by its first lost `change`, in a phrase that follows the file's path.
+fn describe_loss(
+    file: &File,
+    image: &Image,
+    change: &Change,
+    lost_bytes: u64,
+    tear: Option<Tear>,
+) -> String {
+    let size = image.size;
+    let call = change.call.name();
+    let offset = change.edit.range().start;
+    let mut phrase = match change.edit {
+        Edit::Write(..) => format!("lost {lost_bytes} bytes: `{call}` at offset {offset}"),
+        Edit::Zero(_) | Edit::Shrink(_) | Edit::Grow(_) => format!("lost a change: `{call}`"),
+    } + " was never synced";
+    if size != file.cache.size {
+        phrase += &format!(", and the size is {size} instead of {}", file.cache.size);
+    } else if matches!(change.edit, Edit::Write(..))
+        && change.edit.range().end <= size
+        && image.read(change.edit.range()).iter().all(|byte| *byte == 0)
+    {
+        phrase += ", and reads as zeros";
+    }
+
+    if let Some(tear) = tear
+        && tear.offset <= size
+    {
+        phrase += &format!(", and a sector is torn at offset {}{STRICT_ONLY}", tear.offset);
+    }
+    phrase
+}
+
+fn describe_undone(tree: &Tree, operation: &Operation) -> String {
     let paths = operation.links.iter().map(|link| {
         let directory =
             if link.directory == ROOT { String::new() } else { tree.display(link.directory) };
@@ -243,47 +309,55 @@ fn recover_names(
     persistence: Persistence,
     is_strict: bool,
 ) -> Vec<String> {
-    let point = match persistence.parts() {
-        Some([true, ..]) => tree.journal.len(),
-        Some([false, ..]) => 0,
+    let point = match persistence.survivors() {
+        Some(Survivors { names: true, .. }) => tree.journal.len(),
+        Some(Survivors { names: false, .. }) => 0,
         None => cut(seed, tree.journal.len(), "cut of journal", &[]),
     };
-    let kept = tree.closure(|index, operation| {
-        let link = &operation.links[operation.links.len() - 1];
-        let directory = tree.get(link.directory).map_or(0, |it| it.key);
-        let subject = [directory, xxh3_64(&link.name), link.node.is_some().into()];
-        if is_strict {
-            seed.below(2, "name lands", &subject) == 0
-        } else {
-            index < point || operation.is_implied
+    let kept = tree.with_dependencies(|index, operation| {
+        if !is_strict {
+            // An implied operation is one that real file systems have saved along with a file's
+            // sync.
+            return index < point || operation.is_implied;
         }
+        let link = &operation.links[operation.links.len() - 1];
+        let directory = tree.get(link.directory).map_or(0, |inode| inode.key);
+        let subject = [directory, xxh3_64(&link.name), link.node.is_some().into()];
+        seed.below(2, "name lands", &subject) == 0
     });
-    let needed = tree.closure(|_, operation| operation.is_implied);
+
+    // A loss needs the strict setting if the operation was implied, or if a later one has overtaken
+    // it.
+    let needed = tree.with_dependencies(|_, operation| operation.is_implied);
     let last_in_order = (0..kept.len()).rfind(|index| kept[*index] && !needed[*index]);
     let lost = tree.journal.iter().enumerate().filter(|(index, _)| !kept[*index]);
     let phrases = lost.map(|(index, operation)| {
-        let is_beyond = needed[index] || last_in_order.is_some_and(|last| index < last);
-        describe(tree, operation) + if is_beyond { STRICT_ONLY } else { "" }
+        let needs_strict = needed[index] || last_in_order.is_some_and(|last| index < last);
+        describe_undone(tree, operation) + if needs_strict { STRICT_ONLY } else { "" }
     });
+
     let phrases = phrases.collect();
+
     tree.commit(|index, _| kept[index]);
     tree.journal.clear();
     phrases
 }
 
 /// Fills the cache from the disk, and drops all nodes that have no name there.
-fn mount(tree: &mut Tree) {
+fn remount(tree: &mut Tree) {
     let mut old = std::mem::take(&mut tree.nodes);
     let mut names = vec![(ROOT, b"".as_slice().into(), ROOT)];
     tree.used = 0;
     while let Some((parent, name, ino)) = names.pop() {
+        // A file with hard links is reached once for each name, but is restored only the first
+        // time.
         if let Some(inode) = old.remove(&ino) {
             tree.nodes.insert(ino, inode);
             let inode = &mut tree[ino];
             inode.parent = parent;
             inode.name = name;
             inode.links = 0;
-            inode.holds = 0;
+            inode.durable_links = 0;
             inode.opens = 0;
             let is_shared = inode.is_shared();
             match &mut inode.kind {
@@ -300,7 +374,7 @@ fn mount(tree: &mut Tree) {
             tree.used += tree[ino].file().map_or(0, |file| file.blocks);
         }
         tree[ino].links += 1;
-        tree[ino].holds += 1;
+        tree[ino].durable_links += 1;
     }
 }
 
@@ -318,19 +392,22 @@ pub(crate) fn lose_power(
     super::clear_memory(kernel);
     let tree = &mut kernel.fs.tree;
     let disk = &mut kernel.fs.disk;
+
     // Half of the losses stay within the default, so that many failures need no more than that.
     let is_strict = disk.is_strict
         && disk.persistence == Persistence::Random
         && seed.below(2, "strict", &[]) == 0;
     let mut losses: Vec<(Ino, String)> = Vec::new();
     for ino in dirty {
-        let (file, seed) = (tree.file(ino), Seed(seed.draw("file", &[tree[ino].key])));
+        let file = tree.file(ino);
+        let seed = Seed(seed.draw("file", &[tree[ino].key]));
         if !file.stale.is_empty() && file.errors > 0 {
             losses.push((
                 ino,
                 "lost the bytes of a failed write-back, which no later `fsync` repeats".into(),
             ));
         }
+
         if !file.changes.is_empty() {
             let (image, phrase) =
                 recover(file, &Draws::new(seed, file, disk.persistence, is_strict));
@@ -338,18 +415,26 @@ pub(crate) fn lose_power(
             losses.extend(phrase.map(|phrase| (ino, phrase)));
         }
     }
+
     let mut phrases = recover_names(tree, seed, disk.persistence, is_strict);
-    mount(tree);
+    remount(tree);
+
+    // Lost bytes do not matter in a file that is gone entirely.
     losses.retain(|(ino, _)| tree.get(*ino).is_some());
     phrases
         .splice(..0, losses.iter().map(|(ino, phrase)| format!("{} {phrase}", tree.display(*ino))));
+
+    // Losses that need the strict setting come first, so that shortening the list keeps them.
     phrases.sort_by_key(|phrase| !phrase.ends_with(STRICT_ONLY));
     if phrases.len() > PHRASES_MAX {
         let more = phrases.drain(PHRASES_MAX - 1..).count();
         phrases.push(format!("{more} more unsynced changes are lost"));
     }
+
     disk.boots += 1;
-    (kernel.fs.syncs, kernel.fs.aio, kernel.fs.watchers) = Default::default();
+    kernel.fs.syncs = super::sync::Syncs::default();
+    kernel.fs.aio = super::aio::Aio::default();
+    kernel.fs.watchers = super::inotify::Watchers::default();
     kernel.fs.locks.clear(None);
     phrases
 }

@@ -1,4 +1,8 @@
 //! Generated files: `/dev/pts`, and `/proc` and `/sys` as far as common programs read them.
+//!
+//! These have no inodes, and are identified by their paths. [`FILES`] lists the machine-wide ones,
+//! and the directories follow from it. The formats are those of `proc(5)`. No value comes from the
+//! host.
 
 pub(super) mod missing;
 mod task;
@@ -6,16 +10,17 @@ mod task;
 use std::fmt::Write as _;
 
 use super::path::Target;
-use super::{Node, Vfs};
+use super::{Caller, Node, Vfs};
 use crate::arch::FEATURES;
 use crate::clock::{MILLISECOND, SECOND};
 use crate::descriptors::Object;
 use crate::kernel::Kernel;
 use crate::net::procfs as net;
-use crate::process::procfs;
+use crate::process::procfs::{self, TaskCounts};
 use crate::process::system::{RELEASE, VERSION};
 use crate::terminal;
 
+/// The kind of a generated file.
 #[derive(Debug)]
 pub(super) enum Entry {
     File,
@@ -42,9 +47,9 @@ const FILES: &[(&str, Generator)] = &[
     ("/proc/filesystems", |_| "nodev\tsysfs\nnodev\ttmpfs\nnodev\tproc\n\text4\n".into()),
     ("/proc/cmdline", |_| "root=/dev/sda1\n".into()),
     ("/proc/loadavg", |kernel| {
-        let [running, total, _] = procfs::census(kernel);
+        let TaskCounts { running, existing, .. } = procfs::task_counts(kernel);
         let pids = procfs::pids(kernel);
-        format!("0.00 0.00 0.00 {running}/{total} {}\n", pids[pids.len() - 1])
+        format!("0.00 0.00 0.00 {running}/{existing} {}\n", pids[pids.len() - 1])
     }),
     ("/proc/meminfo", meminfo),
     ("/proc/mounts", |_| MOUNTS.into()),
@@ -119,13 +124,15 @@ fn meminfo(kernel: &Kernel) -> String {
 
 fn stat(kernel: &Kernel) -> String {
     let count = u64::from(kernel.config.processors);
+    // The unit is a clock tick of 10 ms. All time counts as idle.
     let idle = kernel.now() / (10 * MILLISECOND);
     let mut text = format!("cpu  0 0 0 {} 0 0 0 0 0 0\n", idle * count);
     for index in 0..count {
         _ = writeln!(text, "cpu{index} 0 0 0 {idle} 0 0 0 0 0 0");
     }
+
     let boot = kernel.clocks.realtime.saturating_sub(kernel.now()) / SECOND;
-    let [running, _, created] = procfs::census(kernel);
+    let TaskCounts { running, created, .. } = procfs::task_counts(kernel);
     text + &format!(
         "intr 0\nctxt 0\nbtime {boot}\nprocesses {created}\nprocs_running {running}\n\
          procs_blocked 0\nsoftirq 0 0 0 0 0 0 0 0 0 0 0\n"
@@ -145,21 +152,25 @@ fn processors(kernel: &Kernel) -> String {
     }
 }
 
+/// A version 4 UUID (RFC 4122) that depends only on the arguments.
 fn uuid(seed: u64, subject: u64) -> String {
+    const VARIANT: u64 = 0x8000;
+
     let word =
         |index, bits: u32| crate::random::Seed(seed).below(1 << bits, "uuid", &[subject, index]);
-    let a = word(0, 32);
-    let b = word(1, 16);
-    let c = word(2, 12);
-    let d = word(3, 14) | 0x8000;
-    let e = word(4, 48);
-    format!("{a:08x}-{b:04x}-4{c:03x}-{d:04x}-{e:012x}\n")
+    let low = word(0, 32);
+    let middle = word(1, 16);
+    let high = word(2, 12);
+    let sequence = word(3, 14) | VARIANT;
+    let node = word(4, 48);
+    format!("{low:08x}-{middle:04x}-4{high:03x}-{sequence:04x}-{node:012x}\n")
 }
 
 fn numbers(numbers: impl IntoIterator<Item = u32>) -> Vec<String> {
     numbers.into_iter().map(|number| number.to_string()).collect()
 }
 
+/// The next component of each path in [`FILES`] below a directory, with duplicates.
 fn names_below(path: &str) -> impl Iterator<Item = &str> {
     FILES
         .iter()
@@ -171,26 +182,31 @@ fn link(path: impl Into<Vec<u8>>) -> Entry {
 }
 
 impl Vfs<'_> {
+    /// The kind of the generated file at a path, if it exists.
     pub(super) fn proc_entry(&mut self, path: &str) -> Option<Entry> {
         if let Some(path) = self.task_path(path) {
             return self.task_entry(&path);
         }
+
         let mut terminals = self.kernel.terminals.devices();
         if let Some(name) = path.strip_prefix("/dev/pts/") {
             return terminals.find(|device| device.name() == name).map(Entry::Terminal);
         }
+
         match (path, self.caller) {
             ("/dev/pts" | "/proc", _) => return Some(Entry::Directory),
-            ("/proc/self", Some((pid, _))) => return Some(link(pid.to_string())),
-            ("/proc/thread-self", Some((pid, tid))) => {
+            ("/proc/self", Some(Caller { pid, .. })) => return Some(link(pid.to_string())),
+            ("/proc/thread-self", Some(Caller { pid, tid })) => {
                 return Some(link(format!("{pid}/task/{tid}")));
             }
             _ if FILES.iter().any(|(file, _)| *file == path) => return Some(Entry::File),
             _ => {}
         }
+
         let processor =
-            path.strip_prefix("/sys/devices/system/cpu/cpu").and_then(|it| it.parse().ok());
-        let is_processor = processor.is_some_and(|it: u32| it < self.kernel.config.processors);
+            path.strip_prefix("/sys/devices/system/cpu/cpu").and_then(|index| index.parse().ok());
+        let is_processor =
+            processor.is_some_and(|index: u32| index < self.kernel.config.processors);
         (is_processor || names_below(path).next().is_some()).then_some(Entry::Directory)
     }
 
@@ -199,6 +215,7 @@ impl Vfs<'_> {
         if let Some(path) = self.task_path(path) {
             return self.task_names(&path);
         }
+
         let mut names: Vec<_> = names_below(path).map(String::from).collect();
         names.sort();
         names.dedup();
@@ -224,10 +241,12 @@ impl Vfs<'_> {
         if let Entry::Terminal(device) = self.proc_entry(path)? { Some(device) } else { None }
     }
 
+    /// Generates the contents of a file.
     pub(super) fn proc_text(&mut self, path: &str) -> Option<Vec<u8>> {
-        match self.task_path(path) {
-            Some(path) => self.task_text(&path),
-            None => FILES.iter().find(|file| file.0 == path).map(|file| file.1(self.kernel).into()),
+        if let Some(path) = self.task_path(path) {
+            return self.task_text(&path);
         }
+        let (_, generate) = FILES.iter().find(|(file, _)| *file == path)?;
+        Some(generate(self.kernel).into())
     }
 }

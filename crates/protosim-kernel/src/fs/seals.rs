@@ -1,4 +1,5 @@
-//! Seals, which forbid kinds of changes to a file in memory for good.
+//! File seals, which permanently forbid kinds of changes to a file from `memfd_create`. See "File
+//! Sealing" in `fcntl(2)`.
 
 use super::file::{Edit, File};
 use super::tree::{Ino, Volume};
@@ -14,9 +15,11 @@ pub(super) const WRITES: u32 = F_SEAL_WRITE | F_SEAL_FUTURE_WRITE;
 
 impl File {
     fn seals(&self) -> u32 {
+        // A file that does not allow sealing behaves as if it were sealed against further seals.
         self.seals.unwrap_or(F_SEAL_SEAL)
     }
 
+    /// Fails if the file has any of these seals.
     pub(super) fn check_seals(&self, forbidding: u32) -> Result<(), Errno> {
         if self.seals() & forbidding == 0 { Ok(()) } else { Err(Errno::EPERM) }
     }
@@ -36,21 +39,28 @@ fn in_memory(kernel: &Kernel, id: FileId) -> Result<Ino, Errno> {
     ino.filter(|ino| kernel.fs.tree[*ino].volume == Volume::Memory).ok_or(Errno::EINVAL)
 }
 
+/// `F_GET_SEALS`.
 pub(crate) fn get(kernel: &Kernel, id: FileId) -> Outcome {
     Ok(kernel.fs.tree.file(in_memory(kernel, id)?).seals().into())
 }
 
+/// `F_ADD_SEALS`.
 pub(crate) fn add(kernel: &mut Kernel, id: FileId, seals: u32) -> Outcome {
     if !kernel.files[id].is_writable() {
         return Err(Errno::EPERM.into());
-    } else if seals & !F_SEAL_ALL != 0 {
+    }
+    if seals & !F_SEAL_ALL != 0 {
         return Err(Errno::EINVAL.into());
     }
+
     let ino = in_memory(kernel, id)?;
     let file = kernel.fs.tree.file(ino);
     file.check_seals(F_SEAL_SEAL)?;
+
+    // A shared mapping that is writable, or could become so, would bypass a new write seal.
     let may_write = |id| kernel.files[id].is_writable() && node_of(kernel, id) == Node::Own(ino);
-    if seals & !file.seals() & F_SEAL_WRITE != 0 && memory::shared_files(kernel).any(may_write) {
+    let added = seals & !file.seals();
+    if added & F_SEAL_WRITE != 0 && memory::shared_files(kernel).any(may_write) {
         return Err(Errno::EBUSY.into());
     }
     kernel.fs.tree.update(ino, |file| file.seals = Some(file.seals() | seals));

@@ -2,6 +2,9 @@
 //!
 //! Each machine has a replica, and publishes its changes. The simulator runs one machine at a time,
 //! and gives it the changes of all others first. So programs see one consistent file system.
+//!
+//! Inode numbers differ between replicas, so changes name files by their paths in the shared file
+//! system. A machine may mount several subtrees of it.
 
 use std::collections::BTreeMap;
 use std::net::Ipv4Addr;
@@ -21,7 +24,10 @@ type Path = Vec<u8>;
 
 /// A change of a shared volume, which the other machines must apply.
 #[derive(Clone, Debug)]
-pub struct SharedChange(Path, Action);
+pub struct SharedChange {
+    path: Path,
+    action: Action,
+}
 
 #[derive(Clone, Debug)]
 enum Action {
@@ -44,10 +50,18 @@ enum Action {
     },
 }
 
+#[derive(Clone, Debug)]
+struct SharedMount {
+    /// The path of the subtree that it shows.
+    prefix: Path,
+    /// The local inode at the mount point.
+    top: Ino,
+}
+
 #[derive(Clone, Debug, Default)]
 pub(super) struct Shares {
-    /// The path and the top node of each shared mount, by its number.
-    mounts: BTreeMap<u8, (Path, Ino)>,
+    /// By their mount numbers.
+    mounts: BTreeMap<u8, SharedMount>,
     /// The changes that the simulator has not taken yet.
     published: Vec<SharedChange>,
     /// The locks that the other machines know of.
@@ -56,28 +70,33 @@ pub(super) struct Shares {
 
 impl Shares {
     pub(super) fn add(&mut self, number: u8, path: &str, top: Ino) {
-        self.mounts.insert(number, (path.into(), top));
+        self.mounts.insert(number, SharedMount { prefix: path.into(), top });
     }
 }
 
 impl FileSystem {
+    /// The path under which other machines know a node, if it is shared and has a name.
     fn shared_path(&self, ino: Ino) -> Option<Path> {
         let Volume::Shared { number, .. } = self.tree.get(ino)?.volume else { return None };
-        let (path, top) =
-            Some(&self.shares.mounts[&number]).filter(|_| self.tree[ino].links > 0)?;
-        Some([path, self.tree.path(ino).strip_prefix(&*self.tree.path(*top))?].concat())
+        if self.tree[ino].links == 0 {
+            return None;
+        }
+        let mount = &self.shares.mounts[&number];
+        let local_path = self.tree.path(ino);
+        let below_mount = local_path.strip_prefix(&*self.tree.path(mount.top))?;
+        Some([&mount.prefix, below_mount].concat())
     }
 
     pub(super) fn publish_edit(&mut self, ino: Ino, edit: &Edit) {
-        let change =
-            self.shared_path(ino).map(|path| SharedChange(path, Action::Edit(edit.clone())));
-        self.shares.published.extend(change);
+        let Some(path) = self.shared_path(ino) else { return };
+        self.shares.published.push(SharedChange { path, action: Action::Edit(edit.clone()) });
     }
 
     pub(super) fn publish_attributes(&mut self, ino: Ino) {
+        let Some(path) = self.shared_path(ino) else { return };
         let Inode { owner, permissions, modified, .. } = self.tree[ino];
         let action = Action::Attributes { owner, permissions, modified };
-        self.shares.published.extend(self.shared_path(ino).map(|path| SharedChange(path, action)));
+        self.shares.published.push(SharedChange { path, action });
     }
 
     /// Publishes a change of names that is about to happen.
@@ -85,14 +104,17 @@ impl FileSystem {
         let path = |link: &Link| {
             Some([&self.shared_path(link.directory)?, &b"/"[..], &link.name].concat())
         };
-        let Some((from, to)) = path(&links[0]).zip(links.last().and_then(path)) else { return };
+
+        // A rename has two links. For any other change, both paths are the same.
+        let Some(from) = path(&links[0]) else { return };
+        let Some(to) = links.last().and_then(path) else { return };
         let action = match (links, self.shared_path(subject)) {
             ([old, _], _) => Action::Rename { from, is_exchange: old.node.is_some() },
             ([Link { node: None, .. }], _) => Action::Remove,
             (_, Some(from)) => Action::Link { from },
             (_, None) => Action::Create(Box::new(self.tree[subject].clone())),
         };
-        self.shares.published.push(SharedChange(to, action));
+        self.shares.published.push(SharedChange { path: to, action });
     }
 }
 
@@ -106,6 +128,7 @@ pub(super) fn report_local(kernel: &mut Kernel, node: &Node, feature: &str) {
 /// The changes since the last call.
 pub(crate) fn take(kernel: &mut Kernel) -> Vec<SharedChange> {
     let fs = &mut kernel.fs;
+    // Locks are released in many ways, so the whole set is compared with the last published one.
     let locks = fs.locks.local().filter_map(|lock| {
         let Node::Own(ino) = lock.node else { return None };
         Some((fs.shared_path(ino)?, lock.clone()))
@@ -113,9 +136,8 @@ pub(crate) fn take(kernel: &mut Kernel) -> Vec<SharedChange> {
     let locks: Vec<_> = locks.collect();
     if locks != fs.shares.locks {
         fs.shares.locks.clone_from(&locks);
-        fs.shares
-            .published
-            .push(SharedChange(Path::new(), Action::Locks(kernel.config.address, locks)));
+        let action = Action::Locks(kernel.config.address, locks);
+        fs.shares.published.push(SharedChange { path: Path::new(), action });
     }
     std::mem::take(&mut fs.shares.published)
 }
@@ -123,14 +145,15 @@ pub(crate) fn take(kernel: &mut Kernel) -> Vec<SharedChange> {
 /// Applies the change of another machine to each mount that shows its path.
 pub(crate) fn apply(kernel: &mut Kernel, platform: &mut dyn Platform, change: &SharedChange) {
     kernel.changes += 1;
-    if let Action::Locks(machine, _) = change.1 {
+    if let Action::Locks(machine, _) = change.action {
         kernel.fs.locks.clear(Some(machine));
     }
-    for (prefix, top) in kernel.fs.shares.mounts.clone().into_values() {
+    for SharedMount { prefix, top } in kernel.fs.shares.mounts.clone().into_values() {
         Replica { vfs: Vfs::new(kernel, platform), prefix, top }.apply(change);
     }
 }
 
+/// One [`SharedMount`], with the context to apply changes to it.
 struct Replica<'a> {
     vfs: Vfs<'a>,
     prefix: Path,
@@ -141,7 +164,10 @@ impl Replica<'_> {
     /// The node at a path, unless that is outside the mount or covered by another one.
     fn find(&mut self, path: &[u8]) -> Option<Ino> {
         let mut names = path.strip_prefix(&*self.prefix)?.split(|byte| *byte == b'/');
-        names.next().filter(|rest| rest.is_empty())?;
+        // The prefix must end at a component: `/data` does not contain `/database`.
+        if !names.next()?.is_empty() {
+            return None;
+        }
         let volume = self.vfs.tree().get(self.top)?.volume;
         names.try_fold(self.top, |directory, name| {
             let Node::Own(ino) = self.vfs.child(&Node::Own(directory), name)? else { return None };
@@ -153,6 +179,7 @@ impl Replica<'_> {
     fn entry(&mut self, path: &[u8]) -> Option<Link> {
         let slash = path.iter().rposition(|byte| *byte == b'/')?;
         let link = Link::new(self.find(&path[..slash])?, &path[slash + 1..], self.find(path));
+        // A name that exists, but that `find` rejects, is covered by another mount.
         let exists = self.vfs.tree()[link.directory].entries()?.cache.contains_key(&link.name);
         (exists == link.node.is_some()).then_some(link)
     }
@@ -164,7 +191,7 @@ impl Replica<'_> {
     }
 
     /// Returns `None` if the change does not concern this mount.
-    fn apply(&mut self, SharedChange(path, action): &SharedChange) -> Option<()> {
+    fn apply(&mut self, SharedChange { path, action }: &SharedChange) -> Option<()> {
         match action {
             Action::Create(inode) => {
                 let new = self.entry(path).filter(|link| link.node.is_none())?;
@@ -180,6 +207,7 @@ impl Replica<'_> {
                 let old = self.entry(path)?;
                 self.relink(old.node?, vec![Link { node: None, ..old }]);
             }
+            // The source is outside this mount, so this machine lacks the file's contents.
             Action::Link { from } | Action::Rename { from, .. } if self.find(from).is_none() => {
                 self.entry(path)?;
                 self.vfs
@@ -193,8 +221,13 @@ impl Replica<'_> {
             }
             Action::Rename { from, is_exchange } => {
                 let old = self.entry(from)?;
+                // If the target is outside this mount, the file just disappears here.
                 let new = self.entry(path);
-                let left = new.as_ref().and_then(|new| new.node).filter(|_| *is_exchange);
+                let left = match &new {
+                    Some(new) if *is_exchange => new.node,
+                    Some(_) | None => None,
+                };
+
                 let ino = old.node?;
                 let mut links = vec![Link { node: left, ..old }];
                 links.extend(new.map(|new| Link { node: Some(ino), ..new }));

@@ -1,4 +1,7 @@
-//! The calls that read and set the attributes of files.
+//! File metadata: `stat(2)`, `statx(2)`, `statfs(2)`, `utimensat(2)` and `umask(2)`.
+//!
+//! The machine's own inodes store their metadata. For host files, `/proc`, pipes and sockets it is
+//! made up, in a way that does not depend on the host.
 
 use xxhash_rust::xxh3::xxh3_64;
 
@@ -12,19 +15,23 @@ use crate::call::{Call, Outcome};
 use crate::clock::SECOND;
 use crate::config::Owner;
 
-/// The numbers of devices, as major times 256 plus minor.
+// The device number of each file system, as major times 256 plus minor.
 const DISK: u32 = 0x801;
 const HOST: u32 = 0x802;
 const DATA: u32 = 0x811;
 const UNNAMED: u32 = 0x0e;
 const PROC: u32 = 0x15;
 const MEMORY: u32 = 0x17;
-/// The first of those of mounts.
+/// The device number of the first mount. The others follow it.
 const MOUNTED: u32 = 0xfe00;
 
-/// The `AT_` flags that only the calls for a status have.
+/// `st_blocks` counts in units of 512 bytes.
+const BLOCKS_PER_PAGE: u64 = PAGE / 512;
+
+/// The `AT_` flags that only the `stat` family accepts.
 pub(crate) const STAT_FLAGS: u32 = AT_NO_AUTOMOUNT | AT_STATX_SYNC_TYPE;
 
+/// The metadata of a node, from which both `stat` and `statx` are filled.
 #[derive(Debug)]
 struct Status {
     device: u32,
@@ -47,13 +54,14 @@ struct Status {
 pub(super) fn number(node: &Node) -> u64 {
     match node {
         Node::Own(ino) => *ino,
-        // JavaScript has 53 bits.
+        // The number must be exact in JavaScript, whose integers have 53 bits.
         Node::Host(path) | Node::Proc(path) => xxh3_64(path.as_bytes()) >> 12 | 1 << 52,
-        Node::Unnamed(id) => id.0,
+        Node::Unnamed(id) => id.inode_number(),
     }
 }
 
 impl Vfs<'_> {
+    /// Updates the change time, and notifies inotify and the machines that share the file.
     pub(super) fn attributes_changed(&mut self, ino: Ino) {
         self.kernel.fs.tree[ino].changed = self.kernel.clocks.realtime;
         self.kernel.fs.notify(ino, IN_ATTRIB);
@@ -63,7 +71,7 @@ impl Vfs<'_> {
     fn status(&mut self, node: &Node) -> Result<Status, Errno> {
         let mode = self.mode(node)?;
         let number = number(node);
-        let at = |time, device, owner| {
+        let synthetic = |time, device, owner| {
             let [accessed, modified, changed, born] = [Timespec::new(time); _];
             Status {
                 device,
@@ -80,26 +88,28 @@ impl Vfs<'_> {
                 born,
             }
         };
-        let caller = self.caller.and_then(|(pid, _)| self.kernel.tasks.credentials(pid));
+
+        let caller = self.caller.and_then(|caller| self.kernel.tasks.credentials(caller.pid));
         let caller = caller.map(|credentials| credentials.owner()).unwrap_or_default();
         if let Some(device) = self.terminal(node) {
             let special = device.number();
             let number = device.number().into();
-            return Ok(Status { special, number, ..at(EPOCH, PROC, caller) });
+            return Ok(Status { special, number, ..synthetic(EPOCH, PROC, caller) });
         }
+
         Ok(match node {
             Node::Own(ino) => self.own_status(*ino),
             Node::Host(path) => {
                 let size = host::size(self.platform, path);
-                let blocks = size.div_ceil(PAGE) * 8;
+                let blocks = size.div_ceil(PAGE) * BLOCKS_PER_PAGE;
                 Status {
                     size,
                     blocks,
-                    ..at(host::modified(self.platform, path), HOST, Owner::ROOT)
+                    ..synthetic(host::modified(self.platform, path), HOST, Owner::ROOT)
                 }
             }
-            Node::Proc(path) => at(EPOCH, PROC, self.proc_owner(path)),
-            Node::Unnamed(_) => at(EPOCH, UNNAMED, caller),
+            Node::Proc(path) => synthetic(EPOCH, PROC, self.proc_owner(path)),
+            Node::Unnamed(_) => synthetic(EPOCH, UNNAMED, caller),
         })
     }
 
@@ -117,6 +127,7 @@ impl Vfs<'_> {
             Volume::ReadOnly => HOST,
             Volume::Mounted(number) | Volume::Shared { number, .. } => MOUNTED + u32::from(number),
         };
+
         let status = Status {
             device,
             number: ino,
@@ -131,25 +142,33 @@ impl Vfs<'_> {
             size: 0,
             blocks: 0,
         };
+
         match &inode.kind {
             Kind::File(file) if file.host_path.is_some() => Status {
                 size: file.cache.size,
-                blocks: file.cache.size.div_ceil(PAGE) * 8,
+                blocks: file.cache.size.div_ceil(PAGE) * BLOCKS_PER_PAGE,
                 ..status
             },
-            Kind::File(file) => Status { size: file.cache.size, blocks: file.blocks * 8, ..status },
+            Kind::File(file) => {
+                Status { size: file.cache.size, blocks: file.blocks * BLOCKS_PER_PAGE, ..status }
+            }
             // As on overlayfs, one link means that the subdirectories are not counted.
             Kind::Directory(entries) if entries.source.is_some() => {
-                Status { size: PAGE, blocks: 8, ..status }
+                Status { size: PAGE, blocks: BLOCKS_PER_PAGE, ..status }
             }
             Kind::Directory(entries) => {
+                // A directory is linked by its name, by its own `.`, and by the `..` of each
+                // subdirectory.
                 let below = entries.cache.values().map(|child| &tree[*child].kind);
-                let below = below.filter(|it| matches!(it, Kind::Directory(_) | Kind::Mount(_)));
+                let below =
+                    below.filter(|kind| matches!(kind, Kind::Directory(_) | Kind::Mount(_)));
                 let links = inode.links * (2 + below.count() as u32);
-                Status { size: PAGE, blocks: 8, links, ..status }
+                Status { size: PAGE, blocks: BLOCKS_PER_PAGE, links, ..status }
             }
             Kind::Link(target) => Status { size: target.len() as u64, ..status },
             Kind::Device(device) => {
+                // Linux's own numbers, and a local one among the miscellaneous devices for
+                // assertions.
                 let special = match device {
                     Device::Null => 0x103,
                     Device::Zero => 0x105,
@@ -172,18 +191,18 @@ fn status(call: &mut Call<'_>, at: At) -> Result<Status, Errno> {
 }
 
 pub(crate) fn stat(call: &mut Call<'_>, at: At, address: u64) -> Outcome {
-    let it = status(call, at)?;
+    let status = status(call, at)?;
     let stat = Stat {
-        device: it.device.into(),
-        inode: it.number,
-        links: it.links,
-        mode: it.mode,
-        owners: [it.owner.user, it.owner.group],
-        special: it.special.into(),
-        size: it.size,
+        device: status.device.into(),
+        inode: status.number,
+        links: status.links,
+        mode: status.mode,
+        owners: [status.owner.user, status.owner.group],
+        special: status.special.into(),
+        size: status.size,
         block_size: PAGE,
-        blocks: it.blocks,
-        times: [it.accessed, it.modified, it.changed],
+        blocks: status.blocks,
+        times: [status.accessed, status.modified, status.changed],
         ..Stat::ZERO
     };
     call.write(address, &stat.to_bytes())?;
@@ -194,6 +213,7 @@ pub(crate) fn statx(call: &mut Call<'_>, at: At, flags: u64, mask: u32, address:
     if mask & STATX__RESERVED != 0 || flags as u32 & AT_STATX_SYNC_TYPE == AT_STATX_SYNC_TYPE {
         return Err(Errno::EINVAL.into());
     }
+
     let at = at.checked(flags, STAT_FLAGS)?;
     let Status {
         device,
@@ -235,6 +255,7 @@ pub(crate) fn statx(call: &mut Call<'_>, at: At, flags: u64, mask: u32, address:
 pub(crate) fn statfs(call: &mut Call<'_>, at: At, address: u64) -> Outcome {
     const NODES: u64 = 1 << 24;
     const VALID_AND_NOATIME: u64 = 0x420;
+
     let device = status(call, at)?.device;
     let fs = &call.kernel.fs;
     let (magic, blocks, free, is_read_only) = match device {
@@ -244,6 +265,7 @@ pub(crate) fn statfs(call: &mut Call<'_>, at: At, address: u64) -> Outcome {
         PROC => (PROC_SUPER_MAGIC, 0, 0, true),
         _ => (PIPEFS_MAGIC, 0, 0, false),
     };
+
     let statfs = Statfs {
         magic: magic.into(),
         block_size: PAGE,
@@ -279,6 +301,7 @@ pub(crate) fn utimes(call: &mut Call<'_>, at: At, address: u64) -> Outcome {
     } else {
         call.read_struct::<[Timeval; 2]>(address)?.map(Timespec::from)
     };
+
     let [accessed, modified] = times.map(|time| match time.nanos {
         UTIME_NOW => Ok(Some(now)),
         UTIME_OMIT => Ok(None),
@@ -291,11 +314,14 @@ pub(crate) fn utimes(call: &mut Call<'_>, at: At, address: u64) -> Outcome {
         return Ok(0);
     }
     if let Some(ino) = permissions::subject(call, at)? {
+        // `utimensat(2)`: write permission is enough to set both times to now. Any other change
+        // needs ownership.
         let is_touch = address == 0 || times.iter().all(|time| time.nanos == UTIME_NOW);
         match permissions::check_owner(call, ino) {
             Err(_) if is_touch => Vfs::of(call).check_access(&Node::Own(ino), WRITE)?,
             result => result?,
         }
+
         let inode = &mut call.kernel.fs.tree[ino];
         inode.accessed = accessed.unwrap_or(inode.accessed);
         inode.modified = modified.unwrap_or(inode.modified);

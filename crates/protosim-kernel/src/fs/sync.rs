@@ -1,4 +1,10 @@
 //! How changes reach the disk while the power is on: by a sync, or by their age.
+//!
+//! A sync takes simulated time, and makes its changes durable only at its end. Until then it is a
+//! [`Flush`], and a power loss can still undo them. All changes have *sequence numbers*, and a sync
+//! covers those that were made before it began.
+//!
+//! Without a sync, [`expire`] writes back what has been dirty for 30 seconds, as Linux does.
 
 use std::collections::BTreeMap;
 
@@ -19,25 +25,30 @@ use crate::process::Pid;
 const DIRTY_EXPIRE: Nanos = 30 * SECOND;
 const WRITE_BACK_PERIOD: Nanos = 5 * SECOND;
 
-/// Beyond these, changes are written back early, as Linux does when its memory or its journal
-/// fills.
+/// Beyond this many unsynced bytes in a file, or operations in the journal, changes are written
+/// back early. Linux does so too when its memory or its journal fills.
 const WEIGHT_MAX: u64 = 1 << 26;
 const JOURNAL_MAX: usize = 4096;
 
 /// What a sync makes durable.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(super) enum Scope {
+    /// `fdatasync`.
     Data(FileId),
+    /// `fsync`.
     Node(FileId),
-    /// With an open file, a failure is reported.
+    /// `syncfs` with its descriptor, which reports a failure, or `sync`, which cannot.
     Everything(Option<FileId>),
 }
 
 impl Scope {
     /// The sync that follows a write of `count` bytes with these flags, if any.
     pub(super) fn of_write(id: FileId, flags: u32, count: u64) -> Option<Self> {
-        let scope = if flags & __O_SYNC == 0 { Self::Data(id) } else { Self::Node(id) };
-        (flags & O_DSYNC != 0 && count > 0).then_some(scope)
+        // `O_SYNC` consists of both of these bits.
+        if flags & O_DSYNC == 0 || count == 0 {
+            return None;
+        }
+        Some(if flags & __O_SYNC == 0 { Self::Data(id) } else { Self::Node(id) })
     }
 }
 
@@ -57,6 +68,7 @@ pub(super) struct Flush {
 impl Flush {
     /// Starts a sync, unless its file is not on the disk.
     pub(super) fn begin(call: &mut Call<'_>, scope: Scope) -> Option<Self> {
+        // Writes through mappings are logged first, so that the sequence number below covers them.
         let (ino, path) = match scope {
             Scope::Everything(_) => {
                 Vfs::of(call).dirty_files(Nanos::MAX);
@@ -70,8 +82,9 @@ impl Flush {
             },
         };
         if call.kernel.fs.tree[ino].file().is_some() {
-            Vfs::of(call).absorb(ino, &(0..SIZE_MAX));
+            Vfs::of(call).absorb_stores(ino, &(0..SIZE_MAX));
         }
+
         call.kernel.events.push(Event::Syncing(path));
         let until = call.kernel.now() + disk::latency(call.kernel, ino);
         let syscall = call.number;
@@ -81,29 +94,37 @@ impl Flush {
 
     /// When [`Self::advance`] has work.
     pub(super) fn deadline(&self, kernel: &Kernel) -> Option<Nanos> {
-        (!kernel.fs.disk.has(DiskFault::Hang)).then_some(self.until)
+        if kernel.fs.disk.has(DiskFault::Hang) { None } else { Some(self.until) }
     }
 
     /// Returns the result once the disk has finished. A crash point comes just before that.
     pub(super) fn advance(&mut self, vfs: &mut Vfs<'_>) -> Option<Result<(), Errno>> {
         if vfs.kernel.now() < self.deadline(vfs.kernel)? {
             return None;
-        } else if self.is_ending {
+        }
+        if self.is_ending {
             return Some(self.finish(vfs));
         }
+
+        // Wait one more nanosecond, so that the simulator can cut the power while nothing is
+        // durable yet.
         self.is_ending = true;
         self.until = vfs.kernel.now() + 1;
         disk::crash_point(vfs.kernel, self.syscall, crate::Phase::During, self.ino);
         None
     }
 
+    /// Makes the changes durable, unless a disk fault prevents it.
     pub(super) fn finish(self, vfs: &mut Vfs<'_>) -> Result<(), Errno> {
         let Self { syscall, scope, ino, sequence, .. } = self;
         let is_file = vfs.kernel.fs.tree[ino].file().is_some();
         let ignoring =
             if is_file { DiskFault::IgnoresFiles } else { DiskFault::IgnoresDirectories };
+        if vfs.kernel.fs.disk.has(ignoring) {
+            return Ok(());
+        }
+
         let is_good = match scope {
-            _ if vfs.kernel.fs.disk.has(ignoring) => true,
             Scope::Data(id) => vfs.flush_node(id, ino, sequence, false),
             Scope::Node(id) => vfs.flush_node(id, ino, sequence, true),
             Scope::Everything(id) => vfs.flush_all(sequence) || id.is_none(),
@@ -118,11 +139,13 @@ struct Wait {
     /// When the call was made.
     started: Nanos,
     flush: Flush,
+    /// The call's result if the sync succeeds, such as the count of a synchronous write.
     result: u64,
 }
 
 #[derive(Clone, Debug, Default)]
 pub(super) struct Syncs {
+    /// By the waiting thread.
     waits: BTreeMap<Pid, Wait>,
     /// The files whose disk may differ from their cache, each with the time since when.
     pub(super) dirty: BTreeMap<Ino, Nanos>,
@@ -139,7 +162,8 @@ pub(super) fn schedule(kernel: &mut Kernel) {
     }
 }
 
-pub(super) fn dirtied(kernel: &mut Kernel, ino: Ino) {
+/// Registers a file for the periodic write-back.
+pub(super) fn mark_dirty(kernel: &mut Kernel, ino: Ino) {
     let now = kernel.now();
     kernel.fs.syncs.dirty.entry(ino).or_insert(now);
     schedule(kernel);
@@ -148,37 +172,49 @@ pub(super) fn dirtied(kernel: &mut Kernel, ino: Ino) {
     }
 }
 
+/// The sequence number and the path of the latest unsynced change, if it is later than `seen`.
 pub(crate) fn unsynced_since(kernel: &Kernel, seen: u64) -> Option<(u64, String)> {
-    let tree = Some(&kernel.fs.tree).filter(|tree| tree.sequence > seen)?;
+    let tree = &kernel.fs.tree;
+    if tree.sequence <= seen {
+        return None;
+    }
+
     let contents = kernel.fs.syncs.dirty.keys().filter_map(|ino| {
         let inode = tree.get(*ino).filter(|inode| inode.links > 0)?;
         Some((inode.file()?.changes.last()?.sequence, *ino))
     });
-    let names = tree.journal.iter().rfind(|it| !it.is_implied && tree.get(it.subject).is_some());
-    let (sequence, ino) = contents.chain(names.map(|it| (it.sequence, it.subject))).max()?;
+    let names = tree
+        .journal
+        .iter()
+        .rfind(|operation| !operation.is_implied && tree.get(operation.subject).is_some());
+    let (sequence, ino) =
+        contents.chain(names.map(|operation| (operation.sequence, operation.subject))).max()?;
     (sequence > seen).then(|| (sequence, tree.display(ino)))
 }
 
 impl Vfs<'_> {
-    /// The dirty files that still exist, with what was written to their mappings.
+    /// The files that have been dirty since `since` or longer. This also logs the writes to their
+    /// mappings.
     pub(super) fn dirty_files(&mut self, since: Nanos) -> Vec<Ino> {
         let fs = &mut self.kernel.fs;
         fs.syncs.dirty.retain(|ino, _| fs.tree.get(*ino).is_some());
         let old = fs.syncs.dirty.iter().filter(|(_, time)| **time <= since);
         let files: Vec<_> = old.map(|(ino, _)| *ino).collect();
         for ino in &files {
-            self.absorb(*ino, &(0..SIZE_MAX));
+            self.absorb_stores(*ino, &(0..SIZE_MAX));
         }
         files
     }
 
-    /// Returns whether the disk has taken the changes.
+    /// Writes back a file's changes up to `sequence`. Returns whether that has succeeded.
     fn flush(&mut self, ino: Ino, sequence: u64) -> bool {
         let errors = self.tree().file(ino).errors;
         disk::write_back(self.kernel, ino, sequence);
         let now = self.kernel.now();
         let fs = &mut self.kernel.fs;
         let file = fs.tree.file(ino);
+
+        // A file with a writable mapping can change unnoticed, so it always counts as dirty.
         let is_mapped = file.mirror.is_some_and(|mirror| mirror.is_writable);
         if file.changes.is_empty() && file.stale.is_empty() && !is_mapped {
             fs.syncs.dirty.remove(&ino);
@@ -188,14 +224,21 @@ impl Vfs<'_> {
         file.errors == errors
     }
 
+    /// Writes back all files and names, even after a failure. Returns whether all have succeeded.
     fn flush_all(&mut self, sequence: u64) -> bool {
-        let files = self.dirty_files(Nanos::MAX);
-        let failures = files.into_iter().filter(|ino| !self.flush(*ino, sequence)).count();
+        let mut succeeded = true;
+        for ino in self.dirty_files(Nanos::MAX) {
+            succeeded &= self.flush(ino, sequence);
+        }
         self.tree().commit(|_, operation| operation.sequence <= sequence);
-        failures == 0
+        succeeded
     }
 
-    /// Returns whether the open file has no failure to report.
+    /// Finishes `fsync` if `is_full`, and otherwise `fdatasync`. Returns whether the open file has
+    /// no failure to report.
+    ///
+    /// Real file systems also save the node's name, although POSIX does not promise that. The
+    /// `imply` methods record this.
     fn flush_node(&mut self, id: FileId, ino: Ino, sequence: u64, is_full: bool) -> bool {
         let Some(size) = self.tree()[ino].file().map(|file| file.disk.size) else {
             self.tree().sync_directory(ino, sequence);
@@ -204,15 +247,20 @@ impl Vfs<'_> {
         };
         let is_dirty = !self.tree().file(ino).changes.is_empty();
         self.flush(ino, sequence);
+
         // A new size needs a commit of the journal, even for `fdatasync`.
         let is_resized = self.tree().file(ino).disk.size != size;
         if is_resized {
             self.tree().commit_ext4(sequence);
         }
+
         self.tree().imply(ino, sequence, is_full || is_resized);
         if is_dirty {
             self.tree().imply_except_on_ext4(ino, sequence);
         }
+
+        // Each open file reports a failed write-back once. A second `fsync` succeeds, although the
+        // data is lost.
         let errors = self.tree().update(ino, |file| {
             file.reported_errors = file.errors;
             file.errors
@@ -225,23 +273,30 @@ impl Vfs<'_> {
 /// The result of a write that has been made, and now waits for its sync.
 pub(super) fn written(call: &Call<'_>) -> Option<u64> {
     let wait = call.kernel.fs.syncs.waits.get(&call.tid)?;
-    (call.attempt.is_retry && wait.started == call.attempt.started).then_some(wait.result)
+    // The entry may be left over from an earlier call under this thread ID.
+    let is_same_call = call.attempt.is_retry && wait.started == call.attempt.started;
+    is_same_call.then_some(wait.result)
 }
 
 /// Blocks for the latency of the disk, then makes `scope` durable and returns `result`.
 pub(super) fn wait(call: &mut Call<'_>, scope: Scope, result: u64) -> Outcome {
-    let earlier = written(call).and_then(|_| call.kernel.fs.syncs.waits.remove(&call.tid));
+    let is_waiting = written(call).is_some();
+    let earlier = if is_waiting { call.kernel.fs.syncs.waits.remove(&call.tid) } else { None };
+
     // Another thread may have replaced the descriptor or the mapping since the last attempt.
     let earlier = earlier.map(|wait| wait.flush).filter(|flush| flush.scope == scope);
     let Some(mut flush) = earlier.or_else(|| Flush::begin(call, scope)) else { return Ok(result) };
     if let Some(outcome) = flush.advance(&mut Vfs::of(call)) {
-        return Ok(outcome.map(|()| result)?);
+        outcome?;
+        return Ok(result);
     }
+
     let wait = Wait { started: call.attempt.started, flush, result };
     call.kernel.fs.syncs.waits.insert(call.tid, wait);
     Err(Stop::Blocked { until: flush.deadline(call.kernel), on_signal: OnSignal::Wait })
 }
 
+/// The open file behind a descriptor, unless it is one that cannot be synced, such as a pipe.
 pub(super) fn syncable(call: &mut Call<'_>, descriptor: u64) -> Result<FileId, Errno> {
     let id = usable(call, descriptor)?;
     let node = node_of(call.kernel, id);
@@ -268,7 +323,8 @@ pub(crate) fn syncfs(call: &mut Call<'_>, descriptor: u64) -> Outcome {
     wait(call, Scope::Everything(Some(id)), 0)
 }
 
-/// It writes no metadata and does not flush the cache of the disk, so it promises nothing.
+/// `sync_file_range(2)` writes no metadata and does not flush the disk's cache. It promises
+/// nothing, so only its arguments are checked.
 pub(crate) fn sync_file_range(
     call: &mut Call<'_>,
     descriptor: u64,
@@ -276,11 +332,15 @@ pub(crate) fn sync_file_range(
     length: u64,
     flags: u32,
 ) -> Outcome {
+    // `SYNC_FILE_RANGE_WAIT_BEFORE`, `_WRITE` and `_WAIT_AFTER`.
+    const KNOWN_FLAGS: u32 = 0b111;
+
     usable(call, descriptor)?;
-    if (offset as i64) < 0 || (length as i64) < 0 || flags > 7 {
+    if (offset as i64) < 0 || (length as i64) < 0 || flags & !KNOWN_FLAGS != 0 {
         return Err(Errno::EINVAL.into());
     }
-    Ok(syncable(call, descriptor).map(|_| 0).map_err(|_| Errno::ESPIPE)?)
+    syncable(call, descriptor).or(Err(Errno::ESPIPE))?;
+    Ok(0)
 }
 
 /// `msync(MS_SYNC)` of a shared mapping. It syncs all data of the file, and not only the range.
@@ -297,8 +357,7 @@ pub(crate) fn sync_all(kernel: &mut Kernel, platform: &mut dyn Platform) {
 
 /// When [`expire`] has work.
 pub(super) fn deadline(kernel: &Kernel) -> Option<Nanos> {
-    let disk = &kernel.fs.disk;
-    kernel.fs.syncs.next_write_back.filter(|_| !disk.has(DiskFault::Hang))
+    if kernel.fs.disk.has(DiskFault::Hang) { None } else { kernel.fs.syncs.next_write_back }
 }
 
 /// Writes back what has been dirty for long. Pages that a failure has left behind leave the cache.
@@ -307,14 +366,18 @@ pub(super) fn expire(kernel: &mut Kernel, platform: &mut dyn Platform) {
     if deadline(kernel).is_none_or(|deadline| now < deadline) {
         return;
     }
+
     let since = now.saturating_sub(DIRTY_EXPIRE);
     let mut vfs = Vfs::new(kernel, platform);
     for ino in vfs.dirty_files(since) {
         vfs.tree().update(ino, File::evict);
         vfs.flush(ino, u64::MAX);
     }
+
     let fs = &mut kernel.fs;
     fs.tree.commit(|_, operation| operation.time <= since);
+
+    // Wake up when the oldest remaining change is due. An idle machine needs no timer.
     let times = fs.syncs.dirty.values().chain(fs.tree.journal.first().map(|first| &first.time));
     let next = times.min().map(|oldest| (oldest + DIRTY_EXPIRE).max(now + WRITE_BACK_PERIOD));
     fs.syncs.next_write_back = next;

@@ -1,4 +1,8 @@
-//! The nodes that belong to the machine, and their lifetimes.
+//! The machine's own inodes, and their lifetimes.
+//!
+//! Directories have two sets of entries: those in the *cache*, which programs see, and those on the
+//! *disk*, which a power loss restores. So a deleted file stays here until it is closed and its
+//! deletion is durable. Snapshots share inodes, and a mutable access copies one.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::ops::{Index, IndexMut};
@@ -14,10 +18,11 @@ use crate::abi::*;
 use crate::clock::Nanos;
 use crate::config::Owner;
 
-/// The number of a node. None is used twice.
+/// An inode number. None is used twice.
 pub(super) type Ino = u64;
 pub(super) type Name = Arc<[u8]>;
 
+/// The root directory has the same number as on ext4.
 pub(super) const ROOT: Ino = 2;
 
 /// What Linux calls a mount. Links and renames stay within one.
@@ -46,11 +51,13 @@ pub(super) enum Device {
     Full,
     Random,
     Urandom,
+    /// `/dev/assertions`, through which programs report to the simulator.
     Assertions,
     /// The controlling terminal of the process that opens it.
     Tty,
 }
 
+/// The contents of a directory.
 #[derive(Clone, Debug, Default)]
 pub(super) struct Entries {
     pub(super) cache: BTreeMap<Name, Ino>,
@@ -90,7 +97,8 @@ pub(super) struct Inode {
     /// The directory of the latest name.
     pub(super) parent: Ino,
     pub(super) name: Name,
-    /// The subject of draws: a hash of the first path, which other files have no influence on.
+    /// The key of random decisions about it: a hash of its first path. Unlike the inode number,
+    /// that does not depend on other files.
     pub(super) key: u64,
     /// Counts syncs and failures, so that each has its own draw.
     pub(super) draws: u64,
@@ -99,7 +107,8 @@ pub(super) struct Inode {
     /// The number of names in the cache.
     pub(super) links: u32,
     /// The number of names on the disk and in the journal. A power loss can bring these back.
-    pub(super) holds: u32,
+    pub(super) durable_links: u32,
+    /// The number of its open files.
     pub(super) opens: u32,
 }
 
@@ -151,6 +160,7 @@ pub(super) struct Tree {
     pub(super) sequence: u64,
     /// The number of pages that all files occupy.
     pub(super) used: u64,
+    /// The latest inode number.
     last: Ino,
     /// The owner of the nodes that no program has made.
     owner: Owner,
@@ -172,11 +182,18 @@ impl IndexMut<Ino> for Tree {
 
 impl Tree {
     pub(super) fn new(now: Nanos, owner: Owner) -> Self {
-        let (nodes, journal) = Default::default();
-        let mut tree = Self { nodes, journal, sequence: 0, used: 0, last: ROOT - 1, owner };
+        let mut tree = Self {
+            nodes: BTreeMap::new(),
+            journal: Vec::new(),
+            sequence: 0,
+            used: 0,
+            last: ROOT - 1,
+            owner,
+        };
+
         tree.create(ROOT, b"", Kind::Directory(Entries::default()), 0o755, now);
         tree[ROOT].links = 1;
-        tree[ROOT].holds = 1;
+        tree[ROOT].durable_links = 1;
         tree
     }
 
@@ -198,7 +215,8 @@ impl Tree {
         permissions: u32,
         now: Nanos,
     ) -> Ino {
-        let (volume, key) = self.get(parent).map_or((Volume::Root, 0), |up| (up.volume, up.key));
+        let (volume, key) =
+            self.get(parent).map_or((Volume::Root, 0), |parent| (parent.volume, parent.key));
         let inode = Inode {
             kind,
             volume,
@@ -215,9 +233,10 @@ impl Tree {
             draws: 0,
             is_written: false,
             links: 0,
-            holds: 0,
+            durable_links: 0,
             opens: 0,
         };
+
         self.used += inode.file().map_or(0, |file| file.blocks);
         self.last += 1;
         self.nodes.insert(self.last, Arc::new(inode));
@@ -251,8 +270,9 @@ impl Tree {
         entries
     }
 
-    /// Frees what is no longer reachable: first the space of a node, and then the node.
-    pub(super) fn collect(&mut self, ino: Ino) {
+    /// Frees the disk space of a node that programs can no longer reach. The node itself is removed
+    /// once a power loss cannot bring it back either.
+    pub(super) fn free_if_unused(&mut self, ino: Ino) {
         let mut candidates = vec![ino];
         while let Some(ino) = candidates.pop() {
             if self.get(ino).is_none_or(|inode| inode.links > 0 || inode.opens > 0) {
@@ -261,10 +281,10 @@ impl Tree {
             if self[ino].file().is_some() {
                 self.update(ino, |file| file.blocks = 0);
             }
-            if self[ino].holds == 0 {
+            if self[ino].durable_links == 0 {
                 let inode = self.nodes.remove(&ino).expect("the node was just used");
                 for child in inode.entries().into_iter().flat_map(|entries| entries.disk.values()) {
-                    self[*child].holds -= 1;
+                    self[*child].durable_links -= 1;
                     candidates.push(*child);
                 }
             }
@@ -273,7 +293,8 @@ impl Tree {
 
     /// Whether a node is in memory, and leads to no other mount.
     pub(super) fn is_volatile(&self, ino: Ino) -> bool {
-        let mut children = self[ino].entries().into_iter().flat_map(|it| it.cache.values());
+        let mut children =
+            self[ino].entries().into_iter().flat_map(|entries| entries.cache.values());
         self[ino].volume == Volume::Memory && children.all(|child| self.is_volatile(*child))
     }
 

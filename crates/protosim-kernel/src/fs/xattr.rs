@@ -1,4 +1,8 @@
-//! Extended attributes. A user without privileges has only those whose names start with `user.`.
+//! Extended attributes, as `xattr(7)` describes them.
+//!
+//! Only the `user.` namespace is stored, and only for regular files and directories. The other
+//! namespaces look as they do to an unprivileged user. A `buffer` is an address and a size in the
+//! caller's memory.
 
 use super::path::{At, READ, WRITE};
 use super::tree::Ino;
@@ -12,14 +16,18 @@ const HEADER_SIZE: usize = 16;
 /// Reads a name, and checks that the user may access it in the wanted way.
 fn find(call: &mut Call<'_>, at: At, name: u64, wanted: u32) -> Result<(Ino, Vec<u8>), Errno> {
     let name = match call.read_string(name, XATTR_NAME_MAX as usize + 1) {
-        Err(Errno::ENAMETOOLONG) => None,
-        name => Some(name?).filter(|name| !name.is_empty()),
+        Err(Errno::ENAMETOOLONG) => return Err(Errno::ERANGE),
+        result => result?,
     };
-    let name = name.ok_or(Errno::ERANGE)?;
+    if name.is_empty() {
+        return Err(Errno::ERANGE);
+    }
+
     let node = at.node(call)?;
     let mut vfs = Vfs::of(call);
     let is_stored = matches!(vfs.mode(&node)? & S_IFMT, S_IFREG | S_IFDIR);
-    match name.split_inclusive(|byte| *byte == b'.').next().unwrap_or_default() {
+    let namespace = name.split_inclusive(|byte| *byte == b'.').next().unwrap_or_default();
+    match namespace {
         b"user." if name == b"user." => Err(Errno::EINVAL),
         b"user." if is_stored => vfs.check_access(&node, wanted),
         b"user." | b"security." | b"trusted." | b"system." if wanted == READ => Err(Errno::ENODATA),
@@ -29,7 +37,7 @@ fn find(call: &mut Call<'_>, at: At, name: u64, wanted: u32) -> Result<(Ino, Vec
     if let Node::Own(ino) = node { Ok((ino, name)) } else { Err(Errno::ENODATA) }
 }
 
-/// Fills a buffer. One without room asks only for the size.
+/// Copies a result to the caller's buffer. A size of zero only asks for the length.
 fn reply(call: &mut Call<'_>, (address, size): (u64, u64), bytes: &[u8]) -> Outcome {
     match size as usize {
         0 => {}
@@ -61,20 +69,30 @@ pub(crate) fn set(
 ) -> Outcome {
     if flags & !(XATTR_CREATE | XATTR_REPLACE) != 0 {
         return Err(Errno::EINVAL.into());
-    } else if size > XATTR_SIZE_MAX.into() {
+    }
+    if size > XATTR_SIZE_MAX.into() {
         return Err(Errno::E2BIG.into());
     }
+
     let value = call.read(address, size as usize)?;
     let (ino, name) = find(call, at, name, WRITE)?;
     let attributes = &mut call.kernel.fs.tree[ino].attributes;
-    let after = attributes.iter().filter(|it| *it.0 != name).chain([(&name, &value)]);
+    let exists = attributes.contains_key(&name);
+    if exists && flags & XATTR_CREATE != 0 {
+        return Err(Errno::EEXIST.into());
+    }
+    if !exists && flags & XATTR_REPLACE != 0 {
+        return Err(Errno::ENODATA.into());
+    }
+
+    let others = attributes.iter().filter(|(other, _)| **other != name);
+    let after = others.chain([(&name, &value)]);
     let total: usize = after.map(|(name, value)| HEADER_SIZE + name.len() + value.len()).sum();
-    match attributes.get(&name) {
-        Some(_) if flags & XATTR_CREATE != 0 => return Err(Errno::EEXIST.into()),
-        None if flags & XATTR_REPLACE != 0 => return Err(Errno::ENODATA.into()),
-        _ if total > PAGE as usize => return Err(Errno::ENOSPC.into()),
-        _ => attributes.insert(name, value),
-    };
+    if total > PAGE as usize {
+        return Err(Errno::ENOSPC.into());
+    }
+
+    attributes.insert(name, value);
     Vfs::of(call).attributes_changed(ino);
     Ok(0)
 }

@@ -1,4 +1,7 @@
-//! What a container engine does with a machine.
+//! The methods that make a machine behave like a container: mounts, a read-only root and volumes.
+//!
+//! Each machine has its own replica of a shared volume. The simulator keeps the replicas equal by
+//! passing the changes of each machine to all others.
 
 use super::Machine;
 use crate::Error;
@@ -7,7 +10,7 @@ use crate::fs::{self, Mount, SharedChange};
 use crate::process::Signal;
 
 impl Machine {
-    /// Covers a path, before any program runs. Outer mounts must come first.
+    /// Mounts a file system, before any program runs. Outer mounts must come first.
     ///
     /// # Errors
     ///
@@ -52,6 +55,6 @@ impl Machine {
     #[must_use]
     pub fn expects(&self, job: Job, signal: Signal) -> bool {
         let tasks = &self.kernel.tasks;
-        tasks.of_job(job).into_iter().any(|(pid, is_first)| is_first && tasks.expects(pid, signal))
+        tasks.job_leader(job).is_some_and(|pid| tasks.expects(pid, signal))
     }
 }

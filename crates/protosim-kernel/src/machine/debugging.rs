@@ -1,4 +1,6 @@
-//! What a machine offers to a debugger and to a shell.
+//! The methods that the debugger and the interactive shell use.
+//!
+//! A *turn* is what one thread executes between two entries into the kernel.
 
 use std::cell::RefCell;
 use std::rc::Rc;

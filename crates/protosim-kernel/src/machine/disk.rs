@@ -1,4 +1,4 @@
-//! The faults of a machine's disk.
+//! The methods that inject disk faults, and that control how much a power loss destroys.
 
 use super::Machine;
 use crate::fs::{self, DiskFault, Persistence};

@@ -1,4 +1,8 @@
-//! Faults that stop single threads, and failpoints.
+//! The methods that pause single threads to expose race conditions, and that set failpoints.
+//!
+//! A *hold* is one pause of one thread. A *stall* holds threads at a *place*: a named code
+//! location, such as a function or a source line. A *failpoint* is a place at which the machine
+//! returns to the simulator, so that a fault can be injected exactly there.
 
 use super::Machine;
 use crate::platform::Location;
@@ -10,17 +14,17 @@ use crate::process::holds::Holds;
 pub struct Hold {
     /// The number of visits or calls that pass first. Only calls on files, sockets and locks count.
     pub after: u32,
-    /// How long the thread stands still, in nanoseconds.
+    /// How long the thread is paused, in nanoseconds.
     pub span: u64,
 }
 
-/// A fault that holds threads at a place in their code. Other threads pass that place meanwhile, and
-/// their visits do not count.
+/// A fault that holds threads at a place in their code. Other threads pass that place meanwhile,
+/// and their visits do not count.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct Stall {
     /// The platform defines the names of places.
     pub place: &'static str,
-    /// Each of its holds.
+    /// When each hold begins, and how long it lasts.
     pub hold: Hold,
     /// The number of holds.
     pub times: u32,

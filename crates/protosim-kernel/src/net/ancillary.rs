@@ -1,4 +1,7 @@
 //! The control messages of UDP (RFC 3542, and `ip(7)`).
+//!
+//! With `sendmsg`, a program can set a datagram's [`Marks`]: its hop limit (TTL) and its traffic
+//! class (TOS). With `recvmsg`, it can learn these and the destination address.
 
 use std::net::{IpAddr, Ipv4Addr};
 
@@ -8,8 +11,8 @@ use super::socket::ControlMessage;
 use super::{address, interfaces};
 use crate::abi::*;
 
-/// The marks of a datagram: those of its socket, unless a control message replaces them. Other
-/// messages choose what a machine has only one of.
+/// The marks of an outgoing datagram: those of its socket, unless a control message overrides them.
+/// Other messages, such as the choice of an interface, are ignored.
 pub(super) fn marks(
     socket: &Options,
     to: IpAddr,
@@ -22,8 +25,13 @@ pub(super) fn marks(
         IpAddr::V4(_) => (SOL_IP, [options::IP_TTL, options::IP_TOS]),
         IpAddr::V6(_) => (SOL_IPV6, [options::IPV6_UNICAST_HOPS, options::IPV6_TCLASS]),
     };
+
     let [mut hop_limit, mut class] = settings.map(|setting| socket.get(setting) as u8);
-    for (level, kind, contents) in control.iter().filter(|it| it.0 == own_level) {
+    for ControlMessage { level, kind, contents } in control {
+        if *level != own_level {
+            continue;
+        }
+
         let field = match (*level, *kind) {
             (SOL_IP, IP_TTL) | (SOL_IPV6, IPV6_HOPLIMIT) => &mut hop_limit,
             (SOL_IP, IP_TOS) | (SOL_IPV6, IPV6_TCLASS) => &mut class,
@@ -31,6 +39,7 @@ pub(super) fn marks(
         };
         *field = match contents.len() {
             u8::SIZE if *kind == IP_TOS => contents[0],
+            // RFC 3542: -1 asks for the default.
             i32::SIZE if to.is_ipv6() && i32::from_bytes(contents) == -1 => continue,
             i32::SIZE => i32::from_bytes(contents).try_into().map_err(|_| Errno::EINVAL)?,
             _ => return Err(Errno::EINVAL),
@@ -39,7 +48,8 @@ pub(super) fn marks(
     Ok(Marks { hop_limit, class })
 }
 
-/// What a socket has asked to learn about a datagram, on a machine with the address `own`.
+/// The control messages that a socket has enabled, for a datagram that it has received. `own` is
+/// the machine's address.
 pub(super) fn describe(
     socket: &Options,
     own: Ipv4Addr,
@@ -49,12 +59,14 @@ pub(super) fn describe(
     let mut control = Vec::new();
     let mut offer = |setting, level, kind, contents: &[&[u8]]| {
         if socket.is_on(setting) {
-            control.push((level, kind, contents.concat()));
+            control.push(ControlMessage { level, kind, contents: contents.concat() });
         }
     };
     let [index, hop_limit, class] =
         [interfaces::index_of(to), marks.hop_limit.into(), marks.class.into()]
             .map(u32::to_le_bytes);
+
+    // A dual-stack socket gets this one for IPv4 datagrams too.
     offer(
         options::IPV6_RECVPKTINFO,
         SOL_IPV6,

@@ -1,6 +1,12 @@
 //! One end of a TCP connection, as a state machine without I/O.
 //!
 //! It has the timers and the errors of Linux with its default settings, but no congestion control.
+//!
+//! The socket layer feeds in writes, reads, segments and timeouts. After each, it calls
+//! [`Connection::transmit`], and sends what is in the outbox.
+//!
+//! Instead of wrapping sequence numbers, each direction counts *offsets* from zero, and its FIN
+//! takes one more. The initial sequence numbers (*tags*) serve only to tell connections apart.
 
 mod timers;
 
@@ -14,14 +20,19 @@ use crate::abi::*;
 use crate::clock::{MILLISECOND, Nanos, SECOND};
 use crate::random::Seed;
 
-pub(super) use timers::LINGERING;
+pub(super) use timers::TIME_WAIT_LENGTH;
 
-/// The most data in one packet of IPv4. With segmentation offload, Linux sends as much.
+/// The largest TCP payload of an IPv4 packet. With segmentation offload, Linux sends as much.
 const SEGMENT_MAX: usize = 65_483;
-/// The most data in one frame of Ethernet. Nagle's algorithm counts in these.
+/// The largest TCP payload of an Ethernet frame. Nagle's algorithm counts in these.
 const FRAME_MAX: usize = 1448;
+// The sizes between which buffers grow, unless a program sets its own.
+const INITIAL_SEND_BUFFER: u64 = 87_040;
+const INITIAL_LOOPBACK_SEND_BUFFER: u64 = 2_626_560;
+pub(super) const INITIAL_RECEIVE_BUFFER: u64 = 128 << 10;
 const BUFFER_MAX: u64 = 4 << 20;
 
+/// The timeout of a delayed acknowledgement.
 const ACK_DELAY: Nanos = 40 * MILLISECOND;
 /// How long a gap may last before the receiver reports a loss.
 const REORDERING: Nanos = 10 * MILLISECOND;
@@ -30,25 +41,45 @@ const REORDERING: Nanos = 10 * MILLISECOND;
 pub(super) enum State {
     SynSent,
     SynReceived,
-    /// At least one direction has not ended.
+    /// At least one direction is open. This includes the states `FIN_WAIT`, `CLOSE_WAIT` and
+    /// `LAST_ACK`.
     Established,
     TimeWait,
     Closed,
 }
 
-/// The timer that repeats a segment, or probes a closed window.
+/// The timer that retransmits a segment, or probes a zero window.
 #[derive(Clone, Copy, Debug)]
 struct Retry {
+    /// When the wait for an acknowledgement began.
     since: Nanos,
+    /// When it fires next.
     at: Nanos,
+    /// How often it has fired.
     count: u32,
+}
+
+/// A round-trip measurement, which ends when the offset `end` is acknowledged.
+#[derive(Clone, Copy, Debug)]
+struct RttSample {
+    end: u64,
+    sent_at: Nanos,
+}
+
+/// The keepalive or zero-window probes since the peer was last heard.
+#[derive(Clone, Copy, Debug, Default)]
+struct Probes {
+    unanswered: u32,
+    last_at: Nanos,
 }
 
 #[derive(Clone, Debug, Default)]
 struct Sender {
     /// The bytes from `acknowledged` on.
     bytes: VecDeque<u8>,
+    /// `SND.UNA` of RFC 9293.
     acknowledged: u64,
+    /// `SND.NXT`.
     sent: u64,
     /// Where the window of the peer ends.
     limit: u64,
@@ -56,26 +87,32 @@ struct Sender {
     end: Option<u64>,
     /// The end of the last segment that did not fill its frames.
     small_end: u64,
-    /// What had been sent at the last loss. Until then, each acknowledgement shows another one.
+    /// `sent` at the last retransmission. An acknowledgement below it shows a further loss (RFC
+    /// 6582).
     recovery_end: u64,
-    /// An offset and when it was sent, to measure the round trip.
-    sample: Option<(u64, Nanos)>,
+    sample: Option<RttSample>,
+    /// The smoothed round-trip time.
     round_trip: Option<Nanos>,
     retry: Option<Retry>,
 }
 
 #[derive(Clone, Debug, Default)]
 struct Receiver {
+    /// The bytes that the program has not read yet.
     bytes: VecDeque<u8>,
+    /// `RCV.NXT` of RFC 9293.
     received: u64,
     /// Segments after a gap, by offset.
-    early: BTreeMap<u64, Vec<u8>>,
+    out_of_order: BTreeMap<u64, Vec<u8>>,
+    /// The offset of the peer's FIN.
     end: Option<u64>,
-    /// Where the window ends that the peer was told.
+    /// The end of the advertised window.
     limit: u64,
+    /// When an acknowledgement is due.
     ack_at: Option<Nanos>,
-    /// The highest of the segments that have not been acknowledged.
+    /// The highest urgency among the unacknowledged segments.
     urgency: Urgency,
+    /// When new data last arrived.
     data_at: Option<Nanos>,
     /// Whether the program answers so fast that Linux holds acknowledgements back for the answer.
     is_interactive: bool,
@@ -85,15 +122,16 @@ struct Receiver {
 pub(super) struct Connection {
     pub(super) state: State,
     pub(super) peer: SocketAddr,
-    /// The initial sequence numbers of this end and of the peer.
-    pub(super) tags: (u32, u32),
+    pub(super) own_tag: u32,
+    /// Zero until the peer's SYN has arrived.
+    peer_tag: u32,
     /// Whether the peer is on the same machine.
     is_local: bool,
     sender: Sender,
     receiver: Receiver,
+    /// When the last segment arrived.
     heard_at: Nanos,
-    /// The number of unanswered probes, and when the last one was sent.
-    probes: (u32, Nanos),
+    probes: Probes,
     /// When the socket was closed.
     pub(super) orphaned_at: Option<Nanos>,
     /// The segments to send.
@@ -103,7 +141,8 @@ pub(super) struct Connection {
 impl Connection {
     /// Sends a SYN, or the answer to `syn`.
     pub(super) fn open(
-        (peer, is_local): (SocketAddr, bool),
+        peer: SocketAddr,
+        is_local: bool,
         tag: u32,
         syn: Option<&Segment>,
         options: &Options,
@@ -113,16 +152,21 @@ impl Connection {
         let mut connection = Self {
             state: if syn.is_some() { State::SynReceived } else { State::SynSent },
             peer,
-            tags: (tag, syn.map_or(0, |syn| syn.tags.0)),
+            own_tag: tag,
+            peer_tag: syn.map_or(0, Segment::sender_tag),
             is_local,
-            sender: Sender { retry, sample: Some((0, now)), ..Sender::default() },
+            sender: Sender {
+                retry,
+                sample: Some(RttSample { end: 0, sent_at: now }),
+                ..Sender::default()
+            },
             receiver: Receiver::default(),
             heard_at: now,
-            probes: (0, 0),
+            probes: Probes::default(),
             orphaned_at: None,
             outbox: Vec::new(),
         };
-        connection.repeat(options);
+        connection.retransmit(options);
         connection
     }
 
@@ -162,7 +206,8 @@ impl Connection {
 
     /// Unless a program sets the size, Linux raises it with the congestion window.
     pub(super) fn send_buffer(&self, options: &Options) -> usize {
-        let initial = if self.is_local { 2_626_560 } else { 87_040 };
+        let initial =
+            if self.is_local { INITIAL_LOOPBACK_SEND_BUFFER } else { INITIAL_SEND_BUFFER };
         let tuned = (initial + 5 * self.sender.acknowledged).min(BUFFER_MAX);
         options.chosen(SO_SNDBUF).map_or(tuned as usize, |size| size as usize)
     }
@@ -170,7 +215,7 @@ impl Connection {
     /// Half of a size that a program has set is for bookkeeping. Otherwise, it grows with reading.
     fn receive_buffer(&self, options: &Options) -> u64 {
         let read = self.receiver.received - self.unread() as u64;
-        let tuned = ((128 << 10) + read / 4).min(BUFFER_MAX);
+        let tuned = (INITIAL_RECEIVE_BUFFER + read / 4).min(BUFFER_MAX);
         options.chosen(SO_RCVBUF).map_or(tuned, |size| u64::from(size) / 2)
     }
 
@@ -179,6 +224,7 @@ impl Connection {
         3 * self.unacknowledged() <= 2 * self.send_buffer(options)
     }
 
+    /// The window to advertise: the free buffer space, but never less than was advertised before.
     fn window(&self, options: &Options) -> u64 {
         let promised = self.receiver.limit.saturating_sub(self.receiver.received);
         self.receive_buffer(options).saturating_sub(self.unread() as u64).max(promised)
@@ -189,8 +235,9 @@ impl Connection {
         let room = self.send_buffer(options).saturating_sub(self.unacknowledged());
         let count = bytes.len().min(room);
         self.sender.bytes.extend(&bytes[..count]);
-        self.receiver.is_interactive |=
-            self.receiver.data_at.is_some_and(|at| now < at + ACK_DELAY);
+        if self.receiver.data_at.is_some_and(|at| now < at + ACK_DELAY) {
+            self.receiver.is_interactive = true;
+        }
         count
     }
 
@@ -209,8 +256,8 @@ impl Connection {
     /// Drops bytes that have been read, and tells the peer if that doubles a small window.
     pub(super) fn consume(&mut self, count: usize, options: &Options, now: Nanos) {
         self.receiver.bytes.drain(..count);
-        let told = self.receiver.limit.saturating_sub(self.receiver.received);
-        let worthwhile = (self.receive_buffer(options) / 2).max(2 * told);
+        let advertised = self.receiver.limit.saturating_sub(self.receiver.received);
+        let worthwhile = (self.receive_buffer(options) / 2).max(2 * advertised);
         if self.receiver.end.is_none() && self.window(options) >= worthwhile {
             self.receiver.ack_at = Some(now);
         }
@@ -221,7 +268,7 @@ impl Connection {
         self.sender.end.get_or_insert(self.sender.acknowledged + self.sender.bytes.len() as u64);
     }
 
-    /// Ends the connection without a word to the peer.
+    /// Ends the connection without notifying the peer.
     pub(super) fn fail(&mut self, common: &mut Common, error: Errno) {
         common.error = Some(error);
         common.shut(Shutdown::BOTH);
@@ -232,26 +279,29 @@ impl Connection {
     /// Ends the connection with a reset.
     pub(super) fn abort(&mut self, common: &mut Common, error: Errno) {
         if self.state == State::Established {
-            self.signal(Control::Reset, &common.options);
+            self.send_control(Control::Reset, &common.options);
         }
         self.fail(common, error);
     }
 
     /// Sends a segment without data.
-    pub(super) fn signal(&mut self, control: Control, options: &Options) {
+    pub(super) fn send_control(&mut self, control: Control, options: &Options) {
         let segment = self.header(control, options);
         self.outbox.push(segment);
     }
 
+    /// Starts an outgoing segment. Each one acknowledges all that has arrived, and so cancels the
+    /// delayed acknowledgement.
     fn header(&mut self, control: Control, options: &Options) -> Segment {
         let window = self.window(options);
         let acknowledged = self.receiver.received;
         self.receiver.limit = acknowledged + window;
-        if self.receiver.early.is_empty() {
+        if self.receiver.out_of_order.is_empty() {
             self.receiver.urgency = Urgency::None;
         }
+
         self.receiver.ack_at = None;
-        let tags = self.tags;
+        let tags = (self.own_tag, self.peer_tag);
         let offset = self.sender.sent;
         let window = window as u32;
         Segment { control, tags, offset, acknowledged, window, ..Segment::default() }
@@ -269,10 +319,10 @@ impl Connection {
     }
 
     /// Sends the oldest unacknowledged segment again.
-    fn repeat(&mut self, options: &Options) {
+    fn retransmit(&mut self, options: &Options) {
         match self.state {
-            State::SynSent => self.signal(Control::Syn, options),
-            State::SynReceived => self.signal(Control::SynAck, options),
+            State::SynSent => self.send_control(Control::Syn, options),
+            State::SynReceived => self.send_control(Control::SynAck, options),
             State::Established => {
                 let Sender { acknowledged, sent, .. } = self.sender;
                 let count = SEGMENT_MAX.min((sent - acknowledged) as usize);
@@ -291,7 +341,7 @@ impl Connection {
 
     /// How many of `count` bytes the next packet has. On a real network a reader can see a long
     /// message in parts, so one packet in four ends after some of its frames.
-    fn part(count: usize, seed: Seed, offset: u64) -> usize {
+    fn split_length(count: usize, seed: Seed, offset: u64) -> usize {
         let frames = count.div_ceil(FRAME_MAX) as u64;
         if frames < 2 || seed.below(4, "split", &[offset]) > 0 {
             return count;
@@ -306,49 +356,65 @@ impl Connection {
             let frame = self.segment_size();
             let Sender { acknowledged, sent, limit, end, small_end, .. } = self.sender;
             let mut count = unsent.min(limit.saturating_sub(sent) as usize).min(SEGMENT_MAX);
+
+            // Nagle's algorithm: hold back a partial frame while an earlier one is unacknowledged.
             let uses_nagle = !options.is_on(TCP_NODELAY) && end.is_none();
             if uses_nagle && count == unsent && small_end > acknowledged {
                 count -= count % frame;
             }
             if !self.is_local {
-                count = Self::part(count, Seed(now), sent);
+                count = Self::split_length(count, Seed(now), sent);
             }
+
+            // An empty segment is worth sending only as a FIN.
             if count == 0 && end != Some(sent) {
                 break;
             }
+
+            // Tell the receiver whether a delayed acknowledgement would hold up this sender.
             let is_stalled = sent + count as u64 >= limit || !self.is_writable(options);
-            let urgency = match (is_stalled || count >= 2 * frame && uses_nagle, uses_nagle) {
-                (true, _) => Urgency::Stalled,
-                (false, true) => Urgency::Nagle,
-                (false, false) => Urgency::None,
+            let urgency = if is_stalled || (uses_nagle && count >= 2 * frame) {
+                Urgency::Stalled
+            } else if uses_nagle {
+                Urgency::Nagle
+            } else {
+                Urgency::None
             };
+
             self.sender.sent = self.emit(sent, count, urgency, options);
-            if count == unsent && count % frame != 0 {
+            if count == unsent && !count.is_multiple_of(frame) {
                 self.sender.small_end = self.sender.sent;
             }
-            self.sender.sample.get_or_insert((self.sender.sent, now));
-            self.sender.retry.take_if(|_| sent == acknowledged);
+
+            self.sender.sample.get_or_insert(RttSample { end: self.sender.sent, sent_at: now });
+            // If nothing was in flight, a running timer was probing a zero window, and must start
+            // over.
+            if sent == acknowledged {
+                self.sender.retry = None;
+            }
         }
+
         let is_waiting = self.sender.sent > self.sender.acknowledged || self.unsent() > 0;
         if self.state == State::Established && is_waiting && self.sender.retry.is_none() {
             self.sender.retry = Some(Retry { since: now, at: now + self.timeout(0), count: 0 });
         }
         if self.state != State::Closed && self.receiver.ack_at.is_some_and(|at| at <= now) {
-            let has_gap = !self.receiver.early.is_empty();
-            self.signal(if has_gap { Control::Gap } else { Control::Ack }, options);
+            let has_gap = !self.receiver.out_of_order.is_empty();
+            self.send_control(if has_gap { Control::Gap } else { Control::Ack }, options);
         }
     }
 
     /// Whether a segment for this pair of addresses belongs to this connection.
     pub(super) fn owns(&self, segment: &Segment) -> bool {
         match (self.state, segment.control) {
-            (State::SynSent, Control::Syn) => segment.tags.0 == self.tags.0,
+            // A socket that connects to its own address receives its own SYN.
+            (State::SynSent, Control::Syn) => segment.sender_tag() == self.own_tag,
             (State::SynSent, Control::SynAck) | (_, Control::Reset) => {
-                segment.tags.1 == self.tags.0
+                segment.receiver_tag() == self.own_tag
             }
             (State::SynSent, _) => false,
-            (_, Control::Syn) => segment.tags.0 == self.tags.1,
-            _ => segment.tags == (self.tags.1, self.tags.0),
+            (_, Control::Syn) => segment.sender_tag() == self.peer_tag,
+            _ => segment.tags == (self.peer_tag, self.own_tag),
         }
     }
 
@@ -356,54 +422,74 @@ impl Connection {
     pub(super) fn arrive(&mut self, segment: Segment, common: &mut Common, now: Nanos) {
         match (self.state, segment.control) {
             (State::SynSent, Control::Reset) => return self.fail(common, Errno::ECONNREFUSED),
-            (State::TimeWait, Control::Reset) => return self.state = State::Closed,
+            (State::TimeWait, Control::Reset) => {
+                self.state = State::Closed;
+                return;
+            }
             (_, Control::Reset) => {
                 let is_close_wait = self.has_peer_ended() && self.sender.end.is_none();
                 let error = if is_close_wait { Errno::EPIPE } else { Errno::ECONNRESET };
                 return self.fail(common, error);
             }
-            (State::SynReceived, Control::Syn) => return self.repeat(&common.options),
+            // The peer has not received the SYN-ACK.
+            (State::SynReceived, Control::Syn) => return self.retransmit(&common.options),
             (State::SynSent | State::SynReceived, _) => {
-                self.tags.1 = segment.tags.0;
+                self.peer_tag = segment.sender_tag();
                 self.state = State::Established;
                 self.sender.retry = None;
                 common.wake();
             }
             _ => {}
         }
+
         self.heard_at = now;
-        self.probes = (0, 0);
+        self.probes = Probes::default();
         if matches!(segment.control, Control::Syn | Control::SynAck | Control::Probe) {
             self.receiver.ack_at = Some(now);
         }
-        self.acknowledge(&segment, common, now);
+
+        self.process_ack(&segment, common, now);
         if segment.control == Control::Fin || !segment.data.is_empty() {
             self.take_data(segment, common, now);
         }
     }
 
-    fn acknowledge(&mut self, segment: &Segment, common: &mut Common, now: Nanos) {
+    /// Applies the acknowledgement and the window of an incoming segment.
+    fn process_ack(&mut self, segment: &Segment, common: &mut Common, now: Nanos) {
         let was_writable = self.is_writable(&common.options);
         let sender = &mut self.sender;
         sender.limit = sender.limit.max(segment.acknowledged + u64::from(segment.window));
-        if let Some((_, at)) = sender.sample.take_if(|(end, _)| *end <= segment.acknowledged) {
-            let smoothed = sender.round_trip.map_or(now - at, |old| (7 * old + now - at) / 8);
+        if let Some(sample) = sender.sample.take_if(|sample| sample.end <= segment.acknowledged) {
+            // RFC 6298 gives a new measurement a weight of 1/8.
+            let measured = now - sample.sent_at;
+            let smoothed = sender.round_trip.map_or(measured, |old| (7 * old + measured) / 8);
             sender.round_trip = Some(smoothed);
         }
-        let news = segment.acknowledged.saturating_sub(sender.acknowledged);
-        sender.bytes.drain(..sender.bytes.len().min(news as usize));
-        sender.acknowledged += news;
-        sender.retry.take_if(|_| news > 0);
+
+        let newly_acked = segment.acknowledged.saturating_sub(sender.acknowledged);
+        sender.bytes.drain(..sender.bytes.len().min(newly_acked as usize));
+        sender.acknowledged += newly_acked;
+        if newly_acked > 0 {
+            sender.retry = None;
+        }
+
+        // Fast retransmit: first when the peer reports a gap, and then for each partial
+        // acknowledgement.
         let is_recovering = sender.acknowledged < sender.recovery_end;
         let shows_gap = segment.control == Control::Gap
             && segment.acknowledged == sender.acknowledged
             && sender.acknowledged < sender.sent;
-        if if is_recovering { news > 0 } else { shows_gap } {
+        let shows_loss = if is_recovering { newly_acked > 0 } else { shows_gap };
+        if shows_loss {
+            // Karn's algorithm: a retransmitted segment gives no valid measurement.
             self.sender.sample = None;
-            self.repeat(&common.options);
+            self.retransmit(&common.options);
         }
-        common.write_edges += u64::from(!was_writable && self.is_writable(&common.options));
-        if news > 0 && self.has_ended() {
+
+        if !was_writable && self.is_writable(&common.options) {
+            common.write_edges += 1;
+        }
+        if newly_acked > 0 && self.has_ended() {
             common.wake();
             if self.has_peer_ended() {
                 self.state = State::Closed;
@@ -411,22 +497,29 @@ impl Connection {
         }
     }
 
+    /// Adds the data and the FIN of an incoming segment, and schedules their acknowledgement.
     fn take_data(&mut self, segment: Segment, common: &mut Common, now: Nanos) {
         let Segment { control, offset, urgency, data, .. } = segment;
         let end = offset + data.len() as u64;
         let before = self.receiver.received;
+
+        // New data for a closed socket would never be read, so the peer gets a reset.
         if end > before && !data.is_empty() && common.shutdown == Shutdown::BOTH {
             return self.abort(common, Errno::ECONNRESET);
         }
+
         let receiver = &mut self.receiver;
         receiver.urgency = receiver.urgency.max(urgency);
         if control == Control::Fin {
             receiver.end = Some(end);
         }
-        if receiver.early.get(&offset).is_none_or(|known| known.len() < data.len()) {
-            receiver.early.insert(offset, data);
+
+        // Every segment passes through the reassembly queue, which also trims duplicate bytes.
+        if receiver.out_of_order.get(&offset).is_none_or(|known| known.len() < data.len()) {
+            receiver.out_of_order.insert(offset, data);
         }
-        while let Some(entry) = receiver.early.first_entry()
+
+        while let Some(entry) = receiver.out_of_order.first_entry()
             && let Some(known) = receiver.received.checked_sub(*entry.key())
         {
             let data = entry.remove();
@@ -434,17 +527,21 @@ impl Connection {
             receiver.bytes.extend(new);
             receiver.received += new.len() as u64;
         }
+
         if receiver.received > before {
             receiver.data_at = Some(now);
             common.read_edges += 1;
         }
+
         let at = match receiver.urgency {
-            _ if !receiver.early.is_empty() => now + REORDERING,
+            _ if !receiver.out_of_order.is_empty() => now + REORDERING,
             Urgency::None if !self.is_local => now + ACK_DELAY,
             Urgency::Nagle if receiver.is_interactive => now + ACK_DELAY,
             Urgency::None | Urgency::Nagle | Urgency::Stalled => now,
         };
         receiver.ack_at = Some(receiver.ack_at.map_or(at, |earlier| earlier.min(at)));
+
+        // The FIN takes effect once all data before it has arrived.
         if receiver.end == Some(receiver.received) {
             receiver.received += 1;
             common.shut(Shutdown::READ);

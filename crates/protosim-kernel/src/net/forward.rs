@@ -1,4 +1,8 @@
 //! Forwarded ports. Programs see a local address, and the network sees that of another machine.
+//!
+//! This simulates the published ports of containers, by network address translation on the client.
+//! The IP layer passes every packet through [`Flows`], which remembers each translation to reverse
+//! it for the replies.
 
 use std::collections::BTreeMap;
 use std::net::SocketAddr;
@@ -7,33 +11,41 @@ use super::ip::is_own;
 use crate::config::Config;
 
 /// The local and the remote end of a flow.
-type Ends = (SocketAddr, SocketAddr);
+#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
+pub(super) struct Ends {
+    pub(super) local: SocketAddr,
+    pub(super) remote: SocketAddr,
+}
 
-/// The ends that programs see, by those that the network sees.
 #[derive(Clone, Debug, Default)]
-pub(super) struct Flows(BTreeMap<Ends, Ends>);
+pub(super) struct Flows {
+    /// The ends that programs see, by those that the network sees.
+    originals: BTreeMap<Ends, Ends>,
+}
 
 impl Flows {
     /// The ends of an outgoing packet in the network.
     pub(super) fn outward(&mut self, config: &Config, ends: Ends, is_udp: bool) -> Ends {
-        let (local, remote) = ends;
+        let Ends { local, remote } = ends;
         let rule = config.forwards.iter().find(|rule| {
             let ip = *rule.from.ip();
             let has_address =
                 remote.ip() == ip || ip.is_unspecified() && is_own(config, remote.ip());
             has_address && rule.from.port() == remote.port() && rule.is_udp == is_udp
         });
+
         let Some(rule) = rule else {
-            self.0.remove(&ends);
+            // A direct flow may reuse the ends of an old translated one.
+            self.originals.remove(&ends);
             return ends;
         };
-        let outer = ((config.address, local.port()).into(), rule.to.into());
-        self.0.insert(outer, ends);
+        let outer = Ends { local: (config.address, local.port()).into(), remote: rule.to.into() };
+        self.originals.insert(outer, ends);
         outer
     }
 
     /// The ends of an incoming packet as programs see them.
     pub(super) fn inward(&self, ends: Ends) -> Ends {
-        self.0.get(&ends).copied().unwrap_or(ends)
+        self.originals.get(&ends).copied().unwrap_or(ends)
     }
 }

@@ -1,4 +1,7 @@
 //! The two network interfaces of a machine, and the `ioctl` requests that describe them.
+//!
+//! Every machine has `lo` and `eth0`, which programs can query but not change. See `netdevice(7)`.
+//! Netlink reports the same data.
 
 use std::net::{IpAddr, Ipv4Addr};
 
@@ -7,6 +10,18 @@ use super::{address, ip};
 use crate::abi::*;
 use crate::call::{Call, Outcome};
 use crate::config::Config;
+
+const IFF_UP: u32 = 0x1;
+const IFF_BROADCAST: u32 = 0x2;
+const IFF_LOOPBACK: u32 = 0x8;
+const IFF_RUNNING: u32 = 0x40;
+const IFF_MULTICAST: u32 = 0x1000;
+const IFF_LOWER_UP: u32 = 0x1_0000;
+const ARPHRD_ETHER: u16 = 1;
+const ARPHRD_LOOPBACK: u16 = 772;
+const SIOCETHTOOL: u32 = 0x8946;
+
+pub(super) const TRANSMIT_QUEUE_LENGTH: u32 = 1000;
 
 #[derive(Clone, Copy, Debug)]
 pub(super) struct Interface {
@@ -25,8 +40,8 @@ pub(super) struct Interface {
 const LOOPBACK: Interface = Interface {
     index: 1,
     name: "lo",
-    flags: 0x1_0049,
-    hardware: 772,
+    flags: IFF_UP | IFF_LOOPBACK | IFF_RUNNING | IFF_LOWER_UP,
+    hardware: ARPHRD_LOOPBACK,
     mac: [0; 6],
     mtu: 65_536,
     address: Ipv4Addr::LOCALHOST,
@@ -37,7 +52,7 @@ const ETHERNET_INDEX: u32 = 2;
 
 impl Interface {
     pub(super) fn broadcast(self) -> Option<Ipv4Addr> {
-        (!self.address.is_loopback()).then_some(self.address | !self.netmask)
+        if self.address.is_loopback() { None } else { Some(self.address | !self.netmask) }
     }
 }
 
@@ -46,8 +61,9 @@ pub(super) fn all(config: &Config) -> [Interface; 2] {
     let ethernet = Interface {
         index: ETHERNET_INDEX,
         name: "eth0",
-        flags: 0x1_1043,
-        hardware: 1,
+        flags: IFF_UP | IFF_BROADCAST | IFF_RUNNING | IFF_MULTICAST | IFF_LOWER_UP,
+        hardware: ARPHRD_ETHER,
+        // A locally administered address, which is as unique as the IP address.
         mac: [2, 0, a, b, c, d],
         mtu: 1500,
         address: config.address,
@@ -61,6 +77,7 @@ pub(super) const fn index_of(ip: IpAddr) -> u32 {
     if ip.is_loopback() { LOOPBACK.index } else { ETHERNET_INDEX }
 }
 
+// A `struct ifreq` has the interface's name, and then a union for the value.
 const NAME_SIZE: usize = 16;
 const REQUEST_SIZE: usize = 40;
 
@@ -76,19 +93,19 @@ pub(super) fn ioctl(call: &mut Call<'_>, request: u32, argument: u64) -> Outcome
     if request == SIOCGIFCONF {
         return list(call, argument);
     }
+
     let asked = call.read(argument, REQUEST_SIZE)?;
-    let is_meant = |interface: &Interface| match request {
+    let is_match = |interface: &Interface| match request {
         SIOCGIFNAME => interface.index == asked.u32_at(NAME_SIZE),
-        _ => asked.starts_with(&name(*interface).0[..=interface.name.len()]),
+        // Comparing the terminator too rules out longer names.
+        _ => asked.starts_with(&name(*interface).into_bytes()[..=interface.name.len()]),
     };
-    let interface = all(&call.kernel.config).into_iter().find(is_meant).ok_or(Errno::ENODEV)?;
+    let interface = all(&call.kernel.config).into_iter().find(is_match).ok_or(Errno::ENODEV)?;
     let answer = name(interface);
     let answer = match request {
         SIOCGIFNAME => answer,
         SIOCGIFFLAGS => answer.u16(interface.flags as u16),
-        SIOCGIFADDR | SIOCGIFDSTADDR => {
-            answer.bytes(&sockaddr(interface.address))
-        }
+        SIOCGIFADDR | SIOCGIFDSTADDR => answer.bytes(&sockaddr(interface.address)),
         SIOCGIFBRDADDR => {
             answer.bytes(&sockaddr(interface.broadcast().unwrap_or(Ipv4Addr::UNSPECIFIED)))
         }
@@ -97,21 +114,23 @@ pub(super) fn ioctl(call: &mut Call<'_>, request: u32, argument: u64) -> Outcome
         SIOCGIFMTU => answer.u32(interface.mtu),
         SIOCGIFHWADDR => answer.u16(interface.hardware).bytes(&interface.mac),
         SIOCGIFINDEX => answer.u32(interface.index),
-        SIOCGIFTXQLEN => answer.u32(1000),
-        0x8946 /* SIOCETHTOOL, which a driver need not have */ => {
-            return Err(Errno::EOPNOTSUPP.into());
-        }
+        SIOCGIFTXQLEN => answer.u32(TRANSMIT_QUEUE_LENGTH),
+        // A real driver may lack this too, so it is not reported as unsupported.
+        SIOCETHTOOL => return Err(Errno::EOPNOTSUPP.into()),
         _ => return Err(call.unsupported(format_args!("{request:#x}"), Errno::EOPNOTSUPP)),
     };
-    call.write(argument, &answer.0)?;
+    call.write(argument, answer.as_bytes())?;
     Ok(0)
 }
 
-/// `SIOCGIFCONF`.
+/// `SIOCGIFCONF`, whose argument has a buffer's size and address. A null buffer only asks for the
+/// size.
 fn list(call: &mut Call<'_>, argument: u64) -> Outcome {
     let room = call.read_struct::<u32>(argument)? as usize;
     let buffer = call.read_struct::<u64>(argument + 8)?;
-    let entry = |each: Interface| name(each).bytes(&sockaddr(each.address)).padded(REQUEST_SIZE).0;
+    let entry = |interface: Interface| {
+        name(interface).bytes(&sockaddr(interface.address)).padded(REQUEST_SIZE).into_bytes()
+    };
     let mut entries = all(&call.kernel.config).map(entry).concat();
     if buffer != 0 {
         entries.truncate(room - room % REQUEST_SIZE);

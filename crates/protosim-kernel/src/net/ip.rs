@@ -1,10 +1,15 @@
-//! Routes, ephemeral ports, and the way of packets into and out of a machine.
+//! The IP layer below TCP and UDP: routing, ephemeral ports, and packet delivery.
+//!
+//! A packet for another machine becomes an [`Event::Packet`], which the simulator may delay or
+//! lose. A packet for the machine itself is delivered within the same syscall, and is never lost on
+//! the way.
 
 use std::collections::{BTreeMap, VecDeque};
 use std::net::{IpAddr, Ipv4Addr, Ipv6Addr, SocketAddr};
 use std::ops::Range;
 
 use super::address::{self, Scope};
+use super::forward::{Ends, Flows};
 use super::options::{IP_FREEBIND, IPV6_V6ONLY};
 use super::packet::{Body, Packet};
 use super::socket::Common;
@@ -23,14 +28,24 @@ pub(super) fn gateway(address: Ipv4Addr) -> Ipv4Addr {
     Ipv4Addr::from_bits((address | !NETMASK).to_bits() - 1)
 }
 
+/// The default of `ip_local_port_range`.
 const EPHEMERAL_PORTS: Range<u16> = 32_768..61_000;
+
+/// A packet that the machine has sent to itself.
+#[derive(Clone, Debug)]
+struct Looped {
+    from: SocketAddr,
+    to: SocketAddr,
+    body: Body,
+}
 
 #[derive(Clone, Debug, Default)]
 pub(super) struct Layer {
-    /// Packets that the machine has sent to itself. It is empty between calls.
-    looped: VecDeque<(SocketAddr, SocketAddr, Body)>,
+    /// It is empty between syscalls.
+    looped: VecDeque<Looped>,
+    /// Whether [`deliver_looped`] is running.
     is_delivering: bool,
-    flows: super::forward::Flows,
+    flows: Flows,
     /// The number of ports that were drawn for each destination.
     ports_drawn: BTreeMap<Option<SocketAddr>, u64>,
     /// The second of the first draw. It gives each boot other ports.
@@ -57,6 +72,7 @@ pub(super) fn bindable(config: &Config, common: &Common, name: &[u8]) -> Result<
     if ip.is_ipv4() && common.options.is_on(IPV6_V6ONLY) {
         return Err(Errno::EINVAL);
     }
+
     let is_available = ip.is_unspecified() || is_own(config, ip) || is_group(config, ip);
     if is_available || common.options.is_on(IP_FREEBIND) {
         Ok(address)
@@ -66,7 +82,7 @@ pub(super) fn bindable(config: &Config, common: &Common, name: &[u8]) -> Result<
 }
 
 /// The source and the destination of packets that a socket at `local` sends to `to`. There is no
-/// other network, and the only address of IPv6 is `::1`.
+/// other network, and the only IPv6 address is `::1`.
 pub(super) fn route(
     config: &Config,
     common: &Common,
@@ -76,9 +92,12 @@ pub(super) fn route(
     let loopback =
         if to.is_ipv4() { Ipv4Addr::LOCALHOST.into() } else { Ipv6Addr::LOCALHOST.into() };
     let is_bound = is_own(config, local);
+
+    // On Linux, a wildcard destination means this machine.
     if to.ip().is_unspecified() {
         to.set_ip(if is_bound { local } else { loopback });
     }
+
     let source = match to.ip() {
         ip if ip.is_loopback() => loopback,
         IpAddr::V4(ip)
@@ -90,6 +109,8 @@ pub(super) fn route(
         }
         IpAddr::V4(_) | IpAddr::V6(_) => return Err(Errno::ENETUNREACH),
     };
+
+    // A socket that is bound to one address sends from it.
     if is_bound && local.is_ipv4() == source.is_ipv4() {
         let leaves_loopback = local.is_loopback() && !is_own(config, to.ip());
         return if leaves_loopback { Err(Errno::EINVAL) } else { Ok((local, to)) };
@@ -111,6 +132,9 @@ pub(super) fn ephemeral_ports(
     *drawn += 1;
     let first = kernel.seed.below(pairs, "port", &[epoch, to.map_or(0, address::subject)]) + *drawn;
     let config = std::sync::Arc::clone(&kernel.config);
+
+    // The first half of the steps visits the ports of the preferred parity, and the second half the
+    // others.
     (0..2 * pairs)
         .map(move |step| {
             let parity = u64::from(to.is_none()) ^ (step / pairs);
@@ -119,7 +143,8 @@ pub(super) fn ephemeral_ports(
         .filter(move |port| config.forwards.iter().all(|rule| rule.from.port() != *port))
 }
 
-/// Picks one of the sockets that share a port with `SO_REUSEPORT`, by the address of the sender.
+/// Picks the socket with the highest rank. Ties, as with `SO_REUSEPORT`, are broken by a hash of
+/// the sender's address.
 pub(super) fn pick<R: Ord, T: Copy>(
     kernel: &Kernel,
     ranked: &[(R, T)],
@@ -135,7 +160,9 @@ pub(super) fn pick<R: Ord, T: Copy>(
 /// Sends a packet. One for the machine itself waits for [`deliver_looped`].
 pub(super) fn send(kernel: &mut Kernel, from: SocketAddr, to: SocketAddr, body: Body) {
     let is_udp = !matches!(body, Body::Segment(_));
-    let (from, to) = kernel.net.ip.flows.outward(&kernel.config, (from, to), is_udp);
+    let ends = Ends { local: from, remote: to };
+    let Ends { local: from, remote: to } =
+        kernel.net.ip.flows.outward(&kernel.config, ends, is_udp);
     match (from, to) {
         (SocketAddr::V4(from), SocketAddr::V4(to))
             if !is_own(&kernel.config, (*to.ip()).into()) =>
@@ -145,7 +172,7 @@ pub(super) fn send(kernel: &mut Kernel, from: SocketAddr, to: SocketAddr, body: 
             // An acknowledgement that has not left yet rides on the next segment.
             kernel
                 .events
-                .retain(|event| !matches!(event, Event::Packet(old) if packet.repeats(old)));
+                .retain(|event| !matches!(event, Event::Packet(old) if packet.supersedes(old)));
             kernel.events.push(Event::Packet(packet));
         }
         _ => loop_back(kernel, from, to, body),
@@ -153,15 +180,19 @@ pub(super) fn send(kernel: &mut Kernel, from: SocketAddr, to: SocketAddr, body: 
 }
 
 pub(super) fn loop_back(kernel: &mut Kernel, from: SocketAddr, to: SocketAddr, body: Body) {
-    kernel.net.ip.looped.push_back((from, to, body));
+    kernel.net.ip.looped.push_back(Looped { from, to, body });
 }
 
 /// Delivers the packets that the machine has sent to itself, and all that they provoke.
 pub(super) fn deliver_looped(kernel: &mut Kernel) {
-    if std::mem::replace(&mut kernel.net.ip.is_delivering, true) {
+    // A delivery may send replies, and so get here again. The outer loop takes those, which bounds
+    // the recursion.
+    if kernel.net.ip.is_delivering {
         return;
     }
-    while let Some((from, to, body)) = kernel.net.ip.looped.pop_front() {
+
+    kernel.net.ip.is_delivering = true;
+    while let Some(Looped { from, to, body }) = kernel.net.ip.looped.pop_front() {
         kernel.changes += 1;
         deliver(kernel, from, to, body);
     }
@@ -170,10 +201,10 @@ pub(super) fn deliver_looped(kernel: &mut Kernel) {
 
 /// Delivers a packet from another machine.
 pub(crate) fn receive(kernel: &mut Kernel, packet: Packet) {
-    let from = (packet.from, packet.ports.0);
-    let to = (packet.to, packet.ports.1);
-    let (to, from) = kernel.net.ip.flows.inward((to.into(), from.into()));
-    deliver(kernel, from, to, packet.body);
+    let (from_port, to_port) = packet.ports();
+    let ends = Ends { local: (packet.to, to_port).into(), remote: (packet.from, from_port).into() };
+    let Ends { local, remote } = kernel.net.ip.flows.inward(ends);
+    deliver(kernel, remote, local, packet.body);
 }
 
 fn deliver(kernel: &mut Kernel, from: SocketAddr, to: SocketAddr, body: Body) {

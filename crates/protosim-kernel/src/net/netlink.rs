@@ -1,4 +1,8 @@
 //! Netlink sockets of the routing family, which list links, addresses and routes.
+//!
+//! `getifaddrs(3)` and many runtimes discover the machine's addresses this way. Only *dump*
+//! requests, which ask for all entries of a table, are answered. See `netlink(7)` and
+//! `rtnetlink(7)`.
 
 use std::collections::VecDeque;
 use std::net::Ipv6Addr;
@@ -13,15 +17,25 @@ use crate::config::Config;
 use crate::kernel::Kernel;
 use crate::poll::{IN, OUT, Readiness, when};
 
-const HEADER_SIZE: usize = 16;
+layout! {
+Nlmsghdr { length: u32, kind: u16, flags: u16, sequence: u32, port: u32 }
+SockaddrNl { family: u16, pad: u16, port: u32, groups: u32 }
+}
+
+const HEADER_SIZE: usize = Nlmsghdr::SIZE;
 const NLMSG_ERROR: u16 = 2;
 const NLMSG_DONE: u16 = 3;
 const NLM_F_MULTI: u16 = 2;
 const NLM_F_DUMP: u16 = 0x300;
 
+const RTM_GETLINK: u16 = 18;
+const RTM_GETADDR: u16 = 22;
+const RTM_GETROUTE: u16 = 26;
+
 #[derive(Clone, Debug)]
 pub(super) struct Socket {
     pub(super) common: Common,
+    /// Its netlink address, which defaults to the process ID. Zero until it is bound.
     pub(super) port: u32,
     answers: VecDeque<Vec<u8>>,
 }
@@ -38,44 +52,54 @@ impl Socket {
 
 /// A `sockaddr_nl`. The kernel has port zero.
 pub(super) fn encode(port: u32) -> Vec<u8> {
-    Record::default().u32(Family::Netlink as u32).u32(port).u32(0).0
+    SockaddrNl { family: Family::Netlink as u16, port, ..SockaddrNl::ZERO }.to_bytes()
 }
 
 pub(super) fn bind(call: &mut Call<'_>, key: Key, name: &[u8]) -> Result<(), Errno> {
-    if name.len() < 12 || name.u16_at(0) != Family::Netlink as u16 {
+    if name.len() < SockaddrNl::SIZE || name.u16_at(0) != Family::Netlink as u16 {
         return Err(Errno::EINVAL);
     }
-    call.kernel.net.netlink[key].port =
-        Some(name.u32_at(4)).filter(|port| *port != 0).unwrap_or(call.pid);
+    let SockaddrNl { port, .. } = SockaddrNl::from_bytes(name);
+    call.kernel.net.netlink[key].port = if port == 0 { call.pid } else { port };
     Ok(())
 }
 
+/// Queues the answer to a request at once. Returns the number of bytes sent.
 pub(super) fn send(call: &mut Call<'_>, key: Key, request: &[u8]) -> usize {
     if request.len() <= HEADER_SIZE {
         return request.len();
     }
+
     let socket = &mut call.kernel.net.netlink[key];
     if socket.port == 0 {
         socket.port = call.pid;
     }
-    let kind = request.u16_at(4);
-    let sequence = request.u32_at(8);
+
+    let Nlmsghdr { kind, flags, sequence, .. } = Nlmsghdr::from_bytes(request);
+    // The body of every routing request starts with an address family.
+    let family = request[HEADER_SIZE];
     let port = socket.port;
     let message = |kind: u16, flags: u16, body: &[u8]| {
-        let header = Record::default().u32((HEADER_SIZE + body.len()) as u32).u16(kind).u16(flags);
-        header.u32(sequence).u32(port).bytes(body).0
+        let length = (HEADER_SIZE + body.len()) as u32;
+        [&Nlmsghdr { length, kind, flags, sequence, port }.to_bytes(), body].concat()
     };
-    let is_dump = request.u16_at(6) & NLM_F_DUMP != 0;
+
     socket.common.read_edges += 1;
-    if let Some(entries) = dump(&call.kernel.config, kind, request[HEADER_SIZE]).filter(|_| is_dump)
+    if flags & NLM_F_DUMP != 0
+        && let Some(entries) = dump(&call.kernel.config, kind, family)
     {
         // Each `RTM_NEW` type is two less than its `RTM_GET`.
-        let entries = entries.iter().flat_map(|entry| message(kind - 2, NLM_F_MULTI, &entry.0));
+        let entries =
+            entries.iter().flat_map(|entry| message(kind - 2, NLM_F_MULTI, entry.as_bytes()));
         let answers = [entries.collect(), message(NLMSG_DONE, NLM_F_MULTI, &[0; 4])];
         socket.answers.extend(answers.into_iter().filter(|answer| !answer.is_empty()));
     } else {
         let error = Record::default().u32(-Errno::EOPNOTSUPP.into_raw() as u32);
-        socket.answers.push_back(message(NLMSG_ERROR, 0, &error.bytes(&request[..HEADER_SIZE]).0));
+        socket.answers.push_back(message(
+            NLMSG_ERROR,
+            0,
+            &error.bytes(&request[..HEADER_SIZE]).into_bytes(),
+        ));
         call.kernel.unsupported(format!("netlink request {kind}"));
     }
     request.len()
@@ -87,40 +111,62 @@ pub(super) fn receive(kernel: &mut Kernel, key: Key, peeks: bool) -> Result<Inco
     Ok(Incoming { bytes: bytes.ok_or(Errno::EAGAIN)?, from: encode(0), ..Incoming::default() })
 }
 
+/// The entries that a request of this kind asks for. The family `AF_UNSPEC` selects all.
 fn dump(config: &Config, kind: u16, family: u8) -> Option<Vec<Record>> {
-    let all = interfaces::all(config);
+    let [loopback, ethernet] = interfaces::all(config);
     let entries = match kind {
-        18 /* RTM_GETLINK */ => return Some(all.map(link).into()),
-        22 /* RTM_GETADDR */ => vec![address(all[0]), address(all[1]), ipv6_address(all[0])],
-        26 /* RTM_GETROUTE */ => vec![default_route(all[1]), local_route(all[1])],
+        RTM_GETLINK => return Some(vec![link(loopback), link(ethernet)]),
+        RTM_GETADDR => vec![address(loopback), address(ethernet), ipv6_address(loopback)],
+        RTM_GETROUTE => vec![default_route(ethernet), local_route(ethernet)],
         _ => return None,
     };
-    Some(entries.into_iter().filter(|entry| family == 0 || entry.0[0] == family).collect())
+    Some(entries.into_iter().filter(|entry| family == 0 || entry.as_bytes()[0] == family).collect())
 }
 
-/// A header with attributes, each of which has a type and a value.
-fn entry(header: Record, attributes: &[(u16, &[u8])]) -> Record {
-    attributes.iter().fold(header, |record, (kind, value)| {
-        let end = (record.0.len() + 4 + value.len()).next_multiple_of(4);
-        record.u16(4 + value.len() as u16).u16(*kind).bytes(value).padded(end)
-    })
+/// Appends attributes to an entry. Each has a length, a type and a value, and is padded to 4 bytes.
+fn with_attributes(mut entry: Record, attributes: &[(u16, &[u8])]) -> Record {
+    for (kind, value) in attributes {
+        let length = 2 * u16::SIZE + value.len();
+        let end = (entry.len() + length).next_multiple_of(4);
+        entry = entry.u16(length as u16).u16(*kind).bytes(value).padded(end);
+    }
+    entry
 }
 
+const IFLA_ADDRESS: u16 = 1;
+const IFLA_BROADCAST: u16 = 2;
+const IFLA_IFNAME: u16 = 3;
+const IFLA_MTU: u16 = 4;
+const IFLA_TXQLEN: u16 = 13;
+const IFLA_OPERSTATE: u16 = 16;
+const IF_OPER_UNKNOWN: u8 = 0;
+const IF_OPER_UP: u8 = 6;
+
+/// An `ifinfomsg` with its attributes.
 fn link(interface: Interface) -> Record {
     let Interface { index, name, flags, hardware, mac, mtu, .. } = interface;
-    let (broadcast, state) = if interface.broadcast().is_some() { (0xff, 6) } else { (0, 0) };
+    let is_ethernet = interface.broadcast().is_some();
+    let broadcast = if is_ethernet { 0xff } else { 0 };
+    let state = if is_ethernet { IF_OPER_UP } else { IF_OPER_UNKNOWN };
     let attributes: [(u16, &[u8]); _] = [
-        (3 /* IFLA_IFNAME */, &[name.as_bytes(), &[0]].concat()),
-        (13 /* IFLA_TXQLEN */, &1000_u32.to_le_bytes()),
-        (16 /* IFLA_OPERSTATE */, &[state]),
-        (4 /* IFLA_MTU */, &mtu.to_le_bytes()),
-        (1 /* IFLA_ADDRESS */, &mac),
-        (2 /* IFLA_BROADCAST */, &[broadcast; 6]),
+        (IFLA_IFNAME, &[name.as_bytes(), &[0]].concat()),
+        (IFLA_TXQLEN, &interfaces::TRANSMIT_QUEUE_LENGTH.to_le_bytes()),
+        (IFLA_OPERSTATE, &[state]),
+        (IFLA_MTU, &mtu.to_le_bytes()),
+        (IFLA_ADDRESS, &mac),
+        (IFLA_BROADCAST, &[broadcast; 6]),
     ];
-    entry(Record::default().u16(0).u16(hardware).u32(index).u32(flags).u32(0), &attributes)
+    with_attributes(
+        Record::default().u16(0).u16(hardware).u32(index).u32(flags).u32(0),
+        &attributes,
+    )
 }
 
-const PERMANENT: u8 = 0x80;
+const IFA_ADDRESS: u16 = 1;
+const IFA_LOCAL: u16 = 2;
+const IFA_LABEL: u16 = 3;
+const IFA_BROADCAST: u16 = 4;
+const IFA_F_PERMANENT: u8 = 0x80;
 const SCOPE_UNIVERSE: u8 = 0;
 const SCOPE_LINK: u8 = 253;
 const SCOPE_HOST: u8 = 254;
@@ -129,24 +175,25 @@ fn prefix(interface: Interface) -> u8 {
     interface.netmask.to_bits().count_ones() as u8
 }
 
+/// An `ifaddrmsg` with its attributes.
 fn address(interface: Interface) -> Record {
-    let scope = if interface.address.is_loopback() { SCOPE_HOST } else { 0 };
+    let scope = if interface.address.is_loopback() { SCOPE_HOST } else { SCOPE_UNIVERSE };
     let header =
-        Record::default().bytes(&[Family::Inet as u8, prefix(interface), PERMANENT, scope]);
+        Record::default().bytes(&[Family::Inet as u8, prefix(interface), IFA_F_PERMANENT, scope]);
     let own = interface.address.octets();
     let label = [interface.name.as_bytes(), &[0]].concat();
     let attributes: [(u16, &[u8]); _] =
-        [(1 /* IFA_ADDRESS */, &own), (2 /* IFA_LOCAL */, &own), (3 /* IFA_LABEL */, &label)];
-    let record = entry(header.u32(interface.index), &attributes);
+        [(IFA_ADDRESS, &own), (IFA_LOCAL, &own), (IFA_LABEL, &label)];
+    let record = with_attributes(header.u32(interface.index), &attributes);
     match interface.broadcast() {
-        Some(broadcast) => entry(record, &[(4 /* IFA_BROADCAST */, &broadcast.octets())]),
+        Some(broadcast) => with_attributes(record, &[(IFA_BROADCAST, &broadcast.octets())]),
         None => record,
     }
 }
 
 fn ipv6_address(loopback: Interface) -> Record {
-    let header = Record::default().bytes(&[Family::Inet6 as u8, 128, PERMANENT, SCOPE_HOST]);
-    entry(header.u32(loopback.index), &[(1 /* IFA_ADDRESS */, &Ipv6Addr::LOCALHOST.octets())])
+    let header = Record::default().bytes(&[Family::Inet6 as u8, 128, IFA_F_PERMANENT, SCOPE_HOST]);
+    with_attributes(header.u32(loopback.index), &[(IFA_ADDRESS, &Ipv6Addr::LOCALHOST.octets())])
 }
 
 const RTA_DST: u16 = 1;
@@ -160,19 +207,24 @@ fn local_route(interface: Interface) -> Record {
     let own = interface.address;
     let attributes: [(u16, &[u8]); _] =
         [(RTA_DST, &network.octets()), (RTA_PREFSRC, &own.octets())];
-    entry(route(interface, prefix(interface), SCOPE_LINK), &attributes)
+    with_attributes(route(interface, prefix(interface), SCOPE_LINK), &attributes)
 }
 
 fn default_route(interface: Interface) -> Record {
     let gateway = ip::gateway(interface.address).octets();
-    entry(route(interface, 0, SCOPE_UNIVERSE), &[(RTA_GATEWAY, &gateway)])
+    with_attributes(route(interface, 0, SCOPE_UNIVERSE), &[(RTA_GATEWAY, &gateway)])
 }
 
+/// An `rtmsg` with its outgoing interface.
 fn route(interface: Interface, prefix: u8, scope: u8) -> Record {
     const RT_TABLE_MAIN: u8 = 254;
     const RTPROT_KERNEL: u8 = 2;
     const RTN_UNICAST: u8 = 1;
+
     let header =
         [Family::Inet as u8, prefix, 0, 0, RT_TABLE_MAIN, RTPROT_KERNEL, scope, RTN_UNICAST];
-    entry(Record::default().bytes(&header).u32(0), &[(RTA_OIF, &interface.index.to_le_bytes())])
+    with_attributes(
+        Record::default().bytes(&header).u32(0),
+        &[(RTA_OIF, &interface.index.to_le_bytes())],
+    )
 }

@@ -1,10 +1,14 @@
 //! `setsockopt` and `getsockopt`.
+//!
+//! Most options are plain integers. [`SETTINGS`] declares those with their defaults and ranges, and
+//! the protocols read them from a socket's [`Options`]. The constants here shadow the bare numbers
+//! of the same names. See `socket(7)`, `ip(7)`, `ipv6(7)` and `tcp(7)`.
 
 use std::collections::BTreeMap;
 
 use super::calls::socket_of;
-use super::connection::State;
-use super::socket::Family;
+use super::connection::{INITIAL_RECEIVE_BUFFER, State};
+use super::socket::{Family, IPPROTO_TCP, IPPROTO_UDP, LinuxState};
 use super::{Network, SocketId, tcp, udp, unix};
 use crate::abi::{self, *};
 use crate::call::{Call, Outcome};
@@ -13,6 +17,15 @@ use crate::kernel::Kernel;
 
 /// `rmem_max` and `wmem_max`.
 const BUFFER_MAX: u32 = 4 << 20;
+/// `rmem_default` and `wmem_default`.
+const BUFFER_DEFAULT: u32 = 212_992;
+/// The send buffer of an unconnected TCP socket, from `tcp_wmem`.
+const TCP_SEND_BUFFER_DEFAULT: usize = 16_384;
+/// No simulated option has a longer value.
+const VALUE_SIZE_MAX: usize = 256;
+
+const NETLINK_EXT_ACK: u32 = 11;
+const NETLINK_GET_STRICT_CHK: u32 = 12;
 
 /// An option whose value is an `int`.
 #[derive(Clone, Copy, Debug)]
@@ -23,12 +36,15 @@ pub(super) struct Setting {
     values: Values,
 }
 
+/// How a new value is validated.
 #[derive(Clone, Copy, Debug)]
 enum Values {
     Flag,
+    /// Others are rejected. If the range starts at -1, that value restores the default.
     Between(i32, i32),
+    /// Smaller values are raised to this one.
     AtLeast(u32),
-    /// Linux doubles the size of a buffer, and has this least result.
+    /// A buffer size, which Linux doubles and then raises to this minimum.
     Buffer(u32),
 }
 
@@ -41,32 +57,32 @@ const fn number(level: u32, name: u32, default: u32, least: i32, most: i32) -> S
 }
 
 const fn buffer(name: u32, least: u32) -> Setting {
-    Setting { level: SOL_SOCKET, name, default: 212_992, values: Values::Buffer(least) }
+    Setting { level: SOL_SOCKET, name, default: BUFFER_DEFAULT, values: Values::Buffer(least) }
 }
 
-pub(super) const SO_REUSEADDR: Setting = flag(SOL_SOCKET, 2, 0);
-pub(super) const SO_BROADCAST: Setting = flag(SOL_SOCKET, 6, 0);
-pub(super) const SO_SNDBUF: Setting = buffer(7, 4608);
-pub(super) const SO_RCVBUF: Setting = buffer(8, 2304);
-pub(super) const SO_KEEPALIVE: Setting = flag(SOL_SOCKET, 9, 0);
-pub(super) const SO_REUSEPORT: Setting = flag(SOL_SOCKET, 15, 0);
-pub(super) const SO_PASSCRED: Setting = flag(SOL_SOCKET, 16, 0);
+pub(super) const SO_REUSEADDR: Setting = flag(SOL_SOCKET, abi::SO_REUSEADDR, 0);
+pub(super) const SO_BROADCAST: Setting = flag(SOL_SOCKET, abi::SO_BROADCAST, 0);
+pub(super) const SO_SNDBUF: Setting = buffer(abi::SO_SNDBUF, 4608);
+pub(super) const SO_RCVBUF: Setting = buffer(abi::SO_RCVBUF, 2304);
+pub(super) const SO_KEEPALIVE: Setting = flag(SOL_SOCKET, abi::SO_KEEPALIVE, 0);
+pub(super) const SO_REUSEPORT: Setting = flag(SOL_SOCKET, abi::SO_REUSEPORT, 0);
+pub(super) const SO_PASSCRED: Setting = flag(SOL_SOCKET, abi::SO_PASSCRED, 0);
 pub(super) const SO_RCVLOWAT: Setting =
-    Setting { level: SOL_SOCKET, name: 18, default: 1, values: Values::AtLeast(1) };
-pub(super) const TCP_NODELAY: Setting = flag(SOL_TCP, 1, 0);
-pub(super) const TCP_KEEPIDLE: Setting = number(SOL_TCP, 4, 7200, 1, 32_767);
-pub(super) const TCP_KEEPINTVL: Setting = number(SOL_TCP, 5, 75, 1, 32_767);
-pub(super) const TCP_KEEPCNT: Setting = number(SOL_TCP, 6, 9, 1, 127);
-pub(super) const TCP_SYNCNT: Setting = number(SOL_TCP, 7, 6, 1, 127);
-const TCP_QUICKACK: Setting = flag(SOL_TCP, 12, 1);
-pub(super) const TCP_USER_TIMEOUT: Setting = number(SOL_TCP, 18, 0, 0, i32::MAX);
-pub(super) const IP_PKTINFO: Setting = flag(SOL_IP, 8, 0);
-pub(super) const IP_RECVERR: Setting = flag(SOL_IP, 11, 0);
-pub(super) const IP_FREEBIND: Setting = flag(SOL_IP, 15, 0);
-pub(super) const IP_MULTICAST_LOOP: Setting = flag(SOL_IP, 34, 1);
-pub(super) const IP_MULTICAST_ALL: Setting = flag(SOL_IP, 49, 1);
-pub(super) const IPV6_V6ONLY: Setting = flag(SOL_IPV6, 26, 0);
-pub(super) const IPV6_RECVPKTINFO: Setting = flag(SOL_IPV6, 49, 0);
+    Setting { level: SOL_SOCKET, name: abi::SO_RCVLOWAT, default: 1, values: Values::AtLeast(1) };
+pub(super) const TCP_NODELAY: Setting = flag(SOL_TCP, abi::TCP_NODELAY, 0);
+pub(super) const TCP_KEEPIDLE: Setting = number(SOL_TCP, abi::TCP_KEEPIDLE, 7200, 1, 32_767);
+pub(super) const TCP_KEEPINTVL: Setting = number(SOL_TCP, abi::TCP_KEEPINTVL, 75, 1, 32_767);
+pub(super) const TCP_KEEPCNT: Setting = number(SOL_TCP, abi::TCP_KEEPCNT, 9, 1, 127);
+pub(super) const TCP_SYNCNT: Setting = number(SOL_TCP, abi::TCP_SYNCNT, 6, 1, 127);
+const TCP_QUICKACK: Setting = flag(SOL_TCP, abi::TCP_QUICKACK, 1);
+pub(super) const TCP_USER_TIMEOUT: Setting = number(SOL_TCP, abi::TCP_USER_TIMEOUT, 0, 0, i32::MAX);
+pub(super) const IP_PKTINFO: Setting = flag(SOL_IP, abi::IP_PKTINFO, 0);
+pub(super) const IP_RECVERR: Setting = flag(SOL_IP, abi::IP_RECVERR, 0);
+pub(super) const IP_FREEBIND: Setting = flag(SOL_IP, abi::IP_FREEBIND, 0);
+pub(super) const IP_MULTICAST_LOOP: Setting = flag(SOL_IP, abi::IP_MULTICAST_LOOP, 1);
+pub(super) const IP_MULTICAST_ALL: Setting = flag(SOL_IP, abi::IP_MULTICAST_ALL, 1);
+pub(super) const IPV6_V6ONLY: Setting = flag(SOL_IPV6, abi::IPV6_V6ONLY, 0);
+pub(super) const IPV6_RECVPKTINFO: Setting = flag(SOL_IPV6, abi::IPV6_RECVPKTINFO, 0);
 pub(super) const IP_TOS: Setting = number(SOL_IP, abi::IP_TOS, 0, i32::MIN, i32::MAX);
 pub(super) const IP_TTL: Setting = number(SOL_IP, abi::IP_TTL, 64, -1, 255);
 pub(super) const IP_MULTICAST_TTL: Setting = number(SOL_IP, abi::IP_MULTICAST_TTL, 1, -1, 255);
@@ -129,12 +145,13 @@ const SETTINGS: &[Setting] = &[
     flag(SOL_IPV6, IPV6_RECVERR, 0),
     flag(SOL_IPV6, IPV6_MULTICAST_ALL, 1),
     flag(SOL_IPV6, IPV6_DONTFRAG, 0),
-    flag(SOL_NETLINK, 11, 0), // NETLINK_EXT_ACK
-    flag(SOL_NETLINK, 12, 0), // NETLINK_GET_STRICT_CHK
+    flag(SOL_NETLINK, NETLINK_EXT_ACK, 0),
+    flag(SOL_NETLINK, NETLINK_GET_STRICT_CHK, 0),
 ];
 
 #[derive(Clone, Debug, Default)]
 pub(super) struct Options {
+    /// The values that the program has set, by level and name.
     chosen: BTreeMap<(u32, u32), u32>,
     pub(super) receive_timeout: Option<Nanos>,
     pub(super) send_timeout: Option<Nanos>,
@@ -158,6 +175,7 @@ impl Options {
     fn set(&mut self, setting: Setting, bytes: &[u8]) -> Result<(), Errno> {
         let value = match bytes {
             [_, _, _, _, ..] => bytes.u32_at(0),
+            // IP options may also be passed as a single byte.
             [byte, ..] if setting.level == SOL_IP => (*byte).into(),
             _ => return Err(Errno::EINVAL),
         };
@@ -175,7 +193,7 @@ impl Options {
 }
 
 fn setting(level: u32, name: u32) -> Option<Setting> {
-    SETTINGS.iter().find(|setting| (setting.level, setting.name) == (level, name)).copied()
+    SETTINGS.iter().find(|setting| setting.level == level && setting.name == name).copied()
 }
 
 /// Fails if the protocol of a socket has no options of this level.
@@ -192,6 +210,7 @@ fn check_level(net: &Network, socket: SocketId, level: u32) -> Result<(), Errno>
     }
 }
 
+/// Decodes `SO_RCVTIMEO` or `SO_SNDTIMEO`. `None` means no timeout.
 fn timeout(value: &[u8]) -> Result<Option<Nanos>, Errno> {
     if value.len() < Timeval::SIZE {
         return Err(Errno::EINVAL);
@@ -199,8 +218,13 @@ fn timeout(value: &[u8]) -> Result<Option<Nanos>, Errno> {
     if Timeval::from_bytes(value).micros >= SECOND / MICROSECOND {
         return Err(Errno::EDOM);
     }
-    // With a negative timeout, calls never wait.
-    Ok(Timeval::from_bytes(value).get().map_or(Some(0), |span| (span > 0).then_some(span)))
+
+    match Timeval::from_bytes(value).get() {
+        Ok(0) => Ok(None),
+        Ok(span) => Ok(Some(span)),
+        // With a negative timeout, calls never wait.
+        Err(_) => Ok(Some(0)),
+    }
 }
 
 pub(crate) fn set(
@@ -213,33 +237,40 @@ pub(crate) fn set(
 ) -> Outcome {
     let (_, socket) = socket_of(call, descriptor)?;
     let size = usize::try_from(size).map_err(|_| Errno::EINVAL)?;
-    let value = call.read(address, size.min(256))?;
+    let value = call.read(address, size.min(VALUE_SIZE_MAX))?;
     let net = &mut call.kernel.net;
     check_level(net, socket, level)?;
-    if let (SocketId::Udp(key), Some(change)) = (socket, udp::membership(level, name, &value)) {
-        let (group, joins) = change?;
-        net.udp[key].set_membership(group, joins)?;
+    if let SocketId::Udp(key) = socket
+        && let Some(change) = udp::membership(level, name, &value)?
+    {
+        net.udp[key].set_membership(change)?;
         return Ok(0);
     }
+
     let options = &mut net.common_mut(socket).options;
     match (level, name, setting(level, name)) {
         (.., Some(setting)) => options.set(setting, &value)?,
         (SOL_SOCKET, SO_RCVTIMEO, _) => options.receive_timeout = timeout(&value)?,
         (SOL_SOCKET, SO_SNDTIMEO, _) => options.send_timeout = timeout(&value)?,
-        (SOL_SOCKET, SO_LINGER, _) if size < 8 => return Err(Errno::EINVAL.into()),
+        (SOL_SOCKET, SO_LINGER, _) if size < <[u32; 2]>::SIZE => return Err(Errno::EINVAL.into()),
         (SOL_SOCKET, SO_LINGER, _) => {
-            options.linger = (value.u32_at(0) != 0).then(|| u64::from(value.u32_at(4)) * SECOND);
+            let [is_on, seconds] = <[u32; 2]>::from_bytes(&value);
+            options.linger = if is_on == 0 { None } else { Some(u64::from(seconds) * SECOND) };
         }
+        // These require `CAP_NET_ADMIN`.
         (SOL_SOCKET, SO_SNDBUFFORCE | SO_RCVBUFFORCE | SO_MARK, _) => {
             return Err(Errno::EPERM.into());
         }
+        // Congestion control is not simulated, so any algorithm will do.
         (SOL_TCP, TCP_CONGESTION, _) => {}
         _ => return Err(call.unsupported(format_args!("{level}, {name}"), Errno::ENOPROTOOPT)),
     }
+
     if let SocketId::Tcp(key) = socket {
-        if (level, name) == (SOL_TCP, TCP_QUICKACK.name) && value.u32_at(0) != 0 {
+        if level == SOL_TCP && name == TCP_QUICKACK.name && value.u32_at(0) != 0 {
             tcp::acknowledge_quickly(call.kernel, key);
         }
+        // A new value may release held-back data, or move a timer.
         tcp::refresh(call.kernel, key);
     }
     Ok(0)
@@ -257,15 +288,18 @@ pub(crate) fn get(
     let size = usize::try_from(call.read_struct::<u32>(size_address)? as i32)
         .map_err(|_| Errno::EINVAL)?;
     check_level(&call.kernel.net, socket, level).map_err(|_| Errno::EOPNOTSUPP)?;
-    let Some(mut value) = value(call.kernel, socket, level, name) else {
+    let Some(value) = value(call.kernel, socket, level, name) else {
         return Err(call.unsupported(format_args!("{level}, {name}"), Errno::ENOPROTOOPT));
     };
-    value.0.truncate(size);
-    call.write(address, &value.0)?;
-    call.write(size_address, &(value.0.len() as u32).to_le_bytes())?;
+
+    let mut bytes = value.into_bytes();
+    bytes.truncate(size);
+    call.write(address, &bytes)?;
+    call.write(size_address, &(bytes.len() as u32).to_le_bytes())?;
     Ok(0)
 }
 
+/// The value of an option, or `None` if it is not simulated. Reading `SO_ERROR` clears the error.
 fn value(kernel: &mut Kernel, socket: SocketId, level: u32, name: u32) -> Option<Record> {
     let net = &mut kernel.net;
     let common = net.common(socket);
@@ -278,11 +312,12 @@ fn value(kernel: &mut Kernel, socket: SocketId, level: u32, name: u32) -> Option
         }
         (SOL_SOCKET, abi::SO_SNDBUF, SocketId::Tcp(key)) => {
             let connection = net.tcp.sockets[key].connection.as_ref();
-            let tuned = connection.map_or(16_384, |connection| connection.send_buffer(options));
+            let tuned = connection
+                .map_or(TCP_SEND_BUFFER_DEFAULT, |connection| connection.send_buffer(options));
             record.u32(options.chosen(SO_SNDBUF).unwrap_or(tuned as u32))
         }
         (SOL_SOCKET, abi::SO_RCVBUF, SocketId::Tcp(_)) => {
-            record.u32(options.chosen(SO_RCVBUF).unwrap_or(131_072))
+            record.u32(options.chosen(SO_RCVBUF).unwrap_or(INITIAL_RECEIVE_BUFFER as u32))
         }
         (SOL_SOCKET, SO_LINGER, _) => {
             let seconds = options.linger.unwrap_or(0) / SECOND;
@@ -295,16 +330,17 @@ fn value(kernel: &mut Kernel, socket: SocketId, level: u32, name: u32) -> Option
                 None
             };
             match peer.filter(|peer| peer.pid != 0) {
-                Some(peer) => Record(unix::credentials(&kernel.tasks, peer.pid)),
+                Some(peer) => Record::new(unix::credentials(&kernel.tasks, peer.pid)),
+                // Without a peer, the process is 0, and the user and the group are -1.
                 None => record.u32(0).u64(u64::MAX),
             }
         }
         (SOL_SOCKET, SO_SNDLOWAT, _) => record.u32(1),
         (SOL_SOCKET, SO_RCVTIMEO, _) => {
-            Record(Timeval::new(options.receive_timeout.unwrap_or(0)).to_bytes())
+            Record::new(Timeval::new(options.receive_timeout.unwrap_or(0)).to_bytes())
         }
         (SOL_SOCKET, SO_SNDTIMEO, _) => {
-            Record(Timeval::new(options.send_timeout.unwrap_or(0)).to_bytes())
+            Record::new(Timeval::new(options.send_timeout.unwrap_or(0)).to_bytes())
         }
         (SOL_SOCKET, SO_ACCEPTCONN, _) => record.u32(match socket {
             SocketId::Tcp(key) => net.tcp.sockets[key].is_listening().into(),
@@ -312,35 +348,48 @@ fn value(kernel: &mut Kernel, socket: SocketId, level: u32, name: u32) -> Option
             SocketId::Udp(_) | SocketId::Netlink(_) => 0,
         }),
         (SOL_SOCKET, SO_PROTOCOL, _) => record.u32(match socket {
-            SocketId::Tcp(_) => 6,
-            SocketId::Udp(_) => 17,
+            SocketId::Tcp(_) => IPPROTO_TCP,
+            SocketId::Udp(_) => IPPROTO_UDP,
             SocketId::Unix(_) | SocketId::Netlink(_) => 0,
         }),
         (SOL_SOCKET, SO_DOMAIN, _) => record.u32(common.family as u32),
         (SOL_SOCKET, SO_INCOMING_NAPI_ID, _) => record.u32(0),
         (SOL_IP, IP_OPTIONS, _) => record,
-        (SOL_TCP, TCP_INFO, SocketId::Tcp(key)) => information(&net.tcp.sockets[key]),
+        (SOL_TCP, TCP_INFO, SocketId::Tcp(key)) => tcp_info(&net.tcp.sockets[key]),
         (SOL_TCP, TCP_CONGESTION, _) => record.bytes(b"cubic").padded(16),
         _ => record.u32(options.get(setting(level, name)?)),
     })
 }
 
 /// A `tcp_info` with the state, the sizes of segments and the round trip. The rest is zero.
-fn information(socket: &tcp::Socket) -> Record {
+fn tcp_info(socket: &tcp::Socket) -> Record {
     const SIZE: usize = 232;
+    // The offsets of `tcpi_snd_mss`, which `tcpi_rcv_mss` follows, and of `tcpi_rtt`.
+    const MSS_OFFSET: usize = 16;
+    const RTT_OFFSET: usize = 68;
+
     let Some(connection) = &socket.connection else {
-        return Record(vec![if socket.is_listening() { 10 } else { 7 }]).padded(SIZE);
+        let state = if socket.is_listening() { LinuxState::Listen } else { LinuxState::Closed };
+        return Record::new(vec![state as u8]).padded(SIZE);
     };
-    let state = match (connection.state, socket.common.shutdown.write, connection.has_peer_ended())
-    {
-        (State::Established, false, false) => 1,
-        (State::SynSent | State::SynReceived, ..) => 2,
-        (State::Established, true, false) => 4 + u8::from(connection.has_ended()),
-        (State::TimeWait | State::Closed, ..) => 7,
-        (State::Established, false, true) => 8,
-        (State::Established, true, true) => 9,
+    let is_closing = socket.common.shutdown.write;
+    let state = match connection.state {
+        State::SynSent | State::SynReceived => LinuxState::SynSent,
+        State::TimeWait | State::Closed => LinuxState::Closed,
+        State::Established if is_closing && connection.has_peer_ended() => LinuxState::LastAck,
+        State::Established if is_closing && connection.has_ended() => LinuxState::FinWait2,
+        State::Established if is_closing => LinuxState::FinWait1,
+        State::Established if connection.has_peer_ended() => LinuxState::CloseWait,
+        State::Established => LinuxState::Established,
     };
+
     let size = connection.segment_size() as u32;
     let round_trip = (connection.round_trip() / MICROSECOND) as u32;
-    Record(vec![state]).padded(16).u32(size).u32(size).padded(68).u32(round_trip).padded(SIZE)
+    Record::new(vec![state as u8])
+        .padded(MSS_OFFSET)
+        .u32(size)
+        .u32(size)
+        .padded(RTT_OFFSET)
+        .u32(round_trip)
+        .padded(SIZE)
 }

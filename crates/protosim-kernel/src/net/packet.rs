@@ -1,4 +1,8 @@
-//! What travels between machines.
+//! The packets that travel between machines: TCP segments, UDP datagrams and ICMP errors.
+//!
+//! They are structured values, and not bytes in wire format. The simulator's network delays, loses
+//! and splits them. It can also answer in place of a machine, with methods such as
+//! [`Packet::refusal`].
 
 use std::fmt::{self, Display, Formatter};
 use std::net::Ipv4Addr;
@@ -41,7 +45,7 @@ impl Marks {
     pub(super) const DEFAULT: Self = Self { hop_limit: 64, class: 0 };
 }
 
-/// A segment of TCP. Offsets count the bytes of one direction from zero, and its end as one more.
+/// A TCP segment. Offsets count the bytes of one direction from zero, and its FIN as one more.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Hash)]
 pub(super) struct Segment {
     pub(super) control: Control,
@@ -82,10 +86,18 @@ pub(super) enum Urgency {
 }
 
 impl Segment {
+    pub(super) const fn sender_tag(&self) -> u32 {
+        self.tags.0
+    }
+
+    pub(super) const fn receiver_tag(&self) -> u32 {
+        self.tags.1
+    }
+
     /// The answer of a machine that does not know the connection.
     pub(super) fn reset(&self) -> Self {
         let acknowledged = self.offset + self.data.len() as u64;
-        let tags = (self.tags.1, self.tags.0);
+        let tags = (self.receiver_tag(), self.sender_tag());
         let offset = self.acknowledged;
         Self { control: Control::Reset, tags, offset, acknowledged, ..Self::default() }
     }
@@ -96,7 +108,7 @@ impl Packet {
     pub const KINDS: &'static [&'static str] =
         &["Syn", "SynAck", "Data", "Ack", "Fin", "Reset", "Datagram", "Unreachable"];
 
-    /// The nanoseconds after which Linux gives up asking its network who has an address.
+    /// The nanoseconds after which Linux gives up resolving an address with ARP.
     pub const UNANSWERED_AFTER: u64 = 3_000_000_000;
 
     /// A datagram from port 0 to port 0, which no socket can send. It carries a message that the
@@ -109,13 +121,16 @@ impl Packet {
     /// A datagram that answers this one.
     #[must_use]
     pub const fn reply(&self, data: Vec<u8>) -> Self {
-        let from = self.to;
-        let to = self.from;
-        let ports = (self.ports.1, self.ports.0);
-        Self { from, to, ports, body: Body::Datagram(data, Marks::DEFAULT) }
+        self.answer_with(Body::Datagram(data, Marks::DEFAULT))
     }
 
-    /// Whether it is a segment of TCP other than the first one of its connection.
+    /// A packet in the opposite direction.
+    const fn answer_with(&self, body: Body) -> Self {
+        let (from_port, to_port) = self.ports;
+        Self { from: self.to, to: self.from, ports: (to_port, from_port), body }
+    }
+
+    /// Whether it is a TCP segment other than the first one of its connection.
     #[must_use]
     pub fn continues_connection(&self) -> bool {
         matches!(&self.body, Body::Segment(segment) if segment.control != Control::Syn)
@@ -159,7 +174,7 @@ impl Packet {
         (!self.data().is_empty()).then(|| super::payload::statement(self.data()))
     }
 
-    /// For a segment of TCP: what identifies its direction of its connection, and how many bytes of
+    /// For a TCP segment: what identifies its direction of its connection, and how many bytes of
     /// that end with its data. A retransmission does not end beyond an earlier segment.
     #[must_use]
     pub fn stream_position(&self) -> Option<((u32, u32), u64)> {
@@ -170,13 +185,14 @@ impl Packet {
     /// A hash of the whole packet.
     #[must_use]
     pub fn digest(&self) -> u64 {
+        let (from_port, to_port) = self.ports;
         let mut words = [0; 9];
         words[0] = u64::from(self.from.to_bits()) << 32 | u64::from(self.to.to_bits());
-        words[1] = u64::from(self.ports.0) << 16 | u64::from(self.ports.1);
+        words[1] = u64::from(from_port) << 16 | u64::from(to_port);
         words[2] = self.kind().into();
         if let Body::Segment(segment) = &self.body {
             words[3..].copy_from_slice(&[
-                u64::from(segment.tags.0) << 32 | u64::from(segment.tags.1),
+                u64::from(segment.sender_tag()) << 32 | u64::from(segment.receiver_tag()),
                 segment.offset,
                 segment.acknowledged,
                 segment.window.into(),
@@ -191,22 +207,22 @@ impl Packet {
     /// the address of the receiver. It makes `connect` fail with `EHOSTUNREACH`.
     #[must_use]
     pub fn unanswered(&self) -> Option<Self> {
-        let Body::Segment(Segment { control: Control::Syn, tags, .. }) = self.body else {
+        let Body::Segment(segment) = &self.body else { return None };
+        if segment.control != Control::Syn {
             return None;
-        };
-        let ports = (self.ports.1, self.ports.0);
-        let body = Body::HostUnreachable { tag: tags.0 };
-        Some(Self { from: self.to, to: self.from, ports, body })
+        }
+        Some(self.answer_with(Body::HostUnreachable { tag: segment.sender_tag() }))
     }
 
     /// The answer of a machine that has no socket for this segment, if TCP has one.
     #[must_use]
     pub fn refusal(&self) -> Option<Self> {
         let Body::Segment(segment) = &self.body else { return None };
-        let ports = (self.ports.1, self.ports.0);
-        let body = Body::Segment(segment.reset());
-        let reset = Self { from: self.to, to: self.from, ports, body };
-        (segment.control != Control::Reset).then_some(reset)
+        // Answering a reset with a reset would never end.
+        if segment.control == Control::Reset {
+            return None;
+        }
+        Some(self.answer_with(Body::Segment(segment.reset())))
     }
 
     /// The answer of a TCP server without state, which accepts each connection and all its bytes.
@@ -221,12 +237,16 @@ impl Packet {
             Control::Ack | Control::Fin | Control::Probe => Control::Ack,
             Control::SynAck | Control::Gap | Control::Reset => return None,
         };
+
         let data = response.unwrap_or_default();
         let mut answer = Segment { control, window: u16::MAX.into(), data, ..segment.reset() };
-        answer.tags.0 = !segment.tags.0;
-        answer.acknowledged += u64::from(segment.control == Control::Fin);
-        let ports = (self.ports.1, self.ports.0);
-        Some(Self { from: self.to, to: self.from, ports, body: Body::Segment(answer) })
+
+        // Deriving the server's tag from the client's keeps it constant without any state.
+        answer.tags = (!segment.sender_tag(), segment.sender_tag());
+        if segment.control == Control::Fin {
+            answer.acknowledged += 1;
+        }
+        Some(self.answer_with(Body::Segment(answer)))
     }
 
     /// The same bytes of a stream in two segments, as a proxy or a smaller MTU would deliver them.
@@ -234,21 +254,27 @@ impl Packet {
     #[must_use]
     pub fn split(&self, draw: u64) -> Option<[Self; 2]> {
         let Body::Segment(whole) = &self.body else { return None };
-        let at = 1 + draw.checked_rem((whole.data.len() as u64).checked_sub(1)?)?;
+        let length = whole.data.len() as u64;
+        if length < 2 {
+            return None;
+        }
+
+        let at = 1 + draw % (length - 1);
         let (first, second) = whole.data.split_at(at as usize);
+
+        // A FIN stays with the second part.
         let first = Segment { control: Control::Ack, data: first.to_vec(), ..whole.clone() };
         let second = Segment { offset: whole.offset + at, data: second.to_vec(), ..whole.clone() };
         Some([first, second].map(|part| Self { body: Body::Segment(part), ..*self }))
     }
 
     /// Whether `earlier` is a bare acknowledgement that this packet makes needless.
-    pub(super) fn repeats(&self, earlier: &Self) -> bool {
-        let (Body::Segment(new), Body::Segment(old)) = (&self.body, &earlier.body) else {
-            return false;
-        };
-        (old.control, old.tags, earlier.ports) == (Control::Ack, new.tags, self.ports)
-            && old.data.is_empty()
-            && new.control != Control::Reset
+    pub(super) fn supersedes(&self, earlier: &Self) -> bool {
+        let Body::Segment(new) = &self.body else { return false };
+        let Body::Segment(old) = &earlier.body else { return false };
+        let is_bare_ack = old.control == Control::Ack && old.data.is_empty();
+        let is_same_connection = old.tags == new.tags && earlier.ports == self.ports;
+        is_bare_ack && is_same_connection && new.control != Control::Reset
     }
 }
 

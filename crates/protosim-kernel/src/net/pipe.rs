@@ -1,4 +1,7 @@
-//! Pipes, with and without a name.
+//! Pipes and FIFOs, as `pipe(7)` and `fifo(7)` describe them.
+//!
+//! As on Linux, the buffer is a queue of pages, and its capacity counts pages and not bytes. That
+//! decides when a write blocks, and where it can be split.
 
 use std::collections::VecDeque;
 
@@ -12,6 +15,7 @@ use crate::poll::{ERR, HUP, IN, OUT, Readiness, when, would_block};
 use crate::process::Signal;
 
 const PAGE_SIZE: usize = PAGE as usize;
+const DEFAULT_PAGES: usize = 16;
 /// `pipe-max-size`.
 pub(crate) const CAPACITY_MAX: u64 = 1 << 20;
 
@@ -20,12 +24,13 @@ pub(crate) const CAPACITY_MAX: u64 = 1 << 20;
 struct Side {
     open: u32,
     ever_opened: u32,
+    /// Counts the wakeups of this side, for edge-triggered epoll.
     edges: u64,
 }
 
 #[derive(Clone, Debug)]
 pub(super) struct Pipe {
-    /// The node of a named pipe.
+    /// The inode number of a FIFO.
     node: Option<u64>,
     pages: VecDeque<Vec<u8>>,
     /// How many bytes of the first page have been read.
@@ -36,6 +41,7 @@ pub(super) struct Pipe {
     writers: Side,
 }
 
+/// An open end of a pipe. A FIFO can be open for both directions.
 #[derive(Clone, Copy, Debug)]
 pub(crate) struct PipeEnd {
     pipe: Key,
@@ -47,8 +53,14 @@ pub(crate) struct PipeEnd {
 
 impl Pipe {
     fn new(node: Option<u64>) -> Self {
-        let (pages, readers, writers) = Default::default();
-        Self { node, pages, read: 0, capacity: 16, readers, writers }
+        Self {
+            node,
+            pages: VecDeque::new(),
+            read: 0,
+            capacity: DEFAULT_PAGES,
+            readers: Side::default(),
+            writers: Side::default(),
+        }
     }
 
     fn is_full(&self) -> bool {
@@ -57,12 +69,17 @@ impl Pipe {
 
     fn take(&mut self, size: usize) -> Vec<u8> {
         let mut bytes = Vec::new();
-        while let Some(page) = self.pages.front().filter(|_| bytes.len() < size) {
+        while bytes.len() < size
+            && let Some(page) = self.pages.front()
+        {
             let end = page.len().min(self.read + size - bytes.len());
             bytes.extend_from_slice(&page[self.read..end]);
             self.read = end;
             if end == page.len() {
-                self.writers.edges += u64::from(self.is_full());
+                // Linux wakes writers only if the pipe was full.
+                if self.is_full() {
+                    self.writers.edges += 1;
+                }
                 self.pages.pop_front();
                 self.read = 0;
             }
@@ -76,14 +93,18 @@ impl Pipe {
 
     /// How many bytes of a write join the last page: all beyond whole pages, or none. So a write
     /// of up to `PIPE_BUF` bytes is never split.
-    fn joining(&self, size: usize) -> usize {
-        let odd = size % PAGE_SIZE;
-        if self.pages.back().is_some_and(|page| page.len() + odd <= PAGE_SIZE) { odd } else { 0 }
+    fn mergeable(&self, size: usize) -> usize {
+        let remainder = size % PAGE_SIZE;
+        if self.pages.back().is_some_and(|page| page.len() + remainder <= PAGE_SIZE) {
+            remainder
+        } else {
+            0
+        }
     }
 
     /// Appends as many bytes as fit, and returns their number.
-    fn give(&mut self, bytes: &[u8]) -> usize {
-        let mut count = self.joining(bytes.len());
+    fn append(&mut self, bytes: &[u8]) -> usize {
+        let mut count = self.mergeable(bytes.len());
         if let Some(last) = self.pages.back_mut() {
             last.extend_from_slice(&bytes[..count]);
         }
@@ -95,6 +116,7 @@ impl Pipe {
         count
     }
 
+    /// The sides that an end counts towards.
     fn sides(&mut self, end: PipeEnd) -> impl Iterator<Item = &mut Side> {
         let sides = [(&mut self.readers, end.reads), (&mut self.writers, end.writes)];
         sides.into_iter().filter_map(|(side, is_used)| is_used.then_some(side))
@@ -147,20 +169,24 @@ pub(super) fn free_pair(call: &mut Call<'_>, address: u64) -> Result<[u32; 2], E
 /// Opens the named pipe whose node has this number, with the flags of `open`.
 ///
 /// An end counts while it waits for the other side, so it gets its descriptor at once, and
-/// `attempt.progress` keeps the number. Therefore the handler of a signal cannot end the wait.
+/// `attempt.progress` keeps that number plus one. Therefore a signal handler cannot end the wait.
 pub(crate) fn open_fifo(call: &mut Call<'_>, node: u64, flags: u32) -> Outcome {
     if call.attempt.progress == 0 {
         let pipes = &mut call.kernel.net.pipes;
         let known = pipes.iter().find(|(_, pipe)| pipe.node == Some(node));
         let has_readers = known.is_some_and(|(_, pipe)| pipe.readers.open > 0);
+
+        // `fifo(7)`: a nonblocking writer needs a reader, but not the other way around.
         if flags & (O_ACCMODE | O_NONBLOCK) == O_WRONLY | O_NONBLOCK && !has_readers {
             return Err(Errno::ENXIO.into());
         }
+
         let known = known.map(|(key, _)| key);
         let key = known.unwrap_or_else(|| pipes.insert(Pipe::new(Some(node))));
         call.attempt.progress =
             1 + open_end(call, key, flags & (O_ACCMODE | O_NONBLOCK | O_CLOEXEC))?;
     }
+
     let descriptor = call.attempt.progress - 1;
     let file = call.file_id(descriptor)?;
     let end = end_of(call.kernel, file)?;
@@ -183,16 +209,19 @@ pub(super) fn read(
     Ok(call.kernel.net.pipes[end.pipe].take(size))
 }
 
+/// While it blocks, `attempt.progress` counts the accepted bytes.
 pub(super) fn write(call: &mut Call<'_>, file: FileId, end: PipeEnd, bytes: &[u8]) -> Outcome {
     let pipe = &call.kernel.net.pipes[end.pipe];
     let rest = &bytes[call.attempt.progress as usize..];
     if pipe.readers.open == 0 && !bytes.is_empty() {
         call.raise(Signal::PIPE);
-        return Ok(Some(call.attempt.progress).filter(|done| *done > 0).ok_or(Errno::EPIPE)?);
+        let done = call.attempt.progress;
+        return if done > 0 { Ok(done) } else { Err(Errno::EPIPE.into()) };
     }
-    if !rest.is_empty() && (!pipe.is_full() || pipe.joining(rest.len()) > 0) {
-        call.attempt.progress += call.kernel.net.pipes[end.pipe].give(rest) as u64;
+    if !rest.is_empty() && (!pipe.is_full() || pipe.mergeable(rest.len()) > 0) {
+        call.attempt.progress += call.kernel.net.pipes[end.pipe].append(rest) as u64;
     }
+
     match call.attempt.progress {
         done if done == bytes.len() as u64 => Ok(done),
         0 => Err(would_block(call.kernel, file)),
@@ -206,24 +235,30 @@ impl PipeEnd {
         self.pipe == other.pipe
     }
 
-    /// Copies bytes and leaves them in the pipe. There is no result if a reader must wait.
+    /// Copies bytes and leaves them in the pipe. Returns `None` if a reader must wait.
     pub(super) fn peek(self, net: &Network, size: usize) -> Option<Vec<u8>> {
         let pipe = &net.pipes[self.pipe];
-        (!pipe.pages.is_empty() || pipe.writers.open == 0).then(|| pipe.peek(size))
+        if pipe.pages.is_empty() && pipe.writers.open > 0 {
+            return None;
+        }
+        Some(pipe.peek(size))
     }
 
     pub(super) fn skip(self, net: &mut Network, count: u64) {
         net.pipes[self.pipe].take(count as usize);
     }
 
-    /// How many bytes fit into the free pages. There is no result if a writer must wait.
+    /// How many bytes fit into the free pages. Returns `None` if a writer must wait.
     pub(super) fn room(self, call: &mut Call<'_>) -> Result<Option<usize>, Errno> {
         let pipe = &call.kernel.net.pipes[self.pipe];
         if pipe.readers.open == 0 {
             call.raise(Signal::PIPE);
             return Err(Errno::EPIPE);
         }
-        Ok((!pipe.is_full()).then(|| (pipe.capacity - pipe.pages.len()) * PAGE_SIZE))
+        if pipe.is_full() {
+            return Ok(None);
+        }
+        Ok(Some((pipe.capacity - pipe.pages.len()) * PAGE_SIZE))
     }
 }
 
@@ -237,6 +272,8 @@ pub(crate) fn size(call: &mut Call<'_>, file: FileId, command: u32, argument: u6
     let end = end_of(call.kernel, file)?;
     let pipe = &mut call.kernel.net.pipes[end.pipe];
     if command == F_SETPIPE_SZ {
+        // `fcntl(2)`: the capacity is rounded up to a power of two, and must hold the current
+        // contents.
         pipe.capacity = match u64::from(argument as u32).max(PAGE).next_power_of_two() {
             size if size > u32::MAX.into() => return Err(Errno::EINVAL.into()),
             size if size > CAPACITY_MAX => return Err(Errno::EPERM.into()),
@@ -250,23 +287,26 @@ pub(crate) fn size(call: &mut Call<'_>, file: FileId, command: u32, argument: u6
 
 pub(crate) fn close(kernel: &mut Kernel, end: PipeEnd) {
     let pipe = &mut kernel.net.pipes[end.pipe];
-    pipe.sides(end).for_each(|side| side.open -= 1);
-    match (pipe.readers.open, pipe.writers.open) {
-        (0, 0) => drop(kernel.net.pipes.remove(end.pipe)),
-        (0, _) | (_, 0) => {
-            pipe.readers.edges += 1;
-            pipe.writers.edges += 1;
-        }
-        _ => {}
+    for side in pipe.sides(end) {
+        side.open -= 1;
+    }
+    if pipe.readers.open == 0 && pipe.writers.open == 0 {
+        kernel.net.pipes.remove(end.pipe);
+    } else if pipe.readers.open == 0 || pipe.writers.open == 0 {
+        // The remaining side now sees end-of-file or `EPIPE`.
+        pipe.readers.edges += 1;
+        pipe.writers.edges += 1;
     }
 }
 
 pub(crate) fn readiness(kernel: &Kernel, end: PipeEnd) -> Readiness {
     let pipe = &kernel.net.pipes[end.pipe];
+    // A FIFO that is still waiting for its first writer has not hung up.
     let has_ended = pipe.writers.open == 0 && pipe.has_met_partner(end);
     let reading = when(!pipe.pages.is_empty(), IN) | when(has_ended, HUP);
     let writing = when(!pipe.is_full(), OUT) | when(pipe.readers.open == 0, ERR);
     let events = when(end.reads, reading) | when(end.writes, writing);
+
     // An end hears only the wakeups of its own side.
     let read_edges = if end.reads { pipe.readers.edges } else { pipe.writers.edges };
     let write_edges = if end.writes { pipe.writers.edges } else { pipe.readers.edges };

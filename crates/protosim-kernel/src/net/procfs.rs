@@ -1,37 +1,29 @@
 //! The tables of sockets and routes in `/proc/net`.
+//!
+//! Tools such as `netstat` and health checks parse them. The file system calls one function here
+//! for each file. The formats are those of `proc(5)`, with constants in the columns that are not
+//! simulated.
 
 use std::fmt::Write as _;
 use std::net::{IpAddr, SocketAddr};
 
 use super::connection::State;
-use super::socket::{Common, Family};
+use super::socket::{Common, Family, LinuxState};
+use super::tcp::Queued;
 use super::{SocketId, address, ip};
 use crate::abi::*;
-use crate::descriptors::Object;
+use crate::descriptors::{FileId, Object};
 use crate::kernel::Kernel;
 
-/// The states of a socket, with the numbers that Linux gives them.
-#[derive(Clone, Copy, Debug)]
-enum Shown {
-    Established = 1,
-    SynSent = 2,
-    SynReceived = 3,
-    FinWait2 = 5,
-    TimeWait = 6,
-    Closed = 7,
-    CloseWait = 8,
-    Listen = 10,
-}
-
+/// A line of the TCP or the UDP table.
 #[derive(Debug)]
 struct Row<'a> {
     id: SocketId,
     common: &'a Common,
     local: SocketAddr,
     peer: Option<SocketAddr>,
-    state: Shown,
-    /// The unread and the unacknowledged bytes.
-    queued: (usize, usize),
+    state: LinuxState,
+    queued: Queued,
 }
 
 /// An address as words in the byte order of the CPU.
@@ -49,11 +41,12 @@ fn table<'a>(kernel: &Kernel, is_ipv6: bool, rows: impl Iterator<Item = Row<'a>>
             format!("{}:{:04X}", words(&address::to_ipv6(end.ip()).octets()), end.port())
         }
     };
+
     let lines = rows.filter(|row| row.common.family == family).enumerate().map(|(slot, row)| {
         let [local, peer] =
             [row.local, row.peer.unwrap_or_else(|| address::unbound(family))].map(show);
         let state = row.state as u8;
-        let (unread, unsent) = row.queued;
+        let Queued { unread, unacknowledged: unsent } = row.queued;
         let inode = inode(kernel, row.id);
         format!(
             "{slot:4}: {local} {peer} {state:02X} {unsent:08X}:{unread:08X} 00:00000000 00000000 \
@@ -68,17 +61,20 @@ pub(crate) fn tcp(kernel: &Kernel, is_ipv6: bool) -> String {
         let common = &socket.common;
         let connection = socket.connection.as_ref();
         let state = match connection.map(|connection| connection.state) {
-            _ if socket.is_listening() => Shown::Listen,
+            _ if socket.is_listening() => LinuxState::Listen,
             None | Some(State::Closed) => return None,
-            Some(State::SynSent) => Shown::SynSent,
-            Some(State::SynReceived) => Shown::SynReceived,
-            Some(State::Established) if common.shutdown.write => Shown::FinWait2,
-            Some(State::Established) if common.shutdown.read => Shown::CloseWait,
-            Some(State::Established) => Shown::Established,
-            Some(State::TimeWait) => Shown::TimeWait,
+            Some(State::SynSent) => LinuxState::SynSent,
+            Some(State::SynReceived) => LinuxState::SynReceived,
+            Some(State::Established) if common.shutdown.write => LinuxState::FinWait2,
+            Some(State::Established) if common.shutdown.read => LinuxState::CloseWait,
+            Some(State::Established) => LinuxState::Established,
+            Some(State::TimeWait) => LinuxState::TimeWait,
         };
-        let peer = connection.map(|it| it.peer);
-        let queued = socket.queued().unwrap_or_else(|_| (socket.unaccepted(), 0));
+
+        let peer = connection.map(|connection| connection.peer);
+        // A listener shows the length of its accept queue instead.
+        let backlog = Queued { unread: socket.unaccepted(), unacknowledged: 0 };
+        let queued = socket.queued().unwrap_or(backlog);
         Some(Row { id: SocketId::Tcp(key), common, local: socket.local, peer, state, queued })
     });
     table(kernel, is_ipv6, rows)
@@ -91,8 +87,8 @@ pub(crate) fn udp(kernel: &Kernel, is_ipv6: bool) -> String {
         common: &socket.common,
         local: socket.local,
         peer: socket.peer,
-        state: if socket.peer.is_some() { Shown::Established } else { Shown::Closed },
-        queued: (socket.next_size(), 0),
+        state: if socket.peer.is_some() { LinuxState::Established } else { LinuxState::Closed },
+        queued: Queued { unread: socket.next_size(), unacknowledged: 0 },
     });
     table(kernel, is_ipv6, rows)
 }
@@ -101,6 +97,7 @@ pub(crate) fn unix(kernel: &Kernel) -> String {
     const ACCEPTS_CONNECTIONS: u32 = 1 << 16;
     const UNCONNECTED: u8 = 1;
     const CONNECTED: u8 = 3;
+
     let mut text = "Num       RefCount Protocol Flags    Type St Inode Path\n".to_owned();
     for (key, socket) in kernel.net.unix.sockets.iter() {
         let flags = if socket.is_listening() { ACCEPTS_CONNECTIONS } else { 0 };
@@ -109,9 +106,11 @@ pub(crate) fn unix(kernel: &Kernel) -> String {
         let inode = inode(kernel, SocketId::Unix(key));
         let name = match &*String::from_utf8_lossy(&socket.name) {
             "" => String::new(),
+            // An abstract name is shown with `@` for each null byte.
             name if name.starts_with('\0') => format!(" {}", name.replace('\0', "@")),
             path => format!(" {}", path.trim_end_matches('\0')),
         };
+
         _ = writeln!(
             text,
             "0000000000000000: 00000002 00000000 {flags:08X} {kind:04X} {state:02X} {inode:5}{name}"
@@ -122,14 +121,14 @@ pub(crate) fn unix(kernel: &Kernel) -> String {
 
 /// The number in the links of `/proc/PID/fd`, or zero if the socket has no open file.
 fn inode(kernel: &Kernel, socket: SocketId) -> u64 {
-    let file = kernel.files.find(|object| matches!(object, Object::Socket(it) if *it == socket));
-    file.map_or(0, |file| file.0)
+    let file = kernel.files.find(|object| matches!(object, Object::Socket(id) if *id == socket));
+    file.map_or(0, FileId::inode_number)
 }
 
 pub(crate) fn routes(kernel: &Kernel) -> String {
     let address = kernel.config.address;
     let [gateway, network, mask] =
-        [ip::gateway(address), address & ip::NETMASK, ip::NETMASK].map(|it| words(&it.octets()));
+        [ip::gateway(address), address & ip::NETMASK, ip::NETMASK].map(|ip| words(&ip.octets()));
     format!(
         "Iface\tDestination\tGateway \tFlags\tRefCnt\tUse\tMetric\tMask\t\tMTU\tWindow\tIRTT\n\
          eth0\t00000000\t{gateway}\t0003\t0\t0\t0\t00000000\t0\t0\t0\n\

@@ -1,4 +1,7 @@
-//! What the sockets of all protocols share.
+//! The types that the sockets of all protocols share.
+//!
+//! Each protocol's socket embeds a [`Common`]. The syscalls and the protocols exchange data as
+//! [`Outgoing`] and [`Incoming`] messages.
 
 use std::collections::VecDeque;
 
@@ -7,6 +10,10 @@ use crate::abi::*;
 use crate::descriptors::FileId;
 use crate::poll::{ERR, HUP, IN, RDHUP, Readiness, when};
 
+pub(super) const IPPROTO_TCP: u32 = 6;
+pub(super) const IPPROTO_UDP: u32 = 17;
+
+/// The values are Linux's `AF_` constants.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(super) enum Family {
     Unix = 1,
@@ -15,12 +22,28 @@ pub(super) enum Family {
     Netlink = 16,
 }
 
+/// The values are Linux's `SOCK_` constants.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
 pub(super) enum Type {
     Stream = 1,
     Datagram = 2,
     Raw = 3,
     SeqPacket = 5,
+}
+
+/// The state of a socket as `TCP_INFO` and `/proc/net` report it, with Linux's numbers.
+#[derive(Clone, Copy, Debug)]
+pub(super) enum LinuxState {
+    Established = 1,
+    SynSent = 2,
+    SynReceived = 3,
+    FinWait1 = 4,
+    FinWait2 = 5,
+    TimeWait = 6,
+    Closed = 7,
+    CloseWait = 8,
+    LastAck = 9,
+    Listen = 10,
 }
 
 /// The directions of a socket that have ended.
@@ -41,17 +64,25 @@ pub(super) struct Common {
     pub(super) family: Family,
     pub(super) kind: Type,
     pub(super) options: Options,
-    /// The next call reports it, once.
+    /// The pending error (`SO_ERROR`). The next call reports it, once.
     pub(super) error: Option<Errno>,
     pub(super) shutdown: Shutdown,
+    /// These two count the wakeups of readers and writers, for edge-triggered epoll.
     pub(super) read_edges: u64,
     pub(super) write_edges: u64,
 }
 
 impl Common {
     pub(super) fn new(family: Family, kind: Type) -> Self {
-        let (options, shutdown) = Default::default();
-        Self { family, kind, options, error: None, shutdown, read_edges: 0, write_edges: 0 }
+        Self {
+            family,
+            kind,
+            options: Options::default(),
+            error: None,
+            shutdown: Shutdown::default(),
+            read_edges: 0,
+            write_edges: 0,
+        }
     }
 
     /// A socket with the same options, for an accepted connection.
@@ -85,8 +116,13 @@ impl Common {
     }
 }
 
-/// Ancillary data: level, type and contents.
-pub(super) type ControlMessage = (u32, u32, Vec<u8>);
+/// Ancillary data. See `cmsg(3)`.
+#[derive(Debug)]
+pub(super) struct ControlMessage {
+    pub(super) level: u32,
+    pub(super) kind: u32,
+    pub(super) contents: Vec<u8>,
+}
 
 /// What a program sends.
 #[derive(Clone, Copy, Debug, Default)]
@@ -112,17 +148,25 @@ pub(super) struct Incoming {
     pub(super) control: Vec<ControlMessage>,
 }
 
-/// The memory that Linux charges to a socket's buffer for a message of this length.
+/// The memory that Linux charges to a socket's buffer for a message of this length: its `truesize`.
+/// The overhead decides how many small messages fit.
 pub(super) const fn true_size(length: usize) -> usize {
-    match length + 384 {
-        ..=576 => 832,
-        size @ ..=16_384 => size.next_power_of_two() + 256,
-        _ => length + 832,
+    // Linux allocates a descriptor, and a block for the data with its headers and a trailer.
+    const DESCRIPTOR: usize = 256;
+    const BLOCK_OVERHEAD: usize = 384;
+    const BLOCK_MIN: usize = 576;
+    const BLOCK_MAX: usize = 16_384;
+
+    match length + BLOCK_OVERHEAD {
+        ..=BLOCK_MIN => BLOCK_MIN + DESCRIPTOR,
+        size @ ..=BLOCK_MAX => size.next_power_of_two() + DESCRIPTOR,
+        _ => length + BLOCK_MIN + DESCRIPTOR,
     }
 }
 
 /// Copies at most `count` bytes of a queue, from `start` on.
 pub(super) fn copy_out(queue: &VecDeque<u8>, start: usize, count: usize) -> Vec<u8> {
+    // A ring buffer consists of two slices, and the range may span both.
     let (front, back) = queue.as_slices();
     let end = queue.len().min(start + count);
     let split = front.len();

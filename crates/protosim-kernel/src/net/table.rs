@@ -1,4 +1,7 @@
-//! Numbered objects.
+//! A table of sockets or pipes, addressed by keys.
+//!
+//! Every mutable access raises the table's version, and epoll skips all sockets and pipes while the
+//! versions stay the same. So a call that finds nothing to do should use only shared access.
 
 use std::collections::BTreeMap;
 use std::ops::{Index, IndexMut};
@@ -9,6 +12,7 @@ pub(crate) type Key = u64;
 #[derive(Clone, Debug)]
 pub(super) struct Table<T> {
     objects: BTreeMap<Key, T>,
+    /// The number of objects ever inserted, which is also the latest key.
     inserted: Key,
     version: u64,
 }

@@ -1,10 +1,14 @@
-//! TCP sockets: ports, listeners, and the way of segments to their [`Connection`].
+//! TCP sockets: ports, listeners, and the dispatch of segments to their [`Connection`].
+//!
+//! A connection is a state machine without I/O. Every change of one goes through [`drive`], which
+//! sends its segments and keeps the indexes of [`Layer`] up to date. Nothing here blocks: functions
+//! return `EAGAIN` or `EALREADY`, and the syscall layer decides whether to wait.
 
 use std::collections::{BTreeMap, BTreeSet, VecDeque};
 use std::net::SocketAddr;
 
 use super::address::{self, Scope};
-use super::connection::{Connection, LINGERING, State};
+use super::connection::{Connection, State, TIME_WAIT_LENGTH};
 use super::ip;
 use super::options::{SO_RCVLOWAT, SO_REUSEADDR, SO_REUSEPORT};
 use super::packet::{Body, Control, Segment};
@@ -15,33 +19,44 @@ use crate::clock::Nanos;
 use crate::kernel::Kernel;
 use crate::poll::{HUP, IN, OUT, Readiness, when};
 
+/// The TCP sockets of a machine, with indexes into them.
 #[derive(Clone, Debug, Default)]
 pub(super) struct Layer {
     pub(super) sockets: Table<Socket>,
     /// The sockets on each port.
     ports: BTreeSet<(u16, Key)>,
+    /// The listening sockets on each port.
     listeners: BTreeSet<(u16, Key)>,
     /// The sockets of connections, by their local and remote address.
     connections: BTreeMap<(SocketAddr, SocketAddr), Key>,
+    /// The next deadline of each connection.
     timers: BTreeSet<(Nanos, Key)>,
-    /// When each `TIME_WAIT` ends. Nobody waits for that, so it takes no timer.
-    lingering: VecDeque<(Nanos, Key)>,
+    /// When each `TIME_WAIT` ends. That matters only when a port is needed, so it takes no timer.
+    time_waits: VecDeque<(Nanos, Key)>,
 }
 
-/// Who keeps a socket alive.
+/// The reason why a socket exists.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 enum Owner {
     File,
     /// It has not been accepted yet.
     Listener(Key),
     /// It has been closed, and lasts as long as its connection.
-    Nobody,
+    Orphan,
 }
 
 #[derive(Clone, Debug, Default)]
 struct Listener {
     backlog: usize,
+    /// The accept queue.
     established: VecDeque<Key>,
+}
+
+/// The bytes in a socket's two buffers.
+#[derive(Clone, Copy, Debug)]
+pub(super) struct Queued {
+    pub(super) unread: usize,
+    pub(super) unacknowledged: usize,
 }
 
 #[derive(Clone, Debug)]
@@ -55,19 +70,23 @@ pub(super) struct Socket {
     pub(super) connection: Option<Connection>,
     /// Whether `connect` has yet to report its result.
     is_connecting: bool,
+    /// Its entry in [`Layer::timers`].
     timer: Option<Nanos>,
 }
 
 impl Socket {
     pub(super) fn new(common: Common) -> Self {
         let local = address::unbound(common.family);
-        let owner = Owner::File;
-        let listener = None;
-        let connection = None;
-        let bound = local;
-        let is_connecting = false;
-        let timer = None;
-        Self { common, local, bound, owner, listener, connection, is_connecting, timer }
+        Self {
+            common,
+            local,
+            bound: local,
+            owner: Owner::File,
+            listener: None,
+            connection: None,
+            is_connecting: false,
+            timer: None,
+        }
     }
 
     pub(super) const fn is_listening(&self) -> bool {
@@ -84,19 +103,23 @@ impl Socket {
         (connection.state == State::Established).then_some(connection.peer)
     }
 
-    /// The numbers of unread and of unacknowledged bytes.
-    pub(super) fn queued(&self) -> Result<(usize, usize), Errno> {
-        match &self.connection {
-            _ if self.is_listening() => Err(Errno::EINVAL),
-            Some(connection) => Ok((connection.unread(), connection.unacknowledged())),
-            None => Ok((0, 0)),
+    /// Fails for a listener, which has no buffers.
+    pub(super) fn queued(&self) -> Result<Queued, Errno> {
+        if self.is_listening() {
+            return Err(Errno::EINVAL);
         }
+        let connection = self.connection.as_ref();
+        Ok(Queued {
+            unread: connection.map_or(0, Connection::unread),
+            unacknowledged: connection.map_or(0, Connection::unacknowledged),
+        })
     }
 
     pub(super) fn readiness(&self) -> Readiness {
         let options = &self.common.options;
         self.common.readiness(match (&self.listener, &self.connection) {
             (Some(listener), _) => when(!listener.established.is_empty(), IN),
+            // Linux reports an unconnected socket as hung up.
             (None, None) => OUT | HUP,
             (None, Some(connection)) if connection.is_opening() => 0,
             (None, Some(connection)) => {
@@ -108,8 +131,11 @@ impl Socket {
 
     /// How long `close` may wait under `SO_LINGER`, unless the peer has everything.
     pub(super) fn linger(&self) -> Option<Nanos> {
-        let connection = self.connection.as_ref().filter(|_| self.owner == Owner::Nobody)?;
-        self.common.options.linger.filter(|_| !connection.has_ended())
+        let connection = self.connection.as_ref()?;
+        if self.owner != Owner::Orphan || connection.has_ended() {
+            return None;
+        }
+        self.common.options.linger
     }
 
     fn scope(&self) -> Scope {
@@ -119,6 +145,7 @@ impl Socket {
     /// Whether this socket keeps `new` from using its port on the addresses of `scope`.
     fn excludes(&self, new: &Common, scope: Scope) -> bool {
         let both = |option| self.common.options.is_on(option) && new.options.is_on(option);
+        // `socket(7)`: `SO_REUSEADDR` does not allow sharing a port with a listener.
         let shares = both(SO_REUSEPORT) || both(SO_REUSEADDR) && !self.is_listening();
         !shares && self.scope().overlaps(scope)
     }
@@ -129,6 +156,7 @@ fn on_port(set: &BTreeSet<(u16, Key)>, port: u16) -> impl Iterator<Item = Key> {
 }
 
 impl Layer {
+    /// Whether the socket `key` may take this address.
     fn is_free(&self, key: Key, address: SocketAddr) -> bool {
         let common = &self.sockets[key].common;
         let scope = Scope::new(common, address.ip());
@@ -136,7 +164,7 @@ impl Layer {
             .all(|other| other == key || !self.sockets[other].excludes(common, scope))
     }
 
-    fn place(&mut self, key: Key, local: SocketAddr) {
+    fn set_local(&mut self, key: Key, local: SocketAddr) {
         let old = std::mem::replace(&mut self.sockets[key].local, local);
         self.ports.remove(&(old.port(), key));
         if local.port() != 0 {
@@ -171,7 +199,7 @@ pub(crate) fn expire(kernel: &mut Kernel) {
 
 fn end_time_waits(kernel: &mut Kernel) {
     let now = kernel.now();
-    while let Some((_, key)) = kernel.net.tcp.lingering.pop_front_if(|(at, _)| *at <= now) {
+    while let Some((_, key)) = kernel.net.tcp.time_waits.pop_front_if(|(at, _)| *at <= now) {
         drive(kernel, key, |connection, _| {
             if connection.state == State::TimeWait {
                 connection.state = State::Closed;
@@ -180,8 +208,8 @@ fn end_time_waits(kernel: &mut Kernel) {
     }
 }
 
-/// Changes the connection of a socket, if it has one. Then sends its segments, sets its timer, and
-/// frees what it no longer needs.
+/// Applies `change` to the connection of a socket, if it has one. Then sends its segments, sets its
+/// timer, and frees what it no longer needs. This may remove a socket that has no open file.
 fn drive(kernel: &mut Kernel, key: Key, change: impl FnOnce(&mut Connection, &mut Common)) {
     let now = kernel.now();
     let layer = &mut kernel.net.tcp;
@@ -194,34 +222,45 @@ fn drive(kernel: &mut Kernel, key: Key, change: impl FnOnce(&mut Connection, &mu
     let peer = connection.peer;
     let state = connection.state;
     let segments = std::mem::take(&mut connection.outbox);
+
     let timer = connection.deadline(&socket.common.options);
     if timer != socket.timer {
-        socket.timer.map(|at| layer.timers.remove(&(at, key)));
-        layer.timers.extend(timer.map(|at| (at, key)));
+        if let Some(at) = socket.timer {
+            layer.timers.remove(&(at, key));
+        }
+        if let Some(at) = timer {
+            layer.timers.insert((at, key));
+        }
         socket.timer = timer;
     }
+
     let owner = socket.owner;
     let bound = socket.bound;
     if state == State::Closed && before != State::Closed {
         layer.connections.remove(&(local, peer));
+        // A port that the program has bound stays taken until the socket is closed.
         if bound.port() == 0 {
             layer.ports.remove(&(local.port(), key));
         }
     }
+
     match (before, state, owner) {
         (State::Established, State::TimeWait, _) => {
-            layer.lingering.push_back((now + LINGERING, key));
+            layer.time_waits.push_back((now + TIME_WAIT_LENGTH, key));
         }
         (State::SynReceived, State::Established, Owner::Listener(parent)) => {
             let parent = &mut layer.sockets[parent];
             parent.listener.as_mut().expect("it has a child").established.push_back(key);
             parent.common.read_edges += 1;
         }
-        (State::SynReceived, State::Closed, _) | (_, State::Closed, Owner::Nobody) => {
+        (State::SynReceived, State::Closed, _) | (_, State::Closed, Owner::Orphan) => {
             layer.remove(key);
         }
         _ => {}
     }
+
+    // This comes last, because a peer on the same machine answers at once, and drives this socket
+    // again.
     for segment in segments {
         ip::send(kernel, local, peer, Body::Segment(segment));
     }
@@ -248,22 +287,27 @@ pub(super) fn acknowledge_quickly(kernel: &mut Kernel, key: Key) {
     drive(kernel, key, |connection, _| connection.acknowledge_quickly(now));
 }
 
+/// Gives a socket a connection: an active one, or a passive one in response to `syn`.
 fn open(kernel: &mut Kernel, key: Key, peer: SocketAddr, syn: Option<&Segment>) {
-    // The real time tells connections from those before a power loss.
+    // Keys start over after a power loss. The wall clock keeps new connections distinct from old
+    // ones.
     let subject = [key, address::subject(peer), kernel.clocks.realtime];
     let tag = kernel.seed.draw("initial sequence number", &subject) as u32;
     let now = kernel.now();
     let is_local = ip::is_own(&kernel.config, peer.ip());
     let socket = &mut kernel.net.tcp.sockets[key];
     let options = &socket.common.options;
-    socket.connection = Some(Connection::open((peer, is_local), tag, syn, options, now));
+    socket.connection = Some(Connection::open(peer, is_local, tag, syn, options, now));
     kernel.net.tcp.connections.insert((socket.local, peer), key);
     refresh(kernel, key);
 }
 
+/// Passes an incoming segment to its connection or to a listener, or answers it with a reset.
 pub(super) fn arrive(kernel: &mut Kernel, from: SocketAddr, to: SocketAddr, segment: Segment) {
     let now = kernel.now();
     let layer = &kernel.net.tcp;
+
+    // As on Linux, the accept queue holds one connection more than the backlog.
     let is_full = |key: Key| {
         let listener = layer.sockets[key].listener.as_ref();
         listener.is_some_and(|listener| listener.established.len() > listener.backlog)
@@ -272,6 +316,7 @@ pub(super) fn arrive(kernel: &mut Kernel, from: SocketAddr, to: SocketAddr, segm
         let socket = &layer.sockets[key];
         let connection = socket.connection.as_ref().expect("the index has only connections");
         if connection.owns(&segment) {
+            // A full queue drops the end of a handshake, which retransmissions complete later.
             let must_wait = connection.state == State::SynReceived
                 && segment.control != Control::Reset
                 && matches!(socket.owner, Owner::Listener(parent) if is_full(parent));
@@ -280,26 +325,32 @@ pub(super) fn arrive(kernel: &mut Kernel, from: SocketAddr, to: SocketAddr, segm
             }
             return;
         }
+
+        // A new connection may replace one in `TIME_WAIT`.
         if segment.control == Control::Syn && connection.state == State::TimeWait {
             drive(kernel, key, |connection, _| connection.state = State::Closed);
             return arrive(kernel, from, to, segment);
         }
         if segment.control == Control::Syn {
             // A peer that has forgotten the old connection answers with a reset (RFC 5961).
-            return drive(kernel, key, |old, common| old.signal(Control::Ack, &common.options));
+            return drive(kernel, key, |old, common| {
+                old.send_control(Control::Ack, &common.options);
+            });
         }
     }
+
     let listeners = on_port(&layer.listeners, to.port())
         .map(|key| (layer.sockets[key].scope(), key))
         .filter(|(scope, _)| segment.control == Control::Syn && scope.contains(to.ip()))
         .map(|(scope, key)| (scope.rank(), key));
     match ip::pick(kernel, &listeners.collect::<Vec<_>>(), from) {
+        // The SYN is dropped, so that the client tries again.
         Some(parent) if is_full(parent) => {}
         Some(parent) => {
             let layer = &mut kernel.net.tcp;
             let child = Socket::new(layer.sockets[parent].common.inherit());
             let key = layer.sockets.insert(Socket { owner: Owner::Listener(parent), ..child });
-            layer.place(key, to);
+            layer.set_local(key, to);
             open(kernel, key, from, Some(&segment));
         }
         None if segment.control == Control::Reset => {}
@@ -307,10 +358,12 @@ pub(super) fn arrive(kernel: &mut Kernel, from: SocketAddr, to: SocketAddr, segm
     }
 }
 
+/// Fails the connection attempt with the initial sequence number `tag`, because its peer does not
+/// exist.
 pub(super) fn report_unreachable(kernel: &mut Kernel, peer: SocketAddr, to: SocketAddr, tag: u32) {
     let Some(&key) = kernel.net.tcp.connections.get(&(to, peer)) else { return };
     drive(kernel, key, |connection, common| {
-        if connection.state == State::SynSent && connection.tags.0 == tag {
+        if connection.state == State::SynSent && connection.own_tag == tag {
             connection.fail(common, Errno::EHOSTUNREACH);
         }
     });
@@ -339,7 +392,7 @@ fn claim(kernel: &mut Kernel, key: Key, mut address: SocketAddr) -> Result<Socke
     if !kernel.net.tcp.is_free(key, address) {
         return Err(Errno::EADDRINUSE);
     }
-    kernel.net.tcp.place(key, address);
+    kernel.net.tcp.set_local(key, address);
     Ok(address)
 }
 
@@ -348,6 +401,8 @@ pub(super) fn listen(kernel: &mut Kernel, key: Key, backlog: usize) -> Result<()
     if socket.connection.is_some() {
         return Err(Errno::EINVAL);
     }
+
+    // Check the address again: `SO_REUSEADDR` lets two sockets bind it, but only one listen.
     let port = claim(kernel, key, socket.local)?.port();
     kernel.net.tcp.listeners.insert((port, key));
     kernel.net.tcp.sockets[key].listener.get_or_insert_default().backlog = backlog;
@@ -359,7 +414,7 @@ pub(super) fn accept(kernel: &mut Kernel, key: Key) -> Result<(Key, Vec<u8>), Er
     let sockets = &mut kernel.net.tcp.sockets;
     let listener = sockets[key].listener.as_ref().ok_or(Errno::EINVAL)?;
     let child = *listener.established.front().ok_or(Errno::EAGAIN)?;
-    sockets[key].listener.as_mut().map(|listener| listener.established.pop_front());
+    sockets[key].listener.as_mut().expect("it listens").established.pop_front();
     let socket = &mut sockets[child];
     socket.owner = Owner::File;
     let peer = socket.connection.as_ref().expect("it was established").peer;
@@ -373,9 +428,13 @@ pub(super) fn connect(kernel: &mut Kernel, key: Key, name: &[u8]) -> Result<(), 
         disconnect(kernel, key);
         return Ok(());
     }
+
     let socket = &kernel.net.tcp.sockets[key];
     match socket.connection.as_ref().map(|connection| connection.state) {
-        None if !socket.is_listening() => start(kernel, key, name).and(Err(Errno::EINPROGRESS)),
+        None if !socket.is_listening() => {
+            start(kernel, key, name)?;
+            Err(Errno::EINPROGRESS)
+        }
         _ if !socket.is_connecting => Err(Errno::EISCONN),
         Some(State::SynSent) => Err(Errno::EALREADY),
         Some(State::Closed) => {
@@ -390,6 +449,7 @@ pub(super) fn connect(kernel: &mut Kernel, key: Key, name: &[u8]) -> Result<(), 
     }
 }
 
+/// Chooses the local address of an outgoing connection, and sends its SYN.
 fn start(kernel: &mut Kernel, key: Key, name: &[u8]) -> Result<(), Errno> {
     end_time_waits(kernel);
     let Socket { common, local, .. } = &kernel.net.tcp.sockets[key];
@@ -399,6 +459,8 @@ fn start(kernel: &mut Kernel, key: Key, name: &[u8]) -> Result<(), Errno> {
     if ip::is_group(&kernel.config, peer.ip()) {
         return Err(Errno::ENETUNREACH);
     }
+
+    // Connections to different peers can share an ephemeral port, unless a program has bound it.
     let is_new =
         |layer: &Layer, port| !layer.connections.contains_key(&((source, port).into(), peer));
     let port = match port {
@@ -411,7 +473,8 @@ fn start(kernel: &mut Kernel, key: Key, name: &[u8]) -> Result<(), Errno> {
         }),
         _ => is_new(&kernel.net.tcp, port).then_some(port),
     };
-    kernel.net.tcp.place(key, (source, port.ok_or(Errno::EADDRNOTAVAIL)?).into());
+
+    kernel.net.tcp.set_local(key, (source, port.ok_or(Errno::EADDRNOTAVAIL)?).into());
     let socket = &mut kernel.net.tcp.sockets[key];
     socket.is_connecting = true;
     socket.common.shutdown = Shutdown::default();
@@ -425,10 +488,11 @@ fn disconnect(kernel: &mut Kernel, key: Key) {
     let port = layer.sockets[key].local.port();
     if layer.listeners.remove(&(port, key)) {
         for child in layer.sockets.select(|socket| socket.owner == Owner::Listener(key)) {
-            kernel.net.tcp.sockets[child].owner = Owner::Nobody;
+            kernel.net.tcp.sockets[child].owner = Owner::Orphan;
             drive(kernel, child, |connection, common| connection.abort(common, Errno::ECONNRESET));
         }
     }
+
     drive(kernel, key, |connection, common| connection.abort(common, Errno::ECONNRESET));
     let socket = &mut kernel.net.tcp.sockets[key];
     socket.listener = None;
@@ -438,30 +502,39 @@ fn disconnect(kernel: &mut Kernel, key: Key) {
     socket.common.shutdown = Shutdown::default();
     socket.common.wake();
     let bound = socket.bound;
-    kernel.net.tcp.place(key, bound);
+    kernel.net.tcp.set_local(key, bound);
 }
 
+/// Queues as many bytes as the send buffer takes, and returns their number.
 pub(super) fn send(kernel: &mut Kernel, key: Key, bytes: &[u8]) -> Result<usize, Errno> {
     let Socket { common, connection, .. } = &kernel.net.tcp.sockets[key];
-    match connection {
-        _ if common.error.is_some() => {
-            return kernel.net.tcp.sockets[key].common.take_error().map(|()| 0);
-        }
-        Some(connection) if connection.is_opening() => return Err(Errno::EAGAIN),
-        Some(_) if !common.shutdown.write && bytes.is_empty() => return Ok(0),
-        Some(connection) if !common.shutdown.write => {
-            if connection.unacknowledged() >= connection.send_buffer(&common.options) {
-                return Err(Errno::EAGAIN);
-            }
-        }
-        _ => return Err(Errno::EPIPE),
+    if let Some(error) = common.error {
+        kernel.net.tcp.sockets[key].common.error = None;
+        return Err(error);
     }
+
+    let connection = connection.as_ref().ok_or(Errno::EPIPE)?;
+    if connection.is_opening() {
+        return Err(Errno::EAGAIN);
+    }
+    if common.shutdown.write {
+        return Err(Errno::EPIPE);
+    }
+    if bytes.is_empty() {
+        return Ok(0);
+    }
+    if connection.unacknowledged() >= connection.send_buffer(&common.options) {
+        return Err(Errno::EAGAIN);
+    }
+
     let now = kernel.now();
     let mut count = 0;
     drive(kernel, key, |connection, common| {
         count = connection.write(bytes, &common.options, now);
         // A short write asks for a wakeup, even if the peer makes room at once.
-        common.write_edges += u64::from(count < bytes.len());
+        if count < bytes.len() {
+            common.write_edges += 1;
+        }
     });
     Ok(count)
 }
@@ -475,6 +548,8 @@ pub(super) fn receive(
     let Socket { common, connection, .. } = &kernel.net.tcp.sockets[key];
     let connection = connection.as_ref().ok_or(Errno::ENOTCONN)?;
     let bytes = connection.peek(size);
+
+    // Buffered data and an orderly end take precedence over a pending error.
     if connection.unread() == 0 && !connection.has_peer_ended() {
         if !common.shutdown.read {
             return Err(Errno::EAGAIN);
@@ -508,14 +583,18 @@ pub(super) fn shutdown(kernel: &mut Kernel, key: Key, directions: Shutdown) -> R
     Ok(())
 }
 
+/// Closes a socket. Its connection lives on until the remaining data and the FIN are delivered.
 pub(super) fn close(kernel: &mut Kernel, key: Key) {
     let now = kernel.now();
     if kernel.net.tcp.sockets[key].connection.is_none() {
         disconnect(kernel, key);
         return kernel.net.tcp.remove(key);
     }
-    kernel.net.tcp.sockets[key].owner = Owner::Nobody;
+
+    kernel.net.tcp.sockets[key].owner = Owner::Orphan;
     drive(kernel, key, |connection, common| {
+        // Unread data (RFC 2525, section 2.17) or a linger time of zero causes a reset instead of a
+        // FIN.
         let is_abrupt = connection.unread() > 0 || common.options.linger == Some(0);
         if connection.is_opening() || is_abrupt && !connection.is_over() {
             return connection.abort(common, Errno::ECONNRESET);

@@ -19,29 +19,30 @@ const ADDRESSES: [Ipv4Addr; 2] = [Ipv4Addr::new(10, 0, 0, 1), Ipv4Addr::new(10, 
 const CLIENT: usize = 0;
 const SERVER: usize = 1;
 
-/// The rates of losses and copies in percent, and the most that a packet takes.
+/// The rates of losses and duplicates in percent, and the longest extra delay of a packet.
 #[derive(Clone, Copy)]
-struct Weather {
+struct NetworkFaults {
     loss: u64,
     copies: u64,
     delay: Nanos,
 }
 
-const CALM: Weather = Weather { loss: 0, copies: 0, delay: 0 };
+const CALM: NetworkFaults = NetworkFaults { loss: 0, copies: 0, delay: 0 };
 
 struct World {
     kernels: [Kernel; 2],
-    weather: Weather,
+    faults: NetworkFaults,
     seed: Seed,
-    flying: BTreeMap<(Nanos, usize, u64), Packet>,
+    /// By arrival time, packet number and copy.
+    in_flight: BTreeMap<(Nanos, usize, u64), Packet>,
     sent: Vec<Packet>,
 }
 
 impl World {
-    fn new(seed: u64, weather: Weather) -> Self {
+    fn new(seed: u64, faults: NetworkFaults) -> Self {
         let kernels =
             ADDRESSES.map(|address| Kernel::new(Config::new("host", address), Seed(seed)));
-        Self { kernels, weather, seed: Seed(seed), flying: BTreeMap::new(), sent: Vec::new() }
+        Self { kernels, faults, seed: Seed(seed), in_flight: BTreeMap::new(), sent: Vec::new() }
     }
 
     fn now(&self) -> Nanos {
@@ -78,15 +79,18 @@ impl World {
         for event in self.kernels.each_mut().map(|kernel| kernel.events.split_off(0)).concat() {
             let Event::Packet(packet) = event else { panic!("unexpected {event:?}") };
             let number = self.sent.len();
-            let Weather { loss, copies, delay } = self.weather;
+            let NetworkFaults { loss, copies, delay } = self.faults;
             let happens = |rate, what| self.seed.below(100, what, &[number as u64]) < rate;
+
+            // Copy 0 is the original, which a loss skips, and copy 1 is the duplicate.
             for copy in u64::from(happens(loss, "loss"))..=u64::from(happens(copies, "copy")) {
                 let delay = MILLISECOND + self.seed.below(delay, "delay", &[number as u64, copy]);
-                self.flying.insert((self.now() + delay, number, copy), packet.clone());
+                self.in_flight.insert((self.now() + delay, number, copy), packet.clone());
             }
             self.sent.push(packet);
         }
-        let arrival = self.flying.first_key_value().map(|(key, _)| key.0);
+
+        let arrival = self.in_flight.first_key_value().map(|((time, ..), _)| *time);
         let next = self.kernels.iter().filter_map(tcp::deadline).chain(arrival).min();
         let Some(next) = next.filter(|next| *next < end) else { return false };
         let span = next - self.now();
@@ -94,8 +98,9 @@ impl World {
             kernel.clocks.advance(span);
             tcp::expire(kernel);
         }
+
         if arrival == Some(next) {
-            let (_, packet) = self.flying.pop_first().unwrap();
+            let (_, packet) = self.in_flight.pop_first().unwrap();
             super::receive(&mut self.kernels[usize::from(packet.to == ADDRESSES[SERVER])], packet);
         }
         true
@@ -144,6 +149,7 @@ fn exchange(world: &mut World, keys: [Key; 2], texts: &[Vec<u8>; 2]) -> [Vec<u8>
                     tcp::shutdown(&mut world.kernels[side], key, Shutdown::WRITE).unwrap();
                 }
             }
+
             match world.read(side, key, sizes[1]) {
                 Ok(bytes) if bytes.is_empty() => has_ended[side] = true,
                 Ok(mut bytes) => {
@@ -153,6 +159,7 @@ fn exchange(world: &mut World, keys: [Key; 2], texts: &[Vec<u8>; 2]) -> [Vec<u8>
                 Err(error) => assert_eq!(error, Errno::EAGAIN),
             }
         }
+
         if has_ended == [true; 2] {
             break;
         }
@@ -167,8 +174,8 @@ fn streams_survive_loss_copies_and_reordering_and_leave_nothing_behind() {
     for seed in 0..200 {
         let draw = |bound, what| Seed(seed).below(bound, what, &[]);
         let delay = draw(100, "delay").pow(2) * MILLISECOND / 30;
-        let weather = Weather { loss: draw(20, "loss"), copies: draw(30, "copies"), delay };
-        let mut world = World::new(seed, weather);
+        let faults = NetworkFaults { loss: draw(20, "loss"), copies: draw(30, "copies"), delay };
+        let mut world = World::new(seed, faults);
         let listener = world.listen();
         let keys = world.connect(listener);
         let most = 200 << (6 + draw(12, "largest piece")).min(12);
@@ -181,7 +188,10 @@ fn streams_survive_loss_copies_and_reordering_and_leave_nothing_behind() {
         tcp::close(&mut world.kernels[SERVER], keys[SERVER]);
         tcp::close(&mut world.kernels[SERVER], listener);
         world.settle();
-        world.kernels.iter_mut().for_each(|kernel| kernel.clocks.advance(60 * SECOND));
+        for kernel in &mut world.kernels {
+            kernel.clocks.advance(60 * SECOND);
+        }
+
         for side in [CLIENT, SERVER] {
             // Taking a port ends the expired `TIME_WAIT`s.
             let key = world.socket(side);
@@ -221,6 +231,7 @@ fn packets_from_before_a_power_loss_never_make_a_connection() {
     for packet in world.sent.clone().into_iter().filter(|packet| packet.to == ADDRESSES[SERVER]) {
         super::receive(&mut world.kernels[SERVER], packet);
     }
+
     world.settle();
     assert_eq!(tcp::accept(&mut world.kernels[SERVER], listener), Err(Errno::EAGAIN));
     assert_eq!(world.read(CLIENT, client, 9), Err(Errno::ECONNRESET));

@@ -1,6 +1,10 @@
-//! The calls that send and receive.
+//! The socket syscalls that move data: the families of `send(2)` and `recv(2)`.
+//!
+//! They copy between the caller's memory and the socket's protocol, and block where that returns
+//! `EAGAIN`. A blocked call runs again from the top, so `attempt.progress` keeps how much it has
+//! transferred.
 
-use super::calls::{read_name, socket_in, wait, write_name};
+use super::calls::{NAME_SIZE_MAX, read_name, socket_in, wait, write_name};
 use super::socket::{ControlMessage, Incoming, Outgoing, Type};
 use super::{SocketId, netlink, tcp, udp, unix};
 use crate::abi::*;
@@ -11,15 +15,25 @@ use crate::process::Signal;
 const MSG_WAITFORONE: u32 = 0x1_0000;
 const MSG_FASTOPEN: u32 = 0x2000_0000;
 
+/// The most descriptors in one message: `SCM_MAX_FD` of `unix(7)`.
 const FILES_MAX: usize = 253;
+/// The most bytes of control messages in one call, like `optmem_max`.
+const CONTROL_SIZE_MAX: u64 = 1 << 17;
+const CONTROL_ALIGNMENT: usize = 8;
 
-/// The size of `mmsghdr`.
+// The offsets of `msg_namelen`, and of `msg_controllen`, which `msg_flags` follows.
+const NAME_SIZE_OFFSET: u64 = 8;
+const CONTROL_SIZE_OFFSET: u64 = 40;
+
+/// The size of `mmsghdr`: a `msghdr`, and the number of bytes transferred.
 const BATCH_ENTRY_SIZE: u64 = 64;
 
 /// The result of a call that has transferred `done` bytes or messages, and cannot go on.
 const fn partial(done: u64, stop: Stop) -> Outcome {
+    if done == 0 {
+        return Err(stop);
+    }
     match stop {
-        _ if done == 0 => Err(stop),
         Stop::Failed(_) => Ok(done),
         Stop::Blocked { until, .. } => {
             Err(Stop::Blocked { until, on_signal: OnSignal::Return(done) })
@@ -35,13 +49,18 @@ fn send(call: &mut Call<'_>, file: FileId, message: Outgoing<'_>, flags: u32) ->
     if flags & MSG_MORE != 0 && matches!(socket, SocketId::Udp(_)) {
         call.kernel.unsupported("joining datagrams with MSG_MORE".to_owned());
     }
+
     let error = loop {
         let done = call.attempt.progress as usize;
+        // Passed files travel with the first byte only.
         let files = if done == 0 { message.files } else { &[] };
         let rest = Outgoing { bytes: &message.bytes[done..], files, ..message };
+
+        // Report the bytes that were sent, and leave the error for the next call.
         if done > 0 && call.kernel.net.common(socket).error.is_some() {
             return Ok(done as u64);
         }
+
         let sent = match socket {
             SocketId::Tcp(key) => tcp::send(call.kernel, key, rest.bytes),
             SocketId::Udp(key) => udp::send(call.kernel, key, rest),
@@ -53,6 +72,7 @@ fn send(call: &mut Call<'_>, file: FileId, message: Outgoing<'_>, flags: u32) ->
             Ok(count) => call.attempt.progress += count as u64,
             Err(error) => break error,
         }
+
         // Acknowledgements from the same machine are instant here. Linux would not wait for them.
         if matches!(socket, SocketId::Tcp(_)) && !may_wait(call, file, flags) {
             return Ok(call.attempt.progress);
@@ -89,7 +109,7 @@ pub(crate) fn sendto(
 ) -> Outcome {
     let file = call.file_id(descriptor)?;
     let to = if name == 0 { Vec::new() } else { read_name(call, name, name_size)? };
-    let bytes = call.gather(&Buffers::new([(address, size)])?)?;
+    let bytes = call.gather(&Buffers::single(address, size)?)?;
     send(call, file, Outgoing { bytes: &bytes, to: &to, ..Outgoing::default() }, flags)
 }
 
@@ -98,7 +118,7 @@ pub(crate) fn sendmsg(call: &mut Call<'_>, descriptor: u64, address: u64, flags:
     let header = call.read_struct::<Msghdr>(address)?;
     let to = match header.name {
         0 => Vec::new(),
-        name => read_name(call, name, header.name_size.min(128).into())?,
+        name => read_name(call, name, header.name_size.min(NAME_SIZE_MAX).into())?,
     };
     let buffers = read_buffers(call, &header)?;
     let bytes = call.gather(&buffers)?;
@@ -108,6 +128,7 @@ pub(crate) fn sendmsg(call: &mut Call<'_>, descriptor: u64, address: u64, flags:
 }
 
 fn read_buffers(call: &mut Call<'_>, header: &Msghdr) -> Result<Buffers, Errno> {
+    // Unlike `readv`, which gives `EINVAL`.
     if header.iov_count > UIO_MAXIOV.into() {
         return Err(Errno::EMSGSIZE);
     }
@@ -119,9 +140,10 @@ fn read_control(
     address: u64,
     size: u64,
 ) -> Result<Vec<ControlMessage>, Errno> {
-    if size > 1 << 17 {
+    if size > CONTROL_SIZE_MAX {
         return Err(Errno::ENOBUFS);
     }
+
     let control = call.read(address, size as usize)?;
     let mut messages = Vec::new();
     let mut rest = &control[..];
@@ -129,16 +151,26 @@ fn read_control(
         let header = Cmsghdr::from_bytes(rest);
         let length = header.length as usize;
         let contents = rest.get(Cmsghdr::SIZE..length).ok_or(Errno::EINVAL)?;
-        messages.push((header.level, header.kind, contents.to_vec()));
-        rest = rest.get(length.next_multiple_of(8)..).unwrap_or_default();
+        messages.push(ControlMessage {
+            level: header.level,
+            kind: header.kind,
+            contents: contents.to_vec(),
+        });
+        rest = rest.get(length.next_multiple_of(CONTROL_ALIGNMENT)..).unwrap_or_default();
     }
     Ok(messages)
 }
 
+/// The open files that `SCM_RIGHTS` messages name.
 fn passed_files(call: &mut Call<'_>, control: &[ControlMessage]) -> Result<Vec<FileId>, Errno> {
-    let rights = control.iter().filter(|it| (it.0, it.1) == (SOL_SOCKET, SCM_RIGHTS));
-    let numbers = rights.flat_map(|it| it.2.chunks_exact(u32::SIZE)).map(u32::from_bytes);
-    let files = numbers.map(|it| call.file_id(it.into())).collect::<Result<Vec<_>, _>>()?;
+    let mut files = Vec::new();
+    for message in control {
+        if message.level == SOL_SOCKET && message.kind == SCM_RIGHTS {
+            for descriptor in message.contents.chunks_exact(u32::SIZE).map(u32::from_bytes) {
+                files.push(call.file_id(descriptor.into())?);
+            }
+        }
+    }
     if files.len() > FILES_MAX { Err(Errno::EINVAL) } else { Ok(files) }
 }
 
@@ -150,7 +182,7 @@ pub(crate) fn sendmmsg(
     count: u32,
     flags: u32,
 ) -> Outcome {
-    let count = u64::from(count).min(1024);
+    let count = u64::from(count.min(UIO_MAXIOV));
     for index in 0..count {
         let entry = entries.wrapping_add(index * BATCH_ENTRY_SIZE);
         let flags = flags | if index == 0 { 0 } else { MSG_DONTWAIT };
@@ -160,6 +192,8 @@ pub(crate) fn sendmmsg(
         };
         call.write(entry + Msghdr::SIZE as u64, &(sent as u32).to_le_bytes())?;
         call.attempt.progress = 0;
+
+        // After a short send, another message would leave a gap in the stream.
         let header = call.read_struct::<Msghdr>(entry)?;
         if sent < read_buffers(call, &header)?.size() as u64 {
             return Ok(index + 1);
@@ -171,9 +205,16 @@ pub(crate) fn sendmmsg(
 fn receive(call: &mut Call<'_>, file: FileId, size: usize, flags: u32) -> Outcome<Incoming> {
     let socket = socket_in(call, file)?;
     let peeks = flags & MSG_PEEK != 0;
+
+    // Urgent data and the error queue are not simulated, so both are always empty.
+    if flags & MSG_OOB != 0 {
+        return Err(Errno::EINVAL.into());
+    }
+    if flags & MSG_ERRQUEUE != 0 {
+        return Err(Errno::EAGAIN.into());
+    }
+
     let received = match socket {
-        _ if flags & MSG_OOB != 0 => Err(Errno::EINVAL),
-        _ if flags & MSG_ERRQUEUE != 0 => return Err(Errno::EAGAIN.into()),
         SocketId::Tcp(key) => tcp::receive(call.kernel, key, size, peeks),
         SocketId::Udp(key) => udp::receive(call.kernel, key, peeks),
         SocketId::Unix(key) => unix::receive(call.kernel, key, size, peeks),
@@ -204,13 +245,15 @@ pub(super) fn read(call: &mut Call<'_>, file: FileId, size: usize) -> Outcome<Ve
     Ok(incoming.bytes)
 }
 
+/// Closes passed files that the receiver does not take.
 fn discard(call: &mut Call<'_>, files: &[FileId]) {
     for file in files {
         descriptors::release(call.kernel, call.platform, *file);
     }
 }
 
-/// Receives into the caller's memory. Returns the result of the call, and the last part.
+/// Receives into the caller's memory, repeatedly for `MSG_WAITALL`. Returns the result of the call,
+/// and the last message.
 fn receive_into(
     call: &mut Call<'_>,
     file: FileId,
@@ -224,7 +267,7 @@ fn receive_into(
     loop {
         let done = if wants_all { call.attempt.progress } else { 0 };
         // An error waits for the next call if this one has bytes to return.
-        let error = (done > 0).then(|| call.kernel.net.common(socket).error).flatten();
+        let error = if done > 0 { call.kernel.net.common(socket).error } else { None };
         let incoming = match receive(call, file, size - done as usize, flags) {
             Ok(incoming) => incoming,
             Err(stop) => {
@@ -234,18 +277,24 @@ fn receive_into(
                 return Ok((partial(done, stop)?, Incoming::default()));
             }
         };
+
         let length = incoming.bytes.len() as u64;
+        // `MSG_TRUNC` asks for the real length of a datagram. On TCP, it discards the data
+        // (`tcp(7)`).
         let wants_length = flags & MSG_TRUNC != 0;
-        let copied = match socket {
-            SocketId::Tcp(_) if wants_length => length,
-            SocketId::Tcp(_) | SocketId::Udp(_) | SocketId::Unix(_) | SocketId::Netlink(_) => call
-                .scatter(&buffers.after(done), &incoming.bytes)
-                .inspect_err(|_| discard(call, &incoming.files))?,
+        let copied = if wants_length && matches!(socket, SocketId::Tcp(_)) {
+            length
+        } else {
+            call.scatter(&buffers.after(done), &incoming.bytes)
+                .inspect_err(|_| discard(call, &incoming.files))?
         };
+
         let total = done + if wants_length { length } else { copied };
         if !wants_all || length == 0 || total == size as u64 || !incoming.files.is_empty() {
             return Ok((total, incoming));
         }
+
+        // Peeking consumes nothing, so it waits for more data and then starts over.
         if flags & MSG_PEEK != 0 {
             let has_ended = call.kernel.net.common(socket).shutdown.read;
             let stop = wait_for_input(call, file, socket);
@@ -263,7 +312,7 @@ pub(crate) fn recvfrom(
     (name, name_size): (u64, u64),
 ) -> Outcome {
     let file = call.file_id(descriptor)?;
-    let buffers = Buffers::new([(address, size)])?;
+    let buffers = Buffers::single(address, size)?;
     let (count, incoming) = receive_into(call, file, &buffers, flags)?;
     discard(call, &incoming.files);
     if name != 0 {
@@ -278,15 +327,18 @@ pub(crate) fn recvmsg(call: &mut Call<'_>, descriptor: u64, address: u64, flags:
     let buffers = read_buffers(call, &header)?;
     let (count, incoming) = receive_into(call, file, &buffers, flags)?;
     let room = if header.control == 0 { 0 } else { header.control_size as usize };
-    let (control, is_cut) = control_messages(call, &incoming, room, flags & MSG_CMSG_CLOEXEC != 0);
+    let (control, is_truncated) =
+        control_messages(call, &incoming, room, flags & MSG_CMSG_CLOEXEC != 0);
     call.write(header.control, &control)?;
     if header.name != 0 {
-        write_name(call, header.name, address + 8, &incoming.from)?;
+        write_name(call, header.name, address + NAME_SIZE_OFFSET, &incoming.from)?;
     }
+
     let result = flags & MSG_CMSG_CLOEXEC
-        | if is_cut { MSG_CTRUNC } else { 0 }
+        | if is_truncated { MSG_CTRUNC } else { 0 }
         | if incoming.bytes.len() > buffers.size() { MSG_TRUNC } else { 0 };
-    call.write(address + 40, &Record::default().u64(control.len() as u64).u32(result).0)?;
+    let tail = Record::default().u64(control.len() as u64).u32(result);
+    call.write(address + CONTROL_SIZE_OFFSET, tail.as_bytes())?;
     Ok(count)
 }
 
@@ -299,31 +351,37 @@ fn control_messages(
     closes_on_exec: bool,
 ) -> (Vec<u8>, bool) {
     let append = |control: Record, level: u32, kind: u32, contents: &[u8]| {
-        let length = (Cmsghdr::SIZE + contents.len()).min(room - control.0.len());
-        let end = control.0.len() + length.next_multiple_of(8);
+        let length = (Cmsghdr::SIZE + contents.len()).min(room - control.len());
+        let end = control.len() + length.next_multiple_of(CONTROL_ALIGNMENT);
         control.u64(length as u64).u32(level).u32(kind).bytes(contents).padded(end.min(room))
     };
-    let fits = |control: &Record, size| control.0.len() + Cmsghdr::SIZE + size <= room;
+    let fits = |control: &Record, size| control.len() + Cmsghdr::SIZE + size <= room;
     let mut control = Record::default();
     let mut numbers = Record::default();
-    let mut is_cut = false;
-    for (level, kind, contents) in &incoming.control {
-        is_cut |= !fits(&control, contents.len());
+    let mut is_truncated = false;
+
+    // A message is truncated if only its header fits.
+    for ControlMessage { level, kind, contents } in &incoming.control {
+        is_truncated |= !fits(&control, contents.len());
         if fits(&control, 0) {
             control = append(control, *level, *kind, contents);
         }
     }
+
+    // `unix(7)`: descriptors that do not fit are closed.
     for file in &incoming.files {
-        if !fits(&control, numbers.0.len() + 4) {
+        if !fits(&control, numbers.len() + u32::SIZE) {
             discard(call, &[*file]);
         } else if let Ok(number) = call.adopt(*file, 0, closes_on_exec) {
             numbers = numbers.u32(number as u32);
         }
     }
-    if !numbers.0.is_empty() {
-        control = append(control, SOL_SOCKET, SCM_RIGHTS, &numbers.0);
+
+    if numbers.len() > 0 {
+        control = append(control, SOL_SOCKET, SCM_RIGHTS, numbers.as_bytes());
     }
-    (control.0, is_cut || numbers.0.len() < 4 * incoming.files.len())
+    is_truncated |= numbers.len() < u32::SIZE * incoming.files.len();
+    (control.into_bytes(), is_truncated)
 }
 
 /// While it blocks, `attempt.progress` counts the received messages.
@@ -335,7 +393,7 @@ pub(crate) fn recvmmsg(
     flags: u32,
     timeout: u64,
 ) -> Outcome {
-    let count = u64::from(count).min(1024);
+    let count = u64::from(count.min(UIO_MAXIOV));
     let flags = flags & !MSG_WAITALL;
     let until = call.read_timespec(timeout)?.map(|timeout| call.attempt.started + timeout);
     for index in call.attempt.progress..count {
@@ -345,6 +403,7 @@ pub(crate) fn recvmmsg(
             Ok(size) => call.write(entry + Msghdr::SIZE as u64, &(size as u32).to_le_bytes())?,
             Err(stop) => return partial(index, stop),
         }
+
         call.attempt.progress = index + 1;
         // Like Linux, this looks at the timeout only after a message.
         if until.is_some_and(|until| until <= call.kernel.now()) {

@@ -1,7 +1,12 @@
-//! UDP, with broadcast and multicast.
+//! UDP sockets, with broadcast and multicast. See `udp(7)` and `ip(7)`.
+//!
+//! The socket syscalls call [`send`] and [`receive`], and the IP layer calls [`arrive`]. Sending
+//! never blocks, and a datagram that does not fit into the receive buffer is dropped. A *name* is a
+//! `sockaddr`.
 
 use std::collections::{BTreeSet, VecDeque};
 use std::net::{IpAddr, Ipv4Addr, SocketAddr};
+use std::ops::Range;
 
 use super::address::{self, Scope};
 use super::options::{
@@ -16,10 +21,18 @@ use crate::abi::*;
 use crate::kernel::Kernel;
 use crate::poll::{IN, OUT, Readiness, when};
 
+/// The largest UDP payload of an IPv4 packet.
 const DATAGRAM_MAX: usize = 65_507;
 
 /// Every machine is a member of this group.
 const ALL_HOSTS: Ipv4Addr = Ipv4Addr::new(224, 0, 0, 1);
+
+/// A change of a socket's multicast groups.
+#[derive(Clone, Copy, Debug)]
+pub(super) struct Membership {
+    group: IpAddr,
+    joins: bool,
+}
 
 #[derive(Clone, Debug)]
 struct Datagram {
@@ -36,16 +49,25 @@ pub(super) struct Socket {
     /// What the program has asked to bind. Dissolving a connection returns to it.
     bound: SocketAddr,
     pub(super) peer: Option<SocketAddr>,
+    /// The multicast groups that it has joined.
     groups: BTreeSet<IpAddr>,
     queue: VecDeque<Datagram>,
+    /// The bytes that the queue counts against `SO_RCVBUF`, overhead included.
     charged: usize,
 }
 
 impl Socket {
     pub(super) fn new(common: Common) -> Self {
         let local = address::unbound(common.family);
-        let (groups, queue) = Default::default();
-        Self { common, local, bound: local, peer: None, groups, queue, charged: 0 }
+        Self {
+            common,
+            local,
+            bound: local,
+            peer: None,
+            groups: BTreeSet::new(),
+            queue: VecDeque::new(),
+            charged: 0,
+        }
     }
 
     pub(super) fn next_size(&self) -> usize {
@@ -57,30 +79,38 @@ impl Socket {
     }
 
     /// Joins or leaves a multicast group.
-    pub(super) fn set_membership(&mut self, group: IpAddr, joins: bool) -> Result<(), Errno> {
-        match joins {
-            _ if !group.is_multicast() => Err(Errno::EINVAL),
-            true => self.groups.insert(group).then_some(()).ok_or(Errno::EADDRINUSE),
-            false => self.groups.remove(&group).then_some(()).ok_or(Errno::EADDRNOTAVAIL),
+    pub(super) fn set_membership(&mut self, change: Membership) -> Result<(), Errno> {
+        if !change.group.is_multicast() {
+            return Err(Errno::EINVAL);
         }
+        if change.joins {
+            if !self.groups.insert(change.group) {
+                return Err(Errno::EADDRINUSE);
+            }
+        } else if !self.groups.remove(&change.group) {
+            return Err(Errno::EADDRNOTAVAIL);
+        }
+        Ok(())
     }
 
     fn scope(&self) -> Scope {
         Scope::new(&self.common, self.local.ip())
     }
 
+    /// Whether a datagram matches the socket's address, and its peer if it is connected.
     fn takes(&self, from: SocketAddr, to: SocketAddr) -> bool {
         self.local.port() == to.port()
             && self.scope().contains(to.ip())
             && self.peer.is_none_or(|peer| peer == from)
     }
 
-    /// A socket of IPv6 also accepts a `sockaddr_in`.
+    /// Decodes a destination. An IPv6 socket also accepts a `sockaddr_in`.
     fn destination(&self, name: &[u8]) -> Result<SocketAddr, Errno> {
         let is_inet = name.starts_with(&(Family::Inet as u16).to_le_bytes());
         address::decode(if is_inet { Family::Inet } else { self.common.family }, name)
     }
 
+    /// The source and the destination of a datagram for `to`.
     fn route(&self, kernel: &Kernel, to: SocketAddr) -> Result<(IpAddr, SocketAddr), Errno> {
         if ip::is_broadcast(&kernel.config, to.ip()) && !self.common.options.is_on(SO_BROADCAST) {
             return Err(Errno::EACCES);
@@ -95,9 +125,11 @@ pub(super) fn bind(kernel: &mut Kernel, key: Key, name: &[u8]) -> Result<(), Err
     if socket.local.port() != 0 {
         return Err(Errno::EINVAL);
     }
+
     let scope = Scope::new(&socket.common, address.ip());
     let excludes = |other: &Socket| {
-        let both = |option| [socket, other].iter().all(|each| each.common.options.is_on(option));
+        let both =
+            |option| socket.common.options.is_on(option) && other.common.options.is_on(option);
         other.local.port() == address.port()
             && other.scope().overlaps(scope)
             && !(both(SO_REUSEADDR) || both(SO_REUSEPORT))
@@ -105,14 +137,16 @@ pub(super) fn bind(kernel: &mut Kernel, key: Key, name: &[u8]) -> Result<(), Err
     if address.port() != 0 && kernel.net.udp.iter().any(|(_, other)| excludes(other)) {
         return Err(Errno::EADDRINUSE);
     }
+
     let socket = &mut kernel.net.udp[key];
     socket.local = address;
     socket.bound = address;
-    port(kernel, key).map(drop)
+    ensure_port(kernel, key)?;
+    Ok(())
 }
 
 /// The port of a socket. It gets one if it has none.
-fn port(kernel: &mut Kernel, key: Key) -> Result<u16, Errno> {
+fn ensure_port(kernel: &mut Kernel, key: Key) -> Result<u16, Errno> {
     if kernel.net.udp[key].local.port() == 0 {
         let port = ip::ephemeral_ports(kernel, None)
             .find(|port| kernel.net.udp.iter().all(|(_, other)| other.local.port() != *port));
@@ -121,14 +155,16 @@ fn port(kernel: &mut Kernel, key: Key) -> Result<u16, Errno> {
     Ok(kernel.net.udp[key].local.port())
 }
 
+/// Sets the default destination, or removes it for `AF_UNSPEC`. No packet is sent.
 pub(super) fn connect(kernel: &mut Kernel, key: Key, name: &[u8]) -> Result<(), Errno> {
     let socket = &kernel.net.udp[key];
     let (local, peer) = if address::is_unspecified(name) {
         (socket.bound, None)
     } else {
         let (source, peer) = socket.route(kernel, socket.destination(name)?)?;
-        ((source, port(kernel, key)?).into(), Some(peer))
+        ((source, ensure_port(kernel, key)?).into(), Some(peer))
     };
+
     let socket = &mut kernel.net.udp[key];
     socket.local = local;
     socket.peer = peer;
@@ -136,28 +172,40 @@ pub(super) fn connect(kernel: &mut Kernel, key: Key, name: &[u8]) -> Result<(), 
 }
 
 pub(super) fn send(kernel: &mut Kernel, key: Key, message: Outgoing<'_>) -> Result<usize, Errno> {
-    let port = port(kernel, key)?;
+    let port = ensure_port(kernel, key)?;
     let socket = &kernel.net.udp[key];
     let to = match message.to {
         [] => socket.peer.ok_or(Errno::EDESTADDRREQ)?,
-        name => Some(socket.destination(name)?).filter(|to| to.port() != 0).ok_or(Errno::EINVAL)?,
+        name => {
+            let to = socket.destination(name)?;
+            if to.port() == 0 {
+                return Err(Errno::EINVAL);
+            }
+            to
+        }
     };
+
     let (source, to) = socket.route(kernel, to)?;
     if message.bytes.len() > DATAGRAM_MAX {
         return Err(Errno::EMSGSIZE);
     }
+
     let common = &mut kernel.net.udp[key].common;
     common.take_error()?;
     if common.shutdown.write {
         return Err(Errno::EPIPE);
     }
+
     let marks = ancillary::marks(&common.options, to.ip(), message.control)?;
     let from = (source, port).into();
     let body = Body::Datagram(message.bytes.to_vec(), marks);
+
+    // The network carries a group's datagram only to the other machines.
     let loops = to.ip().is_multicast() && common.options.is_on(IP_MULTICAST_LOOP);
     if loops || ip::is_broadcast(&kernel.config, to.ip()) {
         ip::loop_back(kernel, from, to, body.clone());
     }
+
     ip::send(kernel, from, to, body);
     ip::deliver_looped(kernel);
     Ok(message.bytes.len())
@@ -168,16 +216,21 @@ pub(super) fn receive(kernel: &mut Kernel, key: Key, peeks: bool) -> Result<Inco
     if socket.queue.is_empty() && socket.common.error.is_none() {
         return Err(Errno::EAGAIN);
     }
+
     let socket = &mut kernel.net.udp[key];
     socket.common.take_error()?;
     let next = if peeks { socket.queue.front().cloned() } else { socket.queue.pop_front() };
     let Datagram { from, to, bytes, marks } = next.ok_or(Errno::EAGAIN)?;
-    socket.charged -= if peeks { 0 } else { true_size(bytes.len()) };
+    if !peeks {
+        socket.charged -= true_size(bytes.len());
+    }
+
     let control = ancillary::describe(&socket.common.options, kernel.config.address, to, marks);
     let from = address::encode(socket.common.family, from);
     Ok(Incoming { bytes, from, files: Vec::new(), control })
 }
 
+/// Queues a datagram: at all matching sockets for a group address, and otherwise at the best match.
 pub(super) fn arrive(
     kernel: &mut Kernel,
     from: SocketAddr,
@@ -189,23 +242,27 @@ pub(super) fn arrive(
     let receivers = if ip::is_group(&kernel.config, to.ip()) {
         let is_for_all = !to.ip().is_multicast() || to.ip() == ALL_HOSTS;
         let has_joined = |socket: &Socket| is_for_all || socket.groups.contains(&to.ip());
+
+        // `ip(7)`: by default, a socket also hears the groups that other sockets have joined.
         let is_member = sockets.iter().any(|(_, socket)| has_joined(socket));
         sockets.select(|socket| {
             let hears_all = is_member && socket.common.options.is_on(IP_MULTICAST_ALL);
             socket.takes(from, to) && (hears_all || has_joined(socket))
         })
     } else {
-        // With `SO_REUSEADDR` alone, the youngest socket gets everything.
+        // A connected socket wins, and then a specific address. Among equals, `SO_REUSEPORT`
+        // spreads the senders, whereas with `SO_REUSEADDR` the newest socket gets everything.
         let ranked =
             sockets.iter().filter(|(_, socket)| socket.takes(from, to)).map(|(key, socket)| {
-                let youth = if socket.common.options.is_on(SO_REUSEPORT) { 0 } else { key };
-                ((socket.peer.is_some(), socket.scope().rank(), youth), key)
+                let recency = if socket.common.options.is_on(SO_REUSEPORT) { 0 } else { key };
+                ((socket.peer.is_some(), socket.scope().rank(), recency), key)
             });
         let Some(key) = ip::pick(kernel, &ranked.collect::<Vec<_>>(), from) else {
             return ip::send(kernel, to, from, Body::PortUnreachable);
         };
         vec![key]
     };
+
     for key in receivers {
         let socket = &mut kernel.net.udp[key];
         let charged = socket.charged + true_size(bytes.len());
@@ -217,7 +274,7 @@ pub(super) fn arrive(
     }
 }
 
-/// Tells the socket at `local` that nothing listens at `peer`.
+/// Handles an ICMP "port unreachable": tells the socket at `local` that nothing listens at `peer`.
 pub(super) fn refuse(kernel: &mut Kernel, peer: SocketAddr, local: SocketAddr) {
     let cares = |socket: &Socket| socket.peer.is_some() || socket.common.options.is_on(IP_RECVERR);
     for key in kernel.net.udp.select(|socket| socket.takes(peer, local) && cares(socket)) {
@@ -227,29 +284,29 @@ pub(super) fn refuse(kernel: &mut Kernel, peer: SocketAddr, local: SocketAddr) {
     }
 }
 
-/// The group in the value of an option that joins or leaves one, and whether it joins.
-pub(super) fn membership(
-    level: u32,
-    name: u32,
-    value: &[u8],
-) -> Option<Result<(IpAddr, bool), Errno>> {
+/// Decodes a socket option that joins or leaves a multicast group. Returns `None` for any other
+/// option.
+pub(super) fn membership(level: u32, name: u32, value: &[u8]) -> Result<Option<Membership>, Errno> {
+    const IP_MREQ_SIZE: usize = 8;
+    const IPV6_MREQ_SIZE: usize = 20;
+
+    // A `group_req` has a padded interface index, and then a `sockaddr_storage`.
+    const GROUP_REQ_ADDRESS: Range<usize> = 8..136;
+
+    let field = |range: Range<usize>| value.get(range).ok_or(Errno::EINVAL);
     let group = match (level, name) {
-        (SOL_IP, IP_ADD_MEMBERSHIP | IP_DROP_MEMBERSHIP) if value.len() >= 8 => {
-            Ok(value.array_at::<4>(0).into())
+        (SOL_IP, IP_ADD_MEMBERSHIP | IP_DROP_MEMBERSHIP) => {
+            field(0..IP_MREQ_SIZE)?.array_at::<4>(0).into()
         }
-        (SOL_IPV6, IPV6_ADD_MEMBERSHIP | IPV6_DROP_MEMBERSHIP) if value.len() >= 20 => {
-            Ok(value.array_at::<16>(0).into())
+        (SOL_IPV6, IPV6_ADD_MEMBERSHIP | IPV6_DROP_MEMBERSHIP) => {
+            field(0..IPV6_MREQ_SIZE)?.array_at::<16>(0).into()
         }
-        (SOL_IP | SOL_IPV6, MCAST_JOIN_GROUP | MCAST_LEAVE_GROUP) if value.len() >= 136 => {
+        (SOL_IP | SOL_IPV6, MCAST_JOIN_GROUP | MCAST_LEAVE_GROUP) => {
             let family = if level == SOL_IP { Family::Inet } else { Family::Inet6 };
-            address::decode(family, &value[8..]).map(|group| group.ip())
+            address::decode(family, field(GROUP_REQ_ADDRESS)?)?.ip()
         }
-        (SOL_IP, IP_ADD_MEMBERSHIP | IP_DROP_MEMBERSHIP)
-        | (SOL_IPV6, IPV6_ADD_MEMBERSHIP | IPV6_DROP_MEMBERSHIP)
-        | (SOL_IP | SOL_IPV6, MCAST_JOIN_GROUP | MCAST_LEAVE_GROUP) => Err(Errno::EINVAL),
-        _ => return None,
+        _ => return Ok(None),
     };
-    Some(group.map(|group| {
-        (group, matches!(name, IP_ADD_MEMBERSHIP | IPV6_ADD_MEMBERSHIP | MCAST_JOIN_GROUP))
-    }))
+    let joins = matches!(name, IP_ADD_MEMBERSHIP | IPV6_ADD_MEMBERSHIP | MCAST_JOIN_GROUP);
+    Ok(Some(Membership { group, joins }))
 }

@@ -1,4 +1,8 @@
-//! What the kernel and a platform say about places in the code.
+//! The types with which the kernel and a platform refer to a program's code.
+//!
+//! A *place* is a named code location, such as a function or a source line, at which a fault can
+//! stop a thread. A *survey* samples memory accesses, to find the places at which threads share
+//! data.
 
 use std::ops::Range;
 
@@ -15,12 +19,12 @@ pub struct Tripwire {
     pub visits: u64,
 }
 
-/// One instruction of a stack. The numbers must not influence a run.
+/// The instruction of one stack frame. The numbers must not influence a run.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
 pub enum Location {
     /// It belongs to an executable or a library. Only the platform can interpret the number.
     File(u64),
-    /// The program has generated it at this address.
+    /// JIT-compiled code at this address.
     Generated(u64),
 }
 
@@ -32,7 +36,7 @@ impl Location {
     }
 }
 
-/// Who else can see the memory of a thread whose accesses the platform samples.
+/// A thread whose memory accesses the platform samples, and the memory that it shares.
 #[derive(Clone, Debug, Hash)]
 pub struct SurveyedThread {
     /// The number from [`Machine::join_survey`](crate::Machine::join_survey).
@@ -48,7 +52,7 @@ pub struct SurveyedThread {
 }
 
 impl SurveyedThread {
-    /// The place of an address in the machine's shared memory.
+    /// The offset of an address in the machine's shared memory.
     #[must_use]
     pub fn shared_offset(&self, address: u64) -> Option<u64> {
         let (range, offset) = self.shared.iter().find(|(range, _)| range.contains(&address))?;

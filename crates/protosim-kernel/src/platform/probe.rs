@@ -1,4 +1,5 @@
-//! What a debugger asks of a platform.
+//! Breakpoints, watchpoints and single steps: the arguments of
+//! [`Platform::probe`](super::Platform::probe), which the debugger uses.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::ops::Range;
@@ -14,6 +15,16 @@ pub struct Access {
     pub writes: bool,
 }
 
+impl Access {
+    fn hits(&self, watchpoint: &Self) -> bool {
+        let is_watched_kind =
+            (self.reads && watchpoint.reads) || (self.writes && watchpoint.writes);
+        let overlaps =
+            self.range.start < watchpoint.range.end && watchpoint.range.start < self.range.end;
+        is_watched_kind && overlaps
+    }
+}
+
 /// A thread hits one of these before it executes the instruction in question.
 #[derive(Clone, Debug, Default)]
 pub struct Breakpoints {
@@ -27,10 +38,7 @@ impl Breakpoints {
     /// The first watchpoint that one of `accesses` hits.
     #[must_use]
     pub fn watchpoint(&self, accesses: &[Access]) -> Option<&Access> {
-        self.data.iter().find(|Access { range, reads, writes }| {
-            let mut alike = accesses.iter().filter(|it| it.reads && *reads || it.writes && *writes);
-            alike.any(|it| it.range.start < range.end && range.start < it.range.end)
-        })
+        self.data.iter().find(|watchpoint| accesses.iter().any(|access| access.hits(watchpoint)))
     }
 }
 

@@ -1,4 +1,8 @@
-//! epoll. Files don't notify it: it asks them, and finds edges by comparing their counters.
+//! `epoll(7)`: `epoll_create`, `epoll_ctl` and `epoll_wait`.
+//!
+//! Unlike on Linux, files do not notify an instance. Each wait asks the files in the interest list
+//! for their readiness. A file also counts its *edges*, the occasions on which Linux would wake its
+//! waiters. An edge-triggered interest fires if that count has changed since its last report.
 
 use std::collections::BTreeMap;
 
@@ -18,13 +22,15 @@ const NESTING_MAX: u32 = 4;
 const EXCLUSIVE_EVENTS: u32 =
     EPOLLEXCLUSIVE | EPOLLIN | EPOLLOUT | ERR | HUP | EPOLLET | EPOLLWAKEUP;
 
+/// An entry of the interest list.
 #[derive(Clone, Copy, Debug)]
 struct Interest {
     /// Zero after a one-shot event.
     events: u32,
+    /// The program's own value, which is returned with each event.
     data: u64,
-    /// The edges of readers and writers at the last report.
-    reported: Option<(u64, u64)>,
+    /// The file's state at the last report.
+    reported: Option<Readiness>,
     /// Lower turns are reported first, so that a short array of events starves no file.
     turn: u64,
     /// Whether the file is a socket or a pipe, whose changes the network counts.
@@ -32,51 +38,79 @@ struct Interest {
 }
 
 impl Interest {
+    /// The events to report for a file in this state.
     fn pending(&self, file: Readiness) -> u32 {
         let events = file.events & self.events;
-        match self.reported {
-            Some((reads, writes)) if self.events & EPOLLET != 0 => {
-                let wakes_readers = self.events & IN != 0 || events & !OUT != 0;
-                let has_edge = wakes_readers && reads != file.read_edges
-                    || self.events & OUT != 0 && writes != file.write_edges;
-                when(has_edge, events)
-            }
-            _ => events,
+        if self.events & EPOLLET == 0 {
+            return events;
         }
+
+        let Some(reported) = self.reported else { return events };
+
+        // Errors and hangups count as read edges, even for an interest without `EPOLLIN`.
+        let wakes_readers = self.events & IN != 0 || events & !OUT != 0;
+        let has_read_edge = wakes_readers && reported.read_edges != file.read_edges;
+        let has_write_edge = self.events & OUT != 0 && reported.write_edges != file.write_edges;
+        when(has_read_edge || has_write_edge, events)
     }
 }
 
 /// An interest belongs to a descriptor and its open file, and lasts as long as that file.
-type Key = (u32, FileId);
+#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
+struct Key {
+    descriptor: u32,
+    file: FileId,
+}
+
+/// An interest that has events to report.
+#[derive(Debug)]
+struct Ready {
+    key: Key,
+    interest: Interest,
+    readiness: Readiness,
+}
 
 #[derive(Clone, Debug, Default)]
 pub(crate) struct Epoll {
     interests: BTreeMap<Key, Interest>,
+    /// The latest [`Interest::turn`].
     turns: u64,
+    /// Counts additions and modifications, which are edges for an instance that watches this one.
     controls: u64,
     /// The version of the network at which no socket and no pipe had an event.
     quiet_at: Option<u64>,
 }
 
 impl Epoll {
-    fn ready(&self, kernel: &Kernel, tid: Pid) -> Vec<(Key, Interest, Readiness)> {
+    fn ready(&self, kernel: &Kernel, tid: Pid) -> Vec<Ready> {
+        // Servers watch many idle sockets. Skip them all if the network has not changed.
         let is_quiet = self.quiet_at == Some(kernel.net.version());
-        let candidates = self.interests.iter().filter(|((_, file), interest)| {
-            !(is_quiet && interest.is_network) && kernel.files.get(*file).is_some()
-        });
-        candidates
-            .map(|(key, interest)| (*key, *interest, io::readiness(kernel, tid, key.1)))
-            .filter(|(_, interest, file)| interest.pending(*file) != 0)
-            .collect()
+        let mut ready = Vec::new();
+        for (&key, interest) in &self.interests {
+            if (is_quiet && interest.is_network) || kernel.files.get(key.file).is_none() {
+                continue;
+            }
+            let readiness = io::readiness(kernel, tid, key.file);
+            if interest.pending(readiness) != 0 {
+                ready.push(Ready { key, interest: *interest, readiness });
+            }
+        }
+        ready
     }
 
+    /// The readiness of the instance itself, which is readable while it has events.
     pub(super) fn readiness(&self, kernel: &Kernel, tid: Pid) -> Readiness {
+        const FNV_PRIME: u64 = 0x100_0000_01b3;
+
         let ready = self.ready(kernel, tid);
         // Only a change of this number matters, so a hash serves as the counter.
-        let read_edges = ready.iter().fold(self.controls, |hash, (key, _, file)| {
-            let words = [key.1.0, file.read_edges, file.write_edges];
-            words.iter().fold(hash, |hash, word| hash.wrapping_mul(0x100_0000_01b3) ^ word)
-        });
+        let mut read_edges = self.controls;
+        for Ready { key, readiness, .. } in &ready {
+            let FileId(file) = key.file;
+            for word in [file, readiness.read_edges, readiness.write_edges] {
+                read_edges = read_edges.wrapping_mul(FNV_PRIME) ^ word;
+            }
+        }
         Readiness { events: when(!ready.is_empty(), IN), read_edges, write_edges: 0 }
     }
 }
@@ -95,11 +129,11 @@ fn instance_mut(kernel: &mut Kernel, id: FileId) -> Result<&mut Epoll, Errno> {
 
 /// Whether `outer` would watch itself, or too long a chain, if it watched `file`.
 fn nests_badly(kernel: &Kernel, outer: FileId, file: FileId, depth: u32) -> bool {
-    instance(kernel, file).is_some_and(|epoll| {
-        file == outer
-            || depth == NESTING_MAX
-            || epoll.interests.keys().any(|key| nests_badly(kernel, outer, key.1, depth + 1))
-    })
+    let Some(inner) = instance(kernel, file) else { return false };
+    if file == outer || depth == NESTING_MAX {
+        return true;
+    }
+    inner.interests.keys().any(|key| nests_badly(kernel, outer, key.file, depth + 1))
 }
 
 pub(crate) fn create(call: &mut Call<'_>, flags: u32) -> Outcome {
@@ -109,6 +143,7 @@ pub(crate) fn create(call: &mut Call<'_>, flags: u32) -> Outcome {
     call.open(Object::Notifier(Notifier::Epoll(Epoll::default())), flags | O_RDWR)
 }
 
+/// `epoll_ctl(2)`.
 pub(crate) fn control(
     call: &mut Call<'_>,
     epoll: u64,
@@ -120,10 +155,13 @@ pub(crate) fn control(
         if operation == EPOLL_CTL_DEL { EpollEvent::ZERO } else { call.read_struct(event)? };
     let id = call.file_id(epoll)?;
     let file = call.file_id(descriptor)?;
+
+    // Regular files and directories are always ready, and do not support epoll.
     let object = &call.kernel.files[file].object;
     if matches!(object, Object::Node(_)) {
         return Err(Errno::EPERM.into());
     }
+
     let is_network = matches!(object, Object::Socket(_) | Object::Pipe(_));
     let may_be_exclusive = operation == EPOLL_CTL_ADD
         && event.events & !EXCLUSIVE_EVENTS == 0
@@ -134,8 +172,9 @@ pub(crate) fn control(
     if operation == EPOLL_CTL_ADD && nests_badly(call.kernel, id, file, 0) {
         return Err(Errno::ELOOP.into());
     }
+
     let epoll = instance_mut(call.kernel, id)?;
-    let key = (descriptor as u32, file);
+    let key = Key { descriptor: descriptor as u32, file };
     match (operation, epoll.interests.contains_key(&key)) {
         (EPOLL_CTL_ADD, true) => return Err(Errno::EEXIST.into()),
         (EPOLL_CTL_DEL | EPOLL_CTL_MOD, false) => return Err(Errno::ENOENT.into()),
@@ -144,6 +183,8 @@ pub(crate) fn control(
             epoll.turns += 1;
             epoll.controls += 1;
             epoll.quiet_at = None;
+
+            // Errors and hangups are reported whether or not the program asks for them.
             let events = event.events | ERR | HUP;
             let data = event.data;
             let turn = epoll.turns;
@@ -152,6 +193,7 @@ pub(crate) fn control(
         }
         _ => return Err(Errno::EINVAL.into()),
     }
+
     if operation == EPOLL_CTL_ADD {
         forget_closed_files(call.kernel, id, key)?;
     }
@@ -162,8 +204,9 @@ pub(crate) fn control(
 /// numbers of descriptors, this bounds the interests in closed files.
 fn forget_closed_files(kernel: &mut Kernel, id: FileId, key: Key) -> Result<(), Errno> {
     let interests = &instance(kernel, id).ok_or(Errno::EINVAL)?.interests;
-    let keys = interests.range((key.0, FileId(0))..=(key.0, FileId(u64::MAX))).map(|(key, _)| *key);
-    let closed: Vec<Key> = keys.filter(|key| kernel.files.get(key.1).is_none()).collect();
+    let same_descriptor = Key { file: FileId(0), ..key }..=Key { file: FileId(u64::MAX), ..key };
+    let keys = interests.range(same_descriptor).map(|(key, _)| *key);
+    let closed: Vec<Key> = keys.filter(|key| kernel.files.get(key.file).is_none()).collect();
     for key in closed {
         instance_mut(kernel, id)?.interests.remove(&key);
     }
@@ -182,25 +225,31 @@ pub(crate) fn collect(
     if count <= 0 {
         return Err(Errno::EINVAL.into());
     }
+
     let id = call.file_id(descriptor)?;
     call.mask_during_call(mask)?;
     let mut ready = instance(call.kernel, id).ok_or(Errno::EINVAL)?.ready(call.kernel, call.tid);
     if ready.is_empty() {
         instance_mut(call.kernel, id)?.quiet_at = Some(call.kernel.net.version());
-        return wait(call, timeout).map(|()| 0);
+        wait(call, timeout)?;
+        return Ok(0);
     }
-    ready.sort_by_key(|(_, interest, _)| interest.turn);
+
+    ready.sort_by_key(|entry| entry.interest.turn);
     ready.truncate(count as usize);
-    let events = ready.iter().flat_map(|(_, interest, file)| {
-        EpollEvent { events: interest.pending(*file), data: interest.data, ..EpollEvent::ZERO }
-            .to_bytes()
-    });
-    call.write(address, &Vec::from_iter(events))?;
+    let mut bytes = Vec::with_capacity(ready.len() * EpollEvent::SIZE);
+    for Ready { interest, readiness, .. } in &ready {
+        let events = interest.pending(*readiness);
+        EpollEvent { events, data: interest.data, ..EpollEvent::ZERO }.encode(&mut bytes);
+    }
+
+    call.write(address, &bytes)?;
+    // Reported interests move to the back of the queue, and one-shot ones are disabled.
     let epoll = instance_mut(call.kernel, id)?;
-    for (key, interest, file) in &ready {
+    for Ready { key, interest, readiness } in &ready {
         epoll.turns += 1;
         let events = when(interest.events & EPOLLONESHOT == 0, interest.events);
-        let reported = Some((file.read_edges, file.write_edges));
+        let reported = Some(*readiness);
         epoll.interests.insert(*key, Interest { events, reported, turn: epoll.turns, ..*interest });
     }
     Ok(ready.len() as u64)

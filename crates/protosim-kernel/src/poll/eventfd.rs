@@ -1,4 +1,6 @@
-//! eventfd.
+//! `eventfd(2)`: a 64-bit counter that writes add to and reads take from.
+//!
+//! Event loops use it to wake each other, and asynchronous I/O signals its completions with it.
 
 use super::{ERR, IN, Notifier, OUT, Readiness, when};
 use crate::abi::*;
@@ -9,20 +11,26 @@ use crate::kernel::Kernel;
 #[derive(Clone, Debug)]
 pub(crate) struct Counter {
     value: u64,
+    /// Whether a read takes 1 instead of the whole value.
     is_semaphore: bool,
+    /// These two count successful calls, for edge-triggered epoll.
     reads: u64,
     writes: u64,
 }
 
 impl Counter {
+    /// The result of a read, or `None` if the read would block.
     pub(super) fn take(&mut self) -> Option<u64> {
-        let taken = if self.is_semaphore { self.value.min(1) } else { self.value };
+        if self.value == 0 {
+            return None;
+        }
+        let taken = if self.is_semaphore { 1 } else { self.value };
         self.value -= taken;
-        self.reads += u64::from(taken > 0);
-        (taken > 0).then_some(taken)
+        self.reads += 1;
+        Some(taken)
     }
 
-    /// Returns whether the amount fits.
+    /// Adds `amount` if the value stays below `u64::MAX`, and returns whether it did.
     pub(super) const fn add(&mut self, amount: u64) -> bool {
         let fits = amount < u64::MAX - self.value;
         if fits {
@@ -39,6 +47,7 @@ impl Counter {
     }
 
     pub(super) const fn readiness(&self) -> Readiness {
+        // Only `signal` can reach the maximum, which counts as an overflow.
         let events = when(self.value > 0, IN)
             | when(self.value < u64::MAX - 1, OUT)
             | when(self.value == u64::MAX, ERR);

@@ -1,4 +1,8 @@
-//! The mappings of an address space. The kernel chooses all addresses, so they repeat.
+//! The kernel's table of the mappings in an address space.
+//!
+//! The table serves to validate the pointers in syscalls, and to choose addresses, which are
+//! therefore the same in every run. It is only bookkeeping: `memory.rs` applies each change to the
+//! platform too.
 
 use std::collections::BTreeMap;
 use std::ops::Range;
@@ -14,7 +18,15 @@ pub(super) const STACK_TOP: u64 = ADDRESS_END - 0x1000;
 /// Mappings without a fixed address grow downwards from here.
 const MAPPINGS_TOP: u64 = ADDRESS_END - (1 << 36);
 
-/// A range of addresses with equal properties.
+/// The file behind an [`Area`].
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(super) struct MappedFile {
+    pub(super) id: FileId,
+    /// The file offset of the area's first byte.
+    pub(super) offset: u64,
+}
+
+/// A range of addresses with equal properties, which Linux calls a virtual memory area (VMA).
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub(super) struct Area {
     pub(super) range: Range<u64>,
@@ -22,8 +34,8 @@ pub(super) struct Area {
     pub(super) is_shared: bool,
     /// The origin of the first byte.
     pub(super) backing: Backing,
-    /// The file with the offset of the first byte. Each area holds a reference to it.
-    pub(super) file: Option<(FileId, u64)>,
+    /// Each area holds a reference to its file.
+    pub(super) file: Option<MappedFile>,
 }
 
 impl Area {
@@ -31,7 +43,7 @@ impl Area {
         Self { range, protection, is_shared: false, backing: Backing::Anonymous, file: None }
     }
 
-    /// The place of an address in the machine's shared memory, if other processes can see it.
+    /// The offset of an address in the machine's shared memory, if other processes can see it.
     pub(super) const fn shared_offset(&self, address: u64) -> Option<u64> {
         match self.backing {
             Backing::Shared(offset) if self.is_shared => Some(offset + address - self.range.start),
@@ -39,6 +51,7 @@ impl Area {
         }
     }
 
+    /// Ends this area at `address`, and returns the part from there on.
     fn split_off(&mut self, address: u64) -> Self {
         let skipped = address - self.range.start;
         let mut rest = self.clone();
@@ -47,15 +60,19 @@ impl Area {
         if let Backing::Host(_, offset) | Backing::Shared(offset) = &mut rest.backing {
             *offset += skipped;
         }
-        rest.file = self.file.map(|(file, offset)| (file, offset + skipped));
+        if let Some(file) = &mut rest.file {
+            file.offset += skipped;
+        }
         rest
     }
 
+    /// Whether this area directly follows `before`, and can be merged with it.
     fn continues(&self, before: &Self) -> bool {
         let is_plain = |area: &Self| area.backing == Backing::Anonymous && area.file.is_none();
         is_plain(self)
             && is_plain(before)
-            && (before.range.end, before.protection) == (self.range.start, self.protection)
+            && before.range.end == self.range.start
+            && before.protection == self.protection
     }
 }
 
@@ -96,11 +113,20 @@ impl AddressSpace {
         true
     }
 
-    /// Fails unless the program itself could read or write these bytes.
-    pub(crate) fn check(&self, address: u64, length: u64, write: bool) -> Result<(), Errno> {
+    /// Fails with `EFAULT` unless the program itself could read these bytes.
+    pub(crate) fn check_readable(&self, address: u64, length: u64) -> Result<(), Errno> {
+        // The CPU has no write-only pages.
+        self.check(address, length, PROT_READ | PROT_WRITE)
+    }
+
+    /// Fails with `EFAULT` unless the program itself could write these bytes.
+    pub(crate) fn check_writable(&self, address: u64, length: u64) -> Result<(), Errno> {
+        self.check(address, length, PROT_WRITE)
+    }
+
+    fn check(&self, address: u64, length: u64, any_of: u32) -> Result<(), Errno> {
         let range = address..address.checked_add(length).ok_or(Errno::EFAULT)?;
-        let needed = if write { PROT_WRITE } else { PROT_READ | PROT_WRITE };
-        let is_allowed = self.covers(&range, |area| area.protection & needed != 0);
+        let is_allowed = self.covers(&range, |area| area.protection & any_of != 0);
         if is_allowed { Ok(()) } else { Err(Errno::EFAULT) }
     }
 
@@ -118,8 +144,11 @@ impl AddressSpace {
             }
             end = area.range.start;
         }
-        let start = end.checked_sub(length).filter(|start| *start >= ADDRESS_START);
-        start.map(|start| start..end).ok_or(Errno::ENOMEM)
+
+        match end.checked_sub(length) {
+            Some(start) if start >= ADDRESS_START => Ok(start..end),
+            Some(_) | None => Err(Errno::ENOMEM),
+        }
     }
 
     /// Takes out the areas of a range. `retain` gets the file of each area that has to be split.
@@ -128,11 +157,16 @@ impl AddressSpace {
         range: &Range<u64>,
         mut retain: impl FnMut(FileId),
     ) -> Vec<Area> {
+        // Split at both ends first, so that each area is entirely inside or outside the range.
         for address in [range.start, range.end] {
             let before = self.areas.range_mut(..address).next_back();
-            if let Some((_, area)) = before.filter(|(_, area)| address < area.range.end) {
+            if let Some((_, area)) = before
+                && address < area.range.end
+            {
                 let rest = area.split_off(address);
-                rest.file.inspect(|(file, _)| retain(*file));
+                if let Some(file) = rest.file {
+                    retain(file.id);
+                }
                 self.areas.insert(address, rest);
             }
         }

@@ -1,4 +1,7 @@
 //! Core files, as `core(5)` and `elf(5)` describe them.
+//!
+//! The kernel keeps a copy of each process that crashes, and the simulator can save it for gdb. The
+//! file has an ELF header, the program headers, notes with the registers, and then the memory.
 
 use std::cell::RefCell;
 use std::io::{self, Seek, SeekFrom, Write};
@@ -18,7 +21,7 @@ const NT_PRPSINFO: u32 = 3;
 const NT_AUXV: u32 = 6;
 const NT_FILE: u32 = 0x4649_4c45;
 
-/// A larger mapping is nearly all reserve, and would take too long to read.
+/// Larger mappings are left out. They are mostly reserved address space, and take too long to read.
 const AREA_MAX: u64 = 4 << 30;
 const CHUNK: usize = 1 << 16;
 
@@ -51,7 +54,10 @@ impl Core {
         let notes = notes(tracee, self.signal);
         let vdso = Area::anonymous(VDSO..VDSO + PAGE, PROT_READ);
         let areas = tracee.memory.areas().chain([&vdso]).filter(|area| is_dumped(area));
+
+        // The number of program headers has 16 bits. The notes take one, and 0xffff is reserved.
         let areas: Vec<_> = areas.take(usize::from(u16::MAX) - 2).collect();
+
         let offset = (ElfHeader::SIZE + (areas.len() + 1) * ElfSegment::SIZE) as u64;
         let file_size = notes.len() as u64;
         let mut segments =
@@ -72,9 +78,14 @@ impl Core {
             });
             end += size;
         }
+
         let mut start = ElfHeader::new(ET_CORE, segments.len() as u16).to_bytes();
-        segments.iter().for_each(|segment| segment.encode(&mut start));
+        for segment in &segments {
+            segment.encode(&mut start);
+        }
+
         file.write_all(&[start, notes].concat())?;
+        // Chunks of zeros are skipped, and become holes in the file.
         let mut chunk = vec![0; CHUNK];
         let zeros = vec![0; CHUNK];
         for segment in &segments[1..] {
@@ -98,11 +109,13 @@ const fn is_dumped(area: &Area) -> bool {
 
 /// The start of a string, with its terminator.
 fn truncated<const N: usize>(text: &str) -> [u8; N] {
-    std::array::from_fn(|index| {
-        text.as_bytes().get(index).copied().filter(|_| index + 1 < N).unwrap_or(0)
-    })
+    let length = text.len().min(N - 1);
+    let mut bytes = [0; N];
+    bytes[..length].copy_from_slice(&text.as_bytes()[..length]);
+    bytes
 }
 
+/// The contents of the `PT_NOTE` segment, which describes the threads and the mapped files.
 fn notes(tracee: &mut Tracee, signal: Signal) -> Vec<u8> {
     let mut all = Vec::new();
     let mut add = |kind: u32, contents: &[u8]| {
@@ -111,21 +124,27 @@ fn notes(tracee: &mut Tracee, signal: Signal) -> Vec<u8> {
         all.extend(contents);
         all.resize(all.len().next_multiple_of(u32::SIZE), 0);
     };
+
     // Debuggers take the first thread for the one that has crashed.
     let mut tids: Vec<_> = tracee.threads.keys().copied().collect();
     tids.sort_by_key(|tid| *tid != tracee.tid);
     for tid in tids {
-        let signal = signal.0.into();
+        let signal = signal.number();
         let registers = tracee.threads[&tid].registers.for_ptrace();
         let status = PrStatus { signal, tid, registers, has_vectors: 1, ..PrStatus::ZERO };
         add(NT_PRSTATUS, &status.to_bytes());
-        tracee.vectors(tid).iter().for_each(|vectors| add(NT_PRFPREG, vectors));
+        if let Some(vectors) = tracee.vectors(tid) {
+            add(NT_PRFPREG, &vectors);
+        }
     }
+
     let name = truncated(tracee.program.rsplit('/').next().unwrap_or_default());
     let pid = tracee.pid;
     let command = truncated(&tracee.program);
     add(NT_PRPSINFO, &PrPsInfo { pid, name, command, ..PrPsInfo::ZERO }.to_bytes());
     add(NT_AUXV, &tracee.auxiliary);
+
+    // The debugger reads the code, which is not dumped, from these files.
     let mut count = 0;
     let mut ranges = Vec::new();
     let mut paths = Vec::new();

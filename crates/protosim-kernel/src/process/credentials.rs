@@ -8,6 +8,8 @@ use crate::abi::*;
 use crate::call::{Call, Outcome};
 use crate::config::{Owner, User};
 
+const ROOT: u32 = 0;
+
 /// Which IDs a call is about.
 #[derive(Clone, Copy, Debug)]
 pub(crate) enum Class {
@@ -15,6 +17,7 @@ pub(crate) enum Class {
     Group,
 }
 
+/// The four user IDs, or the four group IDs, of a process.
 #[derive(Clone, Copy, Debug, Default)]
 pub(crate) struct Ids {
     pub(crate) real: u32,
@@ -28,6 +31,7 @@ impl Ids {
         Self { real, effective, saved, file_system: effective }
     }
 
+    /// Whether `id` is the real, effective or saved ID. Switching among these needs no privilege.
     fn contains(self, id: u32) -> bool {
         [self.real, self.effective, self.saved].contains(&id)
     }
@@ -45,16 +49,16 @@ pub(super) struct Capabilities {
 
 impl Capabilities {
     /// Switches some capabilities on or off when an ID becomes that of root, or stops being it.
-    const fn follow(&mut self, before: u32, after: u32, affected: u64) {
-        match (before, after) {
-            (0, 1..) => self.effective &= !affected,
-            (1.., 0) => self.effective |= self.permitted & affected,
-            _ => {}
+    const fn follow_id_change(&mut self, before: u32, after: u32, affected: u64) {
+        if before == ROOT && after != ROOT {
+            self.effective &= !affected;
+        } else if before != ROOT && after == ROOT {
+            self.effective |= self.permitted & affected;
         }
     }
 }
 
-/// The capabilities that follow the user of the file system.
+/// The capabilities that are gained and lost with a file system user ID of root.
 const FILE_CAPABILITIES: u64 = 1 << CAP_CHOWN
     | 1 << CAP_DAC_OVERRIDE
     | 1 << CAP_DAC_READ_SEARCH
@@ -99,6 +103,7 @@ impl Credentials {
         owner.user == self.user.file_system || self.has(CAP_FOWNER)
     }
 
+    /// The permission check of `kill(2)`.
     pub(super) fn may_signal(&self, target: &Self) -> bool {
         let own = [self.user.real, self.user.effective];
         self.has(CAP_KILL) || own.contains(&target.user.real) || own.contains(&target.user.saved)
@@ -109,13 +114,13 @@ impl Credentials {
         self.user.real != self.user.effective || self.group.real != self.group.effective
     }
 
-    /// The credentials that `access` checks.
+    /// The credentials that `access(2)` checks: the real IDs take the place of the effective ones.
     pub(crate) fn real(&self) -> Self {
         let mut real = self.clone();
         real.user.file_system = self.user.real;
         real.group.file_system = self.group.real;
         real.capabilities.effective =
-            if self.user.real == 0 { self.capabilities.permitted } else { 0 };
+            if self.user.real == ROOT { self.capabilities.permitted } else { 0 };
         real
     }
 
@@ -128,15 +133,18 @@ impl Credentials {
         if self.is_elevated() {
             self.capabilities.ambient = 0;
         }
+
+        // Files have no capabilities here. So root gets all that it may have, and other users keep
+        // only the ambient ones.
         let sets = &mut self.capabilities;
         sets.permitted =
-            if self.user.contains(0) { sets.inheritable | sets.bounding } else { sets.ambient };
-        sets.effective = if self.user.effective == 0 { sets.permitted } else { sets.ambient };
+            if self.user.contains(ROOT) { sets.inheritable | sets.bounding } else { sets.ambient };
+        sets.effective = if self.user.effective == ROOT { sets.permitted } else { sets.ambient };
     }
 }
 
 impl Tasks {
-    /// Those of a process or a zombie, by its number or that of a thread.
+    /// The credentials of a process or a zombie, by its own ID or that of one of its threads.
     pub(crate) fn credentials(&self, id: Pid) -> Option<&Credentials> {
         self.find(id).map(|process| &process.credentials)
     }
@@ -165,15 +173,16 @@ fn assign(call: &mut Call<'_>, class: Class, new: Ids) {
         *group = new;
         return;
     }
+
     let old = std::mem::replace(user, new);
-    if old.contains(0) && !new.contains(0) {
+    if old.contains(ROOT) && !new.contains(ROOT) {
         capabilities.ambient = 0;
         if !process.settings.keeps_capabilities {
             capabilities.permitted = 0;
             capabilities.effective = 0;
         }
     }
-    capabilities.follow(old.effective, new.effective, u64::MAX);
+    capabilities.follow_id_change(old.effective, new.effective, u64::MAX);
 }
 
 /// `getresuid` and `getresgid`.
@@ -188,26 +197,36 @@ pub(crate) fn get_all(call: &mut Call<'_>, class: Class, addresses: [u64; 3]) ->
 /// `setresuid` and `setresgid`.
 pub(crate) fn set_all(call: &mut Call<'_>, class: Class, ids: [u32; 3]) -> Outcome {
     let (old, is_privileged) = current(call, class);
-    let or = |id, kept| if id == UNCHANGED_ID { kept } else { id };
-    if !is_privileged && !ids.iter().all(|id| old.contains(or(*id, old.real))) {
+    let or_current = |id, kept| if id == UNCHANGED_ID { kept } else { id };
+    if !is_privileged && !ids.iter().all(|id| old.contains(or_current(*id, old.real))) {
         return Err(Errno::EPERM.into());
     }
+
     let [real, effective, saved] = ids;
-    let new = Ids::new(or(real, old.real), or(effective, old.effective), or(saved, old.saved));
+    let new = Ids::new(
+        or_current(real, old.real),
+        or_current(effective, old.effective),
+        or_current(saved, old.saved),
+    );
     assign(call, class, new);
     Ok(0)
 }
 
 /// `setuid` and `setgid`.
 pub(crate) fn set(call: &mut Call<'_>, class: Class, id: u32) -> Outcome {
-    match current(call, class) {
-        _ if id == UNCHANGED_ID => Err(Errno::EINVAL.into()),
-        (_, true) => set_all(call, class, [id; 3]),
-        (old, _) if id == old.real || id == old.saved => {
-            set_all(call, class, [old.real, id, old.saved])
-        }
-        _ => Err(Errno::EPERM.into()),
+    if id == UNCHANGED_ID {
+        return Err(Errno::EINVAL.into());
     }
+
+    // `setuid(2)` sets all IDs for a privileged caller, and otherwise only the effective one.
+    let (old, is_privileged) = current(call, class);
+    if is_privileged {
+        return set_all(call, class, [id; 3]);
+    }
+    if id != old.real && id != old.saved {
+        return Err(Errno::EPERM.into());
+    }
+    set_all(call, class, [old.real, id, old.saved])
 }
 
 /// `setreuid` and `setregid`.
@@ -216,6 +235,9 @@ pub(crate) fn set_two(call: &mut Call<'_>, class: Class, real: u32, effective: u
     if !is_privileged && ![UNCHANGED_ID, old.real, old.effective].contains(&real) {
         return Err(Errno::EPERM.into());
     }
+
+    // `setreuid(2)`: the saved ID follows the effective one if the real ID is set, or if the
+    // effective ID is set to anything but the old real one.
     let keeps_saved = real == UNCHANGED_ID && [UNCHANGED_ID, old.real].contains(&effective);
     let effective = if effective == UNCHANGED_ID { old.effective } else { effective };
     set_all(call, class, [real, effective, if keeps_saved { old.saved } else { effective }])
@@ -227,7 +249,11 @@ pub(crate) fn set_for_files(call: &mut Call<'_>, class: Class, id: u32) -> Outco
     if id != UNCHANGED_ID && (is_privileged || old.contains(id)) {
         assign(call, class, Ids { file_system: id, ..old });
         if let Class::User = class {
-            call.process().credentials.capabilities.follow(old.file_system, id, FILE_CAPABILITIES);
+            call.process().credentials.capabilities.follow_id_change(
+                old.file_system,
+                id,
+                FILE_CAPABILITIES,
+            );
         }
     }
     Ok(old.file_system.into())
@@ -235,9 +261,14 @@ pub(crate) fn set_for_files(call: &mut Call<'_>, class: Class, id: u32) -> Outco
 
 pub(crate) fn getgroups(call: &mut Call<'_>, size: i32, address: u64) -> Outcome {
     let groups = call.credentials().groups.clone();
-    if size != 0 && size < groups.len() as i32 {
+    // `getgroups(2)`: a size of zero only asks for the count.
+    if size == 0 {
+        return Ok(groups.len() as u64);
+    }
+    if size < groups.len() as i32 {
         return Err(Errno::EINVAL.into());
-    } else if size != 0 && !groups.is_empty() {
+    }
+    if !groups.is_empty() {
         call.write(address, &Vec::from_iter(groups.iter().flat_map(|id| id.to_le_bytes())))?;
     }
     Ok(groups.len() as u64)
@@ -246,9 +277,11 @@ pub(crate) fn getgroups(call: &mut Call<'_>, size: i32, address: u64) -> Outcome
 pub(crate) fn setgroups(call: &mut Call<'_>, count: u32, address: u64) -> Outcome {
     if !call.credentials().has(CAP_SETGID) {
         return Err(Errno::EPERM.into());
-    } else if count > NGROUPS_MAX {
+    }
+    if count > NGROUPS_MAX {
         return Err(Errno::EINVAL.into());
     }
+
     let bytes = call.read(address, count as usize * u32::SIZE)?;
     let groups = &mut call.process().credentials.groups;
     *groups = bytes.chunks(u32::SIZE).map(u32::from_bytes).collect();

@@ -1,6 +1,9 @@
-//! Reads and maps ELF executables.
+//! The ELF loader of `execve`. See `elf(5)`.
+//!
+//! It has two phases, because a failed `execve` must return to the old program. [`Elf::read`] does
+//! all that can fail, and [`Elf::load`] then maps the segments into the new address space.
 
-use super::address_space::{ADDRESS_START, Area};
+use super::address_space::{ADDRESS_START, Area, MappedFile};
 use super::memory;
 use crate::abi::*;
 use crate::call::{Call, Outcome};
@@ -8,6 +11,10 @@ use crate::descriptors::FileId;
 use crate::fs;
 use crate::platform::{ADDRESS_END, Backing};
 
+/// Segments must end below this address, so that they fit wherever they are relocated to.
+const SEGMENTS_END: u64 = ADDRESS_END / 16;
+
+/// A `PT_LOAD` segment: `file_size` bytes from the file, followed by zeros up to `memory_size`.
 #[derive(Debug)]
 struct Segment {
     protection: u32,
@@ -24,8 +31,10 @@ pub(super) struct Elf {
     file: FileId,
     pub(super) is_relocatable: bool,
     pub(super) entry: u64,
-    /// The address and the number of the program headers.
-    pub(super) headers: (u64, u64),
+    /// The address of the program headers, for the auxiliary vector.
+    pub(super) headers_address: u64,
+    pub(super) header_count: u64,
+    /// The path of the dynamic linker.
     pub(super) interpreter: Option<Vec<u8>>,
     /// The first address after all segments.
     pub(super) end: u64,
@@ -37,26 +46,37 @@ fn read_exact(call: &mut Call<'_>, file: FileId, offset: u64, size: usize) -> Ou
     if bytes.len() == size { Ok(bytes) } else { Err(Errno::ENOEXEC.into()) }
 }
 
+/// Converts a segment's `PF_` flags to the `PROT_` bits of `mmap`.
+fn protection_of(flags: u32) -> u32 {
+    let bits = [(PF_R, PROT_READ), (PF_W, PROT_WRITE), (PF_X, PROT_EXEC)];
+    bits.iter().filter(|(flag, _)| flags & flag != 0).map(|(_, protection)| protection).sum()
+}
+
 impl Elf {
     pub(super) fn read(call: &mut Call<'_>, file: FileId) -> Outcome<Self> {
         let ElfHeader {
             ident, kind, machine, entry, segments: table, segment_count: count, ..
         } = ElfHeader::from_bytes(&read_exact(call, file, 0, ElfHeader::SIZE)?);
+
+        // The first six bytes are the magic number, the word size and the byte order.
         if ident[..6] != ELF_IDENT[..6]
             || machine != ELF_MACHINE
             || !matches!(kind, ET_EXEC | ET_DYN)
         {
             return Err(Errno::ENOEXEC.into());
         }
+
         let mut elf = Self {
             file,
             is_relocatable: kind == ET_DYN,
             entry,
-            headers: (0, count.into()),
+            headers_address: 0,
+            header_count: count.into(),
             interpreter: None,
             end: 0,
             segments: Vec::new(),
         };
+
         let headers = read_exact(call, file, table, ElfSegment::SIZE * usize::from(count))?;
         for header in headers.chunks(ElfSegment::SIZE).map(ElfSegment::from_bytes) {
             let ElfSegment { kind, flags, offset, address, file_size, memory_size, .. } = header;
@@ -67,17 +87,23 @@ impl Elf {
             if kind != PT_LOAD {
                 continue;
             }
-            let end = address.checked_add(memory_size).filter(|end| *end < ADDRESS_END / 16);
-            let is_placeable = elf.is_relocatable || address >= ADDRESS_START;
-            let is_valid =
-                is_placeable && file_size <= memory_size && address % PAGE == offset % PAGE;
-            elf.end = elf.end.max(end.filter(|_| is_valid).ok_or(Errno::ENOEXEC)?);
-            if table.wrapping_sub(offset) < file_size {
-                elf.headers.0 = address + table - offset;
+
+            let end = address.checked_add(memory_size).ok_or(Errno::ENOEXEC)?;
+            let fits = end < SEGMENTS_END && (elf.is_relocatable || address >= ADDRESS_START);
+
+            // Only whole pages can be mapped, so the address and the offset must agree within a
+            // page.
+            if !fits || file_size > memory_size || address % PAGE != offset % PAGE {
+                return Err(Errno::ENOEXEC.into());
             }
-            let bits = [(PF_R, PROT_READ), (PF_W, PROT_WRITE), (PF_X, PROT_EXEC)];
-            let protection =
-                bits.iter().filter(|(flag, _)| flags & flag != 0).map(|bit| bit.1).sum();
+
+            elf.end = elf.end.max(end);
+            let contains_headers = table.wrapping_sub(offset) < file_size;
+            if contains_headers {
+                elf.headers_address = address + table - offset;
+            }
+
+            let protection = protection_of(flags);
             let backing = fs::map(call, file, offset - offset % PAGE, false)?;
             elf.segments.push(Segment {
                 protection,
@@ -97,21 +123,34 @@ impl Elf {
             let address = base + segment.address;
             let protection = segment.protection;
             let start = address - address % PAGE;
-            let filled = if segment.file_size == 0 { start } else { address + segment.file_size };
-            let zeros = filled.next_multiple_of(PAGE);
-            if start < zeros {
-                let file = Some((self.file, segment.offset - address % PAGE));
+            let data_end = if segment.file_size == 0 { start } else { address + segment.file_size };
+            let file_pages_end = data_end.next_multiple_of(PAGE);
+            if start < file_pages_end {
+                let file =
+                    Some(MappedFile { id: self.file, offset: segment.offset - address % PAGE });
                 let backing = segment.backing.clone();
-                let area =
-                    Area { range: start..zeros, protection, is_shared: false, backing, file };
+                let area = Area {
+                    range: start..file_pages_end,
+                    protection,
+                    is_shared: false,
+                    backing,
+                    file,
+                };
                 memory::map(call, area);
             }
+
+            // The `.bss` begins within the last file page, which has unrelated bytes there.
             if segment.memory_size > segment.file_size && protection & PROT_WRITE != 0 {
-                call.platform.write(call.space, filled, &vec![0; (zeros - filled) as usize]);
+                call.platform.write(
+                    call.space,
+                    data_end,
+                    &vec![0; (file_pages_end - data_end) as usize],
+                );
             }
+
             let end = (address + segment.memory_size).next_multiple_of(PAGE);
-            if zeros < end {
-                memory::map(call, Area::anonymous(zeros..end, protection));
+            if file_pages_end < end {
+                memory::map(call, Area::anonymous(file_pages_end..end, protection));
             }
         }
     }

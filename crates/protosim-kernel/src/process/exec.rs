@@ -1,4 +1,8 @@
 //! Starting programs: `execve`, and the first process of a job.
+//!
+//! Both end in [`execute`], which has three steps: [`resolve`] finds and checks the executable,
+//! [`reset_process`] discards the old program, and [`load`] maps the new one. Only the first can
+//! fail.
 
 use std::collections::BTreeMap;
 
@@ -21,24 +25,48 @@ use crate::{Error, fs};
 /// Where Linux puts a position-independent executable if it does not randomize addresses.
 const PROGRAM_BASE: u64 = 0x5555_5555_4000;
 
+/// The longest argument or environment variable: Linux's `MAX_ARG_STRLEN`.
 const STRING_MAX: usize = 32 * PAGE as usize;
+/// The size limit of all arguments, and that of the environment, with their pointers.
 const STRINGS_MAX: usize = 2 << 20;
+/// `execve(2)` lets the interpreter of a script be a script itself, but limits the depth.
+const SCRIPT_DEPTH_MAX: usize = 5;
+/// The bytes of a `#!` line that count.
+const SHEBANG_MAX: usize = 256;
+/// The search path of a command whose environment has none.
+const DEFAULT_PATH: &str = "/usr/bin:/bin";
+
+// The sizes of the values behind `AT_RANDOM` and `AT_PLATFORM`.
+const RANDOM_SIZE: u64 = 16;
+const PLATFORM_SIZE: u64 = 8;
 
 type Strings = Vec<Vec<u8>>;
 
+/// A checked executable that is ready to be loaded.
+#[derive(Debug)]
+struct Executable {
+    file: FileId,
+    program: Elf,
+    linker: Option<Elf>,
+}
+
+/// Reads a null-terminated array of C strings, such as `argv`. A null address is an empty array.
 fn read_strings(call: &mut Call<'_>, mut address: u64) -> Result<Strings, Errno> {
+    const BATCH_MAX: usize = 64;
+
     let mut strings = Vec::new();
     let mut size = 0;
     while address != 0 && size < STRINGS_MAX {
         // Pointers are read in batches, because each read is a round trip to the process.
-        let batch = call.read(address, ((PAGE - address % PAGE) as usize & !7).clamp(8, 512))?;
-        for pointer in batch.chunks(8).map(|pointer| pointer.u64_at(0)) {
+        let left_in_page = (PAGE - address % PAGE) as usize / u64::SIZE;
+        let batch = call.read(address, left_in_page.clamp(1, BATCH_MAX) * u64::SIZE)?;
+        for pointer in batch.chunks(u64::SIZE).map(u64::from_bytes) {
             if pointer == 0 {
                 return Ok(strings);
             }
             let too_long = |error| if error == Errno::ENAMETOOLONG { Errno::E2BIG } else { error };
             let string = call.read_string(pointer, STRING_MAX).map_err(too_long)?;
-            size += string.len() + 9;
+            size += string.len() + 1 + u64::SIZE;
             strings.push(string);
         }
         address += batch.len() as u64;
@@ -67,6 +95,8 @@ pub(crate) fn execveat(
     if at.is_link(call)? {
         return Err(Errno::ELOOP.into());
     }
+
+    // `execveat(2)` names the program `/dev/fd/N/path`, so that an interpreter can open it.
     if directory as i32 != AT_FDCWD && !path.starts_with(b"/") {
         let separator = if path.is_empty() { "" } else { "/" };
         path.splice(..0, format!("/dev/fd/{}{separator}", directory as i32).into_bytes());
@@ -82,6 +112,7 @@ fn execute_with_lists(
 ) -> Outcome {
     let mut arguments = read_strings(call, arguments)?;
     let environment = read_strings(call, environment)?;
+    // Like Linux since 5.18, make sure that `argv[0]` exists.
     if arguments.is_empty() {
         arguments.push(Vec::new());
     }
@@ -95,17 +126,22 @@ fn execute(
     environment: &Strings,
 ) -> Outcome {
     let mut opened = Vec::new();
-    let result = resolve(call, path, &mut arguments, &mut opened).map(|(program, interpreter)| {
+    let result = resolve(call, path, &mut arguments, &mut opened);
+    if let Ok(Executable { file, program, linker }) = &result {
         reset_process(call, path);
-        let file = opened[opened.len() - 1 - usize::from(interpreter.is_some())];
-        call.process().program = fs::path_of(call.kernel, file);
-        let is_allowed = !call.process().settings.no_new_privileges;
-        let [user, group] = if is_allowed { fs::granted_ids(call.kernel, file) } else { [None; 2] };
+        call.process().program = fs::path_of(call.kernel, *file);
+        let honors_setuid = !call.process().settings.no_new_privileges;
+        let [user, group] =
+            if honors_setuid { fs::granted_ids(call.kernel, *file) } else { [None; 2] };
         call.process().credentials.execute(user, group);
-        load(call, &program, interpreter.as_ref(), path, &arguments, environment);
-    });
-    opened.into_iter().for_each(|file| release(call.kernel, call.platform, file));
-    result.map(|()| 0)
+        load(call, program, linker.as_ref(), path, &arguments, environment);
+    }
+
+    // The new mappings have references of their own.
+    for file in opened {
+        release(call.kernel, call.platform, file);
+    }
+    result.map(|_| 0)
 }
 
 /// Follows `#!` lines to an executable and its dynamic linker. All files are added to `opened`.
@@ -114,19 +150,25 @@ fn resolve(
     path: &[u8],
     arguments: &mut Strings,
     opened: &mut Vec<FileId>,
-) -> Outcome<(Elf, Option<Elf>)> {
+) -> Outcome<Executable> {
     let mut open = |call: &mut Call<'_>, path: &[u8]| {
         fs::open_executable(call, path).inspect(|file| opened.push(*file))
     };
     let mut path = path.to_vec();
-    for _ in 0..5 {
+    for _ in 0..SCRIPT_DEPTH_MAX {
         let file = open(call, &path)?;
-        let start = fs::read(call, file, 256, Some(0))?;
+        let start = fs::read(call, file, SHEBANG_MAX, Some(0))?;
         let Some(line) = start.strip_prefix(b"#!") else {
             let program = Elf::read(call, file)?;
-            let linker = program.interpreter.as_ref().map(|path| open(call, path)).transpose()?;
-            return Ok((program, linker.map(|file| Elf::read(call, file)).transpose()?));
+            let mut linker = None;
+            if let Some(linker_path) = &program.interpreter {
+                let linker_file = open(call, linker_path)?;
+                linker = Some(Elf::read(call, linker_file)?);
+            }
+            return Ok(Executable { file, program, linker });
         };
+
+        // The interpreter, at most one argument for it, and the script's path replace `argv[0]`.
         let line = line.split(|byte| *byte == b'\n').next().unwrap_or_default().trim_ascii();
         let words = line.splitn(2, u8::is_ascii_whitespace).map(|word| word.trim_ascii().to_vec());
         arguments.splice(..arguments.len().min(1), words.chain([path]));
@@ -143,6 +185,8 @@ fn reset_process(call: &mut Call<'_>, path: &[u8]) {
     thread.priority = call.thread().priority;
     thread.mask = call.thread().mask;
     thread.pending = std::mem::take(&mut call.thread().pending);
+
+    // All other threads end, and the caller becomes the main thread.
     exit::forget_threads(call.kernel, call.platform, call.pid);
     call.tid = call.pid;
     call.kernel.tasks.threads.insert(call.tid, thread);
@@ -160,9 +204,11 @@ fn reset_process(call: &mut Call<'_>, path: &[u8]) {
     process.has_executed = true;
     process.exit_signal = Some(Signal::CHLD);
     process.settings = process.settings.after_exec();
+
+    // `execve(2)`: ignored signals stay ignored, and of the timers only `alarm` survives.
     process.actions.retain(|_, action| action.handler == SIG_IGN);
     process.timers.retain(|id, _| *id == time::ALARM);
-    for (number, descriptor) in process.descriptors.0.clone() {
+    for (number, descriptor) in process.descriptors.by_number.clone() {
         if descriptor.closes_on_exec {
             descriptors::close(call.kernel, call.platform, call.pid, number).ok();
         }
@@ -170,6 +216,7 @@ fn reset_process(call: &mut Call<'_>, path: &[u8]) {
     memory::release_space(call.kernel, call.platform, old);
 }
 
+/// Concatenates strings, each with its terminator.
 fn joined(strings: &Strings) -> Vec<u8> {
     strings.iter().flat_map(|string| string.iter().copied().chain([0])).collect()
 }
@@ -196,16 +243,22 @@ fn load(
         linker.load(call, linker_base);
         entry = linker_base.wrapping_add(linker.entry);
     }
+
     let stack = STACK_TOP - call.process().limits.stack()..STACK_TOP;
     memory::map(call, Area::anonymous(stack, PROT_READ | PROT_WRITE));
 
+    // The top of the stack has the data that the tables below it point to. It ends with the
+    // terminator of the path and a null word.
     let command_line = joined(arguments);
     let variables = joined(environment);
-    let machine = Record::default().bytes(MACHINE.as_bytes()).padded(8).0;
-    let text = [&call.entropy(16), &machine[..], &command_line, &variables, path, &[0; 9]].concat();
+    let machine = Record::new(MACHINE.into()).padded(PLATFORM_SIZE as usize).into_bytes();
+    let entropy = call.entropy(RANDOM_SIZE as usize);
+    let text = [&entropy, &machine[..], &command_line, &variables, path, &[0; 9]].concat();
     let random = STACK_TOP - text.len() as u64;
+
+    // The tables are `argc`, `argv`, `envp`, and the auxiliary vector of `getauxval(3)`.
     let mut words = vec![arguments.len() as u64];
-    let mut next = random + 24;
+    let mut next = random + RANDOM_SIZE + PLATFORM_SIZE;
     for strings in [arguments, environment] {
         for string in strings {
             words.push(next);
@@ -213,11 +266,12 @@ fn load(
         }
         words.push(0);
     }
+
     let credentials = call.credentials();
     let auxiliary = [
-        [AT_PHDR.into(), base + program.headers.0],
+        [AT_PHDR.into(), base + program.headers_address],
         [AT_PHENT.into(), ElfSegment::SIZE as u64],
-        [AT_PHNUM.into(), program.headers.1],
+        [AT_PHNUM.into(), program.header_count],
         [AT_PAGESZ.into(), PAGE],
         [AT_BASE.into(), linker_base],
         [AT_ENTRY.into(), base.wrapping_add(program.entry)],
@@ -225,7 +279,7 @@ fn load(
         [AT_EUID.into(), credentials.user.effective.into()],
         [AT_GID.into(), credentials.group.real.into()],
         [AT_EGID.into(), credentials.group.effective.into()],
-        [AT_PLATFORM.into(), random + 16],
+        [AT_PLATFORM.into(), random + RANDOM_SIZE],
         [AT_CLKTCK.into(), 100],
         [AT_SECURE.into(), credentials.is_elevated().into()],
         [AT_RANDOM.into(), random],
@@ -235,14 +289,18 @@ fn load(
     ];
     let auxiliary = [&auxiliary, CAPABILITIES, &[[0; 2]]].concat();
     words.extend(auxiliary.as_flattened());
-    let pointer = (random - 8 * words.len() as u64) & !15;
+
+    // The ABI requires a 16-byte aligned stack.
+    let stack_pointer = (random - 8 * words.len() as u64) & !15;
     let words: Vec<u8> = words.into_iter().flat_map(u64::to_le_bytes).collect();
     call.platform.write(call.space, random, &text);
-    call.platform.write(call.space, pointer, &words);
+    call.platform.write(call.space, stack_pointer, &words);
 
     let Registers(registers) = &mut call.thread().registers;
     registers[Registers::PC] = entry;
-    registers[Registers::SP] = pointer;
+    registers[Registers::SP] = stack_pointer;
+
+    // `/proc/PID/cmdline` and `environ` read these ranges.
     let boundary = next - variables.len() as u64;
     call.process().arguments = boundary - command_line.len() as u64..boundary;
     call.process().environment = boundary..next;
@@ -292,26 +350,33 @@ pub(crate) fn start(
         cpu_time: 0,
         draws: 0,
     };
+
     process.settings.no_new_privileges = command.user.no_new_privileges;
-    for (resource, limit) in &command.limits {
-        process.limits.0[*resource] = *limit;
+    for &(resource, [soft, hard]) in &command.limits {
+        process.limits.by_resource[resource] = Rlimit { soft, hard };
     }
+
     kernel.tasks.processes.insert(pid, process);
     kernel.tasks.threads.insert(pid, Thread::new(pid, Vec::new(), 0));
     kernel.tasks.spaces.insert(space, AddressSpace::default());
+
+    // The empty process now acts as if it had called `execve`.
     let attempt = Attempt { started: kernel.now(), ..Attempt::default() };
     let number = Sysno::execve;
     let args = [0; 6];
     let call = &mut Call { kernel, platform, pid, tid: pid, space, number, args, attempt };
-    let result = search_and_execute(call, job, command);
-    call.process().leads_job = result.is_ok();
-    result.map(drop).map_err(|stop| {
+    if let Err(stop) = search_and_execute(call, job, command) {
+        // The process does not lead its job yet, so its exit causes no event.
         exit::end_process(call.kernel, call.platform, pid, Exit::Code(127));
         let error = if let Stop::Failed(error) = stop { error } else { Errno::EIO };
-        Error::Exec(name.clone(), error)
-    })
+        return Err(Error::Exec(name.clone(), error));
+    }
+    call.process().leads_job = true;
+    Ok(())
 }
 
+/// Opens the standard streams, and executes the command. A name without a slash is looked up in
+/// `PATH`.
 fn search_and_execute(call: &mut Call<'_>, job: Job, command: &Command) -> Outcome {
     if let Some(size) = command.terminal {
         crate::terminal::user::attach(call, size)?;
@@ -320,6 +385,7 @@ fn search_and_execute(call: &mut Call<'_>, job: Job, command: &Command) -> Outco
         call.open(Object::Console(Console::Output(job, Stream::Stdout)), O_WRONLY)?;
         call.open(Object::Console(Console::Output(job, Stream::Stderr)), O_WRONLY)?;
     }
+
     let arguments: Strings =
         command.arguments.iter().map(|text| text.as_bytes().to_vec()).collect();
     let variables = command.environment.iter();
@@ -329,11 +395,15 @@ fn search_and_execute(call: &mut Call<'_>, job: Job, command: &Command) -> Outco
     if name.contains('/') {
         return execute(call, name.as_bytes(), arguments, &environment);
     }
+
     let path =
-        variables.rev().find(|(name, _)| name == "PATH").map_or("/usr/bin:/bin", |(_, path)| path);
-    let not_found = Err(Errno::ENOENT.into());
-    let mut attempts = path.split(':').map(|directory| {
-        execute(call, format!("{directory}/{name}").as_bytes(), arguments.clone(), &environment)
-    });
-    attempts.find(|result| *result != not_found).unwrap_or(not_found)
+        variables.rev().find(|(name, _)| name == "PATH").map_or(DEFAULT_PATH, |(_, path)| path);
+    for directory in path.split(':') {
+        let candidate = format!("{directory}/{name}");
+        let result = execute(call, candidate.as_bytes(), arguments.clone(), &environment);
+        if result != Err(Errno::ENOENT.into()) {
+            return result;
+        }
+    }
+    Err(Errno::ENOENT.into())
 }

@@ -1,4 +1,10 @@
-//! New threads and processes.
+//! Thread and process creation: `fork`, `vfork`, `clone` and `clone3`.
+//!
+//! Of the many combinations in `clone(2)`, two are simulated: a thread that shares everything, and
+//! a process that shares at most its memory.
+//!
+//! All threads of an address space take turns on one real thread. So each gets a *vector area*, a
+//! slot of memory that holds its floating-point and SIMD registers while another thread runs.
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -7,13 +13,16 @@ use crate::abi::*;
 use crate::call::{Call, OnSignal, Outcome, Stop};
 use crate::platform::{Registers, VECTOR_AREAS};
 
+/// The flags that a new thread must have.
 const THREAD: u64 = CLONE_THREAD | CLONE_VM | CLONE_FS | CLONE_FILES | CLONE_SIGHAND;
+/// The optional flags of both threads and processes.
 const FOR_ALL: u64 = CLONE_SYSVSEM
     | CLONE_SETTLS
     | CLONE_PARENT_SETTID
     | CLONE_CHILD_CLEARTID
     | CLONE_DETACHED
     | CLONE_CHILD_SETTID;
+/// The optional flags of processes only.
 const FOR_PROCESSES: u64 =
     CLONE_VM | CLONE_VFORK | CLONE_CLEAR_SIGHAND | CLONE_PIDFD | CLONE_PARENT;
 
@@ -52,6 +61,7 @@ pub(crate) fn clone(
 ) -> Outcome {
     let flags = flags.into();
     let [child_tid, tls] = clone_arguments(rest);
+    // Unlike `clone3`, this call returns a pidfd through the `parent_tid` pointer.
     create(call, Request { flags, stack, parent_tid, child_tid, tls, pidfd: parent_tid })
 }
 
@@ -62,20 +72,27 @@ pub(crate) fn clone3(call: &mut Call<'_>, address: u64, size: u64) -> Outcome {
     if size > PAGE {
         return Err(Errno::E2BIG.into());
     }
+
     let bytes = call.read(address, size as usize)?;
     let CloneArgs { flags, pidfd, child_tid, parent_tid, exit_signal, stack, stack_size, tls } =
         CloneArgs::from_bytes(&bytes);
+
+    // A larger structure from a newer libc is fine, as long as the unknown fields are zero.
     if bytes.iter().skip(CLONE_ARGS_SIZE_VER2 as usize).any(|byte| *byte != 0) {
         return Err(Errno::E2BIG.into());
     }
     if flags & CSIGNAL != 0 || exit_signal > _NSIG.into() || (stack == 0) != (stack_size == 0) {
         return Err(Errno::EINVAL.into());
     }
+
     let flags = flags | exit_signal;
+    // `clone3` takes the lowest address of the stack, and `clone` the highest.
     let stack = stack.wrapping_add(stack_size);
     create(call, Request { flags, stack, parent_tid, child_tid, tls, pidfd })
 }
 
+/// Creates the child, and blocks a `vfork` parent until the child executes a program or exits.
+/// `attempt.progress` keeps the child's ID meanwhile.
 fn create(call: &mut Call<'_>, request: Request) -> Outcome {
     if !call.attempt.is_retry {
         call.attempt.progress = create_once(call, request)?.into();
@@ -93,10 +110,13 @@ fn create_once(call: &mut Call<'_>, request: Request) -> Outcome<Pid> {
     if !is_thread && flags & !FOR_ALL & !FOR_PROCESSES != 0 {
         return Err(call.unsupported(format_args!("with the flags {flags:#x}"), Errno::EINVAL));
     }
+
+    // Report the future descriptor now, while a failure leaves no child behind.
     if flags & CLONE_PIDFD != 0 {
         let descriptor = call.free_descriptor(0)?;
         call.write(request.pidfd, &descriptor.to_bytes())?;
     }
+
     let tasks = &mut call.kernel.tasks;
     if tasks.threads.len() + tasks.zombies.len() >= tasks.process(call.pid).limits.tasks() {
         return Err(Errno::EAGAIN.into());
@@ -105,18 +125,22 @@ fn create_once(call: &mut Call<'_>, request: Request) -> Outcome<Pid> {
         let limits = format_args!("beyond {THREADS_MAX} threads or {PROCESSES_MAX} processes");
         return Err(call.unsupported(limits, Errno::EAGAIN));
     }
+
     let tid = tasks.new_pid();
     let pid = if is_thread { call.pid } else { tid };
     let mut child = Thread::new(pid, call.thread().name.clone(), call.free_vector_area());
+
+    // The child resumes from the same syscall with the same registers, but sees the result 0.
     call.activate_vectors();
     call.platform.save_vectors(call.space, call.vector_address(child.vector_area));
     child.registers = call.thread().registers;
     child.mask = call.thread().mask;
     child.priority = call.thread().priority;
-    child.registers.0[Registers::RESULT] = 0;
+    child.registers[Registers::RESULT] = 0;
     if request.stack != 0 {
-        child.registers.0[Registers::SP] = request.stack;
+        child.registers[Registers::SP] = request.stack;
     }
+
     if flags & CLONE_SETTLS != 0 {
         child.registers.set_thread_storage(request.tls)?;
     }
@@ -127,21 +151,26 @@ fn create_once(call: &mut Call<'_>, request: Request) -> Outcome<Pid> {
         child.alternate_stack = call.thread().alternate_stack;
         copy_process(call, pid, request.flags);
     }
+
     call.kernel.tasks.threads.insert(tid, child);
     if flags & CLONE_PIDFD != 0 {
         pidfd::open(call, pid, 0)?;
     }
+
+    // As on Linux, bad pointers for the new ID do not fail the call.
     if flags & CLONE_PARENT_SETTID != 0 {
         call.write(request.parent_tid, &tid.to_le_bytes()).ok();
     }
+
     let space = call.kernel.tasks.process(pid).space;
-    let is_writable = call.kernel.tasks.memory(space).check(request.child_tid, 4, true).is_ok();
+    let is_writable = call.kernel.tasks.memory(space).check_writable(request.child_tid, 4).is_ok();
     if flags & CLONE_CHILD_SETTID != 0 && is_writable {
         call.platform.write(space, request.child_tid, &tid.to_le_bytes());
     }
     Ok(tid)
 }
 
+/// Adds a copy of the caller's process, without the attributes that `fork(2)` does not inherit.
 fn copy_process(call: &mut Call<'_>, pid: Pid, flags: u64) {
     let mut child = Process {
         parent: if flags & CLONE_PARENT == 0 { call.pid } else { call.process().parent },
@@ -161,14 +190,15 @@ fn copy_process(call: &mut Call<'_>, pid: Pid, flags: u64) {
     if flags & CLONE_CLEAR_SIGHAND != 0 {
         child.actions.retain(|_, action| action.handler == super::signal::SIG_IGN);
     }
-    for descriptor in child.descriptors.0.values() {
+
+    for descriptor in child.descriptors.by_number.values() {
         call.kernel.files.retain(descriptor.file);
     }
     if flags & CLONE_VM == 0 {
         let mut memory = call.kernel.tasks.memory(call.space).clone();
         memory.vectors_of = Some(pid);
-        for (file, _) in memory.areas().filter_map(|area| area.file) {
-            call.kernel.files.retain(file);
+        for file in memory.areas().filter_map(|area| area.file) {
+            call.kernel.files.retain(file.id);
         }
         child.space = call.platform.fork(call.space);
         call.kernel.tasks.spaces.insert(child.space, memory);
@@ -177,10 +207,13 @@ fn copy_process(call: &mut Call<'_>, pid: Pid, flags: u64) {
 }
 
 impl Call<'_> {
+    /// The lowest vector area that no thread of the caller's address space uses.
     fn free_vector_area(&self) -> u64 {
         let tasks = &self.kernel.tasks;
-        let neighbors =
-            tasks.threads.values().filter(|t| tasks.processes[&t.pid].space == self.space);
+        let neighbors = tasks
+            .threads
+            .values()
+            .filter(|thread| tasks.processes[&thread.pid].space == self.space);
         let used: BTreeSet<u64> = neighbors.map(|thread| thread.vector_area).collect();
         used.iter().zip(0..).take_while(|(used, next)| *used == next).count() as u64
     }
@@ -189,7 +222,7 @@ impl Call<'_> {
         VECTOR_AREAS.start + area * self.platform.vector_size()
     }
 
-    /// Gives the CPU the caller's vector registers.
+    /// Loads the caller's vector registers into the CPU, after saving those of the previous thread.
     pub(super) fn activate_vectors(&mut self) {
         let previous = self.kernel.tasks.memory(self.space).vectors_of.replace(self.tid);
         if previous == Some(self.tid) {

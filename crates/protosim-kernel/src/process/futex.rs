@@ -1,21 +1,31 @@
 //! Futexes: the queues in which threads wait for locks.
+//!
+//! See `futex(2)`. No queue is stored: each waiting thread has a [`Waiter`], and a wakeup removes
+//! it. The thread's next attempt at its syscall then sees that it has been woken.
 
 use crate::abi::*;
 use crate::call::{Call, OnSignal, Outcome};
 use crate::clock::ClockId;
 use crate::platform::Space;
 
+/// The most entries of a robust list that are followed, in case the list has a cycle.
+const ROBUST_ENTRIES_MAX: usize = 2048;
+
 /// Identifies a futex in all processes that can see it.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 enum Key {
+    /// An address in private memory.
     Private(Space, u64),
+    /// An offset in the machine's shared memory, which processes may map at different addresses.
     Shared(u64),
 }
 
 #[derive(Clone, Copy, Debug)]
 pub(super) struct Waiter {
     key: Key,
+    /// A wakeup applies only if its bitset intersects this one.
     bits: u32,
+    /// Lower values have waited longer.
     order: u64,
 }
 
@@ -33,13 +43,18 @@ fn key(call: &mut Call<'_>, address: u64, operation: u32) -> Result<Key, Errno> 
 /// Wakes the longest waiting threads, or moves them to another futex. Returns their number.
 fn wake(call: &mut Call<'_>, key: Key, bits: u32, most: u32, target: Option<Key>) -> u64 {
     let threads = call.kernel.tasks.threads.values_mut();
+    let is_match = |waiter: Waiter| waiter.key == key && waiter.bits & bits != 0;
     let mut waiting: Vec<_> =
-        threads.filter(|t| t.waiter.is_some_and(|w| w.key == key && w.bits & bits != 0)).collect();
+        threads.filter(|thread| thread.waiter.is_some_and(is_match)).collect();
     waiting.sort_by_key(|thread| thread.waiter.map(|waiter| waiter.order));
     waiting.truncate(most as usize);
     for thread in &mut waiting {
-        thread.waiter = thread.waiter.zip(target).map(|(waiter, key)| Waiter { key, ..waiter });
-        if thread.waiter.is_none() {
+        if let Some(target) = target
+            && let Some(waiter) = &mut thread.waiter
+        {
+            waiter.key = target;
+        } else {
+            thread.waiter = None;
             thread.wake();
         }
     }
@@ -52,6 +67,8 @@ pub(super) fn wake_one(call: &mut Call<'_>, address: u64) {
     }
 }
 
+/// In the terms of `futex(2)`, `other` is `uaddr2` and `third` is `val3`. Operations on two futexes
+/// use `timeout` as a second count, `val2`.
 pub(crate) fn futex(
     call: &mut Call<'_>,
     [address, other]: [u64; 2],
@@ -69,6 +86,7 @@ pub(crate) fn futex(
             wait(call, first, FUTEX_BITSET_MATCH_ANY, until)
         }
         FUTEX_WAIT_BITSET => {
+            // Unlike that of `FUTEX_WAIT`, this timeout is absolute.
             let is_realtime = operation & FUTEX_CLOCK_REALTIME != 0;
             let clock = if is_realtime { ClockId::Realtime } else { ClockId::Monotonic };
             let reading = call.read_timespec(timeout)?;
@@ -90,23 +108,27 @@ pub(crate) fn futex(
         }
         FUTEX_WAKE_OP => {
             let second = key(call, other, operation)?;
-            let holds = modify(call, other, third)?;
+            let condition_held = modify(call, other, third)?;
             let woken = wake(call, first, FUTEX_BITSET_MATCH_ANY, most, None);
-            let most = if holds { (timeout as u32).max(1) } else { 0 };
+            let most = if condition_held { (timeout as u32).max(1) } else { 0 };
             Ok(woken + wake(call, second, FUTEX_BITSET_MATCH_ANY, most, None))
         }
         command => Err(call.unsupported(format_args!("operation {command}"), Errno::ENOSYS)),
     }
 }
 
+/// Sleeps until a wakeup, unless the futex word already differs from the value that the caller
+/// expects.
 fn wait(call: &mut Call<'_>, key: Key, bits: u32, until: Option<u64>) -> Outcome {
     if !call.attempt.is_retry {
-        if call.read_struct::<u32>(call.args[0])? != call.args[2] as u32 {
+        let [address, _, expected, ..] = call.args;
+        if call.read_struct::<u32>(address)? != expected as u32 {
             return Err(Errno::EAGAIN.into());
         }
         call.kernel.tasks.waits += 1;
         call.thread().waiter = Some(Waiter { key, bits, order: call.kernel.tasks.waits });
     }
+
     if call.thread().waiter.is_none() {
         return Ok(0);
     }
@@ -118,19 +140,37 @@ fn wait(call: &mut Call<'_>, key: Key, bits: u32, until: Option<u64>) -> Outcome
 
 /// Applies the operation of `FUTEX_WAKE_OP` to a word, and returns whether its condition held.
 fn modify(call: &mut Call<'_>, address: u64, code: u32) -> Result<bool, Errno> {
+    // From the top, `code` has 4 bits each for the operation and the comparison, and then 12 signed
+    // bits for the argument of each.
+    let operation = code >> 28;
+    let comparison = (code >> 24) & 0xf;
     let mut argument = (code << 8) as i32 >> 20;
     let bound = (code << 20) as i32 >> 20;
-    if code >> 31 == 1 {
+    if operation & FUTEX_OP_OPARG_SHIFT != 0 {
         argument = 1 << (argument & 31);
     }
-    let old = call.read_struct::<u32>(address)? as i32;
-    let results =
-        [argument, old.wrapping_add(argument), old | argument, old & !argument, old ^ argument];
-    let new = results.get((code >> 28 & 7) as usize).ok_or(Errno::ENOSYS)?;
+
+    let old = call.read_struct::<i32>(address)?;
+    let new = match operation & !FUTEX_OP_OPARG_SHIFT {
+        FUTEX_OP_SET => argument,
+        FUTEX_OP_ADD => old.wrapping_add(argument),
+        FUTEX_OP_OR => old | argument,
+        FUTEX_OP_ANDN => old & !argument,
+        FUTEX_OP_XOR => old ^ argument,
+        _ => return Err(Errno::ENOSYS),
+    };
+
     call.write(address, &new.to_le_bytes())?;
-    let conditions =
-        [old == bound, old != bound, old < bound, old <= bound, old > bound, old >= bound];
-    conditions.get((code >> 24 & 15) as usize).copied().ok_or(Errno::ENOSYS)
+
+    match comparison {
+        FUTEX_OP_CMP_EQ => Ok(old == bound),
+        FUTEX_OP_CMP_NE => Ok(old != bound),
+        FUTEX_OP_CMP_LT => Ok(old < bound),
+        FUTEX_OP_CMP_LE => Ok(old <= bound),
+        FUTEX_OP_CMP_GT => Ok(old > bound),
+        FUTEX_OP_CMP_GE => Ok(old >= bound),
+        _ => Err(Errno::ENOSYS),
+    }
 }
 
 pub(crate) fn set_robust_list(call: &mut Call<'_>, head: u64) -> Outcome {
@@ -138,23 +178,29 @@ pub(crate) fn set_robust_list(call: &mut Call<'_>, head: u64) -> Outcome {
     Ok(0)
 }
 
-/// Marks the robust mutexes of an ending thread, so that their next owners know.
-pub(super) fn exit_robust_list(call: &mut Call<'_>) -> Option<()> {
+/// Marks the robust mutexes that an exiting thread holds, so that their next owners get
+/// `EOWNERDEAD`.
+pub(super) fn exit_robust_list(call: &mut Call<'_>) {
+    // A `robust_list_head` has the first entry of a circular list, the offset from an entry to its
+    // futex word, and the entry that is being locked or unlocked.
     let head = call.thread().robust_list;
-    let mut entry = call.read_struct::<u64>(head).ok()?;
-    let offset = call.read_struct::<u64>(head + 8).ok()?;
-    let mut entries = vec![call.read_struct::<u64>(head + 16).ok()?];
-    while entry != head && entries.len() < 2048 {
+    let Ok(mut entry) = call.read_struct::<u64>(head) else { return };
+    let Ok(offset) = call.read_struct::<u64>(head + 8) else { return };
+    let Ok(pending) = call.read_struct::<u64>(head + 16) else { return };
+
+    // The lowest bit of a pointer marks a priority-inheritance futex.
+    let mut entries = vec![pending];
+    while entry != head && entries.len() < ROBUST_ENTRIES_MAX {
         entries.push(entry);
         entry = call.read_struct::<u64>(entry & !1).unwrap_or(head);
     }
+
     for address in entries.into_iter().map(|entry| (entry & !1).wrapping_add(offset)) {
-        if let Some(word) =
-            call.read_struct::<u32>(address).ok().filter(|word| word << 2 >> 2 == call.tid)
+        if let Ok(word) = call.read_struct::<u32>(address)
+            && word & FUTEX_TID_MASK == call.tid
         {
             call.write(address, &(word & FUTEX_WAITERS | FUTEX_OWNER_DIED).to_le_bytes()).ok();
             wake_one(call, address);
         }
     }
-    Some(())
 }

@@ -1,4 +1,7 @@
-//! Process groups and sessions.
+//! Process groups and sessions, which shells use for job control. See `credentials(7)`.
+//!
+//! They have no table of their own. Each has the ID of the process that created it, and exists as
+//! long as a process or a zombie belongs to it.
 
 use super::signal::{self, Info};
 use super::{INIT, Pid, Process, Signal, Tasks};
@@ -13,7 +16,9 @@ impl Tasks {
 
     /// The session of a group, if the group exists.
     pub(crate) fn session_of(&self, group: Pid) -> Option<Pid> {
-        self.unreaped().find(|(_, it)| it.group == group).map(|(_, member)| member.session)
+        self.unreaped()
+            .find(|(_, process)| process.group == group)
+            .map(|(_, member)| member.session)
     }
 
     /// Whether no member has a parent in another group of the session, which could continue it.
@@ -38,9 +43,13 @@ pub(crate) fn signal_group(kernel: &mut Kernel, group: Pid, signal: Signal) {
     }
 }
 
+/// Reads the group or session of a process. A `pid` of zero means the caller.
 fn query(call: &Call<'_>, pid: Pid, field: fn(&Process) -> Pid) -> Outcome {
+    if pid == INIT {
+        return Ok(INIT.into());
+    }
     let process = call.kernel.tasks.find(if pid == 0 { call.pid } else { pid });
-    Ok(if pid == INIT { INIT } else { field(process.ok_or(Errno::ESRCH)?) }.into())
+    Ok(field(process.ok_or(Errno::ESRCH)?).into())
 }
 
 pub(crate) fn getpgid(call: &Call<'_>, pid: Pid) -> Outcome {
@@ -59,14 +68,20 @@ pub(crate) fn setpgid(call: &mut Call<'_>, pid: Pid, group: Pid) -> Outcome {
     if (group as i32) < 0 || tasks.owner(pid) != pid {
         return Err(Errno::EINVAL.into());
     }
+
     let may_join = group == pid || tasks.session_of(group) == Some(session);
     let zombie = tasks.zombies.get_mut(&pid).map(|zombie| &mut zombie.process);
-    let process = tasks.processes.get_mut(&pid).or(zombie);
-    let process =
-        process.filter(|it| pid == call.pid || it.parent == call.pid).ok_or(Errno::ESRCH)?;
+    let process = tasks.processes.get_mut(&pid).or(zombie).ok_or(Errno::ESRCH)?;
+
+    // `setpgid(2)`: a process can move itself, or a child that has not called `execve` yet.
+    if pid != call.pid && process.parent != call.pid {
+        return Err(Errno::ESRCH.into());
+    }
     if process.session == session && pid != call.pid && process.has_executed {
         return Err(Errno::EACCES.into());
     }
+
+    // No process can change its session this way, and a session leader cannot move at all.
     if process.session != session || session == pid || !may_join {
         return Err(Errno::EPERM.into());
     }
@@ -76,6 +91,7 @@ pub(crate) fn setpgid(call: &mut Call<'_>, pid: Pid, group: Pid) -> Outcome {
 
 pub(crate) fn setsid(call: &mut Call<'_>) -> Outcome {
     let pid = call.pid;
+    // `setsid(2)` fails if a process group already has the caller's ID.
     if call.kernel.tasks.session_of(pid).is_some() {
         return Err(Errno::EPERM.into());
     }

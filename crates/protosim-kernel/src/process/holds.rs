@@ -1,4 +1,5 @@
-//! Faults that stop a thread just before a call, while all others go on.
+//! Holds: faults that pause one thread just before a syscall, while all others go on. The scheduler
+//! asks [`span`] at each syscall.
 //!
 //! A race is often open for a single call on a path that is seldom taken. So a fault can choose
 //! call sites instead of calls, as `BUGGIFY` does in FoundationDB, and prefers the rare ones.
@@ -17,9 +18,11 @@ use crate::machine::Hold;
 use crate::platform::Registers;
 use crate::syscalls as table;
 
+/// Call sites are hashed into this many groups, and a fault selects whole groups.
 const GROUPS: u64 = 16;
 
-/// A call site holds this many visits, and then each one with a chance that falls with their number.
+/// A call site holds this many visits, and then each one with a chance that falls with their
+/// number.
 const RARE_VISITS: u64 = 4;
 
 /// The depth of the stack tells the callers of a library's wrapper apart. Stacks begin at
@@ -28,10 +31,13 @@ const STACK_ALIGNMENT: u64 = 2048;
 
 #[derive(Clone, Debug, Default)]
 pub(crate) struct Holds {
+    /// The holds at code locations other than syscalls.
     pub(crate) preemption: Preemption,
+    /// A single hold, which strikes after a number of calls.
     pub(crate) once: Option<Hold>,
     /// How long each group of call sites holds a thread.
     spans: BTreeMap<u64, Nanos>,
+    /// The number of calls from each selected site, by the site's hash.
     visits: BTreeMap<u64, u64>,
 }
 
@@ -40,13 +46,18 @@ impl Holds {
         self.spans.insert(u64::from(group) % GROUPS, span);
     }
 
+    /// Counts a call towards the single hold, and returns its duration if it strikes now.
     fn count_down(&mut self, number: Sysno) -> Option<Nanos> {
+        // Skip the calls that other threads cannot wait for, such as `getpid` and `mmap`.
         if number != Sysno::futex && table::is_local(number) {
             return None;
         }
-        let struck = self.once.take_if(|hold| hold.after == 0);
-        self.once = self.once.map(|hold| Hold { after: hold.after - 1, ..hold });
-        struck.map(|hold| hold.span)
+        let hold = self.once.as_mut()?;
+        if hold.after > 0 {
+            hold.after -= 1;
+            return None;
+        }
+        self.once.take().map(|hold| hold.span)
     }
 }
 
@@ -58,16 +69,20 @@ pub(super) fn span(call: &mut Call<'_>, number: Sysno) -> Nanos {
     span
 }
 
+/// Counts a visit of the current call site, and returns the duration of a hold if one is drawn.
 fn visit(call: &mut Call<'_>, number: Sysno) -> Option<Nanos> {
     if call.kernel.scheduler.holds.spans.is_empty() {
         return None;
     }
+
     let Registers(caller) = call.thread().registers;
     let words = [number as u64, caller[Registers::PC], caller[Registers::SP] % STACK_ALIGNMENT];
     let site = xxh3_64(words.map(u64::to_le_bytes).as_flattened());
+
     let holds = &mut call.kernel.scheduler.holds;
     let span = *holds.spans.get(&(site % GROUPS))?;
     let visits = holds.visits.entry(site).or_default();
     *visits += 1;
-    (call.kernel.seed.below(*visits, "hold", &[site, *visits]) < RARE_VISITS).then_some(span)
+    let draw = call.kernel.seed.below(*visits, "hold", &[site, *visits]);
+    if draw < RARE_VISITS { Some(span) } else { None }
 }

@@ -1,4 +1,4 @@
-//! The numbers of a process or a thread.
+//! `getppid(2)` and `set_tid_address(2)`. The syscall table answers `getpid` and `gettid` itself.
 
 use crate::call::{Call, Outcome};
 
@@ -6,6 +6,7 @@ pub(crate) fn getppid(call: &mut Call<'_>) -> Outcome {
     Ok(call.process().parent.into())
 }
 
+/// Registers the futex word that is cleared when the thread exits, which `pthread_join` waits for.
 pub(crate) fn set_tid_address(call: &mut Call<'_>, address: u64) -> Outcome {
     call.thread().clear_tid = address;
     Ok(call.tid.into())

@@ -1,4 +1,6 @@
-//! Resource limits. Only those with a method here have an effect.
+//! The resource limits of `getrlimit(2)`.
+//!
+//! Programs can set and read all of them. Only those with an accessor on [`Limits`] are enforced.
 
 use super::Pid;
 use crate::abi::*;
@@ -6,65 +8,78 @@ use crate::call::{Call, Outcome};
 
 pub(super) const UNLIMITED: u64 = u64::MAX;
 
-const STACK: usize = 3;
-const CORE: usize = 4;
-const NOFILE: usize = 7;
+const DEFAULT_STACK_SIZE: u64 = 8 << 20;
+/// The stack is mapped in full at the start, so even an unlimited one needs a size.
+const STACK_SIZE_MAX: u64 = 1 << 30;
 
 /// The soft and the hard limit of each resource.
 #[derive(Clone, Debug)]
-pub(crate) struct Limits(pub(super) [[u64; 2]; 16]);
+pub(crate) struct Limits {
+    pub(super) by_resource: [Rlimit; RLIM_NLIMITS as usize],
+}
 
 impl Default for Limits {
     /// The limits that systemd gives a service, except for the hard limit of open files. Some
     /// programs raise the soft limit to it, and then allocate or close that many descriptors.
     fn default() -> Self {
-        let mut limits = [[UNLIMITED; 2]; 16];
-        limits[STACK][0] = 8 << 20;
-        limits[CORE][0] = 0;
-        limits[RLIMIT_SIGPENDING as usize] = [4096; 2];
-        limits[RLIMIT_NICE as usize] = [0; 2];
-        limits[RLIMIT_RTPRIO as usize] = [0; 2];
-        limits[NOFILE] = [1024, 65_536];
-        Self(limits)
+        let by_resource = std::array::from_fn(|resource| match resource as u32 {
+            RLIMIT_STACK => Rlimit { soft: DEFAULT_STACK_SIZE, hard: UNLIMITED },
+            RLIMIT_CORE => Rlimit { soft: 0, hard: UNLIMITED },
+            RLIMIT_SIGPENDING => Rlimit { soft: 4096, hard: 4096 },
+            RLIMIT_NICE | RLIMIT_RTPRIO => Rlimit::ZERO,
+            RLIMIT_NOFILE => Rlimit { soft: 1024, hard: 65_536 },
+            _ => Rlimit { soft: UNLIMITED, hard: UNLIMITED },
+        });
+        Self { by_resource }
     }
 }
 
 impl Limits {
+    const fn soft(&self, resource: u32) -> u64 {
+        self.by_resource[resource as usize].soft
+    }
+
     pub(crate) const fn open_files(&self) -> u64 {
-        self.0[NOFILE][0]
+        self.soft(RLIMIT_NOFILE)
     }
 
     pub(crate) const fn file_size(&self) -> u64 {
-        self.0[RLIMIT_FSIZE as usize][0]
+        self.soft(RLIMIT_FSIZE)
     }
 
     /// The size of the first thread's stack. It has room for the largest arguments.
     pub(super) fn stack(&self) -> u64 {
-        self.0[STACK][0].clamp(8 << 20, 1 << 30).next_multiple_of(PAGE)
+        self.soft(RLIMIT_STACK).clamp(DEFAULT_STACK_SIZE, STACK_SIZE_MAX).next_multiple_of(PAGE)
     }
 
     /// The most threads and zombies of the user.
     pub(super) const fn tasks(&self) -> usize {
-        self.0[RLIMIT_NPROC as usize][0] as usize
+        self.soft(RLIMIT_NPROC) as usize
     }
 
     pub(super) const fn pending_signals(&self) -> usize {
-        self.0[RLIMIT_SIGPENDING as usize][0] as usize
+        self.soft(RLIMIT_SIGPENDING) as usize
     }
 }
 
+/// `prlimit(2)`, which also serves `getrlimit` and `setrlimit`. Either address may be null.
 pub(crate) fn prlimit(call: &mut Call<'_>, pid: Pid, resource: u32, new: u64, old: u64) -> Outcome {
     let new: Option<Rlimit> = call.read_optional(new)?;
     let may_raise = call.credentials().has(CAP_SYS_RESOURCE);
-    let process = call.kernel.tasks.processes.get_mut(&if pid == 0 { call.pid } else { pid });
-    let limit =
-        process.ok_or(Errno::ESRCH)?.limits.0.get_mut(resource as usize).ok_or(Errno::EINVAL)?;
+    let pid = if pid == 0 { call.pid } else { pid };
+    let process = call.kernel.tasks.processes.get_mut(&pid).ok_or(Errno::ESRCH)?;
+    let limit = process.limits.by_resource.get_mut(resource as usize).ok_or(Errno::EINVAL)?;
+
     let before = *limit;
-    *limit = match new.map_or(before, |new| [new.soft, new.hard]) {
-        [soft, hard] if soft > hard => return Err(Errno::EINVAL.into()),
-        [_, hard] if hard > before[1] && !may_raise => return Err(Errno::EPERM.into()),
-        limit => limit,
-    };
+    let after = new.unwrap_or(before);
+    if after.soft > after.hard {
+        return Err(Errno::EINVAL.into());
+    }
+    if after.hard > before.hard && !may_raise {
+        return Err(Errno::EPERM.into());
+    }
+
+    *limit = after;
     call.write_optional(old, &before.to_bytes())?;
     Ok(0)
 }

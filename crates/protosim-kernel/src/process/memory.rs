@@ -1,8 +1,12 @@
-//! The calls that change mappings.
+//! The memory syscalls: `mmap`, `munmap`, `mprotect`, `mremap`, `brk` and their relatives.
+//!
+//! Each change is made twice: in the kernel's table of [`Area`]s, and in the real process, through
+//! the platform. Memory that processes share lives in a *region*, a fixed-size slice of the
+//! machine's shared memory. An anonymous region is freed with its last mapping.
 
 use std::ops::Range;
 
-use super::address_space::{ADDRESS_START, Area};
+use super::address_space::{ADDRESS_START, Area, MappedFile};
 use crate::abi::*;
 use crate::call::{Call, Outcome};
 use crate::descriptors::{FileId, Object, release};
@@ -11,7 +15,13 @@ use crate::kernel::Kernel;
 use crate::platform::{ADDRESS_END, Backing, Change, Platform, Space};
 use crate::regions::REGION_SIZE;
 
-/// The pages that contain `length` bytes from the start of a page on.
+const PROT_ALL: u32 = PROT_READ | PROT_WRITE | PROT_EXEC;
+
+/// `MAP_32BIT` puts mappings into the second gigabyte. Free space is searched in steps.
+const LOW_ADDRESSES: Range<u64> = 1 << 30..1 << 31;
+const LOW_ADDRESS_STEP: usize = 1 << 16;
+
+/// The range of `length` bytes at a page-aligned address, rounded up to whole pages.
 fn pages(address: u64, length: u64) -> Result<Range<u64>, Errno> {
     if !address.is_multiple_of(PAGE) {
         return Err(Errno::EINVAL);
@@ -21,16 +31,16 @@ fn pages(address: u64, length: u64) -> Result<Range<u64>, Errno> {
 }
 
 /// Takes the areas of a range out of the kernel's table, with their references.
-fn take(call: &mut Call<'_>, range: &Range<u64>) -> Vec<Area> {
+fn take_areas(call: &mut Call<'_>, range: &Range<u64>) -> Vec<Area> {
     let Kernel { tasks, files, .. } = &mut *call.kernel;
     tasks.memory(call.space).remove(range, |file| files.retain(file))
 }
 
 /// Drops the references of areas that no longer exist.
-fn discard(kernel: &mut Kernel, platform: &mut dyn Platform, areas: Vec<Area>) {
+fn release_areas(kernel: &mut Kernel, platform: &mut dyn Platform, areas: Vec<Area>) {
     for area in areas {
         match (area.file, area.backing) {
-            (Some((file, _)), _) => release(kernel, platform, file),
+            (Some(file), _) => release(kernel, platform, file.id),
             (None, Backing::Shared(offset)) => free_region(kernel, platform, offset),
             (None, Backing::Anonymous | Backing::Host(..)) => {}
         }
@@ -49,7 +59,7 @@ pub(super) fn users_of_region(kernel: &Kernel, offset: u64) -> usize {
 /// The open files behind all shared mappings.
 pub(crate) fn shared_files(kernel: &Kernel) -> impl Iterator<Item = FileId> {
     let areas = kernel.tasks.spaces.values().flat_map(super::AddressSpace::areas);
-    areas.filter(|area| area.is_shared).filter_map(|area| Some(area.file?.0))
+    areas.filter(|area| area.is_shared).filter_map(|area| Some(area.file?.id))
 }
 
 /// Frees the anonymous shared memory around an offset, unless it is still in use.
@@ -66,48 +76,64 @@ pub(super) fn release_space(kernel: &mut Kernel, platform: &mut dyn Platform, sp
         let areas = kernel.tasks.spaces.remove(&space).expect("the address space exists");
         platform.destroy(space);
         fs::aio::release_space(kernel, platform, space);
-        discard(kernel, platform, areas.areas().cloned().collect());
+        release_areas(kernel, platform, areas.areas().cloned().collect());
     }
 }
 
 /// Replaces a range of the caller's address space.
 pub(super) fn map(call: &mut Call<'_>, area: Area) {
-    area.file.inspect(|(file, _)| call.kernel.files.retain(*file));
-    let replaced = take(call, &area.range);
+    if let Some(file) = area.file {
+        call.kernel.files.retain(file.id);
+    }
+
+    let replaced = take_areas(call, &area.range);
     let Area { protection, is_shared, .. } = area;
-    let file = area.file.and_then(|(file, _)| fs::mirror_of(call.kernel, file));
+    let file = area.file.and_then(|file| fs::mirror_of(call.kernel, file.id));
     let change = Change::Map { protection, backing: area.backing.clone(), is_shared, file };
     call.platform.change(call.space, area.range.clone(), change);
     call.kernel.tasks.memory(call.space).insert(area);
-    discard(call.kernel, call.platform, replaced);
+
+    // This comes last, so that a region which the new area maps again is not freed.
+    release_areas(call.kernel, call.platform, replaced);
 }
 
 pub(super) fn unmap(call: &mut Call<'_>, range: Range<u64>) {
-    let areas = take(call, &range);
+    let areas = take_areas(call, &range);
     call.platform.change(call.space, range, Change::Unmap);
-    discard(call.kernel, call.platform, areas);
+    release_areas(call.kernel, call.platform, areas);
 }
 
 /// Chooses the addresses of a new mapping.
-fn place(call: &mut Call<'_>, hint: u64, length: u64, flags: u64) -> Result<Range<u64>, Errno> {
+fn choose_range(
+    call: &mut Call<'_>,
+    hint: u64,
+    length: u64,
+    flags: u64,
+) -> Result<Range<u64>, Errno> {
     let memory = call.kernel.tasks.memory(call.space);
     if flags & (MAP_FIXED | MAP_FIXED_NOREPLACE) != 0 {
-        return match pages(hint, length)? {
-            range if range.start < ADDRESS_START => Err(Errno::EPERM),
-            range if flags & MAP_FIXED_NOREPLACE != 0 && !memory.is_free(&range) => {
-                Err(Errno::EEXIST)
-            }
-            range => Ok(range),
-        };
+        let range = pages(hint, length)?;
+        if range.start < ADDRESS_START {
+            return Err(Errno::EPERM);
+        }
+        if flags & MAP_FIXED_NOREPLACE != 0 && !memory.is_free(&range) {
+            return Err(Errno::EEXIST);
+        }
+        return Ok(range);
     }
+
     let length = pages(0, length)?.end;
-    let is_free = |start| pages(start, length).ok().filter(|range| memory.is_free(range));
+    let free_range_at = |start| pages(start, length).ok().filter(|range| memory.is_free(range));
     #[cfg_attr(target_arch = "aarch64", expect(clippy::bad_bit_mask, reason = "it lacks the flag"))]
     if flags & MAP_32BIT != 0 {
-        let starts = (1 << 30..(1u64 << 31).saturating_sub(length)).step_by(1 << 16);
-        return starts.filter_map(is_free).next().ok_or(Errno::ENOMEM);
+        let starts = LOW_ADDRESSES.start..LOW_ADDRESSES.end.saturating_sub(length);
+        return starts.step_by(LOW_ADDRESS_STEP).find_map(free_range_at).ok_or(Errno::ENOMEM);
     }
-    is_free(hint - hint % PAGE).map_or_else(|| memory.find_free(length), Ok)
+
+    match free_range_at(hint - hint % PAGE) {
+        Some(range) => Ok(range),
+        None => memory.find_free(length),
+    }
 }
 
 fn check_flags(call: &mut Call<'_>, flags: u64) -> Result<(), Errno> {
@@ -119,13 +145,21 @@ fn check_flags(call: &mut Call<'_>, flags: u64) -> Result<(), Errno> {
         | MAP_POPULATE
         | MAP_STACK;
     const VALIDATED: u64 = (MAP_TYPE | HINTS) as u64 | MAP_FIXED | MAP_32BIT;
+
     if flags as u32 & MAP_GROWSDOWN != 0 {
         call.kernel.unsupported("growth of a mapping with MAP_GROWSDOWN".to_owned());
     }
+
+    // The machine has no huge pages reserved.
+    if flags & MAP_HUGETLB != 0 {
+        return Err(Errno::ENOMEM);
+    }
+
+    // `mmap(2)` ignores unknown flags, except with `MAP_SHARED_VALIDATE`.
     match flags as u32 & MAP_TYPE {
-        _ if flags & MAP_HUGETLB != 0 => Err(Errno::ENOMEM),
         MAP_SHARED_VALIDATE if flags & MAP_ANONYMOUS != 0 => Err(Errno::EINVAL),
         MAP_SHARED_VALIDATE if flags & !VALIDATED != 0 => Err(Errno::EOPNOTSUPP),
+        // `MAP_SHARED` is 1, and `MAP_PRIVATE` is 2.
         1..=MAP_SHARED_VALIDATE => Ok(()),
         _ => Err(Errno::EINVAL),
     }
@@ -138,14 +172,15 @@ pub(crate) fn mmap(
     flags: u64,
     (descriptor, offset): (u64, u64),
 ) -> Outcome {
-    let protection = protection & 7;
+    let protection = protection & PROT_ALL;
     let is_shared = flags & MAP_SHARED != 0;
-    let file = (flags & MAP_ANONYMOUS == 0).then(|| fs::usable(call, descriptor)).transpose()?;
+    let file = if flags & MAP_ANONYMOUS == 0 { Some(fs::usable(call, descriptor)?) } else { None };
     if length == 0 || !offset.is_multiple_of(PAGE) {
         return Err(Errno::EINVAL.into());
     }
+
     check_flags(call, flags)?;
-    let mut area = Area::anonymous(place(call, hint, length, flags)?, protection);
+    let mut area = Area::anonymous(choose_range(call, hint, length, flags)?, protection);
     if let Some(id) = file {
         let file = &call.kernel.files[id];
         let may_write = is_shared && protection & PROT_WRITE != 0;
@@ -155,18 +190,24 @@ pub(crate) fn mmap(
         if !matches!(file.object, Object::Node(_)) {
             return Err(Errno::ENODEV.into());
         }
+
         area.backing = fs::map(call, id, offset, may_write)?;
-        area.file = (area.backing != Backing::Anonymous).then_some((id, offset));
+        // A mapping of `/dev/zero` is anonymous.
+        if area.backing != Backing::Anonymous {
+            area.file = Some(MappedFile { id, offset });
+        }
     }
+
     // A region ends where the next one begins.
     let needs_region = is_shared && area.backing == Backing::Anonymous;
-    let end = area.file.map_or(length, |_| offset.saturating_add(length));
+    let end = if area.file.is_some() { offset.saturating_add(length) } else { length };
     if end > REGION_SIZE && (needs_region || matches!(area.backing, Backing::Shared(_))) {
         return Err(call.unsupported("of more than 16 TiB of shared memory", Errno::ENOMEM));
     }
     if needs_region {
         area.backing = Backing::Shared(call.kernel.regions.allocate()?);
     }
+
     let address = area.range.start;
     map(call, Area { is_shared, ..area });
     Ok(address)
@@ -178,7 +219,8 @@ pub(crate) fn munmap(call: &mut Call<'_>, address: u64, length: u64) -> Outcome 
     Ok(0)
 }
 
-/// The areas of a range without gaps.
+/// The pages of a range, and the areas that overlap it. Fails with `ENOMEM` if any page is
+/// unmapped.
 fn mapped(
     call: &mut Call<'_>,
     address: u64,
@@ -194,17 +236,22 @@ pub(crate) fn mprotect(call: &mut Call<'_>, address: u64, length: u64, bits: u32
     if bits & !(PROT_READ | PROT_WRITE | PROT_EXEC | PROT_SEM | PROT_GROWSDOWN) != 0 {
         return Err(Errno::EINVAL.into());
     }
+
     let (range, areas) = mapped(call, address, length)?;
-    let protection = bits & 7;
+    let protection = bits & PROT_ALL;
+
+    // A shared mapping becomes writable only if its file could have been mapped that way.
     let writes = |area: &&Area| area.is_shared && protection & PROT_WRITE != 0;
-    for (file, offset) in areas.iter().filter(writes).filter_map(|area| area.file) {
+    for MappedFile { id: file, offset } in areas.iter().filter(writes).filter_map(|area| area.file)
+    {
         if !call.kernel.files[file].is_writable() {
             return Err(Errno::EACCES.into());
         }
         fs::map(call, file, offset, true).map_err(|_| Errno::EACCES)?;
     }
+
     if !range.is_empty() {
-        for area in take(call, &range) {
+        for area in take_areas(call, &range) {
             call.kernel.tasks.memory(call.space).insert(Area { protection, ..area });
         }
         call.platform.change(call.space, range, Change::Protect(protection));
@@ -215,6 +262,8 @@ pub(crate) fn mprotect(call: &mut Call<'_>, address: u64, length: u64, bits: u32
 pub(crate) fn madvise(call: &mut Call<'_>, address: u64, length: u64, advice: u32) -> Outcome {
     let (range, areas) = mapped(call, address, length)?;
     match advice {
+        // `madvise(2)`: `MADV_FREE` needs private anonymous memory, and `MADV_REMOVE` shared
+        // memory.
         MADV_FREE if areas.iter().any(|area| area.backing != Backing::Anonymous) => {
             Err(Errno::EINVAL.into())
         }
@@ -253,22 +302,33 @@ pub(crate) fn mremap(
     flags: u64,
     target: u64,
 ) -> Outcome {
+    const MOVE_TO_TARGET: u64 = MREMAP_MAYMOVE | MREMAP_FIXED;
+
     if flags as u32 & MREMAP_DONTUNMAP != 0 || old_length == 0 {
         return Err(call.unsupported("that keeps the old mapping", Errno::EINVAL));
-    } else if !matches!(flags, 0 | MREMAP_MAYMOVE | 3) || length == 0 {
+    }
+    if !matches!(flags, 0 | MREMAP_MAYMOVE | MOVE_TO_TARGET) || length == 0 {
         return Err(Errno::EINVAL.into());
     }
+
     let old = pages(address, old_length)?;
     let length = pages(0, length)?.end;
     let memory = call.kernel.tasks.memory(call.space);
     let area = memory.area_at(address).filter(|area| old.end <= area.range.end);
     let shared_offset = area.ok_or(Errno::EFAULT)?.shared_offset(address);
+
+    // A shared mapping must not grow into the next region.
     if shared_offset.is_some_and(|offset| offset % REGION_SIZE + length > REGION_SIZE) {
         return Err(Errno::ENOMEM.into());
     }
+
     let new = if flags & MREMAP_FIXED != 0 {
-        let new = pages(target, length).ok().filter(|new| new.start >= ADDRESS_START);
-        new.filter(|new| new.end <= old.start || old.end <= new.start).ok_or(Errno::EINVAL)?
+        let new = pages(target, length).or(Err(Errno::EINVAL))?;
+        let overlaps = new.start < old.end && old.start < new.end;
+        if new.start < ADDRESS_START || overlaps {
+            return Err(Errno::EINVAL.into());
+        }
+        new
     } else if address + length <= old.end || memory.is_free(&(old.end..address + length)) {
         address..address + length
     } else if flags & MREMAP_MAYMOVE != 0 {
@@ -276,22 +336,32 @@ pub(crate) fn mremap(
     } else {
         return Err(Errno::ENOMEM.into());
     };
-    let area = take(call, &old).pop().expect("the range is one area");
-    let replaced = take(call, &new);
+
+    let area = take_areas(call, &old).pop().expect("the range is one area");
+    let replaced = take_areas(call, &new);
     call.platform.change(call.space, old, Change::Resize(new.clone()));
     call.kernel.tasks.memory(call.space).insert(Area { range: new.clone(), ..area });
-    discard(call.kernel, call.platform, replaced);
+    release_areas(call.kernel, call.platform, replaced);
     Ok(new.start)
 }
 
+/// `msync(2)`. Each sync blocks, so `attempt.progress` counts the areas that are done.
 pub(crate) fn msync(call: &mut Call<'_>, address: u64, length: u64, flags: u64) -> Outcome {
-    if flags & !7 != 0 || flags & 5 == 5 {
+    const BOTH_MODES: u64 = MS_SYNC | MS_ASYNC as u64;
+    const KNOWN_FLAGS: u64 = BOTH_MODES | MS_INVALIDATE as u64;
+
+    if flags & !KNOWN_FLAGS != 0 || flags & BOTH_MODES == BOTH_MODES {
         return Err(Errno::EINVAL.into());
     }
+
     let (_, areas) = mapped(call, address, length)?;
-    let synced = areas.iter().filter(|area| area.is_shared && flags & MS_SYNC != 0);
-    for (file, _) in synced.filter_map(|area| area.file).skip(call.attempt.progress as usize) {
-        fs::sync_mapping(call, file)?;
+    if flags & MS_SYNC == 0 {
+        return Ok(0);
+    }
+
+    let files = areas.iter().filter(|area| area.is_shared).filter_map(|area| area.file);
+    for file in files.skip(call.attempt.progress as usize) {
+        fs::sync_mapping(call, file.id)?;
         call.attempt.progress += 1;
     }
     Ok(0)
@@ -301,7 +371,8 @@ pub(crate) fn msync(call: &mut Call<'_>, address: u64, length: u64, flags: u64) 
 pub(crate) fn mincore(call: &mut Call<'_>, address: u64, length: u64, result: u64) -> Outcome {
     let (range, _) = mapped(call, address, length)?;
     let count = (range.end - range.start) / PAGE;
-    call.kernel.tasks.memory(call.space).check(result, count, true)?;
+    // Check the buffer before allocating one of the same size.
+    call.kernel.tasks.memory(call.space).check_writable(result, count)?;
     call.write(result, &vec![1; count as usize])?;
     Ok(0)
 }
@@ -320,17 +391,20 @@ pub(crate) fn mlockall(flags: u32) -> Outcome {
     if is_valid { Ok(0) } else { Err(Errno::EINVAL.into()) }
 }
 
+/// Moves the end of the heap. The raw `brk(2)` has no errors: on failure, it returns the old end.
 pub(crate) fn brk(call: &mut Call<'_>, end: u64) -> Outcome {
     let memory = call.kernel.tasks.memory(call.space);
     let heap = memory.heap.clone();
     if !(heap.start..ADDRESS_END).contains(&end) {
         return Ok(heap.end);
     }
+
     let old = heap.end.next_multiple_of(PAGE);
     let new = end.next_multiple_of(PAGE);
     if new > old && !memory.is_free(&(old..new)) {
         return Ok(heap.end);
     }
+
     memory.heap.end = end;
     if new > old {
         map(call, Area::anonymous(old..new, PROT_READ | PROT_WRITE));

@@ -1,9 +1,12 @@
-//! Watches the memory that a thread is about to use, while that thread stands still.
+//! Watches the memory operand of a paused thread's next instruction.
+//!
+//! If another thread changes that memory during the pause, the two may race. Stalls use this to
+//! decide when to resume the thread, and reports show the old and the new value.
 
 use crate::call::Call;
 use crate::platform::Space;
 
-/// At most the first word of that memory.
+/// Up to eight bytes of guest memory, with the value that they last had.
 #[derive(Clone, Debug)]
 pub(super) struct Operand {
     space: Space,
@@ -13,7 +16,8 @@ pub(super) struct Operand {
 }
 
 impl Operand {
-    /// That of the caller's next instruction, if it has one that can change.
+    /// The first memory operand of the caller's next instruction, if it has one and that is
+    /// writable.
     pub(super) fn of(call: &mut Call<'_>) -> Option<Self> {
         let space = call.space;
         let registers = call.thread().registers;
@@ -25,15 +29,17 @@ impl Operand {
 
     /// The old and the new value, if the caller has changed it in its last turn.
     pub(super) fn update(&mut self, call: &mut Call<'_>) -> Option<(u64, u64)> {
-        let new = self.read(call).filter(|new| *new != self.value)?;
-        Some((std::mem::replace(&mut self.value, new), new))
+        let old = self.value;
+        let new = self.read(call)?;
+        self.value = new;
+        if new == old { None } else { Some((old, new)) }
     }
 
-    /// `None` if the caller cannot write to it.
+    /// The current value, or `None` if the caller cannot have changed it.
     fn read(&self, call: &mut Call<'_>) -> Option<u64> {
         let memory = call.kernel.tasks.spaces.get(&self.space)?;
         let mut bytes = [0; 8];
-        memory.check(self.address, self.size as u64, true).ok()?;
+        memory.check_writable(self.address, self.size as u64).ok()?;
         match memory.area_at(self.address)?.shared_offset(self.address) {
             Some(offset) => call.platform.read_shared(offset, &mut bytes[..self.size]),
             None if call.space != self.space => return None,

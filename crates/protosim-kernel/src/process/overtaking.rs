@@ -1,4 +1,8 @@
 //! Records where threads were held, and what the others did meanwhile. That never changes a run.
+//!
+//! A *hold* is a fault that pauses one thread, and a thread that runs during the pause *overtakes*
+//! it. Failure reports use these records to explain a race condition. Recording is off unless the
+//! simulator asks for it, because unwinding stacks is slow.
 
 use super::operand::Operand;
 use super::{Pid, python};
@@ -9,7 +13,7 @@ use crate::event::{Event, HeldAt};
 use crate::platform::Location;
 use crate::syscalls as table;
 
-/// The most holds that are kept, each with another stack.
+/// The most holds that are kept. Holds with equal stacks count once.
 const KEPT: usize = 3;
 
 /// A thread that a stall has held.
@@ -19,16 +23,18 @@ pub struct HeldThread {
     pub thread: String,
     /// What it was about to do.
     pub at: HeldAt,
-    /// How long it stood still, in nanoseconds.
+    /// How long it was paused, in nanoseconds.
     pub span: u64,
     /// For [`Machine::describe`](crate::Machine::describe).
     pub stack: Vec<Location>,
-    /// Its functions in Python, innermost first.
+    /// Its Python frames, innermost first.
     pub script: Vec<String>,
     /// The threads that ran meanwhile, in the order of their first turns.
     pub others: Vec<Overtaker>,
     tid: Pid,
+    /// The end of the hold.
     pub(crate) until: Nanos,
+    /// The memory that its next instruction uses.
     operand: Option<Operand>,
 }
 
@@ -53,13 +59,15 @@ fn name(call: &mut Call<'_>) -> String {
 /// Reports that the caller is held from now on.
 pub(super) fn begin(call: &mut Call<'_>, at: HeldAt, span: Nanos) {
     call.kernel.events.push(Event::Held { thread: call.tid, at, span });
+    // The list is taken out for a while, because the calls below borrow the whole kernel.
     let Some(mut held) = call.kernel.scheduler.held.take() else { return };
     let space = call.space;
     let registers = call.thread().registers;
     let operand = if let HeldAt::Place(_) = at { Operand::of(call) } else { None };
     let script = python::stack(call);
     let stack = call.platform.stack(space, &registers);
-    held.retain(|earlier| (&earlier.stack, &earlier.script) != (&stack, &script));
+
+    held.retain(|earlier| earlier.stack != stack || earlier.script != script);
     held.drain(..held.len().saturating_sub(KEPT - 1));
     let thread = name(call);
     let tid = call.tid;
@@ -78,7 +86,7 @@ pub(super) fn begin(call: &mut Call<'_>, at: HeldAt, span: Nanos) {
     call.kernel.scheduler.held = Some(held);
 }
 
-/// The hold of a thread ends early.
+/// Shortens the record of a hold that ends early.
 pub(super) fn end(call: &mut Call<'_>, tid: Pid) {
     let now = call.kernel.now();
     for held in call.kernel.scheduler.held.iter_mut().flatten().filter(|held| held.tid == tid) {
@@ -102,9 +110,16 @@ pub(super) fn note_turn(call: &mut Call<'_>, number: Option<Sysno>) {
             });
             held.others.len() - 1
         });
+
         let Overtaker { calls, change, .. } = &mut held.others[index];
-        let made = number.filter(|number| !table::is_local(*number)).map(|number| number.name());
-        calls.extend(made.filter(|name| !calls.contains(name)));
+        if let Some(number) = number
+            && !table::is_local(number)
+            && !calls.contains(&number.name())
+        {
+            calls.push(number.name());
+        }
+
+        // Always update the operand, so that this change is not attributed to the next thread.
         let new = held.operand.as_mut().and_then(|operand| operand.update(call));
         *change = change.or(new);
     }

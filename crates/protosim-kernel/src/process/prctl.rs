@@ -1,4 +1,4 @@
-//! `prctl`, and the settings of a process.
+//! `prctl(2)`, and the per-process settings that it reads and writes.
 
 use super::time::TIMER_SLACK;
 use super::{Signal, Thread, capabilities};
@@ -23,6 +23,7 @@ pub(super) struct Settings {
     no_dumps: bool,
     no_huge_pages: bool,
     timer_slack: Option<Nanos>,
+    /// The parent's slack at the time of the fork. Setting a slack of zero restores it.
     inherited_slack: Option<Nanos>,
 }
 
@@ -37,21 +38,25 @@ impl Settings {
 }
 
 impl Thread {
+    /// Sets the name, which ends at its first null byte and is silently truncated.
     pub(super) fn rename(&mut self, name: &[u8]) {
         self.name =
-            name.iter().copied().take_while(|it| *it != 0).take(TASK_COMM_LEN - 1).collect();
+            name.iter().copied().take_while(|byte| *byte != 0).take(TASK_COMM_LEN - 1).collect();
     }
 }
 
 pub(crate) fn prctl(call: &mut Call<'_>, option: u32, value: u64) -> Outcome {
     let old = call.process().settings;
-    let has_more = call.args[2..5] != [0; 3];
+    let has_extra_arguments = call.args[2..5] != [0; 3];
+
+    // The error is deferred, because only some options take a boolean.
     let flag = if value > 1 { Err(Errno::EINVAL) } else { Ok(value == 1) };
     let new = &mut call.process().settings;
     match option {
         PR_SET_PDEATHSIG => new.death_signal = Signal::optional(value)?,
         PR_GET_PDEATHSIG => {
-            call.write(value, &old.death_signal.map_or(0, |it| u32::from(it.0)).to_bytes())?;
+            let number = old.death_signal.map_or(0, Signal::number);
+            call.write(value, &number.to_bytes())?;
         }
         PR_SET_CHILD_SUBREAPER => new.is_subreaper = value != 0,
         PR_GET_CHILD_SUBREAPER => call.write(value, &u32::from(old.is_subreaper).to_bytes())?,
@@ -59,20 +64,26 @@ pub(crate) fn prctl(call: &mut Call<'_>, option: u32, value: u64) -> Outcome {
         PR_GET_DUMPABLE => return Ok((!old.no_dumps).into()),
         PR_SET_KEEPCAPS => new.keeps_capabilities = flag?,
         PR_GET_KEEPCAPS => return Ok(old.keeps_capabilities.into()),
-        PR_SET_NO_NEW_PRIVS if value == 1 && !has_more => new.no_new_privileges = true,
-        PR_GET_NO_NEW_PRIVS if value == 0 && !has_more => return Ok(old.no_new_privileges.into()),
-        PR_SET_THP_DISABLE if !has_more => new.no_huge_pages = value != 0,
-        PR_GET_THP_DISABLE if value == 0 && !has_more => return Ok(old.no_huge_pages.into()),
-        PR_SET_TIMERSLACK => new.timer_slack = (value > 0).then_some(value).or(old.inherited_slack),
+        PR_SET_NO_NEW_PRIVS if value == 1 && !has_extra_arguments => new.no_new_privileges = true,
+        PR_GET_NO_NEW_PRIVS if value == 0 && !has_extra_arguments => {
+            return Ok(old.no_new_privileges.into());
+        }
+        PR_SET_THP_DISABLE if !has_extra_arguments => new.no_huge_pages = value != 0,
+        PR_GET_THP_DISABLE if value == 0 && !has_extra_arguments => {
+            return Ok(old.no_huge_pages.into());
+        }
+        PR_SET_TIMERSLACK if value == 0 => new.timer_slack = old.inherited_slack,
+        PR_SET_TIMERSLACK => new.timer_slack = Some(value),
         PR_GET_TIMERSLACK => return Ok(old.timer_slack.unwrap_or(TIMER_SLACK)),
         PR_SET_NAME => {
+            // A name that is too long is truncated, and not rejected.
             let name = call.read_string(value, TASK_COMM_LEN);
             let name = name.or_else(|_| call.read(value, TASK_COMM_LEN - 1))?;
             call.thread().rename(&name);
         }
         PR_GET_NAME => {
             let name = Record::default().bytes(&call.thread().name).padded(TASK_COMM_LEN);
-            call.write(value, &name.0)?;
+            call.write(value, name.as_bytes())?;
         }
         PR_GET_SECUREBITS | PR_SET_PTRACER => {}
         PR_CAPBSET_READ | PR_CAPBSET_DROP | PR_CAP_AMBIENT => {

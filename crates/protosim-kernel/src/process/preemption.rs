@@ -1,4 +1,11 @@
-//! Stops threads at places in their code: for a while, or so that a fault can strike there.
+//! Stops threads between syscalls, at named code locations.
+//!
+//! A *stall* pauses ("holds") a thread there, to expose race conditions. A *failpoint* ends the
+//! machine's step there, so that the simulator can inject a fault. Both use *tripwires*:
+//! breakpoints with a countdown. The scheduler gets them from [`tripwires`] before a thread runs,
+//! and passes them to [`end_turn`] afterwards.
+//!
+//! A held thread is *overtaken* when another one changes the memory that it was about to use.
 
 use super::operand::Operand;
 use super::{Pid, State, overtaking};
@@ -11,9 +18,10 @@ use crate::platform::{PlaceId, SurveyedThread, Tripwire};
 
 /// A stall that has begun.
 #[derive(Clone, Debug)]
-struct Active {
+struct ActiveStall {
     stall: Stall,
     tripwire: Tripwire,
+    /// The number of its holds so far.
     done: u32,
     /// The end of its last hold.
     busy_until: Nanos,
@@ -31,7 +39,7 @@ struct Waiter {
     overtaker: Option<Pid>,
 }
 
-impl Active {
+impl ActiveStall {
     /// Repeated stalls leave a thread alone for a while after a hold. Otherwise they would add up,
     /// and look like a hang.
     const fn is_armed(&self, now: Nanos, spared_until: Nanos) -> bool {
@@ -42,7 +50,7 @@ impl Active {
 
 #[derive(Clone, Debug, Default)]
 pub(crate) struct Preemption {
-    stalls: Vec<Active>,
+    stalls: Vec<ActiveStall>,
     waiters: Vec<Waiter>,
     pub(crate) failpoints: Vec<(&'static str, PlaceId)>,
     /// Whether a thread has just reached a failpoint, which ends the step of the machine.
@@ -52,11 +60,11 @@ pub(crate) struct Preemption {
 impl Preemption {
     pub(crate) fn add(&mut self, place: PlaceId, stall: Stall) {
         let tripwire = Tripwire { place, visits: u64::from(stall.hold.after) + 1 };
-        self.stalls.push(Active { stall, tripwire, done: 0, busy_until: 0 });
+        self.stalls.push(ActiveStall { stall, tripwire, done: 0, busy_until: 0 });
     }
 }
 
-/// The tripwires of the caller's next turn.
+/// The tripwires of the caller's next turn: first all failpoints, and then the armed stalls.
 pub(super) fn tripwires(call: &mut Call<'_>) -> Vec<Tripwire> {
     let now = call.kernel.now();
     let spared_until = call.thread().spared_until;
@@ -66,32 +74,37 @@ pub(super) fn tripwires(call: &mut Call<'_>) -> Vec<Tripwire> {
     failpoints.chain(armed.map(|stall| stall.tripwire)).collect()
 }
 
-/// Takes those tripwires back, before any time has passed. Holds the caller if it has hit one.
+/// Takes back the tripwires with their new counts, and holds the caller if it has hit one.
+///
+/// They are matched by position. So no time may pass in between, or other stalls would be armed.
 pub(super) fn end_turn(call: &mut Call<'_>, tripwires: &[Tripwire]) {
     watch_operands(call);
     let now = call.kernel.now();
     let spared_until = call.thread().spared_until;
     let preemption = &mut call.kernel.scheduler.holds.preemption;
     let (of_failpoints, of_stalls) = tripwires.split_at(preemption.failpoints.len());
-    for ((name, _), _) in
-        preemption.failpoints.iter().zip(of_failpoints).filter(|it| it.1.visits == 0)
-    {
-        call.kernel.events.push(Event::Reached(name));
-        preemption.is_at_failpoint = true;
+    for ((name, _), tripwire) in preemption.failpoints.iter().zip(of_failpoints) {
+        if tripwire.visits == 0 {
+            call.kernel.events.push(Event::Reached(name));
+            preemption.is_at_failpoint = true;
+        }
     }
+
+    // If several stalls strike at the same instruction, the longest one holds the thread.
     let mut longest = None;
-    let armed =
-        preemption.stalls.iter_mut().enumerate().filter(|it| it.1.is_armed(now, spared_until));
+    let stalls = preemption.stalls.iter_mut().enumerate();
+    let armed = stalls.filter(|(_, stall)| stall.is_armed(now, spared_until));
     for ((index, active), tripwire) in armed.zip(of_stalls) {
         active.tripwire = *tripwire;
         if tripwire.visits == 0 {
             let hold = active.stall.hold;
             active.tripwire.visits = u64::from(hold.after) + 1;
-            active.done = active.done + 1;
+            active.done += 1;
             active.busy_until = now.saturating_add(hold.span);
             longest = longest.max(Some((hold.span, index)));
         }
     }
+
     if let Some((_, index)) = longest {
         hold(call, index);
     } else if preemption.is_at_failpoint {
@@ -99,8 +112,9 @@ pub(super) fn end_turn(call: &mut Call<'_>, tripwires: &[Tripwire]) {
     }
 }
 
+/// Pauses the caller for the stall with this index.
 fn hold(call: &mut Call<'_>, index: usize) {
-    let Active { stall, busy_until: until, .. } =
+    let ActiveStall { stall, busy_until: until, .. } =
         call.kernel.scheduler.holds.preemption.stalls[index];
     call.thread().state = State::Preempted { until };
     call.thread().spared_until = until.saturating_add(stall.hold.span);
@@ -122,19 +136,23 @@ fn hold(call: &mut Call<'_>, index: usize) {
 /// Notes whose operands the caller has changed in its last turn.
 fn watch_operands(call: &mut Call<'_>) {
     let mut waiters = std::mem::take(&mut call.kernel.scheduler.holds.preemption.waiters);
+    // The caller has just run, so its own hold is over.
     waiters.retain(|waiter| waiter.tid != call.tid);
     for waiter in waiters.iter_mut().filter(|waiter| waiter.overtaker.is_none()) {
-        waiter.overtaker = waiter.operand.update(call).map(|_| call.tid);
+        if waiter.operand.update(call).is_some() {
+            waiter.overtaker = Some(call.tid);
+        }
     }
     call.kernel.scheduler.holds.preemption.waiters = waiters;
 }
 
-/// The caller has done its work for now, so the threads that it has overtaken go on. Later changes
-/// of the same memory often repair what the first one has broken.
+/// Resumes the threads that the caller has overtaken, now that it blocks. A longer hold could hide
+/// the race, because later changes of the same memory often repair what the first one broke.
 pub(super) fn release_overtaken(call: &mut Call<'_>) {
     let now = call.kernel.now();
     let waiters = &mut call.kernel.scheduler.holds.preemption.waiters;
-    let released: Vec<_> = waiters.extract_if(.., |it| it.overtaker == Some(call.tid)).collect();
+    let released: Vec<_> =
+        waiters.extract_if(.., |waiter| waiter.overtaker == Some(call.tid)).collect();
     for Waiter { tid, stall, since, .. } in released {
         let Some(thread) = call.kernel.tasks.threads.get_mut(&tid) else { continue };
         if let State::Preempted { until } = &mut thread.state
@@ -149,13 +167,14 @@ pub(super) fn release_overtaken(call: &mut Call<'_>) {
     }
 }
 
-/// Describes the caller, if its machine takes part in a survey.
+/// Describes the caller, if the platform samples this machine's memory accesses to find shared
+/// data.
 pub(super) fn surveyed(call: &mut Call<'_>) -> Option<SurveyedThread> {
     let machine = call.kernel.scheduler.survey?;
     let areas = call.kernel.tasks.memory(call.space).areas();
     let writable = areas.filter(|area| area.protection & PROT_WRITE != 0);
-    let shared =
-        writable.filter_map(|it| Some((it.range.clone(), it.shared_offset(it.range.start)?)));
+    let shared = writable
+        .filter_map(|area| Some((area.range.clone(), area.shared_offset(area.range.start)?)));
     let shared = shared.collect();
     let pid = call.pid;
     let tid = call.tid;

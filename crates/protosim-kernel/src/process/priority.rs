@@ -1,5 +1,8 @@
 //! Priorities, policies and affinities. Programs can set and read them, but only the seed decides
 //! which thread runs.
+//!
+//! The checks are those of `sched(7)` for an unprivileged process: it can lower its priority, but
+//! cannot raise it or choose a real-time policy.
 
 use std::ops::RangeInclusive;
 
@@ -21,30 +24,38 @@ pub(super) struct Priority {
     /// The class and the level of `ioprio_set`.
     io: u32,
     /// The CPUs that its affinity excludes.
-    avoided: u64,
+    excluded_cpus: u64,
 }
 
 impl Priority {
+    /// The CPUs that the thread may run on, with one bit for each.
     pub(super) const fn affinity(self, config: &Config) -> u64 {
-        u64::MAX >> (u64::BITS - config.processors) & !self.avoided
+        let all_cpus = u64::MAX >> (u64::BITS - config.processors);
+        all_cpus & !self.excluded_cpus
     }
 }
 
 /// The priority of a thread. Zero stands for the caller.
 fn get(call: &Call<'_>, tid: Pid) -> Result<Priority, Errno> {
     let tasks = &call.kernel.tasks;
-    match tasks.threads.get(&if tid == 0 { call.tid } else { tid }) {
+    let tid = if tid == 0 { call.tid } else { tid };
+    match tasks.threads.get(&tid) {
         Some(thread) => Ok(thread.priority),
-        None => tasks.exists(tid).then(Priority::default).ok_or(Errno::ESRCH),
+        // Zombies and process 1 exist without a thread.
+        None if tasks.exists(tid) => Ok(Priority::default()),
+        None => Err(Errno::ESRCH),
     }
 }
 
 fn set(call: &mut Call<'_>, tid: Pid, priority: Priority) -> Outcome {
-    if let Some(thread) = call.kernel.tasks.threads.get_mut(&if tid == 0 { call.tid } else { tid })
-    {
+    if tid == INIT {
+        return Err(Errno::EPERM.into());
+    }
+    let tid = if tid == 0 { call.tid } else { tid };
+    if let Some(thread) = call.kernel.tasks.threads.get_mut(&tid) {
         thread.priority = priority;
     }
-    if tid == INIT { Err(Errno::EPERM.into()) } else { Ok(0) }
+    Ok(0)
 }
 
 /// The threads that `setpriority` and its relatives name. There is at least one.
@@ -53,23 +64,27 @@ fn select(call: &Call<'_>, which: u32, who: u32) -> Result<Vec<(Pid, Priority)>,
     let group = match (which, who) {
         (PRIO_PROCESS, _) => return Ok(vec![(who, get(call, who)?)]),
         (PRIO_PGRP, 0) => Some(tasks.processes[&call.pid].group),
-        (PRIO_PGRP, group) if tasks.processes.values().any(|it| it.group == group) => Some(group),
+        (PRIO_PGRP, group) if tasks.processes.values().any(|process| process.group == group) => {
+            Some(group)
+        }
         (PRIO_USER, _) if who == 0 || who == call.credentials().user.real => None,
         (PRIO_PGRP | PRIO_USER, _) => return Err(Errno::ESRCH),
         _ => return Err(Errno::EINVAL),
     };
-    let is_meant = |pid| group.is_none_or(|group| tasks.processes[&pid].group == group);
-    let threads = tasks.threads.iter().filter(|(_, thread)| is_meant(thread.pid));
+
+    let is_match = |pid| group.is_none_or(|group| tasks.processes[&pid].group == group);
+    let threads = tasks.threads.iter().filter(|(_, thread)| is_match(thread.pid));
     Ok(threads.map(|(tid, thread)| (*tid, thread.priority)).collect())
 }
 
 pub(crate) fn getpriority(call: &Call<'_>, which: u32, who: u32) -> Outcome {
-    let nice = select(call, which, who)?.iter().map(|(_, it)| it.nice).min();
+    let nice = select(call, which, who)?.iter().map(|(_, priority)| priority.nice).min();
     Ok((NICE_BASE - nice.unwrap_or_default()) as u64)
 }
 
 pub(crate) fn setpriority(call: &mut Call<'_>, which: u32, who: u32, nice: i32) -> Outcome {
     let nice = nice.clamp(*NICE.start(), *NICE.end());
+    // A refusal for one thread does not keep the others from changing.
     let mut result = Ok(0);
     for (tid, old) in select(call, which, who)? {
         set(call, tid, Priority { nice: nice.max(old.nice), ..old })?;
@@ -81,23 +96,28 @@ pub(crate) fn setpriority(call: &mut Call<'_>, which: u32, who: u32, nice: i32) 
 }
 
 pub(crate) fn ioprio_get(call: &Call<'_>, which: u32, who: u32) -> Outcome {
+    // The `IOPRIO_WHO_` constants are the `PRIO_` ones plus one.
     let threads = select(call, which.wrapping_sub(IOPRIO_WHO_PROCESS), who)?;
-    Ok(threads.iter().map(|(_, it)| it.io).min().unwrap_or_default().into())
+    Ok(threads.iter().map(|(_, priority)| priority.io).min().unwrap_or_default().into())
 }
 
 pub(crate) fn ioprio_set(call: &mut Call<'_>, which: u32, who: u32, io: u32) -> Outcome {
-    match (io >> IOPRIO_CLASS_SHIFT, io % (1 << IOPRIO_CLASS_SHIFT)) {
+    let class = io >> IOPRIO_CLASS_SHIFT;
+    let level = io % (1 << IOPRIO_CLASS_SHIFT);
+    match (class, level) {
         (IOPRIO_CLASS_NONE, 0) | (IOPRIO_CLASS_BE, ..IOPRIO_NR_LEVELS) | (IOPRIO_CLASS_IDLE, _) => {
         }
         (IOPRIO_CLASS_RT, _) => return Err(Errno::EPERM.into()),
         _ => return Err(Errno::EINVAL.into()),
     }
+
     for (tid, old) in select(call, which.wrapping_sub(IOPRIO_WHO_PROCESS), who)? {
         set(call, tid, Priority { io, ..old })?;
     }
     Ok(0)
 }
 
+/// The raw `sched_getaffinity(2)`, which returns the size of the kernel's mask.
 pub(crate) fn getaffinity(call: &mut Call<'_>, tid: Pid, size: u32, result: u64) -> Outcome {
     if size == 0 || !size.is_multiple_of(u64::SIZE as u32) {
         return Err(Errno::EINVAL.into());
@@ -107,8 +127,9 @@ pub(crate) fn getaffinity(call: &mut Call<'_>, tid: Pid, size: u32, result: u64)
 }
 
 pub(crate) fn setaffinity(call: &mut Call<'_>, tid: Pid, size: u32, mask: u64) -> Outcome {
-    let mask = Record(call.read(mask, u64::SIZE.min(size as usize))?).padded(u64::SIZE);
-    let new = Priority { avoided: !u64::from_bytes(&mask.0), ..get(call, tid)? };
+    // A machine has at most 64 CPUs, so only the first word counts.
+    let mask = Record::new(call.read(mask, u64::SIZE.min(size as usize))?).padded(u64::SIZE);
+    let new = Priority { excluded_cpus: !u64::from_bytes(mask.as_bytes()), ..get(call, tid)? };
     if new.affinity(&call.kernel.config) == 0 {
         return Err(Errno::EINVAL.into());
     }
@@ -117,7 +138,7 @@ pub(crate) fn setaffinity(call: &mut Call<'_>, tid: Pid, size: u32, mask: u64) -
 
 /// A thread runs on the first CPU that its affinity allows.
 pub(crate) fn getcpu(call: &mut Call<'_>, cpu: u64, node: u64) -> Outcome {
-    call.write_optional(cpu, &get(call, 0)?.avoided.trailing_ones().to_bytes())?;
+    call.write_optional(cpu, &get(call, 0)?.excluded_cpus.trailing_ones().to_bytes())?;
     call.write_optional(node, &0u32.to_bytes())?;
     Ok(0)
 }
@@ -146,6 +167,7 @@ pub(crate) fn setscheduler(
     let level = call.read_optional(from)?.ok_or(Errno::EINVAL)?;
     let old = get(call, tid)?;
     match policy.unwrap_or(old.policy) & !SCHED_RESET_ON_FORK {
+        // Only `sched_setattr(2)` can select this policy.
         SCHED_DEADLINE => Err(Errno::EINVAL.into()),
         policy if !range(policy)?.contains(&level) => Err(Errno::EINVAL.into()),
         SCHED_FIFO | SCHED_RR => Err(Errno::EPERM.into()),
@@ -153,6 +175,7 @@ pub(crate) fn setscheduler(
     }
 }
 
+/// `sched_getparam(2)`. The static priority is zero for all policies that can be selected.
 pub(crate) fn getparam(call: &mut Call<'_>, tid: i32, result: u64) -> Outcome {
     if result == 0 {
         return Err(Errno::EINVAL.into());

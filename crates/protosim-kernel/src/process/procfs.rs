@@ -1,4 +1,7 @@
 //! The files in `/proc` that describe processes.
+//!
+//! The file system resolves the paths, and calls [`read`] to generate a file's contents. The
+//! formats are those of `proc(5)`. Process 1 is listed too, although it never runs.
 
 mod memory;
 mod status;
@@ -20,11 +23,15 @@ const FILES: &[(&str, Generator)] = &[
     ("children", |task, _| task.children().into()),
     ("cmdline", |task, platform| task.command_line(platform)),
     ("comm", |task, _| [task.name(), b"\n"].concat()),
-    ("environ", |task, platform| task.read(platform, task.field(|it| it.environment.clone()))),
+    ("environ", |task, platform| {
+        task.read(platform, task.field(|process| process.environment.clone()))
+    }),
     ("limits", |task, _| limits(&task.field(|process| process.limits.clone())).into()),
     ("maps", |task, _| memory::maps(task).into()),
     ("oom_score", |_, _| "0\n".into()),
-    ("oom_score_adj", |task, _| format!("{}\n", task.field(|it| it.settings).oom_score_adj).into()),
+    ("oom_score_adj", |task, _| {
+        format!("{}\n", task.field(|process| process.settings).oom_score_adj).into()
+    }),
     ("smaps", |task, _| memory::smaps(task).into()),
     ("smaps_rollup", |task, _| memory::rollup(task).into()),
     ("stat", |task, _| status::stat(task).into()),
@@ -74,6 +81,7 @@ struct Task<'a> {
 }
 
 impl Task<'_> {
+    /// A value from the process, or the default for process 1.
     fn field<T: Default>(&self, get: impl FnOnce(&Process) -> T) -> T {
         self.process.map(get).unwrap_or_default()
     }
@@ -84,7 +92,8 @@ impl Task<'_> {
 
     fn name(&self) -> &[u8] {
         let tasks = &self.kernel.tasks;
-        let thread = self.thread.or_else(|| tasks.threads.values().find(|it| it.pid == self.pid));
+        let thread =
+            self.thread.or_else(|| tasks.threads.values().find(|thread| thread.pid == self.pid));
         let zombie = tasks.zombies.get(&self.id).map(|zombie| &zombie.name);
         thread.map(|thread| &thread.name).or(zombie).map_or(b"init", |name| name)
     }
@@ -110,10 +119,11 @@ impl Task<'_> {
     /// Its memory at these addresses, or nothing if it is not readable.
     fn read(&self, platform: &mut dyn Platform, range: Range<u64>) -> Vec<u8> {
         let size = range.end - range.start;
-        let is_readable = self.space().is_some_and(|it| it.check(range.start, size, false).is_ok());
-        let Some(process) = self.process.filter(|_| is_readable && size > 0) else {
+        let Some(process) = self.process else { return Vec::new() };
+        let Some(space) = self.space() else { return Vec::new() };
+        if size == 0 || space.check_readable(range.start, size).is_err() {
             return Vec::new();
-        };
+        }
         let mut bytes = vec![0; size as usize];
         platform.read(process.space, range.start, &mut bytes);
         bytes
@@ -135,9 +145,10 @@ fn limits(limits: &Limits) -> String {
     let row =
         |[name, soft, hard, unit]: [&str; 4]| format!("{name:26}{soft:21}{hard:21}{unit:10}\n");
     let show = |limit| if limit == UNLIMITED { "unlimited".to_owned() } else { format!("{limit}") };
-    let rows = LIMITS.iter().zip(limits.0).map(|((name, unit), [soft, hard])| {
-        row([&format!("Max {name}"), &show(soft), &show(hard), unit])
-    });
+    let rows =
+        LIMITS.iter().zip(limits.by_resource).map(|((name, unit), Rlimit { soft, hard })| {
+            row([&format!("Max {name}"), &show(soft), &show(hard), unit])
+        });
     row(["Limit", "Soft Limit", "Hard Limit", "Units"]) + &rows.collect::<String>()
 }
 
@@ -158,11 +169,25 @@ pub(crate) fn tids(kernel: &Kernel, pid: Pid) -> Vec<Pid> {
     std::iter::once(pid).chain(others).collect()
 }
 
-/// The numbers of threads that can run, that exist, and that have ever been created.
-pub(crate) fn census(kernel: &Kernel) -> [usize; 3] {
+/// The thread counts of a machine, for `/proc/loadavg` and `/proc/stat`.
+#[derive(Debug)]
+pub(crate) struct TaskCounts {
+    pub(crate) running: usize,
+    pub(crate) existing: usize,
+    pub(crate) created: usize,
+}
+
+pub(crate) fn task_counts(kernel: &Kernel) -> TaskCounts {
     let tasks = &kernel.tasks;
-    let running = tasks.threads.values().filter(|it| !matches!(it.state, State::Blocked(_)));
-    [running.count(), tasks.threads.len() + tasks.zombies.len() + 1, tasks.created as usize + 1]
+    let running =
+        tasks.threads.values().filter(|thread| !matches!(thread.state, State::Blocked(_)));
+
+    // Process 1 is in none of the tables.
+    TaskCounts {
+        running: running.count(),
+        existing: tasks.threads.len() + tasks.zombies.len() + 1,
+        created: tasks.created as usize + 1,
+    }
 }
 
 /// The contents of one of the [`names`], for a process or a thread that exists.
@@ -176,7 +201,7 @@ pub(crate) fn read(
     let pid = tasks.owner(id);
     let process = tasks.find(id);
     let thread = tasks.threads.get(&id);
-    let (_, generate) = FILES.iter().find(|file| file.0 == name)?;
+    let (_, generate) = FILES.iter().find(|(file_name, _)| *file_name == name)?;
     Some(generate(&Task { kernel, id, pid, is_thread, process, thread }, platform))
 }
 
@@ -187,11 +212,10 @@ pub(crate) fn write(kernel: &mut Kernel, id: Pid, name: &str, bytes: &[u8]) -> R
         thread.rename(bytes);
         return Ok(());
     }
+
     let pid = thread.pid;
-    kernel.tasks.process(pid).settings.oom_score_adj = match String::from_utf8_lossy(bytes)
-        .trim()
-        .parse::<i16>()
-    {
+    let parsed = String::from_utf8_lossy(bytes).trim().parse::<i16>();
+    kernel.tasks.process(pid).settings.oom_score_adj = match parsed {
         Ok(value) if OOM_SCORE_ADJ.contains(&value) => value,
         Ok(value) if OOM_SCORE_ADJ.contains(&value.wrapping_neg()) => return Err(Errno::EACCES),
         Ok(_) | Err(_) => return Err(Errno::EINVAL),

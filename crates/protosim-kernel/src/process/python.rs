@@ -1,20 +1,23 @@
-//! The Python functions that a thread of CPython is in.
+//! Python stack traces, for the reports about threads that a fault has paused.
 //!
-//! The layout of frames changes with each version. But each one prints them when it gives up, so a
-//! copy of the process is made to do that.
+//! CPython's frame layout changes with each version, but every version prints a traceback on a
+//! fatal error. So a throwaway copy of the process is made to call `Py_FatalError`, and its output
+//! is parsed.
 
 use super::tracee::Tracee;
 use crate::call::Call;
 use crate::platform::Turn;
 
-const GIVE_UP: &str = "Py_FatalError";
+const FATAL_ERROR: &str = "Py_FatalError";
 
 /// One line for each frame of the caller, innermost first. Empty for other programs.
 pub(super) fn stack(call: &mut Call<'_>) -> Vec<String> {
-    let Some(function) = call.platform.export(call.space, GIVE_UP) else { return Vec::new() };
+    let Some(function) = call.platform.export(call.space, FATAL_ERROR) else { return Vec::new() };
     let turn = Turn::new(call.kernel.clocks, call.kernel.seed);
     let output = Tracee::of(call, Some(turn)).output_of(function);
     let output = String::from_utf8_lossy(&output);
+
+    // Each frame below the heading has the form `  File "app.py", line 12 in handle`.
     let lines = output.lines().skip_while(|line| !line.starts_with("Current thread")).skip(1);
     let frame = |line: &str| {
         let (file, rest) = line.strip_prefix("  File \"")?.split_once("\", line ")?;

@@ -1,7 +1,11 @@
-//! Decides which thread runs, and carries it through its calls.
+//! The scheduler: decides which thread runs, and carries it through its syscalls.
 //!
-//! One thread runs at a time. Threads change at calls, at reads of clocks, and at the places that a
-//! fault names. Computing takes no time, but each call does.
+//! One thread runs at a time. Threads switch at syscalls, at clock reads, and at the code locations
+//! that a fault names. Computing takes no simulated time, but each syscall does.
+//!
+//! [`run`] is the machine's main loop. It draws a ready thread from the seed, and gives it a
+//! [`Slice`] of steps. A *step* is either a *turn*, in which the thread executes instructions until
+//! it traps ([`execute`]), or one attempt at a syscall ([`serve`]).
 
 use std::cell::RefCell;
 use std::collections::VecDeque;
@@ -14,8 +18,8 @@ use super::delivery::SignalOutcome;
 use super::holds::{self, Holds};
 use super::signal::Info;
 use super::{
-    Blocked, Core, HeldThread, Pid, Signal, State, Thread, Tracer, overtaking, preemption, time,
-    tracing,
+    Blocked, Core, HeldThread, Pid, Repeats, Signal, State, Thread, Tracer, overtaking, preemption,
+    time, tracing,
 };
 use crate::abi::*;
 use crate::call::{Attempt, Call, OnSignal, Stop};
@@ -27,47 +31,64 @@ use crate::{fs, net, poll, syscalls as table};
 
 /// The longest time that a machine runs before other machines and faults get their turn.
 const QUANTUM: Nanos = 230 * MICROSECOND;
+/// The simulated time that each turn costs.
 const CALL_TIME: Nanos = MICROSECOND;
 
-/// Choices are keyed by periods, so that a run returns to its course after a small difference.
+/// Draws are keyed by the period and by their index within it. So one extra draw, as after a small
+/// change to the scenario, does not shift the draws of later periods.
 const PERIOD: Nanos = 10 * MILLISECOND;
 
 /// A thread that polls without progress more often than this backs off exponentially. A
 /// busy loop would otherwise cost ten real seconds for each simulated one.
 const POLLS_WITHOUT_BACKOFF: u32 = 16;
 const BACKOFF_MAX: Nanos = 4 * MILLISECOND;
+/// The backoff doubles from 1 µs with each poll. A spin loop skips this many doublings.
+const SPIN_HEAD_START: u32 = 7;
 
-/// A thread that repeats one local call more often than this is computing, perhaps until some time
-/// has passed. Each further round takes about as long as it really does.
+/// A thread that repeats a local call, such as `getpid`, more often than this is computing, perhaps
+/// until some time has passed. Each further round takes about as long as it really does.
 const REPEATS_WITHOUT_DELAY: u32 = 256;
 const REPEAT_TIME: Nanos = 50 * MICROSECOND;
 
+/// A time slice. A syscall takes two steps, so a slice can end before it or after it.
+#[derive(Clone, Copy, Debug)]
+struct Slice {
+    tid: Pid,
+    steps_left: u64,
+}
+
 #[derive(Clone, Debug, Default)]
 pub(crate) struct Scheduler {
-    /// The thread whose slice has begun, with the steps that are left. A call is two steps, so a
-    /// slice can end before it or after it.
-    current: Option<(Pid, u64)>,
+    current: Option<Slice>,
     /// The thread that has executed instructions last, and what has stopped it.
     last: Option<(Pid, Activity)>,
-    /// The candidates of the last choice.
+    /// The candidates of the last choice, kept to reuse the allocation.
     ready: Vec<Pid>,
+    /// The index of the [`PERIOD`] of the last choice.
     period: u64,
+    /// The number of choices within that period.
     choices: u64,
+    /// The active faults that pause threads.
     pub(crate) holds: Holds,
     /// The last holds, if they are recorded.
     pub(crate) held: Option<Vec<HeldThread>>,
-    /// The number of the machine in a survey.
+    /// The machine's number, if the platform samples its memory accesses.
     pub(crate) survey: Option<u8>,
+    /// Whether each finished syscall is reported as an event.
     pub(crate) is_tracing: bool,
+    /// The running hash of all syscalls, which reveals nondeterminism.
     pub(crate) hash: u64,
     /// Counts the turns of all threads.
     pub(crate) turns: u64,
+    /// The attached debugger.
     pub(crate) tracer: Option<Rc<RefCell<Tracer>>>,
     /// One for each crash since the last step began.
     pub(crate) cores: VecDeque<Core>,
+    /// Whether the platform has failed, after which nothing runs.
     has_failed: bool,
 }
 
+/// The reason why a thread last trapped, for reports.
 #[derive(Clone, Copy, Debug)]
 enum Activity {
     Call(Sysno),
@@ -88,7 +109,7 @@ pub(crate) fn last_activity(kernel: &Kernel) -> Option<(String, String)> {
 }
 
 impl Thread {
-    /// Has the blocked call attempted again.
+    /// Makes the scheduler retry the thread's blocked call.
     pub(super) fn wake(&mut self) {
         if let State::Blocked(blocked) = &mut self.state {
             blocked.until = Some(0);
@@ -98,8 +119,9 @@ impl Thread {
     /// Counts a step without progress, and returns how long the thread backs off.
     fn back_off(&mut self) -> Nanos {
         self.polls = self.polls.saturating_add(1);
-        let excess = self.polls.checked_sub(POLLS_WITHOUT_BACKOFF);
-        excess.map_or(0, |excess| (MICROSECOND << excess.min(20)).min(BACKOFF_MAX))
+        let Some(doublings) = self.polls.checked_sub(POLLS_WITHOUT_BACKOFF) else { return 0 };
+        // The inner limit only keeps the shift from overflowing.
+        (MICROSECOND << doublings.min(20)).min(BACKOFF_MAX)
     }
 }
 
@@ -122,17 +144,25 @@ impl<'a> Call<'a> {
     }
 }
 
-/// From when on a thread may be able to take a step.
+/// The earliest time at which a thread may be able to take a step. It is 0 for "at once", and
+/// `None` if only an event can wake the thread.
 fn ready_at(kernel: &Kernel, thread: &Thread) -> Option<Nanos> {
     let process = &kernel.tasks.processes[&thread.pid];
+    if process.is_stopped {
+        return None;
+    }
+    if process.pending.iter().any(|info| info.signal == Signal::KILL) {
+        return Some(0);
+    }
+
+    // This runs for every thread at every choice, so the cheap test comes first.
     let has_pending = !(thread.pending.is_empty() && process.pending.is_empty());
     let has_signal = || has_pending && kernel.tasks.deliverable(thread).is_some();
     match &thread.state {
-        _ if process.is_stopped => None,
-        _ if process.pending.iter().any(|info| info.signal == Signal::KILL) => Some(0),
         State::Running { .. } if has_signal() => Some(0),
         State::Running { from } | State::Entering { from } => Some(*from),
         State::Preempted { until } => Some(*until),
+        // There are no wait queues: any change in the machine may be the one that a call waits for.
         State::Blocked(blocked) if !thread.is_asleep && blocked.changes != kernel.changes => {
             Some(0)
         }
@@ -143,10 +173,13 @@ fn ready_at(kernel: &Kernel, thread: &Thread) -> Option<Nanos> {
 
 /// The time of the next thing that happens without an input.
 pub(crate) fn deadline(kernel: &Kernel) -> Option<Nanos> {
+    if kernel.scheduler.has_failed {
+        return None;
+    }
     let threads = kernel.tasks.threads.values().map(|thread| ready_at(kernel, thread));
     let timers =
         [time::deadline, net::deadline, poll::deadline, fs::deadline].map(|next| next(kernel));
-    threads.chain(timers).flatten().min().filter(|_| !kernel.scheduler.has_failed)
+    threads.chain(timers).flatten().min()
 }
 
 fn fire_timers(kernel: &mut Kernel, platform: &mut dyn Platform) {
@@ -159,6 +192,7 @@ fn fire_timers(kernel: &mut Kernel, platform: &mut dyn Platform) {
         net::expire(kernel);
         kernel.changes += 1;
     }
+
     if is_due(poll::deadline(kernel)) {
         poll::expire(kernel);
         kernel.changes += 1;
@@ -174,21 +208,40 @@ fn is_ready(kernel: &Kernel, thread: &Thread) -> bool {
 }
 
 /// Draws the next thread and the length of its slice.
-fn choose(kernel: &mut Kernel) -> Option<(Pid, u64)> {
+fn choose(kernel: &mut Kernel) -> Option<Slice> {
     let mut ready = std::mem::take(&mut kernel.scheduler.ready);
     ready.clear();
-    ready.extend(kernel.tasks.threads.iter().filter(|it| is_ready(kernel, it.1)).map(|it| *it.0));
+    for (tid, thread) in &kernel.tasks.threads {
+        if is_ready(kernel, thread) {
+            ready.push(*tid);
+        }
+    }
+
     let period = kernel.now() / PERIOD;
     let scheduler = &mut kernel.scheduler;
-    if std::mem::replace(&mut scheduler.period, period) != period {
+    if scheduler.period != period {
+        scheduler.period = period;
         scheduler.choices = 0;
     }
+
     scheduler.ready = ready;
     let count = NonZero::new(scheduler.ready.len() as u64)?;
+
+    // Separate bits of one draw select the thread and the length.
     let draw = kernel.seed.draw("schedule", &[period, scheduler.choices]);
     let tid = scheduler.ready[((draw >> 32) % count) as usize];
     scheduler.choices += 1;
-    Some((tid, 1 + (draw >> 8) % (1 << (draw % 256 % 10))))
+
+    // Draw a power of two up to 512, and then a length up to that, so that short and long slices
+    // are both common.
+    let exponent = draw % 256 % 10;
+    let steps_left = 1 + (draw >> 8) % (1 << exponent);
+    Some(Slice { tid, steps_left })
+}
+
+fn can_continue(kernel: &Kernel, slice: Slice) -> bool {
+    slice.steps_left > 0
+        && kernel.tasks.threads.get(&slice.tid).is_some_and(|thread| is_ready(kernel, thread))
 }
 
 /// Runs threads until none can go on, until the quantum is over, or until a crash point or a
@@ -198,17 +251,17 @@ pub(crate) fn run(kernel: &mut Kernel, platform: &mut dyn Platform) {
     kernel.scheduler.cores.clear();
     fire_timers(kernel, platform);
     while kernel.now() < end && !kernel.scheduler.has_failed {
-        let goes_on = |(tid, steps): &(Pid, u64)| {
-            *steps > 0
-                && kernel.tasks.threads.get(tid).is_some_and(|thread| is_ready(kernel, thread))
-        };
-        let current = kernel.scheduler.current.filter(goes_on).or_else(|| {
+        if !kernel.scheduler.current.is_some_and(|slice| can_continue(kernel, slice)) {
             fire_timers(kernel, platform);
-            choose(kernel)
-        });
-        kernel.scheduler.current = current.map(|(tid, steps)| (tid, steps - 1));
-        let Some((tid, _)) = current else { return };
+            kernel.scheduler.current = choose(kernel);
+        }
+
+        let Some(slice) = &mut kernel.scheduler.current else { return };
+        slice.steps_left -= 1;
+        let tid = slice.tid;
         step(&mut Call::idle(kernel, platform, tid));
+
+        // Give the simulator the chance to inject a fault at exactly this point.
         if std::mem::take(&mut kernel.fs.disk.is_at_crash_point)
             || std::mem::take(&mut kernel.scheduler.holds.preemption.is_at_failpoint)
         {
@@ -222,6 +275,7 @@ fn step(call: &mut Call<'_>) {
         let killed = crate::event::Exit::Signal(Signal::KILL);
         return super::exit::end_process(call.kernel, call.platform, call.pid, killed);
     }
+
     call.args = call.thread().registers.arguments();
     match std::mem::replace(&mut call.thread().state, State::Running { from: 0 }) {
         State::Running { .. } => execute(call, false),
@@ -231,22 +285,27 @@ fn step(call: &mut Call<'_>) {
             call.number = blocked.number;
             call.attempt = blocked.attempt;
             serve(call);
+            // If the call has blocked again, its attempt has moved back into the thread, and this
+            // does nothing.
             call.attempt.release_file(call.kernel, call.platform);
         }
     }
 }
 
+/// Advances the clocks, and accounts the time to the caller as CPU time.
 fn charge(call: &mut Call<'_>, span: Nanos) {
     call.kernel.clocks.advance(span);
     call.process().cpu_time += span;
     call.thread().cpu_time += span;
 }
 
-/// Lets the thread execute instructions until its next trap.
+/// Lets the thread execute instructions until its next trap. `is_resuming` means that its last turn
+/// ended at a breakpoint.
 fn execute(call: &mut Call<'_>, is_resuming: bool) {
     if !is_resuming && !call.deliver_signals() {
         return;
     }
+
     call.activate_vectors();
     let mut turn = Turn {
         may_spin: call.thread().may_spin,
@@ -255,40 +314,46 @@ fn execute(call: &mut Call<'_>, is_resuming: bool) {
         surveyed: preemption::surveyed(call),
         ..Turn::new(call.kernel.clocks, call.kernel.seed)
     };
+
     let trap = tracing::run(call, &mut turn);
-    let made = call.thread().registers.syscall().filter(|_| trap == Trap::Call);
-    overtaking::note_turn(call, made);
+    let syscall = if trap == Trap::Call { call.thread().registers.syscall() } else { None };
+    overtaking::note_turn(call, syscall);
     preemption::end_turn(call, &turn.tripwires);
+
     let thread = call.thread();
     thread.may_spin = turn.may_spin;
     let activity = match trap {
-        Trap::Call => made.map(Activity::Call),
+        Trap::Call => syscall.map(Activity::Call),
         Trap::Reached => Some(Activity::Other("stopping at breakpoints")),
         Trap::Fault { .. } => Some(Activity::Other("handling faults")),
         Trap::Preempted => Some(Activity::Other("reading clocks")),
         Trap::Spinning => Some(Activity::Other("spinning")),
         Trap::Failed(_) => None,
     };
+
     call.kernel.scheduler.last = activity.map(|activity| (call.tid, activity));
+
     let reads = Turn::CLOCK_READS.saturating_sub(turn.clock_reads);
     charge(call, CALL_TIME + u64::from(reads) * Turn::CLOCK_READ);
     let now = call.kernel.now();
     match trap {
         Trap::Call => {
-            let held = made.map_or(0, |number| holds::span(call, number));
+            let held = syscall.map_or(0, |number| holds::span(call, number));
             call.thread().state = State::Entering { from: now + held };
         }
         Trap::Fault { signal, code, address, exception } => {
             call.fault(Info { signal: Signal(signal), code, fields: [address, 0] }, exception);
         }
+        // `preemption::end_turn` has set the thread's state already.
         Trap::Reached => {}
         Trap::Preempted => {
             call.thread().state = State::Running { from: now + call.thread().back_off() }
         }
         Trap::Spinning => {
-            // Each look at a spin loop takes many single steps, so the first backoff is long already.
+            // Each look at a spin loop takes many single steps, so the first backoff is long
+            // already.
             let thread = call.thread();
-            thread.polls = thread.polls.max(POLLS_WITHOUT_BACKOFF + 7);
+            thread.polls = thread.polls.max(POLLS_WITHOUT_BACKOFF + SPIN_HEAD_START);
             thread.state = State::Running { from: now + thread.back_off() };
         }
         Trap::Failed(failure) => {
@@ -299,6 +364,7 @@ fn execute(call: &mut Call<'_>, is_resuming: bool) {
     }
 }
 
+/// Makes the first attempt at the syscall that the thread has trapped with.
 fn enter(call: &mut Call<'_>) {
     call.attempt.started = call.kernel.now();
     if let Some(number) = call.thread().registers.syscall() {
@@ -311,6 +377,7 @@ fn enter(call: &mut Call<'_>) {
     call.kernel.unsupported(format!("system call {number}"));
 }
 
+/// The value of the result register. Linux returns an error as its negated number.
 fn encode(result: Result<u64, Errno>) -> u64 {
     result.unwrap_or_else(|error| -i64::from(error.into_raw()) as u64)
 }
@@ -318,39 +385,54 @@ fn encode(result: Result<u64, Errno>) -> u64 {
 /// Makes one attempt at a call.
 fn serve(call: &mut Call<'_>) {
     let progress = call.attempt.progress;
+    // Copy the registers now, because `execve` and `rt_sigreturn` replace them.
     let Registers(caller) = call.thread().registers;
     call.thread().is_asleep = false;
     let result = match table::dispatch(call) {
         Ok(value) => Ok(value),
         Err(Stop::Failed(error)) => Err(error),
         Err(Stop::Blocked { until, on_signal }) => {
-            call.kernel.changes += u64::from(call.attempt.progress != progress);
+            // A partial transfer may unblock the other side.
+            if call.attempt.progress != progress {
+                call.kernel.changes += 1;
+            }
             let Some(result) = block(call, until, on_signal) else { return };
             result
         }
     };
-    record(call, result, [caller[Registers::PC], caller[Registers::SP]]);
+
+    record(call, result, caller[Registers::PC], caller[Registers::SP]);
     let made_no_progress = !call.attempt.is_retry && table::made_no_progress(call.number, result);
-    call.kernel.changes += u64::from(!made_no_progress && !table::is_local(call.number));
+    if !made_no_progress && !table::is_local(call.number) {
+        call.kernel.changes += 1;
+    }
+
+    // The thread is gone if the call has ended it.
     let now = call.kernel.now();
     let Some(thread) = call.kernel.tasks.threads.get_mut(&call.tid) else { return };
-    thread.registers.0[Registers::RESULT] = encode(result);
+    thread.registers[Registers::RESULT] = encode(result);
     thread.waiter = None;
+
     // A call that succeeds does not let a signal through that only its own mask allows.
-    if let Some(mask) = thread.saved_mask.take_if(|_| result != Err(Errno::EINTR)) {
+    if result != Err(Errno::EINTR)
+        && let Some(mask) = thread.saved_mask.take()
+    {
         thread.mask = mask;
     }
+
+    // Slow down busy loops, so that simulated time passes at a bearable real cost.
     if made_no_progress || !call.attempt.is_retry && table::only_looks(call.number, result) {
         thread.state = State::Running { from: now + thread.back_off() };
     } else {
         thread.polls = 0;
-        let is_repeat = thread.repeats.0 == call.number && !call.attempt.is_retry;
-        let repeats = if is_repeat { thread.repeats.1.saturating_add(1) } else { 0 };
-        thread.repeats = (call.number, repeats);
+        let is_repeat = thread.repeats.syscall == call.number && !call.attempt.is_retry;
+        let repeats = if is_repeat { thread.repeats.count.saturating_add(1) } else { 0 };
+        thread.repeats = Repeats { syscall: call.number, count: repeats };
         if repeats > REPEATS_WITHOUT_DELAY && table::is_local(call.number) {
             thread.state = State::Running { from: now + REPEAT_TIME };
         }
     }
+
     if call.number == Sysno::sched_yield {
         call.kernel.scheduler.current = None;
     }
@@ -374,7 +456,7 @@ fn block(
             if action.flags & SA_RESTART != 0 =>
         {
             // The program makes the call again when the handler has returned.
-            thread.registers.0[Registers::PC] -= SYSCALL_SIZE;
+            thread.registers[Registers::PC] -= SYSCALL_SIZE;
             thread.waiter = None;
             None
         }
@@ -382,6 +464,8 @@ fn block(
         (SignalOutcome::NoSignal | SignalOutcome::Halted, _) => {
             let mut attempt = Attempt { is_retry: true, ..std::mem::take(&mut call.attempt) };
             attempt.hold_file(call.kernel);
+
+            // A deadline that has passed would retry the call forever, without time advancing.
             let until = until.map(|until| until.max(call.kernel.clocks.monotonic + 1));
             let blocked = Blocked {
                 number: call.number,
@@ -390,6 +474,7 @@ fn block(
                 on_signal,
                 changes: call.kernel.changes,
             };
+
             call.thread().state = State::Blocked(Box::new(blocked));
             if on_signal != OnSignal::Wait {
                 preemption::release_overtaken(call);
@@ -400,17 +485,28 @@ fn block(
 }
 
 /// Adds a finished call to the hash and to the trace.
-fn record(call: &mut Call<'_>, result: Result<u64, Errno>, [pc, sp]: [u64; 2]) {
+fn record(call: &mut Call<'_>, result: Result<u64, Errno>, pc: u64, sp: u64) {
     // The other registers hold leftovers, which may depend on the host.
     let count = table::arguments_of(call.number).len();
-    let [a, b, c] = [0, 1, 2].map(|index| if index < count { call.args[index] } else { 0 });
-    let words =
-        [call.tid.into(), call.kernel.now(), call.number as u64, a, b, c, encode(result), pc, sp];
+    let [first, second, third] =
+        [0, 1, 2].map(|index| if index < count { call.args[index] } else { 0 });
+    let words = [
+        call.tid.into(),
+        call.kernel.now(),
+        call.number as u64,
+        first,
+        second,
+        third,
+        encode(result),
+        pc,
+        sp,
+    ];
     let scheduler = &mut call.kernel.scheduler;
     scheduler.hash = xxh3_64_with_seed(words.map(u64::to_le_bytes).as_flattened(), scheduler.hash);
+
+    // Hash the written bytes too, so that different output is noticed at once.
     if matches!(call.number, Sysno::write | Sysno::pwrite64 | Sysno::sendto) {
-        let data =
-            call.attempt.reads.iter().find(|read| read.0 == b).map_or(&[][..], |read| &read.1);
+        let data = call.attempt.bytes_read_at(second).unwrap_or_default();
         scheduler.hash = xxh3_64_with_seed(data, scheduler.hash);
     }
     if scheduler.is_tracing {

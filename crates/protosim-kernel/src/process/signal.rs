@@ -1,8 +1,12 @@
-//! Signals, and sending them.
+//! Signal numbers, sets and dispositions, and the queues of pending signals. See `signal(7)`.
+//!
+//! [`send`] only makes a signal *pending*, for a process or for one thread. The signal is
+//! *deliverable* to a thread that does not block it, and takes effect when the scheduler next picks
+//! that thread.
 
 use std::fmt;
 
-use super::exit::CONTINUED;
+use super::exit::{CONTINUED, SIGNAL_BITS, STOPPED};
 use super::{INIT, Pid, Process, State, Tasks, Thread};
 use crate::abi::*;
 use crate::call::Call;
@@ -35,7 +39,11 @@ impl Signal {
     pub(super) const CHLD: Self = Self(SIGCHLD as u8);
 
     pub(super) fn new(number: u64) -> Option<Self> {
-        (1..=64).contains(&(number as u32)).then_some(Self(number as u8))
+        (1..=_NSIG).contains(&(number as u32)).then_some(Self(number as u8))
+    }
+
+    pub(super) const fn number(self) -> u32 {
+        self.0 as u32
     }
 
     /// Zero stands for no signal.
@@ -45,11 +53,11 @@ impl Signal {
 
     /// Only real-time signals are queued. Any other one is pending at most once.
     pub(super) const fn is_real_time(self) -> bool {
-        self.0 as u32 >= SIGRTMIN
+        self.number() >= SIGRTMIN
     }
 
     pub(super) const fn default_effect(self) -> Effect {
-        match self.0 as u32 {
+        match self.number() {
             SIGCHLD | SIGCONT | SIGURG | SIGWINCH => Effect::Ignore,
             SIGSTOP | SIGTSTP | SIGTTIN | SIGTTOU => Effect::Stop,
             SIGILL | SIGTRAP | SIGABRT | SIGBUS | SIGFPE | SIGSEGV | SIGSYS => Effect::Crash,
@@ -62,9 +70,9 @@ impl fmt::Display for Signal {
     fn fmt(&self, formatter: &mut fmt::Formatter<'_>) -> fmt::Result {
         const NAMES: &str = "HUP INT QUIT ILL TRAP ABRT BUS FPE KILL USR1 SEGV USR2 PIPE ALRM TERM \
             STKFLT CHLD CONT STOP TSTP TTIN TTOU URG XCPU XFSZ VTALRM PROF WINCH IO PWR SYS";
-        match NAMES.split(' ').zip(1..).find(|(_, number)| *number == self.0) {
+        match NAMES.split(' ').zip(1..).find(|(_, number)| *number == self.number()) {
             Some((name, _)) => write!(formatter, "SIG{name}"),
-            None => write!(formatter, "signal {}", self.0),
+            None => write!(formatter, "signal {}", self.number()),
         }
     }
 }
@@ -82,28 +90,30 @@ pub(super) enum Effect {
 
 /// Bit `n - 1` stands for the signal `n`.
 #[derive(Clone, Copy, Debug, Default)]
-pub(crate) struct SignalSet(pub(crate) u64);
+pub(crate) struct SignalSet {
+    pub(crate) bits: u64,
+}
 
 impl SignalSet {
-    pub(super) const EMPTY: Self = Self(0);
+    pub(super) const EMPTY: Self = Self { bits: 0 };
 
     pub(super) const fn of(signal: Signal) -> Self {
-        Self(1 << (signal.0 - 1))
+        Self { bits: 1 << (signal.number() - 1) }
     }
 
-    /// A mask. It never has `SIGKILL` or `SIGSTOP`.
+    /// A signal mask. `SIGKILL` and `SIGSTOP` are removed, because they cannot be blocked.
     pub(super) const fn blocking(bits: u64) -> Self {
-        Self(bits & !Self::of(Signal::KILL).0 & !Self::of(Signal::STOP).0)
+        Self { bits: bits & !Self::of(Signal::KILL).bits & !Self::of(Signal::STOP).bits }
     }
 
     pub(super) const fn contains(self, signal: Signal) -> bool {
-        self.0 & Self::of(signal).0 != 0
+        self.bits & Self::of(signal).bits != 0
     }
 }
 
 impl FromIterator<Signal> for SignalSet {
     fn from_iter<I: IntoIterator<Item = Signal>>(signals: I) -> Self {
-        Self(signals.into_iter().fold(0, |set, signal| set | Self::of(signal).0))
+        Self { bits: signals.into_iter().fold(0, |bits, signal| bits | Self::of(signal).bits) }
     }
 }
 
@@ -128,36 +138,42 @@ pub(super) struct Info {
     pub(super) fields: [u64; 2],
 }
 
+/// Packs `si_pid` and `si_uid` into the first word of [`Info::fields`].
+const fn sender_field(pid: Pid, user: u32) -> u64 {
+    pid as u64 | (user as u64) << 32
+}
+
 impl Info {
     pub(super) const fn kernel(signal: Signal) -> Self {
         Self { signal, code: SI_KERNEL as i32, fields: [0; 2] }
     }
 
+    /// A signal as if `sender`, running as the default user, had called `kill`.
     pub(super) const fn user(signal: Signal, sender: Pid) -> Self {
-        Self { signal, code: 0, fields: [sender as u64 | (USER as u64) << 32, 0] }
+        Self { signal, code: SI_USER as i32, fields: [sender_field(sender, USER), 0] }
     }
 
     /// A signal that the caller sends.
     pub(super) fn sent_by(call: &Call<'_>, signal: Signal) -> Self {
-        let user = u64::from(call.credentials().user.real);
-        Self { signal, code: 0, fields: [u64::from(call.pid) | user << 32, 0] }
+        let sender = sender_field(call.pid, call.credentials().user.real);
+        Self { signal, code: SI_USER as i32, fields: [sender, 0] }
     }
 
     /// The `SIGCHLD` for a status of `wait`.
     pub(super) const fn child(pid: Pid, status: u32) -> Self {
-        let (code, value) = match status & 0x7f {
-            _ if status == CONTINUED => (CLD_CONTINUED, Signal::CONT.0 as u32),
+        let (code, value) = match status & SIGNAL_BITS {
+            _ if status == CONTINUED => (CLD_CONTINUED, Signal::CONT.number()),
             0 => (CLD_EXITED, status >> 8),
-            0x7f => (CLD_STOPPED, status >> 8),
+            STOPPED => (CLD_STOPPED, status >> 8),
             signal => (CLD_KILLED, signal),
         };
-        let sender = Self::user(Signal::CHLD, pid).fields[0];
+        let sender = sender_field(pid, USER);
         Self { signal: Signal::CHLD, code: code as i32, fields: [sender, value as u64] }
     }
 
     pub(super) fn encode(self) -> Vec<u8> {
         let Self { signal, code, fields } = self;
-        SigInfo { signal: signal.0.into(), code, fields, ..SigInfo::ZERO }.to_bytes()
+        SigInfo { signal: signal.number(), code, fields, ..SigInfo::ZERO }.to_bytes()
     }
 }
 
@@ -188,8 +204,9 @@ pub(super) fn first_pending(thread: &Thread, process: &Process, set: SignalSet) 
 impl Thread {
     /// Whether it waits for a signal in `sigtimedwait`, which notes its set as its progress.
     fn awaits(&self, signal: Signal) -> bool {
-        matches!(&self.state, State::Blocked(call) if call.number == Sysno::rt_sigtimedwait
-            && SignalSet(call.attempt.progress).contains(signal))
+        let State::Blocked(blocked) = &self.state else { return false };
+        blocked.number == Sysno::rt_sigtimedwait
+            && SignalSet { bits: blocked.attempt.progress }.contains(signal)
     }
 }
 
@@ -206,22 +223,25 @@ impl Tasks {
     pub(super) fn deliverable(&self, thread: &Thread) -> Option<Info> {
         let process = &self.processes[&thread.pid];
         let is_for_main = |signal| {
-            let main = self.threads.get(&thread.pid).filter(|main| !std::ptr::eq(*main, thread));
+            let Some(main) = self.threads.get(&thread.pid) else { return false };
+            if std::ptr::eq(main, thread) {
+                return false;
+            }
             let is_handled = process.effect(signal) == Effect::Handle;
-            main.is_some_and(|main| {
-                is_handled && !main.mask.contains(signal) || main.awaits(signal)
-            })
+            (is_handled && !main.mask.contains(signal)) || main.awaits(signal)
         };
-        let is_open = |signal| !thread.mask.contains(signal);
-        lowest(&thread.pending, is_open)
-            .or_else(|| lowest(&process.pending, |signal| is_open(signal) && !is_for_main(signal)))
+
+        let is_unblocked = |signal| !thread.mask.contains(signal);
+        lowest(&thread.pending, is_unblocked).or_else(|| {
+            lowest(&process.pending, |signal| is_unblocked(signal) && !is_for_main(signal))
+        })
     }
 
     /// Drops pending signals of a process and of all its threads.
-    pub(super) fn discard_signals(&mut self, pid: Pid, is_meant: impl Fn(Signal) -> bool) {
-        self.process(pid).pending.retain(|info| !is_meant(info.signal));
+    pub(super) fn discard_signals(&mut self, pid: Pid, is_match: impl Fn(Signal) -> bool) {
+        self.process(pid).pending.retain(|info| !is_match(info.signal));
         for tid in self.tids(pid) {
-            self.thread(tid).pending.retain(|info| !is_meant(info.signal));
+            self.thread(tid).pending.retain(|info| !is_match(info.signal));
         }
     }
 }
@@ -230,8 +250,12 @@ impl Tasks {
 /// scheduler next looks at a thread to which it is deliverable.
 pub(super) fn send(kernel: &mut Kernel, pid: Pid, tid: Option<Pid>, info: Info) {
     let signal = info.signal;
-    let tid = tid.filter(|_| signal != Signal::KILL);
+    // `SIGKILL` always applies to the whole process.
+    let tid = if signal == Signal::KILL { None } else { tid };
     kernel.changes += 1;
+
+    // Stop and continue signals cancel each other. `SIGCONT` resumes a process even if it is
+    // blocked or ignored.
     if signal.default_effect() == Effect::Stop {
         kernel.tasks.discard_signals(pid, |other| other == Signal::CONT);
     } else if signal == Signal::CONT {
@@ -240,14 +264,21 @@ pub(super) fn send(kernel: &mut Kernel, pid: Pid, tid: Option<Pid>, info: Info) 
             notify_parent(kernel, pid, CONTINUED);
         }
     }
+
     let tasks = &mut kernel.tasks;
     let process = tasks.processes.get_mut(&pid).expect("the process exists");
-    process.is_stopped &= signal != Signal::KILL;
+    if signal == Signal::KILL {
+        process.is_stopped = false;
+    }
+
+    // A blocked signal stays pending even if it is ignored, because its action may change before it
+    // is unblocked.
     let is_blocked =
-        tasks.threads.get(&tid.unwrap_or(pid)).is_some_and(|t| t.mask.contains(signal));
+        tasks.threads.get(&tid.unwrap_or(pid)).is_some_and(|thread| thread.mask.contains(signal));
     if process.effect(signal) == Effect::Ignore && !is_blocked {
         return;
     }
+
     process.signals += 1;
     let pending = match tid.and_then(|tid| tasks.threads.get_mut(&tid)) {
         Some(thread) => &mut thread.pending,
@@ -259,6 +290,7 @@ pub(super) fn send(kernel: &mut Kernel, pid: Pid, tid: Option<Pid>, info: Info) 
     }
 }
 
+/// Sends a signal that no program has caused. It appears to come from process 1.
 pub(crate) fn send_from_outside(kernel: &mut Kernel, pid: Pid, signal: Signal) {
     send(kernel, pid, None, Info::user(signal, INIT));
 }
@@ -294,8 +326,11 @@ impl Call<'_> {
         let thread = tasks.threads.get_mut(&self.tid)?;
         let process = tasks.processes.get_mut(&self.pid)?;
         let signal = first_pending(thread, process, set)?.signal;
-        [&mut thread.pending, &mut process.pending].into_iter().find_map(|pending| {
-            pending.iter().position(|info| info.signal == signal).map(|index| pending.remove(index))
-        })
+        for pending in [&mut thread.pending, &mut process.pending] {
+            if let Some(index) = pending.iter().position(|info| info.signal == signal) {
+                return Some(pending.remove(index));
+            }
+        }
+        None
     }
 }

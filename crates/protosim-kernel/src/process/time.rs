@@ -1,4 +1,8 @@
 //! Reading clocks, sleeping, and timers that send signals.
+//!
+//! `alarm(2)`, `setitimer(2)` and `timer_create(2)` share one table of [`Timer`]s in each process.
+//! The scheduler calls [`expire`] when the [`deadline`] has come. Most clock reads never get here,
+//! because the platform answers them in the vDSO.
 
 use super::signal::{self, Info};
 use super::{Pid, Signal};
@@ -17,51 +21,72 @@ pub(super) const ALARM: i32 = -1;
 #[derive(Clone, Copy, Debug)]
 pub(super) struct Timer {
     clock: ClockId,
+    /// The next expiry on the monotonic clock, or `None` if the timer is disarmed.
     due: Option<Nanos>,
+    /// Zero for a timer that fires once.
     interval: Nanos,
+    /// The signal to send, or `None` for `SIGEV_NONE`.
     info: Option<Info>,
+    /// The thread that gets the signal, or `None` for the whole process.
     thread: Option<Pid>,
     /// The expirations that the latest signal stands for, apart from the first one.
     overruns: u64,
 }
 
+/// A timer's setting as programs see it.
+#[derive(Clone, Copy, Debug, Default)]
+struct Setting {
+    interval: Nanos,
+    /// The time until the next expiry. Zero means disarmed.
+    left: Nanos,
+}
+
 impl Timer {
-    /// The interval and the time that is left.
-    fn setting(&self, now: Nanos) -> [Nanos; 2] {
-        [self.interval, self.due.map_or(0, |due| due.saturating_sub(now).max(MICROSECOND))]
+    fn setting(&self, now: Nanos) -> Setting {
+        // An armed timer must not read as zero, even when it is rounded to a `timeval`.
+        let left = self.due.map_or(0, |due| due.saturating_sub(now).max(MICROSECOND));
+        Setting { interval: self.interval, left }
     }
 }
 
+/// The next expiry of any timer.
 pub(super) fn deadline(kernel: &Kernel) -> Option<Nanos> {
-    kernel
-        .tasks
-        .processes
-        .values()
-        .flat_map(|process| process.timers.values())
-        .filter_map(|t| t.due)
-        .min()
+    let timers = kernel.tasks.processes.values().flat_map(|process| process.timers.values());
+    timers.filter_map(|timer| timer.due).min()
 }
 
+/// Sends the signals of the timers that are due, and rearms the periodic ones.
 pub(super) fn expire(kernel: &mut Kernel) {
     let now = kernel.now();
     let mut fired = Vec::new();
     for (pid, process) in &mut kernel.tasks.processes {
         for timer in process.timers.values_mut() {
-            if let Some(due) = timer.due.filter(|due| *due <= now) {
-                let thread = timer.thread.and_then(|tid| kernel.tasks.threads.get(&tid));
-                let pending = thread.map_or(&process.pending, |thread| &thread.pending);
-                let is_pending = timer.info.is_some_and(|info| pending.contains(&info));
-                timer.overruns = (now - due).checked_div(timer.interval).unwrap_or(0)
-                    + if is_pending { timer.overruns + 1 } else { 0 };
-                timer.due =
-                    (now - due).checked_rem(timer.interval).map(|late| now - late + timer.interval);
-                fired.extend(
-                    timer.info.filter(|_| !is_pending).map(|info| (*pid, timer.thread, info)),
-                );
+            let Some(overdue) = timer.due.and_then(|due| now.checked_sub(due)) else { continue };
+            let thread = timer.thread.and_then(|tid| kernel.tasks.threads.get(&tid));
+            let pending = thread.map_or(&process.pending, |thread| &thread.pending);
+            let is_pending = timer.info.is_some_and(|info| pending.contains(&info));
+
+            // Both divisions give `None` for a timer without an interval.
+            let missed = overdue.checked_div(timer.interval).unwrap_or(0);
+            timer.due = overdue.checked_rem(timer.interval).map(|late| now - late + timer.interval);
+
+            // `timer_getoverrun(2)`: a timer queues at most one signal, and counts further
+            // expirations.
+            if is_pending {
+                timer.overruns += missed + 1;
+                continue;
+            }
+
+            timer.overruns = missed;
+            if let Some(info) = timer.info {
+                fired.push((*pid, timer.thread, info));
             }
         }
     }
-    fired.into_iter().for_each(|(pid, tid, info)| signal::send(kernel, pid, tid, info));
+
+    for (pid, tid, info) in fired {
+        signal::send(kernel, pid, tid, info);
+    }
 }
 
 impl Call<'_> {
@@ -72,10 +97,12 @@ impl Call<'_> {
     }
 }
 
-/// Reads a clock of CPU time. Its number may contain that of a process or a thread.
+/// Reads a CPU-time clock. The ID of a process or a thread may be encoded in `clock`: inverted, and
+/// above three bits of flags.
 fn cpu_time(call: &Call<'_>, clock: u32) -> Option<Nanos> {
     const PER_THREAD: u32 = 4;
     const OWNER_SHIFT: u32 = 3;
+
     let (owner, is_thread) = match clock {
         CLOCK_PROCESS_CPUTIME_ID => (0, false),
         CLOCK_THREAD_CPUTIME_ID => (0, true),
@@ -120,6 +147,7 @@ pub(crate) fn time(call: &mut Call<'_>, result: u64) -> Outcome {
 pub(super) const CLOCK_TICK: Nanos = 10 * MILLISECOND;
 
 pub(crate) fn times(call: &mut Call<'_>, result: u64) -> Outcome {
+    // All CPU time counts as user time. The zeros are system time.
     let used = [call.process().cpu_time, 0, call.process().children_time, 0];
     call.write_optional(result, &used.map(|time| time / CLOCK_TICK).to_bytes())?;
     Ok(call.kernel.now() / CLOCK_TICK)
@@ -128,14 +156,15 @@ pub(crate) fn times(call: &mut Call<'_>, result: u64) -> Outcome {
 pub(crate) fn getrusage(call: &mut Call<'_>, who: i32, result: u64) -> Outcome {
     let used = match who {
         RUSAGE_CHILDREN => call.process().children_time,
-        0 => call.process().cpu_time,
-        1 => call.thread().cpu_time,
+        _ if who as u32 == RUSAGE_SELF => call.process().cpu_time,
+        _ if who as u32 == RUSAGE_THREAD => call.thread().cpu_time,
         _ => return Err(Errno::EINVAL.into()),
     };
     call.write(result, &Rusage { user_time: Timeval::new(used), ..Rusage::ZERO }.to_bytes())?;
     Ok(0)
 }
 
+/// `clock_nanosleep(2)`, which also serves `nanosleep`.
 pub(crate) fn nanosleep(
     call: &mut Call<'_>,
     clock: u64,
@@ -148,16 +177,20 @@ pub(crate) fn nanosleep(
     if clock == ClockId::CpuTime {
         return Err(call.unsupported("on CPU time", Errno::EOPNOTSUPP));
     }
+
     let is_absolute = flags & TIMER_ABSTIME != 0;
     let until = if is_absolute {
         call.kernel.clocks.deadline(clock, time)
     } else {
         call.attempt.started + time
     };
-    let Some(remaining) = until.checked_sub(call.kernel.now()).filter(|remaining| *remaining > 0)
-    else {
+    let remaining = until.saturating_sub(call.kernel.now());
+    if remaining == 0 {
         return Ok(0);
-    };
+    }
+
+    // The scheduler fails an interrupted call without running this handler again, so the remaining
+    // time must be written now.
     if !is_absolute && call.deliverable().is_some() {
         call.write_optional(left, &Timespec::new(remaining).to_bytes())?;
     }
@@ -165,13 +198,13 @@ pub(crate) fn nanosleep(
 }
 
 /// Sets the timer of `alarm`, and returns its last setting.
-fn swap_alarm(call: &mut Call<'_>, setting: Option<[Nanos; 2]>) -> [Nanos; 2] {
+fn swap_alarm(call: &mut Call<'_>, setting: Option<Setting>) -> Setting {
     let now = call.kernel.now();
     let timers = &mut call.process().timers;
-    let before = timers.get(&ALARM).map_or([0; 2], |timer| timer.setting(now));
-    if let Some([interval, span]) = setting {
+    let before = timers.get(&ALARM).map(|timer| timer.setting(now)).unwrap_or_default();
+    if let Some(Setting { interval, left }) = setting {
         let info = Some(Info::kernel(Signal::ALRM));
-        let due = (span > 0).then_some(now + span);
+        let due = (left > 0).then_some(now + left);
         timers.insert(
             ALARM,
             Timer { clock: ClockId::Monotonic, due, interval, info, thread: None, overruns: 0 },
@@ -181,17 +214,25 @@ fn swap_alarm(call: &mut Call<'_>, setting: Option<[Nanos; 2]>) -> [Nanos; 2] {
 }
 
 pub(crate) fn alarm(call: &mut Call<'_>, seconds: u32) -> Outcome {
-    let [_, left] = swap_alarm(call, Some([0, u64::from(seconds) * SECOND]));
-    Ok(((left + SECOND / 2) / SECOND).max((left > 0).into()))
+    let before = swap_alarm(call, Some(Setting { interval: 0, left: u64::from(seconds) * SECOND }));
+    if before.left == 0 {
+        return Ok(0);
+    }
+    // Round to the nearest second, but never to zero, which would mean that no alarm was set.
+    Ok(((before.left + SECOND / 2) / SECOND).max(1))
 }
 
 /// `setitimer`, and `getitimer` with a null setting.
 pub(crate) fn setitimer(call: &mut Call<'_>, which: u32, new: u64, old: u64) -> Outcome {
     let new: Option<Itimerval> = call.read_optional(new)?;
-    let setting = new.map(|new| Ok::<_, Errno>([new.interval.get()?, new.value.get()?]));
-    let [interval, left] = match (which, setting.transpose()?) {
+    let setting = match new {
+        Some(new) => Some(Setting { interval: new.interval.get()?, left: new.value.get()? }),
+        None => None,
+    };
+    let Setting { interval, left } = match (which, setting) {
         (ITIMER_REAL, setting) => swap_alarm(call, setting),
-        (ITIMER_VIRTUAL | ITIMER_PROF, None | Some([_, 0])) => [0; 2],
+        // CPU-time timers are not simulated, but reading and disarming them is harmless.
+        (ITIMER_VIRTUAL | ITIMER_PROF, None | Some(Setting { left: 0, .. })) => Setting::default(),
         (ITIMER_VIRTUAL | ITIMER_PROF, _) => {
             return Err(call.unsupported("on CPU time", Errno::EINVAL));
         }
@@ -206,7 +247,9 @@ pub(crate) fn timer_create(call: &mut Call<'_>, clock: u64, event: u64, result: 
     if clock == ClockId::CpuTime {
         return Err(call.unsupported("on CPU time", Errno::EINVAL));
     }
+
     let id = call.process().timers.last_key_value().map_or(0, |(last, _)| last + 1);
+    // `timer_create(2)`: without an event, the timer sends `SIGALRM` with its own ID.
     let default = SigEvent { value: id as u64, signal: SIGALRM, ..SigEvent::ZERO };
     let event = call.read_optional(event)?.unwrap_or(default);
     let (signal, thread) = match (event.notify, Signal::new(event.signal.into())) {
@@ -219,6 +262,7 @@ pub(crate) fn timer_create(call: &mut Call<'_>, clock: u64, event: u64, result: 
         }
         _ => return Err(Errno::EINVAL.into()),
     };
+
     let info =
         signal.map(|signal| Info { signal, code: SI_TIMER, fields: [id as u64, event.value] });
     call.write(result, &id.to_le_bytes())?;
@@ -226,6 +270,14 @@ pub(crate) fn timer_create(call: &mut Call<'_>, clock: u64, event: u64, result: 
         .timers
         .insert(id, Timer { clock, due: None, interval: 0, info, thread, overruns: 0 });
     Ok(0)
+}
+
+/// A timer from `timer_create`. The alarm shares their table, but programs cannot name it.
+fn posix_timer<'a>(call: &'a mut Call<'_>, id: i32) -> Result<&'a mut Timer, Errno> {
+    if id == ALARM {
+        return Err(Errno::EINVAL);
+    }
+    call.process().timers.get_mut(&id).ok_or(Errno::EINVAL)
 }
 
 /// `timer_settime`, and `timer_gettime` with a null setting.
@@ -238,8 +290,8 @@ pub(crate) fn timer_settime(
 ) -> Outcome {
     let new = call.read_optional::<Itimerspec>(new)?;
     let clocks = call.kernel.clocks;
-    let timer = call.process().timers.get_mut(&id).filter(|_| id != ALARM).ok_or(Errno::EINVAL)?;
-    let [interval, left] = timer.setting(clocks.monotonic);
+    let timer = posix_timer(call, id)?;
+    let Setting { interval, left } = timer.setting(clocks.monotonic);
     if let Some(new) = new {
         let time = new.value.get()?;
         let due = if flags & TIMER_ABSTIME == 0 {
@@ -255,15 +307,18 @@ pub(crate) fn timer_settime(
 }
 
 pub(crate) fn timer_getoverrun(call: &mut Call<'_>, id: i32) -> Outcome {
-    let timer = call.process().timers.get(&id).filter(|_| id != ALARM).ok_or(Errno::EINVAL)?;
+    let timer = posix_timer(call, id)?;
     Ok(timer.overruns.min(i32::MAX as u64))
 }
 
 pub(crate) fn timer_delete(call: &mut Call<'_>, id: i32) -> Outcome {
-    let timer = (id != ALARM).then(|| call.process().timers.remove(&id));
-    timer.flatten().map(|_| 0).ok_or_else(|| Errno::EINVAL.into())
+    posix_timer(call, id)?;
+    call.process().timers.remove(&id);
+    Ok(0)
 }
 
+/// Only the simulator sets clocks. As on Linux, invalid arguments are reported before the missing
+/// privilege.
 pub(crate) fn clock_settime(call: &mut Call<'_>, clock: u32, time: u64) -> Outcome {
     if clock != CLOCK_REALTIME {
         return Err(Errno::EINVAL.into());

@@ -1,4 +1,8 @@
 //! A copy of a process, which a debugger can read, and run to the end of one turn.
+//!
+//! A *turn* is what one thread executes between two entries into the kernel. The copy has no
+//! kernel, so it cannot get past a syscall, and nothing that it does affects the run. Core dumps
+//! and Python stack traces use such copies too.
 
 use std::collections::BTreeMap;
 
@@ -36,11 +40,12 @@ pub struct Tracee {
     pub(super) memory: AddressSpace,
     platform: Box<dyn Platform>,
     space: Space,
-    /// `None` once it has ended.
+    /// The turn in progress, or `None` once it has ended.
     turn: Option<Turn>,
 }
 
 impl Tracee {
+    /// Copies the caller's process. Without a turn, the copy can only be read.
     pub(super) fn of(call: &mut Call<'_>, turn: Option<Turn>) -> Self {
         let own = call.kernel.tasks.threads.iter().filter(|(_, thread)| thread.pid == call.pid);
         let threads = own.map(|(tid, thread)| {
@@ -51,6 +56,7 @@ impl Tracee {
             let vectors = call.vector_address(thread.vector_area);
             (*tid, TracedThread { description, registers: thread.registers, vectors })
         });
+
         Self {
             threads: threads.collect(),
             program: call.process().program.clone(),
@@ -87,7 +93,7 @@ impl Tracee {
     /// The address of the next instruction.
     #[must_use]
     pub fn address(&self) -> u64 {
-        self.threads[&self.tid].registers.0[Registers::PC]
+        self.threads[&self.tid].registers[Registers::PC]
     }
 
     /// Executes one instruction.
@@ -101,9 +107,8 @@ impl Tracee {
     }
 
     fn execute(&mut self, breakpoints: &Breakpoints, pace: Pace) {
-        let (Some(turn), Some(thread)) = (&mut self.turn, self.threads.get_mut(&self.tid)) else {
-            return;
-        };
+        let Some(turn) = &mut self.turn else { return };
+        let Some(thread) = self.threads.get_mut(&self.tid) else { return };
         let probe = &mut self.memory.probe(breakpoints, pace);
         if self.platform.probe(self.space, &mut thread.registers, turn, probe).is_some() {
             self.turn = None;
@@ -113,22 +118,26 @@ impl Tracee {
     /// Lets the thread call a function. Returns what that writes before it makes any other call.
     pub(super) fn output_of(mut self, function: u64) -> Vec<u8> {
         const OUTPUT_MAX: usize = 1 << 20;
+
         let mut registers = self.threads[&self.tid].registers;
         let mut output = Vec::new();
         registers.enter_function(function);
-        while let Some(turn) = self.turn.as_mut().filter(|_| output.len() < OUTPUT_MAX)
+        while output.len() < OUTPUT_MAX
+            && let Some(turn) = &mut self.turn
             && self.platform.run(self.space, &mut registers, turn) == Trap::Call
         {
             let [_, address, length, ..] = registers.arguments();
             let number = registers.syscall();
+
             // CPython 3.14 asks for the names of threads, and can do without them.
             if matches!(number, Some(Sysno::prctl | Sysno::openat)) {
-                registers.0[Registers::RESULT] = u64::MAX;
+                registers[Registers::RESULT] = u64::MAX;
                 continue;
             } else if number != Some(Sysno::write) {
                 break;
             }
-            registers.0[Registers::RESULT] = length;
+
+            registers[Registers::RESULT] = length;
             let mut bytes = vec![0; OUTPUT_MAX.min(length as usize)];
             self.read(address, &mut bytes);
             output.extend(bytes);
@@ -141,8 +150,8 @@ impl Tracee {
         if self.has_ended() || breakpoints.data.is_empty() {
             return None;
         }
-        breakpoints
-            .watchpoint(&self.platform.accesses(self.space, &self.threads[&self.tid].registers))
+        let accesses = self.platform.accesses(self.space, &self.threads[&self.tid].registers);
+        breakpoints.watchpoint(&accesses)
     }
 
     /// Whether an address is in the code of a file. Generated code cannot have breakpoints.
@@ -155,6 +164,8 @@ impl Tracee {
     pub fn vectors(&mut self, tid: u32) -> Option<UserVectors> {
         let address = self.threads.get(&tid)?.vectors;
         let mut bytes = UserVectors::ZERO;
+
+        // The registers of the thread that ran last are still in the CPU.
         if self.memory.vectors_of == Some(tid) {
             self.platform.save_vectors(self.space, address);
         }
@@ -164,6 +175,7 @@ impl Tracee {
 
     /// Reads memory within one mapping. Returns the number of bytes, which is 0 if there is none.
     pub fn read(&mut self, address: u64, bytes: &mut [u8]) -> usize {
+        // The platform maps the vDSO, so the kernel's table lacks it.
         let vdso = Area::anonymous(VDSO..VDSO + PAGE, PROT_READ);
         let area =
             if vdso.range.contains(&address) { Some(&vdso) } else { self.memory.area_at(address) };
@@ -171,10 +183,12 @@ impl Tracee {
         let mut length = bytes.len().min((area.range.end - address) as usize);
         if let Backing::Host(path, start) = &area.backing {
             let offset = start + address - area.range.start;
-            // The platform may have patched code.
+            // The platform may have patched the code in memory, so show the original from the file.
             if area.protection == PROT_READ | PROT_EXEC {
                 return self.platform.read_host(path, offset, &mut bytes[..length]).unwrap_or(0);
             }
+
+            // Touching a page beyond the end of a mapped file would raise `SIGBUS`.
             let Some(HostFile::Regular { size, .. }) = self.platform.host_file(path) else {
                 return 0;
             };

@@ -1,4 +1,4 @@
-//! What a debugger learns from a machine, without changing its run.
+//! The debugger's hook in the scheduler. It observes a machine without changing its run.
 //!
 //! A *turn* is what one thread executes between two visits of the kernel. It depends on nothing but
 //! its process. So the machine only notes in which turns a breakpoint is hit, and a debugger steps
@@ -13,10 +13,10 @@ use crate::abi::*;
 use crate::call::Call;
 use crate::platform::{Breakpoints, Pace, Probe, Registers, Space, Trap, Turn};
 
-/// What a machine must look for, and what it has found.
+/// The state that a debugger shares with a machine: its requests, and the machine's records.
 #[derive(Debug, Default)]
 pub struct Tracer {
-    /// The address space that has breakpoints, and those.
+    /// The breakpoints, and the address space that they apply to.
     pub breakpoints: Option<(Space, Breakpoints)>,
     /// The turn at whose start [`Self::tracee`] is taken.
     pub capture: Option<u64>,
@@ -48,6 +48,7 @@ pub struct TurnRecord {
 }
 
 impl AddressSpace {
+    /// Builds a request for the platform, with the current protection of each watched page.
     pub(super) fn probe<'a>(&self, breakpoints: &'a Breakpoints, pace: Pace) -> Probe<'a> {
         let ranges = breakpoints.data.iter().map(|watched| &watched.range);
         let pages = ranges.flat_map(|range| range.start / PAGE..range.end.div_ceil(PAGE));
@@ -65,29 +66,40 @@ pub(super) fn run(call: &mut Call<'_>, turn: &mut Turn) -> Trap {
         return call.platform.run(space, &mut call.kernel.tasks.thread(call.tid).registers, turn);
     };
     let tracer = &mut *tracer.borrow_mut();
-    let same = tracer.turns.last().filter(|last| last.space == space);
-    let program =
-        same.map_or_else(|| call.process().program.as_str().into(), |it| Rc::clone(&it.program));
+
+    // There are many turns, so consecutive ones of a program share one copy of its path.
+    let program = match tracer.turns.last() {
+        Some(last) if last.space == space => Rc::clone(&last.program),
+        Some(_) | None => call.process().program.as_str().into(),
+    };
     if tracer.capture == Some(number) {
         tracer.tracee = Some(Tracee::of(call, Some(turn.clone())));
     }
+
     let none = Breakpoints::default();
-    let own = tracer.breakpoints.as_ref().filter(|it| it.0 == space).map_or(&none, |it| &it.1);
-    let mut probe = call.kernel.tasks.memory(space).probe(own, Pace::WholeTurn);
+    let breakpoints = match &tracer.breakpoints {
+        Some((target, breakpoints)) if *target == space => breakpoints,
+        Some(_) | None => &none,
+    };
+    let mut probe = call.kernel.tasks.memory(space).probe(breakpoints, Pace::WholeTurn);
     let registers = &mut call.kernel.tasks.thread(call.tid).registers;
     let trap = call.platform.probe(space, registers, turn, &mut probe);
+
     let pid = call.pid;
     let tid = call.tid;
-    let end = registers.0[Registers::PC];
+    let end = registers[Registers::PC];
     tracer.turns.push(TurnRecord { number, space, pid, tid, program, end, crash: None });
-    tracer.hits.extend(probe.is_hit.then_some(number));
+    if probe.is_hit {
+        tracer.hits.push(number);
+    }
     trap.expect("a whole turn ends with a trap")
 }
 
-/// Keeps a copy of the caller, which is about to die.
+/// Marks the caller's last turn as crashed, and keeps a copy of its process for a core dump.
 pub(super) fn note_crash(call: &mut Call<'_>, signal: Signal) {
     if let Some(tracer) = &call.kernel.scheduler.tracer
-        && let Some(last) = tracer.borrow_mut().turns.iter_mut().rfind(|it| it.space == call.space)
+        && let Some(last) =
+            tracer.borrow_mut().turns.iter_mut().rfind(|turn| turn.space == call.space)
     {
         last.crash = Some(signal);
     }

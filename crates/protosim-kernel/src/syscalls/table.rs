@@ -1,4 +1,11 @@
-//! The table of syscalls.
+//! The syscall table, which the scheduler dispatches through. To add a syscall, add an entry here.
+//!
+//! An entry says how far the call is simulated ([`Support`]), what its arguments are, what the
+//! scheduler must know about it ([`Trait`]), and which handler serves it. An argument's type
+//! decides how a trace prints it, and which guest memory the platform prefetches.
+//!
+//! The first three declared arguments enter the trace hash, so declaring another one can change the
+//! hashes of existing runs.
 
 #![expect(trivial_numeric_casts, reason = "some arguments are as wide as their registers")]
 
@@ -91,6 +98,7 @@ macro_rules! syscalls {
     };
 }
 
+/// Rejects a null pointer that a shared handler would take for an omitted argument.
 const fn non_null(address: u64, error: Errno) -> Result<u64, Errno> {
     if address == 0 { Err(error) } else { Ok(address) }
 }
@@ -98,13 +106,13 @@ const fn non_null(address: u64, error: Errno) -> Result<u64, Errno> {
 syscalls! { |call|
     // Descriptors.
     Full read(fd: Fd, to: Output, size: Long)
-        => io::read(call, fd, &Buffers::new([(to, size)])?, None);
+        => io::read(call, fd, &Buffers::single(to, size)?, None);
     Full write(fd: Fd, from: Input, size: Long)
-        => io::write(call, fd, &Buffers::new([(from, size)])?, None);
+        => io::write(call, fd, &Buffers::single(from, size)?, None);
     Full pread64(fd: Fd, to: Output, size: Long, offset: Long)
-        => io::read(call, fd, &Buffers::new([(to, size)])?, Some(offset));
+        => io::read(call, fd, &Buffers::single(to, size)?, Some(offset));
     Full pwrite64(fd: Fd, from: Input, size: Long, offset: Long)
-        => io::write(call, fd, &Buffers::new([(from, size)])?, Some(offset));
+        => io::write(call, fd, &Buffers::single(from, size)?, Some(offset));
     Full readv(fd: Fd, iov: Scatter, count: Long)
         => io::vectored(call, io::read, fd, [iov, count], None);
     Full writev(fd: Fd, iov: Gather, count: Long)
@@ -127,6 +135,7 @@ syscalls! { |call|
         => descriptors::fcntl(call, fd, command, value);
     Partial ioctl(fd: Fd, request: Flags, value: IntPtr)
         => descriptors::ioctl(call, fd, request, value);
+
     // Polling.
     Full epoll_wait(fd: Fd, events: Ptr, count: Int, timeout: Long) [Polls]
         => epoll::collect(call, fd, events, count, milliseconds(timeout), 0);
@@ -154,6 +163,7 @@ syscalls! { |call|
     Partial timerfd_settime(fd: Fd, flags: Flags, new: Timer, old: Ptr)
         => timerfd::set(call, fd, flags, new, old);
     Full timerfd_gettime(fd: Fd, to: Ptr) => timerfd::get(call, fd, to);
+
     // Pipes and sockets.
     Full pipe(fds: Ptr) => pipe::create(call, fds, 0);
     Partial pipe2(fds: Ptr, flags: Flags) => pipe::create(call, fds, flags);
@@ -192,6 +202,7 @@ syscalls! { |call|
         => transfer::recvmsg(call, fd, message, flags);
     Partial recvmmsg(fd: Fd, messages: Ptr, count: Uint, flags: Flags, timeout: Time)
         => transfer::recvmmsg(call, fd, messages, count, flags, timeout);
+
     // The contents of files.
     Full open(path: Path, flags: Flags, mode: Flags) => fs::open(call, At::path(path), flags, mode);
     Full openat(at: Fd, path: Path, flags: Flags, mode: Flags)
@@ -229,6 +240,7 @@ syscalls! { |call|
     Full io_pgetevents(context: Ptr, least: Long, most: Long, to: Ptr, timeout: Time, mask: Ptr)
         [Polls]
         => aio::collect(call, context, [least, most], to, timeout, mask);
+
     // The names of files.
     Full mkdir(path: Path, mode: Flags) => fs::mkdir(call, At::path(path), mode);
     Full mkdirat(at: Fd, path: Path, mode: Flags) => fs::mkdir(call, At::new(at, path), mode);
@@ -261,6 +273,7 @@ syscalls! { |call|
     Full inotify_add_watch(fd: Fd, path: Path, mask: Flags)
         => inotify::add_watch(call, fd, At::path(path), mask);
     Full inotify_rm_watch(fd: Fd, watch: Uint) => inotify::remove_watch(call, fd, watch);
+
     // The attributes of files.
     Full stat(path: Path, to: Ptr) => fs::stat(call, At::path(path), to);
     Full lstat(path: Path, to: Ptr) => fs::stat(call, At::link(path), to);
@@ -311,6 +324,7 @@ syscalls! { |call|
     Full removexattr(path: Path, name: Path) => xattr::remove(call, At::path(path), name);
     Full lremovexattr(path: Path, name: Path) => xattr::remove(call, At::link(path), name);
     Full fremovexattr(fd: Fd, name: Path) => xattr::remove(call, At::file(fd), name);
+
     // Processes and threads.
     Partial futex(word: IntPtr, operation: Uint, value: Uint, timeout: Time, other: Ptr, third: Flags)
         [Local]
@@ -329,7 +343,7 @@ syscalls! { |call|
     Full wait4(pid: Int, status: Ptr, flags: Flags, usage: Ptr) [Polls]
         => exit::wait4(call, pid, status, flags.into(), usage);
     Full waitid(kind: Uint, id: Int, info: Ptr, flags: Flags, usage: Ptr)
-        => exit::waitid(call, (kind, id), info, flags.into(), usage);
+        => exit::waitid(call, kind, id, info, flags.into(), usage);
     Full pidfd_open(pid: Uint, flags: Flags) => pidfd::open(call, pid, flags);
     Full pidfd_getfd(fd: Fd, wanted: Fd, flags: Flags) => pidfd::getfd(call, fd, wanted, flags);
     Full pidfd_send_signal(fd: Fd, signal: Long, info: Ptr, flags: Flags)
@@ -373,6 +387,7 @@ syscalls! { |call|
     Partial setrlimit(resource: Uint, new: Ptr) => limits::prlimit(call, 0, resource, new, 0);
     Partial prlimit64(pid: Uint, resource: Uint, new: Ptr, old: Ptr)
         => limits::prlimit(call, pid, resource, new, old);
+
     // Signals.
     Full rt_sigaction(signal: Long, new: SigAction, old: Ptr, size: Long) [Local]
         => { signals::check_size(size)?; signals::sigaction(call, signal, new, old) };
@@ -397,6 +412,7 @@ syscalls! { |call|
     Full signalfd(fd: Fd, set: SigSet) => signals::signalfd(call, fd, set, 0);
     Full signalfd4(fd: Fd, set: SigSet, _size: Long, flags: Flags)
         => signals::signalfd(call, fd, set, flags);
+
     // Time.
     Full clock_gettime(clock: Long, to: Ptr) [Idle] => time::clock_gettime(call, clock, to);
     Full clock_getres(clock: Long, to: Ptr) => time::clock_getres(call, clock, to);
@@ -420,6 +436,7 @@ syscalls! { |call|
         => time::timer_settime(call, id, flags, non_null(new, Errno::EINVAL)?, old);
     Full timer_getoverrun(id: Int) => time::timer_getoverrun(call, id);
     Full timer_delete(id: Int) => time::timer_delete(call, id);
+
     // Memory.
     Partial mmap(hint: Ptr, size: Long, protection: Flags, flags: Bits, fd: Fd, offset: Bits)
         [Local]
@@ -438,6 +455,7 @@ syscalls! { |call|
     Full shmat(id: Long, address: Ptr, flags: Bits) => segments::shmat(call, id, address, flags);
     Full shmdt(address: Ptr) => segments::shmdt(call, address);
     Partial shmctl(id: Long, command: Uint, to: Ptr) => segments::shmctl(call, id, command, to);
+
     // The machine.
     Full getrandom(to: Ptr, size: Long, flags: Flags) [Local]
         => system::getrandom(call, to, size, flags);
@@ -463,7 +481,8 @@ syscalls! { |call|
     Partial ioprio_set(which: Uint, who: Uint, value: Flags)
         => priority::ioprio_set(call, which, who, value);
     Full sched_yield() [Idle] => Ok(0);
-    // These only influence speed. The seed decides about that.
+
+    // Nothing is ever swapped out, so locking memory has no effect.
     Ignored mlock | munlock(start: Ptr, size: Long) => memory::mlock(call, start, size, 0);
     Ignored mlock2(start: Ptr, size: Long, flags: Flags) => memory::mlock(call, start, size, flags);
     Ignored mlockall(flags: Flags) => memory::mlockall(flags);

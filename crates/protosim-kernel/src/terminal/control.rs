@@ -1,4 +1,8 @@
 //! Controlling terminals and job control.
+//!
+//! A session has at most one controlling terminal, and one of its process groups is in the
+//! foreground. That group gets the signals of keys such as Ctrl-C. Other groups are stopped when
+//! they read from the terminal. See `credentials(7)`.
 
 use super::{End, Terminals};
 use crate::abi::*;
@@ -8,8 +12,9 @@ use crate::process::groups::signal_group;
 use crate::process::{self, Pid, Signal};
 
 impl Terminals {
+    /// The slave of a session's controlling terminal.
     fn controlling(&self, session: Pid) -> Option<End> {
-        let mut open = self.0.iter().filter(|(_, terminal)| !terminal.is_hung_up);
+        let mut open = self.by_index.iter().filter(|(_, terminal)| !terminal.is_hung_up);
         let (&index, _) = open.find(|(_, terminal)| terminal.session == Some(session))?;
         Some(End { index, is_master: false })
     }
@@ -17,7 +22,7 @@ impl Terminals {
     /// The device number and the foreground group of a session's terminal.
     pub(crate) fn describe(&self, session: Pid) -> Option<(u32, i32)> {
         let end = self.controlling(session)?;
-        Some((end.device().number(), self.0[&end.index].foreground? as i32))
+        Some((end.device().number(), self.by_index[&end.index].foreground? as i32))
     }
 }
 
@@ -36,9 +41,9 @@ pub(crate) fn open_controlling(call: &mut Call<'_>, flags: u32) -> Outcome {
 /// Makes a free terminal the controlling one of the session that the caller leads.
 pub(super) fn acquire(call: &mut Call<'_>, end: End) -> Result<(), Errno> {
     let is_leader = call.process().session == call.pid;
-    let is_first = call.kernel.terminals.controlling(call.pid).is_none();
+    let lacks_terminal = call.kernel.terminals.controlling(call.pid).is_none();
     let terminal = end.terminal(call.kernel);
-    if is_leader && is_first && terminal.session.is_none() {
+    if is_leader && lacks_terminal && terminal.session.is_none() {
         terminal.session = Some(call.pid);
         terminal.foreground = Some(call.pid);
     }
@@ -47,15 +52,20 @@ pub(super) fn acquire(call: &mut Call<'_>, end: End) -> Result<(), Errno> {
 
 /// Frees the terminals of the session that this process leads, also those that have hung up.
 pub(crate) fn end_session(kernel: &mut Kernel, leader: Pid) {
-    let own = kernel.terminals.0.values_mut().filter(|terminal| terminal.session == Some(leader));
-    let groups =
-        own.filter_map(|terminal| terminal.session.take().and_then(|_| terminal.foreground.take()));
-    for group in Vec::from_iter(groups) {
+    let mut foreground_groups = Vec::new();
+    for terminal in kernel.terminals.by_index.values_mut() {
+        if terminal.session == Some(leader) {
+            terminal.session = None;
+            foreground_groups.extend(terminal.foreground.take());
+        }
+    }
+    for group in foreground_groups {
         signal_group(kernel, group, Signal::HUP);
     }
 }
 
-/// The master is closed. The foreground group hears of that when the leader of the session ends.
+/// Handles the close of the master. Only the session leader is signaled now. The foreground group
+/// gets its `SIGHUP` when the leader exits.
 pub(super) fn hang_up(kernel: &mut Kernel, end: End) {
     let terminal = end.terminal(kernel);
     terminal.is_hung_up = true;
@@ -74,28 +84,38 @@ pub(super) fn signal_foreground(kernel: &mut Kernel, end: End, signal: Signal) {
 /// Stops a background group that uses its terminal. The call is repeated when the group continues.
 pub(super) fn require_foreground(call: &mut Call<'_>, end: End, signal: Signal) -> Outcome<()> {
     let group = call.process().group;
-    let is_deaf = call.blocks_or_ignores(signal);
+    let is_suppressed = call.blocks_or_ignores(signal);
     let is_background = is_own(call, end) && end.terminal(call.kernel).foreground != Some(group);
-    if !is_background || is_deaf && signal == Signal::TTOU {
+    if !is_background {
         return Ok(());
     }
-    if is_deaf || call.kernel.tasks.is_orphaned(group) {
+
+    // POSIX lets a background process write if it suppresses `SIGTTOU`, but never read.
+    if is_suppressed && signal == Signal::TTOU {
+        return Ok(());
+    }
+    if is_suppressed || call.kernel.tasks.is_orphaned(group) {
         return Err(Errno::EIO.into());
     }
     signal_group(call.kernel, group, signal);
     Err(Stop::Blocked { until: Some(call.kernel.now()), on_signal: OnSignal::Restart })
 }
 
+/// `tcsetpgrp(3)`.
 pub(super) fn set_foreground(call: &mut Call<'_>, end: End, group: i32) -> Result<(), Errno> {
     let group = group.try_into().or(Err(Errno::EINVAL))?;
     if !is_own(call, end) {
         return Err(Errno::ENOTTY);
     }
+
     // A shell may name a child that has not made its group yet.
     let tasks = &mut call.kernel.tasks;
-    let session = tasks.session_of(group);
-    let session = session.or_else(|| tasks.is_alive(group).then(|| tasks.process(group).session));
-    if session.ok_or(Errno::ESRCH)? != call.process().session {
+    let session = match tasks.session_of(group) {
+        Some(session) => session,
+        None if tasks.is_alive(group) => tasks.process(group).session,
+        None => return Err(Errno::ESRCH),
+    };
+    if session != call.process().session {
         return Err(Errno::EPERM);
     }
     end.terminal(call.kernel).foreground = Some(group);

@@ -1,4 +1,8 @@
 //! The line discipline of `termios(3)`: editing, echoes, and the translation of characters.
+//!
+//! Typed characters enter through [`Discipline::receive`], and a program's output through
+//! [`Discipline::print`]. In *canonical mode* (`ICANON`), input can be edited, and becomes readable
+//! line by line. A *key* is an index into the table of special characters, such as `VERASE`.
 
 use std::collections::VecDeque;
 
@@ -35,6 +39,14 @@ const DEFAULT_KEYS: [(u32, u8); 12] = [
 const SIGNAL_KEYS: [(u32, Signal); 3] =
     [(VINTR, Signal::INT), (VQUIT, Signal::QUIT), (VSUSP, Signal::TSTP)];
 
+/// A byte of the line that is being edited.
+#[derive(Clone, Copy, Debug)]
+struct Typed {
+    byte: u8,
+    /// The columns that its echo occupies, and that erasing it must clear.
+    width: usize,
+}
+
 #[derive(Clone, Debug)]
 pub(super) struct Discipline {
     pub(super) termios: Termios,
@@ -46,10 +58,11 @@ pub(super) struct Discipline {
     input: VecDeque<u8>,
     /// In canonical mode, the lengths of the lines in `input`. An empty one is an end of file.
     lengths: VecDeque<usize>,
-    /// The line that is being edited: each byte with the width of its echo.
-    line: Vec<(u8, usize)>,
+    /// The line that is being edited.
+    line: Vec<Typed>,
     /// Whether the next character has no special meaning.
     is_quoted: bool,
+    /// The cursor's column, which determines the width of a tab.
     column: usize,
 }
 
@@ -62,18 +75,19 @@ impl Discipline {
             local: ISIG | ICANON | ECHO | ECHOE | ECHOK | ECHOCTL | ECHOKE | IEXTEN,
             ..Termios::ZERO
         };
+
         for (key, letter) in DEFAULT_KEYS {
             termios.keys[key as usize] = control(letter);
         }
+
         termios.keys[VMIN as usize] = 1;
-        let (output, input, lengths, line) = Default::default();
         Self {
             termios,
-            output,
+            output: VecDeque::new(),
             is_stopped: false,
-            input,
-            lengths,
-            line,
+            input: VecDeque::new(),
+            lengths: VecDeque::new(),
+            line: Vec::new(),
             is_quoted: false,
             column: 0,
         }
@@ -93,14 +107,24 @@ impl Discipline {
         byte != 0 && byte == self.key(key)
     }
 
+    /// Whether this byte continues a UTF-8 character.
     const fn is_continuation(&self, byte: u8) -> bool {
         self.termios.input & IUTF8 != 0 && byte.leading_ones() == 1
     }
 
+    /// Applies the settings of `tcsetattr`.
     pub(super) fn configure(&mut self, termios: Termios) {
+        // A pseudoterminal always has eight bits without parity.
         let control = termios.control & !(CSIZE | PARENB) | CS8 | CREAD;
         let old = std::mem::replace(&mut self.termios, Termios { control, ..termios });
-        self.is_stopped &= old.input & !termios.input & IXON == 0;
+
+        // Without flow control, no key could restart the output.
+        if old.input & IXON != 0 && termios.input & IXON == 0 {
+            self.is_stopped = false;
+        }
+
+        // A change of mode makes all pending input readable: as one line, if the new mode is
+        // canonical.
         if (old.local ^ termios.local) & ICANON != 0 {
             self.end_line();
             self.lengths.clear();
@@ -111,7 +135,9 @@ impl Discipline {
     }
 
     pub(super) fn discard_input(&mut self) {
-        (self.input, self.lengths, self.line) = Default::default();
+        self.input.clear();
+        self.lengths.clear();
+        self.line.clear();
     }
 
     pub(super) fn unread(&self) -> usize {
@@ -119,13 +145,17 @@ impl Discipline {
     }
 
     pub(super) fn is_readable(&self) -> bool {
+        if self.has(ICANON) {
+            return !self.lengths.is_empty();
+        }
         let least = if self.key(VTIME) == 0 { self.key(VMIN).max(1) } else { 1 };
-        if self.has(ICANON) { !self.lengths.is_empty() } else { self.unread() >= least.into() }
+        self.unread() >= least.into()
     }
 
     /// Whether the master, or else the slave, can write.
     pub(super) fn has_room(&self, for_master: bool) -> bool {
         if for_master {
+            // End-of-file marks have no bytes, but must not pile up either.
             self.input.len().max(self.lengths.len()) < BUFFER_MAX
         } else {
             self.output.len() < BUFFER_MAX && !self.is_stopped
@@ -153,15 +183,20 @@ impl Discipline {
             self.is_stopped = !self.is_key(byte, VSTART);
             return None;
         }
+
         let signal = SIGNAL_KEYS.iter().find(|(key, _)| self.has(ISIG) && self.is_key(byte, *key));
-        self.is_stopped &= modes & IXANY == 0 && signal.is_none();
-        match byte {
-            _ if signal.is_some() => {
-                if !self.has(NOFLSH) {
-                    self.discard_input();
-                }
-                self.echo_visibly(byte);
+        if modes & IXANY != 0 || signal.is_some() {
+            self.is_stopped = false;
+        }
+        if let Some(&(_, signal)) = signal {
+            if !self.has(NOFLSH) {
+                self.discard_input();
             }
+            self.echo_visibly(byte);
+            return Some(signal);
+        }
+
+        match byte {
             b'\r' if modes & IGNCR != 0 => {}
             b'\r' if modes & ICRNL != 0 && !self.has(ICANON) => {
                 self.echo(b"\n");
@@ -171,18 +206,19 @@ impl Discipline {
             b'\n' if modes & INLCR != 0 => self.edit(b'\r'),
             _ => self.edit(byte),
         }
-        signal.map(|(_, signal)| *signal)
+        None
     }
 
+    /// Applies an editing key, or adds an ordinary character to the input.
     fn edit(&mut self, byte: u8) {
-        let is = |key| self.is_key(byte, key);
-        let is_extended = |key| is(key) && self.has(IEXTEN);
+        let is_key = |key| self.is_key(byte, key);
+        let is_extended = |key| is_key(key) && self.has(IEXTEN);
         if !self.has(ICANON) {
             self.echo_visibly(byte);
             self.input.push_back(byte);
-        } else if is(VERASE) {
+        } else if is_key(VERASE) {
             self.erase(self.has(ECHOE));
-        } else if is(VKILL) {
+        } else if is_key(VKILL) {
             self.erase_line();
         } else if is_extended(VWERASE) {
             let is_word =
@@ -195,16 +231,18 @@ impl Discipline {
         } else if is_extended(VREPRINT) && self.has(ECHO) {
             self.echo_visibly(byte);
             self.echo(b"\n");
-            std::mem::take(&mut self.line).into_iter().for_each(|(byte, _)| self.append(byte));
+            for typed in std::mem::take(&mut self.line) {
+                self.append(typed.byte);
+            }
         } else if byte == b'\n' {
             if (self.has(ECHO) || self.has(ECHONL)) && self.output.len() < BUFFER_MAX {
                 self.print(byte);
             }
-            self.line.push((byte, 0));
+            self.line.push(Typed { byte, width: 0 });
             self.end_line();
-        } else if is(VEOF) {
+        } else if is_key(VEOF) {
             self.end_line();
-        } else if is(VEOL) || is_extended(VEOL2) {
+        } else if is_key(VEOL) || is_extended(VEOL2) {
             self.append(byte);
             self.end_line();
         } else {
@@ -216,29 +254,36 @@ impl Discipline {
         let column = self.column;
         self.echo_visibly(byte);
         if self.line.len() < LINE_MAX {
-            self.line.push((byte, self.column.saturating_sub(column)));
+            self.line.push(Typed { byte, width: self.column.saturating_sub(column) });
         }
     }
 
+    /// Makes the edited line readable.
     fn end_line(&mut self) {
         self.lengths.push_back(self.line.len());
-        self.input.extend(self.line.drain(..).map(|(byte, _)| byte));
+        self.input.extend(self.line.drain(..).map(|typed| typed.byte));
     }
 
     /// Removes the last character of the line, and either wipes its echo or echoes the key.
     fn erase(&mut self, wipes: bool) {
-        while let Some((byte, width)) = self.line.pop() {
-            return match byte {
-                _ if self.is_continuation(byte) => continue,
-                _ if !wipes => self.echo_visibly(self.key(VERASE)),
-                b'\t' => self.echo(&[BACKSPACE].repeat(width)),
-                _ => self.echo(&[BACKSPACE, b' ', BACKSPACE].repeat(width)),
-            };
+        while let Some(Typed { byte, width }) = self.line.pop() {
+            if self.is_continuation(byte) {
+                continue;
+            }
+            if !wipes {
+                self.echo_visibly(self.key(VERASE));
+            } else if byte == b'\t' {
+                // A tab has only moved the cursor, so there is nothing to overwrite.
+                self.echo(&[BACKSPACE].repeat(width));
+            } else {
+                self.echo(&[BACKSPACE, b' ', BACKSPACE].repeat(width));
+            }
+            return;
         }
     }
 
-    fn erase_while(&mut self, is_meant: impl Fn(u8) -> bool) {
-        while self.line.last().is_some_and(|(byte, _)| is_meant(*byte)) {
+    fn erase_while(&mut self, is_match: impl Fn(u8) -> bool) {
+        while self.line.last().is_some_and(|typed| is_match(typed.byte)) {
             self.erase(true);
         }
     }
@@ -255,10 +300,13 @@ impl Discipline {
     /// Echoes are lost if the master does not read them.
     fn echo(&mut self, bytes: &[u8]) {
         if self.has(ECHO) && self.output.len() < BUFFER_MAX {
-            bytes.iter().for_each(|byte| self.print(*byte));
+            for byte in bytes {
+                self.print(*byte);
+            }
         }
     }
 
+    /// Echoes a character. Under `ECHOCTL`, a control character appears in the form `^C`.
     fn echo_visibly(&mut self, byte: u8) {
         if self.has(ECHOCTL) && byte.is_ascii_control() && byte != b'\t' {
             self.echo(&[b'^', control(byte)]);

@@ -1,4 +1,5 @@
-//! The requests of `ioctl` for terminals.
+//! The `ioctl` requests of terminals, as `ioctl_tty(2)` lists them. libc builds `tcgetattr`,
+//! `unlockpt` and their relatives on these.
 
 use super::{Device, End, control};
 use crate::abi::*;
@@ -8,12 +9,16 @@ use crate::process::Signal;
 /// The speed that `TCGETS2` reports. It means nothing to a pseudoterminal.
 const BAUD: u32 = 38_400;
 
+/// Answers a query by writing to the address `argument`. All other requests go to [`change`].
 pub(crate) fn ioctl(call: &mut Call<'_>, end: End, request: u32, argument: u64) -> Outcome {
     let is_own = control::is_own(call, end);
     let terminal = end.terminal(call.kernel);
+    if terminal.is_hung_up {
+        return Err(Errno::EIO.into());
+    }
+
     let termios = terminal.discipline.termios;
     let answer = match request {
-        _ if terminal.is_hung_up => return Err(Errno::EIO.into()),
         TIOCGPTN | TIOCGPTLCK | TIOCSPTLCK if !end.is_master => return Err(Errno::ENOTTY.into()),
         TIOCGPGRP | TIOCGSID if !end.is_master && !is_own => return Err(Errno::ENOTTY.into()),
         TIOCGPTPEER if !end.is_master => return Err(Errno::EIO.into()),
@@ -35,10 +40,13 @@ pub(crate) fn ioctl(call: &mut Call<'_>, end: End, request: u32, argument: u64) 
     Ok(0)
 }
 
+/// Serves the requests that modify a terminal.
 fn change(call: &mut Call<'_>, end: End, request: u32, argument: u64) -> Outcome<()> {
+    // Job control treats most changes of settings like writes.
     if !end.is_master && !matches!(request, TIOCSWINSZ | TIOCSCTTY | TIOCNOTTY) {
         control::require_foreground(call, end, Signal::TTOU)?;
     }
+
     let is_own = control::is_own(call, end);
     let terminal = end.terminal(call.kernel);
     terminal.edges += 1;

@@ -1,4 +1,7 @@
 //! The terminal whose keyboard and screen belong to the user of the simulator.
+//!
+//! An interactive shell in a simulated machine runs on it. No process has its master open: the
+//! simulator types and reads through the functions here.
 
 use super::{Device, End, control};
 use crate::abi::*;
@@ -6,7 +9,8 @@ use crate::call::{Call, Outcome};
 use crate::descriptors;
 use crate::kernel::Kernel;
 
-/// Makes a new terminal the standard streams of the caller, and the user's.
+/// Creates the user's terminal, with `cells` rows and columns. The caller has no descriptors yet,
+/// so it gets the slave as 0, 1 and 2.
 pub(crate) fn attach(call: &mut Call<'_>, cells: [u16; 2]) -> Outcome {
     let index = call.kernel.terminals.create().ok_or(Errno::ENOSPC)?;
     let terminal = End { index, is_master: true }.terminal(call.kernel);
@@ -19,16 +23,17 @@ pub(crate) fn attach(call: &mut Call<'_>, cells: [u16; 2]) -> Outcome {
 }
 
 fn master(kernel: &Kernel) -> Option<End> {
-    let (index, _) = kernel.terminals.0.iter().find(|(_, terminal)| terminal.is_users)?;
+    let (index, _) = kernel.terminals.by_index.iter().find(|(_, terminal)| terminal.is_users)?;
     Some(End { index: *index, is_master: true })
 }
 
 pub(crate) fn type_keys(kernel: &mut Kernel, keys: &[u8]) {
-    let (Some(end), now) = (master(kernel), kernel.now()) else { return };
+    let Some(end) = master(kernel) else { return };
+    let now = kernel.now();
     kernel.changes += 1;
     for key in keys {
         let terminal = end.terminal(kernel);
-        terminal.edges = terminal.edges + 1;
+        terminal.edges += 1;
         terminal.last_input = now;
         terminal.reader.set(None);
         if let Some(signal) = terminal.discipline.receive(*key) {
@@ -37,16 +42,21 @@ pub(crate) fn type_keys(kernel: &mut Kernel, keys: &[u8]) {
     }
 }
 
+/// Takes the output since the last call.
 pub(crate) fn take_screen(kernel: &mut Kernel) -> Vec<u8> {
     let Some(terminal) = master(kernel).map(|end| end.terminal(kernel)) else { return Vec::new() };
     let bytes: Vec<_> = terminal.discipline.output.drain(..).collect();
-    terminal.edges += u64::from(!bytes.is_empty());
-    kernel.changes += u64::from(!bytes.is_empty());
+    if !bytes.is_empty() {
+        // A blocked writer has room again.
+        terminal.edges += 1;
+        kernel.changes += 1;
+    }
     bytes
 }
 
 /// Whether the call that has last looked for input is still blocked.
 pub(crate) fn awaits_keys(kernel: &Kernel) -> bool {
-    let reader = master(kernel).and_then(|end| kernel.terminals.0[&end.index].reader.get());
-    reader.is_some_and(|(tid, time)| kernel.tasks.blocked_since(tid).is_some_and(|it| it <= time))
+    let Some(end) = master(kernel) else { return false };
+    let Some(reader) = kernel.terminals.by_index[&end.index].reader.get() else { return false };
+    kernel.tasks.blocked_since(reader.tid).is_some_and(|since| since <= reader.looked_at)
 }

@@ -1,4 +1,8 @@
 //! The directories `/proc/PID` and `/proc/PID/task/TID`.
+//!
+//! This module has their structure, their symbolic links and the files about descriptors.
+//! [`procfs`] generates the files that need the private state of a process, such as `stat` and
+//! `maps`.
 
 use super::{Entry, MOUNTINFO, MOUNTS, link, numbers};
 use crate::abi::*;
@@ -9,6 +13,7 @@ use crate::fs::{Vfs, handle, node_of, status};
 use crate::poll::Notifier;
 use crate::process::{INIT, Pid, procfs};
 
+/// The entries besides those of [`procfs::names`].
 const ENTRIES: [&str; 9] =
     ["cwd", "exe", "fd", "fdinfo", "mountinfo", "mounts", "net", "root", "task"];
 
@@ -19,17 +24,20 @@ pub(super) struct TaskPath<'a> {
     /// The number of the innermost directory, and whether that is below `task`.
     id: Pid,
     is_thread: bool,
+    /// The components below that directory.
     names: Vec<&'a str>,
 }
 
 impl Vfs<'_> {
+    /// Parses a path, unless it is outside the directories of existing processes and threads.
     pub(super) fn task_path<'a>(&self, path: &'a str) -> Option<TaskPath<'a>> {
         let tasks = &self.kernel.tasks;
         let mut names = path.strip_prefix("/proc/")?.split('/');
         let id = names.next()?.parse().ok().filter(|id| tasks.exists(*id))?;
         let pid = tasks.owner(id);
         let names = Vec::from_iter(names);
-        // Containers often write their logs to the streams of process 1.
+
+        // Containers often log to `/proc/1/fd/1`, and mean their main process.
         let is_main =
             pid == INIT && self.kernel.config.image.is_some() && names.first() == Some(&"fd");
         let pid = if is_main { *tasks.pids().first()? } else { pid };
@@ -42,8 +50,9 @@ impl Vfs<'_> {
 
     pub(super) fn task_entry(&mut self, path: &TaskPath<'_>) -> Option<Entry> {
         let tasks = &mut self.kernel.tasks;
+        // Zombies and process 1 have no descriptors, working directory or executable.
         let process = tasks.is_alive(path.pid).then(|| &*tasks.process(path.pid));
-        let file = |number: &str| process?.descriptors.0.get(&number.parse().ok()?);
+        let file = |number: &str| process?.descriptors.by_number.get(&number.parse().ok()?);
         Some(match path.names[..] {
             [] | ["fd" | "fdinfo"] => Entry::Directory,
             ["cwd"] if path.pid == INIT => link("/"),
@@ -63,12 +72,13 @@ impl Vfs<'_> {
         })
     }
 
+    /// Lists a directory: that of the task itself, `task`, or else `fd` or `fdinfo`.
     pub(super) fn task_names(&mut self, path: &TaskPath<'_>) -> Vec<String> {
         match path.names[..] {
             [] => procfs::names().chain(ENTRIES).map(Into::into).collect(),
             ["task"] => numbers(procfs::tids(self.kernel, path.pid)),
             _ if !self.kernel.tasks.is_alive(path.pid) => Vec::new(),
-            _ => numbers(self.kernel.tasks.process(path.pid).descriptors.0.keys().copied()),
+            _ => numbers(self.kernel.tasks.process(path.pid).descriptors.by_number.keys().copied()),
         }
     }
 
@@ -85,8 +95,9 @@ impl Vfs<'_> {
         }
     }
 
+    /// The contents of `fdinfo/NUMBER`.
     fn descriptor_text(&mut self, pid: Pid, number: u32) -> Option<String> {
-        let descriptor = *self.kernel.tasks.process(pid).descriptors.0.get(&number)?;
+        let descriptor = *self.kernel.tasks.process(pid).descriptors.by_number.get(&number)?;
         let position = handle(self.kernel, descriptor.file).map_or(0, |handle| handle.position);
         let file = &self.kernel.files[descriptor.file];
         let flags = file.flags | if descriptor.closes_on_exec { O_CLOEXEC } else { 0 };
@@ -102,7 +113,8 @@ impl Vfs<'_> {
     /// Writes to an [`Entry::Setting`].
     pub(in crate::fs) fn proc_write(&mut self, path: &str, bytes: &[u8]) -> Result<u64, Errno> {
         let TaskPath { id, names, .. } = self.task_path(path).ok_or(Errno::ESRCH)?;
-        procfs::write(self.kernel, id, names[0], bytes).map(|()| bytes.len() as u64)
+        procfs::write(self.kernel, id, names[0], bytes)?;
+        Ok(bytes.len() as u64)
     }
 
     /// The directory of a process belongs to its user, and root owns the rest.

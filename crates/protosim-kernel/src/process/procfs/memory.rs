@@ -1,4 +1,6 @@
-//! The files that describe the memory of a process.
+//! `/proc/PID/maps`, `smaps`, `smaps_rollup` and `statm`, in the formats of `proc(5)`.
+//!
+//! Addresses and sizes come from the kernel's table of mappings. Resident sizes are made up.
 
 use super::Task;
 use crate::abi::*;
@@ -29,26 +31,32 @@ pub(super) struct Usage {
 
 impl Usage {
     pub(super) fn of(task: &Task<'_>) -> Self {
-        let [mut total, mut code, mut data, mut stack] = [0; 4];
+        let mut usage = Self { total: 0, resident: 0, code: 0, data: 0, stack: 0 };
         for area in areas(task) {
             let size = size(area);
-            let is_stack = area.range.end == STACK_TOP;
-            total += size;
-            code += size * u64::from(area.protection & PROT_EXEC != 0);
-            data +=
-                size * u64::from(area.protection & PROT_WRITE != 0 && !area.is_shared && !is_stack);
-            stack += size * u64::from(is_stack);
+            usage.total += size;
+            if area.protection & PROT_EXEC != 0 {
+                usage.code += size;
+            }
+            if area.range.end == STACK_TOP {
+                usage.stack += size;
+            } else if area.protection & PROT_WRITE != 0 && !area.is_shared {
+                usage.data += size;
+            }
         }
-        Self { total, resident: RESIDENT.min(total), code, data, stack }
+        usage.resident = RESIDENT.min(usage.total);
+        usage
     }
 }
 
 pub(super) fn statm(task: &Task<'_>) -> String {
     let Usage { total, resident, code, data, stack } = Usage::of(task);
-    let [total, resident, code, data] = [total, resident, code, data + stack].map(|it| it / PAGE);
+    let [total, resident, code, data] =
+        [total, resident, code, data + stack].map(|bytes| bytes / PAGE);
     format!("{total} {resident} 0 {code} 0 {data} 0\n")
 }
 
+/// An area's line in `maps`, which also heads its entry in `smaps`.
 fn heading(task: &Task<'_>, area: &Area) -> String {
     let allowed = |(letter, bit)| if area.protection & bit == 0 { '-' } else { letter };
     let rights = [('r', PROT_READ), ('w', PROT_WRITE), ('x', PROT_EXEC)].map(allowed);
@@ -56,11 +64,12 @@ fn heading(task: &Task<'_>, area: &Area) -> String {
     let sharing = if area.is_shared { 's' } else { 'p' };
     let is_heap = task.space().is_some_and(|space| area.range.contains(&space.heap.start));
     let (path, offset) = match area.file {
-        Some((file, offset)) => (fs::path_of(task.kernel, file), offset),
+        Some(file) => (fs::path_of(task.kernel, file.id), file.offset),
         None if area.range.end == STACK_TOP => ("[stack]".to_owned(), 0),
         None if is_heap => ("[heap]".to_owned(), 0),
         None => (String::new(), 0),
     };
+
     let start = area.range.start;
     let end = area.range.end;
     let inode = u8::from(area.file.is_some());
@@ -71,6 +80,7 @@ pub(super) fn maps(task: &Task<'_>) -> String {
     areas(task).map(|area| heading(task, area)).collect()
 }
 
+/// One line of `smaps` for each name, all with the same amount.
 fn lines(names: &[&str], bytes: u64) -> String {
     names.iter().map(|name| format!("{name:<16}{:>8} kB\n", bytes >> 10)).collect()
 }
@@ -79,9 +89,10 @@ fn lines(names: &[&str], bytes: u64) -> String {
 /// on ARM64 takes the kernel for a broken one, and exits.
 fn shared(task: &Task<'_>, area: &Area) -> u64 {
     let is_fork = task.process.is_some_and(|process| !process.has_executed);
-    PAGE * u64::from(is_fork && area.protection & PROT_WRITE != 0)
+    if is_fork && area.protection & PROT_WRITE != 0 { PAGE } else { 0 }
 }
 
+/// The lines that break down `bytes` of resident memory, of which `shared` bytes are shared.
 fn residence(bytes: u64, shared: u64) -> String {
     let bytes = bytes.max(shared);
     lines(&["Rss:", "Pss:"], bytes)

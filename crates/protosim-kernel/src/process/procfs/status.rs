@@ -1,4 +1,7 @@
 //! `/proc/PID/stat` and `/proc/PID/status`. Counters that the kernel does not keep are zero.
+//!
+//! `proc(5)` defines the fields and their order. Tools such as `ps` and the metrics of many
+//! runtimes parse these files.
 
 use super::memory::Usage;
 use super::{Task, tids};
@@ -9,32 +12,47 @@ use crate::process::limits::UNLIMITED;
 use crate::process::priority::{NICE_BASE, Priority};
 use crate::process::signal::{Info, SIG_IGN};
 use crate::process::time::CLOCK_TICK;
-use crate::process::{INIT, Pid, SignalSet};
+use crate::process::{INIT, Pid, Signal, SignalSet};
+
+/// The signal sets of a task, with one bit for each signal.
+#[derive(Debug)]
+struct SignalMasks {
+    /// Pending for the thread.
+    pending: u64,
+    /// Pending for the whole process.
+    shared: u64,
+    blocked: u64,
+    ignored: u64,
+    caught: u64,
+}
 
 impl Task<'_> {
     /// Its parent, its group and its session.
     fn relatives(&self) -> [Pid; 3] {
-        self.process.map_or([0, INIT, INIT], |it| [it.parent, it.group, it.session])
+        self.process
+            .map_or([0, INIT, INIT], |process| [process.parent, process.group, process.session])
     }
 
     fn priority(&self) -> Priority {
         self.thread.map(|thread| thread.priority).unwrap_or_default()
     }
 
-    /// The signals that are pending for the thread and for the process, blocked, ignored and caught.
-    fn signals(&self) -> [u64; 5] {
-        let set = |pending: &[Info]| SignalSet::from_iter(pending.iter().map(|it| it.signal)).0;
-        let with_handler = |is_meant: fn(u64) -> bool| {
+    fn signals(&self) -> SignalMasks {
+        let set =
+            |pending: &[Info]| SignalSet::from_iter(pending.iter().map(|info| info.signal)).bits;
+        let with_handler = |is_match: fn(u64) -> bool| {
             let actions = self.process.iter().flat_map(|process| &process.actions);
-            SignalSet::from_iter(actions.filter(|it| is_meant(it.1.handler)).map(|it| *it.0)).0
+            let matching = actions.filter(|(_, action)| is_match(action.handler));
+            SignalSet::from_iter(matching.map(|(signal, _)| *signal)).bits
         };
-        [
-            self.thread.map_or(0, |thread| set(&thread.pending)),
-            self.field(|process| set(&process.pending)),
-            self.thread.map_or(0, |thread| thread.mask.0),
-            with_handler(|handler| handler == SIG_IGN),
-            with_handler(|handler| handler > SIG_IGN),
-        ]
+
+        SignalMasks {
+            pending: self.thread.map_or(0, |thread| set(&thread.pending)),
+            shared: self.field(|process| set(&process.pending)),
+            blocked: self.thread.map_or(0, |thread| thread.mask.bits),
+            ignored: with_handler(|handler| handler == SIG_IGN),
+            caught: with_handler(|handler| handler > SIG_IGN),
+        }
     }
 }
 
@@ -44,14 +62,24 @@ pub(super) fn stat(task: &Task<'_>) -> String {
     let (state, _) = task.state();
     let [parent, group, session] = task.relatives();
     let (terminal, foreground) = task.kernel.terminals.describe(session).unwrap_or((0, -1));
-    let [time, children_time, started] =
-        task.field(|it| [it.cpu_time, it.children_time, it.started]).map(|it| it / CLOCK_TICK);
-    let time = task.thread.filter(|_| task.is_thread).map_or(time, |it| it.cpu_time / CLOCK_TICK);
+
+    let time = match task.thread {
+        Some(thread) if task.is_thread => thread.cpu_time / CLOCK_TICK,
+        Some(_) | None => task.field(|process| process.cpu_time) / CLOCK_TICK,
+    };
+    let children_time = task.field(|process| process.children_time) / CLOCK_TICK;
+    let started = task.field(|process| process.started) / CLOCK_TICK;
     let Priority { nice, policy, .. } = task.priority();
     let Usage { total, resident, .. } = Usage::of(task);
-    let [pending, _, blocked, ignored, caught] = task.signals().map(|set| set as i32 & i32::MAX);
-    let [arguments, environment, end] =
-        task.field(|it| [it.arguments.start, it.environment.start, it.environment.end]);
+
+    // These obsolete fields show only the first 31 signals.
+    let SignalMasks { pending, blocked, ignored, caught, .. } = task.signals();
+    let [pending, blocked, ignored, caught] =
+        [pending, blocked, ignored, caught].map(|set| set as i32 & i32::MAX);
+    let [arguments, environment, end] = task.field(|process| {
+        [process.arguments.start, process.environment.start, process.environment.end]
+    });
+
     format!(
         "{id} ({name}) {state} {parent} {group} {session} {terminal} {foreground} 0 0 0 0 0 \
          {time} 0 {children_time} 0 {priority} {nice} {threads} 0 {started} {total} {pages} \
@@ -61,7 +89,7 @@ pub(super) fn stat(task: &Task<'_>) -> String {
         threads = tids(task.kernel, task.pid).len(),
         pages = resident / PAGE,
         stack = STACK_TOP - PAGE,
-        exit_signal = task.field(|it| it.exit_signal).map_or(0, |signal| signal.0),
+        exit_signal = task.field(|process| process.exit_signal).map_or(0, Signal::number),
         cpu = task.priority().affinity(&task.kernel.config).trailing_zeros(),
         heap = task.space().map_or(0, |space| space.heap.start),
         exit = task.kernel.tasks.zombies.get(&id).map_or(0, |zombie| zombie.exit.status()),
@@ -70,6 +98,11 @@ pub(super) fn stat(task: &Task<'_>) -> String {
 
 fn memory(task: &Task<'_>) -> String {
     let Usage { total, resident, code, data, stack } = Usage::of(task);
+    // A task without an address space, such as a zombie, lacks these lines.
+    if total == 0 {
+        return String::new();
+    }
+
     let sizes = [
         ("VmPeak", total),
         ("VmSize", total),
@@ -84,8 +117,7 @@ fn memory(task: &Task<'_>) -> String {
         ("VmExe", code),
         ("VmSwap", 0),
     ];
-    let sizes = sizes.iter().filter(|_| total > 0);
-    sizes.map(|(name, bytes)| format!("{name}:\t{:>8} kB\n", bytes >> 10)).collect()
+    sizes.iter().map(|(name, bytes)| format!("{name}:\t{:>8} kB\n", bytes >> 10)).collect()
 }
 
 /// A set of CPUs in the form `0-2,5`.
@@ -102,9 +134,11 @@ pub(super) fn status(task: &Task<'_>) -> String {
     let &Task { id, pid, .. } = task;
     let (letter, state) = task.state();
     let [parent, group, session] = task.relatives();
-    let [pending, shared, blocked, ignored, caught] = task.signals();
+    let SignalMasks { pending, shared, blocked, ignored, caught } = task.signals();
     let affinity = task.priority().affinity(&task.kernel.config);
-    let last = task.field(|it| it.descriptors.0.keys().next_back().copied()).unwrap_or(0);
+    let last = task
+        .field(|process| process.descriptors.by_number.keys().next_back().copied())
+        .unwrap_or(0);
     let Credentials { user, group: primary, groups, capabilities: sets } =
         task.field(|process| process.credentials.clone());
     let ids =
@@ -117,6 +151,7 @@ pub(super) fn status(task: &Task<'_>) -> String {
         ("Amb", sets.ambient),
     ]
     .map(|(name, set)| format!("Cap{name}:\t{set:016x}\n"));
+
     format!(
         "Name:\t{name}\nUmask:\t{umask:04o}\nState:\t{letter} ({state})\nTgid:\t{pid}\nNgid:\t0\n\
          Pid:\t{id}\nPPid:\t{parent}\nTracerPid:\t0\nUid:{user}\nGid:{gids}\nFDSize:\t{slots}\n\
