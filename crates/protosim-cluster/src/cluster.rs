@@ -73,7 +73,7 @@ pub(crate) struct Learned {
     /// The loops that spin without a system call. A run that finds a new one may not repeat.
     pub(crate) spin_loops: Vec<SpinLoop>,
     /// The reasons why runs might not repeat. The user has been warned of each.
-    pub(crate) doubts: Vec<DeterminismWarning>,
+    pub(crate) warnings: Vec<DeterminismWarning>,
     pub(crate) tap: Option<Tap>,
     pub(crate) inspection_error: Option<Diagnostic>,
     configs: BTreeMap<Settings, Arc<Config>>,

@@ -141,12 +141,12 @@ impl Worker {
         let programs = self.host.programs().into_iter();
         learned.environment.extend(programs.map(|(path, hash)| (path, format!("{hash:016x}"))));
         for doubt in self.host.warnings() {
-            if !learned.doubts.contains(&doubt) {
+            if !learned.warnings.contains(&doubt) {
                 writeln!(io::stderr(), "warning: {doubt}").ok();
                 learned
                     .environment
-                    .insert(format!("doubt {}", learned.doubts.len() + 1), doubt.to_string());
-                learned.doubts.push(doubt);
+                    .insert(format!("doubt {}", learned.warnings.len() + 1), doubt.to_string());
+                learned.warnings.push(doubt);
             }
         }
     }

@@ -23,7 +23,7 @@ use serde_json::{Map, Value};
 use crate::cluster::Cluster;
 use crate::config::{FaultKind, MachineConfig, Remedies};
 use crate::history::{Answer, History, Operation};
-use crate::machine::{EVENT_KINDS, Event, Message, Node, Order, Work, output};
+use crate::machine::{EVENT_KINDS, Event, Message, Node, NodeCommand, Work, output};
 use crate::pool::lock;
 use crate::runner::Runner;
 use crate::scenario::{Programs, Scenario, Section, SpinLoop};
@@ -372,7 +372,7 @@ impl Driven for Programs {
         let run::Work { next, until, first_listed, listed } = work;
         world.command(
             node,
-            Order::Work(Work { next, until, listed: (first_listed, listed.to_vec()) }),
+            NodeCommand::Work(Work { next, until, listed: (first_listed, listed.to_vec()) }),
         );
     }
 

@@ -137,7 +137,7 @@ impl Plan<'_> {
         self.stream.shuffle(&mut nodes);
         nodes.into_iter().find_map(|node| {
             let is_alike =
-                |other: &u8| servers[usize::from(*other)].kind == servers[node.index()].kind;
+                |other: &u8| servers[usize::from(*other)].group == servers[node.index()].group;
             let own: Vec<_> =
                 sites.iter().copied().filter(|it| it.machines.iter().any(is_alike)).collect();
             (!own.is_empty()).then(|| (self.names.name(node), own))

@@ -87,7 +87,7 @@ impl Plan<'_> {
         self.strike(first, fault(first), span, "a deploy");
         let gap = Span::from_ms(self.stream.below(2) * self.stream.magnitude(100, 8_000));
         for node in NodeIndex::first(names.servers) {
-            if node != first && config.machines[node.index()].kind == own.kind {
+            if node != first && config.machines[node.index()].group == own.group {
                 self.add(Step::after(gap, fault(node)), span, "the deploy goes on");
             }
         }
@@ -140,7 +140,7 @@ impl Plan<'_> {
         let machine = |node: &NodeIndex| &self.config.machines[node.index()];
         let is_peer = |node: &NodeIndex| {
             *node != slow
-                && machine(node).kind == machine(&slow).kind
+                && machine(node).group == machine(&slow).group
                 && machine(node).faults.contains(&FaultKind::Terminate)
         };
         let Some(peer) = NodeIndex::first(self.names.servers).find(is_peer) else { return };

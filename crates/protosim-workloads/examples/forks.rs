@@ -20,7 +20,11 @@ fn main() -> Result<(), Box<dyn Error>> {
     let [file, seeds] = &arguments[..] else {
         return Err("usage: forks PROTOSIM_TOML SEEDS".into());
     };
-    let cluster = protosim_config::load(file.as_ref(), protosim_workloads::REGISTRY, Flags { jobs: 1, ..Flags::default() })?;
+    let cluster = protosim_config::load(
+        file.as_ref(),
+        protosim_workloads::REGISTRY,
+        Flags { jobs: 1, ..Flags::default() },
+    )?;
     let mut runner = Runner::new(&cluster);
     for number in 0..seeds.parse()? {
         let seed = Seed::new(number);

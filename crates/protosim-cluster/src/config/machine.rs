@@ -17,8 +17,8 @@ use super::fault_kind::FaultKind;
 pub struct MachineConfig {
     /// Its host name.
     pub name: String,
-    /// The name that it shares with equal machines. Signatures have it.
-    pub kind: String,
+    /// The name that it shares with its replicas. Failure signatures use it instead of the host name.
+    pub group: String,
     /// Its other host names.
     pub aliases: Vec<String>,
     /// Whether it is a dependency that is not under test.
@@ -86,8 +86,8 @@ impl MachineConfig {
 
     /// A server without programs.
     #[must_use]
-    pub fn server(name: &str, kind: &str) -> Self {
-        Self { name: name.to_owned(), kind: kind.to_owned(), ..Self::default() }
+    pub fn server(name: &str, group: &str) -> Self {
+        Self { name: name.to_owned(), group: group.to_owned(), ..Self::default() }
     }
 
     /// A client of `workload` without programs, which waits for the first `after` machines.

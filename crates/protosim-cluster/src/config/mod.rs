@@ -32,7 +32,7 @@ pub use self::machine::{Check, HISTORY_FILE, Holds, MachineConfig, Program, Read
 pub const MACHINES_MAX: u8 = protosim_engine::names::MACHINE_COUNT_MAX;
 
 /// The canonical word for any machine of a kind is this, followed by the kind.
-pub(crate) const KIND: &str = "kind:";
+pub(crate) const GROUP_PREFIX: &str = "kind:";
 
 /// The canonical word for all servers that clients call.
 pub const NODES: &str = "nodes";
@@ -228,11 +228,11 @@ fn names(machines: &[MachineConfig]) -> NodeNames {
     for (number, server) in servers.iter().enumerate() {
         aliases.push((intern(&format!("r{number}")), intern(&server.name)));
     }
-    for server in servers.iter().filter(|server| server.kind != server.name) {
-        let word = intern(&format!("{KIND}{}", server.kind));
+    for server in servers.iter().filter(|server| server.group != server.name) {
+        let word = intern(&format!("{GROUP_PREFIX}{}", server.group));
         if !roles.contains(&word) {
             roles.push(word);
-            aliases.push((word, &word[KIND.len()..]));
+            aliases.push((word, &word[GROUP_PREFIX.len()..]));
         }
     }
     aliases.extend([("replica", "any-server"), ("replicas", "all-servers")]);

@@ -36,7 +36,7 @@ const HEADERS: usize = 40;
 
 /// What all nodes of one world share.
 #[derive(Clone, Debug)]
-pub(crate) struct Surroundings {
+pub(crate) struct RunContext {
     pub(crate) host: Rc<Host>,
     pub(crate) config: Arc<Config>,
     /// The number of machines that take part.
@@ -75,7 +75,7 @@ pub struct Message {
 
 /// A command of the simulation to a machine.
 #[derive(Clone, Debug)]
-pub enum Order {
+pub enum NodeCommand {
     /// Get this far.
     Reach(Goal),
     /// Begin or end a fault.
@@ -113,14 +113,14 @@ pub struct Node {
     pub(crate) machine: Machine,
     /// At most one for each workload.
     pub(crate) agents: Vec<Box<dyn Agent>>,
-    pub(crate) surroundings: Rc<Surroundings>,
+    pub(crate) run_context: Rc<RunContext>,
     /// Its packets that were under way at the end of the boot. The run sends them again.
     pub(crate) in_flight: Vec<(NodeIndex, Message)>,
     /// The system calls that no observer has taken yet.
     pub(crate) syscalls: RefCell<Vec<kernel::TracedCall>>,
     /// The words of the crash point or the failpoint at which the last step has ended.
     pub(crate) crash_point: Option<String>,
-    /// How often it has got [`Order::Exec`].
+    /// How often it has got [`NodeCommand::Exec`].
     pub executions: u32,
     /// The result of the last one.
     pub execution: Execution,
@@ -139,7 +139,7 @@ pub struct Node {
     names: Keyed,
 }
 
-impl Surroundings {
+impl RunContext {
     /// Those of a boot: all machines take part, and nothing goes wrong.
     pub(crate) fn new(host: &Rc<Host>, config: &Arc<Config>) -> Self {
         let sharing = (0..).map(NodeIndex::new).zip(&config.machines).filter(|(_, machine)| {
@@ -184,14 +184,14 @@ impl Surroundings {
 
 impl Node {
     pub(crate) fn new(
-        surroundings: &Rc<Surroundings>,
+        run_context: &Rc<RunContext>,
         node: NodeIndex,
         config: &Arc<MachineConfig>,
         seed: Seed,
     ) -> Result<Self, Diagnostic> {
         let machine = Machine {
-            kernel: surroundings.kernel(node, config, seed)?,
-            supervisor: Supervisor::new(Arc::clone(config), &surroundings.config),
+            kernel: run_context.kernel(node, config, seed)?,
+            supervisor: Supervisor::new(Arc::clone(config), &run_context.config),
             now: 0,
             uptime: 0,
             cause: 0,
@@ -201,7 +201,7 @@ impl Node {
         Ok(Self {
             machine,
             agents: Vec::new(),
-            surroundings: Rc::clone(surroundings),
+            run_context: Rc::clone(run_context),
             in_flight: Vec::new(),
             syscalls: RefCell::default(),
             crash_point: None,
@@ -219,7 +219,7 @@ impl Node {
     }
 
     /// An independent copy for another world.
-    pub(crate) fn fork(&mut self, surroundings: &Rc<Surroundings>) -> Self {
+    pub(crate) fn fork(&mut self, run_context: &Rc<RunContext>) -> Self {
         let machine = Machine {
             kernel: self.machine.kernel.fork(),
             supervisor: self.machine.supervisor.clone(),
@@ -230,7 +230,7 @@ impl Node {
         Self {
             machine,
             agents: self.agents.clone(),
-            surroundings: Rc::clone(surroundings),
+            run_context: Rc::clone(run_context),
             in_flight: self.in_flight.clone(),
             syscalls: RefCell::default(),
             crash_point: self.crash_point.clone(),
@@ -268,37 +268,37 @@ impl Node {
         }
     }
 
-    fn obey(&mut self, order: Order) {
+    fn obey(&mut self, order: NodeCommand) {
         let Machine { kernel, supervisor, now, uptime, .. } = &mut self.machine;
-        if let Order::Intervene(Intervention::Outage { silent }) = order {
+        if let NodeCommand::Intervene(Intervention::Outage { silent }) = order {
             self.outages.begin(silent);
-        } else if let Order::Intervene(Intervention::EndOutage { silent }) = order {
+        } else if let NodeCommand::Intervene(Intervention::EndOutage { silent }) = order {
             self.outages.end(silent);
         }
         match order {
-            Order::Reach(goal) => supervisor.goal = supervisor.goal.max(goal),
-            Order::Intervene(what) => supervisor.intervene(kernel, *uptime, what),
-            Order::EndHolds => kernel.end_holds(),
-            Order::Work(work) => {
+            NodeCommand::Reach(goal) => supervisor.goal = supervisor.goal.max(goal),
+            NodeCommand::Intervene(what) => supervisor.intervene(kernel, *uptime, what),
+            NodeCommand::EndHolds => kernel.end_holds(),
+            NodeCommand::Work(work) => {
                 for agent in &mut self.agents {
                     agent.assign(*now, work.clone());
                 }
             }
-            Order::Message(message) => {
+            NodeCommand::Message(message) => {
                 for agent in &mut self.agents {
                     agent.on_message(&mut self.machine, &*message);
                 }
             }
-            Order::Type(keys) => kernel.type_keys(&keys),
-            Order::FlushOutput => {
+            NodeCommand::Type(keys) => kernel.type_keys(&keys),
+            NodeCommand::FlushOutput => {
                 kernel.end_lines();
                 supervisor.report_panics();
             }
-            Order::Install(path, text) => {
+            NodeCommand::Install(path, text) => {
                 let error = kernel.install(path, Some(text.as_bytes()), 0o644).err();
                 supervisor.events.extend(error.map(|error| Event::Aborted(error.to_string())));
             }
-            Order::Exec(program) => {
+            NodeCommand::Exec(program) => {
                 self.executions += 1;
                 self.execution = Execution::default();
                 supervisor.start(kernel, Purpose::Exec, program);
@@ -310,7 +310,7 @@ impl Node {
     pub(crate) fn share_volumes(&mut self, own: NodeIndex) {
         let kernel = &mut self.machine.kernel;
         let published = kernel.take_shared_changes();
-        for (node, unseen) in &mut *self.surroundings.unseen.borrow_mut() {
+        for (node, unseen) in &mut *self.run_context.unseen.borrow_mut() {
             if *node == own {
                 unseen.drain(..).for_each(|change| kernel.apply_shared_change(&change));
             } else {
@@ -379,7 +379,7 @@ impl Node {
                 let Machine { kernel, supervisor, uptime, .. } = machine;
                 let core = kernel.take_core();
                 if supervisor.on_crash(*uptime, job, (&program, has_parent), signal, &backtrace) {
-                    self.surroundings.core.replace(core);
+                    self.run_context.core.replace(core);
                 }
             }
             kernel::Event::Unsupported(what) => {
@@ -416,8 +416,8 @@ impl Node {
 
     /// The event for a reply to a client that a power loss at this moment may take back.
     fn unsynced(&mut self, packet: &Packet) -> Option<Event> {
-        let config = &self.surroundings.config;
-        let clients = address(config.names.servers)..address(self.surroundings.nodes);
+        let config = &self.run_context.config;
+        let clients = address(config.names.servers)..address(self.run_context.nodes);
         let is_reply = !packet.data().is_empty() && clients.contains(&packet.to);
         if !config.load.reports_unsynced_replies || !is_reply {
             return None;
@@ -438,7 +438,7 @@ impl Node {
     }
 
     fn ask_name_server(&mut self, packet: &Packet, context: &mut Context<'_, Self>) {
-        let (zone, now) = (self.surroundings.zone.borrow(), self.machine.uptime);
+        let (zone, now) = (self.run_context.zone.borrow(), self.machine.uptime);
         if let Some(error) = packet.unanswered() {
             let name = format!("{NOT_SIMULATED}DNS over TCP");
             context.event(Event::Mark { name, is_reached: true });
@@ -450,7 +450,7 @@ impl Node {
 
     /// The main address of the machine that gets a packet.
     fn route(&self, packet: &Packet, context: &mut Context<'_, Self>) -> Ipv4Addr {
-        let zone = self.surroundings.zone.borrow();
+        let zone = self.run_context.zone.borrow();
         let Some(lease) = zone.lease(packet.to) else { return packet.to };
         if !zone.has_expired(lease) || packet.continues_connection() {
             return address(lease.machine.number());
@@ -476,7 +476,7 @@ impl Node {
             return;
         }
         let to = self.route(packet, context);
-        let (me, Surroundings { nodes, splits, off, .. }) = (context.node(), &*self.surroundings);
+        let (me, RunContext { nodes, splits, off, .. }) = (context.node(), &*self.run_context);
         let identity = self.names.name(me.number().into(), self.machine.cause);
         let is_for_all = packet.to.is_multicast() || packet.to.octets()[3] == 255;
         let mut is_heard = is_for_all;
@@ -498,7 +498,7 @@ impl Node {
 impl Process for Node {
     type Message = Message;
     type Event = Event;
-    type Command = Order;
+    type Command = NodeCommand;
     type Blueprint = Blueprint;
     type Disks = protosim_engine::engine::disk::NoDisks;
 
@@ -516,8 +516,8 @@ impl Process for Node {
         }
     }
 
-    fn intervention(what: Intervention) -> Option<Order> {
-        Some(Order::Intervene(what))
+    fn intervention(what: Intervention) -> Option<NodeCommand> {
+        Some(NodeCommand::Intervene(what))
     }
 
     fn boot(Blueprint(nodes): &Blueprint, boot: &Boot) -> Self {
@@ -525,17 +525,17 @@ impl Process for Node {
         node.machine.kernel.reseed(boot.seed.number());
         node.machine.counters.clear();
         node.agents.iter_mut().for_each(|agent| agent.reseed(boot.seed));
-        let booted = (boot.now, UPTIME.plus(node.surroundings.age).as_ns());
+        let booted = (boot.now, UPTIME.plus(node.run_context.age).as_ns());
         Self { began: boot.now, booted, ..node }
     }
 
     /// The engine calls this after a crash, which is a power loss of the machine.
     fn reboot(&mut self, _: &Blueprint, boot: &Boot) {
         let Machine { kernel, supervisor, .. } = &mut self.machine;
-        let seed = boot.seed.derive("power loss", self.surroundings.draw.into());
+        let seed = boot.seed.derive("power loss", self.run_context.draw.into());
         supervisor.lose_power(kernel, seed.number());
-        if self.surroundings.mutation == Some(Mutation::DiskLost) {
-            match self.surroundings.kernel(boot.node, &supervisor.config, boot.seed) {
+        if self.run_context.mutation == Some(Mutation::DiskLost) {
+            match self.run_context.kernel(boot.node, &supervisor.config, boot.seed) {
                 Ok(new) => *kernel = new,
                 Err(error) => supervisor.events.push(Event::Aborted(error.to_string())),
             }
@@ -550,12 +550,12 @@ impl Process for Node {
 
     fn step(&mut self, now: LocalTime, input: Input<'_, Self>, context: &mut Context<'_, Self>) {
         for (node, message) in std::mem::take(&mut self.in_flight) {
-            if node.number() < self.surroundings.nodes {
+            if node.number() < self.run_context.nodes {
                 context.send(node, message);
             }
         }
         let monotonic = self.booted.1 + now.since(self.booted.0).as_ns();
-        let realtime = context.wall().plus(self.surroundings.age).as_ns().min(WALL_MAX);
+        let realtime = context.wall().plus(self.run_context.age).as_ns().min(WALL_MAX);
         self.machine.kernel.set_clocks(Clocks { monotonic, realtime });
         self.machine.now = now.since(self.began).as_ns();
         self.machine.uptime = monotonic;
@@ -565,7 +565,7 @@ impl Process for Node {
         while let Some((_, error)) = self.errors.pop_front_if(|(due, _)| *due <= monotonic) {
             self.machine.kernel.receive(error);
         }
-        for answer in self.queries.answers(&self.surroundings.zone.borrow(), monotonic) {
+        for answer in self.queries.answers(&self.run_context.zone.borrow(), monotonic) {
             self.machine.kernel.receive(answer);
         }
         if let Input::Message { message, .. } = input {
@@ -573,7 +573,7 @@ impl Process for Node {
         } else if let Input::Command(order) = input {
             self.obey(order);
         }
-        let places = self.surroundings.failpoints.iter().copied();
+        let places = self.run_context.failpoints.iter().copied();
         self.machine
             .kernel
             .set_failpoints(places.filter(|it| context.is_awaited(&Event::Reached(it))));

@@ -86,6 +86,15 @@ impl Exited {
     }
 }
 
+/// Describes a machine for the report of a cluster that is stuck.
+#[derive(Debug)]
+pub struct StatusReport {
+    /// The machine group and its last error, without details that vary between runs.
+    pub signature: String,
+    /// A paragraph with the last lines of each program.
+    pub details: String,
+}
+
 impl Purpose {
     /// Whether the start and the end of such a program are events.
     const fn is_reported(self) -> bool {
@@ -142,7 +151,7 @@ pub struct Supervisor {
     /// Whether the machine has ever been ready.
     pub(crate) was_ready: bool,
     /// Whether a file has become corrupt. The programs may then complain, and refuse to work.
-    pub(crate) has_decayed: bool,
+    pub(crate) has_corrupt_file: bool,
     pub(crate) facts: Facts,
     /// `None` unless it is a server with an image.
     pub(crate) lifecycle: Option<Lifecycle>,
@@ -187,7 +196,7 @@ impl Supervisor {
             started: (0, 0),
             goal: Goal::Idle,
             was_ready: false,
-            has_decayed: false,
+            has_corrupt_file: false,
             facts: Facts::new(),
             held_at: BTreeSet::new(),
             has_failed: false,
@@ -220,7 +229,7 @@ impl Supervisor {
 
     /// Whether a program has ended after a file became corrupt. The machine waits for its repair.
     pub(crate) const fn has_given_up(&self) -> bool {
-        self.has_decayed && self.last_exit.is_some() && matches!(self.stage, Stage::Stopped)
+        self.has_corrupt_file && self.last_exit.is_some() && matches!(self.stage, Stage::Stopped)
     }
 
     pub(crate) const fn state(&self) -> &'static str {
@@ -350,8 +359,8 @@ impl Supervisor {
                     kernel.close_input(job);
                 }
                 let has_policy = self.lifecycle.as_ref().is_some_and(Lifecycle::restarts);
-                let may_exit = self.config.restarts || self.has_decayed || has_policy;
-                let is_judged = matches!(purpose, Purpose::Service(_)) && !self.has_decayed;
+                let may_exit = self.config.restarts || self.has_corrupt_file || has_policy;
+                let is_judged = matches!(purpose, Purpose::Service(_)) && !self.has_corrupt_file;
                 let panic =
                     (is_judged && !self.config.may_panic && !has_policy).then(Panic::default);
                 if purpose.is_reported() {
@@ -368,7 +377,7 @@ impl Supervisor {
             Err(error) => {
                 let message =
                     format!("{} cannot start {}: {error}", self.config.name, program.name);
-                let place = format!("{} on {}", program.name, self.config.kind);
+                let place = format!("{} on {}", program.name, self.config.group);
                 self.halt(Event::violated(FindingKind::Panic, "starts", place, message));
                 false
             }
@@ -439,7 +448,7 @@ impl Supervisor {
             Intervention::Decay { seed } => {
                 let directory = if self.lifecycle.is_some() { "/" } else { "/data" };
                 let Some(damage) = kernel.decay(directory, seed.into()) else { return };
-                (self.has_decayed, self.last_exit) = (true, None);
+                (self.has_corrupt_file, self.last_exit) = (true, None);
                 self.excuse();
                 self.events.push(Event::Damaged(format!("finds that {damage}")));
             }
@@ -529,11 +538,12 @@ impl Supervisor {
             self.stage = Stage::Logged;
         }
         let leads = (is_service && has(&config.leader)).then_some(Event::Leads);
-        let forbidden = config.forbidden.iter().find(|it| !self.has_decayed && it.is_match(&line));
+        let forbidden =
+            config.forbidden.iter().find(|it| !self.has_corrupt_file && it.is_match(&line));
         let violation = forbidden.map(|pattern| {
             let message =
                 format!("{} logs a line that matches `{pattern}`:\n\n    {line}", config.name);
-            let place = format!("`{pattern}` on {}", config.kind);
+            let place = format!("`{pattern}` on {}", config.group);
             Event::violated(FindingKind::Safety, "no-forbidden-log", place, message)
         });
         self.events.push(Event::Logged(line));
@@ -643,7 +653,8 @@ impl Supervisor {
         self.wait_until = Some(now + self.timeout.percent(10 * self.probes).as_ns());
         let age = now.saturating_sub(self.started.0);
         if !self.was_ready && self.lifecycle.as_ref().is_some_and(|it| it.is_overdue(age)) {
-            let name = format!("{NOT_SIMULATED}`retries`, which {} has exceeded", self.config.kind);
+            let name =
+                format!("{NOT_SIMULATED}`retries`, which {} has exceeded", self.config.group);
             self.events.push(Event::Mark { name, is_reached: true });
         }
     }
@@ -708,7 +719,7 @@ impl Supervisor {
 
     fn fail(&mut self, kind: FindingKind, property: &'static str, death: &Death<'_>, more: &str) {
         let Death { program, how, cause, tail } = death;
-        let place = format!("{program} on {} {how}: {cause}", self.config.kind);
+        let place = format!("{program} on {} {how}: {cause}", self.config.group);
         let message = format!("{program} on {} {how}.{}{more}", self.config.name, tail.paragraph());
         let place = place.trim_end_matches([':', ' ']).to_owned();
         self.halt(Event::violated(kind, property, place, message));
@@ -722,9 +733,8 @@ impl Supervisor {
         }
     }
 
-    /// What the machine is doing, for the report of a cluster that is stuck: the part of the
-    /// signature, and the last lines of each program.
-    pub fn account(&self) -> (String, String) {
+    /// Describes the running programs, and the last one that has exited.
+    pub fn status_report(&self) -> StatusReport {
         let (name, mut error, mut text) = (&self.config.name, String::new(), String::new());
         for task in self.tasks.values().filter(|task| task.purpose != Purpose::Probe) {
             text += &format!("\n\n{} on {name} runs.{}", task.program.name, task.tail.paragraph());
@@ -734,7 +744,7 @@ impl Supervisor {
             text += &format!("\n\n{program} on {name} {how}.{}", task.tail.paragraph());
             error = task.tail.cause().map(|cause| format!(": {cause}")).unwrap_or_default();
         }
-        (format!("{}{error}", self.config.kind), text)
+        StatusReport { signature: format!("{}{error}", self.config.group), details: text }
     }
 
     /// A paragraph about a port of `ready` to which other machines cannot connect, if there is one.

@@ -16,7 +16,7 @@ use super::monitor::{Monitor, Notes, Record};
 use crate::capture::Tap;
 use crate::cluster::Cluster;
 use crate::config::Config;
-use crate::machine::{Blueprint, Goal, Machine, Node, Order, Surroundings};
+use crate::machine::{Blueprint, Goal, Machine, Node, NodeCommand, RunContext};
 use crate::scenario::{Programs, Section};
 
 /// All boots are equal, so a scenario needs no part of them.
@@ -45,7 +45,7 @@ pub(crate) struct Booted {
 impl Booted {
     /// A copy of the first `count` machines.
     pub(crate) fn fork(&mut self, count: u8) -> Self {
-        let fork = |node: &mut Node| node.fork(&Rc::clone(&node.surroundings));
+        let fork = |node: &mut Node| node.fork(&Rc::clone(&node.run_context));
         let nodes = self.nodes.iter_mut().take(count.into()).map(fork).collect();
         Self { nodes, age: self.age, notes: self.notes.clone(), failure: self.failure.clone() }
     }
@@ -112,7 +112,7 @@ fn simulate(
     let mut notes = std::mem::take(&mut monitor.notes);
     notes.end_boot();
     *tap = monitor.tap.take();
-    let is_exact = monitor.surroundings.is_exact();
+    let is_exact = monitor.run_context.is_exact();
     let mut nodes: Vec<_> = world.into_processes().collect();
     if let Err(verdict) = result {
         tap.take_if(|_| is_exact).into_iter().for_each(|tap| tap.finish(&mut nodes));
@@ -132,11 +132,11 @@ fn world(
     section: &Section,
     tap: &mut Option<Tap>,
 ) -> Result<Watched<Programs>, Diagnostic> {
-    let surroundings = Rc::new(Surroundings::new(host, &cluster.config));
+    let run_context = Rc::new(RunContext::new(host, &cluster.config));
     let mut nodes = Vec::new();
     for (index, config) in (0..).map(NodeIndex::new).zip(&cluster.with(&section.settings)?.machines)
     {
-        let mut node = Node::new(&surroundings, index, config, SEED)?;
+        let mut node = Node::new(&run_context, index, config, SEED)?;
         node.machine.kernel.trace(tap.as_ref().is_some_and(Tap::has_syscalls));
         if !config.is_client() {
             let workloads = cluster.workloads.iter().cloned();
@@ -144,9 +144,9 @@ fn world(
         }
         nodes.push(Some(node));
     }
-    let mut monitor = Monitor::new(cluster, &surroundings, Notes::default(), Record::default());
+    let mut monitor = Monitor::new(cluster, &run_context, Notes::default(), Record::default());
     monitor.tap = tap.take();
-    let (blueprint, setup) = (Blueprint(RefCell::new(nodes)), Setup::of(surroundings.nodes));
+    let (blueprint, setup) = (Blueprint(RefCell::new(nodes)), Setup::of(run_context.nodes));
     Ok(World::new(blueprint, setup, SEED, RunObserver { monitor, watch: Watch::default() }))
 }
 
@@ -295,7 +295,7 @@ pub(super) fn start_machines(
         };
         if supervisor(node).is_some_and(|it| it.goal < goal) && machine.after.iter().all(was_ready)
         {
-            world.command(node, Order::Reach(goal));
+            world.command(node, NodeCommand::Reach(goal));
         }
     }
     late
@@ -306,8 +306,12 @@ pub fn not_ready(world: &Watched<Programs>, node: NodeIndex, when: &str) -> Find
     let machine = &world.view().latest(node).machine;
     let name = &machine.supervisor.config.name;
     let missing = machine.supervisor.missing(&machine.kernel);
-    let (place, account) = machine.supervisor.account();
-    let message = format!("{name} is not ready {when}: {missing}.{account}");
-    let kind = FindingKind::NoProgress;
-    Finding { kind, property: "becomes-ready", place, message, at: world.now() }
+    let status = machine.supervisor.status_report();
+    Finding {
+        kind: FindingKind::NoProgress,
+        property: "becomes-ready",
+        place: status.signature,
+        message: format!("{name} is not ready {when}: {missing}.{}", status.details),
+        at: world.now(),
+    }
 }

@@ -14,7 +14,7 @@ use super::run::Simulation;
 use super::wait::has_corrupt_file;
 use super::{boot, phases};
 use crate::config::{Check, HISTORY_FILE, Holds};
-use crate::machine::{Execution, Goal, Order, exit_text};
+use crate::machine::{Execution, Goal, NodeCommand, exit_text};
 
 /// The most lines of a check's output in a message.
 const LINES: usize = 12;
@@ -73,7 +73,7 @@ impl Simulation {
 
         loop {
             let was_ready = self.start_machines();
-            self.world.command(node, Order::Install(HISTORY_FILE, history.clone()));
+            self.world.command(node, NodeCommand::Install(HISTORY_FILE, history.clone()));
             let execution = self.execute(node, Arc::clone(&check.program))?.unwrap_or_default();
 
             // At the end the cluster is idle, so a crash or a forbidden line is the check's doing.

@@ -9,7 +9,7 @@ use protosim_kernel::Machine;
 use super::run::{Simulation, SimulationError};
 use crate::capture::Inspection;
 use crate::config::Config;
-use crate::machine::{Order, Purpose};
+use crate::machine::{NodeCommand, Purpose};
 
 /// The state of the user's terminal.
 pub(crate) struct Screen {
@@ -35,7 +35,7 @@ impl Simulation {
 
     /// Whether the run would repeat. It would not after it or a fork has found a spin loop.
     pub(crate) fn is_exact(&self) -> bool {
-        self.world.monitor().surroundings.is_exact()
+        self.world.monitor().run_context.is_exact()
     }
 
     /// Runs to a moment or to the end, and lets `action` work in a fork, which continues the
@@ -77,7 +77,7 @@ impl Simulation {
         let node = self.node(machine)?;
         self.world.process(node).ok_or_else(|| SimulationError::Off(machine.to_owned()))?;
         self.world.monitor_mut().is_executing = true;
-        self.world.command(node, Order::Exec(self.shell(node, command, Some(size))));
+        self.world.command(node, NodeCommand::Exec(self.shell(node, command, Some(size))));
         Ok(node)
     }
 
@@ -90,7 +90,7 @@ impl Simulation {
     ) -> Result<Screen, String> {
         if !keys.is_empty() {
             self.world.monitor_mut().restart_run_limit();
-            self.world.command(node, Order::Type(keys));
+            self.world.command(node, NodeCommand::Type(keys));
         }
         let next = self.now().plus(span);
         if self.drive(|run| run.advance(next)).is_err() {

@@ -21,7 +21,7 @@ use crate::capture::Tap;
 use crate::cluster::Cluster;
 use crate::config::FaultKind;
 use crate::history::{Answer, History, Operation, Outages};
-use crate::machine::{Event, Message, Node, Order, Surroundings, Violation};
+use crate::machine::{Event, Message, Node, NodeCommand, RunContext, Violation};
 use crate::oracle::{Facts, Memory, Servers};
 use crate::scenario::Programs;
 use crate::workload::Recorder;
@@ -104,7 +104,7 @@ pub struct Monitor {
     pub(crate) cluster: Arc<Cluster>,
     pub(crate) notes: Notes,
     pub(crate) record: Record,
-    pub(super) surroundings: Rc<Surroundings>,
+    pub(super) run_context: Rc<RunContext>,
     pub(super) tap: Option<Tap>,
     /// Whether a command of the user runs. No violation stops the world meanwhile.
     pub(super) is_executing: bool,
@@ -119,7 +119,7 @@ pub struct Monitor {
 impl Monitor {
     pub(super) fn new(
         cluster: &Arc<Cluster>,
-        surroundings: &Rc<Surroundings>,
+        run_context: &Rc<RunContext>,
         notes: Notes,
         mut record: Record,
     ) -> Self {
@@ -135,7 +135,7 @@ impl Monitor {
             cluster: Arc::clone(cluster),
             notes,
             record,
-            surroundings: Rc::clone(surroundings),
+            run_context: Rc::clone(run_context),
             tap: None,
             turns: None,
             is_executing: false,
@@ -206,7 +206,7 @@ impl Monitor {
         for recorder in &mut self.record.recorders {
             recorder.faults_end(now, id);
         }
-        self.surroundings.zone.borrow_mut().faults_end(id);
+        self.run_context.zone.borrow_mut().faults_end(id);
     }
 
     /// Counts a coverage mark.
@@ -313,7 +313,7 @@ impl run::Monitor<Programs> for Monitor {
         for recorder in &mut self.record.recorders {
             recorder.fault_begins(now, fault, nodes, id);
         }
-        self.surroundings.zone.borrow_mut().fault_begins(now, fault, nodes, id);
+        self.run_context.zone.borrow_mut().fault_begins(now, fault, nodes, id);
         let outages = &mut self.record.outages;
         match FaultKind::of(fault) {
             Some(Kill | Terminate | PowerLoss | Upgrade) => outages.stops.push(now),
@@ -354,7 +354,7 @@ impl Observer<Node> for Monitor {
     }
 
     fn node_crashed(&mut self, now: Time, node: NodeIndex, process: &Node) {
-        self.surroundings.off.update(|off| off.union(NodeSet::only(node)));
+        self.run_context.off.update(|off| off.union(NodeSet::only(node)));
         if self.is_server(node) {
             self.record.outages.power_losses.push(now);
         }
@@ -365,7 +365,7 @@ impl Observer<Node> for Monitor {
     }
 
     fn node_booted(&mut self, _: Time, node: NodeIndex, _: Incarnation) {
-        self.surroundings.off.update(|off| off.difference(NodeSet::only(node)));
+        self.run_context.off.update(|off| off.difference(NodeSet::only(node)));
         self.next_process(node);
     }
 
@@ -412,7 +412,7 @@ impl Observer<Node> for Monitor {
             }
             Event::Violated(violation) => {
                 let Violation { kind, property, place, message } = *violation.clone();
-                self.notes.core = self.notes.core.take().or_else(|| self.surroundings.core.take());
+                self.notes.core = self.notes.core.take().or_else(|| self.run_context.core.take());
                 self.record.report(Finding { kind, property, place, message, at: now });
             }
             Event::Shown(_, facts) => self.show(now, node, facts),
@@ -435,8 +435,8 @@ impl Observer<Node> for Monitor {
         if let Some((_, times)) = self.turns.as_mut().filter(|(machine, _)| *machine == node) {
             times.insert(process.machine.kernel.turns(), now);
         }
-        self.surroundings.zone.borrow_mut().now = now;
-        let Input::Command(Order::Intervene(what)) = input else { return };
+        self.run_context.zone.borrow_mut().now = now;
+        let Input::Command(NodeCommand::Intervene(what)) = input else { return };
         if matches!(what, Intervention::Kill) {
             let reason = self.record.kill_reasons.remove(&node).unwrap_or("gets SIGKILL");
             self.notes.transcript.push(now, node, reason, Sort::Remark);

@@ -23,7 +23,7 @@ use super::wait::{Wait, has_corrupt_file, unfinished_clients};
 use super::{boot, caveats};
 use crate::cluster::Cluster;
 use crate::config::{Config, FaultMix};
-use crate::machine::{Goal, Node, Order};
+use crate::machine::{Goal, Node, NodeCommand};
 use crate::workload::{Coordinator, Due};
 
 /// How many steps the checker may take for each key while the run goes on.
@@ -292,7 +292,7 @@ impl Phases {
         }
         // A last line without a newline may still be a panic or a forbidden one.
         for node in run.world.nodes() {
-            run.world.command(node, Order::FlushOutput);
+            run.world.command(node, NodeCommand::FlushOutput);
         }
         self.phase = Phase::Done;
         self.due = Some(run.world.now());
@@ -327,7 +327,7 @@ pub(super) fn end_faults(run: &mut Run<'_>, config: &Config) {
         || run.progress.has_injected("stall")
     {
         for node in run.world.nodes() {
-            run.world.command(node, Order::EndHolds);
+            run.world.command(node, NodeCommand::EndHolds);
         }
     }
 }

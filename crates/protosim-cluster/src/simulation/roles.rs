@@ -6,7 +6,7 @@ use protosim_engine::faults::{Resolver, Selector, TriggerContext};
 use protosim_engine::names::{NodeNames, Party};
 use protosim_engine::run::{RunObserver, Watched};
 
-use crate::config::{KIND, NODES};
+use crate::config::{GROUP_PREFIX, NODES};
 use crate::machine::Node;
 use crate::scenario::Programs;
 
@@ -28,9 +28,9 @@ impl Resolver<Node, RunObserver<Programs>> for Roles {
         let (servers, monitor) = (self.0.party(Party::Server), world.monitor());
         let (config, leader) = (&monitor.cluster.config, monitor.notes.leader);
         let is_up = |node: &NodeIndex| world.state(*node) == NodeState::Up;
-        let set = match (word, word.strip_prefix(KIND)) {
+        let set = match (word, word.strip_prefix(GROUP_PREFIX)) {
             (_, Some(kind)) => {
-                servers.iter().filter(|it| config.machines[it.index()].kind == kind).collect()
+                servers.iter().filter(|it| config.machines[it.index()].group == kind).collect()
             }
             // As long as no leader is known, any server may be it.
             ("leader", _) => leader.map_or(servers, NodeSet::only),

@@ -28,7 +28,9 @@ use crate::capture::{self, Tap};
 use crate::cluster::Cluster;
 use crate::config::Program;
 use crate::history::Operation;
-use crate::machine::{Blueprint, ClientSettings, Counters, Execution, Node, Order, Surroundings};
+use crate::machine::{
+    Blueprint, ClientSettings, Counters, Execution, Node, NodeCommand, RunContext,
+};
 use crate::scenario::{self, Programs, Scenario, Section};
 use crate::workload::Judgement;
 
@@ -124,22 +126,22 @@ impl Simulation {
         setup.mutation.take_if(|(mutation, _)| *mutation != Mutation::NoRecovery);
         let failpoints: BTreeSet<_> =
             scenario.steps.iter().flat_map(scenario::failpoints).collect();
-        let surroundings = Rc::new(Surroundings {
+        let run_context = Rc::new(RunContext {
             failpoints: failpoints.into_iter().map(run::intern).collect(),
             nodes: setup.nodes,
             age,
             splits: scenario.cluster.split,
             draw: scenario.cluster.keeps.draw(),
             mutation: controls.mutation,
-            ..Surroundings::new(host, &cluster.config)
+            ..RunContext::new(host, &cluster.config)
         });
         nodes.truncate(setup.nodes.into());
         for (position, node) in (0..).zip(&mut nodes) {
-            node.surroundings = Rc::clone(&surroundings);
+            node.run_context = Rc::clone(&run_context);
             prepare(node, position, cluster, scenario);
         }
         watch.run_begins(cluster);
-        let mut monitor = Monitor::new(cluster, &surroundings, notes, Record::new(cluster));
+        let mut monitor = Monitor::new(cluster, &run_context, notes, Record::new(cluster));
         // The fork of an inspection must be able to go on.
         let until =
             controls.until.filter(|_| tap.as_ref().is_none_or(|it| it.inspection.is_none()));
@@ -223,14 +225,14 @@ impl Simulation {
     /// A fork in which `change` has been applied to the kernel of one machine.
     pub(crate) fn fork_with(&mut self, machine: &str, change: impl Fn(&mut Machine)) -> Self {
         let monitor = self.world.monitor();
-        let surroundings = Rc::new((*monitor.surroundings).clone());
+        let run_context = Rc::new((*monitor.run_context).clone());
         let (notes, record) = (monitor.notes.clone(), monitor.record.clone());
         let observers = RunObserver {
-            monitor: Monitor::new(&self.cluster, &surroundings, notes, record),
+            monitor: Monitor::new(&self.cluster, &run_context, notes, record),
             watch: Watch::default(),
         };
         let fork = |node: &mut Node| {
-            let mut copy = node.fork(&surroundings);
+            let mut copy = node.fork(&run_context);
             if copy.supervisor().config.name == machine {
                 change(&mut copy.machine.kernel);
             }
@@ -347,7 +349,7 @@ impl Simulation {
         let Some(earlier) = self.world.process(node).map(|it| it.executions) else {
             return Ok(None);
         };
-        self.world.command(node, Order::Exec(program));
+        self.world.command(node, NodeCommand::Exec(program));
         let deadline = self.now().plus(self.cluster.config.recovery);
         loop {
             let next = self.now().plus(EXEC_INTERVAL);
@@ -400,7 +402,7 @@ impl Simulation {
         let mut outcome = Outcome { coverage: monitor.totals().coverage, further, ..outcome };
         let mut properties = properties::results(&cluster, &outcome, &extent);
         properties.extend(judgement.results);
-        let boot = monitor.surroundings.age;
+        let boot = monitor.run_context.age;
         outcome.programs = Some(Box::new(ProgramDetails { boot, properties, suspects }));
         if outcome.verdict == Verdict::Pass {
             let mut counters = Counters::new();
@@ -420,7 +422,7 @@ impl Simulation {
             let written = File::create(directory.join("core")).and_then(|file| core.write(file));
             written.err().iter().for_each(capture::warn);
         }
-        let is_exact = monitor.surroundings.is_exact();
+        let is_exact = monitor.run_context.is_exact();
         let mut tap = world.monitor_mut().tap.take();
         if let Some(tap) = tap.take_if(|_| is_exact) {
             tap.finish(&mut world.into_processes().collect::<Vec<_>>());
@@ -455,7 +457,7 @@ impl Simulation {
 
 /// Applies a scenario to a machine that has booted.
 fn prepare(node: &mut Node, position: u8, cluster: &Cluster, scenario: &Scenario) {
-    let (section, mutation) = (&scenario.cluster, node.surroundings.mutation);
+    let (section, mutation) = (&scenario.cluster, node.run_context.mutation);
     let kernel = &mut node.machine.kernel;
     kernel.set_strict(section.strict);
     kernel.set_persistence(section.keeps.into());
@@ -508,7 +510,7 @@ fn judge(
         }
     }
     extent.is_judged = unknown.is_none();
-    unknown = unknown.or_else(|| missing_place(run.scenario, &monitor.surroundings.host));
+    unknown = unknown.or_else(|| missing_place(run.scenario, &monitor.run_context.host));
     findings.extend(monitor.record.findings.iter().cloned());
     match ended {
         None => findings.extend(run.unmet_end_state()),

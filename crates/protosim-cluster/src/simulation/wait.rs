@@ -60,7 +60,7 @@ impl Wait {
 
 /// Whether a fault has corrupted a file on any machine.
 pub(super) fn has_corrupt_file(run: &Run<'_>) -> bool {
-    run.world.nodes().any(|node| run.world.view().latest(node).supervisor().has_decayed)
+    run.world.nodes().any(|node| run.world.view().latest(node).supervisor().has_corrupt_file)
 }
 
 /// Describes the clients that have work left, if there are any.
@@ -77,7 +77,7 @@ pub fn unfinished_clients(run: &Run<'_>) -> Option<Finding> {
     }
     for node in running() {
         if !node.supervisor().config.is_client() || node.is_busy() {
-            message += &node.supervisor().account().1;
+            message += &node.supervisor().status_report().details;
         }
         message.extend(node.supervisor().unreachable(&node.machine.kernel));
     }

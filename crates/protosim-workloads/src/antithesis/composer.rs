@@ -4,7 +4,7 @@ use std::sync::Arc;
 
 use protosim_cluster::World;
 use protosim_cluster::config::{Config, Program};
-use protosim_cluster::machine::{Order, Purpose};
+use protosim_cluster::machine::{NodeCommand, Purpose, StatusReport};
 use protosim_engine::engine::{Incarnation, NodeIndex, Seed, Span, Stream, Time};
 use protosim_engine::run::{Finding, FindingKind};
 
@@ -66,13 +66,14 @@ fn runner(world: &World, node: NodeIndex) -> CommandRunner {
 }
 
 fn instruct(world: &mut World, node: NodeIndex, instruction: Instruction) {
-    world.command(node, Order::Message(Arc::new(instruction)));
+    world.command(node, NodeCommand::Message(Arc::new(instruction)));
 }
 
 fn unfinished(world: &World, node: NodeIndex, config: &Config) -> Finding {
-    let (place, account) = world.view().latest(node).supervisor().account();
+    let StatusReport { signature: place, details } =
+        world.view().latest(node).supervisor().status_report();
     let message = format!(
-        "A test command does not end after {} without faults.{account}",
+        "A test command does not end after {} without faults.{details}",
         config.drain_timeout()
     );
     Finding {

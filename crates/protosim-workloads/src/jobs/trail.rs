@@ -163,7 +163,7 @@ impl Trail {
         let Some(incident) = all.min_by_key(distance) else { return "without a fault".to_owned() };
         let nodes = struck(incident);
         let kinds = nodes.iter().map(|node| &config.machines[node.index()]);
-        let kinds: BTreeSet<_> = kinds.filter(|it| !it.is_client()).map(|it| &*it.kind).collect();
+        let kinds: BTreeSet<_> = kinds.filter(|it| !it.is_client()).map(|it| &*it.group).collect();
         let kinds = Vec::from_iter(kinds).join(" and ");
         if matches!(&incident.fault, Fault::Cut { to, .. } if *to == Selector::all()) {
             "after a lost reply".to_owned()

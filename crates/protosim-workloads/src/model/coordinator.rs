@@ -37,7 +37,7 @@ impl ReadBack {
         let mut has_answered = BTreeMap::new();
         for entry in &run.world.monitor().history().entries {
             let group =
-                entry.input.server.map(|server| &self.config.machines[usize::from(server)].kind);
+                entry.input.server.map(|server| &self.config.machines[usize::from(server)].group);
             *has_answered.entry(group).or_insert(false) |= output(entry).is_some();
         }
         has_answered.len() > 1 && has_answered.values().any(|has_answered| !has_answered)

@@ -4,7 +4,7 @@ use std::sync::Arc;
 
 use protosim_cluster::config::Config;
 use protosim_cluster::history::Entry;
-use protosim_cluster::machine::Order;
+use protosim_cluster::machine::NodeCommand;
 use protosim_cluster::workload::{Coordinator, Due};
 use protosim_cluster::{Run, Wait, unfinished_clients};
 use protosim_engine::engine::{NodeIndex, Span, Time};
@@ -39,7 +39,7 @@ impl FinalRequests {
 
         let now = run.world.now();
         let entries = run.world.monitor().history().entries;
-        run.world.command(self.client, Order::Message(Arc::new(Conclude { entries })));
+        run.world.command(self.client, NodeCommand::Message(Arc::new(Conclude { entries })));
         self.wait = Some(Wait::until(run, self.limit.map_or(Time::MAX, |limit| now.plus(limit))));
         Ok(Some(now))
     }

@@ -5,7 +5,7 @@ use std::rc::Rc;
 use std::sync::Arc;
 
 use protosim_cluster::config::{Config, FaultKind, Program};
-use protosim_cluster::machine::{Execution, Order, output};
+use protosim_cluster::machine::{Execution, NodeCommand, output};
 use protosim_cluster::scenario::Scenario;
 use protosim_cluster::workload::Due;
 use protosim_cluster::{Run, not_ready};
@@ -288,7 +288,7 @@ impl Loader {
     fn execute(&mut self, run: &mut Run<'_>, key: &'static str, program: &Arc<Program>) {
         let node = self.store.primary;
         self.command = Some((key, run.world.view().latest(node).executions));
-        run.world.command(node, Order::Exec(Arc::clone(program)));
+        run.world.command(node, NodeCommand::Exec(Arc::clone(program)));
     }
 
     fn watch_command(&mut self, run: &Run<'_>) -> Result<(), Box<Finding>> {
@@ -355,7 +355,7 @@ impl Loader {
             } else {
                 run.world.command(
                     node,
-                    Order::Message(Arc::new(CommandList { server, batch, commands })),
+                    NodeCommand::Message(Arc::new(CommandList { server, batch, commands })),
                 );
             }
         }

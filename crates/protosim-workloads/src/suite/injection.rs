@@ -3,7 +3,7 @@
 use std::sync::Arc;
 
 use protosim_cluster::config::Config;
-use protosim_cluster::machine::{Node, Order, Purpose};
+use protosim_cluster::machine::{Node, NodeCommand, Purpose};
 use protosim_cluster::scenario::Programs;
 use protosim_engine::engine::{NodeIndex, Span, Time};
 use protosim_engine::faults::{Fault, FaultId, Selector, TriggerContext};
@@ -69,7 +69,8 @@ impl Injector {
             Some((Ok(Awaited::Nothing) | Err(_), _)) | None => true,
         };
         if let Some((result, _)) = self.current.take_if(|(_, since)| is_done && *since < now) {
-            run.world.command(self.client, Order::Message(Arc::new(Respond(result.map(drop)))));
+            run.world
+                .command(self.client, NodeCommand::Message(Arc::new(Respond(result.map(drop)))));
         } else if let Some(path) = request.map(str::to_owned) {
             self.taken += 1;
             self.current = Some((self.execute(run, config, &path), now));
@@ -143,7 +144,7 @@ fn fault(kind: &str, node: Selector) -> Option<Fault> {
 fn select(config: &Config, name: &str) -> Result<Vec<Selector>, String> {
     let servers = NodeIndex::first(config.names.servers).zip(config.servers());
     let meant = servers
-        .filter(|(_, it)| it.aliases.iter().chain([&it.name, &it.kind]).any(|it| it == name));
+        .filter(|(_, it)| it.aliases.iter().chain([&it.name, &it.group]).any(|it| it == name));
     let meant: Vec<_> = meant.map(|(node, _)| config.names.name(node)).collect();
     if meant.is_empty() {
         let names: Vec<_> = config.servers().iter().map(|server| &*server.name).collect();
