@@ -262,6 +262,11 @@ impl Describe for Programs {
         text.unwrap_or_else(|| packet.to_string())
     }
 
+    fn message_statement(cluster: &Arc<Cluster>, message: &Message) -> Option<String> {
+        let text = Self::message_evidence(cluster, message, 0);
+        text.split_once('`').map(|(_, statement)| statement.to_owned())
+    }
+
     fn message_relevance(message: &Message) -> Relevance {
         if message.packet.data().is_empty() { Relevance::Transport } else { Relevance::Routine }
     }

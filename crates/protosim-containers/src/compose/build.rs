@@ -7,7 +7,7 @@ use super::{keys, volumes};
 use crate::Result;
 use crate::image::Build;
 
-/// Caches, labels and further tags do not change what an image does, so they are accepted but ignored.
+/// Caches, labels and further tags do not change what an image does, so they are ignored.
 const ACCEPTED_KEYS: &str = "additional_contexts args cache_from cache_to context dockerfile \
     dockerfile_inline extra_hosts labels network no_cache no_cache_filter platforms provenance pull \
     sbom secrets shm_size ssh tags target";

@@ -17,6 +17,9 @@ pub trait MessageView {
     /// The text in the explanation of a failure, in a cluster with this many servers.
     fn evidence(&self, servers: u8) -> String;
 
+    /// The query, command or reply in it, if it is the packet of a program.
+    fn statement(&self) -> Option<String>;
+
     /// Its role in the explanation of a failure.
     fn relevance(&self) -> Relevance;
 }

@@ -111,6 +111,10 @@ impl<G: Operations + Describe> MessageView for View<'_, G, MessageOf<G>> {
         G::message_text(self.service, self.value)
     }
 
+    fn statement(&self) -> Option<String> {
+        G::message_statement(self.service, self.value)
+    }
+
     fn evidence(&self, servers: u8) -> String {
         G::message_evidence(self.service, self.value, servers)
     }

@@ -16,6 +16,12 @@ pub trait Describe: SystemUnderTest {
         Self::message_text(service, message)
     }
 
+    /// The query, command or reply that a program's packet carries, without its framing. A statement
+    /// that arrives both before and after a fault is reported as a likely cause.
+    fn message_statement(service: &Self::Service, message: &MessageOf<Self>) -> Option<String> {
+        None
+    }
+
     /// The role of the message in the explanation of a failure when it is sent.
     fn message_relevance(message: &MessageOf<Self>) -> Relevance {
         Relevance::Routine

@@ -28,7 +28,7 @@ use crate::scenario::file;
 use crate::search::artefacts::SUMMARY;
 use crate::search::clock::{PROGRESS, Stopwatch};
 use crate::search::explore::{ExplorePlan, Explored, base, drawn_bases, explore};
-use crate::search::moments::Places;
+use crate::search::moments::Granularity;
 use crate::search::report::{Launcher as _, Report};
 use crate::search::shards::build_of;
 
@@ -171,7 +171,7 @@ pub(super) fn run(
     let plan = ExplorePlan {
         faults_max: args.faults,
         is_about_durability: args.durability,
-        places: if args.everywhere { Places::Everywhere } else { Places::Inputs },
+        granularity: if args.everywhere { Granularity::Everywhere } else { Granularity::Inputs },
         jobs: args.search.jobs.count(),
         done: usize::try_from(progress.done()).unwrap_or(usize::MAX),
     };

@@ -1,5 +1,9 @@
 //! Records the trace of a run: each input of a node with all that it did, and the earlier step
 //! that caused the input.
+//!
+//! An explanation replays the failing scenario with a [`CausalTrace`] as its listener, and then
+//! selects a few entries. A *step* of a node is its handling of one input. Entries refer to each
+//! other by their indexes in [`CausalTrace::entries`].
 
 use std::collections::BTreeMap;
 
@@ -22,7 +26,7 @@ const EVENTS_MAX: u64 = 1 << 17;
 /// When a packet counts as late, in hundredths of the time until a node is suspected.
 const LATE_PERCENT: u64 = 10;
 
-/// A longer value is no part of a change. It would hide the others.
+/// Changes of longer values are not listed, because they would hide the others.
 const VALUE_MAX: usize = 12;
 
 /// Something that happened in a run.
@@ -30,12 +34,16 @@ const VALUE_MAX: usize = 12;
 pub(super) struct Entry {
     pub(super) at: Time,
     pub(super) node: Option<NodeIndex>,
-    pub(super) sort: Sort,
+    pub(super) kind: EntryKind,
     /// The entry that sent the packet or began the write.
     pub(super) trigger: Option<usize>,
-    /// The fault, the request, or the input.
+    /// Describes the fault, the request or the input, such as `r1 ← r0 Prepare op3`.
     pub(super) what: String,
-    pub(super) events: Vec<(String, Relevance)>,
+    /// The input or request without the node's name, for comparing the steps of different nodes.
+    pub(super) input: String,
+    /// The statement or command in the packet that a program received.
+    pub(super) statement: Option<String>,
+    pub(super) events: Vec<NodeEvent>,
     /// The fields of a server that changed, such as `term 3→4`.
     pub(super) changes: Vec<String>,
     /// The zones of the writes that began.
@@ -46,7 +54,7 @@ pub(super) struct Entry {
 }
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(super) enum Sort {
+pub(super) enum EntryKind {
     /// A node takes a packet of this kind, after `nth` equal ones were sent. `is_stray` says that
     /// it is late or a duplicate.
     Packet { kind: &'static str, nth: u32, is_stray: bool },
@@ -64,6 +72,28 @@ pub(super) enum Sort {
     Incident,
 }
 
+/// An event that a node reported during a step.
+#[derive(Clone, Debug)]
+pub(super) struct NodeEvent {
+    pub(super) text: String,
+    pub(super) relevance: Relevance,
+}
+
+/// A fault that stopped servers or their programs.
+#[derive(Clone, Copy, Debug)]
+pub(super) struct Stop {
+    pub(super) at: Time,
+    pub(super) nodes: NodeSet,
+}
+
+/// Locates a packet in the trace: `entries[entry].sent[index]`.
+#[derive(Clone, Copy, Debug)]
+struct SentIndex {
+    entry: usize,
+    index: usize,
+}
+
+/// A part of a scenario that can be left out: a step, by its index, or the fault of a packet.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(super) enum Part {
     Step(usize),
@@ -121,17 +151,16 @@ pub(super) struct CausalTrace {
     pub(super) entries: Vec<Entry>,
     /// The entry at which the faults stop.
     pub(super) healed: Option<usize>,
-    /// The last fault that stopped servers: its time, and these servers.
-    pub(super) last_stop: Option<(Time, NodeSet)>,
+    pub(super) last_stop: Option<Stop>,
+    /// The names of the message kinds.
     kinds: &'static [&'static str],
     /// The number of events that are not recorded.
-    skipped: u64,
+    skipped_events: u64,
     /// The end of the recording.
     pub(super) until: Time,
-    is_on: bool,
+    is_recording: bool,
     nodes: Vec<Node>,
-    /// For each packet: its entry, and its place among the packets of that entry.
-    packets: BTreeMap<PacketName, (usize, usize)>,
+    packets: BTreeMap<PacketName, SentIndex>,
     last_sent: Option<PacketName>,
     /// A packet that is longer on its way is late, whatever held it back.
     pub(super) late: Span,
@@ -142,11 +171,11 @@ pub(super) struct CausalTrace {
 impl Entry {
     /// Whether it is a step of a node.
     pub(super) const fn is_step(&self) -> bool {
-        matches!(self.sort, Sort::Packet { .. } | Sort::Transport | Sort::Input)
+        matches!(self.kind, EntryKind::Packet { .. } | EntryKind::Transport | EntryKind::Input)
     }
 
     /// Whether the node reported, changed or sent anything.
-    pub(super) fn acts(&self) -> bool {
+    pub(super) fn has_effect(&self) -> bool {
         !self.events.is_empty() || !self.changes.is_empty() || self.messages().next().is_some()
     }
 
@@ -159,7 +188,8 @@ impl Entry {
 impl CausalTrace {
     /// Records a run of `scenario` with this many events, up to a time.
     pub(super) fn new(system: &System, scenario: &Scenario, events: u64, until: Time) -> Self {
-        let (servers, clients) = (scenario.cluster.servers(), scenario.cluster.clients());
+        let servers = scenario.cluster.servers();
+        let clients = scenario.cluster.clients();
         Self {
             names: scenario.names(),
             style: system.explanation_style,
@@ -167,9 +197,9 @@ impl CausalTrace {
             healed: None,
             last_stop: None,
             kinds: system.names().kinds.messages,
-            skipped: events.saturating_sub(EVENTS_MAX),
+            skipped_events: events.saturating_sub(EVENTS_MAX),
             until,
-            is_on: false,
+            is_recording: false,
             nodes: vec![Node::default(); usize::from(servers) + usize::from(clients)],
             packets: BTreeMap::new(),
             last_sent: None,
@@ -194,22 +224,25 @@ impl CausalTrace {
         is_shown.then(|| format!("{} {role} {fields}", self.name(node)))
     }
 
+    /// Adds an entry and returns its index, unless it is outside the recorded part of the run.
     fn push(
         &mut self,
         at: Time,
         node: Option<NodeIndex>,
-        sort: Sort,
+        kind: EntryKind,
         what: String,
     ) -> Option<usize> {
-        if !self.is_on || at > self.until {
+        if !self.is_recording || at > self.until {
             return None;
         }
         self.entries.push(Entry {
             at,
             node,
-            sort,
+            kind,
             trigger: None,
             what,
+            input: String::new(),
+            statement: None,
             events: Vec::new(),
             changes: Vec::new(),
             writes: Vec::new(),
@@ -220,12 +253,20 @@ impl CausalTrace {
     }
 
     /// Adds an entry that gets the further effects of `node`.
-    fn begin(&mut self, at: Time, node: NodeIndex, sort: Sort, what: &str, trigger: Option<usize>) {
-        let place = self.push(at, Some(node), sort, format!("{} {what}", self.name(node)));
-        self.nodes[node.index()].current = place;
+    fn begin(
+        &mut self,
+        at: Time,
+        node: NodeIndex,
+        kind: EntryKind,
+        what: &str,
+        trigger: Option<usize>,
+    ) {
+        let index = self.push(at, Some(node), kind, format!("{} {what}", self.name(node)));
+        self.nodes[node.index()].current = index;
         self.nodes[node.index()].crash_point = None;
-        if let Some(place) = place {
-            self.entries[place].trigger = trigger;
+        if let Some(index) = index {
+            self.entries[index].trigger = trigger;
+            what.clone_into(&mut self.entries[index].input);
         }
     }
 
@@ -234,59 +275,79 @@ impl CausalTrace {
     }
 
     fn sent(&mut self, name: PacketName) -> Option<&mut Sent> {
-        let (entry, place) = *self.packets.get(&name)?;
-        self.entries[entry].sent.get_mut(place)
+        let SentIndex { entry, index } = *self.packets.get(&name)?;
+        self.entries[entry].sent.get_mut(index)
     }
 
     /// Adds the fault of a packet.
-    fn packet_fault(&mut self, now: Time, name: PacketName, sort: Sort, how: &str, part: Part) {
+    fn packet_fault(
+        &mut self,
+        now: Time,
+        name: PacketName,
+        kind: EntryKind,
+        how: &str,
+        part: Part,
+    ) {
         let Some(text) = self.sent(name).map(|sent| sent.text.clone()) else { return };
         let what = format!("{} → {} {how}: {text}", self.name(name.from), self.name(name.to));
-        if let Some(place) = self.push(now, Some(name.from), sort, what) {
-            self.entries[place].part = Some(part);
+        if let Some(index) = self.push(now, Some(name.from), kind, what) {
+            self.entries[index].part = Some(part);
         }
     }
 
     /// A fault, without a list of its nodes if it names them all.
     fn fault_text(&self, fault: &Fault, nodes: NodeSet) -> String {
         let text = format::fault(fault, nodes, self.names);
-        let names = |it: &&str| nodes.iter().all(|node| it.contains(&self.name(node)));
-        let short = text.rsplit_once(", {").map(|(short, _)| short).filter(names);
-        short.unwrap_or(&text).to_owned()
+        if let Some((short, _)) = text.rsplit_once(", {")
+            && nodes.iter().all(|node| short.contains(&self.name(node)))
+        {
+            return short.to_owned();
+        }
+        text
     }
 
     /// A server reads its disk in many steps. The last one stands for the whole restart.
     fn restart(&mut self, now: Time, node: NodeIndex) {
-        let earlier = self.nodes[node.index()].restart.map(|place| &mut self.entries[place]);
-        let events = earlier.map(|earlier| {
-            (earlier.sort, earlier.changes) = (Sort::Input, Vec::new());
-            std::mem::take(&mut earlier.events)
-        });
-        self.begin(now, node, Sort::Fault, "restarts", None);
+        let mut events = Vec::new();
+        if let Some(index) = self.nodes[node.index()].restart {
+            let earlier = &mut self.entries[index];
+            earlier.kind = EntryKind::Input;
+            earlier.changes.clear();
+            events = std::mem::take(&mut earlier.events);
+        }
+
+        self.begin(now, node, EntryKind::Fault, "restarts", None);
         self.nodes[node.index()].restart = self.nodes[node.index()].current;
-        if let (Some(entry), Some(events)) = (self.current(node), events) {
+        if let Some(entry) = self.current(node) {
             entry.events = events;
         }
     }
 
+    /// Adds the changes of a server's state to its current entry.
     fn note_state(&mut self, node: NodeIndex, process: &dyn NodeView) {
         if !self.is_server(node) || self.nodes[node.index()].current.is_none() {
             return;
         }
+
         let fields = process.fields();
         let known = &mut self.nodes[node.index()];
-        let before_crash = known.before_crash.as_ref().filter(|_| known.restart == known.current);
+        // A restart is compared with the state before the crash, which shows what was lost.
+        let is_restart = known.restart == known.current;
+        let before_crash = if is_restart { known.before_crash.as_ref() } else { None };
         let mut changes = changes(before_crash.unwrap_or(&known.fields), &fields);
         if known.is_leader && !process.is_leader() && before_crash.is_none() {
             changes.push("no longer leads".to_owned());
         }
-        (known.fields, known.is_leader) = (fields, process.is_leader());
+        known.fields = fields;
+        known.is_leader = process.is_leader();
+
+        let Some(entry) = self.current(node) else { return };
         // A step that only serves a connection changes nothing that matters.
-        let matters = |entry: &&mut Entry| entry.sort != Sort::Transport || entry.acts();
-        if let Some(entry) = self.current(node).filter(matters).filter(|_| !changes.is_empty()) {
+        let matters = entry.kind != EntryKind::Transport || entry.has_effect();
+        if matters && !changes.is_empty() {
             entry.changes = changes;
         }
-        if self.current(node).is_some_and(|entry| !entry.sent.is_empty()) {
+        if !entry.sent.is_empty() {
             self.nodes[node.index()].before_crash = None;
         }
     }
@@ -305,24 +366,26 @@ fn changes(before: &Fields, after: &Fields) -> Vec<String> {
 impl Listener for CausalTrace {
     fn notify(&mut self, now: Time, notice: Notice<'_>) {
         match notice {
-            Notice::EventBegins(number, _) => self.is_on = number > self.skipped,
+            Notice::EventBegins(number, _) => self.is_recording = number > self.skipped_events,
             Notice::PacketSent(packet) => self.packet_sent(packet),
             Notice::PacketDropped(PacketView { name, .. }, reason) => {
                 if let Some(sent) = self.sent(name).filter(|sent| sent.arrival.is_none()) {
                     sent.dropped = Some(reason);
                 }
                 if matches!(reason, Dropped::Lost | Dropped::Listed) {
-                    self.packet_fault(now, name, Sort::Incident, "lost", Part::Packet(name));
+                    self.packet_fault(now, name, EntryKind::Incident, "lost", Part::Packet(name));
                 }
             }
             Notice::PacketLate(PacketView { name, .. }, arrives) => {
-                self.sent(name).into_iter().for_each(|sent| sent.is_late = true);
+                if let Some(sent) = self.sent(name) {
+                    sent.is_late = true;
+                }
                 let how = format!("delayed to {}", format::time(arrives));
-                self.packet_fault(now, name, Sort::Incident, &how, Part::Packet(name));
+                self.packet_fault(now, name, EntryKind::Incident, &how, Part::Packet(name));
             }
             Notice::PacketDuplicated(PacketView { name, .. }, arrives) => {
                 let how = format!("duplicated, again at {}", format::time(arrives));
-                self.packet_fault(now, name, Sort::Incident, &how, Part::Packet(name));
+                self.packet_fault(now, name, EntryKind::Incident, &how, Part::Packet(name));
             }
             Notice::PacketDelivered(packet) => self.packet_delivered(now, packet),
             Notice::Stimulus(node, stimulus) => self.stimulus(now, node, stimulus),
@@ -338,7 +401,9 @@ impl Listener for CausalTrace {
             Notice::AfterStep(node, process) => self.note_state(node, process),
             Notice::Panicked(node, _) => {
                 if let Some(entry) = self.current(node) {
-                    entry.events.push(("panics".to_owned(), Relevance::Turn));
+                    entry
+                        .events
+                        .push(NodeEvent { text: "panics".to_owned(), relevance: Relevance::Turn });
                 }
             }
             Notice::StepBegins(step, _) => self.step = Some(step),
@@ -346,8 +411,8 @@ impl Listener for CausalTrace {
             Notice::StepEnds(step) => self.step_ends(now, step),
             Notice::FaultBegins(fault, nodes) => self.fault_begins(now, fault, nodes),
             Notice::PhaseBegins(text) => {
-                let place = self.push(now, None, Sort::Fault, text.to_owned());
-                self.healed = self.healed.or(place);
+                let index = self.push(now, None, EntryKind::Fault, text.to_owned());
+                self.healed = self.healed.or(index);
             }
             Notice::WriteCompleted(..) | Notice::FaultEnds(_) | Notice::FaultsStop(_) => {}
         }
@@ -359,7 +424,7 @@ impl CausalTrace {
         let name = packet.name;
         let Some(entry) = self.nodes[name.from.index()].current else { return };
         let sent = &mut self.entries[entry].sent;
-        self.packets.insert(name, (entry, sent.len()));
+        self.packets.insert(name, SentIndex { entry, index: sent.len() });
         self.last_sent = Some(name);
         sent.push(Sent {
             to: name.to,
@@ -376,22 +441,33 @@ impl CausalTrace {
         let PacketName { from, to, kind, nth, .. } = packet.name;
         let next = self.entries.len();
         let Some(sent) = self.sent(packet.name) else {
+            // The sending was not recorded, so the receiver's step is not recorded either.
             self.nodes[to.index()].current = None;
             return;
         };
+
         let is_marked = sent.is_late || sent.arrival.is_some();
         sent.arrival.get_or_insert(next);
         sent.dropped = None;
-        let (text, is_transport) = (sent.text.clone(), sent.relevance == Relevance::Transport);
-        let sender = self.packets[&packet.name].0;
+        let text = sent.text.clone();
+        let is_transport = sent.relevance == Relevance::Transport;
+
+        let sender = self.packets[&packet.name].entry;
         let is_stray = is_marked || now.since(self.entries[sender].at) > self.late;
         // All that a client sends belongs to its request.
-        let is_of_client = !self.is_server(from) && self.entries[sender].sort != Sort::Request;
+        let is_of_client = !self.is_server(from) && self.entries[sender].kind != EntryKind::Request;
         let trigger = if is_of_client { self.nodes[from.index()].request } else { Some(sender) };
+
         let kind = self.kinds[usize::from(kind)];
-        let sort =
-            if is_transport { Sort::Transport } else { Sort::Packet { kind, nth, is_stray } };
-        self.begin(now, to, sort, &format!("← {} {text}", self.name(from)), trigger);
+        let entry_kind = if is_transport {
+            EntryKind::Transport
+        } else {
+            EntryKind::Packet { kind, nth, is_stray }
+        };
+        self.begin(now, to, entry_kind, &format!("← {} {text}", self.name(from)), trigger);
+        if let Some(entry) = self.current(to) {
+            entry.statement = packet.message.statement();
+        }
     }
 
     fn stimulus(&mut self, now: Time, node: NodeIndex, stimulus: Stimulus) {
@@ -402,8 +478,8 @@ impl CausalTrace {
             Stimulus::Read => ("completes a read".to_owned(), None),
             Stimulus::Written { token, is_durable } => {
                 let writes = &mut self.nodes[node.index()].writes;
-                let write =
-                    writes.iter().position(|it| it.token == token).map(|it| writes.remove(it));
+                let index = writes.iter().position(|write| write.token == token);
+                let write = index.map(|index| writes.remove(index));
                 let (began, zone) = write.map_or((None, "disk"), |write| (write.entry, write.zone));
                 let how = if is_durable { "completes" } else { "fails" };
                 (format!("{how} a write to {zone}"), began)
@@ -412,7 +488,7 @@ impl CausalTrace {
             Stimulus::Command => (self.style.command.to_owned(), None),
             Stimulus::Drain => ("is told to stop".to_owned(), None),
         };
-        self.begin(now, node, Sort::Input, &what, trigger);
+        self.begin(now, node, EntryKind::Input, &what, trigger);
     }
 
     fn write_started(&mut self, write: &Write, zone: &'static str) {
@@ -423,7 +499,9 @@ impl CausalTrace {
             zone,
             entry: *current,
         });
-        if let Some(entry) = self.current(write.node).filter(|it| !it.writes.contains(&zone)) {
+        if let Some(entry) = self.current(write.node)
+            && !entry.writes.contains(&zone)
+        {
             entry.writes.push(zone);
         }
     }
@@ -436,34 +514,39 @@ impl CausalTrace {
             Resolution::Kept | Resolution::Late => return,
         };
         let Node { ref writes, is_down, .. } = self.nodes[write.node.index()];
-        let open = writes.iter().find(|it| (it.token, it.started) == (write.token, write.started));
+        let open =
+            writes.iter().find(|open| open.token == write.token && open.started == write.started);
         let began = open.and_then(|open| open.entry);
-        if let Some(crash) =
-            self.current(write.node).filter(|it| is_down && !it.what.contains(&what))
+        if let Some(crash) = self.current(write.node)
+            && is_down
+            && !crash.what.contains(&what)
         {
             crash.what += &what;
             crash.trigger = crash.trigger.or(began);
         }
     }
 
+    /// Equal incidents in several zones at the same time share one entry.
     fn disk_incident(&mut self, now: Time, incident: &DiskIncident, zone: &'static str) {
-        let (name, what) = (self.name(incident.node), format::incident(incident.kind));
+        let name = self.name(incident.node);
+        let what = format::incident(incident.kind);
         let what = format!("{name}: {what} in ");
         match self.entries.last_mut().filter(|last| last.at == now && last.what.starts_with(&what))
         {
             Some(last) if last.what.contains(zone) => {}
             Some(last) => last.what += &format!(", {zone}"),
-            None => _ = self.push(now, Some(incident.node), Sort::Incident, what + zone),
+            None => _ = self.push(now, Some(incident.node), EntryKind::Incident, what + zone),
         }
     }
 
     fn node_crashed(&mut self, now: Time, node: NodeIndex, process: &dyn NodeView) {
         // A crash may interrupt a step.
         self.note_state(node, process);
-        self.begin(now, node, Sort::Fault, &format!("crashes{}", process.role_text()), None);
+        self.begin(now, node, EntryKind::Fault, &format!("crashes{}", process.role_text()), None);
         let known = &mut self.nodes[node.index()];
         if known.current.is_some() {
-            (known.is_down, known.restart) = (true, None);
+            known.is_down = true;
+            known.restart = None;
             known.before_crash = Some(known.fields.clone());
         }
     }
@@ -472,11 +555,11 @@ impl CausalTrace {
         let Some(trigger) = self.current(node).map(|entry| entry.trigger) else { return };
         match event.client_event() {
             Some(ClientEvent::Invoked(())) => {
-                self.begin(now, node, Sort::Request, &event.text(), None);
+                self.begin(now, node, EntryKind::Request, &event.text(), None);
                 self.nodes[node.index()].request = self.nodes[node.index()].current;
             }
             Some(ClientEvent::Returned(()) | ClientEvent::Restarted) => {
-                self.begin(now, node, Sort::Answer, &event.text(), trigger);
+                self.begin(now, node, EntryKind::Answer, &event.text(), trigger);
             }
             // A stop names its own crash point, and the others explain nothing.
             None if let Some(words) = event.crash_point() => {
@@ -484,7 +567,7 @@ impl CausalTrace {
             }
             None => {
                 let entry = self.current(node).expect("the node has an entry");
-                entry.events.push((event.text(), event.relevance()));
+                entry.events.push(NodeEvent { text: event.text(), relevance: event.relevance() });
             }
         }
     }
@@ -498,36 +581,50 @@ impl CausalTrace {
         | Fault::Upgrade { .. } = fault
             && now <= self.until
         {
-            self.last_stop = Some((now, nodes));
+            self.last_stop = Some(Stop { at: now, nodes });
         }
         if matches!(fault, Fault::Crash { .. } | Fault::PowerLoss { .. } | Fault::Restart { .. }) {
             // Each crash has an entry already.
             let crashes = self.entries.iter_mut().rev().take_while(|entry| entry.at == now);
             let is_struck = |entry: &&mut Entry| {
-                entry.sort == Sort::Fault && entry.node.is_some_and(|node| nodes.contains(node))
+                entry.kind == EntryKind::Fault
+                    && entry.node.is_some_and(|node| nodes.contains(node))
             };
-            crashes.filter(is_struck).for_each(|crash| crash.part = crash.part.or(part));
+            for crash in crashes.filter(is_struck) {
+                crash.part = crash.part.or(part);
+            }
         } else if let (Fault::DelayPacket {}, Some(name), Some(part)) =
             (fault, self.last_sent, part)
         {
-            self.sent(name).into_iter().for_each(|sent| sent.is_late = true);
-            self.packet_fault(now, name, Sort::Fault, "held back", part);
-        } else if let Some(place) = self.push(now, None, Sort::Fault, self.fault_text(fault, nodes))
+            if let Some(sent) = self.sent(name) {
+                sent.is_late = true;
+            }
+            self.packet_fault(now, name, EntryKind::Fault, "held back", part);
+        } else if let Some(index) =
+            self.push(now, None, EntryKind::Fault, self.fault_text(fault, nodes))
         {
-            self.entries[place].part = part;
+            self.entries[index].part = part;
             if matches!(fault, Fault::Kill { .. } | Fault::Terminate { .. } | Fault::Upgrade { .. })
             {
-                let words = nodes.iter().filter_map(|it| self.nodes[it.index()].crash_point.take());
-                self.entries[place].events = words.map(|it| (it, Relevance::Routine)).collect();
+                for node in nodes.iter() {
+                    if let Some(text) = self.nodes[node.index()].crash_point.take() {
+                        self.entries[index]
+                            .events
+                            .push(NodeEvent { text, relevance: Relevance::Routine });
+                    }
+                }
             }
         }
     }
 
     /// Adds the end to the entry of a fault. The end of a crash is a restart.
     fn step_ends(&mut self, now: Time, step: usize) {
-        let part = Some(Part::Step(step));
-        let began = self.entries.iter_mut().rfind(|it| it.part == part && it.node.is_none());
-        if let Some(began) = began.filter(|_| now <= self.until) {
+        if now > self.until {
+            return;
+        }
+        let is_start =
+            |entry: &&mut Entry| entry.part == Some(Part::Step(step)) && entry.node.is_none();
+        if let Some(began) = self.entries.iter_mut().rfind(is_start) {
             began.changes = vec![format!("until {}", format::time(now))];
         }
     }

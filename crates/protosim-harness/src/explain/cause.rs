@@ -1,4 +1,6 @@
 //! The parts of an explanation: events with their consequences, and a run without one of them.
+//!
+//! Each [`Cause`] is one line under "What led here" or "Likely cause" in a report.
 
 use protosim_engine::engine::{NodeIndex, Time};
 use protosim_engine::format;
@@ -23,7 +25,7 @@ pub struct Passing {
     pub part: String,
     /// The fault.
     pub without: Cause,
-    /// Its first events that a cluster which waits forever never reaches.
+    /// If the failing run is stuck, the first events that only the passing run has.
     pub instead: Vec<Cause>,
 }
 
@@ -37,7 +39,7 @@ impl Cause {
         format!("{}: {}", self.what, self.effects.join("; "))
     }
 
-    /// The same after the time.
+    /// The time, the event and its effects.
     #[must_use]
     pub fn sentence(&self) -> String {
         format!("{}  {}", format::time(self.at), self.text())

@@ -2,6 +2,9 @@
 //!
 //! A run is replayed up to a moment, and the rest is drawn again: see [`Redraw`]. The share of
 //! these runs that still violate the property rises with the moment.
+//!
+//! The *curve* has that share for the time of each cause in the explanation. It is measured in
+//! *rounds*, each with one run for every moment. Reports of shrunk failures show the result.
 
 use protosim_engine::engine::{Seed, Time};
 use protosim_engine::format;
@@ -18,14 +21,14 @@ pub const RUNS: u64 = 480;
 
 /// The most runs for one moment, and the least that say something.
 const ROUNDS_MAX: u64 = 40;
-const ROUNDS_LEAST: u64 = 8;
+const ROUNDS_MIN: u64 = 8;
 
 /// How many events all runs may have together. A limit of events, unlike one of time, gives the
 /// same curve on every machine.
-const EVENTS: u64 = 2_000_000;
+const EVENT_BUDGET: u64 = 2_000_000;
 
 /// From this share on, the failure counts as inevitable, in percent.
-const INEVITABLE: u64 = 90;
+const INEVITABLE_PERCENT: u64 = 90;
 
 /// The share of failing runs as a function of the moment from which they differ.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, JsonSchema)]
@@ -49,17 +52,22 @@ pub(super) const fn events_max(events: u64) -> u64 {
 /// The start and the times of the causes, as many as runs with this many events allow.
 fn moments(causes: &[Cause], finding: &Finding, events: u64) -> Vec<Time> {
     // The last causes of a failure without progress are what it repeats until the end.
-    let is_waiting = finding.kind.is_slowness();
-    let end = Time::from_ns(finding.at.as_ns() / if is_waiting { 2 } else { 1 });
+    let is_stuck = finding.kind.is_slowness();
+    let end = Time::from_ns(finding.at.as_ns() / if is_stuck { 2 } else { 1 });
     let causes = causes.iter().map(|cause| cause.at);
     let mut all: Vec<_> =
         std::iter::once(Time::ZERO).chain(causes).filter(|at| *at < end).collect();
     all.dedup();
-    let most = EVENTS / ROUNDS_LEAST / events.max(1);
+
+    // If the budget is too small for all moments, evenly spaced ones are kept.
+    let most = EVENT_BUDGET / ROUNDS_MIN / events.max(1);
     match usize::try_from(most).unwrap_or(usize::MAX) {
         most if most >= all.len() => all,
-        0..3 => Vec::new(),
-        most => (0..most).map(|place| all[place * (all.len() - 1) / (most - 1)]).collect(),
+        0..3 => {
+            tracing::debug!(events, "the run is too long to look for its moment of decision");
+            Vec::new()
+        }
+        most => (0..most).map(|index| all[index * (all.len() - 1) / (most - 1)]).collect(),
     }
 }
 
@@ -69,7 +77,8 @@ impl Decision {
     #[must_use]
     pub fn of(
         system: &System,
-        (scenario, outcome): (&Scenario, &Outcome),
+        scenario: &Scenario,
+        outcome: &Outcome,
         causes: &[Cause],
         runs: u64,
         is_over: &dyn Fn() -> bool,
@@ -78,14 +87,18 @@ impl Decision {
         let moments = moments(causes, finding, outcome.counters.events);
         let mut curve: Vec<(u64, u64)> = moments.iter().map(|at| (at.as_ns(), 0)).collect();
         let rounds_max = runs.checked_div(moments.len() as u64)?.min(ROUNDS_MAX);
-        if rounds_max < ROUNDS_LEAST {
+        if rounds_max < ROUNDS_MIN {
+            tracing::debug!(runs, "too few runs to look for the moment of decision");
             return None;
         }
+
         let mut runner = system.runner();
         runner.controls().events_max = Some(events_max(outcome.counters.events));
         let mut other = scenario.clone();
-        let (mut rounds, mut events) = (0, 0);
-        while rounds < rounds_max && (events < EVENTS || rounds < ROUNDS_LEAST) {
+        let mut rounds = 0;
+        let mut events = 0;
+        while rounds < rounds_max && (events < EVENT_BUDGET || rounds < ROUNDS_MIN) {
+            // An interrupted round is discarded, so that all moments have the same number of runs.
             let mut next = curve.clone();
             for (at, failed) in &mut next {
                 if is_over() {
@@ -99,15 +112,23 @@ impl Decision {
                     *failed += 1;
                 }
             }
-            (curve, rounds) = (next, rounds + 1);
+            curve = next;
+            rounds += 1;
         }
         Self::new(curve, rounds)
     }
 
     fn new(curve: Vec<(u64, u64)>, rounds: u64) -> Option<Self> {
-        let inevitable = curve.iter().rev().take_while(|it| it.1 * 100 >= rounds * INEVITABLE);
+        if rounds < ROUNDS_MIN {
+            tracing::debug!(rounds, "stopped before the moment of decision was found");
+            return None;
+        }
+        let inevitable = curve
+            .iter()
+            .rev()
+            .take_while(|(_, failed)| failed * 100 >= rounds * INEVITABLE_PERCENT);
         let at_ns = inevitable.last().map(|(at, _)| *at);
-        (rounds >= ROUNDS_LEAST).then_some(Self { at_ns, runs: rounds, curve })
+        Some(Self { at_ns, runs: rounds, curve })
     }
 
     /// The moment of decision in words.
@@ -120,19 +141,22 @@ impl Decision {
                 let share = share(self.curve[0]);
                 format!("Decided from the start: {share} runs with other faults and delays fail.")
             }
-            Some(place) => {
-                let (before, after) = (self.curve[place - 1], self.curve[place]);
+            Some(index) => {
+                let before = self.curve[index - 1];
+                let after = self.curve[index];
+                let (_, failed_before) = before;
                 format!(
                     "Decided at {}: {} runs fail that branch off there, and {} from {}.",
                     time(after),
                     share(after),
-                    before.1,
+                    failed_before,
                     time(before)
                 )
             }
             None => {
                 let last = self.curve[self.curve.len() - 1];
-                let (share, time) = (share(last), time(last));
+                let share = share(last);
+                let time = time(last);
                 format!("Open until the end: only {share} runs fail that branch off at {time}.")
             }
         }

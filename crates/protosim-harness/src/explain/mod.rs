@@ -23,6 +23,9 @@ use self::decision::Decision;
 use self::nearest::Nearest;
 use self::select::Subject;
 
+/// The most servers whose states are shown with a violation.
+const STATES_MAX: usize = 3;
+
 /// Why a run failed. It is empty for a run that did not.
 #[derive(Clone, Debug, Default)]
 pub struct Explanation {
@@ -52,34 +55,43 @@ impl Explanation {
             // No fault causes two different runs.
             return Self { title, ..Self::default() };
         }
+
         let events = outcome.counters.events;
         // The history of a run is judged at its end, long after the contradiction.
         let trace = || CausalTrace::new(system, scenario, events, finding.at);
-        let trace = system.runner().run_watched(scenario, trace).1;
+        let (_, trace) = system.runner().run_watched(scenario, trace);
         let nearest = Nearest::find(system, scenario, &trace, events);
         let subject = Subject::of(system, finding, &message, trace.names.servers);
+
         let selected = select::causes(&trace, &subject, nearest.as_ref());
         let shown: BTreeSet<usize> = selected.keys().copied().collect();
-        let causes = selected.into_iter().map(|(place, remarks)| {
-            let mut cause = wording::cause(&trace, place, &shown);
+        let causes = selected.into_iter().map(|(index, remarks)| {
+            let mut cause = wording::cause(&trace, index, &shown);
             cause.effects.extend(remarks);
             cause
         });
-        // A finding about waiting has the states in its message.
-        let named = subject.servers.iter().filter(|_| !subject.is_waiting);
+
+        // The finding of a stuck cluster has the states in its message already.
+        let mut states = Vec::new();
+        if !subject.is_stuck {
+            states.extend(
+                subject.servers.iter().filter_map(|node| trace.state_of(node)).take(STATES_MAX),
+            );
+        }
         let violation = Cause {
             at: finding.at,
             node: None,
             what: format!("{} is violated", finding.property),
-            effects: named.filter_map(|node| trace.state_of(node)).take(3).collect(),
+            effects: states,
         };
+
         let suspects = |programs| suspects::suspects(&trace, &subject, nearest.as_ref(), programs);
         Self {
             title,
             suspects: outcome.programs.as_deref().map(suspects).unwrap_or_default(),
             causes: causes.collect(),
             violation: Some(violation),
-            passing: nearest.map(|nearest| nearest.passing(&trace, subject.is_waiting)),
+            passing: nearest.map(|nearest| nearest.passing(&trace, subject.is_stuck)),
             decision: None,
         }
     }

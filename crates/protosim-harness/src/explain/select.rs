@@ -1,6 +1,12 @@
-//! Selects the few entries of a trace that explain a finding.
+//! Selects the few entries of a trace that explain a finding: the lines under "What led here".
 //!
-//! The rules come in the order of their worth, and each takes a few entries until the list is full.
+//! [`causes`] applies a list of heuristics, the most valuable one first. Each adds a few entries,
+//! until the selection is full. Entries are identified by their indexes in the trace.
+//!
+//! - The *trigger* of an entry is the earlier entry that sent its packet or began its write.
+//! - Its *shape* is its kind of input and its reaction, without numbers. Repeated steps share it.
+//! - An *incident* is a single packet or disk operation that goes wrong.
+//! - A *turn* is an event that changes the direction of a run, such as an election.
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -9,18 +15,43 @@ use protosim_engine::format::{self, numbers_in};
 use protosim_engine::run::{Finding, FindingKind, Relevance};
 use protosim_engine::system::System;
 
-use super::causal_trace::{CausalTrace, Entry, Sort};
+use super::causal_trace::{CausalTrace, Entry, EntryKind, Stop};
 use super::nearest::Nearest;
 use super::wording::shape;
 
 /// The most entries of an explanation.
-const ENTRIES: usize = 24;
+const ENTRIES_MAX: usize = 24;
 
 /// With more incidents than this, single packets and sectors don't explain the failure.
-const INCIDENTS: usize = 8;
+const INCIDENTS_MAX: usize = 8;
 
 /// A step that happens this often after the faults have stopped, and until the end, is a loop.
 const REPEATS: usize = 4;
+
+/// Lengths of trigger chains: behind the violation, and for an entry with only its direct trigger.
+const VIOLATION_CHAIN: usize = 5;
+const WITH_TRIGGER: usize = 2;
+
+/// How many entries of each kind the heuristics may add.
+mod quota {
+    pub(super) const FINAL_ANSWERS: usize = 2;
+    pub(super) const LOOPS: usize = 7;
+    pub(super) const FAULTS: usize = 10;
+    pub(super) const STRAY_PACKETS: usize = 2;
+    pub(super) const LISTED_REQUESTS: usize = 8;
+    pub(super) const LISTED_REQUEST_TRIGGERS: usize = 6;
+    pub(super) const QUOTED_REQUESTS: usize = 2;
+    pub(super) const OPERATIONS: usize = 3;
+    pub(super) const ARRIVALS: usize = 3;
+    pub(super) const REPETITIONS: usize = 2;
+    pub(super) const DIFFERENCES: usize = 2;
+    pub(super) const INTERRUPTED_STEPS: usize = 3;
+    pub(super) const TURNS: usize = 5;
+    pub(super) const TURN_TRIGGERS: usize = 2;
+    pub(super) const WARNINGS: usize = 2;
+    pub(super) const CHANGES: usize = 2;
+    pub(super) const EARLIER_REQUESTS: usize = 4;
+}
 
 /// What a finding is about.
 #[derive(Debug)]
@@ -31,7 +62,7 @@ pub(super) struct Subject<'a> {
     /// The servers that it mentions.
     pub(super) servers: NodeSet,
     /// Whether the cluster makes no progress.
-    pub(super) is_waiting: bool,
+    pub(super) is_stuck: bool,
 }
 
 impl<'a> Subject<'a> {
@@ -42,7 +73,7 @@ impl<'a> Subject<'a> {
             finding,
             operations: (system.operations_in)(finding, message),
             servers: named.filter(|number| *number < servers).map(NodeIndex::new).collect(),
-            is_waiting: finding.kind.is_slowness(),
+            is_stuck: finding.kind.is_slowness(),
         }
     }
 
@@ -51,14 +82,18 @@ impl<'a> Subject<'a> {
     pub(super) fn lists(&self, entry: &Entry) -> bool {
         let time = format::time(entry.at);
         let has = |bound: String| self.finding.message.contains(&bound);
-        entry.sort == Sort::Request && has(format!("{time} .."))
-            || entry.sort == Sort::Answer && has(format!(".. {time}"))
+        entry.kind == EntryKind::Request && has(format!("{time} .."))
+            || entry.kind == EntryKind::Answer && has(format!(".. {time}"))
     }
 
     /// Whether the message of the finding has the text of this request, such as `Put(1, 7)`.
     fn quotes(&self, entry: &Entry) -> bool {
-        let operation = entry.what.splitn(3, ' ').nth(2).filter(|text| text.len() > 3);
-        entry.sort == Sort::Request && operation.is_some_and(|it| self.finding.message.contains(it))
+        if entry.kind != EntryKind::Request {
+            return false;
+        }
+        let Some((_verb, operation)) = entry.input.split_once(' ') else { return false };
+        // A very short operation such as `()` would match by accident.
+        operation.len() > 3 && self.finding.message.contains(operation)
     }
 
     /// Whether the entry is a step of a server in the finding. Any server may be the cause of a
@@ -75,7 +110,7 @@ struct Selection<'a> {
     trace: &'a CausalTrace,
     subject: &'a Subject<'a>,
     /// For each entry: whether the violation can depend on it.
-    is_past: Vec<bool>,
+    is_in_causal_past: Vec<bool>,
     selected: Selected,
 }
 
@@ -85,28 +120,33 @@ pub(super) fn causes(
     subject: &Subject<'_>,
     nearest: Option<&Nearest>,
 ) -> Selected {
+    // Finds the entry in which the violation became visible. A stuck cluster has none.
     let is_last = |entry: &Entry| {
         let is_meant = match subject.finding.kind {
-            FindingKind::NotLinearizable => entry.sort == Sort::Answer,
+            FindingKind::NotLinearizable => entry.kind == EntryKind::Answer,
             FindingKind::NoProgress | FindingKind::Cost | FindingKind::Nondeterminism => false,
             FindingKind::Safety | FindingKind::Panic => {
-                !matches!(entry.sort, Sort::Fault | Sort::Incident)
+                !matches!(entry.kind, EntryKind::Fault | EntryKind::Incident)
             }
         };
         is_meant && entry.at == subject.finding.at
     };
     let last = trace.entries.iter().rposition(is_last);
-    let is_past = causal_past(trace, last);
-    let mut selection = Selection { trace, subject, is_past, selected: Selected::new() };
+    let is_in_causal_past = causal_past(trace, last);
+    let mut selection = Selection { trace, subject, is_in_causal_past, selected: Selected::new() };
+
     if let Some(last) = last {
-        selection.chain(last, 5);
+        selection.add_chain(last, VIOLATION_CHAIN);
         // One step of a client may end a request and begin the next one.
         let Entry { at, node, .. } = trace.entries[last];
-        let answers =
-            selection.latest(2, |_, it| (it.at, it.node, it.sort) == (at, node, Sort::Answer));
-        answers.into_iter().for_each(|place| selection.chain(place, 5));
+        let answers = selection.latest(quota::FINAL_ANSWERS, |_, entry| {
+            entry.kind == EntryKind::Answer && entry.at == at && entry.node == node
+        });
+        for answer in answers {
+            selection.add_chain(answer, VIOLATION_CHAIN);
+        }
     }
-    if subject.is_waiting {
+    if subject.is_stuck {
         selection.loops();
     }
     selection.faults();
@@ -128,59 +168,88 @@ pub(super) fn causes(
 
 /// For each entry: whether a chain of steps and packets leads from it to `last`.
 fn causal_past(trace: &CausalTrace, last: Option<usize>) -> Vec<bool> {
-    let mut is_past = vec![last.is_none(); trace.entries.len()];
-    let Some(last) = last else { return is_past };
-    is_past[last] = true;
+    let mut is_in_causal_past = vec![last.is_none(); trace.entries.len()];
+    let Some(last) = last else { return is_in_causal_past };
+    is_in_causal_past[last] = true;
+
+    // Once a step of a node is in the causal past, so are all its earlier steps.
     let mut nodes = BTreeSet::new();
-    for (place, entry) in trace.entries[..=last].iter().enumerate().rev() {
-        if is_past[place] || entry.node.is_none_or(|node| nodes.contains(&node)) {
-            is_past[place] = true;
+    for (index, entry) in trace.entries[..=last].iter().enumerate().rev() {
+        if is_in_causal_past[index] || entry.node.is_none_or(|node| nodes.contains(&node)) {
+            is_in_causal_past[index] = true;
             nodes.extend(entry.node);
-            entry.trigger.into_iter().for_each(|trigger| is_past[trigger] = true);
+            if let Some(trigger) = entry.trigger {
+                is_in_causal_past[trigger] = true;
+            }
         }
     }
-    is_past
+    is_in_causal_past
 }
 
 /// The roles of the events and the packets of a step.
 fn relevances(entry: &Entry) -> impl Iterator<Item = Relevance> {
-    let events = entry.events.iter().map(|(_, relevance)| *relevance);
+    let events = entry.events.iter().map(|event| event.relevance);
     events.chain(entry.sent.iter().map(|sent| sent.relevance))
 }
 
+fn has_relevance(entry: &Entry, wanted: Relevance) -> bool {
+    relevances(entry).any(|relevance| relevance == wanted)
+}
+
+/// Whether the node did anything in this step, including a write.
+fn does_work(entry: &Entry) -> bool {
+    entry.has_effect() || !entry.writes.is_empty()
+}
+
 impl Selection<'_> {
-    fn add(&mut self, place: usize) {
-        if self.selected.len() < ENTRIES {
-            self.selected.entry(place).or_default();
+    fn add(&mut self, index: usize) {
+        if self.selected.len() < ENTRIES_MAX {
+            self.selected.entry(index).or_default();
         }
     }
 
-    fn remark(&mut self, place: usize, remark: String) {
-        self.add(place);
-        self.selected.get_mut(&place).into_iter().for_each(|it| it.push(remark.clone()));
+    fn add_all(&mut self, indexes: &[usize]) {
+        for index in indexes {
+            self.add(*index);
+        }
+    }
+
+    fn remark(&mut self, index: usize, remark: String) {
+        self.add(index);
+        if let Some(remarks) = self.selected.get_mut(&index) {
+            remarks.push(remark);
+        }
     }
 
     /// Adds an entry, the one that triggered it, and so on: at most `length` of them. Steps
     /// that only continue a write or a connection are left out.
-    fn chain(&mut self, place: usize, length: usize) {
+    fn add_chain(&mut self, start: usize, length: usize) {
         let entries = &self.trace.entries;
-        let places = std::iter::successors(Some(place), |place| entries[*place].trigger);
-        let is_relay = |it: &Entry| {
-            matches!(it.sort, Sort::Input | Sort::Transport) && it.trigger.is_some() && !it.acts()
+        let is_relay = |entry: &Entry| {
+            matches!(entry.kind, EntryKind::Input | EntryKind::Transport)
+                && entry.trigger.is_some()
+                && !entry.has_effect()
         };
-        let places = places.filter(|it| *it == place || !is_relay(&entries[*it]));
+        let chain = std::iter::successors(Some(start), |index| entries[*index].trigger);
+        let chain = chain.filter(|index| *index == start || !is_relay(&entries[*index]));
+
         // One round of an exchange that repeats itself is enough.
-        let mut known = BTreeSet::new();
-        let places = places
-            .take(length)
-            .filter(|it| known.insert((entries[*it].node, shape(&entries[*it]))));
-        places.for_each(|place| self.add(place));
+        let mut seen = BTreeSet::new();
+        for index in chain.take(length) {
+            if seen.insert((entries[index].node, shape(&entries[index]))) {
+                self.add(index);
+            }
+        }
     }
 
-    /// The places of the entries with this property, the latest first.
+    /// The indexes of the entries with this property, the latest first.
     fn latest(&self, most: usize, mut has: impl FnMut(usize, &Entry) -> bool) -> Vec<usize> {
         let entries = self.trace.entries.iter().enumerate().rev();
-        entries.filter(|(place, it)| has(*place, it)).map(|(place, _)| place).take(most).collect()
+        entries
+            .filter(|(index, entry)| has(*index, entry))
+            .map(|(index, _)| index)
+            .take(most)
+            .collect()
     }
 
     fn is_of_server(&self, entry: &Entry) -> bool {
@@ -191,58 +260,69 @@ impl Selection<'_> {
     fn faults(&mut self) {
         // A fault that begins with the finding was triggered by the same event.
         let end = self.subject.finding.at;
-        let is_fault =
-            |entry: &Entry| entry.sort == Sort::Fault && (entry.at < end || entry.node.is_some());
-        for place in self.latest(10, |_, entry| is_fault(entry)) {
-            self.chain(place, 2);
+        let is_fault = |entry: &Entry| {
+            entry.kind == EntryKind::Fault && (entry.at < end || entry.node.is_some())
+        };
+        for index in self.latest(quota::FAULTS, |_, entry| is_fault(entry)) {
+            self.add_chain(index, WITH_TRIGGER);
         }
-        let mut incidents = self.latest(INCIDENTS + 1, |_, entry| entry.sort == Sort::Incident);
-        let mut known = BTreeSet::new();
-        let mut strays = self.latest(2, |_, entry| {
-            let is_stray = matches!(entry.sort, Sort::Packet { is_stray: true, .. });
-            is_stray && (entry.acts() || !entry.writes.is_empty()) && known.insert(shape(entry))
+
+        let incidents =
+            self.latest(INCIDENTS_MAX + 1, |_, entry| entry.kind == EntryKind::Incident);
+        if incidents.len() > INCIDENTS_MAX {
+            return;
+        }
+        self.add_all(&incidents);
+
+        let mut seen = BTreeSet::new();
+        let strays = self.latest(quota::STRAY_PACKETS, |_, entry| {
+            let is_stray = matches!(entry.kind, EntryKind::Packet { is_stray: true, .. });
+            is_stray && does_work(entry) && seen.insert(shape(entry))
         });
-        if incidents.len() > INCIDENTS {
-            (incidents, strays) = (Vec::new(), Vec::new());
-        }
-        incidents.into_iter().chain(strays).for_each(|place| self.add(place));
+        self.add_all(&strays);
     }
 
     /// The work that the last stop has cut short: the latest request, and the steps after it.
     /// Programs show no state, so only their packets say how far they had come.
     fn interrupted_work(&mut self) {
-        let Some((at, nodes)) = self.trace.last_stop else { return };
+        let Some(Stop { at, nodes }) = self.trace.last_stop else { return };
         let entries = &self.trace.entries;
         let is_stopped = |entry: &Entry| entry.node.is_some_and(|node| nodes.contains(node));
+        let is_recent_packet = |entry: &Entry| {
+            matches!(entry.kind, EntryKind::Packet { .. }) && entry.at.plus(self.trace.late) >= at
+        };
+        let is_from_client = |entry: &Entry| {
+            entry.trigger.is_none_or(|trigger| entries[trigger].kind == EntryKind::Request)
+        };
+
         // After `SIGTERM`, a program works until it exits or is killed.
-        let end = entries.iter().position(|it| {
-            it.at > at && is_stopped(it) && relevances(it).any(|it| it == Relevance::Turn)
+        let exit = entries.iter().position(|entry| {
+            entry.at > at && is_stopped(entry) && has_relevance(entry, Relevance::Turn)
         });
-        let steps = self.latest(usize::MAX, |place, it| {
-            let is_recent = it.at.plus(self.trace.late) >= at && end.is_none_or(|end| place < end);
-            let is_alive = it.at <= at || it.acts();
-            is_recent && is_alive && is_stopped(it) && matches!(it.sort, Sort::Packet { .. })
+        let exit = exit.unwrap_or(entries.len());
+        let mut steps = self.latest(usize::MAX, |index, entry| {
+            let is_alive = index < exit && (entry.at <= at || entry.has_effect());
+            is_alive && is_stopped(entry) && is_recent_packet(entry)
         });
-        let is_request = |place: &usize| {
-            entries[*place].trigger.is_none_or(|it| entries[it].sort == Sort::Request)
-        };
-        let (request, work) = match steps.iter().position(is_request) {
-            Some(request) => (Some(steps[request]), &steps[..request]),
+
+        if let Some(position) = steps.iter().position(|step| is_from_client(&entries[*step])) {
+            self.add(steps[position]);
+            steps.truncate(position);
+        } else {
             // A database gets its work from another server, which has the request.
-            None => {
-                let Some(sent) = steps.first().and_then(|it| entries[*it].trigger) else { return };
-                let request = self.latest(1, |place, it| {
-                    let is_recent = place <= sent && it.at.plus(self.trace.late) >= at;
-                    let is_packet = matches!(it.sort, Sort::Packet { .. });
-                    is_recent && is_packet && it.node == entries[sent].node && is_request(&place)
-                });
-                (request.first().copied(), &steps[..])
-            }
-        };
-        if let Some(request) = request {
+            let Some(sender) = steps.first().and_then(|step| entries[*step].trigger) else {
+                return;
+            };
+            let request = entries[..=sender].iter().rposition(|entry| {
+                entry.node == entries[sender].node
+                    && is_recent_packet(entry)
+                    && is_from_client(entry)
+            });
+            let Some(request) = request else { return };
             self.add(request);
-            work.iter().take(self.trace.style.interrupted_steps).for_each(|place| self.add(*place));
         }
+        steps.truncate(quota::INTERRUPTED_STEPS);
+        self.add_all(&steps);
     }
 
     /// What a cluster without progress does again and again, and the last thing before that.
@@ -250,40 +330,41 @@ impl Selection<'_> {
         let entries = &self.trace.entries;
         let begin = self.trace.healed.unwrap_or(0);
         let mut shapes = BTreeMap::<_, Vec<usize>>::new();
-        for (place, entry) in entries
-            .iter()
-            .enumerate()
-            .skip(begin)
-            .filter(|it| it.1.is_step() && it.1.sort != Sort::Transport)
-        {
-            shapes.entry((entry.node, shape(entry))).or_default().push(place);
+        for (index, entry) in entries.iter().enumerate().skip(begin) {
+            if entry.is_step() && entry.kind != EntryKind::Transport {
+                shapes.entry((entry.node, shape(entry))).or_default().push(index);
+            }
         }
         let middle = begin.midpoint(entries.len());
         let is_loop =
-            |places: &Vec<usize>| places.len() >= REPEATS && places.last() > Some(&middle);
+            |indexes: &Vec<usize>| indexes.len() >= REPEATS && indexes.last() > Some(&middle);
         let (mut loops, once): (Vec<_>, Vec<_>) = shapes.into_values().partition(is_loop);
+
         // A step that reports something says more than one that is silent or reaches no node.
-        loops.sort_by_key(|places| {
-            let last = places[places.len() - 1];
+        loops.sort_by_key(|indexes| {
+            let last = indexes[indexes.len() - 1];
             let Entry { events, sent, .. } = &entries[last];
             let is_cut_off = !sent.is_empty() && sent.iter().all(|sent| sent.dropped.is_some());
             (is_cut_off, events.is_empty(), std::cmp::Reverse(last))
         });
         // Several nodes often do the same.
-        let mut known = BTreeSet::new();
-        loops.retain(|places| known.insert(shape(&entries[places[0]])));
-        for places in loops.iter().take(7) {
-            let since = format::time(entries[places[0]].at);
-            let remark = format!("{} times since {since}", format::count(places.len() as u64));
-            self.remark(places[places.len() - 1], remark);
+        let mut seen = BTreeSet::new();
+        loops.retain(|indexes| seen.insert(shape(&entries[indexes[0]])));
+        for indexes in loops.iter().take(quota::LOOPS) {
+            let since = format::time(entries[indexes[0]].at);
+            let remark = format!("{} times since {since}", format::count(indexes.len() as u64));
+            self.remark(indexes[indexes.len() - 1], remark);
         }
+
+        // The last change of each server that is not part of a loop shows where it got stuck.
         let once: BTreeSet<usize> = once.into_iter().flatten().collect();
-        let is_last = |place, entry: &Entry| {
-            (place < begin || once.contains(&place)) && !entry.changes.is_empty()
+        let is_last = |index, entry: &Entry| {
+            (index < begin || once.contains(&index)) && !entry.changes.is_empty()
         };
         for node in NodeIndex::first(self.trace.names.servers) {
-            let last = self.latest(1, |place, it| it.node == Some(node) && is_last(place, it));
-            last.into_iter().for_each(|place| self.add(place));
+            let last =
+                self.latest(1, |index, entry| entry.node == Some(node) && is_last(index, entry));
+            self.add_all(&last);
         }
     }
 
@@ -291,23 +372,33 @@ impl Selection<'_> {
     fn earlier_requests(&mut self) {
         let finding = self.subject.finding;
         if finding.kind == FindingKind::NotLinearizable {
-            let requests = self.latest(4, |_, it| it.sort == Sort::Request && it.at < finding.at);
-            requests.into_iter().for_each(|place| self.add(place));
+            let requests = self.latest(quota::EARLIER_REQUESTS, |_, entry| {
+                entry.kind == EntryKind::Request && entry.at < finding.at
+            });
+            self.add_all(&requests);
         }
     }
 
     /// The requests that contradict each other, and the steps that answered them.
     fn requests(&mut self) {
-        let listed = self.latest(8, |_, entry| self.subject.lists(entry));
-        listed.iter().for_each(|place| self.add(*place));
-        listed.iter().take(6).for_each(|place| self.chain(*place, 2));
+        let listed = self.latest(quota::LISTED_REQUESTS, |_, entry| self.subject.lists(entry));
+        self.add_all(&listed);
+        for index in listed.iter().take(quota::LISTED_REQUEST_TRIGGERS) {
+            self.add_chain(*index, WITH_TRIGGER);
+        }
+        if !listed.is_empty() {
+            return;
+        }
+
+        // A finding without a history may still quote a request.
         let entries = &self.trace.entries;
-        for request in self.latest(2, |_, entry| listed.is_empty() && self.subject.quotes(entry)) {
+        for request in self.latest(quota::QUOTED_REQUESTS, |_, entry| self.subject.quotes(entry)) {
             self.add(request);
-            let key = (entries[request].node, Sort::Answer);
-            let answer =
-                (request..entries.len()).find(|it| (entries[*it].node, entries[*it].sort) == key);
-            answer.into_iter().for_each(|answer| self.chain(answer, 2));
+            let client = entries[request].node;
+            let is_answer = |entry: &Entry| entry.kind == EntryKind::Answer && entry.node == client;
+            if let Some(offset) = entries[request..].iter().position(is_answer) {
+                self.add_chain(request + offset, WITH_TRIGGER);
+            }
         }
     }
 
@@ -317,42 +408,56 @@ impl Selection<'_> {
         let entries = &self.trace.entries;
         self.add(nearest.fault);
         let later = (nearest.fault..entries.len())
-            .filter(|place| self.is_past[*place] && self.is_of_server(&entries[*place]));
-        let later: Vec<usize> = later.filter(|place| nearest.lacks(&entries[*place])).collect();
-        let acts = |place: &&usize| !entries[**place].changes.is_empty();
-        later.iter().filter(acts).take(2).for_each(|place| self.add(*place));
-        let mut known = BTreeSet::new();
-        let other =
-            later.iter().filter_map(|it| Some((*it, nearest.other_reaction(&entries[*it])?)));
-        for (place, remark) in other.filter(|(it, _)| known.insert(shape(&entries[*it]))).take(2) {
-            self.remark(place, remark);
+            .filter(|index| self.is_in_causal_past[*index] && self.is_of_server(&entries[*index]));
+        let later: Vec<usize> = later.filter(|index| nearest.lacks(&entries[*index])).collect();
+        let changes = later.iter().filter(|index| !entries[**index].changes.is_empty());
+        for index in changes.take(quota::DIFFERENCES) {
+            self.add(*index);
+        }
+
+        let mut seen = BTreeSet::new();
+        for index in later {
+            let Some(remark) = nearest.other_reaction(&entries[index]) else { continue };
+            if seen.insert(shape(&entries[index])) {
+                self.remark(index, remark);
+            }
+            if seen.len() == quota::DIFFERENCES {
+                break;
+            }
         }
     }
 
     /// Where the operations in the finding were created, and what happened to them last.
     fn operations(&mut self) {
         let operations = &self.subject.operations;
-        let mut known = BTreeSet::new();
+        let mut seen = BTreeSet::new();
+        // Conflicting operations with the same number are the sides of a contradiction.
         let mut is_new_side = |relevance| {
             matches!(relevance, Relevance::Side { operation, identity }
-                if operations.contains(&operation) && known.insert((operation, identity)))
+                if operations.contains(&operation) && seen.insert((operation, identity)))
         };
         let entries = self.trace.entries.iter().enumerate();
         let sides = entries.filter(|(_, entry)| relevances(entry).any(&mut is_new_side));
-        let sides: Vec<usize> = sides.map(|(place, _)| place).collect();
-        sides.into_iter().rev().take(3).for_each(|place| self.add(place));
-        let is_step = |relevance| matches!(relevance, Relevance::Step { operation } if operations.contains(&operation));
+        let sides: Vec<usize> = sides.map(|(index, _)| index).collect();
+        for index in sides.into_iter().rev().take(quota::OPERATIONS) {
+            self.add(index);
+        }
+
+        let is_step = |relevance| {
+            let Relevance::Step { operation } = relevance else { return false };
+            operations.contains(&operation)
+        };
         // Protocols have no numbers for their operations. The last ones stand in for quoted ones.
         let has_request =
-            self.selected.keys().any(|it| self.trace.entries[*it].sort == Sort::Request);
+            self.selected.keys().any(|index| self.trace.entries[*index].kind == EntryKind::Request);
         let takes_any = operations.contains(&0) && !has_request;
-        let steps = self.latest(3, |_, entry| {
-            let is_request = matches!(entry.sort, Sort::Request | Sort::Answer);
+        let steps = self.latest(quota::OPERATIONS, |_, entry| {
+            let is_request = matches!(entry.kind, EntryKind::Request | EntryKind::Answer);
             relevances(entry).any(is_step) || is_request && takes_any
         });
-        for place in steps {
-            let is_answer = self.trace.entries[place].sort == Sort::Answer;
-            self.chain(place, if is_answer { 2 } else { 1 });
+        for index in steps {
+            let is_answer = self.trace.entries[index].kind == EntryKind::Answer;
+            self.add_chain(index, if is_answer { WITH_TRIGGER } else { 1 });
         }
     }
 
@@ -362,37 +467,46 @@ impl Selection<'_> {
         // Of the servers that follow the same turn, the first one says enough. A cluster without
         // progress may take the same turn with ever new numbers.
         let mut first = BTreeMap::new();
-        for (place, entry) in self.trace.entries.iter().enumerate() {
-            let events = entry.events.iter().map(|(text, relevance)| (text, *relevance));
+        for (index, entry) in self.trace.entries.iter().enumerate() {
+            let events = entry.events.iter().map(|event| (&event.text, event.relevance));
             let sent = entry.sent.iter().map(|sent| (&sent.text, sent.relevance));
-            for (text, _) in events.chain(sent).filter(|it| it.1 == Relevance::Turn) {
-                let is_numbered = text.contains(|letter: char| letter.is_ascii_digit());
-                first.entry((text, (!is_numbered).then_some(place))).or_insert(place);
+            for (text, relevance) in events.chain(sent) {
+                if relevance != Relevance::Turn {
+                    continue;
+                }
+                // Without a number such as a view, equal texts may be different turns.
+                let is_numbered = text.contains(|character: char| character.is_ascii_digit());
+                first.entry((text, (!is_numbered).then_some(index))).or_insert(index);
             }
         }
+
         let first: BTreeSet<usize> = first.into_values().collect();
-        let mut known = BTreeSet::new();
-        let turns = self.latest(5, |place, entry| {
-            first.contains(&place) && (!self.subject.is_waiting || known.insert(shape(entry)))
+        let mut seen = BTreeSet::new();
+        let turns = self.latest(quota::TURNS, |index, entry| {
+            first.contains(&index) && (!self.subject.is_stuck || seen.insert(shape(entry)))
         });
-        turns.iter().for_each(|place| self.add(*place));
-        turns.iter().take(2).for_each(|place| self.chain(*place, 2));
-        let hints = self.latest(2, |_, it| relevances(it).any(|it| it == Relevance::Hint));
-        hints.into_iter().for_each(|place| self.add(place));
+        self.add_all(&turns);
+        for index in turns.iter().take(quota::TURN_TRIGGERS) {
+            self.add_chain(*index, WITH_TRIGGER);
+        }
+
+        let warnings =
+            self.latest(quota::WARNINGS, |_, entry| has_relevance(entry, Relevance::Hint));
+        self.add_all(&warnings);
     }
 
     /// The first step in which a server worked on each of the last selected requests.
     fn arrivals(&mut self) {
         let entries = &self.trace.entries;
-        let requests = self.latest(3, |place, entry| {
-            entry.sort == Sort::Request && self.selected.contains_key(&place)
+        let requests = self.latest(quota::ARRIVALS, |index, entry| {
+            entry.kind == EntryKind::Request && self.selected.contains_key(&index)
         });
-        let arrival = |request: &usize| {
-            let works = |it: &Entry| !it.writes.is_empty() || it.acts();
-            (*request..entries.len())
-                .find(|it| entries[*it].trigger == Some(*request) && works(&entries[*it]))
-        };
-        requests.iter().filter_map(arrival).for_each(|place| self.add(place));
+        for request in requests {
+            let is_arrival = |entry: &Entry| entry.trigger == Some(request) && does_work(entry);
+            if let Some(offset) = entries[request..].iter().position(is_arrival) {
+                self.add(request + offset);
+            }
+        }
     }
 
     /// The last requests before a wrong answer that servers worked on twice.
@@ -401,19 +515,23 @@ impl Selection<'_> {
             return;
         }
         let entries = &self.trace.entries;
-        let (mut first, mut repeated) = (BTreeMap::new(), BTreeMap::new());
-        for (place, entry) in entries.iter().enumerate() {
-            let works = self.is_of_server(entry) && (entry.acts() || !entry.writes.is_empty());
-            let request = entry.trigger.filter(|it| works && entries[*it].sort == Sort::Request);
-            let Some((request, (_, packet))) = request.zip(entry.what.split_once('←')) else {
+        let mut first = BTreeMap::new();
+        let mut repeated = BTreeMap::new();
+        for (index, entry) in entries.iter().enumerate() {
+            let Some(request) = entry.trigger else { continue };
+            if entries[request].kind != EntryKind::Request
+                || !self.is_of_server(entry)
+                || !does_work(entry)
+            {
                 continue;
-            };
-            let first = *first.entry((request, packet)).or_insert(place);
-            if first < place {
-                repeated.entry(request).or_insert((first, place));
+            }
+            let first = *first.entry((request, &entry.input)).or_insert(index);
+            if first < index {
+                repeated.entry(request).or_insert((first, index));
             }
         }
-        for (request, (first, again)) in repeated.into_iter().rev().take(2) {
+
+        for (request, (first, again)) in repeated.into_iter().rev().take(quota::REPETITIONS) {
             self.add(request);
             self.add(first);
             let time = format::time(entries[first].at);
@@ -423,11 +541,14 @@ impl Selection<'_> {
 
     /// The last changes of the servers in the finding.
     fn changes(&mut self) {
-        let changes = self.latest(2, |place, entry| {
-            let is_new = self.is_past[place] && !self.selected.contains_key(&place);
+        if self.subject.is_stuck {
+            return;
+        }
+        let changes = self.latest(quota::CHANGES, |index, entry| {
+            let is_new = self.is_in_causal_past[index] && !self.selected.contains_key(&index);
             let is_meant = self.is_of_server(entry) && self.subject.names(entry);
-            is_new && is_meant && !entry.changes.is_empty() && !self.subject.is_waiting
+            is_new && is_meant && !entry.changes.is_empty()
         });
-        changes.into_iter().for_each(|place| self.add(place));
+        self.add_all(&changes);
     }
 }

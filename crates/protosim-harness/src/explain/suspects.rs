@@ -1,4 +1,8 @@
-//! Picks the few events of a run of programs that a reader should see first.
+//! Picks the *suspects* of a failure of programs: the few events under "Likely cause" in its report.
+//!
+//! These are the fault without which the run passes, the events that the workload blames or else
+//! the contradicting answers, and a statement that a server received both before and after the
+//! fault. Events are identified by their indexes in the trace.
 
 use std::collections::BTreeSet;
 
@@ -6,7 +10,7 @@ use protosim_engine::engine::NodeIndex;
 use protosim_engine::format;
 use protosim_engine::run::ProgramDetails;
 
-use super::causal_trace::{CausalTrace, Entry, Sort};
+use super::causal_trace::{CausalTrace, Entry, EntryKind};
 use super::cause::Cause;
 use super::nearest::Nearest;
 use super::select::Subject;
@@ -18,8 +22,8 @@ const RECENT: usize = 24;
 /// The most answers that are traced back to their servers.
 const ANSWERS: usize = 2;
 
-/// The most letters of an answer.
-const LETTERS: usize = 130;
+/// The most characters of an answer.
+const CHARS_MAX: usize = 130;
 
 /// The fault that the failure needs, and the best evidence of its effect.
 pub(super) fn suspects(
@@ -28,72 +32,136 @@ pub(super) fn suspects(
     nearest: Option<&Nearest>,
     programs: &ProgramDetails,
 ) -> Vec<Cause> {
-    let remarked = |place, remark: Option<String>| Cause {
+    let remarked = |index, remark: Option<String>| Cause {
         effects: remark.into_iter().collect(),
-        ..wording::cause(trace, place, &BTreeSet::new())
+        ..wording::cause(trace, index, &BTreeSet::new())
     };
-    let known = programs.suspects.iter().filter(|(at, ..)| *at <= trace.until).cloned();
-    let known = known.map(|(at, node, what)| Cause { at, node: Some(node), what, effects: vec![] });
-    let (mut causes, fault) = (known.collect::<Vec<_>>(), nearest.map(|nearest| nearest.fault));
-    let answers: Vec<_> = answers(trace, subject).collect();
-    let repetition = fault.and_then(|fault| repeated(trace, fault));
-    if causes.is_empty() && (repetition.is_none() || answers.len() == ANSWERS) {
-        causes.extend(answers.into_iter().map(|(step, answer)| remarked(step, Some(answer))));
+
+    let mut causes = Vec::new();
+    for (at, node, what) in programs.suspects.iter().cloned() {
+        if at <= trace.until {
+            causes.push(Cause { at, node: Some(node), what, effects: Vec::new() });
+        }
     }
-    if let Some((first, again)) = repetition {
+
+    let answers = answers(trace, subject);
+    let repetition = nearest.and_then(|nearest| repetition(trace, nearest.fault));
+    if causes.is_empty() && (repetition.is_none() || answers.len() == ANSWERS) {
+        for answer in answers {
+            causes.push(remarked(answer.server_step, Some(answer.text)));
+        }
+    }
+    if let Some(Repetition { first, again }) = repetition {
         let remark = format!("the same as at {}", format::time(trace.entries[first].at));
         causes.extend([remarked(first, None), remarked(again, Some(remark))]);
     }
-    causes.extend(fault.map(|it| remarked(it, Some("the run passes without this".to_owned()))));
+    if let Some(nearest) = nearest {
+        causes.push(remarked(nearest.fault, Some("the run passes without this".to_owned())));
+    }
+
     causes.sort_by_key(|cause| cause.at);
     causes
 }
 
-/// The server that receives a statement in this step, and that statement.
-fn statement<'a>(trace: &CausalTrace, entry: &'a Entry) -> Option<(NodeIndex, &'a str)> {
-    let is_packet = matches!(entry.sort, Sort::Packet { .. });
-    // After a restart, no program sees what TCP repeats on an old connection.
-    let is_refused = entry.sent.iter().any(|sent| sent.kind == "Reset");
-    let server = entry.node.filter(|node| is_packet && !is_refused && trace.is_server(*node))?;
-    Some((server, entry.what.split_once('`')?.1))
+/// A statement that a server has received, such as an SQL query or an HTTP request.
+struct Statement<'a> {
+    index: usize,
+    server: NodeIndex,
+    text: &'a str,
 }
 
-/// A statement that a server gets just before `fault`, and again after it. It needs a number, such
-/// as an ID, because `COMMIT` twice says nothing.
-fn repeated(trace: &CausalTrace, fault: usize) -> Option<(usize, usize)> {
-    let entries = trace.entries.iter().enumerate();
-    let all = entries.filter_map(|(place, entry)| Some((place, statement(trace, entry)?)));
-    let numbered = all.filter(|(_, (_, text))| {
-        text.split(|it: char| !it.is_alphanumeric()).any(|word| word.starts_with(char::is_numeric))
-    });
-    let (before, after): (Vec<_>, Vec<_>) = numbered.partition(|(place, _)| *place < fault);
-    let Entry { at, node, .. } = trace.entries[fault];
-    let stopped = trace.last_stop.filter(|(time, _)| *time == at);
-    let victim = node.or_else(|| stopped?.1.iter().next());
-    // The last statement before a server stops is also the first one after that.
-    let retried = || {
-        let (first, wanted) = before.iter().rfind(|(_, (server, _))| Some(*server) == victim)?;
-        let later = after.iter().filter(|(_, (server, _))| Some(*server) == victim);
-        Some((*first, later.take_while(|(_, other)| other == wanted).last()?.0))
-    };
+impl Statement<'_> {
+    fn is_same_as(&self, other: &Self) -> bool {
+        self.server == other.server && self.text == other.text
+    }
+}
+
+/// Two steps in which a server has received the same statement.
+struct Repetition {
+    first: usize,
+    again: usize,
+}
+
+/// All statements that contain a number, such as an ID. Others, such as `COMMIT`, repeat anyway.
+fn numbered_statements(trace: &CausalTrace) -> Vec<Statement<'_>> {
+    let mut statements = Vec::new();
+    for (index, entry) in trace.entries.iter().enumerate() {
+        let Entry { node: Some(node), statement: Some(text), .. } = entry else { continue };
+        // After a restart, no program sees what TCP repeats on an old connection.
+        let is_refused = entry.sent.iter().any(|sent| sent.kind == "Reset");
+        if is_refused || !trace.is_server(*node) {
+            continue;
+        }
+        let mut words = text.split(|character: char| !character.is_alphanumeric());
+        if words.any(|word| word.starts_with(char::is_numeric)) {
+            statements.push(Statement { index, server: *node, text });
+        }
+    }
+    statements
+}
+
+/// A statement that a server gets just before `fault`, and again after it.
+fn repetition(trace: &CausalTrace, fault: usize) -> Option<Repetition> {
+    let all = numbered_statements(trace);
+    let (before, after) = all.split_at(all.partition_point(|statement| statement.index < fault));
+    if let Some(server) = struck_node(trace, fault)
+        && let Some(retry) = retry_on(server, before, after)
+    {
+        return Some(retry);
+    }
+
     // Any other statement counts only if the whole run has it exactly twice.
-    retried().or_else(|| {
-        before.iter().rev().take(RECENT).find_map(|(first, wanted)| {
-            let (again, _) = after.iter().find(|(_, other)| other == wanted)?;
-            let times = before.iter().chain(&after).filter(|(_, other)| other == wanted).count();
-            (times == 2).then_some((*first, *again))
-        })
-    })
+    for first in before.iter().rev().take(RECENT) {
+        let Some(again) = after.iter().find(|other| other.is_same_as(first)) else { continue };
+        if all.iter().filter(|other| other.is_same_as(first)).count() == 2 {
+            return Some(Repetition { first: first.index, again: again.index });
+        }
+    }
+    None
 }
 
-/// The steps in which servers have sent the answers that contradict each other, and those answers.
-fn answers(trace: &CausalTrace, subject: &Subject<'_>) -> impl Iterator<Item = (usize, String)> {
-    let answers = trace.entries.iter().rev().filter(|entry| entry.sort == Sort::Answer);
-    let sender = |answer: &Entry| {
-        let mut chain = std::iter::successors(answer.trigger, |it| trace.entries[*it].trigger);
-        let step =
-            chain.find(|it| trace.entries[*it].node.is_some_and(|node| trace.is_server(node)))?;
-        Some((step, format::abridged(&answer.what, LETTERS)))
-    };
-    answers.filter(|entry| subject.lists(entry)).take(ANSWERS).filter_map(sender)
+/// The node that a fault has hit.
+fn struck_node(trace: &CausalTrace, fault: usize) -> Option<NodeIndex> {
+    let entry = &trace.entries[fault];
+    if entry.node.is_some() {
+        return entry.node;
+    }
+    // The entry of a kill has no node, but the trace remembers the latest stop.
+    let stop = trace.last_stop?;
+    if stop.at == entry.at { stop.nodes.iter().next() } else { None }
+}
+
+/// The last statement that `server` gets before a fault, if it is also the first one after it.
+fn retry_on(
+    server: NodeIndex,
+    before: &[Statement<'_>],
+    after: &[Statement<'_>],
+) -> Option<Repetition> {
+    let first = before.iter().rfind(|statement| statement.server == server)?;
+    let later = after.iter().filter(|statement| statement.server == server);
+    let last_retry = later.take_while(|statement| statement.is_same_as(first)).last()?;
+    Some(Repetition { first: first.index, again: last_retry.index })
+}
+
+/// An answer that a client has received, and the step in which a server sent it.
+struct Answer {
+    server_step: usize,
+    text: String,
+}
+
+/// The latest answers that the finding lists as contradicting each other.
+fn answers(trace: &CausalTrace, subject: &Subject<'_>) -> Vec<Answer> {
+    let entries = &trace.entries;
+    let is_listed = |entry: &&Entry| entry.kind == EntryKind::Answer && subject.lists(entry);
+    let is_on_server =
+        |index: &usize| entries[*index].node.is_some_and(|node| trace.is_server(node));
+
+    let mut answers = Vec::new();
+    for answer in entries.iter().rev().filter(is_listed).take(ANSWERS) {
+        let mut triggers = std::iter::successors(answer.trigger, |index| entries[*index].trigger);
+        if let Some(server_step) = triggers.find(is_on_server) {
+            answers.push(Answer { server_step, text: format::abridged(&answer.what, CHARS_MAX) });
+        }
+    }
+    answers
 }

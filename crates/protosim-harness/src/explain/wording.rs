@@ -1,4 +1,7 @@
-//! The words for the entries of a trace.
+//! Turns the selected entries of a causal trace into the lines of an explanation.
+//!
+//! [`reaction`] and [`shape`] are never shown. They are keys by which the selection recognizes
+//! similar steps.
 
 use std::collections::BTreeSet;
 
@@ -6,26 +9,26 @@ use protosim_engine::engine::{Dropped, Time};
 use protosim_engine::format;
 use protosim_engine::run::Relevance;
 
-use super::causal_trace::{CausalTrace, Entry, Sent, Sort};
+use super::causal_trace::{CausalTrace, Entry, EntryKind, Sent};
 use super::cause::Cause;
 
 /// The most events, and the most different messages, that a step shows.
 const EVENTS: usize = 4;
 const MESSAGES: usize = 3;
 
-/// The most letters of a message, and of an event.
-const LETTERS: usize = 130;
-const EVENT_LETTERS: usize = 240;
+/// The most characters of a message, and of an event.
+const CHARS_MAX: usize = 130;
+const EVENT_CHARS_MAX: usize = 240;
 
-/// The entry at `place`. A message that arrives in one of the `shown` entries has only its kind.
-pub(super) fn cause(trace: &CausalTrace, place: usize, shown: &BTreeSet<usize>) -> Cause {
-    let entry = &trace.entries[place];
+/// The entry at `index`. A message that arrives in one of the `shown` entries has only its kind.
+pub(super) fn cause(trace: &CausalTrace, index: usize, shown: &BTreeSet<usize>) -> Cause {
+    let entry = &trace.entries[index];
     let mut what = shorten(&entry.what);
-    if let (Sort::Packet { is_stray: true, .. }, Some(sender)) = (entry.sort, entry.trigger) {
+    if let (EntryKind::Packet { is_stray: true, .. }, Some(sender)) = (entry.kind, entry.trigger) {
         what += &format!(" (sent at {})", format::time(trace.entries[sender].at));
     }
-    let is_client = matches!(entry.sort, Sort::Request | Sort::Answer);
-    let is_idle = entry.is_step() && !entry.acts() && entry.writes.is_empty();
+    let is_client = matches!(entry.kind, EntryKind::Request | EntryKind::Answer);
+    let is_idle = entry.is_step() && !entry.has_effect() && entry.writes.is_empty();
     let effects = if is_client {
         Vec::new()
     } else if is_idle {
@@ -56,13 +59,16 @@ pub(super) fn effects(trace: &CausalTrace, entry: &Entry, shown: &BTreeSet<usize
 fn events(entry: &Entry) -> Vec<String> {
     let mut events: Vec<_> = entry.events.iter().enumerate().collect();
     let is_notable = |relevance| matches!(relevance, Relevance::Turn | Relevance::Hint);
-    events.sort_by_key(|(place, (_, relevance))| (is_notable(*relevance), *place));
+    events.sort_by_key(|(index, event)| (is_notable(event.relevance), *index));
     let mut kept = events.split_off(events.len().saturating_sub(EVENTS));
-    kept.sort_by_key(|(place, _)| *place);
-    let more = (!events.is_empty()).then(|| "…".to_owned());
-    more.into_iter()
-        .chain(kept.iter().map(|(_, (text, _))| format::abridged(text, EVENT_LETTERS)))
-        .collect()
+    kept.sort_by_key(|(index, _)| *index);
+
+    let mut texts = Vec::new();
+    if !events.is_empty() {
+        texts.push("…".to_owned());
+    }
+    texts.extend(kept.iter().map(|(_, event)| format::abridged(&event.text, EVENT_CHARS_MAX)));
+    texts
 }
 
 /// Each different message of a step, with its receivers.
@@ -74,6 +80,7 @@ fn messages(trace: &CausalTrace, entry: &Entry, shown: &BTreeSet<usize>) -> Vec<
             None => groups.push(vec![sent]),
         }
     }
+
     // A packet of the last step had no time to arrive, and a passing run has no last moment.
     let is_earlier = entry.at < trace.until && trace.until < Time::MAX;
     let receiver = |sent: &&Sent| {
@@ -87,7 +94,8 @@ fn messages(trace: &CausalTrace, entry: &Entry, shown: &BTreeSet<usize>) -> Vec<
         trace.name(sent.to) + outcome
     };
     let text = |group: &Vec<&Sent>| {
-        let is_shown = group.iter().any(|it| it.arrival.is_some_and(|it| shown.contains(&it)));
+        let is_shown =
+            group.iter().any(|sent| sent.arrival.is_some_and(|index| shown.contains(&index)));
         let message = if is_shown && !trace.style.opaque_kinds.contains(&group[0].kind) {
             group[0].kind.to_owned()
         } else {
@@ -98,12 +106,13 @@ fn messages(trace: &CausalTrace, entry: &Entry, shown: &BTreeSet<usize>) -> Vec<
         receivers.dedup();
         format!("sends {message} to {}", receivers.join(", "))
     };
+
     let more = (groups.len() > MESSAGES).then(|| format!("{} more", groups.len() - MESSAGES));
     groups.iter().take(MESSAGES).map(text).chain(more).collect()
 }
 
 fn shorten(text: &str) -> String {
-    match text.char_indices().nth(LETTERS) {
+    match text.char_indices().nth(CHARS_MAX) {
         Some((end, _)) => format!("{}…", &text[..end]),
         None => text.to_owned(),
     }
@@ -111,25 +120,23 @@ fn shorten(text: &str) -> String {
 
 /// The reaction of a node without its numbers. Steps that do the same again have the same one.
 pub(super) fn reaction(entry: &Entry) -> String {
-    let events = entry.events.iter().map(|(text, _)| text.as_str());
+    let events = entry.events.iter().map(|event| event.text.as_str());
     let changes = entry.changes.iter().map(String::as_str);
     let words: BTreeSet<String> = (events.chain(changes))
         .chain(entry.messages().map(|sent| sent.kind))
-        .map(|text| text.replace(|letter: char| letter.is_ascii_digit(), ""))
+        .map(|text| text.replace(|character: char| character.is_ascii_digit(), ""))
         .collect();
     words.into_iter().collect::<Vec<_>>().join(";")
 }
 
 /// The kind of an input and the reaction to it, whichever node it is.
 pub(super) fn shape(entry: &Entry) -> String {
-    let input = match entry.sort {
-        Sort::Packet { kind, .. } => kind,
-        Sort::Transport => "transport",
-        Sort::Request => "request",
-        Sort::Answer => "answer",
-        Sort::Input | Sort::Fault | Sort::Incident => {
-            entry.what.split_once(' ').map_or("", |(_, input)| input)
-        }
+    let input = match entry.kind {
+        EntryKind::Packet { kind, .. } => kind,
+        EntryKind::Transport => "transport",
+        EntryKind::Request => "request",
+        EntryKind::Answer => "answer",
+        EntryKind::Input | EntryKind::Fault | EntryKind::Incident => &entry.input,
     };
     format!("{input} {}", reaction(entry))
 }

@@ -1,4 +1,7 @@
 //! Everything that happens in one event of a run.
+//!
+//! When two runs differ, their report shows the first event that does. This replays the scenario
+//! with a full trace, and discards all lines except those of that event.
 
 use std::io::{self, Write};
 use std::sync::{Arc, MutexGuard, PoisonError};
@@ -27,6 +30,8 @@ pub fn event_at(system: &System, scenario: &Scenario, event: u64) -> String {
     let mut runner = system.runner();
     let (_, (mut grid, event_at)) = runner.run_watched(scenario, || (grid(), event_at()));
     grid.finish();
+
+    // If it was the last event, no later one has collected its lines.
     let found = event_at.found.unwrap_or_else(|| text.take());
     match String::from_utf8_lossy(&found).trim_end() {
         "" => "an event without an effect".to_owned(),

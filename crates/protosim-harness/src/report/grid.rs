@@ -1,4 +1,7 @@
 //! The trace of a run: a line for each event, and a column for each server.
+//!
+//! This is the output of `--trace`, and the file `trace.txt` of a failure. Lines are buffered until
+//! the end of a node's step, because the columns show the state after that step.
 
 use std::fmt;
 use std::io::Write;
@@ -18,7 +21,7 @@ pub enum Detail {
     Full,
 }
 
-/// The widths of the event and of each column, in letters.
+/// The widths of the event and of each column, in characters.
 const EVENT_WIDTH: usize = 48;
 const COLUMN_WIDTH: usize = 22;
 
@@ -57,7 +60,7 @@ impl Grid {
         grid
     }
 
-    /// Writes the rest.
+    /// Writes the buffered lines at the end of the run.
     pub fn finish(&mut self) {
         self.flush();
         self.out.flush().ok();
@@ -75,7 +78,8 @@ impl Grid {
 
     fn note_packet(&mut self, now: Time, packet: PacketView<'_>, how: &str) {
         let name = &packet.name;
-        let (from, to) = (self.names.label(name.from), self.names.label(name.to));
+        let from = self.names.label(name.from);
+        let to = self.names.label(name.to);
         let copy = if packet.copy > 0 { " (copy)" } else { "" };
         let words = packet.message.text();
         self.pending.push((now, format!("{from} → {to} {how}{words}{copy}")));
@@ -87,12 +91,13 @@ impl Grid {
         self.flush();
     }
 
+    /// Writes the pending lines. Only the last one gets the columns.
     fn flush(&mut self) {
         let pending = std::mem::take(&mut self.pending);
         let last = pending.len().saturating_sub(1);
-        for (place, (now, what)) in pending.iter().enumerate() {
+        for (index, (now, what)) in pending.iter().enumerate() {
             let time = format::time(*now);
-            let text = if place == last {
+            let text = if index == last {
                 line(&time, what, self.columns.iter().cloned())
             } else {
                 line(&time, what, [])

@@ -1,4 +1,7 @@
 //! Records for programs: one JSON object a line, each with a format version and a kind.
+//!
+//! Commands print these as their JSON output. The doc comments of the fields also become the
+//! descriptions in the JSON Schema of the records.
 
 use std::collections::BTreeMap;
 
@@ -237,6 +240,8 @@ pub struct SweepRecord {
 /// The more severe of two exit codes.
 #[must_use]
 pub fn worse(one: u8, other: u8) -> u8 {
+    // From the most severe: a failure of the simulator, nondeterminism, safety, linearizability, a
+    // panic, no progress, a missed mutation, performance, no verdict. Success ranks last.
     const ORDER: [u8; 9] = [1, 14, 10, 11, 13, 12, 15, 16, 20];
     let rank = |code| ORDER.iter().position(|other| *other == code).unwrap_or(ORDER.len());
     if rank(other) < rank(one) { other } else { one }

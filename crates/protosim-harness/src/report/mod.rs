@@ -1,4 +1,8 @@
 //! Reports about runs, for people and for programs.
+//!
+//! The result of a run, or the [`summary`] of a sweep, is rendered as [`text`] for a terminal, as
+//! [`json`] for tools, or as an [`html`] page. [`grid`], [`transcript`], [`moment`] and [`event_at`]
+//! listen to a replay, and show what happens in it. [`sentences`] describes a scenario.
 
 pub mod event_at;
 pub mod grid;

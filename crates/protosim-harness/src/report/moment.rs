@@ -1,4 +1,7 @@
 //! The state of a run at one moment: what each node knows and waits for, and what is on its way.
+//!
+//! For `--at TIME`, a [`Moment`] listens to a run that stops at that time. Its [`MomentRecord`] is
+//! then printed as text or as JSON.
 
 use std::collections::BTreeMap;
 use std::fmt;
@@ -86,10 +89,17 @@ impl Effect {
 struct Node {
     is_up: bool,
     fields: Fields,
-    /// The open request of a client, and its time.
-    request: Option<(Time, String)>,
+    /// The open request of a client.
+    request: Option<Pending>,
     /// The writes under way.
-    writes: Vec<(Time, String)>,
+    writes: Vec<Pending>,
+}
+
+/// A request or a write that has begun and not ended.
+#[derive(Clone, Debug, PartialEq, Eq)]
+struct Pending {
+    since: Time,
+    what: String,
 }
 
 /// The state of a cluster at one moment.
@@ -141,7 +151,7 @@ impl Moment {
     #[must_use]
     pub fn record(&self, at: Time) -> MomentRecord {
         let name = |node| self.names.label(node);
-        let since = |(time, what): &(Time, String)| format!("{what} since {}", format::time(*time));
+        let since = |open: &Pending| format!("{} since {}", open.what, format::time(open.since));
         let nodes = (0..).map(NodeIndex::new).zip(&self.nodes).map(|(index, node)| NodeRecord {
             name: name(index),
             up: node.is_up,
@@ -157,14 +167,16 @@ impl Moment {
             at_ns: at.as_ns(),
             nodes: nodes.collect(),
             packets,
-            faults: faults.map(|(it, nodes)| format::fault(it, *nodes, self.names)).collect(),
+            faults: faults.map(|(fault, nodes)| format::fault(fault, *nodes, self.names)).collect(),
         }
     }
 
     /// Frees the nodes `healed` from all faults with this effect.
     fn lift(&mut self, effect: Effect, healed: NodeSet) {
-        for (_, nodes) in self.faults.iter_mut().filter(|(it, _)| Effect::of(it) == Some(effect)) {
-            *nodes = nodes.difference(healed);
+        for (fault, nodes) in &mut self.faults {
+            if Effect::of(fault) == Some(effect) {
+                *nodes = nodes.difference(healed);
+            }
         }
     }
 
@@ -181,8 +193,8 @@ impl Moment {
 }
 
 /// The start and the text of a write.
-fn open_write(write: &Write, zone: &str) -> (Time, String) {
-    (write.started, format!("writes {} bytes to {zone}", write.bytes.len()))
+fn open_write(write: &Write, zone: &str) -> Pending {
+    Pending { since: write.started, what: format!("writes {} bytes to {zone}", write.bytes.len()) }
 }
 
 /// The inspected state of a process, or else its short text.
@@ -217,18 +229,21 @@ impl Listener for Moment {
             }
             Notice::WriteCompleted(write, zone) | Notice::WriteResolved(write, zone, _) => {
                 let writes = &mut self.nodes[write.node.index()].writes;
-                if let Some(place) = writes.iter().position(|it| *it == open_write(write, zone)) {
-                    writes.remove(place);
+                if let Some(index) = writes.iter().position(|open| *open == open_write(write, zone))
+                {
+                    writes.remove(index);
                 }
             }
             Notice::NodeCrashed(node, _) => {
+                // Each write in flight gets a notice of its own when the crash resolves it.
                 let writes = std::mem::take(&mut self.nodes[node.index()].writes);
                 self.nodes[node.index()] = Node { writes, ..Node::default() };
             }
             Notice::NodeBooted(node, _) => self.nodes[node.index()].is_up = true,
             Notice::Event(node, event) if let Some(effect) = event.client_event() => {
                 let is_open = matches!(effect, ClientEvent::Invoked(()));
-                self.nodes[node.index()].request = is_open.then(|| (now, event.text()));
+                self.nodes[node.index()].request =
+                    is_open.then(|| Pending { since: now, what: event.text() });
             }
             Notice::AfterStep(node, process) => self.nodes[node.index()].fields = state_of(process),
             Notice::FaultBegins(Fault::Heal {}, nodes) => self.lift(Effect::Network, nodes),
@@ -242,8 +257,8 @@ impl Listener for Moment {
                 self.lift(Effect::Impaired, healed);
             }
             Notice::FaultEnds(fault) => {
-                if let Some(place) = self.faults.iter().position(|(known, _)| known == fault) {
-                    self.faults.remove(place);
+                if let Some(index) = self.faults.iter().position(|(known, _)| known == fault) {
+                    self.faults.remove(index);
                 }
             }
             _ => {}
@@ -262,8 +277,11 @@ impl fmt::Display for MomentRecord {
             let mut parts = std::iter::once(&state).filter(|state| !state.is_empty()).chain(open);
             let first = parts.next().map_or("", String::as_str);
             writeln!(formatter, "{}", format!("  {name:<4} {first}").trim_end())?;
-            parts.try_for_each(|part| writeln!(formatter, "       {part}"))?;
+            for part in parts {
+                writeln!(formatter, "       {part}")?;
+            }
         }
+
         if !self.packets.is_empty() {
             writeln!(formatter, "\n  On the way")?;
         }
@@ -272,9 +290,13 @@ impl fmt::Display for MomentRecord {
                 arrives_ns.map_or_else(String::new, |at| format!(", arrives at {}", time(at)));
             writeln!(formatter, "    {from} → {to} {message} (sent at {}{late})", time(*sent_ns))?;
         }
+
         if !self.faults.is_empty() {
             writeln!(formatter, "\n  Faults that last")?;
         }
-        self.faults.iter().try_for_each(|fault| writeln!(formatter, "    {fault}"))
+        for fault in &self.faults {
+            writeln!(formatter, "    {fault}")?;
+        }
+        Ok(())
     }
 }

@@ -1,4 +1,7 @@
 //! A scenario in sentences, for readers who don't want to run it.
+//!
+//! A step waits for its *gate*, such as a time, and then for its *trigger*, an event of the run.
+//! Its sentence has the form `GATE, when TRIGGER: ACTION, for DURATION (REASON)`.
 
 use protosim_engine::engine::PacketFault;
 use protosim_engine::faults::{
@@ -19,6 +22,7 @@ pub fn title(scenario: &Scenario) -> String {
 /// The title, the description and the steps.
 #[must_use]
 pub fn scenario(scenario: &Scenario) -> String {
+    // This copy has the user's names for the nodes.
     let scenario = &scenario.spelled();
     let mut text = title(scenario) + "\n\n";
     let mut line = |words: String| {
@@ -31,22 +35,23 @@ pub fn scenario(scenario: &Scenario) -> String {
     if !scenario.description.is_empty() {
         line(String::new());
     }
+
     let cluster = &scenario.cluster;
-    let asked = scenario.workload.as_ref().map_or_else(
+    let workload = scenario.workload.as_ref().map_or_else(
         || "without a workload".to_owned(),
         |workload| format!("with {}", counted(workload.requests().into(), "request")),
     );
     let replicas = counted(cluster.servers().into(), "replica");
     let clients = counted(cluster.clients().into(), "client");
-    line(format!("  {replicas}; {clients} {asked}; at most {}", scenario.duration));
+    line(format!("  {replicas}; {clients} {workload}; at most {}", scenario.duration));
     if !scenario.packet_faults.is_empty() {
         line(format!("  {}", counted(scenario.packet_faults.len() as u64, "packet fault")));
     }
     if !scenario.steps.is_empty() {
         line(String::new());
     }
-    for (place, told) in scenario.steps.iter().enumerate() {
-        line(format!("  {:>2}. {}", place + 1, step(told)));
+    for (index, each) in scenario.steps.iter().enumerate() {
+        line(format!("  {:>2}. {}", index + 1, step(each)));
     }
     line(format!("\n  expect {}", scenario.expect));
     for state in &scenario.expect.states {
@@ -70,8 +75,9 @@ pub fn step<E: std::fmt::Display>(step: &Step<Action<E>>) -> String {
         if !text.is_empty() {
             text.push_str(", ");
         }
-        text.push_str(&format!("when {}", self::on(on)));
+        text.push_str(&format!("when {}", trigger(on)));
     }
+
     text.push_str(": ");
     text.push_str(&match &step.action {
         Action::Fault(fault) => self::fault(fault),
@@ -81,8 +87,10 @@ pub fn step<E: std::fmt::Display>(step: &Step<Action<E>>) -> String {
     text.push_str(&match &step.lasts {
         StepDuration::Permanent => String::new(),
         StepDuration::For(span) => format!(", for {span}"),
-        StepDuration::Until(until) => format!(", until {}", on(until)),
-        StepDuration::UntilOrFor(until, span) => format!(", until {} or for {span}", on(until)),
+        StepDuration::Until(until) => format!(", until {}", trigger(until)),
+        StepDuration::UntilOrFor(until, span) => {
+            format!(", until {} or for {span}", trigger(until))
+        }
     });
     if !step.why.is_empty() {
         text.push_str(&format!(" ({})", step.why));
@@ -102,20 +110,20 @@ pub fn packet_fault(packet: &NamedPacketFault) -> String {
     format!("{kind} {identity} from {from} to {to}{nth} {fault}")
 }
 
-fn on(on: &Trigger) -> String {
+fn trigger(on: &Trigger) -> String {
     let kind = on.kind.as_deref().unwrap_or_default();
-    let who = on.node.as_ref().map_or_else(|| "any node".to_owned(), Selector::to_string);
+    let node = on.node.as_ref().map_or_else(|| "any node".to_owned(), Selector::to_string);
     let peer = |preposition: &str| {
         on.peer.as_ref().map_or_else(String::new, |peer| format!(" {preposition} {peer}"))
     };
     let mut text = match on.moment {
-        WorldEventName::Sent => format!("{who} sends a {kind}{}", peer("to")),
-        WorldEventName::Delivered => format!("{who} receives a {kind}{}", peer("from")),
-        WorldEventName::WriteStarted => format!("{who} begins to write {kind}"),
-        WorldEventName::WriteEnded => format!("{who} has written {kind}"),
-        WorldEventName::Event => format!("{who} emits {kind}"),
-        WorldEventName::Booted => format!("{who} starts"),
-        WorldEventName::Crashed => format!("{who} crashes"),
+        WorldEventName::Sent => format!("{node} sends a {kind}{}", peer("to")),
+        WorldEventName::Delivered => format!("{node} receives a {kind}{}", peer("from")),
+        WorldEventName::WriteStarted => format!("{node} begins to write {kind}"),
+        WorldEventName::WriteEnded => format!("{node} has written {kind}"),
+        WorldEventName::Event => format!("{node} emits {kind}"),
+        WorldEventName::Booted => format!("{node} starts"),
+        WorldEventName::Crashed => format!("{node} crashes"),
     };
     if let Some(words) = &on.text {
         text.push_str(&format!(" `{words}`"));
@@ -132,6 +140,7 @@ fn on(on: &Trigger) -> String {
 /// A fault: its name and its fields.
 fn fault(fault: &Fault) -> String {
     let mut text = fault.name().to_owned();
+    // A fault serializes as `{NAME: {FIELD: VALUE}}`, so this works for every kind of fault.
     let Ok(serde_json::Value::Object(words)) = serde_json::to_value(fault) else { return text };
     for (name, value) in words.values().filter_map(serde_json::Value::as_object).flatten() {
         text.push(' ');
@@ -147,6 +156,7 @@ fn value_text(value: &serde_json::Value) -> String {
     use serde_json::Value;
     match value {
         Value::String(text) => text.clone(),
+        // The sides of a partition.
         Value::Array(items) if items.iter().all(Value::is_array) && !items.is_empty() => {
             let sides: Vec<String> =
                 items.iter().map(|side| format!("{{{}}}", value_text(side))).collect();

@@ -1,4 +1,8 @@
 //! The summary of many runs.
+//!
+//! A sweep adds each outcome to a [`Summary`], from which all its reports are made. Failures are
+//! grouped by *signature*, a hash of the violated property and its cause. Only a few examples of
+//! each are kept, chosen so that summaries can be merged in any order.
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -166,9 +170,12 @@ impl Summary {
         self.add_faults(&outcome.faults);
         self.coverage.merge(&outcome.coverage);
         self.seeds_by_mark.merge(&outcome.coverage.at_most_once());
-        let doublings = (wall_ns / 1_000).max(1).ilog2().min(31);
-        self.durations[doublings as usize] += 1;
+
+        let microseconds = (wall_ns / 1_000).max(1);
+        let bucket = (microseconds.ilog2() as usize).min(self.durations.len() - 1);
+        self.durations[bucket] += 1;
         self.slowest.insert((wall_ns, outcome.seed));
+
         match &outcome.verdict {
             Verdict::Pass => {
                 self.passed += 1;
@@ -183,6 +190,7 @@ impl Summary {
             }
             Verdict::Fail(_) => self.failed += 1,
         }
+
         let mut earlier = Vec::new();
         for finding in outcome.findings() {
             if earlier.contains(&finding.signature()) {
@@ -217,6 +225,7 @@ impl Summary {
         }
     }
 
+    /// Keeps a failure if it is among the shortest ones with its signature.
     fn keep(&mut self, failure: Failure) {
         let kept = self.failures.entry(failure.finding.signature()).or_default();
         let rank = |failure: &Failure| (failure.events, failure.seed, failure.overrides);
@@ -233,9 +242,10 @@ impl Summary {
     /// is less than 5 % from `p = 3 / n` on (the rule of three).
     #[must_use]
     pub fn confidence(&self) -> Option<String> {
-        (self.passed == self.seeds && self.seeds >= CONFIDENCE_SEEDS_MIN).then(|| {
-            format!("95 % sure that fewer than 1 in {} seeds fails", count(self.seeds / 3))
-        })
+        if self.passed != self.seeds || self.seeds < CONFIDENCE_SEEDS_MIN {
+            return None;
+        }
+        Some(format!("95 % sure that fewer than 1 in {} seeds fails", count(self.seeds / 3)))
     }
 
     /// The marks that the fewest seeds have reached, and the number of these seeds.

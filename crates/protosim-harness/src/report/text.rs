@@ -1,5 +1,8 @@
 //! Reports for people: the verdict first, then both sides of the contradiction, what led to it, and
 //! commands to copy.
+//!
+//! Commands and tests print [`run`] for a single run, [`unmet`] for a regression, and [`sweep`] for
+//! a summary. A *mark* is a named situation whose occurrences are counted as coverage.
 
 use std::collections::BTreeMap;
 
@@ -27,11 +30,16 @@ const NEXT_STEPS_SHOWN: usize = 3;
 /// How many of the commonest errors of requests a verbose summary shows.
 const ERRORS_SHOWN: usize = 10;
 
+/// How many coverage marks share a line.
+const MARKS_PER_LINE: usize = 4;
+
 /// A span of virtual time, however long.
 fn virtual_time(ns: u128) -> String {
     let seconds = ns / 1_000_000_000;
-    let (days, hours) = (seconds / 86_400, seconds % 86_400 / 3_600);
-    let (minutes, rest) = (seconds % 3_600 / 60, seconds % 60);
+    let days = seconds / 86_400;
+    let hours = seconds % 86_400 / 3_600;
+    let minutes = seconds % 3_600 / 60;
+    let rest = seconds % 60;
     match (days, hours, minutes) {
         (0, 0, 0) => format!("{rest}.{:03} s", ns % 1_000_000_000 / 1_000_000),
         (0, 0, _) => format!("{minutes} min {rest} s"),
@@ -91,7 +99,9 @@ fn passed(system: &System, outcome: &Outcome, wall_ns: u64) -> String {
     if !reasons.is_empty() {
         line("skipped", skipped(&reasons));
     }
-    outcome.caveats().for_each(|what| line("caveat", what));
+    for caveat in outcome.caveats() {
+        line("caveat", caveat);
+    }
     line("trace", format!("{:032x}", outcome.trace_hash));
     text + &not_simulated(outcome)
 }
@@ -176,6 +186,7 @@ pub fn run(system: &System, outcome: &Outcome, wall_ns: u64, context: &FailureCo
             counted(outcome.counters.events, "event")
         ),
     };
+
     let suspects: Vec<String> = context.explanation.suspects.iter().flat_map(cause).collect();
     if !suspects.is_empty() {
         text += &paragraph(&format!("Likely cause\n{}", suspects.join("\n")));
@@ -195,7 +206,8 @@ pub fn findings(system: &System, outcome: &Outcome) -> String {
     let message = |finding: &Finding| system.readable(&finding.message, outcome.replicas);
     let mut text = outcome.finding().map(message).unwrap_or_default();
     for finding in &outcome.further {
-        let (property, at) = (finding.property, time(finding.at));
+        let property = finding.property;
+        let at = time(finding.at);
         text += &format!("\n\nAlso violated: {property}, at {at}\n{}", message(finding));
     }
     text
@@ -232,9 +244,9 @@ pub fn explanation(explanation: &Explanation) -> Vec<String> {
 /// The time, the event and its effects. Effects that make a line too long begin another one.
 fn cause(cause: &Cause) -> Vec<String> {
     let mut lines = vec![format!("{:>12}  {}", time(cause.at), cause.what)];
-    for (place, effect) in cause.effects.iter().enumerate() {
+    for (index, effect) in cause.effects.iter().enumerate() {
         let line = lines.last_mut().expect("there is a first line");
-        line.push(if place == 0 { ':' } else { ';' });
+        line.push(if index == 0 { ':' } else { ';' });
         if line.chars().count() + effect.chars().count() < COLUMNS {
             *line += &format!(" {effect}");
         } else {
@@ -253,7 +265,8 @@ pub fn unmet(unmet: &Unmet, command: &str) -> String {
         text += &paragraph(&format!("Title: {title}"));
     }
     text += &(paragraph(message) + &paragraph(&causes.join("\n")));
-    let (expected, found) = (row("expected", expected), row("found", found));
+    let expected = row("expected", expected);
+    let found = row("found", found);
     format!("{text}\n{expected}{found}\n{}", row("reproduce", command))
 }
 
@@ -378,11 +391,14 @@ pub fn sweep(summary: &Summary, context: &SweepContext) -> String {
             Some(why) => line("known failure", format!("{} ({why})", failure(summary, *group))),
         }
     }
-    let rate = match u128::from(summary.seeds) * 60_000_000_000 / u128::from(wall_ns.max(1)) {
+
+    let seeds_per_minute = u128::from(summary.seeds) * 60_000_000_000 / u128::from(wall_ns.max(1));
+    let rate = match seeds_per_minute {
         slow @ ..300 => format!("{slow} seeds/min"),
         fast => format!("{} seeds/s", fast / 60),
     };
-    let (verdict, seeds) = (context.verdict(summary), counted(summary.seeds, "seed"));
+    let verdict = context.verdict(summary);
+    let seeds = counted(summary.seeds, "seed");
     let speed = match jobs {
         0 => " of all sweeps".to_owned(),
         _ => format!(" on {} ({rate})", counted(jobs as u64, "thread")),
@@ -397,11 +413,15 @@ pub fn sweep(summary: &Summary, context: &SweepContext) -> String {
 
 /// The time and the traffic of all runs.
 fn simulated(summary: &Summary) -> String {
-    let errors = Some(summary.coverage.errors()).filter(|errors| *errors > 0);
-    let errors = errors.map(|it| format!(" ({} % errors)", 100 * it / summary.requests.max(1)));
+    let mut requests = counted(summary.requests, "request");
+    let errors = summary.coverage.errors();
+    if errors > 0 {
+        requests += &format!(" ({} % errors)", 100 * errors / summary.requests.max(1));
+    }
+
     let mut simulated = vec![
         format!("{} of virtual time", virtual_time(summary.virtual_ns)),
-        counted(summary.requests, "request") + &errors.unwrap_or_default(),
+        requests,
         counted(summary.messages, "message"),
     ];
     if summary.view_changes > 0 {
@@ -413,27 +433,31 @@ fn simulated(summary: &Summary) -> String {
 /// What the runs have reached, as labels and values.
 fn reached(summary: &Summary, is_verbose: bool) -> Vec<(&'static str, String)> {
     let mut lines = Vec::new();
+    // The errors of requests are counted like marks, under names with a prefix.
     let marks = || summary.coverage.iter().filter(|(name, _)| !name.starts_with(ERROR));
     if is_verbose {
-        let errors =
-            summary.coverage.iter().filter_map(|it| Some((it.0.strip_prefix(ERROR)?, it.1)));
+        let errors = summary
+            .coverage
+            .iter()
+            .filter_map(|(name, times)| Some((name.strip_prefix(ERROR)?, times)));
         let mut errors: Vec<_> = errors.collect();
         errors.sort_by_key(|(text, times)| (std::cmp::Reverse(*times), *text));
-        for (place, (text, times)) in errors.into_iter().take(ERRORS_SHOWN).enumerate() {
+        for (index, (text, times)) in errors.into_iter().take(ERRORS_SHOWN).enumerate() {
             lines.push((
-                if place == 0 { "errors" } else { "" },
+                if index == 0 { "errors" } else { "" },
                 format!("{} × {text}", count(times)),
             ));
         }
         lines.push(("events", count(summary.events)));
         lines.push(("faults", fault_counts(&summary.faults)));
+
         let reached = marks().filter(|(_, times)| *times > 0);
         let reached: Vec<String> =
             reached.map(|(name, times)| format!("{name} {}", count(times))).collect();
-        for (place, marks) in reached.chunks(4).enumerate() {
-            lines.push((if place == 0 { "reached" } else { "" }, marks.join(" · ")));
+        for (index, marks) in reached.chunks(MARKS_PER_LINE).enumerate() {
+            lines.push((if index == 0 { "reached" } else { "" }, marks.join(" · ")));
         }
-        let rarest = summary.rarest(4).into_iter();
+        let rarest = summary.rarest(MARKS_PER_LINE).into_iter();
         let rarest: Vec<String> =
             rarest.map(|(mark, seeds)| format!("{mark} {}", counted(seeds, "seed"))).collect();
         if !rarest.is_empty() {
@@ -446,6 +470,7 @@ fn reached(summary: &Summary, is_verbose: bool) -> Vec<(&'static str, String)> {
         let text = format!("{} injected, of {kinds} (-v lists them)", count(faults));
         lines.push(("faults", if faults == 0 { "none".to_owned() } else { text }));
     }
+
     let unreached = marks().filter(|(_, times)| *times == 0);
     let marks = marks().count();
     let unreached: Vec<&str> = unreached.map(|(name, _)| name).collect();

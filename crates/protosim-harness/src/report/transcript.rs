@@ -12,7 +12,7 @@ use protosim_engine::names::NodeNames;
 use protosim_engine::run::{EventView, Listener, Notice, PacketView};
 use protosim_engine::scenario::Scenario;
 
-/// The widths of the event and of each column, in letters.
+/// The widths of the event and of each column, in characters.
 const EVENT_WIDTH: usize = 60;
 const COLUMN_WIDTH: usize = 12;
 
@@ -33,16 +33,41 @@ pub struct Transcript {
     last: String,
     /// Why the current step is there.
     reason: String,
-    /// The last series of events: its node, its text without the number, and its first and last
-    /// number.
-    series: Option<(NodeIndex, String, u64, u64)>,
-    /// Lines that were written already and are not repeated.
-    packets: BTreeSet<(&'static str, NodeIndex, u8, u64)>,
+    /// The last pending line, if the next event can extend it.
+    series: Option<Series>,
+    /// The last pending line, if the same packet to another receiver can join it.
+    joined: Option<Broadcast>,
+    /// The dropped packets that have a line already.
+    packets: BTreeSet<DroppedPacket>,
+    /// The repeating events that have a line already, by their node and their repeat key.
     repeated: BTreeSet<(NodeIndex, u64)>,
-    /// The last packet: its sender, its receivers, and what happened to it. The same packet to
-    /// another receiver joins it.
-    joined: Option<(NodeIndex, Vec<String>, String)>,
     phase: Phase,
+}
+
+/// Events of one node with consecutive numbers, which are shown as `PREFIX3..7`.
+#[derive(Debug)]
+struct Series {
+    node: NodeIndex,
+    prefix: String,
+    first: u64,
+    last: u64,
+}
+
+/// A message that was dropped in the same way for several receivers.
+#[derive(Debug)]
+struct Broadcast {
+    sender: NodeIndex,
+    receivers: Vec<String>,
+    text: String,
+}
+
+/// What the retransmissions of a dropped packet have in common.
+#[derive(Debug, PartialEq, Eq, PartialOrd, Ord)]
+struct DroppedPacket {
+    how: &'static str,
+    sender: NodeIndex,
+    kind: u8,
+    identity: u64,
 }
 
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
@@ -78,7 +103,8 @@ impl Transcript {
     }
 
     fn note(&mut self, now: Time, text: String) {
-        (self.joined, self.series) = (None, None);
+        self.joined = None;
+        self.series = None;
         // The event of a step may repeat the text of the step.
         if self.last != text {
             self.last.clone_from(&text);
@@ -93,41 +119,46 @@ impl Transcript {
 
     /// Notes an event that ends with a number. Consecutive numbers share a line.
     fn note_series(&mut self, now: Time, node: NodeIndex, text: &str) {
-        let prefix = text.trim_end_matches(|letter: char| letter.is_ascii_digit()).to_owned();
+        let prefix = text.trim_end_matches(|character: char| character.is_ascii_digit()).to_owned();
         let Ok(number) = text[prefix.len()..].parse::<u64>() else {
             return self.note_node(now, node, text);
         };
-        let first = match &self.series {
-            Some((other, before, first, last))
-                if (*other, before, last + 1) == (node, &prefix, number)
-                    && !self.pending.is_empty() =>
-            {
-                *first
-            }
-            Some(_) | None => number,
-        };
-        if first < number {
+
+        let mut first = number;
+        if let Some(series) = &self.series
+            && series.node == node
+            && series.prefix == prefix
+            && series.last + 1 == number
+            && !self.pending.is_empty()
+        {
+            first = series.first;
             self.pending.pop();
             self.note_node(now, node, &format!("{prefix}{first}..{number}"));
         } else {
             self.note_node(now, node, text);
         }
-        self.series = Some((node, prefix, first, number));
+        self.series = Some(Series { node, prefix, first, last: number });
     }
 
     fn note_event(&mut self, now: Time, node: NodeIndex, event: &dyn EventView) {
-        match event.repeat_key() {
-            Some(key) if !self.repeated.insert((node, key)) => {}
-            None if event.is_minor() => {}
-            _ if event.is_series() => self.note_series(now, node, &event.text()),
-            _ => self.note_node(now, node, &event.text()),
+        let is_shown = match event.repeat_key() {
+            Some(key) => self.repeated.insert((node, key)),
+            None => !event.is_minor(),
+        };
+        if !is_shown {
+            return;
+        }
+        if event.is_series() {
+            self.note_series(now, node, &event.text());
+        } else {
+            self.note_node(now, node, &event.text());
         }
     }
 
     fn note_step(&mut self, now: Time, text: &str) {
         let reason = std::mem::take(&mut self.reason);
-        let apart = if reason.is_empty() { "" } else { ": " };
-        self.note(now, format!("{text}{apart}{reason}"));
+        let separator = if reason.is_empty() { "" } else { ": " };
+        self.note(now, format!("{text}{separator}{reason}"));
         self.flush();
     }
 
@@ -136,33 +167,36 @@ impl Transcript {
         let text = format!("{}: {how}", packet.message.text());
         let to = self.names.label(name.to);
         let from = self.names.label(name.from);
-        match &mut self.joined {
-            Some((sender, receivers, before)) if (*sender, &*before) == (name.from, &text) => {
-                receivers.push(to);
-                let text = format!("{from} → {} {text}", receivers.join(" "));
-                self.last.clone_from(&text);
-                let line = self.pending.last_mut().expect("the packet before is pending");
-                line.1 = text;
-            }
-            Some(_) | None => {
-                if self.packets.insert((how, name.from, name.kind, name.identity)) {
-                    self.note(now, format!("{from} → {to} {text}"));
-                    self.joined = Some((name.from, vec![to], text));
-                }
-            }
+        if let Some(broadcast) = &mut self.joined
+            && broadcast.sender == name.from
+            && broadcast.text == text
+        {
+            broadcast.receivers.push(to);
+            self.last = format!("{from} → {} {text}", broadcast.receivers.join(" "));
+            let (_, line) = self.pending.last_mut().expect("the packet before is pending");
+            line.clone_from(&self.last);
+            return;
+        }
+
+        let key =
+            DroppedPacket { how, sender: name.from, kind: name.kind, identity: name.identity };
+        if self.packets.insert(key) {
+            self.note(now, format!("{from} → {to} {text}"));
+            self.joined = Some(Broadcast { sender: name.from, receivers: vec![to], text });
         }
     }
 
     fn flush(&mut self) {
         let pending = std::mem::take(&mut self.pending);
-        (self.joined, self.series) = (None, None);
+        self.joined = None;
+        self.series = None;
         match self.phase {
             Phase::SetUp | Phase::Over => return,
             Phase::Steps => {}
         }
         let last = pending.len().saturating_sub(1);
-        for (place, (now, text)) in pending.iter().enumerate() {
-            let columns = if place == last { self.changed() } else { Vec::new() };
+        for (index, (now, text)) in pending.iter().enumerate() {
+            let columns = if index == last { self.changed() } else { Vec::new() };
             self.lines.push(line(&format::time(*now), text, columns));
         }
     }
@@ -170,8 +204,8 @@ impl Transcript {
     /// The columns that changed since they were last written. The others are empty.
     fn changed(&mut self) -> Vec<String> {
         let before = std::mem::replace(&mut self.written, self.columns.clone());
-        let changed = |(place, column): (usize, &String)| {
-            if before.get(place) == Some(column) { String::new() } else { column.clone() }
+        let changed = |(index, column): (usize, &String)| {
+            if before.get(index) == Some(column) { String::new() } else { column.clone() }
         };
         self.columns.iter().enumerate().map(changed).collect()
     }

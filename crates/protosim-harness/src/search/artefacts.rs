@@ -1,4 +1,10 @@
-//! The names of files: one directory for each command, and inside it one for each failure.
+//! The layout of the output directory, for the commands that write it and those that read it back.
+//!
+//! ```text
+//! target/SYSTEM/latest                 a link to the newest directory in runs/
+//! target/SYSTEM/runs/NAME/             the output of one command
+//!     failures/SIGNATURE-seed-N/       the files of one failure
+//! ```
 
 use std::fs;
 use std::path::{Path, PathBuf};
@@ -70,6 +76,7 @@ pub fn resolve(system: &System, path: &Path, names: &[&str]) -> Option<PathBuf> 
     if path.is_file() {
         return Some(path.to_owned());
     }
+
     let mut directory = path.to_owned();
     if path == Path::new(LATEST) && !path.exists() {
         directory = root(system).join(LATEST);
@@ -78,8 +85,10 @@ pub fn resolve(system: &System, path: &Path, names: &[&str]) -> Option<PathBuf> 
             directory = entries(&root(system).join(RUNS)).pop()?;
         }
     }
+
     let directories = [entries(&directory.join(FAILURES)), vec![directory]].concat();
-    let find = |name| directories.iter().map(|place| place.join(name)).find(|file| file.is_file());
+    let find =
+        |name| directories.iter().map(|parent| parent.join(name)).find(|file| file.is_file());
     names.iter().find_map(find)
 }
 
@@ -91,7 +100,7 @@ pub fn failure_directory(seed: Seed, finding: &Finding, overrides: &Overrides) -
     format!("{FAILURES}/{:016x}-seed-{}{flags}", finding.signature(), seed.number())
 }
 
-/// The same for a failure of a sweep.
+/// The [`failure_directory`] of a failure of a sweep.
 #[must_use]
 pub fn directory_of(failure: &Failure) -> String {
     failure_directory(failure.seed, &failure.finding, &failure.overrides)

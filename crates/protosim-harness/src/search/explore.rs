@@ -6,25 +6,29 @@
 //! with one fault, and so on. Faults are ordered by time, so each set of faults runs once.
 //!
 //! The number of schedules grows quickly with the number of faults. So a [`Stage`] with several
-//! faults has fewer places and fewer kinds of faults.
+//! faults has fewer fault points and fewer kinds of faults.
 //!
 //! An exploration of durability has only power losses: one at each crash point of each machine, for
 //! each of several states of its files. A further one strikes at each later crash point of that
 //! machine, and so during its recovery. ALICE (Pillai et al., OSDI 2014) finds bugs this way.
+//!
+//! A *base* is one of the fault-free runs, and a *schedule* is a base with a list of faults. The
+//! command `explore` and `Sweep::explore` call [`explore`] with the bases.
 
 use std::fmt;
 use std::ops::{ControlFlow, Range};
 
+use protosim_engine::engine::random::MILLION;
 use protosim_engine::engine::{NodeIndex, PacketFault, PacketName, Seed, Span, Time};
 use protosim_engine::faults::{Fault, Gate, Selector, Step, StepDuration};
 use protosim_engine::run::{Outcome, Unfired, Verdict};
 use protosim_engine::scenario::{Action, Expect, NamedPacketFault, Overrides, Profile, Scenario};
 use protosim_engine::system::{Runner, System};
 
-use super::moments::{CrashPoint, Moments, Places, StepTimes};
+use super::moments::{CrashPoint, Granularity, Moments, StepTimes};
 use super::parallel::in_order;
 
-/// How many later inputs of the receiver a packet may fall behind, one place at a time.
+/// How many later inputs of the receiver a packet may fall behind, one input at a time.
 const OVERTAKEN_MAX: usize = 6;
 
 /// The longer delays of a packet, in failure detection timeouts. The last one outlives the next
@@ -36,13 +40,13 @@ const RECOVERY_TIMEOUTS: u64 = 30;
 
 /// One fault of a schedule.
 #[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord)]
-struct Deviation {
+struct ScheduledFault {
     /// The time of the fault, or of the packet that it hits.
     at: Time,
     change: Change,
 }
 
-impl Deviation {
+impl ScheduledFault {
     /// What this fault does to writes under way, if it is a crash during a write.
     const fn writes(&self) -> Option<Writes> {
         match self.change {
@@ -94,7 +98,7 @@ pub struct ExplorePlan {
     /// Whether the faults are power losses at crash points, and nothing else.
     pub is_about_durability: bool,
     /// Where faults may happen in runs with one fault.
-    pub places: Places,
+    pub granularity: Granularity,
     /// The number of threads.
     pub jobs: usize,
     /// The number of schedules to skip, because an earlier exploration has run them.
@@ -173,15 +177,18 @@ pub fn base(system: &System, scenario: &Scenario) -> Result<Scenario, Box<Outcom
     base.decide(system.names().kinds, Vec::new());
     base.expect = Expect::default();
     base.disk = base.disk.without_faults();
+
     let (outcome, times) = system.runner().run_watched(&base, StepTimes::default);
     if !matches!(outcome.verdict, Verdict::Pass) {
         return Err(Box::new(outcome));
     }
-    // With another fault, the trigger of a request may never come.
-    for (index, (time, _)) in times.begun {
+
+    // With another fault, the trigger of a request may never come. So requests get fixed times.
+    for (index, start) in times.begun {
         let step = &mut base.steps[index];
         if matches!(step.action, Action::Request(_)) {
-            (step.gate, step.on) = (Gate::At(time), None);
+            step.gate = Gate::At(start.at);
+            step.on = None;
         }
     }
     base.steps.retain(|step| !matches!(step.action, Action::Expect(_)));
@@ -211,15 +218,18 @@ pub fn explore<B>(
     done: impl FnMut(Explored) -> ControlFlow<B>,
 ) -> ControlFlow<B> {
     let all = plan.stages().into_iter().enumerate().flat_map(|(index, stage)| {
-        let places = if stage.faults == 1 { plan.places } else { Places::Changes };
+        let granularity = if stage.faults == 1 { plan.granularity } else { Granularity::Changes };
         bases.iter().flat_map(move |base| {
-            let schedules = Schedules { system, base, stage, places }.after(Vec::new());
+            let schedules = Schedules { system, base, stage, granularity }.after(Vec::new());
             schedules.map(move |faults| (index, base, faults))
         })
     });
-    let run = |runner: &mut Runner, (stage, base, faults): (usize, &Scenario, Vec<Deviation>)| {
+
+    let run = |runner: &mut Runner,
+               (stage, base, faults): (usize, &Scenario, Vec<ScheduledFault>)| {
         let scenario = with_faults(system, base, &faults);
         let mut outcome = runner.run(&scenario);
+        // The explored faults follow the base's steps. If one never struck, a pass proves nothing.
         let is_missed = |unfired: &Unfired| unfired.step >= base.steps.len();
         if plan.is_about_durability
             && outcome.verdict == Verdict::Pass
@@ -238,12 +248,15 @@ struct Schedules<'a> {
     system: &'a System,
     base: &'a Scenario,
     stage: Stage,
-    places: Places,
+    granularity: Granularity,
 }
 
 impl<'a> Schedules<'a> {
     /// All schedules that begin with `prefix`.
-    fn after(self, prefix: Vec<Deviation>) -> Box<dyn Iterator<Item = Vec<Deviation>> + Send + 'a> {
+    fn after(
+        self,
+        prefix: Vec<ScheduledFault>,
+    ) -> Box<dyn Iterator<Item = Vec<ScheduledFault>> + Send + 'a> {
         if prefix.len() < self.stage.faults as usize {
             let successors = self.successors(&prefix).into_iter();
             return Box::new(
@@ -251,64 +264,78 @@ impl<'a> Schedules<'a> {
             );
         }
         // An earlier stage has run the schedules that hit no packet.
-        let hits_packet = |fault: &Deviation| matches!(fault.change, Change::Packet(..));
-        let is_new = self.stage.target != Target::Packets || prefix.iter().any(hits_packet);
-        Box::new(is_new.then_some(prefix).into_iter())
+        let hits_packet = |fault: &ScheduledFault| matches!(fault.change, Change::Packet(..));
+        if self.stage.target == Target::Packets && !prefix.iter().any(hits_packet) {
+            return Box::new(std::iter::empty());
+        }
+        Box::new(std::iter::once(prefix))
     }
 
     /// Runs `prefix`, and lists the faults that may follow it.
-    fn successors(self, prefix: &[Deviation]) -> Vec<Deviation> {
+    fn successors(self, prefix: &[ScheduledFault]) -> Vec<ScheduledFault> {
         let scenario = with_faults(self.system, self.base, prefix);
-        let moments = || Moments::new(&scenario, self.places);
+        let moments = || Moments::new(&scenario, self.granularity);
         let (outcome, moments) = self.system.runner().run_watched(&scenario, moments);
         if outcome.finding().is_some() {
             return Vec::new();
         }
+
         let last = prefix.last();
         if self.stage.target == Target::CrashPoints {
             return power_losses(&moments, scenario.cluster.crash_states().len(), last);
         }
+
         let timeout = self.system.suspicion(&scenario);
         // A scenario has one result for all its crashes.
-        let writes = prefix.iter().find_map(Deviation::writes);
-        let mut deviations = server_faults(&moments, self.stage, timeout);
+        let writes = prefix.iter().find_map(ScheduledFault::writes);
+        let mut faults = server_faults(&moments, self.stage, timeout);
         if self.stage.target == Target::Packets {
-            deviations.extend(packet_faults(&moments, timeout));
+            faults.extend(packet_faults(&moments, timeout));
         }
-        deviations.sort_unstable();
-        deviations.retain(|deviation| {
+
+        // Only later faults may follow, so that each set of faults runs in one order.
+        faults.sort_unstable();
+        faults.retain(|fault| {
             let is_compatible =
-                writes.is_none() || deviation.writes().is_none_or(|own| Some(own) == writes);
-            is_compatible && last.is_none_or(|last| deviation > last)
+                writes.is_none() || fault.writes().is_none_or(|own| Some(own) == writes);
+            is_compatible && last.is_none_or(|last| fault > last)
         });
-        deviations
+        faults
     }
 }
 
 /// All power losses in a run, or those that may follow `last`. A scenario has one state for all.
-fn power_losses(moments: &Moments, states: usize, last: Option<&Deviation>) -> Vec<Deviation> {
+fn power_losses(
+    moments: &Moments,
+    states: usize,
+    last: Option<&ScheduledFault>,
+) -> Vec<ScheduledFault> {
     let follows = |point: &CrashPoint, state| match last.map(|last| &last.change) {
         Some(Change::PowerLoss { point: last, state: kept }) => {
             (point.node, state) == (last.node, *kept) && point.at > last.at
         }
         _ => true,
     };
-    let all = moments.crash_points.iter().flat_map(|it| (0..states).map(move |state| (it, state)));
-    all.filter(|(point, state)| follows(point, *state))
-        .map(|(point, state)| Deviation {
-            at: point.at,
-            change: Change::PowerLoss { point: point.clone(), state },
-        })
-        .collect()
+
+    let mut faults = Vec::new();
+    for point in &moments.crash_points {
+        for state in 0..states {
+            if follows(point, state) {
+                let change = Change::PowerLoss { point: point.clone(), state };
+                faults.push(ScheduledFault { at: point.at, change });
+            }
+        }
+    }
+    faults
 }
 
 /// All faults of packets in a run.
-fn packet_faults(moments: &Moments, timeout: Span) -> Vec<Deviation> {
-    let mut deviations = Vec::new();
+fn packet_faults(moments: &Moments, timeout: Span) -> Vec<ScheduledFault> {
+    let mut faults = Vec::new();
     for packet in &moments.packets {
         let mut add = |fault| {
             let change = Change::Packet(packet.name, fault);
-            deviations.push(Deviation { at: packet.sent, change });
+            faults.push(ScheduledFault { at: packet.sent, change });
         };
         add(PacketFault::Lost);
         let Some(arrives) = packet.arrives else { continue };
@@ -320,43 +347,48 @@ fn packet_faults(moments: &Moments, timeout: Span) -> Vec<Deviation> {
             add(PacketFault::Twice { late: timeout.times(delay) });
         }
     }
-    deviations
+    faults
 }
 
 /// All faults of servers in a run. With three or more faults, only those that last for long.
-fn server_faults(moments: &Moments, stage: Stage, timeout: Span) -> Vec<Deviation> {
-    let mut deviations = Vec::new();
-    for place in moments.places() {
+fn server_faults(moments: &Moments, stage: Stage, timeout: Span) -> Vec<ScheduledFault> {
+    let mut faults = Vec::new();
+    // A short outage ends before the other servers suspect a failure, and a long one well after.
+    let short_outage = timeout.percent(20);
+    let long_outage = timeout.times(4);
+    for point in moments.fault_points() {
         let mut add = |what, lasts| {
-            let change = Change::Node { node: place.node, what, lasts };
-            deviations.push(Deviation { at: place.at.plus(Span::from_ns(1)), change });
+            let change = Change::Node { node: point.node, what, lasts };
+            faults.push(ScheduledFault { at: point.at.plus(Span::from_ns(1)), change });
         };
-        add(NodeFault::Isolated, timeout.times(4));
+        add(NodeFault::Isolated, long_outage);
         if stage.faults > 2 {
-            add(NodeFault::Crash(place.is_writing.then_some(Writes::Kept)), timeout.times(4));
+            add(NodeFault::Crash(point.is_writing.then_some(Writes::Kept)), long_outage);
             continue;
         }
-        let outcomes: &[Option<Writes>] = match place.is_writing {
-            true => &[Some(Writes::Kept), Some(Writes::Lost), Some(Writes::Torn)],
-            false => &[None],
+        let outcomes: &[Option<Writes>] = if point.is_writing {
+            &[Some(Writes::Kept), Some(Writes::Lost), Some(Writes::Torn)]
+        } else {
+            &[None]
         };
         for writes in outcomes {
-            add(NodeFault::Crash(*writes), timeout.percent(20));
-            add(NodeFault::Crash(*writes), timeout.times(4));
+            add(NodeFault::Crash(*writes), short_outage);
+            add(NodeFault::Crash(*writes), long_outage);
         }
-        if place.is_writing {
+        if point.is_writing {
             add(NodeFault::HungDisk, timeout.times(3));
         }
         add(NodeFault::Deaf, timeout.times(2));
     }
-    deviations
+    faults
 }
 
 /// The base run with these faults.
-fn with_faults(system: &System, base: &Scenario, faults: &[Deviation]) -> Scenario {
+fn with_faults(system: &System, base: &Scenario, faults: &[ScheduledFault]) -> Scenario {
     let mut scenario = base.clone();
-    let (names, kinds) = (scenario.names(), system.names().kinds);
-    for Deviation { at, change } in faults {
+    let names = scenario.names();
+    let kinds = system.names().kinds;
+    for ScheduledFault { at, change } in faults {
         let (node, what, lasts) = match change {
             Change::Packet(name, fault) => {
                 scenario.packet_faults.push(NamedPacketFault::of(names, kinds, name, *fault));
@@ -376,10 +408,10 @@ fn with_faults(system: &System, base: &Scenario, faults: &[Deviation]) -> Scenar
         let fault = match what {
             NodeFault::Crash(writes) => {
                 let disk = &mut scenario.disk;
-                let all = 1_000_000;
+                // A write that is neither kept nor lost is torn.
                 (disk.crash_kept_ppm, disk.crash_lost_ppm) = match writes {
-                    Some(Writes::Kept) => (all, 0),
-                    Some(Writes::Lost) => (0, all),
+                    Some(Writes::Kept) => (MILLION, 0),
+                    Some(Writes::Lost) => (0, MILLION),
                     Some(Writes::Torn) => (0, 0),
                     None => (disk.crash_kept_ppm, disk.crash_lost_ppm),
                 };

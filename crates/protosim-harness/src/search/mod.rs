@@ -1,4 +1,9 @@
-//! Many runs: sweeps over seeds, replay, shrinking, and what failures leave on disk.
+//! Decides which runs to make. The command line and `cargo test` share all of this.
+//!
+//! - [`sweep`] runs random seeds, [`explore`] enumerates fault schedules, [`regressions`] replays
+//!   old failures, and [`mutate`] checks that a test notices deliberate mistakes.
+//! - [`shrink`] minimizes a failure, and [`report`] writes its files.
+//! - [`parallel`] spreads the runs over threads without changing any result.
 
 pub mod artefacts;
 pub mod clock;

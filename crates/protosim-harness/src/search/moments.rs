@@ -1,4 +1,7 @@
 //! Records the moments of a run at which a fault can make a difference.
+//!
+//! Explorations inject a fault at each of these moments, and the shrinker uses them to pin the
+//! steps of a scenario. Both attach the listeners in this file to an ordinary run.
 
 use std::collections::BTreeMap;
 use std::sync::Arc;
@@ -11,7 +14,7 @@ use protosim_engine::scenario::Scenario;
 
 /// Where faults may happen.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
-pub enum Places {
+pub enum Granularity {
     /// After every input of any server.
     Everywhere,
     /// After each input of the server that fails. Between two inputs, its state and its writes are
@@ -31,9 +34,9 @@ pub(super) struct SentPacket {
     pub(super) arrives: Option<Time>,
 }
 
-/// The end of a server's step.
+/// The end of a server's step, after which a fault can strike.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(super) struct Place {
+pub(super) struct FaultPoint {
     pub(super) node: NodeIndex,
     pub(super) at: Time,
     /// Whether the server has writes under way.
@@ -45,6 +48,7 @@ pub(super) struct Place {
 pub(super) struct CrashPoint {
     pub(super) at: Time,
     pub(super) node: NodeIndex,
+    /// Its description, such as ``after `rename` of /data/log``.
     pub(super) words: Arc<str>,
     /// The number of the node's crash points with these words, up to this one.
     pub(super) nth: u32,
@@ -62,17 +66,24 @@ impl CrashPoint {
     }
 }
 
-/// When each step of a scenario happened, and which nodes it affected.
+/// When a step of a scenario began, and which nodes it affected.
+#[derive(Clone, Copy, Debug)]
+pub(super) struct StepStart {
+    pub(super) at: Time,
+    pub(super) nodes: NodeSet,
+}
+
+/// When each step of a scenario began and ended, by its index. Steps that never fired are absent.
 #[derive(Debug, Default)]
 pub(super) struct StepTimes {
-    pub(super) begun: BTreeMap<usize, (Time, NodeSet)>,
+    pub(super) begun: BTreeMap<usize, StepStart>,
     pub(super) ended: BTreeMap<usize, Time>,
 }
 
 impl Listener for StepTimes {
     fn notify(&mut self, now: Time, notice: Notice<'_>) {
         if let Notice::StepBegins(step, nodes) = notice {
-            self.begun.insert(step, (now, nodes));
+            self.begun.insert(step, StepStart { at: now, nodes });
         } else if let Notice::StepEnds(step) = notice {
             self.ended.insert(step, now);
         }
@@ -82,29 +93,31 @@ impl Listener for StepTimes {
 /// A server during the run.
 #[derive(Debug, Default)]
 struct Server {
+    /// The number of writes in flight.
     writes: u32,
     state: Option<String>,
     inputs: Vec<Time>,
+    /// How often each description of a crash point has occurred.
     crash_points: BTreeMap<Arc<str>, u32>,
 }
 
 /// Records the packets and the inputs until the faults stop.
 #[derive(Debug, Default)]
 pub(super) struct Moments {
-    which: Places,
+    granularity: Granularity,
     servers: Vec<Server>,
     pub(super) packets: Vec<SentPacket>,
     /// The indexes of `packets`.
     by_name: BTreeMap<PacketName, usize>,
-    places: Vec<Place>,
+    fault_points: Vec<FaultPoint>,
     pub(super) crash_points: Vec<CrashPoint>,
-    is_over: bool,
+    have_faults_stopped: bool,
 }
 
 impl Moments {
-    pub(super) fn new(scenario: &Scenario, which: Places) -> Self {
+    pub(super) fn new(scenario: &Scenario, granularity: Granularity) -> Self {
         let servers = (0..scenario.cluster.servers()).map(|_| Server::default()).collect();
-        Self { which, servers, ..Self::default() }
+        Self { granularity, servers, ..Self::default() }
     }
 
     /// The times of the inputs of a server that follow `time`.
@@ -113,33 +126,38 @@ impl Moments {
         inputs[inputs.partition_point(|at| *at <= time)..].iter().copied()
     }
 
-    pub(super) fn places(&self) -> Vec<Place> {
-        let mut places = Vec::new();
-        for place in &self.places {
-            places.push(*place);
-            if self.which == Places::Everywhere {
+    pub(super) fn fault_points(&self) -> Vec<FaultPoint> {
+        let mut fault_points = Vec::new();
+        for point in &self.fault_points {
+            fault_points.push(*point);
+            if self.granularity == Granularity::Everywhere {
                 let others = (0..).map(NodeIndex::new).take(self.servers.len());
-                let others = others.filter(|node| *node != place.node);
+                let others = others.filter(|node| *node != point.node);
                 // Another server may write as well.
-                places.extend(others.map(|node| Place { node, is_writing: true, ..*place }));
+                fault_points.extend(others.map(|node| FaultPoint {
+                    node,
+                    is_writing: true,
+                    ..*point
+                }));
             }
         }
-        places
+        fault_points
     }
 
     fn after_step(&mut self, now: Time, node: NodeIndex, process: &dyn NodeView) {
         let server = &mut self.servers[node.index()];
         server.inputs.push(now);
-        if self.which == Places::Changes {
+        if self.granularity == Granularity::Changes {
             let state = process.state_text();
             if state == server.state {
                 return;
             }
             server.state = state;
         }
-        let place = Place { node, at: now, is_writing: server.writes > 0 };
-        if self.places.last() != Some(&place) {
-            self.places.push(place);
+
+        let point = FaultPoint { node, at: now, is_writing: server.writes > 0 };
+        if self.fault_points.last() != Some(&point) {
+            self.fault_points.push(point);
         }
     }
 }
@@ -151,11 +169,11 @@ impl Listener for Moments {
         match notice {
             // A packet may still arrive after the faults have stopped.
             Notice::PacketDelivered(packet) if is_server(packet.name.to) => {
-                if let Some(place) = self.by_name.get(&packet.name) {
-                    self.packets[*place].arrives.get_or_insert(now);
+                if let Some(index) = self.by_name.get(&packet.name) {
+                    self.packets[*index].arrives.get_or_insert(now);
                 }
             }
-            _ if self.is_over => {}
+            _ if self.have_faults_stopped => {}
             Notice::PacketSent(packet) => {
                 self.by_name.insert(packet.name, self.packets.len());
                 self.packets.push(SentPacket { name: packet.name, sent: now, arrives: None });
@@ -179,7 +197,7 @@ impl Listener for Moments {
             Notice::AfterStep(node, process) if is_server(node) => {
                 self.after_step(now, node, process);
             }
-            Notice::PhaseBegins(_) => self.is_over = true,
+            Notice::PhaseBegins(_) => self.have_faults_stopped = true,
             _ => {}
         }
     }

@@ -1,4 +1,8 @@
 //! Mutation testing: does a test notice the mistakes that its servers make on purpose?
+//!
+//! A *mistake* is a [`Mutation`] that the simulator applies to correct servers, such as losing a
+//! durable write. The command `mutate` and `Sweep::mutate` run each seed without a mistake, and then
+//! with each one. A good test fails in the second run.
 
 use std::ops::{ControlFlow, Range};
 
@@ -31,11 +35,15 @@ pub fn mutate(
         ControlFlow::<()>::Continue(())
     };
     let _flow = in_order(seeds.clone(), jobs, || (), original, keep);
+
     let failing: Vec<&Outcome> = originals.iter().filter(|run| run.finding().is_some()).collect();
     let command = failing.first().map(|run| system.by_seed(run.seed, &settings.of(run.seed)));
-    if let Some(command) = command.as_ref().filter(|_| failing.len() == originals.len()) {
+    if let Some(command) = &command
+        && failing.len() == originals.len()
+    {
         return Err(format!("all seeds fail without a mistake, so repair that first: {command}"));
     }
+
     let failing = command.map(|command| (failing.len() as u64, command));
     let mut review = Review { seeds: originals.len() as u64, failing, tried: Vec::new() };
     let try_one = |(): &mut (), mutation| try_mistake(system, settings, mutation, &originals);
@@ -54,7 +62,7 @@ fn run(system: &System, settings: Settings, seed: Seed) -> Outcome {
 
 /// Repeats the runs of `originals` with one mistake.
 ///
-/// A mistake changes the course of a run, so a bug of the code itself may appear in another seed. A
+/// A mistake changes the rest of a run, so a bug of the code itself may appear in another seed. A
 /// property that fails without the mistake thus counts only if it fails clearly more often with it.
 fn try_mistake(
     system: &System,
@@ -63,43 +71,53 @@ fn try_mistake(
     originals: &[Outcome],
 ) -> Tried {
     let mutant = system.with(mutation);
-    let known = || originals.iter().flat_map(Outcome::findings).map(|finding| finding.property);
-    let (mut runs, mut changed, mut broken, mut repaired) = (0, 0, 0, 0);
-    let (mut failure, mut is_new) = (None, false);
+    let known_properties =
+        || originals.iter().flat_map(Outcome::findings).map(|finding| finding.property);
+    let mut runs = 0;
+    let mut changed = 0;
+    let mut newly_failing = 0;
+    let mut newly_passing = 0;
+    let mut failure = None;
+    let mut violates_new_property = false;
     for original in originals {
         let outcome = run(&mutant, settings, original.seed);
         runs += 1;
         changed += u64::from(outcome.trace_hash != original.trace_hash);
         match (original.finding(), outcome.finding()) {
             (None, Some(finding)) => {
-                broken += 1;
-                is_new = known().all(|property| property != finding.property);
-                if is_new {
+                newly_failing += 1;
+                violates_new_property =
+                    known_properties().all(|property| property != finding.property);
+                if violates_new_property {
                     failure = Some(outcome);
                     break;
                 }
                 failure.get_or_insert(outcome);
             }
-            (Some(_), None) => repaired += 1,
+            (Some(_), None) => newly_passing += 1,
             (None, None) | (Some(_), Some(_)) => {}
         }
     }
-    let detection = if is_new || is_clearly_more(broken, repaired) {
+
+    let detection = if violates_new_property || is_clearly_more(newly_failing, newly_passing) {
         Detection::Noticed
-    } else if broken > 0 {
+    } else if newly_failing > 0 {
         Detection::Unclear
     } else if changed > 0 || is_always_made(mutation, system) {
         Detection::Missed
     } else {
         Detection::NoEffect
     };
-    let failure = failure.filter(|_| detection == Detection::Noticed);
+    if detection != Detection::Noticed {
+        failure = None;
+    }
     Tried { mutation, mistake: mistake(mutation, system), detection, runs, changed, failure }
 }
 
 /// A sign test: whether more seeds begin to fail than to pass, by three standard deviations.
-const fn is_clearly_more(broken: u64, repaired: u64) -> bool {
-    broken.saturating_sub(repaired).pow(2) > 9 * (broken + repaired)
+const fn is_clearly_more(newly_failing: u64, newly_passing: u64) -> bool {
+    // By chance alone, the difference has a variance of the sum. Both sides are squared.
+    newly_failing.saturating_sub(newly_passing).pow(2) > 9 * (newly_failing + newly_passing)
 }
 
 /// Whether each run with requests makes this mistake. If no run changes, the operations are weak.

@@ -17,7 +17,7 @@ pub fn cores() -> usize {
     thread::available_parallelism().map_or(1, usize::from)
 }
 
-/// Applies `work` to `items` on `jobs` threads, each with its own memory from `init`.
+/// Applies `work` to `items` on `jobs` threads, each with its own state from `init`.
 ///
 /// The calling thread passes the results to `consume`. If that breaks, later results are dropped.
 ///
@@ -32,32 +32,44 @@ pub fn in_order<T, M, R: Send, B>(
     mut consume: impl FnMut(R) -> ControlFlow<B>,
 ) -> ControlFlow<B> {
     if jobs <= 1 {
-        let mut memory = init();
-        return items.try_for_each(|item| consume(work(&mut memory, item)));
+        let mut state = init();
+        return items.try_for_each(|item| consume(work(&mut state, item)));
     }
-    // Each item reserves a slot for its result. The channel closes with the last item, or when the
-    // consumer has had enough.
+
+    // Each item gets a slot: a channel for its one result. The consumer reads the slots in the order
+    // of their reservation. When it stops, the next reservation fails, and that ends the workers.
     let (reserve, slots) = sync_channel(jobs * BACKLOG);
     let source = Mutex::new(items.fuse());
     thread::scope(|scope| {
         for _ in 0..jobs {
-            let (source, init, work, reserve) = (&source, &init, &work, reserve.clone());
+            let source = &source;
+            let init = &init;
+            let work = &work;
+            let reserve = reserve.clone();
             let take = move || {
                 let mut items = source.lock().ok()?;
                 let item = items.next()?;
+                // The lock is still held, so the slots are in the order of the items.
                 let (fill, slot) = sync_channel(1);
                 reserve.send(slot).ok()?;
                 Some((item, fill))
             };
             scope.spawn(move || {
-                let mut memory = init();
+                let mut state = init();
                 while let Some((item, fill)) = take() {
-                    fill.send(work(&mut memory, item)).ok();
+                    fill.send(work(&mut state, item)).ok();
                 }
             });
         }
+
+        // Without this, the channel of slots would stay open after the last worker has finished.
         drop(reserve);
-        slots.into_iter().map_while(|slot| slot.recv().ok()).try_for_each(consume)
+        for slot in slots {
+            // A slot stays empty only if its worker panicked. The scope passes that panic on.
+            let Ok(result) = slot.recv() else { break };
+            consume(result)?;
+        }
+        ControlFlow::Continue(())
     })
 }
 
@@ -70,7 +82,8 @@ mod tests {
     #[test]
     fn results_keep_their_order_and_end_with_a_break() {
         // The first item cannot end before the second one has ended, and the third one has begun.
-        let (barrier, mut results) = (Barrier::new(2), Vec::new());
+        let barrier = Barrier::new(2);
+        let mut results = Vec::new();
         let work = |(): &mut (), item: u64| {
             if item == 0 || item == 2 {
                 barrier.wait();

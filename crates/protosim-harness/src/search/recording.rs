@@ -1,5 +1,8 @@
 //! Records a hash for each event, so that a replay on another build finds the first event that
 //! differs.
+//!
+//! A failure keeps its [`Recording`] in `events.hash`. Sweeps also compare two recordings to locate
+//! nondeterminism.
 
 use std::fmt::Write as _;
 
@@ -12,7 +15,7 @@ use crate::scenario::file::Invalid;
 const FORMAT: u32 = 1;
 
 /// The start of the first line.
-const HEAD: &str = "events.hash, format ";
+const HEADER_PREFIX: &str = "events.hash, format ";
 
 /// A recorded event.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -47,7 +50,8 @@ impl Recording {
     #[must_use]
     pub fn text(&self) -> String {
         let count = self.events.len();
-        let mut text = format!("{HEAD}{FORMAT}, {count} events, trace {:032x}\n", self.trace_hash);
+        let mut text =
+            format!("{HEADER_PREFIX}{FORMAT}, {count} events, trace {:032x}\n", self.trace_hash);
         for EventHash { at, hash } in &self.events {
             // Writing to a string never fails.
             writeln!(text, "{} {hash:016x}", at.as_ns()).ok();
@@ -59,49 +63,55 @@ impl Recording {
     ///
     /// # Errors
     ///
-    /// The first error, with its place.
+    /// The first error, with its line and column.
     pub fn parse(text: &str) -> Result<Self, Invalid> {
         let refuse = |line, column, message: String| Err(Invalid { line, column, message });
         if text.trim().is_empty() {
             return refuse(1, 1, "the file is empty".to_owned());
         }
+
         let mut lines = text.split_inclusive('\n');
         let head = lines.next().unwrap_or_default();
-        let Some(rest) = head.strip_prefix(HEAD) else {
+        let Some(rest) = head.strip_prefix(HEADER_PREFIX) else {
             let message =
                 "not a recording: the first line must start with `events.hash`".to_owned();
             return refuse(1, 1, message);
         };
         let version = rest.split(',').next().unwrap_or_default();
         if version != FORMAT.to_string() {
-            let words = format!("format {version} is not supported: use format {FORMAT}");
-            return refuse(1, HEAD.len() + 1, words);
+            let message = format!("format {version} is not supported: use format {FORMAT}");
+            return refuse(1, HEADER_PREFIX.len() + 1, message);
         }
-        let Some((count, trace_hash)) = head_of(rest) else {
+        let Some((count, trace_hash)) = parse_header(rest) else {
             let message = "the first line needs the number of events and the trace hash";
-            return refuse(1, HEAD.len() + 1, message.to_owned());
+            return refuse(1, HEADER_PREFIX.len() + 1, message.to_owned());
         };
+
         let mut events = Vec::new();
-        for (place, line) in lines.enumerate() {
-            let number = place + 2;
-            let at_most = line.len().min(u16::MAX.into()) + 1;
+        // The header is line 1.
+        for (number, line) in (2..).zip(lines) {
+            let end_column = line.len().min(u16::MAX.into()) + 1;
             let Some(whole) = line.strip_suffix('\n') else {
-                return refuse(number, at_most, "the file ends in the middle of a line".to_owned());
+                return refuse(
+                    number,
+                    end_column,
+                    "the file ends in the middle of a line".to_owned(),
+                );
             };
             if events.len() == count {
                 return refuse(number, 1, format!("more than {count} events"));
             }
-            match event_of(whole) {
+            match parse_event(whole) {
                 Some(event) => events.push(event),
                 None => {
-                    let words = "expected a time in nanoseconds and 16 hexadecimal digits";
-                    return refuse(number, 1, words.to_owned());
+                    let message = "expected a time in nanoseconds and 16 hexadecimal digits";
+                    return refuse(number, 1, message.to_owned());
                 }
             }
         }
         if events.len() < count {
-            let words = format!("the file ends too early: {} of {count} events", events.len());
-            return refuse(events.len() + 2, 1, words);
+            let message = format!("the file ends too early: {} of {count} events", events.len());
+            return refuse(events.len() + 2, 1, message);
         }
         Ok(Self { events, trace_hash })
     }
@@ -110,20 +120,22 @@ impl Recording {
     #[must_use]
     pub fn divergence_from(&self, recorded: &Self) -> Option<Divergence> {
         let differs = |(mine, theirs): (&EventHash, &EventHash)| mine != theirs;
-        let place = self.events.iter().zip(&recorded.events).position(differs);
-        let shorter = self.events.len().min(recorded.events.len());
-        let place =
-            place.or_else(|| (self.events.len() != recorded.events.len()).then_some(shorter));
-        match place {
-            Some(place) => Some(Divergence::Event(place as u64 + 1)),
-            None if self.trace_hash != recorded.trace_hash => Some(Divergence::End),
-            None => None,
+        if let Some(index) = self.events.iter().zip(&recorded.events).position(differs) {
+            return Some(Divergence::Event(index as u64 + 1));
         }
+        if self.events.len() != recorded.events.len() {
+            let common = self.events.len().min(recorded.events.len());
+            return Some(Divergence::Event(common as u64 + 1));
+        }
+        if self.trace_hash != recorded.trace_hash {
+            return Some(Divergence::End);
+        }
+        None
     }
 }
 
 /// Parses the number of events and the trace hash from `1, 9 events, trace 0af3…`.
-fn head_of(rest: &str) -> Option<(usize, u128)> {
+fn parse_header(rest: &str) -> Option<(usize, u128)> {
     let mut parts = rest.strip_suffix('\n')?.split(", ").skip(1);
     let count = parts.next()?.strip_suffix(" events")?.parse().ok()?;
     let hash = parts.next()?.strip_prefix("trace ").filter(|digits| digits.len() == 32)?;
@@ -131,7 +143,7 @@ fn head_of(rest: &str) -> Option<(usize, u128)> {
     parts.next().is_none().then_some((count, hash))
 }
 
-fn event_of(line: &str) -> Option<EventHash> {
+fn parse_event(line: &str) -> Option<EventHash> {
     let (at, hash) = line.split_once(' ')?;
     let is_digits = |text: &str| text.bytes().all(|byte| byte.is_ascii_hexdigit());
     if hash.len() != 16 || !is_digits(hash) || !is_digits(at) {
@@ -170,6 +182,7 @@ impl Recorder {
 impl Listener for Recorder {
     fn notify(&mut self, now: Time, notice: Notice<'_>) {
         let Notice::EventBegins(_, trace) = notice else { return };
+        // The effects of the previous event are complete only now.
         self.close(trace.hash());
         self.current = Some(now);
     }

@@ -1,5 +1,8 @@
 //! Regressions: scenarios of old failures. Each file holds the expected result, and every sweep
 //! replays them first.
+//!
+//! A regression is *unmet* if its result differs from the expected one. It is *stale* if it passes,
+//! but one of its faults never strikes, so that it may no longer test anything.
 
 use std::fs;
 use std::io;
@@ -82,12 +85,15 @@ pub fn replay(
     let replay_one = |runner: &mut Runner, (path, kept): &(PathBuf, Scenario)| {
         let mut is_stale = system.regression_seeds > 0;
         for scenario in std::iter::once(kept.clone()).chain(variants(kept, system)) {
-            let seed = Some(scenario.seed).filter(|seed| *seed != kept.seed);
-            let outcome = judge(match seed {
-                None => run_twice(system, runner, &scenario),
-                Some(_) => runner.run(&scenario),
-            });
+            let is_variant = scenario.seed != kept.seed;
+            let outcome = if is_variant {
+                runner.run(&scenario)
+            } else {
+                run_twice(system, runner, &scenario)
+            };
+            let outcome = judge(outcome);
             if let Some(unmet) = unmet(system, path, &scenario, &outcome) {
+                let seed = is_variant.then_some(scenario.seed);
                 let causes = text::explanation(&Explanation::of(system, &scenario, &outcome));
                 return Replayed::Unmet(Box::new(Unmet { causes, seed, ..unmet }));
             }
@@ -95,6 +101,7 @@ pub fn replay(
         }
         if is_stale { Replayed::Stale(path.display().to_string()) } else { Replayed::AsExpected }
     };
+
     let mut regressions = Regressions::default();
     let count = |replayed| {
         regressions.replayed += 1;
@@ -129,6 +136,7 @@ pub fn unmet(
     if scenario.expect.is_met(outcome) && skipped.is_none() {
         return None;
     }
+
     let exit_code = match outcome.verdict.exit_code() {
         0 => UNEXPECTED,
         code => code,
@@ -158,8 +166,12 @@ pub fn unmet(
 /// it was shrunk. Drawn faults may miss, and are [counted](Outcome::skipped).
 #[must_use]
 pub fn skipped_steps(scenario: &Scenario, outcome: &Outcome) -> Option<String> {
-    let is_drawn =
-        scenario.shrunk_from.is_some() || scenario.title.is_empty() && scenario.workload.is_some();
+    let is_drawn = scenario.shrunk_from.is_some()
+        || (scenario.title.is_empty() && scenario.workload.is_some());
+    if is_drawn || outcome.verdict != Verdict::Pass || outcome.unfired.is_empty() {
+        return None;
+    }
+
     let lines = outcome.unfired.iter().map(|unfired| {
         let why = match &*scenario.steps[unfired.step].why {
             "" => String::new(),
@@ -167,8 +179,7 @@ pub fn skipped_steps(scenario: &Scenario, outcome: &Outcome) -> Option<String> {
         };
         format!("step {}{why} did nothing: {}", unfired.step + 1, unfired.reason())
     });
-    (outcome.verdict == Verdict::Pass && !is_drawn && !outcome.unfired.is_empty())
-        .then(|| lines.collect::<Vec<_>>().join("\n"))
+    Some(lines.collect::<Vec<_>>().join("\n"))
 }
 
 /// A verdict in the words of [`Expect`].

@@ -1,4 +1,7 @@
 //! The report of one run, and its files. Commands and tests differ only in their [`Launcher`].
+//!
+//! Sweeps record nothing, to stay fast. A [`Report`] therefore runs its scenario again, with the
+//! listeners that produce the explanation, the trace and the web page.
 
 use std::io::{self, Write};
 use std::path::Path;
@@ -89,6 +92,7 @@ impl Launcher for System {
                 "see the state of each node",
             ));
         }
+
         let keep = format!("mkdir -p {regressions} && cp {file} {regressions}/NAME.json");
         let advice = format!("copy the file to {regressions}/, where each sweep replays it");
         steps.push(NextStep::advised("keep", keep, advice));
@@ -132,7 +136,8 @@ impl<'a> Report<'a> {
         wall_ns: u64,
     ) -> Self {
         let Shrunk { size_before, size, runs, end, .. } = shrunk;
-        let (wall, runs) = (wall(wall_ns), counted(*runs, "run"));
+        let wall = wall(wall_ns);
+        let runs = counted(*runs, "run");
         let more = if *end == End::Shortest { "" } else { ". A shorter one may exist" };
         let mut note = format!("  Shrunk from {size_before} to {size} in {wall}, {runs}{more}\n");
         for (name, times) in &shrunk.others {
@@ -156,11 +161,17 @@ impl<'a> Report<'a> {
         steps.extend(self.launcher.next_steps(path, &self.outcome));
     }
 
-    /// Adds the moment of decision, with at most `runs` runs, and until `is_over` says so.
+    /// Finds out when the failure became inevitable, in at most `runs` runs or until `is_over`.
     pub fn add_decision(&mut self, runs: u64, is_over: &dyn Fn() -> bool) {
-        let (run, explanation) = ((&self.scenario, &self.outcome), &mut self.context.explanation);
-        explanation.decision =
-            Decision::of(&self.system.reusing(), run, &explanation.causes, runs, is_over);
+        let explanation = &mut self.context.explanation;
+        explanation.decision = Decision::of(
+            &self.system.reusing(),
+            &self.scenario,
+            &self.outcome,
+            &explanation.causes,
+            runs,
+            is_over,
+        );
     }
 
     /// The report for people. A wall time of zero is left out.
@@ -220,7 +231,9 @@ impl<'a> Report<'a> {
         let write = |name, text: &str| write_atomically(&directory.join(name), text.as_bytes());
         write(PROGRAM, &format!("{}\n", self.system.names().command))?;
         self.add_file(&directory.join(SCENARIO));
-        let (names, trace) = (self.scenario.names(), Tail::default());
+
+        let names = self.scenario.names();
+        let trace = Tail::default();
         let diagram = Diagram::new(names, self.outcome.counters.events);
         let grid = Grid::new(Box::new(trace.clone()), Detail::Grid, names);
         let listeners = (Recorder::default(), (diagram, grid));
@@ -229,6 +242,7 @@ impl<'a> Report<'a> {
         let (again, (recorder, (mut diagram, mut grid)), history) =
             runner.run_with_history(&self.scenario, listeners);
         grid.finish();
+
         write(README, &format!("# A failure\n\n```\n{}```\n\n{FILES}", self.text(0)))?;
         write(REPORT, &self.page(&mut diagram, &*history))?;
         let environment = self.system.environment();
@@ -237,7 +251,7 @@ impl<'a> Report<'a> {
             write(ENVIRONMENT, &lines.collect::<String>())?;
         }
         write("history.jsonl", &history.lines())?;
-        write_atomically(&directory.join("trace.txt"), &trace.0.take())?;
+        write_atomically(&directory.join("trace.txt"), &trace.text.take())?;
         if again.counters.events <= EVENTS_MAX {
             write(EVENTS, &recorder.finish(again.trace_hash).text())?;
         }
@@ -249,11 +263,14 @@ impl<'a> Report<'a> {
 
 /// Keeps the end of what is written to it.
 #[derive(Clone, Debug, Default)]
-struct Tail(SharedText);
+struct Tail {
+    text: SharedText,
+}
 
 impl Write for Tail {
     fn write(&mut self, bytes: &[u8]) -> io::Result<usize> {
-        let mut kept = self.0.bytes();
+        let mut kept = self.text.bytes();
+        // Trimming moves all remaining bytes, so it waits until there are twice too many.
         if kept.len() > 2 * TRACE_MAX {
             let cut = kept.len() - TRACE_MAX;
             let line = kept[cut..].iter().position(|byte| *byte == b'\n').map_or(0, |end| end + 1);
@@ -273,16 +290,15 @@ mod tests {
     use super::*;
 
     #[test]
-    fn of_a_trace_without_end_the_end_is_kept() {
+    fn long_trace_keeps_only_its_end() {
         let mut tail = Tail::default();
         let line = [b"x".repeat(1_023), b"\n".to_vec()].concat();
         for _ in 0..3 * TRACE_MAX / line.len() {
             tail.write_all(&line).unwrap();
         }
         tail.write_all(b"the last\n").unwrap();
-        let kept = tail.0.take();
+        let kept = tail.text.take();
         assert!((TRACE_MAX / 2..=2 * TRACE_MAX + 2 * line.len()).contains(&kept.len()));
         assert!(kept.starts_with(&line) && kept.ends_with(b"x\nthe last\n"));
-        // A run that never ends must not fill the memory, and how it ends is what matters.
     }
 }

@@ -1,4 +1,7 @@
 //! The result of mutation testing, and its text: what does the test not notice, and why?
+//!
+//! `mutate` runs a test with each *mistake*, a deliberate bug that the simulator applies to the
+//! servers. Each gives one [`Tried`], and together they are the [`Review`] that the user reads.
 
 use std::fmt;
 
@@ -23,7 +26,7 @@ pub enum Detection {
     NoEffect,
 }
 
-/// What became of one mistake. Its text is one line.
+/// The result of one mistake. Its text is one line.
 #[derive(Clone, Debug)]
 pub struct Tried {
     /// The mistake.
@@ -51,7 +54,9 @@ impl Tried {
             let reason = "Its own failures hide the answer. Repair them first.";
             return format!("\nIt may not notice that {mistake}.\n  {reason}\n");
         }
-        let (changed, runs) = (count(self.changed), counted(self.runs, "run"));
+
+        let changed = count(self.changed);
+        let runs = counted(self.runs, "run");
         let is_rare = (1..FEW_RUNS).contains(&self.changed);
         let more = if is_rare { " That is little evidence: run more seeds." } else { "" };
         let [reason, remedy] = advice(self.mutation);
@@ -62,7 +67,7 @@ impl Tried {
     }
 }
 
-/// What became of all mistakes. Its text lists them, and explains those that the test misses.
+/// The result of all mistakes. Its text lists them, and explains those that the test misses.
 #[derive(Clone, Debug)]
 pub struct Review {
     /// The number of seeds.
@@ -74,7 +79,7 @@ pub struct Review {
 }
 
 impl Review {
-    /// What became of `mutation`, if the system can make this mistake.
+    /// The result of `mutation`, if the system can make this mistake.
     #[must_use]
     pub fn of(&self, mutation: Mutation) -> Option<&Tried> {
         self.tried.iter().find(|tried| tried.mutation == mutation)
@@ -82,32 +87,38 @@ impl Review {
 
     /// The mistakes that are missed or unclear.
     pub fn missed(&self) -> impl Iterator<Item = &Tried> {
-        let is_open = |it: &&Tried| matches!(it.detection, Detection::Missed | Detection::Unclear);
+        let is_open =
+            |tried: &&Tried| matches!(tried.detection, Detection::Missed | Detection::Unclear);
         self.tried.iter().filter(is_open)
     }
 
     /// The text after the list of mistakes.
     #[must_use]
     pub fn conclusion(&self) -> String {
-        let made = self.tried.iter().filter(|it| it.detection != Detection::NoEffect).count();
+        let made = self.tried.iter().filter(|tried| tried.detection != Detection::NoEffect).count();
         let noticed = count((made - self.missed().count()) as u64);
         let made = counted(made as u64, "mistake");
         let mut text = format!("\nYour test notices {noticed} of {made} that the servers made.\n");
         if let Some((failing, command)) = &self.failing {
-            let (failing, seeds) = (count(*failing), counted(self.seeds, "seed"));
+            let failing = count(*failing);
+            let seeds = counted(self.seeds, "seed");
             text += &format!(
                 "\nIt also fails without a mistake, in {failing} of {seeds}: {command}\n  \
                  Such a failure counts above only if a mistake makes it clearly more frequent.\n"
             );
         }
-        self.missed().for_each(|tried| text += &tried.explanation());
+        for tried in self.missed() {
+            text += &tried.explanation();
+        }
         text
     }
 }
 
 impl fmt::Display for Review {
     fn fmt(&self, formatter: &mut fmt::Formatter<'_>) -> fmt::Result {
-        self.tried.iter().try_for_each(|tried| writeln!(formatter, "{tried}"))?;
+        for tried in &self.tried {
+            writeln!(formatter, "{tried}")?;
+        }
         formatter.write_str(&self.conclusion())
     }
 }

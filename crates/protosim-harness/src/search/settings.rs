@@ -1,4 +1,7 @@
-//! The settings of a sweep.
+//! The settings of a sweep that override what its seeds would draw.
+//!
+//! A *profile* selects the kinds of faults. A sweep has one profile, or is *mixed*: then the seed
+//! number picks the profile, so that any range of seeds has about the same mix.
 
 use protosim_engine::engine::Seed;
 use protosim_engine::scenario::{Overrides, Profile};
@@ -18,7 +21,7 @@ const SHARES: [(u64, Profile); 6] = [
     (3, Profile::Degraded),
 ];
 
-/// What a sweep decides in the place of its seeds.
+/// The choices that a sweep does not leave to its seeds.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
 pub struct Settings {
     /// The same for all seeds.
@@ -34,12 +37,13 @@ impl Settings {
         if !self.is_mixed {
             return self.overrides;
         }
-        let mut place = seed.number() % SHARES.iter().map(|(share, _)| share).sum::<u64>();
+
+        let mut offset = seed.number() % SHARES.iter().map(|(share, _)| share).sum::<u64>();
         for (share, profile) in SHARES {
-            if place < share {
+            if offset < share {
                 return Overrides { profile, ..self.overrides };
             }
-            place -= share;
+            offset -= share;
         }
         self.overrides
     }

@@ -1,4 +1,7 @@
 //! The results of sweeps on disk, which `merge` joins and `--resume` continues.
+//!
+//! A sweep can be split over several machines. Each runs one range of seeds, a [`Shard`], and
+//! writes it to `results.json`. [`Results::join`] combines shards so that no seed counts twice.
 
 use std::collections::BTreeMap;
 use std::fs;
@@ -61,6 +64,7 @@ impl Shard {
         if self.is_finished { self.seeds.start..self.seeds.end } else { self.done() }
     }
 
+    /// The summary with the overrides of each failure, which the file does not store.
     fn labelled_summary(&self) -> Summary {
         let mut summary = self.summary.clone();
         for failure in summary.failures.values_mut().flatten() {
@@ -99,6 +103,7 @@ impl Results {
     ///
     /// When shards overlap in a part, or contradict each other.
     pub fn join(mut shards: Vec<Shard>) -> Result<Self, ResultsError> {
+        // In this order, a shard that repeats seeds comes after the longest one that contains them.
         shards.sort_by(|one, other| {
             let rank = |shard: &Shard| (shard.settings, shard.done().start);
             let longer_first = other.done().end.cmp(&one.done().end);
@@ -108,24 +113,29 @@ impl Results {
             let times = (one.wall_ns, one.cpu_ns).cmp(&(other.wall_ns, other.cpu_ns));
             order.then(longer_first).then(finished_first).then(times)
         });
+
         let mut joined: Vec<Shard> = Vec::new();
-        for mut shard in shards {
-            let same = |last: &&mut Shard| {
+        for shard in shards {
+            let overlaps = |last: &&mut Shard| {
                 (&last.build, last.settings) == (&shard.build, shard.settings)
                     && shard.done().start < last.done().end
             };
-            let Some(last) = joined.last_mut().filter(same) else {
+            let Some(last) = joined.last_mut().filter(overlaps) else {
                 joined.push(shard);
                 continue;
             };
-            let (mine, theirs) = (last.done(), shard.done());
-            if theirs.end > mine.end {
-                return Err(ResultsError::Overlap(mine, theirs));
+
+            let kept = last.done();
+            let repeated = shard.done();
+            if repeated.end > kept.end {
+                return Err(ResultsError::Overlap(kept, repeated));
             }
-            if mine == theirs && last.summary.trace_hash != shard.summary.trace_hash {
-                return Err(ResultsError::Differ(mine));
+            if kept == repeated && last.summary.trace_hash != shard.summary.trace_hash {
+                return Err(ResultsError::Differ(kept));
             }
-            last.regressions = last.regressions.take().or_else(|| shard.regressions.take());
+            if last.regressions.is_none() {
+                last.regressions = shard.regressions;
+            }
         }
         Ok(Self { format: FORMAT, shards: joined })
     }
@@ -191,16 +201,21 @@ impl Results {
             let whole = (shard.whole.start, shard.whole.end);
             sweeps.entry((shard.settings, whole)).or_default().push(shard.settled());
         }
+
         let mut missing = Vec::new();
         for ((settings, (start, end)), mut settled) in sweeps {
             settled.sort_by_key(|range| range.start);
+            // This empty range reveals a gap after the last shard.
             settled.push(end..end);
             let mut next = start;
             for range in settled {
                 if next < range.start {
                     // A sweep without an end has no last seed.
-                    let end = Some(range.start).filter(|end| *end < u64::MAX);
-                    let end = end.map_or_else(String::new, |end| end.to_string());
+                    let end = if range.start == u64::MAX {
+                        String::new()
+                    } else {
+                        range.start.to_string()
+                    };
                     missing.push(format!("{next}..{end}{}", settings.flags()));
                 }
                 next = next.max(range.end);

@@ -1,5 +1,8 @@
 //! Runs a range of seeds on several threads. The result does not depend on the number of threads or
 //! their speed.
+//!
+//! The command `sweep` and tests both call [`sweep`]. It also checks determinism: some seeds run
+//! twice, and fail if the two runs differ.
 
 use std::hint::black_box;
 use std::ops::{ControlFlow, Range};
@@ -45,6 +48,7 @@ pub fn sweep(system: &System, plan: &SweepPlan<'_>, done: &mut dyn FnMut(Outcome
     if plan.failures_max == 0 {
         return;
     }
+
     let seeds =
         plan.seeds.clone().take_while(|seed| *seed == plan.seeds.start || !(plan.is_over)());
     let run = |runner: &mut Runner, seed: Seed| {
@@ -59,6 +63,7 @@ pub fn sweep(system: &System, plan: &SweepPlan<'_>, done: &mut dyn FnMut(Outcome
         let wall_ns = stopwatch.ns();
         ((plan.judge)(outcome), wall_ns)
     };
+
     let mut failures = 0;
     let consume = |(outcome, wall_ns): (Outcome, u64)| {
         if outcome.findings().any(|finding| !plan.known.contains_key(&finding.signature())) {
@@ -89,13 +94,15 @@ pub fn run_twice(system: &System, runner: &mut Runner, scenario: &Scenario) -> O
     if outcome.is_cut_short {
         return outcome;
     }
-    let again = run_elsewhere(system, scenario);
+    let again = run_on_fresh_thread(system, scenario);
     if again.is_cut_short {
+        // A failure stands, but a pass that could not be confirmed is unknown.
         return if outcome.verdict == Verdict::Pass { again } else { outcome };
     }
     if outcome.equals(&again) {
         return outcome;
     }
+
     let message = if outcome.trace_hash == again.trace_hash {
         format!(
             "The same scenario gave the same events, but two different outcomes.\n\n\
@@ -117,12 +124,13 @@ pub fn run_twice(system: &System, runner: &mut Runner, scenario: &Scenario) -> O
 }
 
 /// The failure of a run that differs from another one. Its own findings are unreliable.
+/// `cause` becomes a part of the failure's signature.
 #[must_use]
-pub fn nondeterministic(outcome: Outcome, place: &str, message: String) -> Outcome {
+pub fn nondeterministic(outcome: Outcome, cause: &str, message: String) -> Outcome {
     let finding = Finding {
         kind: FindingKind::Nondeterminism,
         property: "deterministic",
-        place: place.to_owned(),
+        place: cause.to_owned(),
         message,
         at: Time::ZERO.plus(outcome.virtual_time),
     };
@@ -130,9 +138,10 @@ pub fn nondeterministic(outcome: Outcome, place: &str, message: String) -> Outco
 }
 
 /// Runs a scenario on a new thread, in a heap with gaps.
-fn run_elsewhere(system: &System, scenario: &Scenario) -> Outcome {
+fn run_on_fresh_thread(system: &System, scenario: &Scenario) -> Outcome {
     let run = || {
-        let block = |place: usize| Vec::<u8>::with_capacity(16 << (place % 8));
+        // Sizes from 16 bytes to 2 KiB disturb several size classes of the allocator.
+        let block = |index: usize| Vec::<u8>::with_capacity(16 << (index % 8));
         let blocks: Vec<_> = (0..HEAP_BLOCKS).map(block).collect();
         // The gaps are filled in another order than that of their addresses.
         let kept: Vec<_> = black_box(blocks).into_iter().step_by(3).collect();

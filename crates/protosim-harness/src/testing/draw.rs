@@ -1,9 +1,18 @@
 //! The randomness from which a test draws the operations of its clients.
+//!
+//! The closure that a test passes to `operations` gets a fresh [`Draw`] for each request. Scenario
+//! files store its [`DrawId`], so operations need no serialization of their own.
 
 use std::fmt;
 use std::ops::{Deref, DerefMut};
 
 use protosim_engine::engine::{Seed, Span, Stream};
+
+/// The most clients of a run.
+const CLIENTS_MAX: u64 = 100;
+
+/// How often a client first asks a random server, which may wrongly believe that it still leads.
+const OTHER_SERVER_PPM: u32 = 200_000;
 
 /// The source of one operation. Each operation has its own, so that removing one leaves the others
 /// unchanged.
@@ -26,8 +35,8 @@ impl Draw {
     /// The source of operation `number` of a client in the run of `seed`.
     #[must_use]
     pub fn new(seed: Seed, client: u8, number: u32) -> Self {
-        let place = u64::from(client) << 32 | u64::from(number);
-        Self::of(DrawId { seed: seed.derive("operation", place), client, number })
+        let key = u64::from(client) << 32 | u64::from(number);
+        Self::of(DrawId { seed: seed.derive("operation", key), client, number })
     }
 
     /// The source with this name.
@@ -73,7 +82,7 @@ impl Draw {
     /// checked fastest.
     #[must_use]
     pub fn unique(&self) -> u64 {
-        u64::from(self.id.number) * 100 + u64::from(self.id.client) + 1
+        u64::from(self.id.number) * CLIENTS_MAX + u64::from(self.id.client) + 1
     }
 
     /// A number from `low` to `high`, both included.
@@ -92,9 +101,10 @@ impl Draw {
     pub fn other_server(&self) -> Option<u8> {
         let stream = &mut self.id.seed.stream("server");
         let server = stream.place(self.servers.into());
-        stream
-            .chance_ppm(OTHER_SERVER_PPM)
-            .then(|| u8::try_from(server).expect("one of the servers"))
+        if !stream.chance_ppm(OTHER_SERVER_PPM) {
+            return None;
+        }
+        Some(u8::try_from(server).expect("one of the servers"))
     }
 
     /// How long the client waits before the operation.
@@ -131,10 +141,8 @@ impl DrawId {
     pub fn parse(text: &str) -> Option<Self> {
         let mut parts = text.strip_prefix("0x")?.split('/');
         let seed = Seed::new(u64::from_str_radix(parts.next()?, 16).ok()?);
-        let (client, number) = (parts.next()?.parse().ok()?, parts.next()?.parse().ok()?);
+        let client = parts.next()?.parse().ok()?;
+        let number = parts.next()?.parse().ok()?;
         parts.next().is_none().then_some(Self { seed, client, number })
     }
 }
-
-/// How often a client asks any server first. It may be one that no longer leads, but does not know.
-const OTHER_SERVER_PPM: u32 = 200_000;

@@ -1,4 +1,8 @@
 //! Reads the environment variables of a test.
+//!
+//! A test has no command line of its own. So `PREFIX_SEED`, `PREFIX_SCENARIO` and `PREFIX_TRACE`
+//! select what it runs, and its reports recommend `cargo test` commands that set them. The prefix
+//! is the name of the system, such as `PROTOSIM` or `VSR_SIM`.
 
 use std::env;
 use std::ops::Range;
@@ -84,6 +88,7 @@ impl Environment {
             Some("grid") => true,
             Some(other) => return Err(format!("{trace}={other}: the only value is `grid`")),
         };
+
         let mut command = "cargo test".to_owned();
         // Cargo sets the package, and the thread has the name of the test. With one test thread its
         // name is `main`.
@@ -93,6 +98,7 @@ impl Environment {
             command.push(' ');
             command.push_str(&word);
         }
+
         let target = executable.and_then(target_of).unwrap_or_else(|| PathBuf::from("target"));
         let mut out = target.join(name);
         out.extend(executable.and_then(Path::file_stem));
@@ -150,7 +156,7 @@ fn parse_seeds(text: &str) -> Result<Selection, String> {
 #[expect(
     clippy::disallowed_methods,
     clippy::disallowed_types,
-    reason = "the user asked for seeds that nobody has run"
+    reason = "the user asked for seeds that differ from run to run"
 )]
 fn random_start() -> u64 {
     let now = std::time::SystemTime::now().duration_since(std::time::SystemTime::UNIX_EPOCH);
@@ -161,6 +167,7 @@ fn random_start() -> u64 {
 fn target_of(executable: &Path) -> Option<PathBuf> {
     let mut above = executable.ancestors();
     above.find(|directory| directory.file_name().is_some_and(|name| name == "deps"))?;
+    // Skips the directory of the profile.
     above.nth(1).map(Path::to_path_buf)
 }
 

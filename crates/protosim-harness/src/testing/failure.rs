@@ -1,4 +1,7 @@
 //! The report of a test: that of the command line, with commands for `cargo test`.
+//!
+//! A `Sweep` hands its failing runs to the [`Reporter`], which shrinks them and writes their files.
+//! The test then panics with the text of the resulting [`Failed`].
 
 use std::fmt;
 use std::path::Path;
@@ -63,14 +66,14 @@ impl Reporter<'_> {
 
     /// The report of the run that shrinks to the smallest scenario.
     pub(super) fn smallest(&self, runs: Vec<(Scenario, Outcome)>) -> Failed {
-        let failed = runs.into_iter().map(|(scenario, outcome)| {
+        let mut failed = Vec::new();
+        for (scenario, outcome) in runs {
             let property = outcome.finding().map_or("no verdict", |finding| finding.property);
-            (
-                format!("seed {} ({property})", scenario.seed.number()),
-                self.shrink(scenario, outcome),
-            )
-        });
-        let mut failed: Vec<_> = failed.collect();
+            let name = format!("seed {} ({property})", scenario.seed.number());
+            failed.push((name, self.shrink(scenario, outcome)));
+        }
+
+        // Failures that could not be shrunk come last.
         failed.sort_by_key(|(_, failed)| {
             let size = failed.shrunk.as_ref().map(|shrunk| shrunk.size);
             size.map_or((u64::MAX, 0), |size| (size.faults + size.requests, size.events))
@@ -91,14 +94,18 @@ impl Reporter<'_> {
         };
         let directory =
             self.environment.out.join(failure_directory(scenario.seed, &finding, overrides));
+
         // A test that is killed while it shrinks has at least named its seed.
         say(&format!("seed {} violates {}: shrinking", scenario.seed.number(), finding.property));
         let stopwatch = Stopwatch::start();
         let budget = Budget { runs_max: options.shrink_runs, ..Budget::default() };
         let is_same = |other: &Finding| other.is_form_of(&finding);
         let shrunk = shrink(&scenario, system, &is_same, options.jobs, budget).ok();
+
         let (mut report, name) = if let Some(shrunk) = &shrunk {
-            file::write(&directory.join(SCENARIO), &scenario).ok();
+            if let Err(error) = file::write(&directory.join(SCENARIO), &scenario) {
+                tracing::debug!(%error, "the original scenario is not kept");
+            }
             let mut report = Report::of_shrunk(system, self.environment, shrunk, stopwatch.ns());
             // A test that limits the runs of the shrinker stays fast.
             let runs = (decision::RUNS / system.run_cost).min(shrunk.runs / 2);
@@ -109,6 +116,7 @@ impl Reporter<'_> {
             report.note += "  Not shrunk, because the code under test is not deterministic.\n";
             (report, SCENARIO)
         };
+
         report.add_seed(overrides);
         let page = match report.write_file(&directory.join(name)) {
             Ok(()) => format!("open {} beside that file", name.replace(".json", ".html")),
@@ -134,7 +142,8 @@ impl Reporter<'_> {
         }
         let text = SharedText::default();
         let grid = || Grid::new(Box::new(text.clone()), Detail::Grid, scenario.names());
-        self.sweep.system.runner().run_watched(scenario, grid).1.finish();
+        let (_, mut grid) = self.sweep.system.runner().run_watched(scenario, grid);
+        grid.finish();
         format!("{}\n", String::from_utf8_lossy(&text.take()))
     }
 }

@@ -40,7 +40,7 @@ use crate::report::text;
 use crate::scenario::file;
 use crate::search::clock::{PROGRESS, Stopwatch};
 use crate::search::explore::{ExplorePlan, Explored, drawn_bases, explore};
-use crate::search::moments::Places;
+use crate::search::moments::Granularity;
 use crate::search::mutate::mutate;
 use crate::search::regressions;
 use crate::search::report::Launcher as _;
@@ -53,6 +53,9 @@ const EXPLORED_REQUESTS: u32 = 6;
 
 /// How many failing seeds are shrunk, if runs are cheap. The smallest result is reported.
 const FAILURES_MAX: u64 = 3;
+
+/// How many further seeds a short sweep recommends after it has passed.
+const RECOMMENDED_SEEDS: u64 = 5_000;
 
 /// A sweep over seeds, started by [`run`](Self::run).
 #[derive(Clone, Debug)]
@@ -113,13 +116,14 @@ impl Sweep {
             Ok(summary) => summary,
             Err(failed) => panic!("{failed}"),
         };
+
         let mut text = passed(&summary);
         match environment.selection {
             // A single run has reported itself.
             Some(Selection::Seed(_) | Selection::Scenario(..)) => return,
             None if summary.seeds <= Options::default().seeds.end => {
                 let start = self.options.seeds.end;
-                let seeds = format!("{start}..{}", start.saturating_add(5_000));
+                let seeds = format!("{start}..{}", start.saturating_add(RECOMMENDED_SEEDS));
                 text += &text::search_longer(&environment.command_with(&[("SEED", &seeds)]));
             }
             None | Some(Selection::Seeds(_) | Selection::From(_)) => {}
@@ -152,10 +156,11 @@ impl Sweep {
         let plan = ExplorePlan {
             faults_max: faults,
             is_about_durability: false,
-            places: Places::default(),
+            granularity: Granularity::default(),
             jobs: self.options.jobs,
             done: 0,
         };
+
         let stages = plan.stages();
         let mut progress = Progress::start();
         let mut unknown = None;
@@ -169,6 +174,7 @@ impl Sweep {
             }
             ControlFlow::Continue(())
         });
+
         match flow.break_value().or(unknown) {
             Some(run) => {
                 Err(Reporter { sweep: self, environment: &environment }.smallest(vec![run]))
@@ -198,25 +204,25 @@ impl Sweep {
         let reporter = Reporter { sweep: self, environment };
         let Range { start, end } = self.options.seeds;
         match &environment.selection {
-            Some(Selection::Seed(seed)) => self.one(&reporter, self.drawn(*seed)?, None),
+            Some(Selection::Seed(seed)) => self.run_one(&reporter, self.drawn(*seed)?, None),
             Some(Selection::Scenario(path, seed)) => {
                 let kept = file::read(path, &self.system).map_err(Failed::because)?;
-                self.one(
+                self.run_one(
                     &reporter,
                     Scenario { seed: seed.unwrap_or(kept.seed), ..kept },
                     Some(path),
                 )
             }
-            Some(Selection::Seeds(seeds)) => self.all(&reporter, seeds.clone()),
+            Some(Selection::Seeds(seeds)) => self.run_all(&reporter, seeds.clone()),
             Some(Selection::From(first)) => {
-                self.all(&reporter, *first..first.saturating_add(end.saturating_sub(start)))
+                self.run_all(&reporter, *first..first.saturating_add(end.saturating_sub(start)))
             }
-            None => self.all(&reporter, start..end),
+            None => self.run_all(&reporter, start..end),
         }
     }
 
     /// Runs the scenario that the environment selects. `path` is its file, unless it was drawn.
-    fn one(
+    fn run_one(
         &self,
         reporter: &Reporter<'_>,
         scenario: Scenario,
@@ -226,21 +232,24 @@ impl Sweep {
             require_answers(run_twice(&self.system, &mut self.system.runner(), &scenario));
         let mut summary = Summary::default();
         summary.add(&outcome, 0);
-        match path {
-            None if outcome.verdict != Verdict::Pass => {
-                Err(reporter.smallest(vec![(scenario, outcome)]))
-            }
-            _ => reporter.single(scenario, outcome, path).map(|()| summary),
+
+        // A file is reported as it is, and may even expect a failure. Only a seed is shrunk.
+        if path.is_none() && outcome.verdict != Verdict::Pass {
+            return Err(reporter.smallest(vec![(scenario, outcome)]));
         }
+        reporter.single(scenario, outcome, path)?;
+        Ok(summary)
     }
 
     /// Runs the regressions, then all seeds.
-    fn all(&self, reporter: &Reporter<'_>, seeds: Range<u64>) -> Result<Summary, Failed> {
+    fn run_all(&self, reporter: &Reporter<'_>, seeds: Range<u64>) -> Result<Summary, Failed> {
         self.replay_regressions(reporter.environment)?;
         if seeds.is_empty() {
             return Err(Failed::because(format!("nothing to run: {seeds:?} has no seeds")));
         }
+        // Invalid settings are reported before any seed runs.
         self.drawn(Seed::new(seeds.start))?;
+
         let plan = SweepPlan {
             seeds,
             settings: self.overrides.into(),
@@ -263,6 +272,7 @@ impl Sweep {
                 Verdict::Unknown(_) | Verdict::Pass => {}
             }
         });
+
         // An earlier seed without a verdict must not hide a failure.
         if failed.is_empty() {
             failed.extend(unknown);
@@ -284,7 +294,7 @@ impl Sweep {
             return Err(Failed::because(format!("\n{report}\nregressions: {}\n", replayed.text())));
         }
         if !replayed.stale.is_empty() {
-            say_at_once(&format!("warning: regressions: {}", replayed.text()));
+            say_uncaptured(&format!("warning: regressions: {}", replayed.text()));
         }
         Ok(())
     }
@@ -304,6 +314,7 @@ impl Sweep {
     /// The scenario of a seed, unless the settings are invalid.
     fn drawn(&self, seed: Seed) -> Result<Scenario, Failed> {
         let drawn = self.system.draw(seed, &self.overrides);
+        // Parsing applies the same validation as for a scenario file.
         match file::parse(&file::text_of(&drawn), &self.system) {
             Ok(_) => Ok(drawn),
             Err(errors) => Err(Failed::because(format!("invalid settings: {}", errors[0].message))),
@@ -311,7 +322,7 @@ impl Sweep {
     }
 }
 
-/// Takes the pass from a run whose clients have no answered request.
+/// Turns a pass into an unknown verdict if the run has clients, but none of them got an answer.
 fn require_answers(mut outcome: Outcome) -> Outcome {
     if outcome.verdict == Verdict::Pass && outcome.requests == 0 && outcome.clients > 0 {
         let reason = "no request was answered, so the run proves nothing";
@@ -331,29 +342,32 @@ fn passed(summary: &Summary) -> String {
     for (caveat, seeds) in &summary.caveats {
         text += &format!("\n  caveat in {}: {caveat}", counted(*seeds, "seed"));
     }
-    text.extend(summary.coverage.not_simulated().map(|all| format!("\n  {NOT_SIMULATED}{all}")));
+    if let Some(features) = summary.coverage.not_simulated() {
+        text += &format!("\n  {NOT_SIMULATED}{features}");
+    }
     text
 }
 
 /// Shows that a long test is still at work.
 struct Progress {
-    whole: Stopwatch,
-    line: Stopwatch,
+    since_start: Stopwatch,
+    since_last_line: Stopwatch,
     runs: u64,
 }
 
 impl Progress {
     fn start() -> Self {
-        Self { whole: Stopwatch::start(), line: Stopwatch::start(), runs: 0 }
+        Self { since_start: Stopwatch::start(), since_last_line: Stopwatch::start(), runs: 0 }
     }
 
     /// Counts a run. `position` says how far the search has come.
     fn count(&mut self, position: impl Fn() -> String) {
         self.runs += 1;
-        if self.line.lap(PROGRESS) {
+        if self.since_last_line.lap(PROGRESS) {
             let test = thread::current().name().unwrap_or("test").to_owned();
-            let (runs, seconds) = (counted(self.runs, "run"), self.whole.ns() / 1_000_000_000);
-            say_at_once(&format!("{test}: {runs} in {seconds} s, at {}", position()));
+            let runs = counted(self.runs, "run");
+            let seconds = self.since_start.ns() / 1_000_000_000;
+            say_uncaptured(&format!("{test}: {runs} in {seconds} s, at {}", position()));
         }
     }
 }
@@ -365,6 +379,6 @@ fn say(text: &str) {
 }
 
 /// Prints a line that `cargo test` does not capture.
-fn say_at_once(text: &str) {
+fn say_uncaptured(text: &str) {
     stderr().write_all(format!("{text}\n").as_bytes()).ok();
 }

@@ -1,4 +1,7 @@
 //! The options that all kinds of tests have.
+//!
+//! The builders for protocols, services and VSR each contain [`Options`]. A macro gives them the
+//! same setters, so that users need not import a trait.
 
 use std::ops::Range;
 use std::path::PathBuf;

@@ -1,4 +1,7 @@
 //! Judges the transactions of a protocol's clients.
+//!
+//! Tests that choose an isolation level use this as their oracle. It converts the clients'
+//! operations for the checker in `linearizability`, and an anomaly back to a finding.
 
 use std::fmt::Write as _;
 
@@ -21,6 +24,7 @@ pub fn judge<I, O>(
     names: &dyn Names,
     accesses: impl Fn(&I, Option<&O>) -> Accesses,
 ) -> HistoryVerdict {
+    // The checker numbers transactions as they are added. `order` maps them back to operations.
     let mut order: Vec<usize> = (0..operations.len()).collect();
     order.sort_by_key(|&index| (operations[index].call, operations[index].returned()));
     let mut history = History::new();
@@ -36,13 +40,15 @@ pub fn judge<I, O>(
             return HistoryVerdict::Unknown(error.to_string());
         }
     }
+
     match check(&history, level) {
         Verdict::Holds => HistoryVerdict::Holds,
         Verdict::Unknown(reason) => HistoryVerdict::Unknown(reason),
         Verdict::Violated(anomaly) => {
             let mut members: Vec<usize> =
-                anomaly.transactions().into_iter().map(|place| order[place]).collect();
+                anomaly.transactions().into_iter().map(|number| order[number]).collect();
             members.sort_unstable();
+            // The violation is dated to the end of the last transaction that takes part in it.
             let last = members.iter().copied().max_by_key(|&index| operations[index].returned());
             let last = last.expect("an anomaly has a transaction");
             let evidence = Evidence {
@@ -74,6 +80,7 @@ fn text(history: &History, anomaly: &Anomaly, names: &dyn Names) -> String {
         let time = |at: i64| format::time(Time::from_ns(at.unsigned_abs()));
         let (call, returned) = history.times(transaction);
         let returned = returned.map_or_else(|| "never".to_owned(), time);
+        // The lowest byte of a process number is its client.
         let [client, ..] = history.process(transaction).to_le_bytes();
         let words = history.describe(transaction, names);
         write!(text, "\n    {} .. {returned}  c{client}  T{number}: {words}", time(call)).ok();

@@ -1,4 +1,7 @@
 //! The step of a builder that chooses the oracle for the history of the clients.
+//!
+//! A builder's `operations` returns an [`Unmodelled`], and only choosing a model turns that into a
+//! test that can run. So a test cannot forget to check its answers.
 
 use std::fmt::{self, Debug};
 use std::hash::Hash;

@@ -1,5 +1,8 @@
 //! The view of the clients: their operations, and the order that explains the answers or the
 //! operations that contradict each other.
+//!
+//! The page of a run embeds this as JSON, and `page/clients.js` draws it. An outcome keeps no order
+//! of the operations, so the history is checked again here.
 
 use std::panic::{AssertUnwindSafe, catch_unwind};
 
@@ -13,6 +16,9 @@ use super::texts::Texts;
 
 /// The largest number of steps to judge a history again.
 const STEPS_MAX: u64 = 1_000_000;
+
+/// The return time of an operation that has no answer.
+const NEVER_RETURNED: i64 = -1;
 
 /// The operations of clients and their verdict.
 #[derive(Debug, Default, Serialize)]
@@ -32,7 +38,7 @@ pub(super) struct Clients {
 
 impl Clients {
     /// Sets the contradiction, and why no order explains it.
-    fn refuse(&mut self, evidence: &Evidence, reason: String) {
+    fn set_conflict(&mut self, evidence: &Evidence, reason: String) {
         self.order.clone_from(&evidence.longest);
         // Without a known contradiction, the other operations only came before.
         let is_shown = |index: &usize| evidence.is_sufficient || *index == evidence.unplaced;
@@ -46,11 +52,14 @@ impl Clients {
         let mut clients = Self::default();
         for seen in history.operations() {
             let at = |time: Time| time.as_ns().cast_signed();
-            let (call, returned) = (at(seen.call), seen.returned.map_or(-1, at));
-            let words = [&seen.operation, &seen.answer].map(|it| texts.place(it).cast_signed());
+            let call = at(seen.call);
+            let returned = seen.returned.map_or(NEVER_RETURNED, at);
+            let words =
+                [&seen.operation, &seen.answer].map(|text| texts.intern(text).cast_signed());
             clients.operations.extend([seen.node.number().into(), call, returned]);
             clients.operations.extend(words);
         }
+
         // The panic of a model may be the failure that this report is about.
         let verdict = catch_unwind(AssertUnwindSafe(|| history.judge(STEPS_MAX)));
         match verdict.unwrap_or_else(|_| HistoryVerdict::Unknown("the model panics".to_owned())) {
@@ -58,7 +67,7 @@ impl Clients {
             HistoryVerdict::Holds => {}
             HistoryVerdict::NotLinearizable(evidence, finding) => {
                 let reason = finding.message.split("\n\n").next().unwrap_or_default().to_owned();
-                clients.refuse(&evidence, reason);
+                clients.set_conflict(&evidence, reason);
             }
             HistoryVerdict::Unknown(budget) => clients.reason = budget,
         }

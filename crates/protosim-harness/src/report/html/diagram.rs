@@ -1,4 +1,8 @@
 //! Records a run for the space-time diagram of its report.
+//!
+//! A [`Diagram`] listens to a replay. To keep the page small, it stores flat lists of numbers: times
+//! in nanoseconds, strings as indexes into [`Texts`], and enums as their discriminants. So the order
+//! of the columns and of the variants must match `page/run.js`.
 
 use std::collections::BTreeMap;
 
@@ -29,7 +33,7 @@ pub(super) struct Rows {
     messages: Vec<u64>,
     /// Start, duration, node, zone, size in bytes, [`Outcome`].
     writes: Vec<u64>,
-    /// Time, node, text, [`Sort`].
+    /// Time, node, text, [`EventKind`].
     events: Vec<u64>,
     /// The lines in the logs of services: time, node, text.
     logs: Vec<u64>,
@@ -60,7 +64,7 @@ const COPY: u64 = 16;
 
 /// How much an event matters.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-enum Sort {
+enum EventKind {
     Minor,
     Ordinary,
     Turn,
@@ -80,8 +84,13 @@ struct Band {
     text: String,
 }
 
-/// The place of a row that waits for its end, and the time when it began.
-type Open = (usize, Time);
+/// The row of a message or a write that has not ended yet.
+#[derive(Clone, Copy, Debug)]
+struct OpenRow {
+    /// The index of its first number.
+    offset: usize,
+    began: Time,
+}
 
 /// Records a run.
 #[derive(Debug, Default)]
@@ -89,12 +98,14 @@ pub struct Diagram {
     pub(super) names: NodeNames,
     /// The number of the first recorded event.
     first: u64,
-    is_on: bool,
+    is_recording: bool,
     /// The step that has begun.
     step: usize,
     pub(super) rows: Rows,
-    messages: BTreeMap<(PacketName, u8), Open>,
-    writes: BTreeMap<(NodeIndex, Zone, u64, u32), Open>,
+    /// The packets in flight, by name and number of the copy.
+    messages: BTreeMap<(PacketName, u8), OpenRow>,
+    /// The writes in flight, by node, zone, offset and occurrence.
+    writes: BTreeMap<(NodeIndex, Zone, u64, u32), OpenRow>,
     pub(super) texts: Texts,
 }
 
@@ -109,10 +120,10 @@ impl Diagram {
         Self { names, first, ..Self::default() }
     }
 
-    fn push_event(&mut self, now: Time, node: NodeIndex, text: &str, sort: Sort) {
-        if self.is_on {
-            let text = self.texts.place(text);
-            let row = [now.as_ns(), node.number().into(), text, sort as u64];
+    fn push_event(&mut self, now: Time, node: NodeIndex, text: &str, kind: EventKind) {
+        if self.is_recording {
+            let text = self.texts.intern(text);
+            let row = [now.as_ns(), node.number().into(), text, kind as u64];
             self.rows.events.extend(row);
         }
     }
@@ -120,8 +131,9 @@ impl Diagram {
     fn begin_message(&mut self, now: Time, packet: PacketView<'_>) {
         let name = packet.name;
         let text = packet.message.evidence(self.names.servers);
-        let text = self.texts.place(&text);
-        self.messages.insert((name, packet.copy), (self.rows.messages.len(), now));
+        let text = self.texts.intern(&text);
+        self.messages
+            .insert((name, packet.copy), OpenRow { offset: self.rows.messages.len(), began: now });
         let copy = if packet.copy > 0 { COPY } else { 0 };
         let [from, to, kind] = [name.from.number(), name.to.number(), name.kind].map(u64::from);
         let outcome = Outcome::UnderWay as u64 + copy;
@@ -136,8 +148,9 @@ impl Diagram {
 
     fn begin_write(&mut self, now: Time, write: &Write) {
         let key = (write.node, write.zone, write.offset, write.nth);
-        self.writes.insert(key, (self.rows.writes.len(), now));
-        let (node, size) = (write.node.number().into(), write.bytes.len() as u64);
+        self.writes.insert(key, OpenRow { offset: self.rows.writes.len(), began: now });
+        let node = write.node.number().into();
+        let size = write.bytes.len() as u64;
         let outcome = Outcome::UnderWay as u64;
         self.rows.writes.extend([now.as_ns(), 0, node, write.zone.0.into(), size, outcome]);
     }
@@ -151,53 +164,57 @@ impl Diagram {
 
     /// Adds the state of a server. It has no process while it is down.
     fn push_state(&mut self, now: Time, node: NodeIndex, process: Option<&dyn NodeView>) {
-        if self.is_on && node.number() < self.names.servers {
+        if self.is_recording && node.number() < self.names.servers {
             let (role, fields) = match process {
                 None => (Role::Down, Fields::default()),
                 Some(process) if process.is_leader() => (Role::Leader, state_of(process)),
                 Some(process) => (Role::Follower, state_of(process)),
             };
             self.rows.states.push(now, node, role, &fields, &mut self.texts);
-            self.rows.programs.update(
-                now,
-                node,
-                &process.map(NodeView::programs).unwrap_or_default(),
-            );
+            let programs = process.map(NodeView::programs).unwrap_or_default();
+            self.rows.programs.update(now, node, &programs);
         }
     }
 
-    fn push_report(&mut self, now: Time, node: NodeIndex, event: &dyn EventView) {
-        let sort = match event.relevance() == Relevance::Turn {
-            _ if event.is_minor() => Sort::Minor,
-            true => Sort::Turn,
-            false => Sort::Ordinary,
+    fn push_node_event(&mut self, now: Time, node: NodeIndex, event: &dyn EventView) {
+        let kind = if event.is_minor() {
+            EventKind::Minor
+        } else if event.relevance() == Relevance::Turn {
+            EventKind::Turn
+        } else {
+            EventKind::Ordinary
         };
-        self.push_event(now, node, &event.text(), sort);
+        self.push_event(now, node, &event.text(), kind);
         if let Some(ClientEvent::Restarted) = event.client_event() {
-            let text = self.texts.place(&event.text());
+            let text = self.texts.intern(&event.text());
             self.rows.abandoned.extend([now.as_ns(), node.number().into(), text]);
         }
-        if let Some(line) = event.log_line().filter(|_| self.is_on) {
-            self.rows.logs.extend([now.as_ns(), node.number().into(), self.texts.place(line)]);
+        if self.is_recording
+            && let Some(line) = event.log_line()
+        {
+            self.rows.logs.extend([now.as_ns(), node.number().into(), self.texts.intern(line)]);
         }
     }
 }
 
 /// Sets the duration, which is the second number of a row, and the outcome, which is the last one.
-fn end_row(rows: &mut [u64], width: usize, (place, began): Open, now: Time, outcome: Outcome) {
-    rows[place + 1] = now.since(began).as_ns();
-    rows[place + width - 1] += outcome as u64;
+fn end_row(rows: &mut [u64], width: usize, row: OpenRow, now: Time, outcome: Outcome) {
+    rows[row.offset + 1] = now.since(row.began).as_ns();
+    // `UnderWay` is zero, so adding keeps the `COPY` flag.
+    rows[row.offset + width - 1] += outcome as u64;
 }
 
 impl Listener for Diagram {
     #[expect(clippy::wildcard_enum_match_arm, reason = "a diagram shows only a part")]
     fn notify(&mut self, now: Time, notice: Notice<'_>) {
         match notice {
-            Notice::EventBegins(number, _) if !self.is_on && number > self.first => {
-                self.is_on = true;
+            Notice::EventBegins(number, _) if !self.is_recording && number > self.first => {
+                self.is_recording = true;
                 self.rows.begins = if self.first == 0 { 0 } else { now.as_ns() };
             }
-            Notice::PacketSent(packet) | Notice::PacketDuplicated(packet, _) if self.is_on => {
+            Notice::PacketSent(packet) | Notice::PacketDuplicated(packet, _)
+                if self.is_recording =>
+            {
                 self.begin_message(now, packet);
             }
             Notice::PacketDropped(packet, reason) => {
@@ -209,7 +226,7 @@ impl Listener for Diagram {
                 self.end_message(now, packet, outcome);
             }
             Notice::PacketDelivered(packet) => self.end_message(now, packet, Outcome::Done),
-            Notice::WriteStarted(write, _) if self.is_on => self.begin_write(now, write),
+            Notice::WriteStarted(write, _) if self.is_recording => self.begin_write(now, write),
             Notice::WriteCompleted(write, _) => self.end_write(now, write, Outcome::Done),
             Notice::WriteResolved(write, _, how) => {
                 let outcome = match how {
@@ -222,19 +239,20 @@ impl Listener for Diagram {
             }
             Notice::DiskIncident(incident, zone) => {
                 let text = format!("{} in {zone}", format::incident(incident.kind));
-                self.push_event(now, incident.node, &text, Sort::Disk);
+                self.push_event(now, incident.node, &text, EventKind::Disk);
             }
             Notice::NodeCrashed(node, process) => {
-                self.push_event(now, node, &format!("crashes{}", process.role_text()), Sort::Crash);
+                let text = format!("crashes{}", process.role_text());
+                self.push_event(now, node, &text, EventKind::Crash);
                 self.push_state(now, node, None);
             }
             Notice::NodeBooted(node, incarnation) if incarnation != Incarnation::FIRST => {
-                self.push_event(now, node, "restarts", Sort::Restart);
+                self.push_event(now, node, "restarts", EventKind::Restart);
             }
-            Notice::Event(node, event) => self.push_report(now, node, event),
+            Notice::Event(node, event) => self.push_node_event(now, node, event),
             Notice::AfterStep(node, process) => self.push_state(now, node, Some(process)),
             Notice::Panicked(node, message) => {
-                self.push_event(now, node, &format!("panics: {message}"), Sort::Crash);
+                self.push_event(now, node, &format!("panics: {message}"), EventKind::Crash);
             }
             Notice::StepBegins(step, _) => self.step = step,
             Notice::StepEnds(step) => {

@@ -46,12 +46,14 @@ const SCRIPTS: [&str; 13] = [
 fn page(title: &str, data: &impl Serialize) -> String {
     let data = compressed(data);
     let title = title.replace('&', "&amp;").replace('<', "&lt;");
-    let mut page = String::with_capacity(data.len() + (1 << 17));
+
+    // The template is filled in one pass, so a placeholder inside a value is not replaced.
+    let mut page = String::new();
     for piece in PAGE.split("{{").flat_map(|piece| piece.split("}}")) {
         match piece {
             "title" => page.push_str(&title),
             "style" => page.push_str(STYLE),
-            "scripts" => SCRIPTS.iter().for_each(|script| page.push_str(script)),
+            "scripts" => page.extend(SCRIPTS),
             "data" => page.push_str(&data),
             html => page.push_str(html),
         }
@@ -63,8 +65,8 @@ fn page(title: &str, data: &impl Serialize) -> String {
 fn compressed(data: &impl Serialize) -> String {
     let json = serde_json::to_vec(data).expect("the data has only texts, numbers and lists");
     let mut encoder = GzEncoder::new(Vec::new(), Compression::default());
-    encoder.write_all(&json).expect("memory takes all bytes");
-    BASE64.encode(encoder.finish().expect("memory takes all bytes"))
+    encoder.write_all(&json).expect("writing to memory cannot fail");
+    BASE64.encode(encoder.finish().expect("writing to memory cannot fail"))
 }
 
 #[cfg(test)]

@@ -1,4 +1,7 @@
 //! When each program of each machine has run.
+//!
+//! The diagram of a run reports a machine's programs after each of its steps. This turns those
+//! samples into intervals, in nanoseconds, which the page draws.
 
 use std::collections::BTreeMap;
 
@@ -20,7 +23,7 @@ struct Lifetime {
 #[serde(transparent)]
 pub(super) struct Programs {
     all: Vec<Lifetime>,
-    /// For each machine, the positions of its running programs by their IDs.
+    /// For each machine, the indexes of its running programs in `all`, by their IDs.
     #[serde(skip)]
     running: BTreeMap<NodeIndex, BTreeMap<u32, usize>>,
 }
@@ -29,8 +32,9 @@ impl Programs {
     /// Notes that exactly these programs run on `node`.
     pub(super) fn update(&mut self, now: Time, node: NodeIndex, programs: &[RunningProgram<'_>]) {
         let running = self.running.entry(node).or_default();
-        for (_, place) in running.extract_if(.., |id, _| programs.iter().all(|it| it.id != *id)) {
-            self.all[place].end = Some(now.as_ns());
+        let has_ended = |id: u32| programs.iter().all(|program| program.id != id);
+        for (_, index) in running.extract_if(.., |id, _| has_ended(*id)) {
+            self.all[index].end = Some(now.as_ns());
         }
         for program in programs {
             running.entry(program.id).or_insert_with(|| {

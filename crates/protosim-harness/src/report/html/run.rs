@@ -1,4 +1,7 @@
 //! The page of a run: the finding, its causes, the diagram and the clients.
+//!
+//! This only collects the data as JSON. The scripts in `page/` render it in the browser, with one
+//! *lane* for each node.
 
 use protosim_engine::engine::NodeIndex;
 use protosim_engine::engine::clock::EPOCH;
@@ -35,9 +38,11 @@ pub fn run(
         let message = system.readable(&finding.message, names.servers);
         // Messages and events with one of these words are highlighted.
         let words = (system.words_for)(finding, &message);
-        let (property, at) = (finding.property, finding.at.as_ns());
+        let property = finding.property;
+        let at = finding.at.as_ns();
         json!({ "property": property, "at": at, "message": message, "words": words })
     });
+
     let (verdict, unknown) = match &outcome.verdict {
         Verdict::Pass => ("pass", None),
         Verdict::Unknown(budget) => ("unknown", Some(budget.clone())),
@@ -45,6 +50,7 @@ pub fn run(
     };
     let subject = format!("{} seed {}", system.names().name, outcome.seed.number());
     let title = format!("{verdict} · {subject}");
+
     let nodes = NodeIndex::first(outcome.replicas + outcome.clients);
     let Explanation { suspects, causes, violation, passing, decision, .. } = &context.explanation;
     let lines = |causes: &[Cause]| causes.iter().map(line).collect::<Value>();
@@ -58,6 +64,7 @@ pub fn run(
             "scenario": scenario,
         })
     });
+
     let run = json!({
         "kind": "run",
         "programs": programs,
@@ -74,7 +81,7 @@ pub fn run(
         "causes": lines(causes),
         "violation": violation.as_ref().map(line),
         // The nearest passing run: a sentence, and the events that only this run has.
-        "passing": passing.as_ref().map(|it| (it.sentence(), lines(&it.instead))),
+        "passing": passing.as_ref().map(|run| (run.sentence(), lines(&run.instead))),
         // The moment of decision: a sentence, and the curve.
         "decision": decision.as_ref().map(|decision| (decision.sentence(), decision)),
         // The wall time at which the first node boots, in milliseconds since 1970.

@@ -1,4 +1,7 @@
 //! The states of all servers, as rows of equal width.
+//!
+//! The diagram of a run adds a row whenever a server's state changes, so that the page can show
+//! the state at any time. Strings are stored as indexes into [`Texts`].
 
 use std::collections::BTreeMap;
 
@@ -43,13 +46,14 @@ impl States {
     ) {
         for (name, _) in fields.iter() {
             if !self.fields.contains(&name) {
-                self.add_field(name, texts.place(""));
+                self.add_field(name, texts.intern(""));
             }
         }
+
         let mut row = vec![role as u64];
         for name in &self.fields {
             let value = fields.get(name).map(ToString::to_string).unwrap_or_default();
-            row.push(texts.place(&value));
+            row.push(texts.intern(&value));
         }
         if self.last.get(&node) != Some(&row) {
             self.rows.extend([now.as_ns(), node.number().into()]);
@@ -62,7 +66,9 @@ impl States {
     fn add_field(&mut self, name: &'static str, empty: u64) {
         let rows = self.rows.chunks_exact(WIDTH + self.fields.len());
         self.rows = rows.flat_map(|row| row.iter().copied().chain([empty])).collect();
-        self.last.values_mut().for_each(|last| last.push(empty));
+        for last in self.last.values_mut() {
+            last.push(empty);
+        }
         self.fields.push(name);
     }
 }
@@ -73,11 +79,15 @@ mod tests {
 
     #[test]
     fn a_field_may_be_absent_at_first() {
-        let (mut states, mut texts) = (States::default(), Texts::default());
+        let mut states = States::default();
+        let mut texts = Texts::default();
         let mut push = |at, node, fields: &[(&'static str, u64)]| {
             let mut shown = Fields::default();
-            fields.iter().for_each(|(name, value)| shown.add(name, *value));
-            let (at, node) = (Time::from_ns(at), NodeIndex::new(node));
+            for (name, value) in fields {
+                shown.add(name, *value);
+            }
+            let at = Time::from_ns(at);
+            let node = NodeIndex::new(node);
             states.push(at, node, Role::Follower, &shown, &mut texts);
         };
         push(1, 0, &[]);
@@ -85,7 +95,7 @@ mod tests {
         push(3, 0, &[]);
         push(4, 0, &[("value", 7), ("term", 5)]);
         assert_eq!(states.fields, ["term", "value"]);
-        let [empty, five, seven] = ["", "5", "7"].map(|text| texts.place(text));
+        let [empty, five, seven] = ["", "5", "7"].map(|text| texts.intern(text));
         let follower = Role::Follower as u64;
         assert_eq!(
             states.rows,

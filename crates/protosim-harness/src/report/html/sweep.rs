@@ -1,4 +1,6 @@
 //! The page of a sweep: its failures, its coverage and its speed.
+//!
+//! This only collects the data as JSON. `page/sweep.js` renders it in the browser.
 
 use std::cmp::Reverse;
 
@@ -26,14 +28,18 @@ pub fn sweep(
     let mut groups: Vec<_> = summary
         .failures
         .iter()
-        .map(|(it, kept)| (summary.failures_by_signature[it], kept))
+        .map(|(signature, kept)| (summary.failures_by_signature[signature], kept))
         .collect();
     groups.sort_by_key(|(count, _)| Reverse(*count));
     let groups = groups.into_iter().map(|(count, kept)| group(system, count, kept, link));
-    let command =
-        |seed| format!("{} run --seed {}{}", system.names().command, text(seed), flags(seed));
-    let unknown = summary.unknowns.iter().map(|(seed, why)| (text(*seed), why, command(*seed)));
-    let slowest = summary.slowest.iter().map(|(ns, seed)| (text(*seed), ns, command(*seed)));
+
+    let command = |seed| {
+        format!("{} run --seed {}{}", system.names().command, seed_string(seed), flags(seed))
+    };
+    let unknown =
+        summary.unknowns.iter().map(|(seed, why)| (seed_string(*seed), why, command(*seed)));
+    let slowest = summary.slowest.iter().map(|(ns, seed)| (seed_string(*seed), ns, command(*seed)));
+
     let sweep = json!({
         "kind": "sweep",
         "verdict": context.verdict(summary),
@@ -68,20 +74,22 @@ pub fn sweep(
     super::page(&format!("{} sweep", system.names().name), &sweep)
 }
 
-/// Seeds are texts, because JavaScript rounds numbers above 2^53.
-fn text(seed: Seed) -> String {
+/// Seeds are strings, because JavaScript rounds numbers above 2^53.
+fn seed_string(seed: Seed) -> String {
     seed.number().to_string()
 }
 
 /// The failures with one signature.
 fn group(system: &System, count: u64, kept: &[Failure], link: fn(&Failure) -> String) -> Value {
     let Failure { finding, replicas, .. } = &kept[0];
+    let seeds =
+        kept.iter().map(|failure| (seed_string(failure.seed), failure.events, link(failure)));
     json!({
         "property": finding.property,
         "signature": signature(finding.signature()),
         "count": count,
         "message": system.readable(&finding.message, *replicas),
         // The shortest runs: seed, events, and the path of the report.
-        "seeds": kept.iter().map(|it| (text(it.seed), it.events, link(it))).collect::<Vec<_>>(),
+        "seeds": seeds.collect::<Vec<_>>(),
     })
 }

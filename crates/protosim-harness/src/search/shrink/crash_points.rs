@@ -1,4 +1,5 @@
-//! Ties stops to the changes of files at which they strike.
+//! Shrinking passes that tie a *stop* (a power loss or a kill) to a *crash point*: a file operation
+//! after which the stop leaves different files behind.
 //!
 //! The window between two system calls is a few microseconds wide, and any edit of a program moves
 //! it. A stop that waits for ``after `rename` of /data/log`` still finds it, and says what matters.
@@ -11,7 +12,7 @@ use protosim_engine::scenario::Scenario;
 use protosim_engine::system::System;
 
 use super::search::Candidates;
-use crate::search::moments::{Moments, Places};
+use crate::search::moments::{Granularity, Moments};
 
 /// A failure is narrow if its stop must come within this time after a crash point.
 const WINDOW: Span = Span::from_ms(1);
@@ -19,21 +20,36 @@ const WINDOW: Span = Span::from_ms(1);
 /// The most stops that are tried, the last one first. Each costs up to three runs.
 const STOPS_MAX: usize = 3;
 
-/// The stops that strike just after a crash point, the last one first: their places, their times,
-/// and triggers for those points.
-fn stops(system: &System, timed: &Scenario) -> Vec<(usize, Time, Trigger)> {
+/// A stop that strikes just after a crash point.
+struct Stop {
+    /// Its index among the scenario's steps.
+    index: usize,
+    at: Time,
+    /// Waits for that crash point.
+    trigger: Trigger,
+}
+
+/// Finds such stops in a scenario whose steps have fixed times, the last one first.
+fn stops(system: &System, timed: &Scenario) -> Vec<Stop> {
+    // This costs a run, which a scenario without stops does not need.
     let moments = LazyCell::new(|| {
-        system.runner().run_watched(timed, || Moments::new(timed, Places::default())).1
+        let (_, moments) =
+            system.runner().run_watched(timed, || Moments::new(timed, Granularity::default()));
+        moments
     });
-    let stops = timed.steps.iter().enumerate().rev().filter_map(|(place, step)| {
+    let stops = timed.steps.iter().enumerate().rev().filter_map(|(index, step)| {
         let (Gate::At(at), None, Some(Fault::PowerLoss { nodes: node } | Fault::Kill { node })) =
             (step.gate, &step.on, step.action.fault())
         else {
             return None;
         };
         let mut points = moments.crash_points.iter();
-        let point = points.rfind(|it| it.at <= at && timed.names().name(it.node) == *node)?;
-        (at.since(point.at) <= WINDOW).then(|| (place, at, point.trigger(node.clone())))
+        let point =
+            points.rfind(|point| point.at <= at && timed.names().name(point.node) == *node)?;
+        if at.since(point.at) > WINDOW {
+            return None;
+        }
+        Some(Stop { index, at, trigger: point.trigger(node.clone()) })
     });
     stops.take(STOPS_MAX).collect()
 }
@@ -45,8 +61,8 @@ pub(super) fn loosened<'a>(system: &System, timed: &'a Scenario) -> Candidates<'
     let stops = if has_requests { stops(system, timed) } else { Vec::new() };
     Box::new([WINDOW.times(10), WINDOW].into_iter().map(move |lead| {
         let mut scenario = timed.clone();
-        for (place, at, trigger) in &stops {
-            let step = &mut scenario.steps[*place];
+        for Stop { index, at, trigger } in &stops {
+            let step = &mut scenario.steps[*index];
             step.gate = Gate::At(Time::from_ns(at.as_ns().saturating_sub(lead.as_ns())));
             step.on = Some(Trigger { nth: 1, ..trigger.clone() });
         }
@@ -60,14 +76,16 @@ pub(super) fn anchor(system: &System, scenario: &mut Scenario, fails: impl Fn(&S
     let timed = scenario.clone();
     // The crash point comes later in a program that has become slower.
     let duration = timed.duration.plus(system.suspicion(&timed));
-    for (place, at, trigger) in stops(system, &timed) {
-        let with = |gate, on| {
+    for Stop { index, at, trigger } in stops(system, &timed) {
+        let with_trigger = |gate, on| {
             let mut changed = Scenario { duration, ..scenario.clone() };
-            (changed.steps[place].gate, changed.steps[place].on) = (gate, on);
+            changed.steps[index].gate = gate;
+            changed.steps[index].on = on;
             changed
         };
-        let later = with(Gate::At(at.plus(WINDOW)), None);
-        let anchored = with(Gate::Start, Some(trigger));
+        // If a later stop fails too, the crash point is not what matters.
+        let later = with_trigger(Gate::At(at.plus(WINDOW)), None);
+        let anchored = with_trigger(Gate::Start, Some(trigger));
         // A second seed rules out files with random names.
         let seed = Seed::new(timed.seed.number().wrapping_add(1));
         if !fails(&later) && fails(&anchored) && fails(&Scenario { seed, ..anchored.clone() }) {

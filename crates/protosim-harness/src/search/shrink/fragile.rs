@@ -1,32 +1,37 @@
-//! The passes for real programs, whose runs are expensive and whose timing is fragile.
+//! The order of the shrinking passes for real programs, whose runs are expensive and whose timing
+//! is fragile. A *pass* proposes simpler scenarios, and the search keeps one that still fails.
 //!
-//! Such a failure depends on the moment of a request, which other seeds rarely hit again. So lists
-//! come first, and other seeds last. Any change makes all earlier candidates new again, so most
-//! passes run only once.
+//! Such a failure depends on the moment of a request, which other seeds rarely hit again. So random
+//! choices are first replaced by explicit lists, and other seeds are tried last. Any change makes
+//! all earlier candidates new again, so most passes run only once.
 
 use protosim_engine::engine::{Span, Time};
 use protosim_engine::faults::{Gate, Step, StepDuration};
 use protosim_engine::scenario::{Action, Scenario, UntypedStep};
 use protosim_engine::system::System;
 
-use super::remove::{self, numbered, with};
+use super::remove::{self, modified, node_number};
 use super::search::{Candidates, Search};
 use super::{Pass, SameFailure, client_count, packet_faults, requests, servers, steps, thin};
 use super::{crash_points, recorded, shortcuts, simplify, stalls};
 
-/// The units to which times are rounded, in nanoseconds.
-const GRAINS: [u64; 3] = [100_000_000, 1_000_000, 1_000];
+const MICROSECOND: u64 = 1_000;
+const MILLISECOND: u64 = 1_000_000;
 
-/// With more steps, nobody reads the time of each request.
+/// The units to which times are rounded, in nanoseconds.
+const GRAINS: [u64; 3] = [100 * MILLISECOND, MILLISECOND, MICROSECOND];
+
+/// With more steps, round times are not worth the runs that they cost.
 const READABLE_STEPS: usize = 8;
 
+/// Runs all passes. The result is `search.best`.
 pub(super) fn reduce(system: &System, search: &mut Search<'_, SameFailure>) {
-    guess(system, search);
+    try_common_shapes(system, search);
     search.reduce_once(&[
         simplify(shortcuts::times_alone),
         once(shortcuts::without_end),
-        thin(|scenario| remove::fault_places(scenario).len(), remove::faults),
-        // Before requests go: faults that fill a log would have to stay in their place.
+        thin(|scenario| remove::fault_indexes(scenario).len(), remove::faults),
+        // Before requests go: faults that fill a log would have to stay instead.
         simplify(shortcuts::request_after_fault),
         simplify(stalls::fewer_holds),
         packet_faults(),
@@ -35,18 +40,19 @@ pub(super) fn reduce(system: &System, search: &mut Search<'_, SameFailure>) {
         once(|scenario| crash_points::loosened(system, scenario)),
         requests(system),
         each_step(|_, step| vec![simplify::unconditional(system, step)]),
-        once(all_even),
+        once(without_jitter),
         simplify(simplify::calm),
         simplify(simplify::plain_workload),
         simplify(simplify::named_sides),
         simplify(simplify::smaller_cluster),
         simplify(simplify::fewer_commands),
     ]);
-    let singles = [
+
+    let single_removals = [
         each(client_count, without_client).unless_fixed(system.fixed.clients),
         each(
             |scenario| scenario.steps.len(),
-            |scenario, place| vec![remove::without(scenario, &[place])],
+            |scenario, index| vec![remove::without(scenario, &[index])],
         ),
         packet_faults(),
     ];
@@ -65,13 +71,21 @@ pub(super) fn reduce(system: &System, search: &mut Search<'_, SameFailure>) {
         simplify(|scenario| shortcuts::other_seeds(scenario, run_cost)),
     ];
     search.reduce_once(&[once(all_rounded), simplify(simplify::earlier)]);
-    search.reduce(&singles);
+    search.reduce(&single_removals);
+    // As soon as one costly pass succeeds, the cheap removals get another chance.
     while costly.chunks(1).any(|pass| search.reduce_once(pass)) {
-        search.reduce(&singles);
+        search.reduce(&single_removals);
     }
+
+    simplify_triggers(system, search, &single_removals);
+    search.reduce_once(&[simplify(simplify::shorter_run)]);
+}
+
+/// Replaces triggers by round times where the failure allows it.
+fn simplify_triggers(system: &System, search: &mut Search<'_, SameFailure>, removals: &[Pass<'_>]) {
     let triggers = trigger_count(&search.best);
     if triggers > 0 {
-        // This may undo the loosening of stops.
+        // Undoing `crash_points::loosened` can lead back to a scenario that was seen before.
         search.forget();
         search.reduce_once(&[
             once(|scenario| recorded::times(system, scenario)),
@@ -81,9 +95,8 @@ pub(super) fn reduce(system: &System, search: &mut Search<'_, SameFailure>) {
     search.reduce_once(&[each_step(plainer_gate)]);
     // A request may have stayed only because it triggered a fault.
     if trigger_count(&search.best) < triggers {
-        search.reduce(&singles);
+        search.reduce(removals);
     }
-    search.reduce_once(&[simplify(simplify::shorter_run)]);
 }
 
 fn trigger_count(scenario: &Scenario) -> usize {
@@ -91,7 +104,7 @@ fn trigger_count(scenario: &Scenario) -> usize {
 }
 
 /// Replaces chance by lists, and tries the shapes that most failures have.
-fn guess(system: &System, search: &mut Search<'_, SameFailure>) {
+fn try_common_shapes(system: &System, search: &mut Search<'_, SameFailure>) {
     search.reduce_once(&[
         once(|scenario| recorded::fired(system, scenario)),
         simplify(simplify::calm),
@@ -110,7 +123,7 @@ fn guess(system: &System, search: &mut Search<'_, SameFailure>) {
         search.reduce_once(&[steps(), simplify(stalls::alone)]);
     }
     // Without jitter, the removal of a request hardly moves the others.
-    search.reduce_once(&[once(all_even)]);
+    search.reduce_once(&[once(without_jitter)]);
     search.reduce_once(&[
         once(|scenario| recorded::packet_faults(system, scenario)),
         simplify(|scenario| recorded::times(system, scenario)),
@@ -123,6 +136,7 @@ fn guess(system: &System, search: &mut Search<'_, SameFailure>) {
     ]);
 }
 
+/// A pass that visits each item of a list once. `change` proposes the candidates for an index.
 fn each<'a>(
     length: fn(&Scenario) -> usize,
     change: impl Fn(&Scenario, usize) -> Vec<Scenario> + 'a,
@@ -137,10 +151,11 @@ fn once<'a>(
     each(|_| 1, move |scenario, _| candidates(scenario).collect())
 }
 
+/// A pass that tries to replace each step by one of its `simpler` forms.
 fn each_step<'a>(simpler: impl Fn(&Scenario, &UntypedStep) -> Vec<UntypedStep> + 'a) -> Pass<'a> {
-    let change = move |scenario: &Scenario, place: usize| {
-        let steps = simpler(scenario, &scenario.steps[place]).into_iter();
-        steps.map(|step| with(scenario, |it| it.steps[place] = step)).collect()
+    let change = move |scenario: &Scenario, index: usize| {
+        let steps = simpler(scenario, &scenario.steps[index]).into_iter();
+        steps.map(|step| modified(scenario, |changed| changed.steps[index] = step)).collect()
     };
     each(|scenario| scenario.steps.len(), change)
 }
@@ -148,14 +163,18 @@ fn each_step<'a>(simpler: impl Fn(&Scenario, &UntypedStep) -> Vec<UntypedStep> +
 /// A client with listed requests stays, because each of these has been tried.
 fn without_client(scenario: &Scenario, client: usize) -> Vec<Scenario> {
     let is_needed = scenario.steps.iter().any(|step| {
-        matches!(&step.action, Action::Request(it) if numbered(&it.from, 'c').map(usize::from) == Some(client))
+        let Action::Request(request) = &step.action else { return false };
+        node_number(&request.from, 'c').map(usize::from) == Some(client)
     });
-    Vec::from_iter(remove::clients(scenario, client..client + 1).filter(|_| !is_needed))
+    if is_needed {
+        return Vec::new();
+    }
+    Vec::from_iter(remove::clients(scenario, client..client + 1))
 }
 
 /// Equal latencies for all packets.
-fn all_even(scenario: &Scenario) -> Candidates<'_, Scenario> {
-    Box::new(std::iter::once(with(scenario, |it| it.network.jitter = Span::ZERO)))
+fn without_jitter(scenario: &Scenario) -> Candidates<'_, Scenario> {
+    Box::new(std::iter::once(modified(scenario, |changed| changed.network.jitter = Span::ZERO)))
 }
 
 fn rounded(gate: Gate, grain: u64) -> Gate {
@@ -166,8 +185,10 @@ fn rounded(gate: Gate, grain: u64) -> Gate {
 /// The scenario in which all steps have round times.
 fn all_rounded(scenario: &Scenario) -> Candidates<'_, Scenario> {
     Box::new(GRAINS.into_iter().map(|grain| {
-        with(scenario, |it| {
-            it.steps.iter_mut().for_each(|step| step.gate = rounded(step.gate, grain));
+        modified(scenario, |changed| {
+            for step in &mut changed.steps {
+                step.gate = rounded(step.gate, grain);
+            }
         })
     }))
 }
@@ -175,12 +196,10 @@ fn all_rounded(scenario: &Scenario) -> Candidates<'_, Scenario> {
 /// A step that waits for a time or for an event, but not for both, or for a rounder time.
 fn plainer_gate(scenario: &Scenario, step: &UntypedStep) -> Vec<UntypedStep> {
     let mut steps = simplify::single_conditions(step);
-    if step.gate != rounded(step.gate, GRAINS[1]) && scenario.steps.len() <= READABLE_STEPS {
-        steps.extend(
-            GRAINS[1..]
-                .iter()
-                .map(|grain| Step { gate: rounded(step.gate, *grain), ..step.clone() }),
-        );
+    if step.gate != rounded(step.gate, MILLISECOND) && scenario.steps.len() <= READABLE_STEPS {
+        for grain in [MILLISECOND, MICROSECOND] {
+            steps.push(Step { gate: rounded(step.gate, grain), ..step.clone() });
+        }
     }
     steps
 }
@@ -189,7 +208,7 @@ fn plainer_gate(scenario: &Scenario, step: &UntypedStep) -> Vec<UntypedStep> {
 fn shorter(_: &Scenario, step: &UntypedStep) -> Vec<UntypedStep> {
     let span = step.lasts.span().unwrap_or_default();
     let parts = [Span::from_ms(1), span.percent(25), span.percent(50)].map(simplify::round_up);
-    let parts = parts.into_iter().chain([Span::from_ms(span.as_ns() / GRAINS[1])]);
+    let parts = parts.into_iter().chain([Span::from_ms(span.as_ns() / MILLISECOND)]);
     let parts = parts.filter(|part| (Span::from_ms(1)..span).contains(part));
     parts.map(|part| Step { lasts: StepDuration::For(part), ..step.clone() }).collect()
 }

@@ -3,6 +3,10 @@
 //! The shrinker first removes whole parts while chance still decides the details, and may change
 //! the seed. Then it replaces chance by lists: which packets were lost, and when each step
 //! happened. It thins out the lists, and finally writes the steps as plainly as possible.
+//!
+//! A *pass* proposes *candidates*: simpler variants of the best scenario so far. `search` runs them,
+//! and keeps the first one that still fails. This file orders the passes for state machines,
+//! `fragile` orders them for real programs, and the other modules produce the candidates.
 
 mod crash_points;
 mod fragile;
@@ -38,7 +42,7 @@ const CONFIRMATIONS: usize = 3;
 const EVENTS_FACTOR: u64 = 300;
 
 /// The same limit for short runs.
-const EVENTS_LEAST: u64 = 2_000_000;
+const EVENTS_MIN: u64 = 2_000_000;
 
 /// How many steps the check of a candidate's history may take. A short history needs far fewer, and
 /// a long one can need seconds.
@@ -97,49 +101,50 @@ pub fn shrink(
     let Some(finding) = before.findings().find(|finding| is_wanted(finding)).cloned() else {
         return Err(NotShrunk::Passes(Box::new(before)));
     };
+
     let quick = SameFailure { system, finding, check_steps: QUICK_CHECK };
-    let is_quick = || quick.run(&mut quick.runner(), scenario, u64::MAX).0 == Trial::Same;
-    match reduce(&quick, (scenario, before.clone()), jobs, budget) {
-        Ok(shrunk)
-            if shrunk.size != shrunk.size_before || shrunk.end == End::Stopped || is_quick() =>
-        {
-            Ok(shrunk)
-        }
-        // No history shows the failure within a quick check.
-        Ok(_) | Err(_) => {
-            let thorough = SameFailure { check_steps: u64::MAX, ..quick };
-            reduce(&thorough, (scenario, before), jobs, budget)
+    if let Ok(shrunk) = reduce(&quick, scenario, before.clone(), jobs, budget) {
+        let has_shrunk = shrunk.size != shrunk.size_before;
+        if has_shrunk || shrunk.end == End::Stopped || quick.occurs_in(scenario) {
+            return Ok(shrunk);
         }
     }
+
+    tracing::debug!("quick history checks do not show the failure: shrinking with full checks");
+    let thorough = SameFailure { check_steps: u64::MAX, ..quick };
+    reduce(&thorough, scenario, before, jobs, budget)
 }
 
-/// Does all passes for a scenario with this outcome.
+/// Runs all passes for a scenario with this outcome.
 fn reduce(
     subject: &SameFailure,
-    (scenario, before): (&Scenario, Outcome),
+    scenario: &Scenario,
+    before: Outcome,
     jobs: usize,
     budget: Budget<'_>,
 ) -> Result<Shrunk, NotShrunk> {
     let SameFailure { system, finding, .. } = subject;
-    let (events, size_before) = (before.counters.events, Size::of(system, scenario));
-    let events_max = events.saturating_mul(EVENTS_FACTOR).max(EVENTS_LEAST / system.run_cost);
+    let events = before.counters.events;
+    let size_before = Size::of(system, scenario);
+    let events_max = events.saturating_mul(EVENTS_FACTOR).max(EVENTS_MIN / system.run_cost);
     let budget = Budget { cost_max: budget.cost_max.min(events_max), ..budget };
-    let mut search = Search::new(subject, (scenario.clone(), events), jobs, budget);
+
+    let mut search = Search::new(subject, scenario.clone(), events, jobs, budget);
     let is_fragile = system.shrink_strategy == ShrinkStrategy::PreserveTiming;
     if is_fragile {
         fragile::reduce(system, &mut search);
     } else {
-        search.reduce(&while_by_chance(system));
-        search.reduce_once(&chance_to_lists(system));
-        search.reduce(&while_by_lists(system));
+        search.reduce(&passes_with_random_faults(system));
+        search.reduce_once(&recording_passes(system));
+        search.reduce(&passes_with_listed_faults(system));
         search.reduce_once(&[simplify(simplify::plain_triggers)]);
         search.reduce(&last_passes());
     }
     let Search { mut best, runs, end, others, .. } = search;
     if is_fragile {
-        let fails = |case: &_| subject.run(&mut subject.runner(), case, u64::MAX).0 == Trial::Same;
-        crash_points::anchor(system, &mut best, fails);
+        crash_points::anchor(system, &mut best, |case| subject.occurs_in(case));
     }
+
     best.shrunk_from.get_or_insert(scenario.seed);
     system.record(&mut best);
     // A user whose time is up waits for no more than the report needs.
@@ -170,6 +175,14 @@ struct SameFailure {
     check_steps: u64,
 }
 
+impl SameFailure {
+    /// Whether `scenario` has this failure, without a limit on its events.
+    fn occurs_in(&self, scenario: &Scenario) -> bool {
+        let (trial, _) = self.run(&mut self.runner(), scenario, u64::MAX);
+        trial == Trial::Same
+    }
+}
+
 impl Reducible for SameFailure {
     type Case = Scenario;
     type Runner = Runner;
@@ -189,10 +202,10 @@ impl Reducible for SameFailure {
         let trial = match outcome.finding() {
             _ if outcome.findings().any(|finding| finding.is_form_of(&self.finding)) => {
                 // A scenario that no file can hold is useless.
-                if file::is_readable(case, &self.system) { Trial::Same } else { Trial::Fine }
+                if file::is_readable(case, &self.system) { Trial::Same } else { Trial::NoFailure }
             }
             // The change has made the scenario impossible, which says nothing about the system.
-            None | Some(Finding { property: "unfired-step", .. }) => Trial::Fine,
+            None | Some(Finding { property: "unfired-step", .. }) => Trial::NoFailure,
             Some(finding) if finding.place.is_empty() => Trial::Other(finding.property.to_owned()),
             Some(finding) => Trial::Other(format!("{} ({})", finding.property, finding.place)),
         };
@@ -214,17 +227,22 @@ fn confirm(
         runner.run(scenario)
     };
     let outcome = run();
-    let is_stable = (1..times).all(|_| run().equals(&outcome));
-    let same = outcome.led_by(|found| found.is_form_of(finding));
-    same.filter(|_| is_stable).ok_or(NotShrunk::Differs)
+    for _ in 1..times {
+        if !run().equals(&outcome) {
+            return Err(NotShrunk::Differs);
+        }
+    }
+    outcome.led_by(|found| found.is_form_of(finding)).ok_or(NotShrunk::Differs)
 }
 
+/// A pass that takes the first candidate that still fails, and repeats.
 fn simplify<'a>(
     candidates: impl for<'c> Fn(&'c Scenario) -> Candidates<'c, Scenario> + 'a,
 ) -> Pass<'a> {
     Pass::Simplify(Box::new(candidates))
 }
 
+/// A pass that removes ever smaller ranges from a list, as delta debugging does.
 fn thin<'a>(
     length: fn(&Scenario) -> usize,
     without: impl Fn(&Scenario, std::ops::Range<usize>) -> Option<Scenario> + 'a,
@@ -259,7 +277,7 @@ fn client_count(scenario: &Scenario) -> usize {
 }
 
 /// Passes while steps wait for events, and packets are lost by chance.
-fn while_by_chance(system: &System) -> Vec<Pass<'_>> {
+fn passes_with_random_faults(system: &System) -> Vec<Pass<'_>> {
     vec![
         simplify(|scenario| recorded::fired(system, scenario)),
         steps(),
@@ -276,7 +294,7 @@ fn while_by_chance(system: &System) -> Vec<Pass<'_>> {
 }
 
 /// Passes that replace chance by lists of packet faults, of times, and of requests.
-fn chance_to_lists(system: &System) -> Vec<Pass<'_>> {
+fn recording_passes(system: &System) -> Vec<Pass<'_>> {
     vec![
         simplify(|scenario| recorded::packet_faults(system, scenario)),
         simplify(|scenario| recorded::times(system, scenario)),
@@ -285,7 +303,7 @@ fn chance_to_lists(system: &System) -> Vec<Pass<'_>> {
 }
 
 /// Passes while each step has its time, and each lost packet its name.
-fn while_by_lists(system: &System) -> Vec<Pass<'_>> {
+fn passes_with_listed_faults(system: &System) -> Vec<Pass<'_>> {
     vec![
         requests(system),
         packet_faults(),
@@ -303,7 +321,7 @@ fn while_by_lists(system: &System) -> Vec<Pass<'_>> {
         simplify(simplify::single_nodes),
         simplify(simplify::shorter_run),
         simplify(simplify::without_late_requests),
-        simplify(remove::fates_reseeded),
+        simplify(remove::packet_faults_reseeded),
         simplify(remove::steps_reseeded),
         simplify(remove::clients_reseeded).unless_fixed(system.fixed.clients),
     ]

@@ -3,6 +3,9 @@
 //!
 //! A step that waits for the fortieth commit would move if requests were removed. So each step gets
 //! the time that it had, and waits for the first event of its kind from just before that time on.
+//!
+//! Each pass runs the scenario once to record these. It returns *candidates* for the shrinker, which
+//! keeps the first one that still fails.
 
 use protosim_engine::engine::{DiskRates, NodeIndex, NodeSet, Span, Time};
 use protosim_engine::faults::{Fault, Gate, Selector, Step, StepDuration};
@@ -26,7 +29,7 @@ pub(super) const fn fails_by_chance(disk: &DiskRates) -> bool {
     tail_ppm | error_ppm | rot_ppm | lost_ppm | misdirected_ppm | misread_ppm > 0
 }
 
-/// The same run with a list of lost, late and duplicated packets in the place of rates.
+/// The same run with a list of lost, late and duplicated packets instead of rates.
 pub(super) fn packet_faults<'a>(
     system: &System,
     scenario: &'a Scenario,
@@ -40,7 +43,7 @@ pub(super) fn packet_faults<'a>(
 /// The steps that happened, and no others.
 pub(super) fn fired<'a>(system: &System, scenario: &'a Scenario) -> Candidates<'a, Scenario> {
     let times = StepTimes::of(system, scenario);
-    let is_kept = |place, step: &_| is_expectation(step) || times.begun.contains_key(&place);
+    let is_kept = |index, step: &_| is_expectation(step) || times.begun.contains_key(&index);
     Box::new(std::iter::once(keeping(scenario, is_kept)))
 }
 
@@ -49,50 +52,53 @@ pub(super) fn fired<'a>(system: &System, scenario: &'a Scenario) -> Candidates<'
 pub(super) fn times<'a>(system: &System, scenario: &'a Scenario) -> Candidates<'a, Scenario> {
     let times = StepTimes::of(system, scenario);
     let all = [times.all_fixed(scenario, true), times.all_fixed(scenario, false)];
-    let places = 0..scenario.steps.len();
-    Box::new(all.into_iter().chain(places.flat_map(move |place| {
-        let (fixed, named) = (times.one_fixed(scenario, place), times.one_named(scenario, place));
+    let indexes = 0..scenario.steps.len();
+    Box::new(all.into_iter().chain(indexes.flat_map(move |index| {
+        let fixed = times.one_fixed(scenario, index);
+        let named = times.one_named(scenario, index);
         fixed.into_iter().chain(named)
     })))
 }
 
 impl StepTimes {
     fn of(system: &System, scenario: &Scenario) -> Self {
-        system.runner().run_watched(scenario, Self::default).1
+        let (_, times) = system.runner().run_watched(scenario, Self::default);
+        times
     }
 
-    /// The scenario with all steps at their times, without those that never happened.
+    /// The scenario with all steps at their times, without those that never happened. With
+    /// `is_named`, roles such as `primary` are also replaced by the nodes that had them.
     fn all_fixed(&self, scenario: &Scenario, is_named: bool) -> Scenario {
         let mut scenario = scenario.clone();
         let steps = std::mem::take(&mut scenario.steps);
-        let fixed = |(place, step): (usize, UntypedStep)| {
+        let fixed = |(index, step): (usize, UntypedStep)| {
             if is_expectation(&step) {
                 return Some(step);
             }
-            let begun = *self.begun.get(&place)?;
-            let step = at_its_time(&step, begun.0, self.ended.get(&place).copied());
-            Some(if is_named { named(&scenario, &step, begun.1).unwrap_or(step) } else { step })
+            let begun = *self.begun.get(&index)?;
+            let step = at_its_time(&step, begun.at, self.ended.get(&index).copied());
+            Some(if is_named { named(&scenario, &step, begun.nodes).unwrap_or(step) } else { step })
         };
         let steps = steps.into_iter().enumerate().filter_map(fixed).collect();
         scenario.steps = steps;
         scenario
     }
 
-    fn one_fixed(&self, scenario: &Scenario, place: usize) -> Option<Scenario> {
-        let (begun, _) = *self.begun.get(&place)?;
-        if is_expectation(&scenario.steps[place]) {
+    fn one_fixed(&self, scenario: &Scenario, index: usize) -> Option<Scenario> {
+        let begun = self.begun.get(&index)?.at;
+        if is_expectation(&scenario.steps[index]) {
             return None;
         }
         let mut scenario = scenario.clone();
-        let ended = self.ended.get(&place).copied();
-        scenario.steps[place] = at_its_time(&scenario.steps[place], begun, ended);
+        let ended = self.ended.get(&index).copied();
+        scenario.steps[index] = at_its_time(&scenario.steps[index], begun, ended);
         Some(scenario)
     }
 
-    fn one_named(&self, scenario: &Scenario, place: usize) -> Option<Scenario> {
-        let (_, affected) = *self.begun.get(&place)?;
+    fn one_named(&self, scenario: &Scenario, index: usize) -> Option<Scenario> {
+        let affected = self.begun.get(&index)?.nodes;
         let mut scenario = scenario.clone();
-        scenario.steps[place] = named(&scenario, &scenario.steps[place], affected)?;
+        scenario.steps[index] = named(&scenario, &scenario.steps[index], affected)?;
         Some(scenario)
     }
 }
@@ -101,6 +107,8 @@ const fn is_expectation<E>(step: &Step<Action<E>>) -> bool {
     matches!(step.action, Action::Expect(_))
 }
 
+/// The step with its recorded times. It keeps its trigger, so that it still strikes within the same
+/// event, and starts to wait for that one nanosecond earlier.
 fn at_its_time<E: Clone>(
     step: &Step<Action<E>>,
     begun: Time,
@@ -126,11 +134,11 @@ fn named(scenario: &Scenario, step: &UntypedStep, affected: NodeSet) -> Option<U
     let (Some(only), None) = (affected.next(), affected.next()) else { return None };
     let name = scenario.names().name(only);
     let mut step = step.clone();
-    let word = only_selector(&mut step.action)?;
-    if *word == name {
+    let selector = only_selector(&mut step.action)?;
+    if *selector == name {
         return None;
     }
-    *word = name;
+    *selector = name;
     Some(step)
 }
 
@@ -144,15 +152,23 @@ fn only_selector<E>(action: &mut Action<E>) -> Option<&mut Selector> {
     if matches!(fault, Fault::Partition { .. }) {
         return None;
     }
-    let mut words = fault.selectors_mut();
-    let word = words.pop();
-    if words.is_empty() { word } else { None }
+    let mut selectors = fault.selectors_mut();
+    let selector = selectors.pop();
+    if selectors.is_empty() { selector } else { None }
+}
+
+#[derive(Debug)]
+struct SentRequest {
+    at: Time,
+    client: NodeIndex,
+    /// As it is written in a scenario file.
+    operation: String,
 }
 
 /// The requests of clients with their times.
 #[derive(Debug, Default)]
 struct Requests {
-    sent: Vec<(Time, NodeIndex, String)>,
+    sent: Vec<SentRequest>,
     /// When the faults stopped.
     healed: Option<Time>,
     /// Whether some operation has no text that can be parsed back.
@@ -165,7 +181,7 @@ impl Listener for Requests {
             && let Some(ClientEvent::Invoked(())) = event.client_event()
         {
             match event.operation_source() {
-                Some(text) => self.sent.push((now, node, text)),
+                Some(operation) => self.sent.push(SentRequest { at: now, client: node, operation }),
                 None => self.is_lossy = true,
             }
         } else if let Notice::PhaseBegins(_) = notice {
@@ -174,7 +190,7 @@ impl Listener for Requests {
     }
 }
 
-/// The scenario with its requests as steps, in the place of the workload.
+/// The scenario with its requests as steps, instead of the workload.
 ///
 /// The first candidate lists all requests, the second one only those before the faults stopped.
 pub(super) fn requests<'a>(system: &System, scenario: &'a Scenario) -> Candidates<'a, Scenario> {
@@ -182,13 +198,15 @@ pub(super) fn requests<'a>(system: &System, scenario: &'a Scenario) -> Candidate
     else {
         return Box::new(std::iter::empty());
     };
-    let requests = system.runner().run_watched(scenario, Requests::default).1;
+    let (_, requests) = system.runner().run_watched(scenario, Requests::default);
     if requests.is_lossy {
+        tracing::debug!("an operation cannot be written as a step: keeping the random workload");
         return Box::new(std::iter::empty());
     }
+
     let all = with_requests(scenario, &requests.sent);
     let healed = requests.healed.unwrap_or(Time::MAX);
-    let before = requests.sent.partition_point(|(time, ..)| *time < healed);
+    let before = requests.sent.partition_point(|request| request.at < healed);
     let mut early = with_requests(scenario, &requests.sent[..before]);
     early.workload = Some(workload.with_requests(0));
     Box::new([all, early].into_iter())
@@ -201,37 +219,46 @@ pub(super) fn evidence<'a>(system: &System, scenario: &'a Scenario) -> Candidate
     let HistoryVerdict::NotLinearizable(evidence, _) = history.judge(EVIDENCE_STEPS) else {
         return Box::new(std::iter::empty());
     };
-    // Each client sends its requests in the order of the steps.
-    let (operations, names) = (history.operations(), scenario.names());
+
+    // Each client sends its requests in the order of the steps. So a step corresponds to the first
+    // operation of its client that no earlier step has matched.
+    let operations = history.operations();
+    let names = scenario.names();
     let only = |is_kept: &dyn Fn(&usize) -> bool| {
-        let mut unmatched: Vec<_> = operations.iter().map(|it| Some(names.name(it.node))).collect();
+        let mut unmatched: Vec<usize> = (0..operations.len()).collect();
         let mut fewer = scenario.clone();
         fewer.steps.retain(|step| {
             let Action::Request(Request { from, .. }) = &step.action else { return true };
-            let place = unmatched.iter_mut().position(|it| it.take_if(|it| it == from).is_some());
-            place.as_ref().is_some_and(is_kept)
+            let is_from_client = |index: &usize| names.name(operations[*index].node) == *from;
+            let Some(first) = unmatched.iter().position(is_from_client) else { return false };
+            is_kept(&unmatched.remove(first))
         });
         fewer
     };
     let plain = |mut fewer: Scenario| {
-        fewer.steps.iter_mut().for_each(|step| *step = unconditional(system, step));
+        for step in &mut fewer.steps {
+            *step = unconditional(system, step);
+        }
         fewer
     };
-    let (first, last) = (evidence.operations.iter().min(), evidence.operations.iter().max());
-    let named = only(&|place| evidence.operations.contains(place));
-    let between = only(&|place| (first..=last).contains(&Some(place)));
-    let before = only(&|place| Some(place) <= last);
+
+    let first = evidence.operations.iter().min();
+    let last = evidence.operations.iter().max();
+    let named = only(&|index| evidence.operations.contains(index));
+    let between = only(&|index| (first..=last).contains(&Some(index)));
+    let before = only(&|index| Some(index) <= last);
     Box::new(
         [named.clone(), plain(named), plain(between), plain(before.clone()), before].into_iter(),
     )
 }
 
-fn with_requests(scenario: &Scenario, requests: &[(Time, NodeIndex, String)]) -> Scenario {
+fn with_requests(scenario: &Scenario, requests: &[SentRequest]) -> Scenario {
     let mut scenario = scenario.clone();
     scenario.workload = None;
-    for (time, node, operation) in requests {
-        let (from, operation) = (scenario.names().name(*node), operation.clone());
-        scenario.steps.push(Step::at(*time, Action::Request(Request { from, operation })));
+    for request in requests {
+        let from = scenario.names().name(request.client);
+        let operation = request.operation.clone();
+        scenario.steps.push(Step::at(request.at, Action::Request(Request { from, operation })));
     }
     sort_steps(&mut scenario);
     let last = last_time(&scenario).plus(Span::from_ms(1));

@@ -1,4 +1,9 @@
 //! Removes parts of a scenario: steps, packet faults, clients, servers.
+//!
+//! The shrinker runs the results as *candidates*, and keeps one if it still fails. A removal shifts
+//! the timing of a run, so some candidates are also *reseeded*: tried under other seeds. Functions
+//! return `None` if the scenario would be invalid. Servers are called `r0`, `r1` and so on, and
+//! clients `c0`, `c1`.
 
 use std::ops::Range;
 
@@ -12,74 +17,75 @@ use super::search::Candidates;
 const SEEDS: u64 = 48;
 
 /// The scenario with a change.
-pub(super) fn with(scenario: &Scenario, change: impl FnOnce(&mut Scenario)) -> Scenario {
+pub(super) fn modified(scenario: &Scenario, change: impl FnOnce(&mut Scenario)) -> Scenario {
     let mut scenario = scenario.clone();
     change(&mut scenario);
     scenario
 }
 
-/// The scenario with the steps that are kept, given their places.
+/// The scenario with the steps that are kept, given their indexes.
 pub(super) fn keeping(
     scenario: &Scenario,
     is_kept: impl Fn(usize, &UntypedStep) -> bool,
 ) -> Scenario {
-    let kept = scenario.steps.iter().enumerate().filter(|(place, step)| is_kept(*place, step));
-    with(scenario, |fewer| fewer.steps = kept.map(|(_, step)| step.clone()).collect())
+    let kept = scenario.steps.iter().enumerate().filter(|(index, step)| is_kept(*index, step));
+    modified(scenario, |fewer| fewer.steps = kept.map(|(_, step)| step.clone()).collect())
 }
 
-/// The scenario without the steps at these places.
-pub(super) fn without(scenario: &Scenario, places: &[usize]) -> Scenario {
-    keeping(scenario, |place, _| !places.contains(&place))
+/// The scenario without the steps at these indexes.
+pub(super) fn without(scenario: &Scenario, indexes: &[usize]) -> Scenario {
+    keeping(scenario, |index, _| !indexes.contains(&index))
 }
 
-/// The places of the faults among the steps.
-pub(super) fn fault_places(scenario: &Scenario) -> Vec<usize> {
-    let is_fault = |place: &usize| scenario.steps[*place].action.fault().is_some();
+/// The indexes of the faults among the steps.
+pub(super) fn fault_indexes(scenario: &Scenario) -> Vec<usize> {
+    let is_fault = |index: &usize| scenario.steps[*index].action.fault().is_some();
     (0..scenario.steps.len()).filter(is_fault).collect()
 }
 
 /// The scenario without some of its steps.
 pub(super) fn steps(scenario: &Scenario, part: Range<usize>) -> Option<Scenario> {
-    Some(keeping(scenario, |place, _| !part.contains(&place)))
+    Some(keeping(scenario, |index, _| !part.contains(&index)))
 }
 
 /// The scenario without some of its faults. The requests between them stay.
 pub(super) fn faults(scenario: &Scenario, part: Range<usize>) -> Option<Scenario> {
-    Some(without(scenario, fault_places(scenario).get(part)?))
+    Some(without(scenario, fault_indexes(scenario).get(part)?))
 }
 
 /// The scenario without some of its packet faults.
 pub(super) fn packet_faults(scenario: &Scenario, part: Range<usize>) -> Option<Scenario> {
-    Some(with(scenario, |fewer| drop(fewer.packet_faults.drain(part))))
+    Some(modified(scenario, |fewer| drop(fewer.packet_faults.drain(part))))
 }
 
 /// The scenario without some of its clients. Later clients move up. At least one client stays.
 pub(super) fn clients(scenario: &Scenario, part: Range<usize>) -> Option<Scenario> {
     let part = u8::try_from(part.start).ok()?..u8::try_from(part.end).ok()?;
-    let gone = part.end - part.start;
-    let left = scenario.cluster.clients().checked_sub(gone).filter(|left| *left > 0)?;
+    let removed = part.end - part.start;
+    let remaining =
+        scenario.cluster.clients().checked_sub(removed).filter(|remaining| *remaining > 0)?;
     let mut scenario =
-        Scenario { cluster: scenario.cluster.with_clients(left), ..scenario.clone() };
-    scenario.rename_nodes(&|word| match numbered(word, 'c') {
+        Scenario { cluster: scenario.cluster.with_clients(remaining), ..scenario.clone() };
+    scenario.rename_nodes(&|selector| match node_number(selector, 'c') {
         Some(number) if part.contains(&number) => None,
-        Some(number) if number >= part.end => Some(Selector::new(format!("c{}", number - gone))),
-        Some(_) | None => Some(word.clone()),
+        Some(number) if number >= part.end => Some(Selector::new(format!("c{}", number - removed))),
+        Some(_) | None => Some(selector.clone()),
     });
     Some(scenario)
 }
 
 /// The scenario with three servers, with five, or with one less, under this seed and others.
 pub(super) fn some_servers(scenario: &Scenario) -> Candidates<'_, Scenario> {
-    let now = scenario.cluster.servers();
-    // Clusters of one or two servers tolerate no crash, which is another story.
-    let counts = [3, 5, now.saturating_sub(1)];
-    let counts = counts.into_iter().filter(move |count| *count < now && *count >= 3);
+    let current = scenario.cluster.servers();
+    // Clusters of one or two servers tolerate no crash, so they fail for other reasons.
+    let counts = [3, 5, current.saturating_sub(1)];
+    let counts = counts.into_iter().filter(move |count| *count < current && *count >= 3);
     Box::new(counts.flat_map(move |count| {
         let mut fewer = scenario.clone();
         fewer.cluster = scenario.cluster.with_servers(count);
-        fewer.rename_nodes(&|word| match numbered(word, 'r') {
+        fewer.rename_nodes(&|selector| match node_number(selector, 'r') {
             Some(number) if number >= count => None,
-            Some(_) | None => Some(word.clone()),
+            Some(_) | None => Some(selector.clone()),
         });
         reseeded(fewer, SEEDS)
     }))
@@ -87,15 +93,15 @@ pub(super) fn some_servers(scenario: &Scenario) -> Candidates<'_, Scenario> {
 
 /// The scenario without one of its steps, under other seeds.
 pub(super) fn steps_reseeded(scenario: &Scenario) -> Candidates<'_, Scenario> {
-    let places = 0..scenario.steps.len();
-    let fewer = places.filter_map(|place| steps(scenario, place..place + 1));
+    let indexes = 0..scenario.steps.len();
+    let fewer = indexes.filter_map(|index| steps(scenario, index..index + 1));
     Box::new(fewer.flat_map(|fewer| reseeded(fewer, SEEDS)))
 }
 
 /// The scenario without its packet faults, or without one of them, under other seeds.
-pub(super) fn fates_reseeded(scenario: &Scenario) -> Candidates<'_, Scenario> {
+pub(super) fn packet_faults_reseeded(scenario: &Scenario) -> Candidates<'_, Scenario> {
     let all = 0..scenario.packet_faults.len();
-    let parts = std::iter::once(all.clone()).chain(all.map(|place| place..place + 1));
+    let parts = std::iter::once(all.clone()).chain(all.map(|index| index..index + 1));
     let fewer = parts.filter(|part| !part.is_empty());
     let fewer = fewer.filter_map(|part| packet_faults(scenario, part));
     Box::new(fewer.flat_map(|fewer| reseeded(fewer, SEEDS)))
@@ -103,8 +109,8 @@ pub(super) fn fates_reseeded(scenario: &Scenario) -> Candidates<'_, Scenario> {
 
 /// The scenario without one of its clients, under other seeds.
 pub(super) fn clients_reseeded(scenario: &Scenario) -> Candidates<'_, Scenario> {
-    let places = 0..usize::from(scenario.cluster.clients());
-    let fewer = places.filter_map(|place| clients(scenario, place..place + 1));
+    let indexes = 0..usize::from(scenario.cluster.clients());
+    let fewer = indexes.filter_map(|index| clients(scenario, index..index + 1));
     Box::new(fewer.flat_map(|fewer| reseeded(fewer, SEEDS)))
 }
 
@@ -115,6 +121,6 @@ pub(super) fn reseeded(scenario: Scenario, count: u64) -> impl Iterator<Item = S
 }
 
 /// The number in a name such as `r3` or `c12`, where `letter` is `r` or `c`.
-pub(super) fn numbered(word: &Selector, letter: char) -> Option<u8> {
-    word.word().strip_prefix(letter)?.parse().ok()
+pub(super) fn node_number(selector: &Selector, letter: char) -> Option<u8> {
+    selector.word().strip_prefix(letter)?.parse().ok()
 }

@@ -1,4 +1,9 @@
 //! Removes requests or clients, and renumbers what mentions later operations.
+//!
+//! Packet faults and triggers select a message by its *identity*, which is often the number of an
+//! operation or of a client's request. When the shrinker removes earlier requests, these numbers
+//! must go down, or the fault would hit another message. This assumes that the removed requests
+//! came first. If they did not, the candidate probably passes, and the shrinker discards it.
 
 use std::ops::Range;
 
@@ -8,7 +13,7 @@ use protosim_engine::scenario::{Action, Scenario};
 use protosim_engine::sut::Subject;
 use protosim_engine::system::System;
 
-use super::remove::{self, keeping, numbered};
+use super::remove::{self, keeping, node_number};
 
 /// The scenario without some of the requests in its steps.
 pub(super) fn without_requests(
@@ -19,7 +24,7 @@ pub(super) fn without_requests(
     let requests: Vec<(usize, &Selector)> = requests(scenario).collect();
     let gone = requests.get(part)?;
     let clients: Vec<Selector> = gone.iter().map(|(_, client)| (*client).clone()).collect();
-    let mut fewer = keeping(scenario, |place, _| gone.iter().all(|(gone, _)| *gone != place));
+    let mut fewer = keeping(scenario, |index, _| gone.iter().all(|(gone, _)| *gone != index));
     renumber(system, &mut fewer, clients.len(), &clients);
     Some(fewer)
 }
@@ -36,15 +41,16 @@ pub(super) fn without_clients(
     part: Range<usize>,
 ) -> Option<Scenario> {
     let mut fewer = remove::clients(scenario, part.clone())?;
+    // Opening a session takes one operation for each client.
     let operations = part.len() + request_count(scenario) - request_count(&fewer);
     renumber(system, &mut fewer, operations, &[]);
     Some(fewer)
 }
 
-/// The places of requests among the steps, and their clients.
+/// The indexes of requests among the steps, and their clients.
 fn requests(scenario: &Scenario) -> impl Iterator<Item = (usize, &Selector)> {
-    scenario.steps.iter().enumerate().filter_map(|(place, step)| match &step.action {
-        Action::Request(request) => Some((place, &request.from)),
+    scenario.steps.iter().enumerate().filter_map(|(index, step)| match &step.action {
+        Action::Request(request) => Some((index, &request.from)),
         Action::Fault(_) | Action::Expect(_) => None,
     })
 }
@@ -52,11 +58,12 @@ fn requests(scenario: &Scenario) -> impl Iterator<Item = (usize, &Selector)> {
 /// Lowers identities: `operations` earlier operations are gone, among them one request for each
 /// entry of `clients`.
 fn renumber(system: &System, scenario: &mut Scenario, operations: usize, clients: &[Selector]) {
-    let less = |subject: Option<Subject>, ends: [Option<&Selector>; 2]| {
+    // `ends` are the sender and the receiver. Each client numbers its own requests.
+    let shift_for = |subject: Option<Subject>, ends: [Option<&Selector>; 2]| {
         let count = match subject {
             Some(Subject::Operation) => operations,
             Some(Subject::Request) => {
-                let client = ends.into_iter().flatten().find(|end| numbered(end, 'c').is_some());
+                let client = ends.into_iter().flatten().find(|end| node_number(end, 'c').is_some());
                 clients.iter().filter(|other| Some(*other) == client).count()
             }
             Some(Subject::Other) | None => 0,
@@ -68,13 +75,15 @@ fn renumber(system: &System, scenario: &mut Scenario, operations: usize, clients
         |kind: &str| number_of(kinds.messages, kind).map(|kind| (system.message_subject)(kind));
     let of_event =
         |kind: &str| number_of(kinds.events, kind).and_then(|kind| (system.event_subject)(kind));
+
     for fault in &mut scenario.packet_faults {
-        let less = less(of_message(&fault.kind), [Some(&fault.from), Some(&fault.to)]);
-        fault.identity = fault.identity.saturating_sub(less);
+        let shift = shift_for(of_message(&fault.kind), [Some(&fault.from), Some(&fault.to)]);
+        fault.identity = fault.identity.saturating_sub(shift);
     }
     for step in &mut scenario.steps {
         if let Action::Fault(Fault::Lose { from, to, kind, identity, .. }) = &mut step.action {
-            *identity = identity.saturating_sub(less(of_message(kind), [Some(from), Some(to)]));
+            *identity =
+                identity.saturating_sub(shift_for(of_message(kind), [Some(from), Some(to)]));
         }
         for trigger in step.on.iter_mut().chain(step.lasts.trigger_mut()) {
             let kind = trigger.kind.as_deref().unwrap_or_default();
@@ -86,8 +95,8 @@ fn renumber(system: &System, scenario: &mut Scenario, operations: usize, clients
                 | WorldEventName::Booted
                 | WorldEventName::Crashed => None,
             };
-            let less = less(subject, [trigger.node.as_ref(), trigger.peer.as_ref()]);
-            trigger.identity = trigger.identity.map(|identity| identity.saturating_sub(less));
+            let shift = shift_for(subject, [trigger.node.as_ref(), trigger.peer.as_ref()]);
+            trigger.identity = trigger.identity.map(|identity| identity.saturating_sub(shift));
         }
     }
 }

@@ -11,7 +11,7 @@ use std::ops::{ControlFlow, Range};
 use crate::search::parallel::in_order;
 
 /// The number of candidates in a batch for the threads.
-const CHUNK: usize = 16;
+const BATCH_SIZE: usize = 16;
 
 /// A candidate is abandoned when it costs this multiple of the best case, plus a constant.
 const COST_FACTOR: u64 = 2;
@@ -43,7 +43,7 @@ pub(super) enum Trial {
     /// The candidate fails in another way, with this name.
     Other(String),
     /// The candidate does not fail within the cost.
-    Fine,
+    NoFailure,
 }
 
 /// A list of smaller or simpler cases, the smallest first.
@@ -108,6 +108,12 @@ pub enum End {
     Stopped,
 }
 
+/// A case that waits for its run, with its index among the candidates of its pass.
+struct Queued<C> {
+    index: usize,
+    case: C,
+}
+
 /// A running search.
 pub(super) struct Search<'a, S: Reducible> {
     subject: &'a S,
@@ -115,6 +121,7 @@ pub(super) struct Search<'a, S: Reducible> {
     jobs: usize,
     /// The smallest case.
     pub(super) best: S::Case,
+    /// The cost of running `best`.
     cost: u64,
     pub(super) runs: u64,
     /// The cost of all runs.
@@ -123,6 +130,7 @@ pub(super) struct Search<'a, S: Reducible> {
     seen: BTreeSet<u128>,
     /// The other ways in which candidates failed, with their numbers.
     pub(super) others: BTreeMap<String, u64>,
+    /// Stays [`End::Shortest`] until a limit interrupts the search.
     pub(super) end: End,
 }
 
@@ -130,7 +138,8 @@ impl<'a, S: Reducible> Search<'a, S> {
     /// Starts with `case`, which failed at this cost.
     pub(super) fn new(
         subject: &'a S,
-        (case, cost): (S::Case, u64),
+        case: S::Case,
+        cost: u64,
         jobs: usize,
         budget: Budget<'a>,
     ) -> Self {
@@ -165,7 +174,7 @@ impl<'a, S: Reducible> Search<'a, S> {
 
     /// Does all passes once. Returns whether any of them shrank the case.
     pub(super) fn reduce_once(&mut self, passes: &[Pass<'_, S::Case>]) -> bool {
-        let mut taken = false;
+        let mut has_shrunk = false;
         for pass in passes {
             // Some passes run the case even to find their candidates.
             if self.end == End::Shortest && (self.budget.is_over)() {
@@ -174,103 +183,115 @@ impl<'a, S: Reducible> Search<'a, S> {
             if self.has_ended() {
                 break;
             }
-            taken |= match pass {
+            has_shrunk |= match pass {
                 Pass::Thin(length, without) => self.thin(*length, without),
                 Pass::Simplify(candidates) => self.simplify(candidates),
                 Pass::Each(length, change) => self.each(length(&self.best), change),
                 Pass::Skip => false,
             };
         }
-        taken
+        has_shrunk
     }
 
     /// Removes the whole list, then halves, quarters and so on, down to single items.
     fn thin(&mut self, length: fn(&S::Case) -> usize, without: &Without<'_, S::Case>) -> bool {
-        let mut taken = false;
+        let mut has_shrunk = false;
         let mut size = length(&self.best);
         while size > 0 && !self.has_ended() {
             let mut start = 0;
             loop {
                 let case = self.best.clone();
                 let all = length(&case);
-                let part = |place| start + place * size..all.min(start + (place + 1) * size);
+                let part = |index| start + index * size..all.min(start + (index + 1) * size);
                 let parts = (0..).map(part).take_while(|part| part.start < all);
-                // A part that must stay keeps its place in the order.
+                // A part that cannot be removed yields `None`, so that candidates still count parts.
                 let mut candidates = parts.map(|part| without(&case, part));
-                let Some(place) = self.first_good(&mut candidates) else { break };
-                start += place * size;
-                taken = true;
+                let Some(index) = self.accept_first_failing(&mut candidates) else { break };
+                // The earlier parts are needed. The next one has moved to where this one was.
+                start += index * size;
+                has_shrunk = true;
             }
             size /= 2;
         }
-        taken
+        has_shrunk
     }
 
     fn simplify(&mut self, candidates: &Simplify<'_, S::Case>) -> bool {
-        let mut taken = false;
+        let mut has_shrunk = false;
         loop {
             let case = self.best.clone();
-            if self.first_good(&mut candidates(&case).map(Some)).is_none() {
-                return taken;
+            if self.accept_first_failing(&mut candidates(&case).map(Some)).is_none() {
+                return has_shrunk;
             }
-            taken = true;
+            has_shrunk = true;
         }
     }
 
     fn each(&mut self, length: usize, change: &Change<'_, S::Case>) -> bool {
-        let mut left = length;
+        let mut unvisited = length;
         loop {
-            let (case, mut items) = (self.best.clone(), Vec::new());
-            let mut candidates = (0..left).rev().flat_map(|item| {
+            let case = self.best.clone();
+            // For each candidate so far, the item that it changes.
+            let mut items = Vec::new();
+            let mut candidates = (0..unvisited).rev().flat_map(|item| {
                 let changed = change(&case, item);
                 items.extend(changed.iter().map(|_| item));
                 changed.into_iter().map(Some)
             });
-            let Some(place) = self.first_good(&mut candidates) else { return left < length };
-            left = items[place];
+            let Some(index) = self.accept_first_failing(&mut candidates) else {
+                return unvisited < length;
+            };
+            unvisited = items[index];
         }
     }
 
-    /// Takes the first candidate that fails in the same way. Returns its place.
-    fn first_good(
+    /// Takes the first candidate that fails in the same way. Returns its index.
+    fn accept_first_failing(
         &mut self,
         candidates: &mut dyn Iterator<Item = Option<S::Case>>,
     ) -> Option<usize> {
-        let mut places = candidates.enumerate();
+        let mut candidates = candidates.enumerate();
         loop {
-            let mut chunk = Vec::new();
+            let mut batch = Vec::new();
             let room = self.budget.runs_max.saturating_sub(self.runs);
-            let room = usize::try_from(room).map_or(CHUNK, |room| room.min(CHUNK));
-            while chunk.len() < room.max(1) {
-                let Some((place, candidate)) = places.next() else { break };
+            let room = usize::try_from(room).map_or(BATCH_SIZE, |room| room.min(BATCH_SIZE));
+            // Even without room, one candidate shows whether the budget is what ends the search.
+            while batch.len() < room.max(1) {
+                let Some((index, candidate)) = candidates.next() else { break };
                 let Some(case) = candidate else { continue };
                 if self.seen.insert(self.subject.key(&case)) {
-                    chunk.push((place, case));
+                    batch.push(Queued { index, case });
                 }
             }
-            if chunk.is_empty() {
+
+            if batch.is_empty() {
                 return None;
             }
             if room == 0 || self.spent >= self.budget.cost_max {
                 self.end = End::Spent;
                 return None;
             }
-            if let ControlFlow::Break(good) = self.try_all(&chunk) {
-                return good;
+            if let ControlFlow::Break(accepted) = self.try_all(&batch) {
+                return accepted;
             }
         }
     }
 
-    /// Runs candidates in parallel. Breaks with the place of the first one that fails in the same
+    /// Runs candidates in parallel. Breaks with the index of the first one that fails in the same
     /// way, or when time runs out.
-    fn try_all(&mut self, chunk: &[(usize, S::Case)]) -> ControlFlow<Option<usize>> {
+    fn try_all(&mut self, batch: &[Queued<S::Case>]) -> ControlFlow<Option<usize>> {
         let cost_max = self.cost.saturating_mul(COST_FACTOR).saturating_add(COST_SPARE);
-        let (subject, is_over, jobs) = (self.subject, self.budget.is_over, self.jobs);
-        let run = |runner: &mut S::Runner, index: usize| {
-            (!is_over()).then(|| (index, subject.run(runner, &chunk[index].1, cost_max)))
+        let subject = self.subject;
+        let is_over = self.budget.is_over;
+        let jobs = self.jobs;
+        let run = |runner: &mut S::Runner, slot: usize| {
+            if is_over() {
+                return None;
+            }
+            Some((slot, subject.run(runner, &batch[slot].case, cost_max)))
         };
         let take = |result: Option<(usize, _)>| {
-            let Some((index, (trial, cost))) = result else {
+            let Some((slot, (trial, cost))) = result else {
                 self.end = End::Stopped;
                 return ControlFlow::Break(None);
             };
@@ -278,21 +299,21 @@ impl<'a, S: Reducible> Search<'a, S> {
             self.spent += cost;
             match trial {
                 Trial::Same => {
-                    let (place, case) = &chunk[index];
+                    let Queued { index, case } = &batch[slot];
                     self.best = case.clone();
                     self.cost = cost;
                     // The others have no result, so a later pass may try them again.
-                    for (_, case) in &chunk[index + 1..] {
+                    for Queued { case, .. } in &batch[slot + 1..] {
                         self.seen.remove(&subject.key(case));
                     }
-                    return ControlFlow::Break(Some(*place));
+                    return ControlFlow::Break(Some(*index));
                 }
                 Trial::Other(name) => *self.others.entry(name).or_default() += 1,
-                Trial::Fine => {}
+                Trial::NoFailure => {}
             }
             ControlFlow::Continue(())
         };
-        in_order(0..chunk.len(), jobs.min(chunk.len()), || subject.runner(), run, take)
+        in_order(0..batch.len(), jobs.min(batch.len()), || subject.runner(), run, take)
     }
 }
 
@@ -326,10 +347,10 @@ mod tests {
             let cost = case.terms.iter().sum::<u64>() + case.least;
             let has = |term| case.terms.contains(&term);
             let trial = match (has(7), has(11)) {
-                _ if cost > cost_max => Trial::Fine,
+                _ if cost > cost_max => Trial::NoFailure,
                 (true, true) if case.least >= 5 => Trial::Same,
                 (true, false) => Trial::Other("seven alone".to_owned()),
-                (true, true) | (false, _) => Trial::Fine,
+                (true, true) | (false, _) => Trial::NoFailure,
             };
             (trial, cost.min(cost_max))
         }
@@ -352,13 +373,13 @@ mod tests {
 
     fn search(jobs: usize, budget: Budget<'_>) -> (Sum, u64, BTreeMap<String, u64>, End) {
         let case = Sum { terms: (0..100).collect(), least: 1_000 };
-        let mut search = Search::new(&Arithmetic, (case, 10_000), jobs, budget);
+        let mut search = Search::new(&Arithmetic, case, 10_000, jobs, budget);
         search.reduce(&passes());
         (search.best, search.runs, search.others, search.end)
     }
 
     #[test]
-    fn what_is_left_is_what_it_takes_and_no_more() {
+    fn result_is_minimal() {
         let (best, runs, others, end) = search(1, Budget::default());
         assert_eq!(best, Sum { terms: vec![7, 11], least: 5 });
         assert!(runs < 200, "{runs}");
@@ -367,7 +388,7 @@ mod tests {
     }
 
     #[test]
-    fn threads_change_nothing_but_the_time_it_takes() {
+    fn result_does_not_depend_on_the_number_of_threads() {
         for runs_max in [0, 1, 7, 23, 60, u64::MAX] {
             let budget = Budget { runs_max, ..Budget::default() };
             assert_eq!(search(1, budget), search(4, budget), "{runs_max} runs");
@@ -379,7 +400,7 @@ mod tests {
 
     #[test]
     fn the_cost_of_all_runs_is_limited() {
-        let all = search(1, Budget::default()).1;
+        let (_, all, _, _) = search(1, Budget::default());
         for cost_max in [0, 1_000] {
             let budget = Budget { cost_max, ..Budget::default() };
             let (best, runs, others, end) = search(1, budget);
@@ -401,7 +422,7 @@ mod tests {
     fn a_signal_ends_it_at_once() {
         let case = Sum { terms: vec![7, 11, 13], least: 9 };
         let budget = Budget { is_over: &|| true, ..Budget::default() };
-        let mut search = Search::new(&Arithmetic, (case.clone(), 40), 2, budget);
+        let mut search = Search::new(&Arithmetic, case.clone(), 40, 2, budget);
         search.reduce(&passes());
         assert_eq!((search.best, search.runs, search.end), (case, 0, End::Stopped));
     }

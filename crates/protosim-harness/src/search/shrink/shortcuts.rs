@@ -1,11 +1,14 @@
 //! Removes steps that only prepare the failure: by making another server the leader, or by shifting
 //! later events in time. None of them can go alone.
+//!
+//! So these passes change several things at once. Each returns *candidates* for the shrinker of real
+//! programs, which keeps the first one that still fails.
 
 use protosim_engine::engine::Time;
 use protosim_engine::faults::{Fault, Gate, Selector, StepDuration};
 use protosim_engine::scenario::{Action, Scenario, UntypedStep};
 
-use super::remove::{self, fault_places, numbered, reseeded, without};
+use super::remove::{self, fault_indexes, node_number, reseeded, without};
 use super::search::Candidates;
 
 /// The most faults that are tried as the whole cause of a failure.
@@ -21,12 +24,14 @@ const SEEDS: u64 = 12;
 /// may no longer happen when other steps are gone.
 pub(super) fn times_alone(scenario: &Scenario) -> Candidates<'_, Scenario> {
     let all = 0..scenario.steps.len();
-    let parts = std::iter::once(all.clone()).chain(all.map(|place| place..place + 1));
+    let parts = std::iter::once(all.clone()).chain(all.map(|index| index..index + 1));
     Box::new(parts.map(|part| {
         let mut scenario = scenario.clone();
         for step in &mut scenario.steps[part] {
             if let (Gate::At(time), Some(_)) = (step.gate, &step.on) {
-                (step.gate, step.on) = (Gate::At(Time::from_ns(time.as_ns() + 2)), None);
+                // A recorded gate opens 1 ns before its event, so this is 1 ns after the event.
+                step.gate = Gate::At(Time::from_ns(time.as_ns() + 2));
+                step.on = None;
             }
         }
         scenario
@@ -45,9 +50,10 @@ pub(super) fn without_end(scenario: &Scenario) -> Candidates<'_, Scenario> {
 /// their roles.
 pub(super) fn other_servers(scenario: &Scenario) -> Candidates<'_, Scenario> {
     let servers = scenario.cluster.servers();
-    let singles = fault_places(scenario).into_iter().map(|place| without(scenario, &[place]));
+    let singles = fault_indexes(scenario).into_iter().map(|index| without(scenario, &[index]));
     Box::new(last_faults(scenario).chain(singles).flat_map(move |fewer| {
         let pairs = (0..servers).flat_map(|one| (0..one).map(move |other| (one, other)));
+        // Swapping a server with itself gives the candidate without a swap.
         std::iter::once((0, 0)).chain(pairs).map(move |pair| swapped(&fewer, pair))
     }))
 }
@@ -55,14 +61,16 @@ pub(super) fn other_servers(scenario: &Scenario) -> Candidates<'_, Scenario> {
 /// The scenario with one of its faults, at whose end the last request begins. Other faults may only
 /// keep a server in the state that it has for a moment after a restart.
 pub(super) fn request_after_fault(scenario: &Scenario) -> Candidates<'_, Scenario> {
-    let all = fault_places(scenario);
-    let kept = if all.len() + scenario.packet_faults.len() > 1 { all.clone() } else { Vec::new() };
-    Box::new(kept.into_iter().rev().filter_map(move |kept| {
+    let all = fault_indexes(scenario);
+    if all.len() + scenario.packet_faults.len() <= 1 {
+        return Box::new(std::iter::empty());
+    }
+    Box::new(all.clone().into_iter().rev().filter_map(move |kept| {
         let step = &scenario.steps[kept];
         let (Gate::At(begin), StepDuration::For(span)) = (step.gate, &step.lasts) else {
             return None;
         };
-        let others: Vec<usize> = all.iter().copied().filter(|place| *place != kept).collect();
+        let others: Vec<usize> = all.iter().copied().filter(|index| *index != kept).collect();
         let mut fewer = Scenario { packet_faults: Vec::new(), ..without(scenario, &others) };
         let is_request = |step: &&mut UntypedStep| matches!(step.action, Action::Request(_));
         fewer.steps.iter_mut().rfind(is_request)?.gate = Gate::At(begin.plus(*span));
@@ -72,10 +80,10 @@ pub(super) fn request_after_fault(scenario: &Scenario) -> Candidates<'_, Scenari
 
 /// The scenario with none of its faults or with a single one, the last one first.
 pub(super) fn one_fault(scenario: &Scenario) -> Candidates<'_, Scenario> {
-    let all = fault_places(scenario);
+    let all = fault_indexes(scenario);
     let kept = std::iter::once(None).chain(all.clone().into_iter().rev().map(Some));
     Box::new(kept.map(move |kept| {
-        let others: Vec<usize> = all.iter().copied().filter(|place| Some(*place) != kept).collect();
+        let others: Vec<usize> = all.iter().copied().filter(|index| Some(*index) != kept).collect();
         Scenario { packet_faults: Vec::new(), ..without(scenario, &others) }
     }))
 }
@@ -86,14 +94,19 @@ pub(super) fn plain_power_losses(scenario: &Scenario) -> Candidates<'_, Scenario
     let is_loss = |step: &UntypedStep| {
         matches!(step.action.fault(), Some(Fault::Crash { .. } | Fault::PowerLoss { .. }))
     };
-    let has_loss = scenario.steps.iter().any(is_loss);
-    let clusters = scenario.cluster.plainer().into_iter().filter(move |_| has_loss);
+    if !scenario.steps.iter().any(is_loss) {
+        return Box::new(std::iter::empty());
+    }
+    let clusters = scenario.cluster.plainer().into_iter();
     Box::new(clusters.map(|cluster| Scenario { cluster, ..scenario.clone() }))
 }
 
 /// The scenario without two of its steps.
 pub(super) fn without_pairs(scenario: &Scenario) -> Candidates<'_, Scenario> {
-    let count = Some(scenario.steps.len()).filter(|count| *count <= PAIRS_AMONG).unwrap_or(0);
+    let count = scenario.steps.len();
+    if count > PAIRS_AMONG {
+        return Box::new(std::iter::empty());
+    }
     let pairs = (0..count).flat_map(|one| (0..one).map(move |other| [other, one]));
     Box::new(pairs.map(|pair| without(scenario, &pair)))
 }
@@ -102,15 +115,15 @@ pub(super) fn without_pairs(scenario: &Scenario) -> Candidates<'_, Scenario> {
 /// The more a run costs, the fewer seeds are tried.
 pub(super) fn other_seeds(scenario: &Scenario, run_cost: u64) -> Candidates<'_, Scenario> {
     let packet_faults = (0..scenario.packet_faults.len())
-        .map(|place| remove::packet_faults(scenario, place..place + 1));
-    let steps = (0..scenario.steps.len()).map(|place| remove::steps(scenario, place..place + 1));
+        .map(|index| remove::packet_faults(scenario, index..index + 1));
+    let steps = (0..scenario.steps.len()).map(|index| remove::steps(scenario, index..index + 1));
     let fewer = last_faults(scenario).chain(packet_faults.chain(steps).flatten());
     Box::new(fewer.flat_map(move |fewer| reseeded(fewer, SEEDS.div_ceil(run_cost))))
 }
 
 /// The scenario with none of its faults, with the last one, the last two, and so on.
 fn last_faults(scenario: &Scenario) -> impl Iterator<Item = Scenario> {
-    let all = fault_places(scenario);
+    let all = fault_indexes(scenario);
     (0..all.len().min(LAST_FAULTS + 1)).map(move |kept| Scenario {
         packet_faults: Vec::new(),
         ..without(scenario, &all[..all.len() - kept])
@@ -119,10 +132,10 @@ fn last_faults(scenario: &Scenario) -> impl Iterator<Item = Scenario> {
 
 fn swapped(scenario: &Scenario, (one, other): (u8, u8)) -> Scenario {
     let mut scenario = scenario.clone();
-    scenario.rename_nodes(&|word| match numbered(word, 'r') {
+    scenario.rename_nodes(&|selector| match node_number(selector, 'r') {
         Some(number) if number == one => Some(Selector::new(format!("r{other}"))),
         Some(number) if number == other => Some(Selector::new(format!("r{one}"))),
-        Some(_) | None => Some(word.clone()),
+        Some(_) | None => Some(selector.clone()),
     });
     scenario
 }

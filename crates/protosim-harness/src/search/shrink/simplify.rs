@@ -1,4 +1,8 @@
 //! Simplifies values: rates become zero, sizes become defaults, spans and counts become smaller.
+//!
+//! Each pass returns *candidates*, and the shrinker keeps the first one that still fails. A
+//! candidate that equals an earlier scenario costs no run, so passes need not avoid those. A step
+//! waits for its *gate*, usually a time, and then for its *trigger* (`on`), if it has one.
 
 use protosim_engine::engine::random::MILLION;
 use protosim_engine::engine::{DiskRates, LinkRates, NodeIndex, Span, Time};
@@ -6,19 +10,23 @@ use protosim_engine::faults::{Fault, Gate, Selector, Step, StepDuration, Trigger
 use protosim_engine::scenario::{Action, Clocks, Scenario, UntypedStep};
 use protosim_engine::system::System;
 
-use super::remove::{numbered, reseeded, with};
+use super::remove::{modified, node_number, reseeded};
 use super::search::Candidates;
 
 /// How many other seeds to try where a change moves all randomness.
 const SEEDS: u64 = 12;
 
-/// How many seeds to try without random disk delays, and with one slow disk in their place.
+/// How many seeds to try without random disk delays, and with one slow disk instead.
 const SEEDS_WITHOUT_TAIL: u64 = 24;
 const SEEDS_SLOW: u64 = 4;
 
+/// Units for rounding, in nanoseconds.
+const MICROSECOND: u64 = 1_000;
+const MILLISECOND: u64 = 1_000_000;
+
 /// One candidate for each change.
 fn each<'a>(scenario: &'a Scenario, changes: &'a [fn(&mut Scenario)]) -> Candidates<'a, Scenario> {
-    Box::new(changes.iter().map(move |change| with(scenario, change)))
+    Box::new(changes.iter().map(move |change| modified(scenario, change)))
 }
 
 /// The candidates of each step, one step after the other.
@@ -26,8 +34,10 @@ pub(super) fn each_step<'a, I: IntoIterator<Item = UntypedStep> + 'a>(
     scenario: &'a Scenario,
     simpler: impl Fn(&'a UntypedStep) -> I + 'a,
 ) -> Candidates<'a, Scenario> {
-    Box::new(scenario.steps.iter().enumerate().flat_map(move |(place, step)| {
-        simpler(step).into_iter().map(move |step| with(scenario, |it| it.steps[place] = step))
+    Box::new(scenario.steps.iter().enumerate().flat_map(move |(index, step)| {
+        simpler(step)
+            .into_iter()
+            .map(move |step| modified(scenario, |changed| changed.steps[index] = step))
     }))
 }
 
@@ -36,7 +46,9 @@ pub(super) fn calm(scenario: &Scenario) -> Candidates<'_, Scenario> {
     let changes: &[fn(&mut Scenario)] = &[
         |scenario| {
             let links = &mut scenario.network;
-            (links.loss_ppm, links.duplicate_ppm, links.tail_ppm) = (0, 0, 0);
+            links.loss_ppm = 0;
+            links.duplicate_ppm = 0;
+            links.tail_ppm = 0;
         },
         |scenario| scenario.network.loss_ppm = 0,
         |scenario| scenario.network.duplicate_ppm = 0,
@@ -45,8 +57,11 @@ pub(super) fn calm(scenario: &Scenario) -> Candidates<'_, Scenario> {
         |scenario| (scenario.disk.tail_ppm, scenario.disk.tail) = (0, Span::ZERO),
         |scenario| {
             let disk = &mut scenario.disk;
-            (disk.error_ppm, disk.rot_ppm, disk.lost_ppm) = (0, 0, 0);
-            (disk.misdirected_ppm, disk.misread_ppm) = (0, 0);
+            disk.error_ppm = 0;
+            disk.rot_ppm = 0;
+            disk.lost_ppm = 0;
+            disk.misdirected_ppm = 0;
+            disk.misread_ppm = 0;
         },
         |scenario| scenario.disk.error_ppm = 0,
         |scenario| scenario.disk.rot_ppm = 0,
@@ -54,7 +69,8 @@ pub(super) fn calm(scenario: &Scenario) -> Candidates<'_, Scenario> {
         |scenario| scenario.disk.misdirected_ppm = 0,
         |scenario| scenario.disk.misread_ppm = 0,
         |scenario| {
-            (scenario.disk.crash_late_ppm, scenario.disk.crash_late) = (0, Span::ZERO);
+            scenario.disk.crash_late_ppm = 0;
+            scenario.disk.crash_late = Span::ZERO;
         },
     ];
     each(scenario, changes)
@@ -63,19 +79,23 @@ pub(super) fn calm(scenario: &Scenario) -> Candidates<'_, Scenario> {
 /// Default sizes and latencies, under other seeds too.
 pub(super) fn defaults(scenario: &Scenario) -> Candidates<'_, Scenario> {
     let latencies = [
-        with(scenario, |scenario| {
+        modified(scenario, |scenario| {
             let base = LinkRates::default();
-            (scenario.network.latency, scenario.network.jitter) = (base.latency, base.jitter);
+            scenario.network.latency = base.latency;
+            scenario.network.jitter = base.jitter;
         }),
-        with(scenario, |scenario| {
+        modified(scenario, |scenario| {
             let base = DiskRates::default();
             let disk = &mut scenario.disk;
-            (disk.write_latency, disk.read_latency) = (base.write_latency, base.read_latency);
-            (disk.jitter, disk.sector_latency) = (base.jitter, base.sector_latency);
+            disk.write_latency = base.write_latency;
+            disk.read_latency = base.read_latency;
+            disk.jitter = base.jitter;
+            disk.sector_latency = base.sector_latency;
         }),
     ];
     let clusters = scenario.cluster.plainer().into_iter();
-    let clusters = clusters.map(|cluster| with(scenario, |scenario| scenario.cluster = cluster));
+    let clusters =
+        clusters.map(|cluster| modified(scenario, |scenario| scenario.cluster = cluster));
     let changed = clusters.chain(latencies).filter(move |changed| changed != scenario);
     Box::new(changed.flat_map(|changed| reseeded(changed, SEEDS)))
 }
@@ -83,13 +103,13 @@ pub(super) fn defaults(scenario: &Scenario) -> Candidates<'_, Scenario> {
 /// Clusters in which rare events need fewer requests.
 pub(super) fn smaller_cluster(scenario: &Scenario) -> Candidates<'_, Scenario> {
     let clusters = scenario.cluster.smaller().into_iter();
-    Box::new(clusters.map(|cluster| with(scenario, |scenario| scenario.cluster = cluster)))
+    Box::new(clusters.map(|cluster| modified(scenario, |scenario| scenario.cluster = cluster)))
 }
 
 /// Fewer or simpler commands in the section `cluster`.
 pub(super) fn fewer_commands(scenario: &Scenario) -> Candidates<'_, Scenario> {
     let clusters = scenario.cluster.with_fewer_commands();
-    Box::new(clusters.map(|cluster| with(scenario, |scenario| scenario.cluster = cluster)))
+    Box::new(clusters.map(|cluster| modified(scenario, |scenario| scenario.cluster = cluster)))
 }
 
 /// Equal latencies for all packets and writes, and crashes that keep all writes or none.
@@ -100,8 +120,10 @@ pub(super) fn even(scenario: &Scenario) -> Candidates<'_, Scenario> {
         |scenario| scenario.disk.sector_latency = Span::ZERO,
         |scenario| (scenario.disk.crash_kept_ppm, scenario.disk.crash_lost_ppm) = (MILLION, 0),
         |scenario| {
+            // Keeping all writes is the simpler of the two, so it is never undone.
             if scenario.disk.crash_kept_ppm != MILLION {
-                (scenario.disk.crash_kept_ppm, scenario.disk.crash_lost_ppm) = (0, MILLION);
+                scenario.disk.crash_kept_ppm = 0;
+                scenario.disk.crash_lost_ppm = MILLION;
             }
         },
     ];
@@ -116,7 +138,7 @@ pub(super) fn fewer_requests(scenario: &Scenario) -> Candidates<'_, Scenario> {
     let fewer = (0..4).chain(parts);
     Box::new(fewer.filter(move |fewer| *fewer < requests).flat_map(move |fewer| {
         let workload = Some(workload.with_requests(fewer));
-        reseeded(with(scenario, |scenario| scenario.workload = workload), SEEDS)
+        reseeded(modified(scenario, |scenario| scenario.workload = workload), SEEDS)
     }))
 }
 
@@ -134,25 +156,31 @@ pub(super) fn unconditional(system: &System, step: &UntypedStep) -> UntypedStep 
 /// Simpler workloads.
 pub(super) fn plain_workload(scenario: &Scenario) -> Candidates<'_, Scenario> {
     let plainer = scenario.workload.iter().flat_map(|workload| workload.plainer());
-    Box::new(plainer.map(|workload| with(scenario, |scenario| scenario.workload = Some(workload))))
+    Box::new(
+        plainer.map(|workload| modified(scenario, |scenario| scenario.workload = Some(workload))),
+    )
 }
 
 /// No requests after the faults have stopped.
 pub(super) fn without_late_requests(scenario: &Scenario) -> Candidates<'_, Scenario> {
+    // A workload with zero requests still sends some after the faults.
     let is_late = scenario.workload.as_ref().is_some_and(|workload| workload.requests() == 0);
-    let without = is_late.then(|| with(scenario, |scenario| scenario.workload = None));
-    Box::new(without.into_iter().flat_map(|without| reseeded(without, SEEDS)))
+    if !is_late {
+        return Box::new(std::iter::empty());
+    }
+    Box::new(reseeded(modified(scenario, |scenario| scenario.workload = None), SEEDS))
 }
 
 /// A shorter run. Steps keep their times.
 pub(super) fn shorter_run(scenario: &Scenario) -> Candidates<'_, Scenario> {
-    let (duration, last) = (scenario.duration, last_time(scenario));
+    let duration = scenario.duration;
+    let last = last_time(scenario);
     let shorter = [10, 25, 50, 75, 90].map(|percent| round_up(duration.percent(percent)));
     Box::new(
         shorter
             .into_iter()
             .filter(move |shorter| *shorter < duration && *shorter > last)
-            .map(move |shorter| with(scenario, |scenario| scenario.duration = shorter)),
+            .map(move |shorter| modified(scenario, |scenario| scenario.duration = shorter)),
     )
 }
 
@@ -167,7 +195,7 @@ pub(super) fn last_time(scenario: &Scenario) -> Span {
 
 /// Rounds up to a millisecond, and from 50 ms on to 10 or 100 ms.
 pub(super) fn round_up(span: Span) -> Span {
-    let ms = span.as_ns().div_ceil(1_000_000);
+    let ms = span.as_ns().div_ceil(MILLISECOND);
     let grain = match ms {
         0..50 => 1,
         50..500 => 10,
@@ -181,8 +209,8 @@ pub(super) fn shorter_faults(scenario: &Scenario) -> Candidates<'_, Scenario> {
     each_step(scenario, |step| {
         let span = step.lasts.span().unwrap_or_default();
         let shorter = [Span::from_ms(1), span.percent(10), span.percent(50)];
-        let rounded = [1_000_000_000, 100_000_000, 10_000_000, 1_000_000]
-            .map(|grain| Span::from_ns(span.as_ns() / grain * grain));
+        let grains = [1_000, 100, 10, 1].map(|ms| ms * MILLISECOND);
+        let rounded = grains.map(|grain| Span::from_ns(span.as_ns() / grain * grain));
         let spans = shorter.into_iter().chain(rounded);
         let spans = spans.filter(move |shorter| (Span::from_ms(1)..span).contains(shorter));
         spans.map(|shorter| Step { lasts: StepDuration::For(shorter), ..step.clone() })
@@ -199,7 +227,7 @@ pub(super) fn earlier(scenario: &Scenario) -> Candidates<'_, Scenario> {
     })
 }
 
-/// A single node in the place of a selector for many, and fewer nodes on the sides of a partition.
+/// A single node instead of a selector for many, and fewer nodes on the sides of a partition.
 pub(super) fn single_nodes(scenario: &Scenario) -> Candidates<'_, Scenario> {
     each_fault(scenario, narrower)
 }
@@ -210,7 +238,8 @@ fn each_fault(
     simpler: fn(&Scenario, &Fault) -> Vec<Fault>,
 ) -> Candidates<'_, Scenario> {
     each_step(scenario, move |step| {
-        let faults = step.action.fault().into_iter().flat_map(move |it| simpler(scenario, it));
+        let faults =
+            step.action.fault().into_iter().flat_map(move |fault| simpler(scenario, fault));
         faults.map(|fault| Step { action: Action::Fault(fault), ..step.clone() })
     })
 }
@@ -220,8 +249,8 @@ fn narrower(scenario: &Scenario, fault: &Fault) -> Vec<Fault> {
         return narrower_sides(sides);
     }
     let mut narrower = Vec::new();
-    for (end, word) in fault.selectors().into_iter().enumerate() {
-        if numbered(word, 'r').is_some() || numbered(word, 'c').is_some() {
+    for (end, selector) in fault.selectors().into_iter().enumerate() {
+        if node_number(selector, 'r').is_some() || node_number(selector, 'c').is_some() {
             continue;
         }
         for node in NodeIndex::first(scenario.cluster.servers()) {
@@ -233,27 +262,31 @@ fn narrower(scenario: &Scenario, fault: &Fault) -> Vec<Fault> {
     narrower
 }
 
-/// Names in the place of a role, in each partition between one server and all others.
+/// Names instead of a role, in each partition between one server and all others.
 pub(super) fn named_sides(scenario: &Scenario) -> Candidates<'_, Scenario> {
     each_fault(scenario, |scenario, fault| {
         let has_role = matches!(fault, Fault::Partition { sides }
             if sides.len() == 2 && sides[1] == [Selector::new("replicas")]);
+        if !has_role {
+            return Vec::new();
+        }
+
         let servers = || NodeIndex::first(scenario.cluster.servers());
         let name = |node| scenario.names().name(node);
         let alone = |one| {
             let others = servers().filter(|other| *other != one).map(name).collect();
             Fault::Partition { sides: vec![vec![name(one)], others] }
         };
-        servers().filter(|_| has_role).map(alone).collect()
+        servers().map(alone).collect()
     })
 }
 
 fn narrower_sides(sides: &[Vec<Selector>]) -> Vec<Fault> {
     let mut narrower = Vec::new();
-    for (side, words) in sides.iter().enumerate() {
-        for word in 0..words.len() {
+    for (side, selectors) in sides.iter().enumerate() {
+        for index in 0..selectors.len() {
             let mut sides = sides.to_vec();
-            sides[side].remove(word);
+            sides[side].remove(index);
             sides.retain(|side| !side.is_empty());
             if sides.len() > 1 {
                 narrower.push(Fault::Partition { sides });
@@ -268,12 +301,13 @@ pub(super) fn plain_triggers(scenario: &Scenario) -> Candidates<'_, Scenario> {
     each_step(scenario, |step| {
         let mut steps = single_conditions(step);
         if let Gate::At(time) = step.gate {
-            let grains = [100_000_000, 10_000_000, 1_000_000, 100_000, 1_000];
+            let grains =
+                [100 * MILLISECOND, 10 * MILLISECOND, MILLISECOND, 100 * MICROSECOND, MICROSECOND];
             let rounded = grains.map(|grain| Time::from_ns(time.as_ns() / grain * grain));
             let up = grains.map(|grain| Time::from_ns(time.as_ns().div_ceil(grain) * grain));
             let both = rounded.into_iter().zip(up).flat_map(|(down, up)| [down, up]);
             // Only rounder times, so that the search ends.
-            let rounder = both.filter(|other| zeros(*other) > zeros(time));
+            let rounder = both.filter(|other| trailing_zeros(*other) > trailing_zeros(time));
             steps.extend(rounder.map(|time| Step { gate: Gate::At(time), ..step.clone() }));
         }
         steps
@@ -284,26 +318,31 @@ pub(super) fn plain_triggers(scenario: &Scenario) -> Candidates<'_, Scenario> {
 pub(super) fn single_conditions(step: &UntypedStep) -> Vec<UntypedStep> {
     let (Gate::At(time), Some(on)) = (step.gate, &step.on) else { return Vec::new() };
     let events = [1, 2, 3].map(|nth| (Gate::Start, Some(Trigger { nth, ..on.clone() })));
+    // A recorded gate opens 1 ns before its event.
     let all = events.into_iter().chain([(Gate::At(Time::from_ns(time.as_ns() + 1)), None)]);
     all.map(|(gate, on)| Step { gate, on, ..step.clone() }).collect()
 }
 
 /// The number of zeros at the end of a time in nanoseconds.
-fn zeros(time: Time) -> usize {
+fn trailing_zeros(time: Time) -> usize {
     let digits = time.as_ns().to_string();
     if time == Time::ZERO { usize::MAX } else { digits.len() - digits.trim_end_matches('0').len() }
 }
 
-/// No random disk delays, or one disk that is slow all the time in their place.
+/// No random disk delays, or one disk that is slow all the time instead.
 pub(super) fn slow_disk_by_name(scenario: &Scenario) -> Candidates<'_, Scenario> {
     let disk = scenario.disk;
     if disk.tail_ppm == 0 {
         return Box::new(std::iter::empty());
     }
-    let without =
-        with(scenario, |scenario| (scenario.disk.tail_ppm, scenario.disk.tail) = (0, Span::ZERO));
-    let all = disk.tail.as_ns().saturating_mul(100) / disk.write_latency.as_ns().max(1);
-    let percents = [all, all / 2, all / 4, all / 16];
+    let without = modified(scenario, |scenario| {
+        scenario.disk.tail_ppm = 0;
+        scenario.disk.tail = Span::ZERO;
+    });
+
+    // At this percentage, each write takes as long as the longest random delay.
+    let slowest = disk.tail.as_ns().saturating_mul(100) / disk.write_latency.as_ns().max(1);
+    let percents = [slowest, slowest / 2, slowest / 4, slowest / 16];
     let percents = percents.into_iter().filter(|percent| *percent > 100);
     let percents = percents.filter_map(|percent| u32::try_from(percent).ok());
     let slow = {
@@ -322,7 +361,7 @@ fn one_slow_disk(scenario: &Scenario, percent: u32) -> Vec<Scenario> {
         let mut step = Step::at(Time::ZERO, Action::Fault(fault));
         step.lasts = StepDuration::For(scenario.duration);
         "one disk is slow".clone_into(&mut step.why);
-        with(scenario, |scenario| scenario.steps.insert(0, step))
+        modified(scenario, |scenario| scenario.steps.insert(0, step))
     };
     NodeIndex::first(scenario.cluster.servers()).map(slow).collect()
 }

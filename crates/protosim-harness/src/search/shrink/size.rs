@@ -1,4 +1,7 @@
 //! The size of a run: what happens in it, rather than what its scenario could do.
+//!
+//! Reports show the size before and after shrinking, and a test with several failures reports the
+//! smallest one.
 
 use std::fmt;
 
@@ -23,7 +26,7 @@ pub struct Size {
 }
 
 #[derive(Debug, Default)]
-struct Counting {
+struct Counter {
     faults: u64,
     requests: u64,
     has_healed: bool,
@@ -33,7 +36,7 @@ struct Counting {
     retries: u64,
 }
 
-impl Listener for Counting {
+impl Listener for Counter {
     #[expect(clippy::wildcard_enum_match_arm, reason = "the others add nothing to the size")]
     fn notify(&mut self, _: Time, notice: Notice<'_>) {
         match notice {
@@ -56,14 +59,15 @@ impl Size {
     pub fn of(system: &System, scenario: &Scenario) -> Self {
         let mut runner = system.runner();
         runner.controls().recorded = Some(Vec::new());
-        let (outcome, meter) = runner.run_watched(scenario, Counting::default);
+        let (outcome, counter) = runner.run_watched(scenario, Counter::default);
         let packet_faults = runner.controls().recorded.take().unwrap_or_default();
         let by_chance = recorded::fails_by_chance(&scenario.disk);
+
         // Clients ask a cluster that is stuck again and again. That is the failure, not its cause.
-        let is_stuck = outcome.finding().is_some_and(|it| it.kind.is_slowness());
-        let requests = meter.requests + if is_stuck { 0 } else { meter.retries };
+        let is_stuck = outcome.finding().is_some_and(|finding| finding.kind.is_slowness());
+        let requests = counter.requests + if is_stuck { 0 } else { counter.retries };
         Self {
-            faults: meter.faults + packet_faults.len() as u64 + u64::from(by_chance),
+            faults: counter.faults + packet_faults.len() as u64 + u64::from(by_chance),
             // One operation may be a batch of many commands.
             requests: if is_stuck { requests } else { requests.max(outcome.requests) },
             events: outcome.counters.events,
@@ -74,7 +78,8 @@ impl Size {
 impl fmt::Display for Size {
     fn fmt(&self, formatter: &mut fmt::Formatter<'_>) -> fmt::Result {
         let Self { faults, requests, events } = *self;
-        let (events, faults) = (counted(events, "event"), counted(faults, "fault"));
+        let events = counted(events, "event");
+        let faults = counted(faults, "fault");
         write!(formatter, "{events}, {faults} and {}", counted(requests, "request"))
     }
 }

@@ -1,4 +1,6 @@
 //! The parts of a scenario, and the scenario without each of them.
+//!
+//! `replay --without` runs these to show which steps, packet faults and clients a failure needs.
 
 use protosim_engine::scenario::Scenario;
 use serde_json::{Value, json};
@@ -22,17 +24,22 @@ pub struct Part {
 /// All parts that can be left out. Steps and packet faults count from 1.
 #[must_use]
 pub fn parts(scenario: &Scenario) -> Vec<Part> {
-    let (spelled, mut parts) = (scenario.spelled(), Vec::new());
+    // This copy has the user's names for the nodes.
+    let spelled = scenario.spelled();
+    let mut parts = Vec::new();
     let mut add = |name, content, text, rest: Option<Scenario>| {
-        parts.extend(rest.map(|rest| Part { name, content, text, rest }));
+        if let Some(rest) = rest {
+            parts.push(Part { name, content, text, rest });
+        }
     };
-    for (place, step) in spelled.steps.iter().enumerate() {
-        let rest = remove::steps(scenario, place..place + 1);
-        add((place + 1).to_string(), json!(step), sentences::step(step), rest);
+
+    for (index, step) in spelled.steps.iter().enumerate() {
+        let rest = remove::steps(scenario, index..index + 1);
+        add((index + 1).to_string(), json!(step), sentences::step(step), rest);
     }
-    for (place, fault) in spelled.packet_faults.iter().enumerate() {
-        let rest = remove::packet_faults(scenario, place..place + 1);
-        add(format!("p{}", place + 1), json!(fault), sentences::packet_fault(fault), rest);
+    for (index, fault) in spelled.packet_faults.iter().enumerate() {
+        let rest = remove::packet_faults(scenario, index..index + 1);
+        add(format!("p{}", index + 1), json!(fault), sentences::packet_fault(fault), rest);
     }
     for client in 0..usize::from(scenario.cluster.clients()) {
         let rest = remove::clients(scenario, client..client + 1);
