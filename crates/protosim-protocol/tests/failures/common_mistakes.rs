@@ -2,7 +2,10 @@
 
 use std::sync::atomic::{AtomicU64, Ordering};
 
+use insta::assert_snapshot;
 use protosim_protocol::{Boot, Input, LocalTime, Output, Protocol, Span, Test};
+
+use crate::redact::redact;
 
 /// A mistake in the protocol.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -74,11 +77,8 @@ fn test(mistake: Option<Mistake>) -> Test<Seven> {
 }
 
 #[track_caller]
-fn assert_reported(test: Test<Seven>, expected: &[&str]) {
-    let failed = test.outcome().expect_err("the test must fail");
-    for text in expected {
-        assert!(failed.text.contains(text), "`{text}` is missing in:\n{failed}");
-    }
+fn report_of(test: Test<Seven>) -> String {
+    redact(&test.outcome().expect_err("the test must fail").text)
 }
 
 #[test]
@@ -90,8 +90,11 @@ fn correct_protocol_passes() {
 
 #[test]
 fn nondeterminism_is_reported() {
-    let expected = ["deterministic", "seed 0", "They differ first at event ", "global state"];
-    assert_reported(test(Some(Mistake::GlobalState)), &expected);
+    // By design, this report differs from run to run, so it has no snapshot.
+    let report = report_of(test(Some(Mistake::GlobalState)));
+    for part in ["deterministic", "seed 0", "They differ first at event ", "global state"] {
+        assert!(report.contains(part), "`{part}` is missing in:\n{report}");
+    }
 }
 
 /// Counts the runs, because each run gets a new one.
@@ -114,34 +117,28 @@ fn verdict_that_depends_on_global_state_is_reported() {
         .model(|()| (), |(): &mut (), ()| 7 + u8::from(RUNS.load(Ordering::Relaxed) == 2))
         .always("counts-runs", |_: &mut CountsRuns, _| Ok::<(), String>(()))
         .seeds(0..1);
-    assert_reported(test, &["deterministic", "passes", "violates linearizable"]);
+    assert_snapshot!(report_of(test));
 }
 
 #[test]
 fn stuck_deadline_is_reported() {
-    assert_reported(
-        test(Some(Mistake::StuckDeadline)),
-        &["no-panic", "the deadline never advances"],
-    );
+    assert_snapshot!(report_of(test(Some(Mistake::StuckDeadline))));
 }
 
 #[test]
 fn missing_reply_is_reported() {
-    assert_reported(test(Some(Mistake::NoReply)), &["requests-answered", "waits for ()"]);
+    assert_snapshot!(report_of(test(Some(Mistake::NoReply))));
 }
 
 #[test]
 fn needed_server_that_stays_cut_off_is_reported() {
-    let expected =
-        ["requests-answered", "r0 (still cut off)", "the faults stop; still cut off: {r0"];
-    assert_reported(test(Some(Mistake::OnlyFirstReplies)), &expected);
+    assert_snapshot!(report_of(test(Some(Mistake::OnlyFirstReplies))));
     test(Some(Mistake::OnlyFirstReplies)).heal_all_servers().outcome().unwrap();
 }
 
 #[test]
 fn message_to_unknown_server_is_reported_with_its_place() {
-    let expected = ["common_mistakes.rs", "sent to server 3, but the servers are 0 to 2"];
-    assert_reported(test(Some(Mistake::UnknownServer)), &expected);
+    assert_snapshot!(report_of(test(Some(Mistake::UnknownServer))));
 }
 
 #[test]
@@ -150,7 +147,7 @@ fn wrong_model_is_reported_with_the_reply() {
         .operations(|_| ())
         .model(|()| (), |(): &mut (), ()| 8)
         .seeds(0..5);
-    assert_reported(test, &["linearizable", "-> 7"]);
+    assert_snapshot!(report_of(test));
 }
 
 #[test]
@@ -160,7 +157,7 @@ fn violated_invariant_names_its_server() {
             2 => Err("server 2 exists"),
             _ => Ok(()),
         });
-    assert_reported(test, &["no-server-two", "after a step of r2: server 2 exists"]);
+    assert_snapshot!(report_of(test));
 }
 
 #[test]
@@ -169,19 +166,18 @@ fn panicking_invariant_is_reported_with_its_seed_and_place() {
         assert!(servers.latest().0 < 2, "a mistake in the invariant");
         Ok::<(), String>(())
     });
-    let expected = ["broken", "by seed", "the invariant itself panicked at", "common_mistakes.rs"];
-    assert_reported(test, &expected);
+    assert_snapshot!(report_of(test));
 }
 
 #[test]
 fn coverage_mark_that_is_never_reached_fails_the_test() {
     let test = test(None).sometimes("a-leader", |servers| servers.count() == 0);
-    assert_reported(test, &["never reached `a-leader`"]);
+    assert_snapshot!(report_of(test));
 }
 
 #[test]
 fn empty_range_of_seeds_is_no_pass() {
-    assert_reported(test(None).seeds(5..5), &["nothing to run"]);
+    assert_snapshot!(report_of(test(None).seeds(5..5)));
 }
 
 #[test]
@@ -189,12 +185,12 @@ fn empty_range_of_seeds_is_no_pass() {
 fn packets_that_multiply_are_reported() {
     // Each run has many events, so one without shrinking is enough.
     let test = test(Some(Mistake::Echo)).seeds(1..2).shrink_runs(0);
-    assert_reported(test, &["no-flood", "Work multiplies", "under way from r"]);
+    assert_snapshot!(report_of(test));
 }
 
 #[test]
 fn panic_of_the_model_is_reported_with_its_seed() {
     let test = protosim_protocol::test::<Seven>().operations(|_| ());
     let test = test.model(|()| (), |(): &mut (), ()| panic!("the model gives up")).seeds(0..20);
-    assert_reported(test, &["seed ", "common_mistakes.rs:", "the model gives up"]);
+    assert_snapshot!(report_of(test));
 }

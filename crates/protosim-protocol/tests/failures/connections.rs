@@ -5,7 +5,10 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
+use insta::assert_snapshot;
 use protosim_protocol::{Boot, Input, LocalTime, Output, Protocol, Servers, Span, Test, Token};
+
+use crate::redact::redact;
 
 /// Counts for each of its peers. A message has the number of its connection and the next number.
 #[derive(Debug, Default)]
@@ -99,6 +102,5 @@ fn property_that_does_not_come_true_is_reported() {
         .seeds(0..1)
         .outcome()
         .unwrap_err();
-    assert!(failed.text.contains("more-than-all"), "{failed}");
-    assert!(failed.text.contains("1s after the faults stopped: too few"), "{failed}");
+    assert_snapshot!(redact(&failed.text));
 }

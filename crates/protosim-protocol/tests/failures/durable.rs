@@ -4,9 +4,12 @@
 
 use std::collections::BTreeMap;
 
+use insta::assert_snapshot;
 use protosim_engine::engine::Mutation;
 use protosim_harness::search::review::Detection;
 use protosim_protocol::{Boot, Input, LocalTime, Output, Protocol, Span, Test, Token};
+
+use crate::redact::redact;
 
 /// Counts on its disk, and tells the others how far it is.
 #[derive(Debug)]
@@ -86,7 +89,7 @@ fn what_was_told_is_durable() {
 #[test]
 fn telling_too_early_is_found() {
     let failed = test(false).seeds(0..100).outcome().unwrap_err();
-    assert!(failed.text.contains("told-is-durable"), "{failed}");
+    assert_snapshot!(redact(&failed.text));
 }
 
 #[test]

@@ -4,7 +4,10 @@
 
 use std::process::Command;
 
+use insta::assert_snapshot;
 use protosim_protocol::{Boot, Input, LocalTime, Output, Protocol};
+
+use crate::redact::redact;
 
 /// The first server greets the second one, which never finds the end of the greeting.
 #[derive(Debug)]
@@ -35,13 +38,11 @@ impl Protocol for Greeter {
 fn endless_step_is_reported() {
     const LIMIT: &str = "PROTOSIM_STEP_SECONDS";
     if std::env::var(LIMIT).is_ok_and(|seconds| seconds == "1") {
-        return protosim_protocol::test::<Greeter>().no_clients().seeds(0..20).run();
+        return protosim_protocol::test::<Greeter>().no_clients().seeds(0..20).jobs(1).run();
     }
     let mut test = Command::new(std::env::current_exe().expect("this program"));
     let ended = test.arg("endless_step_is_reported").env(LIMIT, "1").output().expect("it starts");
     let text = String::from_utf8_lossy(&ended.stderr);
     assert_eq!(ended.status.code(), Some(13), "{text}");
-    for part in ["endless step", "r1 has not returned", "from r0", "PROTOSIM_SEED="] {
-        assert!(text.contains(part), "no {part:?} in: {text}");
-    }
+    assert_snapshot!(redact(&text));
 }

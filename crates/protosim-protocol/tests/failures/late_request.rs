@@ -1,10 +1,13 @@
 //! The report of a late request names it, and says when it arrives.
 
+use insta::assert_snapshot;
 use protosim_engine::engine::PacketFault;
 use protosim_engine::faults::Fault;
 use protosim_engine::scenario::Action;
 use protosim_harness::testing::Failed;
 use protosim_protocol::{Boot, Input, LocalTime, Output, Protocol};
+
+use crate::redact::redact;
 
 /// Server 0 answers all requests. It does not notice that a request is old.
 #[derive(Debug)]
@@ -48,16 +51,23 @@ fn failure_of(seed: u64) -> Option<Failed> {
 /// Either the network delays a packet by chance, or a fault holds it back.
 #[test]
 fn late_packets_are_named() {
-    let (mut delayed, mut held) = (false, false);
+    let mut delayed = false;
+    let mut held = false;
     for failed in (0..100).filter_map(failure_of) {
         let shrunk = &failed.shrunk.as_ref().expect("a failure is shrunk").scenario;
         if shrunk.packet_faults.iter().any(|fault| matches!(fault.fault, PacketFault::Late { .. }))
         {
             assert!(failed.text.contains(" delayed to "), "{failed}");
+            if !delayed {
+                assert_snapshot!("delayed_packet", redact(&failed.text));
+            }
             delayed = true;
         }
         if shrunk.steps.iter().any(|step| step.action == Action::Fault(Fault::DelayPacket {})) {
             assert!(failed.text.contains(" held back: "), "{failed}");
+            if !held {
+                assert_snapshot!("held_packet", redact(&failed.text));
+            }
             held = true;
         }
         if delayed && held {

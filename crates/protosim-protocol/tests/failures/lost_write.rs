@@ -2,7 +2,10 @@
 
 #![expect(clippy::wildcard_enum_match_arm, reason = "the server needs few inputs")]
 
+use insta::assert_snapshot;
 use protosim_protocol::{Boot, Input, LocalTime, Output, Protocol, Test, Token};
+
+use crate::redact::redact;
 
 /// A register that keeps the greatest number, so repeated requests are harmless. It answers a write
 /// before it is durable.
@@ -57,24 +60,8 @@ fn test() -> Test<Register> {
 #[test]
 fn lost_write_is_explained() {
     let failed = test().outcome().expect_err("a write is lost");
-    let (finding, causes) = failed.text.split_once("What led here").expect("it has causes");
-    let is_write = |line: &&str| line.contains(" .. ") && line.contains("Some(");
-    let written = finding.lines().find(is_write).expect("a write is listed");
-    let [.., end, client, operation, _, answer, _, _] =
-        written.split_whitespace().collect::<Vec<_>>()[..]
-    else {
-        panic!("unexpected columns: {written}")
-    };
-    for cause in [
-        format!("{client} requests {operation}"),
-        format!("{end}  {client} receives {answer}"),
-        // The step with the mistake, and the crash that reveals it.
-        format!("r0 ← {client} Request {operation}: writes to disk; sends Answer"),
-        "r0 crashes and loses a write to disk".to_owned(),
-        "The run passes without `r0 crashes and loses a write to disk`".to_owned(),
-    ] {
-        assert!(causes.contains(&cause), "`{cause}` is missing in:\n{failed}");
-    }
+    // The causes must have the request, the step that answers too early, and the crash.
+    assert_snapshot!(redact(&failed.text));
 }
 
 /// The scenario has another seed, and the report names the first one.

@@ -9,6 +9,7 @@ mod lost_write;
 mod mutations;
 mod needed_servers;
 mod output;
+mod redact;
 mod repeated_request;
 mod reported;
 mod waiting;

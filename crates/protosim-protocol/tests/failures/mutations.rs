@@ -2,6 +2,7 @@
 
 use std::collections::BTreeMap;
 
+use insta::assert_snapshot;
 use protosim_engine::engine::Mutation;
 use protosim_engine::scenario::Profile;
 use protosim_harness::search::review::{Detection, Review};
@@ -26,7 +27,8 @@ impl Protocol for Counter {
         let (last, answer) = self.0.entry(request.client).or_default();
         if *last < request.number {
             self.1 += operation;
-            (*last, *answer) = (request.number, self.1);
+            *last = request.number;
+            *answer = self.1;
         }
         out.answer(request, *answer);
     }
@@ -53,8 +55,7 @@ fn operations_that_change_nothing_hide_mistakes() {
     let adding = |step| test::<Counter>().operations(move |_| step).model(|_| (), count);
     assert_eq!(missed(adding(1)), []);
     assert_eq!(missed(adding(0)), WRONG_ANSWERS);
-    let text = review(adding(0)).to_string();
-    assert!(text.contains("does not notice that requests are executed twice"), "{text}");
+    assert_snapshot!(review(adding(0)));
 }
 
 #[test]

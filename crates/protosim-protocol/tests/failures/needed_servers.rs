@@ -1,6 +1,9 @@
 //! The shrinker keeps a number of servers on which the operations depend.
 
+use insta::assert_snapshot;
 use protosim_protocol::{Boot, Input, LocalTime, Output, Protocol};
+
+use crate::redact::redact;
 
 /// Each request is for one server. A server that has crashed answers none.
 #[derive(Debug)]
@@ -38,5 +41,5 @@ fn servers_that_a_test_sets_are_kept() {
     let failed = test.outcome().expect_err("a server crashes");
     let shrunk = failed.shrunk.as_ref().expect("a failure is shrunk");
     assert_eq!(shrunk.scenario.cluster.servers(), 5, "a client waits for no server:\n{failed}");
-    assert!(failed.text.contains("crashes"), "{failed}");
+    assert_snapshot!(redact(&failed.text));
 }

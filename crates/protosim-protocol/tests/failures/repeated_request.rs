@@ -1,6 +1,9 @@
 //! The report of a request that is executed twice shows both executions.
 
+use insta::assert_snapshot;
 use protosim_protocol::{Boot, Input, LocalTime, Output, Protocol};
+
+use crate::redact::redact;
 
 /// Server 0 counts requests. It does not notice that one is repeated.
 #[derive(Debug)]
@@ -37,6 +40,7 @@ fn both_executions_are_shown() {
     let failures = (0..20).filter_map(failure_of).filter(|failed| !failed.text.contains("crashes"));
     let failures: Vec<_> = failures.take(3).collect();
     assert_eq!(failures.len(), 3);
+    assert_snapshot!(redact(&failures[0].text));
     for failed in failures {
         let words = failed.text.split_whitespace().collect::<Vec<_>>().join(" ");
         assert!(words.contains("the same request as at"), "{failed}");

@@ -2,8 +2,11 @@
 
 #![expect(clippy::wildcard_enum_match_arm, reason = "the server only counts")]
 
+use insta::assert_snapshot;
 use protosim_harness::scenario::file::write_atomically;
 use protosim_protocol::{Boot, Input, LocalTime, Output, Protocol, Span, Token};
+
+use crate::redact::redact;
 
 /// Reports how often its timer has come.
 #[derive(Debug, Default)]
@@ -44,14 +47,15 @@ fn run_with(name: &str, scenario: &str) -> Result<(), String> {
     let directory = tempfile::tempdir().expect("a directory for the scenario");
     write_atomically(&directory.path().join(name), scenario.as_bytes()).expect("it is written");
     let test = protosim_protocol::test::<Ticks>().no_clients().seeds(0..1);
-    test.regressions(directory.path()).outcome().map(drop).map_err(|failed| failed.text)
+    let Err(failed) = test.regressions(directory.path()).outcome() else { return Ok(()) };
+    Err(redact(&failed.text.replace(&*directory.path().to_string_lossy(), "[DIRECTORY]")))
 }
 
 #[test]
 fn regression_in_a_subdirectory_runs_too() {
     let failing = SCENARIO.replace("29ms", "32ms");
     let error = run_with("deep/late.json", &failing).expect_err("r0 is down by then");
-    assert!(error.contains("late.json") && error.contains("PROTOSIM_SCENARIO="), "{error}");
+    assert_snapshot!(error);
 }
 
 #[test]
@@ -59,7 +63,7 @@ fn regression_must_have_the_result_that_it_expects() {
     let expecting = SCENARIO.replace("\"steps\"", r#""expect": {"verdict": "fail"}, "steps""#);
     run_with("open.json", &expecting.replace("29ms", "32ms")).expect("it fails as it says");
     let error = run_with("gone.json", &expecting).expect_err("it passes");
-    assert!(error.contains("expected    fail\n  found       pass"), "{error}");
+    assert_snapshot!(error);
 }
 
 #[test]
@@ -67,10 +71,10 @@ fn step_waits_for_an_event_in_the_words_of_the_protocol() {
     let run = |scenario: &str| run_with("crash.json", scenario);
     run(SCENARIO).expect("the steps happen as they say");
     let error = run(&SCENARIO.replace("tick 3", "tick 300")).expect_err("it never ticks so often");
-    assert!(error.contains("r0"), "{error}");
+    assert_snapshot!("event_never_happens", error);
     let error =
         run(&SCENARIO.replace("Reported", "Logged")).expect_err("log lines are no triggers");
-    assert!(error.contains("only a `Reported` event has a text"), "{error}");
+    assert_snapshot!("log_line_as_trigger", error);
     let error = run(&SCENARIO.replace("\"clients\": 0", "\"clients\": 2")).expect_err("no clients");
-    assert!(error.contains("2 clients: this test has none"), "{error}");
+    assert_snapshot!("unexpected_clients", error);
 }

@@ -1,7 +1,10 @@
 //! The report of a cluster that waits forever shows what it repeats, what only a passing run does,
 //! and from when on it was lost.
 
+use insta::assert_snapshot;
 use protosim_protocol::{Boot, Fields, Input, LocalTime, Output, Protocol, Request};
+
+use crate::redact::redact;
 
 /// r0 replies to a request when r1 has confirmed it. It never asks twice.
 #[derive(Debug)]
@@ -55,10 +58,6 @@ fn a_message_that_is_never_sent_again_is_explained() {
     let test =
         protosim_protocol::test::<Asker>().operations(|_| ()).model(|()| (), |(): &mut (), ()| ());
     let failed = test.servers(2).clients(1).heal_all_servers().seeds(0..20).outcome().unwrap_err();
-    let text = &failed.text;
-    let (causes, passing) = text.split_once("Only that run has:").expect(text);
-    let is_loop = |line: &str| line.contains("r0 ← c0 Request (): no visible effect; ");
-    assert!(causes.lines().any(|line| is_loop(line) && line.contains(" times since ")), "{text}");
-    assert!(passing.contains("r0 ← r1 Confirm: confirmed "), "{text}");
-    assert!(text.contains("\n  Decided at "), "{text}");
+    // The report must show the loop, the message that only the passing run has, and the decision.
+    assert_snapshot!(redact(&failed.text));
 }
