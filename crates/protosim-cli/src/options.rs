@@ -7,9 +7,9 @@ use std::ffi::OsStr;
 use std::path::{Path, PathBuf};
 
 use clap::builder::{PossibleValue, Resettable, TypedValueParser};
-use clap::{Arg, ArgMatches, Args, Command, ValueEnum};
-use protosim_cluster::capture::Capture;
+use clap::{Arg, ArgMatches, Args, Command};
 use protosim_cluster::config::FaultKind;
+use protosim_debugger::Capture;
 use protosim_engine::engine::Span;
 use protosim_harness::cli::{Frontend, Subcommand, arguments};
 
@@ -193,7 +193,10 @@ impl TypedValueParser for FaultKindParser {
     }
 
     fn possible_values(&self) -> Option<Box<dyn Iterator<Item = PossibleValue> + '_>> {
-        Some(Box::new(FaultKind::ALL.iter().filter_map(ValueEnum::to_possible_value)))
+        let value = |kind: FaultKind| {
+            PossibleValue::new(kind.name()).help(kind.description().unwrap_or_default())
+        };
+        Some(Box::new(FaultKind::ALL.into_iter().map(value)))
     }
 }
 

@@ -13,13 +13,13 @@ use protosim_engine::scenario::{Overrides, Profile};
 use protosim_kernel::Packet;
 use protosim_linux::{DeterminismWarning, SpinLoop, Survey};
 
-use crate::capture::Tap;
 use crate::config::Config;
 use crate::history::History;
 use crate::nemesis::Nemesis;
 use crate::oracle::{Oracle, Servers};
 use crate::pool::{Pool, lock};
 use crate::scenario::{Scenario, Settings};
+use crate::tap::Tap;
 use crate::workload::Workload;
 
 /// Whether the servers are in a situation that some run must reach.
@@ -74,7 +74,7 @@ pub(crate) struct Learned {
     pub(crate) spin_loops: Vec<SpinLoop>,
     /// The reasons why runs might not repeat. The user has been warned of each.
     pub(crate) warnings: Vec<DeterminismWarning>,
-    pub(crate) tap: Option<Tap>,
+    pub(crate) tap: Option<Box<dyn Tap>>,
     pub(crate) inspection_error: Option<Diagnostic>,
     configs: BTreeMap<Settings, Arc<Config>>,
 }
@@ -136,10 +136,12 @@ impl Cluster {
     /// # Errors
     ///
     /// If it asks for a command on a machine that the cluster does not have.
-    pub fn record_next_run(&self, tap: Tap) -> Result<(), Diagnostic> {
-        let names: Vec<&str> = self.config.machines.iter().map(|it| &*it.name).collect();
-        if let Some(wanted) = tap.inspection.as_ref().filter(|it| !names.contains(&&*it.machine)) {
-            let error = Diagnostic::new(format!("there is no machine `{}`", wanted.machine));
+    pub fn record_next_run(&self, tap: Box<dyn Tap>) -> Result<(), Diagnostic> {
+        let names: Vec<&str> = self.config.machines.iter().map(|machine| &*machine.name).collect();
+        if let Some(inspector) = tap.inspector()
+            && !names.contains(&inspector.machine())
+        {
+            let error = Diagnostic::new(format!("there is no machine `{}`", inspector.machine()));
             return Err(error.hint(format!("use one of: {}", names.join(", "))));
         }
         lock(&self.learned).tap = Some(tap);

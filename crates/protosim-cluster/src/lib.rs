@@ -23,7 +23,7 @@
 //! ```
 //!
 //! The crate has no global configuration, so a process can simulate several clusters at once.
-//! It makes no promise of stability. It knows no workload by name, and reads no file.
+//! It makes no promise of stability. It knows no workload by name.
 //!
 //! | module | purpose |
 //! |---|---|
@@ -33,36 +33,35 @@
 //! | [`oracle`] | the trait [`Oracle`](oracle::Oracle), which judges a run |
 //! | [`machine`] | one machine: its kernel, its supervisor, and its share of the workload |
 //! | [`workload`] | the traits through which a workload takes part in a run |
-//! | `perfetto` | the format of traces for Perfetto |
-//! | [`capture`] | logs, system calls, packets and files for other tools |
+//! | [`tap`] | the traits through which `protosim-debugger` observes a run |
 //! | `nemesis` | the trait [`Nemesis`], which draws the faults of a seed |
 //! | `pool` | the threads that own machines |
 //! | `cluster` | [`Cluster`], which joins all of these |
 //! | `simulation` | [`Simulation`]: the boot, the phases of a run, and its verdict |
-//! | `debugger` | a command, a shell or gdb at a moment of a run |
 //! | `runner` | runs scenarios from snapshots on several threads |
 //! | `system` | connects a cluster to the sweeps, the shrinker and the reports |
 
-pub mod capture;
 mod cluster;
 pub mod config;
-mod debugger;
 mod dns;
 pub mod history;
 pub mod machine;
 mod nemesis;
 pub mod oracle;
-mod perfetto;
+mod packet_text;
 mod pool;
 mod runner;
 pub mod scenario;
 mod simulation;
+mod syscall_log;
 mod system;
+pub mod tap;
 pub mod workload;
 
 pub use cluster::{Cluster, Mark, Parameters};
 pub use nemesis::Nemesis;
 pub use runner::Runner;
 pub use simulation::{
-    Monitor, Roles, Run, Simulation, SimulationError, Wait, World, not_ready, unfinished_clients,
+    Monitor, Roles, Run, Screen, Simulation, SimulationError, Wait, World, not_ready,
+    unfinished_clients,
 };

@@ -13,12 +13,12 @@ use protosim_engine::sut::{self, Cluster as _};
 use protosim_harness::report::event_at::SharedText;
 use protosim_linux::{Host, Survey};
 
-use crate::capture::Tap;
 use crate::cluster::Cluster;
-use crate::debugger;
 use crate::pool::lock;
 use crate::scenario::{Programs, Scenario, Section, Settings};
 use crate::simulation::{self, Booted, Observers, Simulation};
+use crate::syscall_log::SyscallLog;
+use crate::tap::Tap;
 
 /// The most snapshots of a worker. The shrinker needs those of its best and its next scenario.
 const SNAPSHOTS: usize = 3;
@@ -78,8 +78,8 @@ impl Worker {
             self.memoize(controls.may_reuse && !cluster.config.flags.is_cold);
             let mut run =
                 Simulation::start(cluster, &self.host, booted, scenario, controls, (watch, tap));
-            if let Some(inspection) = run.inspection().cloned()
-                && let Some(result) = debugger::inspect(&mut run, &inspection, controls.until)
+            if let Some(inspector) = run.inspector()
+                && let Some(result) = inspector.inspect(&mut run, controls.until)
             {
                 run.end_inspection();
                 lock(&cluster.learned).inspection_error = result.err();
@@ -121,7 +121,7 @@ impl Worker {
         &mut self,
         cluster: &Cluster,
         is_observed: bool,
-        tap: &mut Option<Tap>,
+        tap: &mut Option<Box<dyn Tap>>,
     ) -> bool {
         let Some(new) = self.host.spin_loops().into_iter().nth(self.spin_loops) else {
             return false;
@@ -130,7 +130,9 @@ impl Worker {
             let note = "waits in a loop without system calls, so the run starts again";
             writeln!(io::stderr(), "note: {} {note}", new.path).ok();
         }
-        tap.iter_mut().for_each(Tap::begin);
+        if let Some(tap) = tap {
+            tap.restart();
+        }
         self.share_spin_loops(cluster);
         true
     }
@@ -164,8 +166,13 @@ impl Worker {
     }
 
     /// The cluster at the start of a run: a fork of a snapshot, unless its boot is recorded.
-    fn boot(&mut self, cluster: &Arc<Cluster>, section: &Section, tap: &mut Option<Tap>) -> Booted {
-        if cluster.config.flags.is_cold || tap.as_ref().is_some_and(Tap::records_boot) {
+    fn boot(
+        &mut self,
+        cluster: &Arc<Cluster>,
+        section: &Section,
+        tap: &mut Option<Box<dyn Tap>>,
+    ) -> Booted {
+        if cluster.config.flags.is_cold || tap.as_ref().is_some_and(|tap| tap.records_boot()) {
             return simulation::boot(cluster, &self.host, section, tap);
         }
         let start = (section.boot, cluster.complete(&section.settings));
@@ -256,16 +263,20 @@ impl sut::Runner<Programs> for Runner {
         scenario: &Scenario,
         watch: Watch<Programs>,
     ) -> (Outcome, Watch<Programs>) {
-        let waits = |tap: &Tap| tap.inspection.as_ref().is_some_and(|it| it.has_moment);
-        let is_due = |tap: &mut Tap| !waits(tap) || self.controls.until.is_some();
-        let tap = lock(&self.cluster.learned).tap.take_if(is_due);
+        let tap = lock(&self.cluster.learned).tap.take_if(|tap| {
+            let needs_moment = tap.inspector().is_some_and(|inspector| inspector.needs_moment());
+            !needs_moment || self.controls.until.is_some()
+        });
         self.run_on_worker(scenario, (watch, tap))
     }
 
     fn explain_difference(&mut self, scenario: &Scenario) -> Option<String> {
         let [first, second] = [(); 2].map(|()| {
             let text = SharedText::default();
-            self.run_on_worker(scenario, (Watch::default(), Some(Tap::of_syscalls(text.clone()))));
+            self.run_on_worker(
+                scenario,
+                (Watch::default(), Some(Box::new(SyscallLog::new(text.clone())))),
+            );
             String::from_utf8_lossy(&text.take()).into_owned() + "the end of the run"
         });
         let (first, second) =

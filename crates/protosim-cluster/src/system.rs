@@ -24,6 +24,7 @@ use crate::cluster::Cluster;
 use crate::config::{FaultKind, MachineConfig, Remedies};
 use crate::history::{Answer, History, Operation};
 use crate::machine::{EVENT_KINDS, Event, Message, Node, NodeCommand, Work, output};
+use crate::packet_text;
 use crate::pool::lock;
 use crate::runner::Runner;
 use crate::scenario::{Programs, Scenario, Section, SpinLoop};
@@ -253,18 +254,19 @@ impl Operations for Programs {
 
 impl Describe for Programs {
     fn message_text(cluster: &Arc<Cluster>, message: &Message) -> String {
-        cluster.describe(&message.packet).unwrap_or_else(|| message.packet.to_string())
+        cluster.describe(&message.packet).unwrap_or_else(|| packet_text::summary(&message.packet))
     }
 
     fn message_evidence(cluster: &Arc<Cluster>, message: &Message, _: u8) -> String {
-        let packet = &message.packet;
-        let text = cluster.describe(packet).or_else(|| packet.statement());
-        text.unwrap_or_else(|| packet.to_string())
+        cluster.describe(&message.packet).unwrap_or_else(|| packet_text::evidence(&message.packet))
     }
 
     fn message_statement(cluster: &Arc<Cluster>, message: &Message) -> Option<String> {
-        let text = Self::message_evidence(cluster, message, 0);
-        text.split_once('`').map(|(_, statement)| statement.to_owned())
+        // A message between agents is not a statement of a program.
+        if cluster.describe(&message.packet).is_some() {
+            return None;
+        }
+        packet_text::statement(message.packet.data())
     }
 
     fn message_relevance(message: &Message) -> Relevance {

@@ -46,6 +46,6 @@ pub use fs::{
     Attributes, DiskFault, Image, Mount, Persistence, STRICT_ONLY, SharedChange, Source, Storage,
 };
 pub use machine::{Hold, Machine, Stall};
-pub use net::Packet;
+pub use net::{Control, Header, Packet, Transport};
 pub use platform::Platform;
 pub use process::{Core, HeldThread, Overtaker, Signal, TracedThread, Tracee, Tracer, TurnRecord};

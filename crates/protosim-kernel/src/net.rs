@@ -11,12 +11,12 @@ mod ancillary;
 pub(crate) mod calls;
 mod connection;
 mod forward;
+mod header;
 mod interfaces;
 mod ip;
 mod netlink;
 pub(crate) mod options;
 mod packet;
-mod payload;
 pub(crate) mod pipe;
 pub(crate) mod procfs;
 mod socket;
@@ -28,7 +28,6 @@ mod tests;
 pub(crate) mod transfer;
 mod udp;
 mod unix;
-mod wire;
 
 use crate::abi::*;
 use crate::call::{Call, Outcome};
@@ -40,7 +39,8 @@ use socket::Common;
 use table::{Key, Table};
 
 pub(crate) use ip::receive;
-pub use packet::Packet;
+pub use header::{Header, Transport};
+pub use packet::{Control, Packet};
 pub(crate) use pipe::{
     PipeEnd, close as close_pipe, open_fifo, readiness as pipe_readiness, size as pipe_size,
 };

@@ -6,13 +6,12 @@
 use std::fmt;
 use std::str::FromStr;
 
-use clap::ValueEnum;
 use protosim_engine::faults::Fault;
 use schemars::JsonSchema;
 use serde::{Deserialize, Deserializer, de};
 
 /// A group of faults that seeds may draw.
-#[derive(Clone, Copy, Debug, PartialEq, Eq, JsonSchema, ValueEnum)]
+#[derive(Clone, Copy, Debug, PartialEq, Eq, JsonSchema)]
 #[schemars(rename_all = "kebab-case")]
 #[non_exhaustive]
 pub enum FaultKind {
@@ -47,7 +46,7 @@ pub enum FaultKind {
 }
 
 impl FaultKind {
-    /// Those that stop a server.
+    /// The kinds that stop a server.
     pub const STOPS: [Self; 3] = [Self::Kill, Self::Terminate, Self::PowerLoss];
 
     /// All kinds.
@@ -68,7 +67,35 @@ impl FaultKind {
         Self::Delay,
     ];
 
-    /// The group of a fault in the key `faults`. `None` if programs cannot have it.
+    /// Its name in configuration files and on the command line.
+    pub const fn name(self) -> &'static str {
+        match self {
+            Self::Kill => "kill",
+            Self::Terminate => "terminate",
+            Self::PowerLoss => "power-loss",
+            Self::Upgrade => "upgrade",
+            Self::Pause => "pause",
+            Self::Stall => "stall",
+            Self::Clock => "clock",
+            Self::Disk => "disk",
+            Self::BitRot => "bit-rot",
+            Self::Partition => "partition",
+            Self::Packets => "packets",
+            Self::Outage => "outage",
+            Self::Dns => "dns",
+            Self::Delay => "delay",
+        }
+    }
+
+    /// Its doc comment, taken from the JSON Schema, so that `--help` and editors show the same text.
+    pub fn description(self) -> Option<String> {
+        let schema = Self::json_schema(&mut schemars::SchemaGenerator::default());
+        let variants = schema.get("oneOf")?.as_array()?;
+        let variant = variants.iter().find(|variant| variant["const"] == self.name())?;
+        Some(variant["description"].as_str()?.trim_end_matches('.').to_owned())
+    }
+
+    /// The kind of a fault. `None` if programs cannot have it.
     pub const fn of(fault: &Fault) -> Option<Self> {
         Some(match fault {
             Fault::Kill { .. } => Self::Kill,
@@ -114,7 +141,7 @@ impl FaultKind {
 
 impl fmt::Display for FaultKind {
     fn fmt(&self, formatter: &mut fmt::Formatter<'_>) -> fmt::Result {
-        formatter.write_str(self.to_possible_value().expect("no kind is skipped").get_name())
+        formatter.write_str(self.name())
     }
 }
 
@@ -122,7 +149,7 @@ impl FromStr for FaultKind {
     type Err = String;
 
     fn from_str(name: &str) -> Result<Self, String> {
-        if let Some(kind) = Self::ALL.into_iter().find(|kind| kind.to_string() == name) {
+        if let Some(kind) = Self::ALL.into_iter().find(|kind| kind.name() == name) {
             return Ok(kind);
         }
         let remedy = match name {
@@ -151,5 +178,17 @@ impl<'de> Deserialize<'de> for FaultKind {
             }
         }
         deserializer.deserialize_str(NameVisitor)
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn schema_describes_each_kind_under_its_name() {
+        for kind in FaultKind::ALL {
+            assert!(kind.description().is_some(), "{kind}");
+        }
     }
 }

@@ -164,7 +164,7 @@ impl RunContext {
 
     /// Whether this world would repeat. It would not after a new spin loop, which a timer finds,
     /// or after a boot from a stale cache.
-    pub(crate) fn is_exact(&self) -> bool {
+    pub(crate) fn is_reproducible(&self) -> bool {
         self.host.spin_loops().len() == self.spin_loops && !self.host.is_stale()
     }
 

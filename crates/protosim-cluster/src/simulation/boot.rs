@@ -13,11 +13,11 @@ use protosim_engine::run::{Finding, FindingKind, RunObserver, Verdict, Watch, Wa
 use protosim_linux::{Host, SpinLoop};
 
 use super::monitor::{Monitor, Notes, Record};
-use crate::capture::Tap;
 use crate::cluster::Cluster;
 use crate::config::Config;
 use crate::machine::{Blueprint, Goal, Machine, Node, NodeCommand, RunContext};
 use crate::scenario::{Programs, Section};
+use crate::tap::Tap;
 
 /// All boots are equal, so a scenario needs no part of them.
 const SEED: Seed = Seed::new(0);
@@ -64,11 +64,11 @@ pub(crate) fn boot(
     cluster: &Arc<Cluster>,
     host: &Rc<Host>,
     section: &Section,
-    tap: &mut Option<Tap>,
+    tap: &mut Option<Box<dyn Tap>>,
 ) -> Booted {
     let (config, spin_loops) = (&cluster.config, host.spin_loops());
     // A trace reads more memory than the cache has.
-    if config.host.boot_cache.is_none() || tap.as_ref().is_some_and(Tap::has_syscalls) {
+    if config.host.boot_cache.is_none() || tap.as_ref().is_some_and(|tap| tap.records_syscalls()) {
         return simulate(cluster, host, section, tap);
     }
     let settings = cluster.complete(&section.settings);
@@ -86,7 +86,7 @@ pub(crate) fn boot(
                 "note: the boot differs from the cached one, so it starts again"
             )
             .ok();
-            tap.begin();
+            tap.restart();
         }
         booted
     })
@@ -96,7 +96,7 @@ fn simulate(
     cluster: &Arc<Cluster>,
     host: &Rc<Host>,
     section: &Section,
-    tap: &mut Option<Tap>,
+    tap: &mut Option<Box<dyn Tap>>,
 ) -> Booted {
     let failed = |verdict| Booted { failure: Some(verdict), ..Booted::default() };
     let mut world = match world(cluster, host, section, tap) {
@@ -112,10 +112,13 @@ fn simulate(
     let mut notes = std::mem::take(&mut monitor.notes);
     notes.end_boot();
     *tap = monitor.tap.take();
-    let is_exact = monitor.run_context.is_exact();
+    let is_reproducible = monitor.run_context.is_reproducible();
     let mut nodes: Vec<_> = world.into_processes().collect();
     if let Err(verdict) = result {
-        tap.take_if(|_| is_exact).into_iter().for_each(|tap| tap.finish(&mut nodes));
+        // Otherwise the boot starts again, with the same tap.
+        if is_reproducible && let Some(tap) = tap.take() {
+            tap.finish(nodes.into_iter().map(|node| node.machine).collect());
+        }
         return Booted { notes: notes.of_failed_boot(), ..failed(verdict) };
     }
     (0..).map(NodeIndex::new).zip(&mut nodes).for_each(|(index, node)| node.share_volumes(index));
@@ -130,14 +133,14 @@ fn world(
     cluster: &Arc<Cluster>,
     host: &Rc<Host>,
     section: &Section,
-    tap: &mut Option<Tap>,
+    tap: &mut Option<Box<dyn Tap>>,
 ) -> Result<Watched<Programs>, Diagnostic> {
     let run_context = Rc::new(RunContext::new(host, &cluster.config));
     let mut nodes = Vec::new();
     for (index, config) in (0..).map(NodeIndex::new).zip(&cluster.with(&section.settings)?.machines)
     {
         let mut node = Node::new(&run_context, index, config, SEED)?;
-        node.machine.kernel.trace(tap.as_ref().is_some_and(Tap::has_syscalls));
+        node.machine.kernel.trace(tap.as_ref().is_some_and(|tap| tap.records_syscalls()));
         if !config.is_client() {
             let workloads = cluster.workloads.iter().cloned();
             node.agents = workloads.filter_map(|workload| workload.sidecar(index)).collect();

@@ -1,53 +1,66 @@
-//! What a debugger needs of a run.
+//! The methods of a [`Simulation`] that shells and debuggers use.
 
 use std::collections::BTreeMap;
+use std::sync::Arc;
 
 use protosim_engine::engine::{NodeIndex, Span, Time};
 use protosim_engine::run::Ended;
 use protosim_kernel::Machine;
 
+use super::monitor::TurnTimes;
 use super::run::{Simulation, SimulationError};
-use crate::capture::Inspection;
 use crate::config::Config;
 use crate::machine::{NodeCommand, Purpose};
+use crate::tap::Inspector;
 
 /// The state of the user's terminal.
-pub(crate) struct Screen {
-    /// What is new.
-    pub(crate) output: Vec<u8>,
-    pub(crate) awaits_keys: bool,
-    pub(crate) has_exited: bool,
+#[derive(Debug)]
+pub struct Screen {
+    /// The output since the last call.
+    pub output: Vec<u8>,
+    /// Whether a program is blocked on reading the keyboard.
+    pub awaits_keys: bool,
+    /// Whether the terminal's command has exited.
+    pub has_exited: bool,
 }
 
 impl Simulation {
-    pub(crate) fn config(&self) -> &Config {
+    /// The configuration of the cluster.
+    pub fn config(&self) -> &Config {
         &self.cluster.config
     }
 
-    /// What the user still wants to look at.
-    pub(crate) fn inspection(&self) -> Option<&Inspection> {
-        self.world.monitor().tap.as_ref()?.inspection.as_ref()
+    /// The tool that still wants to inspect this run.
+    pub(crate) fn inspector(&self) -> Option<Arc<dyn Inspector>> {
+        self.world.monitor().tap.as_ref()?.inspector()
     }
 
     pub(crate) fn end_inspection(&mut self) {
-        self.world.monitor_mut().tap.iter_mut().for_each(|tap| tap.inspection = None);
+        if let Some(tap) = &mut self.world.monitor_mut().tap {
+            tap.end_inspection();
+        }
     }
 
     /// Whether the run would repeat. It would not after it or a fork has found a spin loop.
-    pub(crate) fn is_exact(&self) -> bool {
-        self.world.monitor().run_context.is_exact()
+    pub fn is_reproducible(&self) -> bool {
+        self.world.monitor().run_context.is_reproducible()
     }
 
-    /// Runs to a moment or to the end, and lets `action` work in a fork, which continues the
-    /// user's records. `None` unless the run [is exact](Self::is_exact).
-    pub(crate) fn visit<T>(
+    /// Runs to a moment or to the end, and lets `action` work in a fork, which borrows the run's
+    /// tap. Returns `None` unless the run [is reproducible](Self::is_reproducible).
+    pub fn visit<T>(
         &mut self,
         moment: Option<Time>,
         machine: &str,
         action: impl FnOnce(&mut Self) -> T,
     ) -> Option<T> {
         self.run_until(moment.unwrap_or(Time::MAX));
-        let mut fork = self.is_exact().then(|| self.fork_with(machine, Machine::add_host_tools))?;
+        if !self.is_reproducible() {
+            return None;
+        }
+
+        // An image may have no shell of its own.
+        let mut fork = self.fork_with(machine, &Machine::add_host_tools);
         fork.world.monitor_mut().tap = self.world.monitor_mut().tap.take();
         let result = action(&mut fork);
         self.world.monitor_mut().tap = fork.world.monitor_mut().tap.take();
@@ -55,40 +68,45 @@ impl Simulation {
     }
 
     /// Ends the run at a moment, without a verdict.
-    pub(crate) fn stop_at(&mut self, moment: Time) {
+    pub fn stop_at(&mut self, moment: Time) {
         self.run_until(moment);
         self.ended.get_or_insert_with(|| Err(Ended::Budget(format!("stopped at {moment}"))));
     }
 
     /// Runs to the end. Returns the time of each step of a machine, by the number of its first turn.
-    pub(crate) fn time_turns(mut self, machine: &str) -> BTreeMap<u64, Time> {
-        self.world.monitor_mut().turns = self.node(machine).ok().map(|it| (it, BTreeMap::new()));
+    /// A turn is what a thread executes between two entries into the kernel.
+    pub fn time_turns(mut self, machine: &str) -> BTreeMap<u64, Time> {
+        let Ok(node) = self.node(machine) else { return BTreeMap::new() };
+        self.world.monitor_mut().turns = Some(TurnTimes { node, times: BTreeMap::new() });
         self.run_until(Time::MAX);
-        self.world.monitor_mut().turns.take().map(|(_, times)| times).unwrap_or_default()
+        self.world.monitor_mut().turns.take().map(|turns| turns.times).unwrap_or_default()
     }
 
     /// Starts a shell command in the user's terminal, which has this many rows and columns.
-    pub(crate) fn open_terminal(
+    pub fn open_terminal(
         &mut self,
         machine: &str,
         command: &str,
         size: [u16; 2],
     ) -> Result<NodeIndex, SimulationError> {
         let node = self.node(machine)?;
-        self.world.process(node).ok_or_else(|| SimulationError::Off(machine.to_owned()))?;
+        if self.world.process(node).is_none() {
+            return Err(SimulationError::Off(machine.to_owned()));
+        }
         self.world.monitor_mut().is_executing = true;
         self.world.command(node, NodeCommand::Exec(self.shell(node, command, Some(size))));
         Ok(node)
     }
 
     /// Types keys, and lets time pass. The error says why the terminal is gone.
-    pub(crate) fn use_terminal(
+    pub fn use_terminal(
         &mut self,
         node: NodeIndex,
         keys: Vec<u8>,
         span: Span,
     ) -> Result<Screen, String> {
         if !keys.is_empty() {
+            // The time that the user has taken to type does not count.
             self.world.monitor_mut().restart_run_limit();
             self.world.command(node, NodeCommand::Type(keys));
         }

@@ -18,6 +18,7 @@ mod wait;
 
 pub use self::boot::not_ready;
 pub(crate) use self::boot::{Booted, boot, learn_spin_loops};
+pub use self::inspection::Screen;
 pub use self::monitor::{Monitor, Run, World};
 pub use self::roles::Roles;
 pub(crate) use self::run::Observers;

@@ -17,13 +17,13 @@ use protosim_kernel::Core;
 
 use super::profile::Profile;
 use super::transcript::{Sort, Transcript};
-use crate::capture::Tap;
 use crate::cluster::Cluster;
 use crate::config::FaultKind;
 use crate::history::{Answer, History, Operation, Outages};
 use crate::machine::{Event, Message, Node, NodeCommand, RunContext, Violation};
 use crate::oracle::{Facts, Memory, Servers};
 use crate::scenario::Programs;
+use crate::tap::Tap;
 use crate::workload::Recorder;
 
 /// The machines and the network of a run, with a [`Monitor`] as their observer.
@@ -98,6 +98,13 @@ pub(crate) struct Record {
     changed: Time,
 }
 
+/// The time of each step of one machine, by the number of thread turns before that step.
+#[derive(Debug)]
+pub(super) struct TurnTimes {
+    pub(super) node: NodeIndex,
+    pub(super) times: BTreeMap<u64, Time>,
+}
+
 /// The observer of a cluster's world.
 #[derive(Debug)]
 pub struct Monitor {
@@ -105,13 +112,13 @@ pub struct Monitor {
     pub(crate) notes: Notes,
     pub(crate) record: Record,
     pub(super) run_context: Rc<RunContext>,
-    pub(super) tap: Option<Tap>,
+    pub(super) tap: Option<Box<dyn Tap>>,
     /// Whether a command of the user runs. No violation stops the world meanwhile.
     pub(super) is_executing: bool,
     /// The real time that `--run-limit` limits.
     pub(super) profile: Profile,
-    /// The machine that a debugger records, and the time of each step by its first turn.
-    pub(super) turns: Option<(NodeIndex, BTreeMap<u64, Time>)>,
+    /// Set while a debugger records a machine.
+    pub(super) turns: Option<TurnTimes>,
     /// One for each oracle.
     memories: Vec<Memory>,
 }
@@ -267,7 +274,7 @@ impl Monitor {
 
     fn tap_syscalls(&mut self, now: Time, node: &Node) {
         if let Some(tap) = &mut self.tap {
-            tap.syscalls(now, node);
+            tap.syscalls(now, &node.machine, &node.syscalls.take());
         }
     }
 }
@@ -359,7 +366,9 @@ impl Observer<Node> for Monitor {
             self.record.outages.power_losses.push(now);
         }
         self.tap_syscalls(now, process);
-        self.tap.iter_mut().for_each(|tap| tap.lose_power(process));
+        if let Some(tap) = &mut self.tap {
+            tap.lose_power(&process.supervisor().config.name);
+        }
         self.notes.transcript.push(now, node, "loses its power", Sort::Remark);
         self.show(now, node, &Facts::new());
     }
@@ -432,8 +441,10 @@ impl Observer<Node> for Monitor {
     }
 
     fn before_step(&mut self, now: Time, node: NodeIndex, process: &Node, input: &Input<'_, Node>) {
-        if let Some((_, times)) = self.turns.as_mut().filter(|(machine, _)| *machine == node) {
-            times.insert(process.machine.kernel.turns(), now);
+        if let Some(turns) = &mut self.turns
+            && turns.node == node
+        {
+            turns.times.insert(process.machine.kernel.turns(), now);
         }
         self.run_context.zone.borrow_mut().now = now;
         let Input::Command(NodeCommand::Intervene(what)) = input else { return };

@@ -24,7 +24,6 @@ use super::monitor::{Monitor, Record};
 use super::phases::{Pause, Phases};
 use super::properties::{self, Extent};
 use super::{held, transcript};
-use crate::capture::{self, Tap};
 use crate::cluster::Cluster;
 use crate::config::Program;
 use crate::history::Operation;
@@ -32,6 +31,7 @@ use crate::machine::{
     Blueprint, ClientSettings, Counters, Execution, Node, NodeCommand, RunContext,
 };
 use crate::scenario::{self, Programs, Scenario, Section};
+use crate::tap::{Tap, warn_incomplete};
 use crate::workload::Judgement;
 
 /// A run with more events has no verdict.
@@ -44,7 +44,7 @@ const CHECK_STEPS: u64 = 5_000_000;
 const EXEC_INTERVAL: Span = Span::from_ms(1);
 
 /// All that watches a run for the user.
-pub(crate) type Observers = (Watch<Programs>, Option<Tap>);
+pub(crate) type Observers = (Watch<Programs>, Option<Box<dyn Tap>>);
 
 /// One run of a scenario on a cluster.
 ///
@@ -143,8 +143,8 @@ impl Simulation {
         watch.run_begins(cluster);
         let mut monitor = Monitor::new(cluster, &run_context, notes, Record::new(cluster));
         // The fork of an inspection must be able to go on.
-        let until =
-            controls.until.filter(|_| tap.as_ref().is_none_or(|it| it.inspection.is_none()));
+        let is_inspected = tap.as_ref().is_some_and(|tap| tap.inspector().is_some());
+        let until = if is_inspected { None } else { controls.until };
         monitor.tap = tap;
         let blueprint = Blueprint(RefCell::new(nodes.into_iter().map(Some).collect()));
         let mut world = World::new(blueprint, setup, scenario.seed, RunObserver { monitor, watch });
@@ -219,11 +219,12 @@ impl Simulation {
     /// Real processes are copied only when they run again, so a fork takes about a millisecond.
     #[must_use]
     pub fn fork(&mut self) -> Self {
-        self.fork_with("", |_| {})
+        self.fork_with("", &|_| {})
     }
 
     /// A fork in which `change` has been applied to the kernel of one machine.
-    pub(crate) fn fork_with(&mut self, machine: &str, change: impl Fn(&mut Machine)) -> Self {
+    #[must_use]
+    pub fn fork_with(&mut self, machine: &str, change: &dyn Fn(&mut Machine)) -> Self {
         let monitor = self.world.monitor();
         let run_context = Rc::new((*monitor.run_context).clone());
         let (notes, record) = (monitor.notes.clone(), monitor.record.clone());
@@ -314,7 +315,9 @@ impl Simulation {
         }
     }
 
-    pub(crate) const fn has_booted(&self) -> bool {
+    /// Whether the boot has succeeded. If not, the run has no machines.
+    #[must_use]
+    pub const fn has_booted(&self) -> bool {
         self.failure.is_none()
     }
 
@@ -420,12 +423,14 @@ impl Simulation {
             monitor.notes.core.as_ref().zip(controls.directory.as_ref())
         {
             let written = File::create(directory.join("core")).and_then(|file| core.write(file));
-            written.err().iter().for_each(capture::warn);
+            if let Err(error) = written {
+                warn_incomplete(&error);
+            }
         }
-        let is_exact = monitor.run_context.is_exact();
+        let is_reproducible = monitor.run_context.is_reproducible();
         let mut tap = world.monitor_mut().tap.take();
-        if let Some(tap) = tap.take_if(|_| is_exact) {
-            tap.finish(&mut world.into_processes().collect::<Vec<_>>());
+        if is_reproducible && let Some(tap) = tap.take() {
+            tap.finish(world.into_processes().map(|node| node.machine).collect());
         }
         (outcome, (watch, tap))
     }

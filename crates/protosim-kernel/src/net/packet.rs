@@ -4,14 +4,11 @@
 //! and splits them. It can also answer in place of a machine, with methods such as
 //! [`Packet::refusal`].
 
-use std::fmt::{self, Display, Formatter};
 use std::net::Ipv4Addr;
 
 use xxhash_rust::xxh3::{xxh3_64, xxh3_64_with_seed};
 
 /// A packet between two machines.
-///
-/// `Display` gives one line with the kind, the ports and the start of the data.
 #[derive(Clone, Debug, PartialEq, Eq, Hash)]
 pub struct Packet {
     /// The sender.
@@ -59,17 +56,23 @@ pub(super) struct Segment {
     pub(super) data: Vec<u8>,
 }
 
+/// The purpose of a TCP segment.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Hash)]
-pub(super) enum Control {
+pub enum Control {
+    /// Requests a connection.
     Syn,
+    /// Accepts a connection.
     SynAck,
+    /// Acknowledges data, and may carry some.
     #[default]
     Ack,
     /// An acknowledgement which says that later bytes have arrived, as a selective one does.
     Gap,
     /// Asks for an acknowledgement: a keepalive, or a probe of a closed window.
     Probe,
+    /// Ends the sender's stream.
     Fin,
+    /// Aborts the connection.
     Reset,
 }
 
@@ -166,12 +169,6 @@ impl Packet {
             Body::Segment(Segment { data, .. }) | Body::Datagram(data, _) => data,
             Body::PortUnreachable | Body::HostUnreachable { .. } => &[],
         }
-    }
-
-    /// The payload as a statement, a command or a reply, if there is a payload.
-    #[must_use]
-    pub fn statement(&self) -> Option<String> {
-        (!self.data().is_empty()).then(|| super::payload::statement(self.data()))
     }
 
     /// For a TCP segment: what identifies its direction of its connection, and how many bytes of
@@ -275,21 +272,5 @@ impl Packet {
         let is_bare_ack = old.control == Control::Ack && old.data.is_empty();
         let is_same_connection = old.tags == new.tags && earlier.ports == self.ports;
         is_bare_ack && is_same_connection && new.control != Control::Reset
-    }
-}
-
-impl Display for Packet {
-    fn fmt(&self, f: &mut Formatter<'_>) -> fmt::Result {
-        let (from, to) = self.ports;
-        write!(f, "{} {from} > {to}", Self::KINDS[usize::from(self.kind())])?;
-        super::payload::write(f, self.data())?;
-        match self.body {
-            Body::Segment(Segment { control: Control::Fin, ref data, .. }) if !data.is_empty() => {
-                f.write_str(", then the end")
-            }
-            Body::Segment(Segment { control: Control::Probe, .. }) => f.write_str(", a probe"),
-            Body::HostUnreachable { .. } => f.write_str(", no such host"),
-            Body::Segment(_) | Body::Datagram(..) | Body::PortUnreachable => Ok(()),
-        }
     }
 }

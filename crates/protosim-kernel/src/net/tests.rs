@@ -7,7 +7,7 @@ use std::net::Ipv4Addr;
 use super::packet::{Body, Control, Segment};
 use super::socket::{Common, Family, Shutdown, Type};
 use super::table::Key;
-use super::{Network, Packet, address, tcp};
+use super::{Network, Packet, Transport, address, tcp};
 use crate::abi::*;
 use crate::clock::{MILLISECOND, Nanos, SECOND};
 use crate::config::Config;
@@ -251,51 +251,20 @@ fn a_new_connection_replaces_one_with_the_same_ports_that_its_client_has_forgott
     assert_eq!(world.read(SERVER, server, 9).unwrap(), b"new");
 }
 
-fn datagram(bytes: &[u8]) -> Packet {
+#[test]
+fn headers_have_absolute_sequence_numbers() {
     let [from, to] = ADDRESSES;
-    Packet {
-        from,
-        to,
-        ports: (40_000, 53),
-        body: Body::Datagram(bytes.to_vec(), super::packet::Marks::DEFAULT),
+    for (control, sequence, acknowledged) in
+        [(Control::Syn, 100, 0), (Control::Ack, 106, 7), (Control::Probe, 105, 7)]
+    {
+        let segment = Segment {
+            control,
+            tags: (100, u32::MAX),
+            offset: 5,
+            acknowledged: 7,
+            ..Segment::default()
+        };
+        let header = Packet { from, to, ports: (1, 2), body: Body::Segment(segment) }.header();
+        assert_eq!(header.transport, Transport::Tcp { control, sequence, acknowledged, window: 0 });
     }
-}
-
-#[test]
-fn packets_quote_text_and_summarize_other_data() {
-    let shown = |bytes: &[u8]| datagram(bytes).to_string().replace("Datagram 40000 > 53 ", "");
-    assert_eq!(shown(b"PING\r\n"), r#""PING\r\n""#);
-    assert_eq!(shown(&[b'a'; 200]), format!("\"{}\"... (200 bytes)", "a".repeat(72)));
-    assert_eq!(shown(b"*2\r\n$3\r\nGET\r\n$2\r\nk0\r\n"), r#""GET k0""#);
-    assert_eq!(shown(b"PUT /k0 HTTP/1.1\r\nHost: db\r\n\r\n7"), r#""PUT /k0 7""#);
-    assert_eq!(shown(b"Q\0\0\0\x0dSELECT 1\0"), r#"14 bytes with "SELECT 1""#);
-    assert_eq!(shown(b"\x01\xff$%&("), "(6 bytes)");
-}
-
-#[test]
-fn statements_have_no_framing() {
-    let shown = |bytes: &[u8]| datagram(bytes).statement().unwrap();
-    assert_eq!(shown(b"Q\0\0\0\x0aBEGIN\0"), "`BEGIN`");
-    assert_eq!(shown(b"C\0\0\0\x0bCOMMIT\0Z\0\0\0\x05I"), "`COMMIT`");
-    assert_eq!(shown(b"HTTP/1.0 200 OK\r\nServer: x\r\n\r\n{\"a\": 1}\n"), r#"`200 OK {"a": 1}`"#);
-    assert_eq!(shown(b"Q\0\0\0\x01"), "5 bytes");
-}
-
-/// tcpdump 4.99 decodes these bytes as they are meant, and finds their checksums correct.
-#[test]
-fn packets_have_the_format_of_the_wire() {
-    let hex = |packet: Packet| {
-        packet.to_ipv4().iter().map(|byte| format!("{byte:02x}")).collect::<String>()
-    };
-    let control = Control::Syn;
-    let tags = (0xf2ba_75f5, 0);
-    let body = Body::Segment(Segment { control, tags, window: 1 << 17, ..Segment::default() });
-    assert_eq!(
-        hex(Packet { ports: (50_418, 7000), body, ..datagram(b"") }),
-        "4500002c00004000400626ca0a0000010a000002c4f21b58f2ba75f5000000006002ffff3ed7000001030307"
-    );
-    assert_eq!(
-        hex(Packet { ports: (4000, 7000), ..datagram(b"odd") }),
-        "4500001f00004000401126cc0a0000010a0000020fa01b58000bed786f6464"
-    );
 }

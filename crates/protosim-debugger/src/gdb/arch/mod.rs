@@ -20,7 +20,7 @@ impl Arch for Cpu {
     }
 }
 
-/// The reply to `g`. A missing byte is unavailable.
+/// The reply to gdb's request `g`, which reads all registers. A missing byte is unavailable.
 #[derive(Clone, Debug, Default, PartialEq)]
 pub(super) struct Packet {
     address: u64,
@@ -29,7 +29,7 @@ pub(super) struct Packet {
 
 impl Packet {
     pub(super) fn new(registers: &Registers, vectors: &[u8]) -> Self {
-        Self { address: registers.0[Registers::PC], bytes: cpu::encode(registers, vectors) }
+        Self { address: registers[Registers::PC], bytes: cpu::encode(registers, vectors) }
     }
 }
 

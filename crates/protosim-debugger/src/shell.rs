@@ -1,4 +1,7 @@
-//! An interactive shell on a machine. Time stands still while a program waits for the keyboard.
+//! `--exec MACHINE`: an interactive shell in a fork of the run.
+//!
+//! It connects the user's terminal to a simulated one. Simulated time stands still while a program
+//! waits for the keyboard.
 
 #![expect(clippy::disallowed_methods, reason = "the user types in real time")]
 
@@ -6,16 +9,18 @@ use std::io::{self, BufRead as _, IsTerminal as _, Write as _};
 use std::process::{Command, Stdio};
 use std::sync::mpsc::{Receiver, channel};
 
+use protosim_cluster::Simulation;
 use protosim_diagnostic::Diagnostic;
 use protosim_engine::engine::Span;
 use protosim_engine::format;
 
-use crate::simulation::Simulation;
-
 /// How often the screen is updated, in virtual time.
 const INTERVAL: Span = Span::from_us(500);
 
+/// Ctrl-D.
 const END_OF_FILE: u8 = 0x04;
+
+/// Rows and columns, if standard input is not a terminal.
 const DEFAULT_SIZE: [u16; 2] = [24, 80];
 
 /// Runs `stty` on the user's terminal, if there is one.
@@ -24,23 +29,26 @@ fn stty(arguments: &[&str]) -> Option<String> {
     output.status.success().then(|| String::from_utf8_lossy(&output.stdout).trim().to_owned())
 }
 
-/// Passes each key on, until it is dropped. It has the earlier settings of the terminal.
-struct RawMode(String);
+/// Keeps the real terminal in raw mode, so that the simulated one handles echo and Ctrl-C.
+struct RawMode {
+    saved_settings: String,
+}
 
 impl RawMode {
     fn enter() -> Option<Self> {
-        let mode = Self(stty(&["-g"])?);
-        stty(&["raw", "-echo"]).map(|_| mode)
+        let mode = Self { saved_settings: stty(&["-g"])? };
+        stty(&["raw", "-echo"])?;
+        Some(mode)
     }
 }
 
 impl Drop for RawMode {
     fn drop(&mut self) {
-        stty(&[&self.0]);
+        stty(&[&self.saved_settings]);
     }
 }
 
-fn size() -> Option<[u16; 2]> {
+fn terminal_size() -> Option<[u16; 2]> {
     let text = stty(&["size"])?;
     let (rows, columns) = text.split_once(' ')?;
     Some([rows.parse().ok()?, columns.parse().ok()?])
@@ -62,24 +70,38 @@ fn keyboard() -> Receiver<Vec<u8>> {
     receiver
 }
 
-pub(super) fn run(fork: &mut Simulation, machine: &str) -> Result<(), Diagnostic> {
-    let (now, is_terminal) = (format::time(fork.now()), io::stdin().is_terminal());
-    let kind = std::env::var("TERM").ok().filter(|_| is_terminal);
+/// The command that starts bash, or else sh, with a prompt that names the machine.
+fn shell_command(machine: &str, is_terminal: bool) -> String {
+    let term = if is_terminal { std::env::var("TERM").ok() } else { None };
     let variables =
-        [format!("TERM={}", kind.as_deref().unwrap_or("dumb")), format!("PS1={machine}$ ")];
+        [format!("TERM={}", term.as_deref().unwrap_or("dumb")), format!("PS1={machine}$ ")];
     let variables = shlex::try_join(variables.iter().map(String::as_str)).unwrap_or_default();
-    let command = format!(
+    format!(
         "command -v bash >/dev/null && set -- bash --norc || set -- sh; exec env {variables} \"$@\""
-    );
+    )
+}
+
+/// Serves the user until the shell exits, or its machine loses power.
+pub(super) fn run(fork: &mut Simulation, machine: &str) -> Result<(), Diagnostic> {
+    let now = format::time(fork.now());
+    let is_terminal = io::stdin().is_terminal();
+    let command = shell_command(machine, is_terminal);
     let refuse =
         |error| Diagnostic::new(format!("at {now}, {error}")).hint("choose another moment");
-    let node =
-        fork.open_terminal(machine, &command, size().unwrap_or(DEFAULT_SIZE)).map_err(refuse)?;
-    super::say(&format!(
+    let node = fork
+        .open_terminal(machine, &command, terminal_size().unwrap_or(DEFAULT_SIZE))
+        .map_err(refuse)?;
+    crate::say(&format!(
         "This is {machine} at {now}, in a fork of the run. Time passes only while a command runs:\n\
          `sleep 1` looks a second later. `exit` ends the fork.\n"
     ));
-    let (raw_mode, keyboard, mut keys) = (RawMode::enter(), keyboard(), Vec::new());
+
+    let raw_mode = RawMode::enter();
+    if raw_mode.is_none() {
+        tracing::debug!("stty has failed, so the shell gets its input line by line");
+    }
+    let keyboard = keyboard();
+    let mut keys = Vec::new();
     let end = loop {
         let screen = match fork.use_terminal(node, keys, INTERVAL) {
             Ok(screen) => screen,
@@ -97,6 +119,6 @@ pub(super) fn run(fork: &mut Simulation, machine: &str) -> Result<(), Diagnostic
         };
     };
     drop(raw_mode);
-    super::say(&format!("\nThe fork ends at {}: {end}.\n", format::time(fork.now())));
+    crate::say(&format!("\nThe fork ends at {}: {end}.\n", format::time(fork.now())));
     Ok(())
 }

@@ -1,4 +1,7 @@
-//! A replay as a target of gdb's remote protocol. The past cannot be changed, so it is read-only.
+//! Presents a [`Replay`] as a target of gdb's remote protocol, through the traits of `gdbstub`.
+//!
+//! The past cannot be changed, so the target is read-only. The handlers for resuming only note the
+//! request. `wait_for_stop_reason` then carries it out.
 
 use std::net::TcpStream;
 
@@ -17,8 +20,11 @@ use protosim_kernel::platform::Access;
 use super::arch::{Cpu, Packet};
 use super::replay::{Diverged, Halt, Replay};
 
-/// The most bytes of a watchpoint.
+/// The maximum size of a watchpoint, in bytes.
 const WATCHED_MAX: u64 = 1 << 20;
+
+const LINUX_SIGBUS: u8 = 7;
+const LINUX_SIGSYS: u8 = 31;
 
 type Reason = MultiThreadStopReason<u64>;
 
@@ -45,7 +51,8 @@ fn thread(number: u32) -> Tid {
 
 /// Copies the part of `whole` that gdb asks for, and returns its length.
 fn excerpt(whole: &[u8], offset: u64, length: usize, buffer: &mut [u8]) -> usize {
-    let rest = usize::try_from(offset).ok().and_then(|it| whole.get(it..)).unwrap_or_default();
+    let rest =
+        usize::try_from(offset).ok().and_then(|start| whole.get(start..)).unwrap_or_default();
     let length = length.min(rest.len()).min(buffer.len());
     buffer[..length].copy_from_slice(&rest[..length]);
     length
@@ -67,10 +74,10 @@ impl Remote {
         match halt {
             Halt::Stepped => signal(Signal::SIGTRAP),
             Halt::Interrupted => signal(Signal::SIGINT),
-            // gdb has the numbers of BSD, which differ for these.
-            Halt::Crash(crash) => signal(match crash.0 {
-                7 => Signal::SIGBUS,
-                31 => Signal::SIGSYS,
+            // gdb uses the signal numbers of BSD, which differ for these two.
+            Halt::Crash(protosim_kernel::Signal(number)) => signal(match number {
+                LINUX_SIGBUS => Signal::SIGBUS,
+                LINUX_SIGSYS => Signal::SIGSYS,
                 number => Signal(number),
             }),
             Halt::Breakpoint => Reason::SwBreak(tid),
@@ -87,7 +94,7 @@ impl Remote {
         }
     }
 
-    const fn ask(&mut self, request: Request) -> Result<(), Diverged> {
+    const fn set_request(&mut self, request: Request) -> Result<(), Diverged> {
         self.request = request;
         Ok(())
     }
@@ -102,6 +109,7 @@ impl BlockingEventLoop for Remote {
         target: &mut Self,
         stream: &mut TcpStream,
     ) -> Result<Event<Reason>, WaitForStopReasonError<Diverged, std::io::Error>> {
+        // While the target runs, gdb sends a byte only if the user presses Ctrl-C.
         stream.set_nonblocking(true).map_err(WaitForStopReasonError::Connection)?;
         let interrupt = &|| TcpStream::peek(stream, &mut [0]).is_ok();
         let halt = match target.request {
@@ -175,8 +183,10 @@ impl multithread::MultiThreadBase for Remote {
     /// gdb begins with the first one.
     fn list_active_threads(&mut self, add: &mut dyn FnMut(Tid)) -> Result<(), Diverged> {
         let tracee = self.replay.tracee();
-        let others = tracee.threads.keys().copied().filter(|tid| *tid != tracee.tid);
-        std::iter::once(tracee.tid).chain(others).map(thread).for_each(add);
+        add(thread(tracee.tid));
+        for other in tracee.threads.keys().filter(|tid| **tid != tracee.tid) {
+            add(thread(*other));
+        }
         Ok(())
     }
 
@@ -192,7 +202,7 @@ impl multithread::MultiThreadResume for Remote {
     }
 
     fn clear_resume_actions(&mut self) -> Result<(), Diverged> {
-        self.ask(Request::Continue)
+        self.set_request(Request::Continue)
     }
 
     fn set_resume_action_continue(&mut self, _: Tid, _: Option<Signal>) -> Result<(), Diverged> {
@@ -209,7 +219,7 @@ impl multithread::MultiThreadResume for Remote {
 
 impl multithread::MultiThreadSingleStep for Remote {
     fn set_resume_action_step(&mut self, tid: Tid, _: Option<Signal>) -> Result<(), Diverged> {
-        self.ask(Request::Step(number(tid)))
+        self.set_request(Request::Step(number(tid)))
     }
 }
 
@@ -223,13 +233,13 @@ impl multithread::MultiThreadSchedulerLocking for Remote {
 impl reverse_exec::ReverseStep<Tid> for Remote {
     /// gdb means the current thread, and the ID may date from an earlier stop.
     fn reverse_step(&mut self, _: Tid) -> Result<(), Diverged> {
-        self.ask(Request::ReverseStep)
+        self.set_request(Request::ReverseStep)
     }
 }
 
 impl reverse_exec::ReverseCont<Tid> for Remote {
     fn reverse_cont(&mut self) -> Result<(), Diverged> {
-        self.ask(Request::ReverseContinue)
+        self.set_request(Request::ReverseContinue)
     }
 }
 
@@ -245,7 +255,9 @@ impl breakpoints::SwBreakpoint for Remote {
         // A library may not be mapped at this moment.
         let tracee = self.replay.tracee_mut();
         let is_possible = tracee.can_break_at(address) || tracee.read(address, &mut [0]) == 0;
-        self.replay.breakpoints.code.extend(is_possible.then_some(address));
+        if is_possible {
+            self.replay.breakpoints.code.insert(address);
+        }
         Ok(is_possible)
     }
 
@@ -262,7 +274,9 @@ impl breakpoints::HwWatchpoint for Remote {
         kind: WatchKind,
     ) -> TargetResult<bool, Self> {
         let is_possible = length <= WATCHED_MAX;
-        self.replay.breakpoints.data.extend(is_possible.then(|| watchpoint(address, length, kind)));
+        if is_possible {
+            self.replay.breakpoints.data.push(watchpoint(address, length, kind));
+        }
         Ok(is_possible)
     }
 
@@ -272,9 +286,13 @@ impl breakpoints::HwWatchpoint for Remote {
         length: u64,
         kind: WatchKind,
     ) -> TargetResult<bool, Self> {
-        let all = &mut self.replay.breakpoints.data;
-        let position = all.iter().position(|it| *it == watchpoint(address, length, kind));
-        Ok(position.map(|position| all.remove(position)).is_some())
+        let removed = watchpoint(address, length, kind);
+        let active = &mut self.replay.breakpoints.data;
+        let Some(index) = active.iter().position(|other| *other == removed) else {
+            return Ok(false);
+        };
+        active.remove(index);
+        Ok(true)
     }
 }
 
@@ -299,7 +317,7 @@ impl exec_file::ExecFile for Remote {
 impl thread_extra_info::ThreadExtraInfo for Remote {
     fn thread_extra_info(&self, tid: Tid, buffer: &mut [u8]) -> Result<usize, Diverged> {
         let thread = self.replay.tracee().threads.get(&number(tid));
-        Ok(thread.map_or(0, |it| excerpt(it.description.as_bytes(), 0, usize::MAX, buffer)))
+        Ok(thread.map_or(0, |thread| excerpt(thread.description.as_bytes(), 0, usize::MAX, buffer)))
     }
 }
 

@@ -1,4 +1,7 @@
-//! One process in a recorded run, as a debugger moves through it. rr has the same commands.
+//! Moves through one process of a recorded run: step and continue, forwards and backwards, as in rr.
+//!
+//! The position is a turn (what a thread executes between two entries into the kernel) and a cursor
+//! within it. A move first tries the current turn, and then searches the timeline for another one.
 
 use std::ops::Range;
 
@@ -8,6 +11,10 @@ use protosim_kernel::{Signal, Tracee};
 
 use super::cursor::{Cursor, hits};
 use super::timeline::Timeline;
+
+/// A backward search first covers this many turns, and then widens by this factor each time.
+const FIRST_WINDOW: usize = 256;
+const WINDOW_GROWTH: usize = 16;
 
 /// Why a move has ended.
 pub(super) enum Halt {
@@ -25,16 +32,18 @@ pub(super) enum Halt {
 #[derive(Debug)]
 pub(super) struct Diverged;
 
+/// Returns whether the user has pressed Ctrl-C.
 pub(super) type Interrupt<'a> = &'a dyn Fn() -> bool;
 
 pub(super) struct Replay {
     pub(super) breakpoints: Breakpoints,
     timeline: Timeline,
+    /// The address space, which identifies the process.
     space: Space,
     turn: usize,
     cursor: Cursor,
     /// The turn at whose start the last move has begun, if that was a step backwards.
-    left: Option<usize>,
+    left_turn: Option<usize>,
 }
 
 impl Replay {
@@ -45,11 +54,18 @@ impl Replay {
         moment: Option<Time>,
     ) -> Result<Self, Diverged> {
         let mut cursor = Cursor::new(timeline.capture(turn).ok_or(Diverged)?);
-        if Some(timeline.time(turn)) <= moment {
+        if moment.is_some_and(|moment| timeline.time(turn) <= moment) {
             cursor.finish();
         }
         let space = timeline.turns[turn].space;
-        Ok(Self { breakpoints: Breakpoints::default(), timeline, space, turn, cursor, left: None })
+        Ok(Self {
+            breakpoints: Breakpoints::default(),
+            timeline,
+            space,
+            turn,
+            cursor,
+            left_turn: None,
+        })
     }
 
     pub(super) const fn tracee(&self) -> &Tracee {
@@ -65,7 +81,11 @@ impl Replay {
     }
 
     /// The turns of the process within a range, or only those of one thread.
-    fn own(&self, range: Range<usize>, tid: Option<u32>) -> impl DoubleEndedIterator<Item = usize> {
+    fn own_turns(
+        &self,
+        range: Range<usize>,
+        tid: Option<u32>,
+    ) -> impl DoubleEndedIterator<Item = usize> {
         range.filter(move |turn| {
             let record = &self.timeline.turns[*turn];
             record.space == self.space && tid.is_none_or(|tid| tid == record.tid)
@@ -76,54 +96,58 @@ impl Replay {
         self.turn + 1..self.timeline.turns.len()
     }
 
+    /// Moves to the start of a turn.
     fn enter(&mut self, turn: usize) -> Result<(), Diverged> {
         self.cursor = Cursor::new(self.timeline.capture(turn).ok_or(Diverged)?);
         self.turn = turn;
         Ok(())
     }
 
+    /// The watchpoint that the next instruction triggers, if any.
     fn watchpoint(&mut self) -> Option<Halt> {
         self.cursor.tracee.watchpoint(&self.breakpoints).cloned().map(Halt::Watchpoint)
     }
 
     /// Goes to the last instruction of the process.
     fn end(&mut self) -> Result<Halt, Diverged> {
-        let last = self.own(self.later(), None).next_back();
-        last.into_iter().try_for_each(|turn| self.enter(turn))?;
+        let last = self.own_turns(self.later(), None).next_back();
+        if let Some(last) = last {
+            self.enter(last)?;
+        }
         self.cursor.finish();
         Ok(self.timeline.turns[self.turn].crash.map_or(Halt::End, Halt::Crash))
     }
 
     /// Goes to the first instruction of the process.
     fn begin(&mut self) -> Result<Halt, Diverged> {
-        let first = self.own(0..self.turn, None).next();
+        let first = self.own_turns(0..self.turn, None).next();
         self.enter(first.unwrap_or(self.turn)).map(|()| Halt::Begin)
     }
 
     /// Lets one thread execute one instruction. All that happens before its next turn is skipped.
     pub(super) fn step(&mut self, tid: u32) -> Result<Halt, Diverged> {
-        self.left = None;
+        self.left_turn = None;
         if self.tracee().tid == tid && !self.tracee().has_ended() {
             let watchpoint = self.watchpoint();
             self.cursor.step();
             return Ok(watchpoint.unwrap_or(Halt::Stepped));
         }
-        let Some(next) = self.own(self.later(), Some(tid)).next() else { return self.end() };
+        let Some(next) = self.own_turns(self.later(), Some(tid)).next() else { return self.end() };
         self.enter(next).map(|()| Halt::Stepped)
     }
 
     /// Takes back one instruction of the current thread.
     pub(super) fn step_back(&mut self, interrupt: Interrupt<'_>) -> Result<Halt, Diverged> {
         let tid = self.tracee().tid;
-        self.left = None;
+        self.left_turn = None;
         while !self.cursor.step_back(interrupt) {
             if interrupt() {
                 return Ok(Halt::Interrupted);
             }
-            let Some(last) = self.own(0..self.turn, Some(tid)).next_back() else {
+            let Some(last) = self.own_turns(0..self.turn, Some(tid)).next_back() else {
                 return Ok(Halt::Begin);
             };
-            self.left = Some(self.turn);
+            self.left_turn = Some(self.turn);
             self.enter(last)?;
             self.cursor.finish();
         }
@@ -132,16 +156,22 @@ impl Replay {
 
     /// Runs to the next breakpoint, or past the next access of a watchpoint.
     pub(super) fn run(&mut self, interrupt: Interrupt<'_>) -> Result<Halt, Diverged> {
-        self.left = None;
+        self.left_turn = None;
         if self.watchpoint().is_none() {
             self.cursor.run(&self.breakpoints);
             while self.tracee().has_ended() {
-                let end = self.own(self.later(), None).next_back().unwrap_or(self.turn) + 1;
+                let end = self.own_turns(self.later(), None).next_back().unwrap_or(self.turn) + 1;
                 let is_enough = |hits: &[usize]| !hits.is_empty() || interrupt();
-                let wanted = (self.space, &self.breakpoints);
-                let (found, reached) = self.timeline.search(self.turn + 1..end, wanted, is_enough);
-                let Some(turn) = found.first() else {
-                    let Some(next) = self.own(reached..end, None).next() else { return self.end() };
+                let search = self.timeline.search(
+                    self.turn + 1..end,
+                    self.space,
+                    &self.breakpoints,
+                    is_enough,
+                );
+                let Some(turn) = search.hits.first() else {
+                    let Some(next) = self.own_turns(search.next..end, None).next() else {
+                        return self.end();
+                    };
                     return self.enter(next).map(|()| Halt::Interrupted);
                 };
                 self.enter(*turn)?;
@@ -153,33 +183,44 @@ impl Replay {
                 return Ok(Halt::Breakpoint);
             }
         }
+        // gdb expects a watchpoint to stop after its access.
         self.step(self.tracee().tid)
     }
 
     /// Goes back to the last breakpoint, or to the moment before the last access of a watchpoint.
     pub(super) fn run_back(&mut self, interrupt: Interrupt<'_>) -> Result<Halt, Diverged> {
         // gdb leaves a breakpoint with a step, which must not skip the hits of other threads.
-        self.left.take().into_iter().try_for_each(|turn| self.enter(turn))?;
-        // gdb returns to a waiting thread with a breakpoint at the place where it waits.
+        if let Some(turn) = self.left_turn.take() {
+            self.enter(turn)?;
+        }
+
+        // gdb returns to a waiting thread with a breakpoint at the address where it waits.
         let waits = |turn: &usize| self.breakpoints.code.contains(&self.timeline.turns[*turn].end);
-        let waiting = self.own(0..self.turn, None).rfind(waits);
+        let waiting = self.own_turns(0..self.turn, None).rfind(waits);
         let first = waiting.map_or(0, |turn| turn + 1);
+
         // Most hits are near, and a watchpoint can make a search slow.
-        let (mut end, mut length) = (self.turn, 256);
+        let mut end = self.turn;
+        let mut window = FIRST_WINDOW;
         let mut is_hit = self.cursor.run_back(&self.breakpoints, interrupt);
         while !is_hit {
-            let (start, wanted) =
-                (end.saturating_sub(length).max(first), (self.space, &self.breakpoints));
-            let (found, _) = self.timeline.search(start..end, wanted, |_| interrupt());
-            match found.last() {
-                _ if interrupt() => return Ok(Halt::Interrupted),
+            let start = end.saturating_sub(window).max(first);
+            let search =
+                self.timeline.search(start..end, self.space, &self.breakpoints, |_| interrupt());
+            if interrupt() {
+                return Ok(Halt::Interrupted);
+            }
+            match search.hits.last() {
                 None if start == first => {
                     let Some(turn) = waiting else { return self.begin() };
                     self.enter(turn)?;
                     self.cursor.finish();
                     is_hit = true;
                 }
-                None => (end, length) = (start, 16 * length),
+                None => {
+                    end = start;
+                    window *= WINDOW_GROWTH;
+                }
                 Some(turn) => {
                     end = *turn;
                     self.enter(end)?;

@@ -1,7 +1,9 @@
-//! A point within one turn, which can move in both directions.
+//! A position within one turn, which can move in both directions. A turn is what a thread executes
+//! between two entries into the kernel, and a `Tracee` is a private copy of its process.
 //!
-//! Nothing counts instructions. So a point is known by the moves that lead to it from the start of
-//! its turn, and going back means repeating them on another copy.
+//! Nothing counts instructions. So a position is known by the moves that lead to it from the start of
+//! its turn, and going back means repeating them on another copy. A *scout* is a temporary copy that
+//! runs ahead, to find out which moves are needed.
 
 use std::rc::Rc;
 
@@ -59,7 +61,9 @@ impl Cursor {
 
     fn repeat_moves(&mut self) {
         self.tracee = self.start.fork();
-        self.moves.iter().for_each(|each| each.apply(&mut self.tracee));
+        for past in &self.moves {
+            past.apply(&mut self.tracee);
+        }
     }
 
     pub(super) fn step(&mut self) {
@@ -75,41 +79,59 @@ impl Cursor {
         self.run(&Breakpoints::default());
     }
 
-    /// Takes back one instruction. Returns false at the start of the turn, or if it `gives_up`.
-    pub(super) fn step_back(&mut self, gives_up: &dyn Fn() -> bool) -> bool {
+    /// Takes back one instruction. Returns false at the start of the turn, or if it `is_cancelled`.
+    pub(super) fn step_back(&mut self, is_cancelled: &dyn Fn() -> bool) -> bool {
         let Some(last) = self.moves.pop() else { return false };
         self.repeat_moves();
         if matches!(last, Move::Step) {
             return true;
         }
-        let (mut scout, mut addresses) = (self.tracee.fork(), Vec::new());
+
+        // The last move ran an unknown number of instructions. Note all but the last of them.
+        let mut scout = self.tracee.fork();
+        let mut addresses = Vec::new();
         scout.step();
         while !last.ends_at(&mut scout) {
-            if gives_up() {
+            if is_cancelled() {
                 self.push(last);
                 return false;
             }
             addresses.push(scout.address());
             scout.step();
         }
+
+        // Single steps are slow to repeat, so cover most of the way by running to a breakpoint.
         let (far, near) = addresses.split_at(addresses.len().saturating_sub(STEPS_KEPT));
         if let Some(landmark) = far.last().filter(|address| scout.can_break_at(**address)) {
             let breakpoints = Breakpoints { code: [*landmark].into(), data: Vec::new() };
-            far.iter().filter(|address| *address == landmark).for_each(|_| self.run(&breakpoints));
+            for address in far {
+                if address == landmark {
+                    self.run(&breakpoints);
+                }
+            }
         } else {
-            far.iter().for_each(|_| self.step());
+            for _ in far {
+                self.step();
+            }
         }
-        near.iter().for_each(|_| self.step());
+        for _ in near {
+            self.step();
+        }
         true
     }
 
-    /// Moves to the last earlier hit. Returns false if the turn has none, or if it `gives_up`.
-    pub(super) fn run_back(&mut self, wanted: &Breakpoints, gives_up: &dyn Fn() -> bool) -> bool {
+    /// Moves to the last earlier hit. Returns false if the turn has none, or if it `is_cancelled`.
+    pub(super) fn run_back(
+        &mut self,
+        wanted: &Breakpoints,
+        is_cancelled: &dyn Fn() -> bool,
+    ) -> bool {
+        // Count the hits up to here: repeat each move, but also stop at the wanted breakpoints.
         let mut scout = self.start.fork();
         let is_hit_at_start = hits(&mut scout, wanted);
         let mut count = 0;
-        for each in &self.moves {
-            let part = match each {
+        for past in &self.moves {
+            let part = match past {
                 Move::Step => Move::Step,
                 Move::Run(own) => Move::Run(Rc::new(Breakpoints {
                     code: &own.code | &wanted.code,
@@ -119,18 +141,21 @@ impl Cursor {
             loop {
                 count += usize::from(hits(&mut scout, wanted));
                 part.apply(&mut scout);
-                if gives_up() {
+                if is_cancelled() {
                     return false;
-                } else if each.ends_at(&mut scout) {
+                }
+                if past.ends_at(&mut scout) {
                     break;
                 }
             }
         }
-        if count > 0 {
-            let run = Move::Run(Rc::new(wanted.clone()));
-            self.moves = vec![run; count - usize::from(is_hit_at_start)];
-            self.repeat_moves();
+        if count == 0 {
+            return false;
         }
-        count > 0
+
+        let run = Move::Run(Rc::new(wanted.clone()));
+        self.moves = vec![run; count - usize::from(is_hit_at_start)];
+        self.repeat_moves();
+        true
     }
 }

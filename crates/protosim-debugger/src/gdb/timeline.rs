@@ -1,25 +1,35 @@
-//! The turns of one machine in a whole run. Any of them can be reached again by a replay.
+//! The turns of one machine in a whole run. A turn is what a thread executes between two entries into
+//! the kernel.
+//!
+//! No memory is recorded. The run is deterministic, so a fork of its start can reach any turn again.
 
 use std::cell::RefCell;
 use std::collections::BTreeMap;
 use std::ops::Range;
 use std::rc::Rc;
 
+use protosim_cluster::Simulation;
 use protosim_engine::engine::Time;
 use protosim_kernel::platform::{Breakpoints, Space};
 use protosim_kernel::{Tracee, Tracer, TurnRecord};
 
-use crate::simulation::Simulation;
-
-/// A search looks up after this many turns of the machine.
+/// A search checks whether it can stop after this many turns.
 const STRIDE: usize = 64;
 
+pub(super) struct SearchResult {
+    /// The turns that hit a breakpoint, in order.
+    pub(super) hits: Vec<usize>,
+    /// The first turn that was not searched.
+    pub(super) next: usize,
+}
+
 /// Turns are named by their index in [`Self::turns`].
-pub(super) struct Timeline {
+pub(crate) struct Timeline {
     pub(super) machine: String,
     pub(super) turns: Vec<TurnRecord>,
     /// The time of each step of the machine, by the number of its first turn.
     times: BTreeMap<u64, Time>,
+    /// The run at time zero.
     pub(super) origin: Simulation,
     /// The run just before the turn that was needed last.
     checkpoint: Option<Simulation>,
@@ -27,27 +37,37 @@ pub(super) struct Timeline {
 
 impl Timeline {
     /// Runs a fork of `origin` to its end.
-    pub(super) fn record(mut origin: Simulation, machine: &str) -> Self {
+    pub(crate) fn record(mut origin: Simulation, machine: &str) -> Self {
         let tracer = Rc::<RefCell<Tracer>>::default();
-        let run = origin.fork_with(machine, |kernel| kernel.set_tracer(Rc::clone(&tracer)));
+        let run = origin.fork_with(machine, &|kernel| kernel.set_tracer(Rc::clone(&tracer)));
         let times = run.time_turns(machine);
-        let (machine, turns) = (machine.to_owned(), tracer.take().turns);
-        Self { machine, turns, times, origin, checkpoint: None }
+        Self {
+            machine: machine.to_owned(),
+            turns: tracer.take().turns,
+            times,
+            origin,
+            checkpoint: None,
+        }
     }
 
     pub(super) fn time(&self, turn: usize) -> Time {
-        self.times.range(..=self.turns[turn].number).next_back().map_or(Time::ZERO, |step| *step.1)
+        self.times
+            .range(..=self.turns[turn].number)
+            .next_back()
+            .map_or(Time::ZERO, |(_, time)| *time)
     }
 
     /// A fork that has not reached a turn yet.
     fn fork_before(&mut self, turn: usize, tracer: &Rc<RefCell<Tracer>>) -> Simulation {
-        let (time, mut base) = (self.time(turn), &mut self.origin);
+        let time = self.time(turn);
+        let mut base = &mut self.origin;
         if let Some(before) = time.as_ns().checked_sub(1).map(Time::from_ns) {
+            // A simulation cannot run backwards.
             self.checkpoint.take_if(|checkpoint| checkpoint.now() > before);
             base = self.checkpoint.get_or_insert_with(|| base.fork());
             base.run_until(before);
         }
-        base.fork_with(&self.machine, |kernel| kernel.set_tracer(Rc::clone(tracer)))
+        base.fork_with(&self.machine, &|kernel| kernel.set_tracer(Rc::clone(tracer)))
     }
 
     /// The process at the start of a turn. `None` if the run does not repeat.
@@ -58,28 +78,34 @@ impl Timeline {
         tracer.take().tracee.filter(|tracee| tracee.tid == self.turns[turn].tid)
     }
 
-    /// The turns in `range` that hit a breakpoint, until `is_enough` accepts them. Also returns the
-    /// first turn that it has not searched.
+    /// The turns in `range` that hit a breakpoint, until `is_enough` accepts them.
     pub(super) fn search(
         &mut self,
         range: Range<usize>,
-        (space, breakpoints): (Space, &Breakpoints),
+        space: Space,
+        breakpoints: &Breakpoints,
         mut is_enough: impl FnMut(&[usize]) -> bool,
-    ) -> (Vec<usize>, usize) {
-        let (mut hits, mut next) = (Vec::new(), range.start);
+    ) -> SearchResult {
+        let mut hits = Vec::new();
         if range.is_empty() {
-            return (hits, range.end);
+            return SearchResult { hits, next: range.end };
         }
+
         let breakpoints = Some((space, breakpoints.clone()));
         let tracer = Rc::new(RefCell::new(Tracer { breakpoints, ..Tracer::default() }));
         let mut run = self.fork_before(range.start, &tracer);
+        let mut next = range.start;
         while next < range.end && !is_enough(&hits) {
             next = range.end.min(next + STRIDE);
             run.run_until(self.time(next - 1));
-            let new = std::mem::take(&mut tracer.borrow_mut().hits).into_iter();
-            let new = new.map(|number| self.turns.partition_point(|it| it.number < number));
-            hits.extend(new.filter(|turn| range.contains(turn)));
+            for number in std::mem::take(&mut tracer.borrow_mut().hits) {
+                let turn = self.turns.partition_point(|record| record.number < number);
+                // The fork runs whole steps, so it may report turns outside the range.
+                if range.contains(&turn) {
+                    hits.push(turn);
+                }
+            }
         }
-        (hits, next)
+        SearchResult { hits, next }
     }
 }

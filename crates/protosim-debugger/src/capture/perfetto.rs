@@ -14,7 +14,7 @@ pub(crate) const HEADER: &str =
 pub(crate) const FOOTER: &str = "\n]\n";
 
 /// The ID of that process.
-const NOTES: u64 = 1;
+const INSTANTS_PID: u64 = 1;
 
 const IDS_PER_BOOT: u64 = 1_000_000;
 
@@ -24,7 +24,7 @@ pub(crate) struct Perfetto {
     boots: u64,
     /// The first ID of each machine that has power.
     machines: BTreeMap<String, u64>,
-    /// The thread ID of each track with notes.
+    /// The thread ID of each track of instant events.
     tracks: BTreeMap<String, u64>,
     /// The names that the file has given to processes and threads.
     names: BTreeMap<(&'static str, u64), String>,
@@ -39,18 +39,24 @@ impl Perfetto {
             self.boots += 1;
             self.boots * IDS_PER_BOOT
         });
-        let [pid, tid] = [call.process.0, call.thread.0].map(|id| first + u64::from(id));
+        let (process_id, program) = &call.process;
+        let (thread_id, thread_name) = &call.thread;
+        let pid = first + u64::from(*process_id);
+        let tid = first + u64::from(*thread_id);
+
         let mut text = String::new();
-        if let Some(program) = &call.process.1 {
+        if let Some(program) = program {
             text += &self.name("process_name", pid, pid, &format!("{machine}: {program}"));
         }
-        if let Some(name) = &call.thread.1 {
+        if let Some(name) = thread_name {
             text += &self.name("thread_name", pid, tid, name);
         }
+
         // The clock of a machine may drift, but the slices of a thread must not overlap.
         let returned = self.returned.entry(tid).or_default();
         let begin = end.saturating_sub(call.time.end - call.time.start).max(*returned);
         *returned = end.max(begin);
+        // The phase `X` is a complete event, with a start and a duration.
         text + &element(&json!({
             "ph": "X", "cat": "syscall", "name": call.name, "pid": pid, "tid": tid,
             "ts": micros(begin), "dur": micros(*returned - begin), "args": {"call": call.line},
@@ -58,11 +64,12 @@ impl Perfetto {
     }
 
     /// An instant on the track with this name.
-    pub(crate) fn note(&mut self, track: &str, at: u64, text: &str) -> String {
-        let next = NOTES + self.tracks.len() as u64 + 1;
+    pub(crate) fn instant(&mut self, track: &str, at: u64, text: &str) -> String {
+        let next = INSTANTS_PID + self.tracks.len() as u64 + 1;
         let tid = *self.tracks.entry(track.to_owned()).or_insert(next);
-        let event = json!({"ph": "i", "name": text, "pid": NOTES, "tid": tid, "ts": micros(at)});
-        self.name("thread_name", NOTES, tid, track) + &element(&event)
+        let event =
+            json!({"ph": "i", "name": text, "pid": INSTANTS_PID, "tid": tid, "ts": micros(at)});
+        self.name("thread_name", INSTANTS_PID, tid, track) + &element(&event)
     }
 
     /// The machine will use its IDs again, for other processes.
@@ -79,10 +86,12 @@ impl Perfetto {
     }
 }
 
+/// An event as the next element of the file's JSON array.
 fn element(event: &Value) -> String {
     format!(",\n{event}")
 }
 
+/// The format's unit is the microsecond. Parsing text avoids floating-point arithmetic.
 fn micros(ns: u64) -> Value {
     format!("{}.{:03}", ns / 1_000, ns % 1_000).parse().expect("it is a number")
 }

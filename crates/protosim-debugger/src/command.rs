@@ -1,12 +1,11 @@
-//! One command on a machine.
+//! `--exec MACHINE COMMAND`: runs one shell command in a fork of the run.
 
+use protosim_cluster::{Simulation, SimulationError};
 use protosim_diagnostic::Diagnostic;
 use protosim_engine::format;
 use protosim_kernel::Exit;
 
-use crate::simulation::{Simulation, SimulationError};
-
-/// Prints what the command says.
+/// Prints the command, its output, and how it has ended unless it has succeeded.
 pub(super) fn run(fork: &mut Simulation, machine: &str, command: &str) -> Result<(), Diagnostic> {
     let now = format::time(fork.now());
     let execution = match fork.exec(machine, command) {
@@ -15,6 +14,7 @@ pub(super) fn run(fork: &mut Simulation, machine: &str, command: &str) -> Result
             return Err(Diagnostic::new(format!("at {now}, {error}")).hint("choose another moment"));
         }
     };
+
     let mut lines = vec![format!("{now}  {machine}$ {command}")];
     lines.extend(execution.stdout.into_iter().chain(execution.stderr));
     lines.extend(match execution.exit {
@@ -23,6 +23,6 @@ pub(super) fn run(fork: &mut Simulation, machine: &str, command: &str) -> Result
         Some(Exit::Signal(signal)) => Some(format!("({signal})")),
         None => Some("(the command does not end)".to_owned()),
     });
-    super::say(&(lines.join("\n") + "\n"));
+    crate::say(&(lines.join("\n") + "\n"));
     Ok(())
 }

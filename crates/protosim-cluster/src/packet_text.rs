@@ -1,0 +1,197 @@
+//! Describes packets in a few words, for traces and reports.
+//!
+//! A payload can be anything, so these functions guess. They recognize plain text, HTTP, and the wire
+//! protocols of Redis (RESP) and PostgreSQL. In other data they look for readable words.
+
+use protosim_kernel::{Control, Packet, Transport};
+
+/// How many bytes of a payload a trace shows.
+const MAX_SHOWN: usize = 72;
+
+/// How many bytes of a payload are searched for text.
+const MAX_SEARCHED: usize = 1024;
+
+/// The maximum length of a [`statement`], in bytes.
+const MAX_STATEMENT: usize = 96;
+
+/// Shorter runs of printable bytes occur by chance in binary data.
+const MIN_WORD: usize = 6;
+
+/// One line for a trace: the kind, the ports, and the start of the payload.
+pub(crate) fn summary(packet: &Packet) -> String {
+    let (from, to) = packet.ports();
+    let has_data = !packet.data().is_empty();
+    let mut line = format!("{} {from} > {to}", Packet::KINDS[usize::from(packet.kind())]);
+    if has_data {
+        line += &format!(" {}", excerpt(packet.data()));
+    }
+    let remark = match packet.header().transport {
+        Transport::Tcp { control: Control::Fin, .. } if has_data => ", then the end",
+        Transport::Tcp { control: Control::Probe, .. } => ", a probe",
+        Transport::HostUnreachable { .. } => ", no such host",
+        Transport::Tcp { .. } | Transport::Udp | Transport::PortUnreachable => "",
+    };
+    line + remark
+}
+
+/// Quotes the start of a text. For binary data, it gives the size and the readable words.
+fn excerpt(data: &[u8]) -> String {
+    let size = size(data);
+    if let Some(text) = text(data) {
+        let start = &text[..text.floor_char_boundary(MAX_SHOWN)];
+        let is_cut = text.len() > MAX_SHOWN || data.len() > MAX_SEARCHED;
+        return if is_cut { format!("{start:?}... ({size})") } else { format!("{start:?}") };
+    }
+
+    let words = words(data);
+    if words.is_empty() {
+        return format!("({size})");
+    }
+    let ellipsis = if words.len() > MAX_SHOWN { "..." } else { "" };
+    format!("{size} with {:?}{ellipsis}", &words[..words.len().min(MAX_SHOWN)])
+}
+
+/// Describes a packet in the explanation of a failure: by its payload alone, if it has one.
+pub(crate) fn evidence(packet: &Packet) -> String {
+    let data = packet.data();
+    if data.is_empty() {
+        return summary(packet);
+    }
+    if let Some(text) = decoded(data) {
+        return format!("`{text}`");
+    }
+    match single_line(&words(data)) {
+        Some(words) => format!("{} with `{words}`", size(data)),
+        None => size(data),
+    }
+}
+
+/// The query, command or reply that [`evidence`] quotes.
+pub(crate) fn statement(data: &[u8]) -> Option<String> {
+    decoded(data).or_else(|| single_line(&words(data)))
+}
+
+/// The content of a payload in a recognized format.
+fn decoded(data: &[u8]) -> Option<String> {
+    single_line(&text(data).or_else(|| postgres(data))?)
+}
+
+/// Collapses whitespace, and shortens the result. `None` if nothing is left.
+fn single_line(text: &str) -> Option<String> {
+    let words = text.split(|letter: char| letter.is_whitespace() || letter.is_control());
+    let mut line = words.filter(|word| !word.is_empty()).collect::<Vec<_>>().join(" ");
+    if line.is_empty() {
+        return None;
+    }
+    if line.len() > MAX_STATEMENT {
+        line.truncate(line.floor_char_boundary(MAX_STATEMENT));
+        line.push('…');
+    }
+    Some(line)
+}
+
+fn size(data: &[u8]) -> String {
+    if data.len() == 1 { "1 byte".to_owned() } else { format!("{} bytes", data.len()) }
+}
+
+/// The start of data that is text, without the framing of RESP and the headers of HTTP.
+fn text(data: &[u8]) -> Option<String> {
+    if !data.iter().take(MAX_SHOWN).all(|byte| is_printable(*byte) || byte.is_ascii_whitespace()) {
+        return None;
+    }
+    let text = String::from_utf8_lossy(&data[..data.len().min(MAX_SEARCHED)]);
+    Some(resp(&text).or_else(|| http(&text)).unwrap_or_else(|| text.into_owned()))
+}
+
+/// The words in binary data, as `strings` would find them.
+fn words(data: &[u8]) -> String {
+    let is_word = |run: &&[u8]| {
+        let letters = run.iter().filter(|byte| byte.is_ascii_alphanumeric()).count();
+        run.len() >= MIN_WORD && 3 * letters > 2 * run.len()
+    };
+    let runs = data[..data.len().min(MAX_SEARCHED)].split(|byte| !is_printable(*byte));
+    String::from_utf8_lossy(&runs.filter(is_word).collect::<Vec<_>>().join(&b' ')).into_owned()
+}
+
+/// The queries, command tags and errors in whole messages of PostgreSQL's protocol.
+fn postgres(mut data: &[u8]) -> Option<String> {
+    let mut parts = Vec::new();
+    // A message is a type byte, a length that includes itself, and a body of C strings.
+    while let Some((kind, rest)) = data.split_first() {
+        let (length, rest) = rest.split_first_chunk()?;
+        let length = (u32::from_be_bytes(*length) as usize).checked_sub(size_of::<u32>())?;
+        let body;
+        (body, data) = rest.split_at_checked(length)?;
+        let mut strings = body.split(|byte| *byte == 0);
+        parts.extend(match kind {
+            // Query and CommandComplete.
+            b'Q' | b'C' => strings.next(),
+            // Parse, which begins with the name of the prepared statement.
+            b'P' => strings.nth(1),
+            // ErrorResponse, whose field `M` is the message.
+            b'E' => strings.find_map(|field| field.strip_prefix(b"M")),
+            _ => None,
+        });
+    }
+    String::from_utf8(parts.join(&b"; "[..])).ok()
+}
+
+const fn is_printable(byte: u8) -> bool {
+    matches!(byte, b' '..=b'~')
+}
+
+/// The words of commands or replies in the protocol of Redis.
+fn resp(text: &str) -> Option<String> {
+    let is_length = |line: &str| {
+        line.strip_prefix(['*', '$']).is_some_and(|number| number.parse::<u32>().is_ok())
+    };
+    let (first, _) = text.split_once("\r\n")?;
+    if !is_length(first) && !first.starts_with(['+', '-', ':', '$']) {
+        return None;
+    }
+    let words = text.lines().filter(|line| !is_length(line)).collect::<Vec<_>>().join(" ");
+    (!words.is_empty()).then_some(words)
+}
+
+/// The first line of a request or a response, and its body.
+fn http(text: &str) -> Option<String> {
+    let (first, _) = text.split_once("\r\n")?;
+    let without = |version| first.strip_prefix(version).or_else(|| first.strip_suffix(version));
+    let first = ["HTTP/1.1", "HTTP/1.0"].into_iter().find_map(without)?.trim();
+    let body = text.split_once("\r\n\r\n").map_or("", |(_, body)| body);
+    Some(format!("{first} {body}").trim_end().to_owned())
+}
+
+#[cfg(test)]
+mod tests {
+    use std::net::Ipv4Addr;
+
+    use super::*;
+
+    fn datagram(bytes: &[u8]) -> Packet {
+        Packet::datagram(Ipv4Addr::LOCALHOST, Ipv4Addr::LOCALHOST, bytes.to_vec())
+    }
+
+    #[test]
+    fn packets_quote_text_and_summarize_other_data() {
+        let shown = |bytes: &[u8]| summary(&datagram(bytes)).replace("Datagram 0 > 0 ", "");
+        assert_eq!(shown(b"PING\r\n"), r#""PING\r\n""#);
+        assert_eq!(shown(&[b'a'; 200]), format!("\"{}\"... (200 bytes)", "a".repeat(72)));
+        assert_eq!(shown(b"*2\r\n$3\r\nGET\r\n$2\r\nk0\r\n"), r#""GET k0""#);
+        assert_eq!(shown(b"PUT /k0 HTTP/1.1\r\nHost: db\r\n\r\n7"), r#""PUT /k0 7""#);
+        assert_eq!(shown(b"Q\0\0\0\x0dSELECT 1\0"), r#"14 bytes with "SELECT 1""#);
+        assert_eq!(shown(b"\x01\xff$%&("), "(6 bytes)");
+    }
+
+    #[test]
+    fn statements_have_no_framing() {
+        let shown = |bytes: &[u8]| evidence(&datagram(bytes));
+        assert_eq!(shown(b"Q\0\0\0\x0aBEGIN\0"), "`BEGIN`");
+        assert_eq!(shown(b"C\0\0\0\x0bCOMMIT\0Z\0\0\0\x05I"), "`COMMIT`");
+        assert_eq!(
+            shown(b"HTTP/1.0 200 OK\r\nServer: x\r\n\r\n{\"a\": 1}\n"),
+            r#"`200 OK {"a": 1}`"#
+        );
+        assert_eq!(shown(b"Q\0\0\0\x01"), "5 bytes");
+    }
+}

@@ -1,0 +1,181 @@
+//! Records a run for other tools: its logs, its system calls, its packets and its files.
+//!
+//! A recording covers the boot and then the run, whose time starts at zero again. Text files use
+//! those two times, as reports do. Packet captures and Perfetto traces need one continuous clock.
+
+mod pcap;
+mod perfetto;
+mod sink;
+
+use std::fs::{self, File};
+use std::io::{self, Seek as _, Write as _};
+use std::path::{Path, PathBuf};
+use std::sync::Arc;
+
+use protosim_cluster::machine::Machine;
+use protosim_cluster::tap::{Inspector, Tap, warn_incomplete};
+use protosim_engine::engine::clock::EPOCH;
+use protosim_engine::engine::{Span, Time};
+use protosim_engine::format;
+use protosim_kernel::{Packet, TracedCall};
+
+use self::perfetto::Perfetto;
+pub(crate) use self::sink::Sink;
+use crate::inspection::Inspection;
+
+/// The destinations of a recording, named after their command-line options.
+#[derive(Debug)]
+pub(crate) struct Outputs {
+    pub(crate) logs: Sink,
+    pub(crate) strace: Sink,
+    pub(crate) perfetto: Sink,
+    pub(crate) pcap: Sink,
+    pub(crate) files: Option<PathBuf>,
+}
+
+impl Outputs {
+    const fn sinks(&mut self) -> [&mut Sink; 4] {
+        [&mut self.logs, &mut self.strace, &mut self.perfetto, &mut self.pcap]
+    }
+}
+
+/// The tap behind the debugging options.
+#[derive(Debug)]
+pub(crate) struct Recording {
+    outputs: Outputs,
+    perfetto: Perfetto,
+    inspection: Option<Arc<Inspection>>,
+    /// `None` during the boot.
+    boot_duration: Option<Span>,
+}
+
+impl Recording {
+    pub(crate) fn new(outputs: Outputs, inspection: Option<Arc<Inspection>>) -> Self {
+        let mut recording =
+            Self { outputs, perfetto: Perfetto::default(), inspection, boot_duration: None };
+        recording.restart();
+        recording
+    }
+
+    fn line_prefix(&self, now: Time, machine: &str) -> String {
+        let phase = if self.boot_duration.is_some() { "" } else { "boot " };
+        format!("{phase}{} {machine}", format::time(now))
+    }
+
+    /// The nanoseconds since the boot began.
+    fn since_boot(&self, now: Time) -> u64 {
+        now.plus(self.boot_duration.unwrap_or_default()).as_ns()
+    }
+
+    fn add_instant(&mut self, now: Time, track: &str, text: &str) {
+        if self.outputs.perfetto.is_open() {
+            let event = self.perfetto.instant(track, self.since_boot(now), text);
+            self.outputs.perfetto.write(event.as_bytes());
+        }
+    }
+}
+
+impl Tap for Recording {
+    fn records_boot(&self) -> bool {
+        let Outputs { logs, pcap, files, .. } = &self.outputs;
+        self.records_syscalls() || logs.is_open() || pcap.is_open() || files.is_some()
+    }
+
+    fn records_syscalls(&self) -> bool {
+        self.outputs.strace.is_open() || self.outputs.perfetto.is_open()
+    }
+
+    fn restart(&mut self) {
+        for sink in self.outputs.sinks() {
+            sink.truncate();
+        }
+        self.outputs.pcap.write(&pcap::file_header());
+        self.outputs.perfetto.write(perfetto::HEADER.as_bytes());
+        self.perfetto = Perfetto::default();
+        self.boot_duration = None;
+    }
+
+    fn end_boot(&mut self, duration: Span) {
+        self.boot_duration = Some(duration);
+        self.fault(Time::ZERO, "the run begins");
+    }
+
+    fn line(&mut self, now: Time, machine: &str, line: &str) {
+        let prefix = self.line_prefix(now, machine);
+        self.outputs.logs.write(format!("{prefix} {line}\n").as_bytes());
+        // The user may be following the file.
+        self.outputs.logs.flush();
+        self.add_instant(now, machine, line);
+    }
+
+    fn syscalls(&mut self, now: Time, machine: &Machine, calls: &[TracedCall]) {
+        let name = &machine.supervisor.config.name;
+        let prefix = self.line_prefix(now, name);
+        for call in calls {
+            self.outputs.strace.write(format!("{prefix} {}\n", call.line).as_bytes());
+            if self.outputs.perfetto.is_open() {
+                // A call is timed by the machine's own clock, which showed `uptime` at `now`.
+                let end = self.since_boot(now) + call.time.end.saturating_sub(machine.uptime);
+                self.outputs.perfetto.write(self.perfetto.call(name, end, call).as_bytes());
+            }
+        }
+    }
+
+    fn packet(&mut self, now: Time, packet: &Packet) {
+        if !self.outputs.pcap.is_open() {
+            return;
+        }
+        // A message between agents can be too long for IPv4. The capture then omits it.
+        if let Some(record) = pcap::record(EPOCH.as_ns() + self.since_boot(now), packet) {
+            self.outputs.pcap.write(&record);
+        }
+    }
+
+    fn fault(&mut self, now: Time, description: &str) {
+        self.add_instant(now, "faults", description);
+    }
+
+    fn lose_power(&mut self, machine: &str) {
+        self.perfetto.lose_power(machine);
+    }
+
+    fn finish(mut self: Box<Self>, machines: Vec<Machine>) {
+        self.outputs.perfetto.write(perfetto::FOOTER.as_bytes());
+        for sink in self.outputs.sinks() {
+            sink.flush();
+        }
+
+        let Some(directory) = &self.outputs.files else { return };
+        for mut machine in machines {
+            if let Err(error) = copy_files(&mut machine, directory) {
+                warn_incomplete(&error);
+                return;
+            }
+        }
+    }
+
+    fn inspector(&self) -> Option<Arc<dyn Inspector>> {
+        let inspection = self.inspection.clone()?;
+        Some(inspection)
+    }
+
+    fn end_inspection(&mut self) {
+        self.inspection = None;
+    }
+}
+
+/// Copies the files of a machine to a subdirectory with its name. Sparse files keep their holes.
+fn copy_files(machine: &mut Machine, directory: &Path) -> io::Result<()> {
+    let directory = directory.join(&machine.supervisor.config.name);
+    for (path, contents) in machine.kernel.files() {
+        let path = directory.join(path.trim_start_matches('/'));
+        fs::create_dir_all(path.parent().unwrap_or(&directory))?;
+        let mut file = File::create(path)?;
+        file.set_len(contents.size())?;
+        for (offset, bytes) in contents.parts() {
+            file.seek(io::SeekFrom::Start(offset))?;
+            file.write_all(bytes)?;
+        }
+    }
+    Ok(())
+}

@@ -1,0 +1,70 @@
+//! Stops time in a run, and starts the tool that the user has asked for. Each tool works in forks,
+//! so the run itself stays as it was.
+
+use protosim_cluster::Simulation;
+use protosim_cluster::tap::Inspector;
+use protosim_diagnostic::Diagnostic;
+use protosim_engine::engine::Time;
+
+use crate::gdb::{self, Timeline};
+use crate::{command, shell};
+
+#[derive(Debug)]
+pub(crate) enum Tool {
+    Command(String),
+    Shell,
+    Gdb {
+        /// The number of a process in the printed list, if the user has chosen one.
+        process: Option<usize>,
+    },
+}
+
+/// A tool, and the machine that it inspects.
+#[derive(Debug)]
+pub(crate) struct Inspection {
+    pub(crate) machine: String,
+    pub(crate) tool: Tool,
+    /// Whether the user has chosen a moment with `--at`.
+    pub(crate) has_moment: bool,
+}
+
+impl Inspector for Inspection {
+    fn machine(&self) -> &str {
+        &self.machine
+    }
+
+    fn needs_moment(&self) -> bool {
+        self.has_moment
+    }
+
+    fn inspect(
+        &self,
+        run: &mut Simulation,
+        moment: Option<Time>,
+    ) -> Option<Result<(), Diagnostic>> {
+        if !run.has_booted() {
+            let error = Diagnostic::new("the boot fails, so the run has no moment to stop at");
+            return Some(Err(error.hint("use --logs, --strace or --files")));
+        }
+
+        let machine = &self.machine;
+        let result = match &self.tool {
+            Tool::Command(line) => {
+                run.visit(moment, machine, |fork| command::run(fork, machine, line))?
+            }
+            Tool::Shell => run.visit(moment, machine, |fork| shell::run(fork, machine))?,
+            Tool::Gdb { process } => {
+                let timeline = Timeline::record(run.fork(), machine);
+                // gdb moves by replaying, so the recording must repeat exactly.
+                if !run.is_reproducible() {
+                    return None;
+                }
+                gdb::serve(timeline, *process, moment)
+            }
+        };
+        if let Some(moment) = moment {
+            run.stop_at(moment);
+        }
+        Some(result)
+    }
+}
