@@ -8,6 +8,7 @@ use protosim_engine::run::{
 };
 use protosim_harness::explain::decision::Decision;
 use protosim_harness::explain::{Cause, Explanation, Passing};
+use protosim_harness::report::color::{Palette, Tone};
 use protosim_harness::report::summary::{Regressions, Summary, Unmet};
 use protosim_harness::report::text::{self, FailureContext, NextStep, SweepContext};
 use protosim_harness::search::report::Launcher as _;
@@ -46,6 +47,7 @@ fn failure_report_has_verdict_evidence_and_commands() {
         at: Time::from_ns(1_847_000_000),
     };
     let cause = |ms, what: &str, effects: &[&str]| Cause {
+        tone: Tone::Normal,
         at: Time::ZERO.plus(Span::from_ms(ms)),
         node: None,
         what: what.to_owned(),
@@ -68,7 +70,7 @@ fn failure_report_has_verdict_evidence_and_commands() {
         },
         next_steps: [vec![reproduce], system.next_steps(path, &outcome)].concat(),
     };
-    let text = text::run(&system, &outcome, 0, &context);
+    let text = text::run(&system, &outcome, 0, &context, Palette::Plain);
     let expected = "\
 FAIL  seed 42  agreement  after 1.847 s of virtual time, 31,204 events
 
@@ -99,11 +101,15 @@ fn withheld_faults_are_always_shown_and_are_no_caveat() {
     let unfired = unfired.map(|skipped| Unfired { step: 0, skipped }).to_vec();
     let outcome = Outcome { unfired, ..outcome(Verdict::Pass) };
     let system = crate::system(AnyService::default());
-    let run = text::run(&system, &outcome, 0, &FailureContext::default());
+    let run = text::run(&system, &outcome, 0, &FailureContext::default(), Palette::Plain);
     let mut summary = Summary::default();
     summary.add(&outcome, 1);
     let [brief, verbose] = [false, true].map(|is_verbose| {
-        text::sweep(&summary, &SweepContext { is_verbose, ..SweepContext::default() })
+        text::sweep(
+            &summary,
+            &SweepContext { is_verbose, ..SweepContext::default() },
+            Palette::Plain,
+        )
     });
     for text in [&run, &brief, &verbose] {
         assert!(text.contains(" 1 fault that the fault budget") && !text.contains("caveat"));
@@ -115,21 +121,26 @@ fn withheld_faults_are_always_shown_and_are_no_caveat() {
 #[test]
 fn unknown_is_never_reported_as_a_pass() {
     let outcome = outcome(Verdict::Unknown("the log of r0 is full".to_owned()));
-    let text =
-        text::run(&crate::system(AnyService::default()), &outcome, 0, &FailureContext::default());
+    let text = text::run(
+        &crate::system(AnyService::default()),
+        &outcome,
+        0,
+        &FailureContext::default(),
+        Palette::Plain,
+    );
     assert!(text.starts_with("UNKNOWN  seed 42  no verdict: the log of r0 is full\n"));
     let mut summary = Summary::default();
     summary.add(&outcome, 1);
     let mut context = SweepContext { wall_ns: 1_000, jobs: 1, ..Default::default() };
-    let text = text::sweep(&summary, &context);
+    let text = text::sweep(&summary, &context, Palette::Plain);
     assert!(text.starts_with("UNKNOWN  1 seed in"), "{text}");
     assert!(text.contains("seed 42: the log of r0 is full"), "{text}");
     context.is_interrupted = true;
-    let text = text::sweep(&Summary::default(), &context);
+    let text = text::sweep(&Summary::default(), &context, Palette::Plain);
     assert!(text.starts_with("INTERRUPTED  0 seeds"), "{text}");
     let unmet = Regressions { replayed: 1, unmet: vec![Unmet::default()], stale: Vec::new() };
     context.regressions = Some(unmet);
-    let text = text::sweep(&Summary::default(), &context);
+    let text = text::sweep(&Summary::default(), &context, Palette::Plain);
     assert!(text.starts_with("FAIL  0 seeds"), "{text}");
 }
 

@@ -17,6 +17,7 @@ use super::interrupt::is_interrupted;
 use super::known::KnownArgs;
 use super::{ADVANCED, CliError, Output, github, junit, print_diagnostic};
 use crate::explain::Explanation;
+use crate::report::color::Palette;
 use crate::report::html;
 use crate::report::json::{FindingRecord, SweepRecord};
 use crate::report::summary::{Failure, Known, Summary, Unmet};
@@ -89,11 +90,17 @@ impl Conclusion<'_> {
         context.regressions = results.regressions();
         context.is_interrupted = is_interrupted();
 
-        let found = self.explain_all(&summary, &context.known);
-        let unmet = unmet_regressions(system, context.unmet());
-        let overview = text::sweep(&summary, &context);
+        let mut printed = String::new();
+        for report in unmet_regressions(system, context.unmet(), Palette::Ansi) {
+            printed += &format!("{report}\n");
+        }
+        let found = self.explain_all(&summary, &context.known, &mut printed);
+        printed += &text::sweep(&summary, &context, Palette::Ansi);
+
         let name = format!("{} {kind}", system.names().name);
         if github::is_active() && !self.is_slice {
+            let unmet = unmet_regressions(system, context.unmet(), Palette::Plain);
+            let overview = text::sweep(&summary, &context, Palette::Plain);
             github::report(&name, &found, &unmet, &overview);
         }
 
@@ -102,16 +109,20 @@ impl Conclusion<'_> {
         directory.write(REPORT, &html::sweep(system, &summary, &context, &flags, link));
         directory.write("junit.xml", &junit::report(&name, &summary, &context, &found));
 
-        let reports = unmet.iter().chain(found.iter().filter_map(|found| found.report.as_ref()));
-        let text = reports.map(|report| format!("{report}\n")).collect::<String>() + &overview;
         let record = SweepRecord::of(kind, &summary, &context, found);
         directory.write_record(SUMMARY, &record);
-        self.args.output.print(&record, &text)?;
+        self.args.output.print(&record, &printed)?;
         Ok(context.exit_code(&summary))
     }
 
-    /// Explains the failures of each signature. The most frequent ones come first.
-    fn explain_all(&self, summary: &Summary, known: &Known) -> Vec<FindingRecord> {
+    /// Explains the failures of each signature. The most frequent ones come first. Appends their
+    /// reports to the text that will be `printed`.
+    fn explain_all(
+        &self,
+        summary: &Summary,
+        known: &Known,
+        printed: &mut String,
+    ) -> Vec<FindingRecord> {
         let mut groups: Vec<_> = summary.failures.iter().collect();
         groups.sort_by_key(|(group, _)| Reverse(summary.failures_by_signature[group]));
 
@@ -144,7 +155,8 @@ impl Conclusion<'_> {
                 let finding = report.outcome.finding().unwrap_or(&failure.finding);
                 record.message = self.system.readable(&finding.message, report.outcome.replicas);
                 record.explained = Some(report.explained());
-                record.report = Some(report.text(0));
+                record.report = Some(report.text(0, Palette::Plain));
+                *printed += &format!("{}\n", report.text(0, Palette::Ansi));
             }
             record.shrunk = self.shrunk_scenario(*group);
             records.push(record);
@@ -228,13 +240,14 @@ impl Conclusion<'_> {
 }
 
 /// One report for each property that regressions violate, however many violate it.
-fn unmet_regressions(system: &System, all: &[Unmet]) -> Vec<String> {
+fn unmet_regressions(system: &System, all: &[Unmet], palette: Palette) -> Vec<String> {
     let mut groups: BTreeMap<&str, Vec<&Unmet>> = BTreeMap::new();
     for unmet in all {
         groups.entry(unmet.property.as_ref().unwrap_or(&unmet.found)).or_default().push(unmet);
     }
     let report = |group: &Vec<&Unmet>| {
-        let report = text::unmet(group[0], &system.by_file(group[0].path.as_ref(), group[0].seed));
+        let report =
+            text::unmet(group[0], &system.by_file(group[0].path.as_ref(), group[0].seed), palette);
         match group.len() as u64 - 1 {
             0 => report,
             others => {

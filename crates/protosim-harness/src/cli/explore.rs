@@ -21,6 +21,7 @@ use super::interrupt::{self, is_interrupted};
 use super::known::KnownArgs;
 use super::seeds::{Seeds, parse_seeds};
 use super::{CliError, Output, SearchArgs, print_diagnostic};
+use crate::report::color::{Palette, Tone};
 use crate::report::json::{FORMAT, worse};
 use crate::report::summary::Known;
 use crate::report::text::INTERRUPTED;
@@ -183,7 +184,7 @@ pub(super) fn run(
             let mut report = Report::new(system, system, scenario, outcome);
             directory.save_failure(&mut report, &Overrides::default());
             // A closed pipe must not end the exploration.
-            args.output.print_text(&(report.text(0) + "\n")).ok();
+            args.output.print_text(&(report.text(0, Palette::Ansi) + "\n")).ok();
         }
 
         let failures = progress.failures.len() as u64;
@@ -269,9 +270,9 @@ fn identity_of(args: &ExploreArgs, bases: &[Scenario], build: &str) -> u64 {
 fn text_of(record: &ExploreRecord<'_>, plan: &ExplorePlan, known: &Known) -> String {
     let runs: u64 = record.runs.iter().sum();
     let verdict = match (record.failures.is_empty(), record.unknown) {
-        (false, _) => "FAIL",
-        (true, 0) => "PASS",
-        (true, _) => "UNKNOWN",
+        (false, _) => Palette::Ansi.verdict(Tone::Alarm, "FAIL"),
+        (true, 0) => Palette::Ansi.verdict(Tone::Success, "PASS"),
+        (true, _) => Palette::Ansi.verdict(Tone::Warning, "UNKNOWN"),
     };
     let mut text = format!(
         "{verdict}  {} with faults, from {}, in {}\n\n",

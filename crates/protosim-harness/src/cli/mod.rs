@@ -6,7 +6,6 @@
 //!
 //! Each subcommand has its own file. Results go to stdout, and diagnostics to stderr.
 
-mod color;
 mod conclusion;
 mod directory;
 mod error;

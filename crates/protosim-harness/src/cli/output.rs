@@ -5,7 +5,6 @@ use std::io::{self, Write as _};
 use clap::{Args, ValueEnum};
 
 use super::CliError;
-use super::color::Painted;
 
 /// The output format.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, ValueEnum)]
@@ -39,13 +38,14 @@ impl Output {
     }
 }
 
-/// Writes text to stdout.
+/// Writes text to stdout. Its colors are kept only on a terminal, unless `NO_COLOR` or
+/// `CLICOLOR_FORCE` is set.
 ///
 /// # Errors
 ///
 /// If that fails, unless the reader has closed the pipe, as `head` does.
 pub fn print(text: &str) -> Result<(), CliError> {
-    let mut out = Painted::default();
+    let mut out = anstream::stdout();
     match out.write_all(text.as_bytes()).and_then(|()| out.flush()) {
         Err(error) if error.kind() == io::ErrorKind::BrokenPipe => Ok(()),
         result => Ok(result?),

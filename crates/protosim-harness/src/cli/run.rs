@@ -13,13 +13,13 @@ use protosim_engine::run::{Listener, Outcome, Unfired, Verdict};
 use protosim_engine::scenario::{Overrides, Scenario};
 use protosim_engine::system::{Runner, System};
 
-use super::color::Painted;
 use super::directory::Directory;
 use super::questions::Questions;
 use super::replay::{Replay, ScenarioFile};
 use super::shrink::add_decision;
 use super::{ADVANCED, CliError, Output, OverrideArgs, ProfileName, print_diagnostic};
 use crate::explain::decision;
+use crate::report::color::Palette;
 use crate::report::grid::{Detail, Grid};
 use crate::report::json::RunRecord;
 use crate::report::transcript::Transcript;
@@ -271,7 +271,7 @@ impl RunArgs {
         if let Some(directory) = directory {
             directory.write_record(SUMMARY, &record);
         }
-        self.output.print(&record, &report.text(wall_ns))?;
+        self.output.print(&record, &report.text(wall_ns, Palette::Ansi))?;
         if let Some(path) = &self.report {
             report.write_page(path)?;
         }
@@ -305,15 +305,15 @@ impl TraceDetail {
             Self::Grid => Detail::Grid,
             Self::Full => Detail::Full,
             Self::Steps => {
-                let listeners = || (listener(), Transcript::of(scenario));
+                let listeners = || (listener(), Transcript::of(scenario).colored());
                 let (outcome, (listener, transcript)) = runner.run_watched(scenario, listeners);
                 // The reader may have closed the other end.
-                writeln!(Painted::default(), "{}", transcript.lines().join("\n")).ok();
+                writeln!(anstream::stdout(), "{}", transcript.lines().join("\n")).ok();
                 return (outcome, listener);
             }
         };
-        let out = || Box::new(io::BufWriter::new(Painted::default()));
-        let grid = || Grid::new(out(), detail, scenario.names());
+        let out = || Box::new(io::BufWriter::new(anstream::stdout()));
+        let grid = || Grid::new(out(), detail, scenario.names()).colored();
         let (outcome, (listener, mut grid)) = runner.run_watched(scenario, || (listener(), grid()));
         grid.finish();
         (outcome, listener)

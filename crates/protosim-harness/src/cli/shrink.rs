@@ -18,6 +18,7 @@ use super::interrupt::is_interrupted;
 use super::known::KnownArgs;
 use super::{ADVANCED, CliError, Jobs, Output, find_scenario, print_diagnostic};
 use crate::explain::decision;
+use crate::report::color::Palette;
 use crate::report::json::{Explained, FORMAT};
 use crate::scenario::file;
 use crate::search::artefacts::{SCENARIO, SHRUNK};
@@ -98,7 +99,7 @@ pub(super) fn run(args: &ShrinkArgs, system: &System) -> Result<u8, CliError> {
     let written = report.write_file(&out);
     let record =
         ShrinkRecord::of(system, &shrunk, wall_ns, out.display().to_string(), report.explained());
-    args.output.print(&record, &report.text(0))?;
+    args.output.print(&record, &report.text(0, Palette::Ansi))?;
     written.map_err(|error| CliError::internal(format!("{}: {error}", out.display())))?;
     Ok(record.exit_code)
 }

@@ -25,6 +25,7 @@ use super::seeds::{Seeds, Slice, parse_seeds, parse_slice, seed_count};
 use super::{
     ADVANCED, CliError, Frontend, OverrideArgs, ProfileName, SearchArgs, print_diagnostic,
 };
+use crate::report::color::Palette;
 use crate::report::json::{FailureRecord, SweepRecord};
 use crate::report::summary::Summary;
 use crate::report::text::{self, SweepContext};
@@ -224,7 +225,7 @@ fn count_failures(
     context.cpu_ns = cpu_ns();
     context.is_interrupted = is_interrupted();
     let record = SweepRecord::of("sweep", &summary, &context, Vec::new()).with_failures(failures);
-    args.conclusion.output.print(&record, &text::sweep(&summary, &context))?;
+    args.conclusion.output.print(&record, &text::sweep(&summary, &context, Palette::Ansi))?;
     Ok(context.exit_code(&summary))
 }
 

@@ -5,6 +5,8 @@
 use protosim_engine::engine::{NodeIndex, Time};
 use protosim_engine::format;
 
+use crate::report::color::Tone;
+
 /// An event of a run, with its consequences.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Cause {
@@ -14,6 +16,8 @@ pub struct Cause {
     pub node: Option<NodeIndex>,
     /// A fault, a request, or the input of a server, such as `r1 ← r0 Prepare op3`.
     pub what: String,
+    /// How a terminal highlights it.
+    pub tone: Tone,
     /// What the server did then, such as `commit 2→3` and `sends PrepareOk op3 to r0`.
     pub effects: Vec<String>,
 }

@@ -22,6 +22,7 @@ pub use self::cause::{Cause, Passing};
 use self::decision::Decision;
 use self::nearest::Nearest;
 use self::select::Subject;
+use crate::report::color::Tone;
 
 /// The most servers whose states are shown with a violation.
 const STATES_MAX: usize = 3;
@@ -82,6 +83,7 @@ impl Explanation {
             at: finding.at,
             node: None,
             what: format!("{} is violated", finding.property),
+            tone: Tone::Alarm,
             effects: states,
         };
 

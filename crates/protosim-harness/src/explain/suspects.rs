@@ -15,6 +15,7 @@ use super::cause::Cause;
 use super::nearest::Nearest;
 use super::select::Subject;
 use super::wording;
+use crate::report::color::Tone;
 
 /// How many statements before a fault may belong to the work that it interrupts.
 const RECENT: usize = 24;
@@ -40,7 +41,13 @@ pub(super) fn suspects(
     let mut causes = Vec::new();
     for (at, node, what) in programs.suspects.iter().cloned() {
         if at <= trace.until {
-            causes.push(Cause { at, node: Some(node), what, effects: Vec::new() });
+            causes.push(Cause {
+                at,
+                node: Some(node),
+                what,
+                tone: Tone::Normal,
+                effects: Vec::new(),
+            });
         }
     }
 

@@ -11,6 +11,7 @@ use protosim_engine::run::Relevance;
 
 use super::causal_trace::{CausalTrace, Entry, EntryKind, Sent};
 use super::cause::Cause;
+use crate::report::color::Tone;
 
 /// The most events, and the most different messages, that a step shows.
 const EVENTS: usize = 4;
@@ -36,7 +37,9 @@ pub(super) fn cause(trace: &CausalTrace, index: usize, shown: &BTreeSet<usize>) 
     } else {
         effects(trace, entry, shown)
     };
-    Cause { at: entry.at, node: entry.node, what, effects }
+    let is_fault = matches!(entry.kind, EntryKind::Fault | EntryKind::Incident);
+    let tone = if is_fault { Tone::Warning } else { Tone::Normal };
+    Cause { at: entry.at, node: entry.node, what, tone, effects }
 }
 
 /// All that a node did in a step.

@@ -11,6 +11,8 @@ use protosim_engine::format;
 use protosim_engine::names::NodeNames;
 use protosim_engine::run::{Listener, Notice, PacketView};
 
+use crate::report::color::{Palette, Tone};
+
 /// How much a trace shows.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub enum Detail {
@@ -33,8 +35,17 @@ pub struct Grid {
     detail: Detail,
     columns: Vec<String>,
     /// Events of the current step. The columns show the state after it.
-    pending: Vec<(Time, String)>,
+    pending: Vec<PendingLine>,
+    palette: Palette,
     names: NodeNames,
+}
+
+/// An event whose line is not written yet.
+#[derive(Debug)]
+pub(super) struct PendingLine {
+    pub(super) at: Time,
+    pub(super) tone: Tone,
+    pub(super) text: String,
 }
 
 impl fmt::Debug for Grid {
@@ -52,12 +63,19 @@ impl Grid {
             detail,
             columns: vec!["-".to_owned(); names.servers.into()],
             pending: Vec::new(),
+            palette: Palette::Plain,
             names,
         };
         let labels = NodeIndex::first(names.servers).map(|node| names.label(node));
         let header = line("time", "event", labels);
         grid.write(&header);
         grid
+    }
+
+    /// The same trace, with colors.
+    #[must_use]
+    pub fn colored(self) -> Self {
+        Self { palette: Palette::Ansi, ..self }
     }
 
     /// Writes the buffered lines at the end of the run.
@@ -71,23 +89,27 @@ impl Grid {
         writeln!(self.out, "{text}").ok();
     }
 
-    fn note(&mut self, now: Time, node: NodeIndex, what: &str) {
+    fn note(&mut self, now: Time, node: NodeIndex, tone: Tone, what: &str) {
         let name = self.names.label(node);
-        self.pending.push((now, format!("{name} {what}")));
+        self.pending.push(PendingLine { at: now, tone, text: format!("{name} {what}") });
     }
 
-    fn note_packet(&mut self, now: Time, packet: PacketView<'_>, how: &str) {
+    fn note_packet(&mut self, now: Time, packet: PacketView<'_>, tone: Tone, how: &str) {
         let name = &packet.name;
         let from = self.names.label(name.from);
         let to = self.names.label(name.to);
         let copy = if packet.copy > 0 { " (copy)" } else { "" };
         let words = packet.message.text();
-        self.pending.push((now, format!("{from} → {to} {how}{words}{copy}")));
+        self.pending.push(PendingLine {
+            at: now,
+            tone,
+            text: format!("{from} → {to} {how}{words}{copy}"),
+        });
     }
 
     /// Writes a line that belongs to no step of a node.
-    fn announce(&mut self, now: Time, what: String) {
-        self.pending.push((now, what));
+    fn announce(&mut self, now: Time, tone: Tone, what: String) {
+        self.pending.push(PendingLine { at: now, tone, text: what });
         self.flush();
     }
 
@@ -95,12 +117,13 @@ impl Grid {
     fn flush(&mut self) {
         let pending = std::mem::take(&mut self.pending);
         let last = pending.len().saturating_sub(1);
-        for (index, (now, what)) in pending.iter().enumerate() {
-            let time = format::time(*now);
+        for (index, PendingLine { at, tone, text }) in pending.iter().enumerate() {
+            let event = self.palette.column(*tone, text, EVENT_WIDTH);
+            let time = format::time(*at);
             let text = if index == last {
-                line(&time, what, self.columns.iter().cloned())
+                line(&time, &event, self.columns.iter().cloned())
             } else {
-                line(&time, what, [])
+                line(&time, &event, [])
             };
             self.write(&text);
         }
@@ -122,7 +145,9 @@ impl Listener for Grid {
         let is_full = self.detail == Detail::Full;
         match notice {
             Notice::EventBegins(..) if is_full => self.flush(),
-            Notice::PacketSent(packet) if is_full => self.note_packet(now, packet, ""),
+            Notice::PacketSent(packet) if is_full => {
+                self.note_packet(now, packet, Tone::Normal, "")
+            }
             Notice::PacketDropped(packet, reason) if is_full => {
                 let how = match reason {
                     Dropped::Lost => "lost: ",
@@ -130,29 +155,29 @@ impl Listener for Grid {
                     Dropped::Cut => "cut: ",
                     Dropped::NodeDown => "node down: ",
                 };
-                self.note_packet(now, packet, how);
+                self.note_packet(now, packet, Tone::Alarm, how);
             }
             Notice::PacketDelivered(packet) if is_full => {
-                self.note_packet(now, packet, "arrives: ");
+                self.note_packet(now, packet, Tone::Normal, "arrives: ");
             }
             Notice::WriteCompleted(write, zone) if is_full => {
                 let what = format!("has {} bytes durable in {zone}", write.bytes.len());
-                self.note(now, write.node, &what);
+                self.note(now, write.node, Tone::Normal, &what);
             }
             Notice::WriteResolved(write, zone, how) => {
-                self.note(now, write.node, &format::resolution(how, zone));
+                self.note(now, write.node, Tone::Warning, &format::resolution(how, zone));
             }
             Notice::NodeCrashed(node, _) => {
-                self.note(now, node, "crashes");
+                self.note(now, node, Tone::Alarm, "crashes");
                 if let Some(column) = self.columns.get_mut(node.index()) {
                     "-".clone_into(column);
                 }
             }
             Notice::NodeBooted(node, incarnation) if incarnation != Incarnation::FIRST => {
-                self.note(now, node, "restarts");
+                self.note(now, node, Tone::Milestone, "restarts");
             }
             Notice::Event(node, event) if is_full || !event.is_minor() => {
-                self.note(now, node, &event.text());
+                self.note(now, node, Tone::of_event(event), &event.text());
             }
             Notice::AfterStep(node, process) => {
                 if let Some(column) = self.columns.get_mut(node.index())
@@ -163,15 +188,17 @@ impl Listener for Grid {
                 self.flush();
             }
             Notice::Panicked(node, message) => {
-                self.note(now, node, &format!("PANICS: {message}"));
+                self.note(now, node, Tone::Alarm, &format!("PANICS: {message}"));
                 self.flush();
             }
             Notice::FaultBegins(fault, nodes) => {
-                self.announce(now, format::fault(fault, nodes, self.names));
+                self.announce(now, Tone::Warning, format::fault(fault, nodes, self.names));
             }
-            Notice::FaultEnds(fault) => self.announce(now, format!("{} ends", fault.name())),
+            Notice::FaultEnds(fault) => {
+                self.announce(now, Tone::Warning, format!("{} ends", fault.name()))
+            }
             Notice::StepDone(text) | Notice::PhaseBegins(text) => {
-                self.announce(now, text.to_owned());
+                self.announce(now, Tone::Normal, text.to_owned());
             }
             _ => {}
         }

@@ -17,6 +17,7 @@ use protosim_engine::system::System;
 use super::json::worse;
 use super::summary::{Known, Regressions, Summary, Unmet};
 use crate::explain::{Cause, Explanation};
+use crate::report::color::{Palette, Tone};
 
 /// The exit code of an interrupted command.
 pub const INTERRUPTED: u8 = 130;
@@ -67,12 +68,13 @@ pub fn row(label: &str, value: &str) -> String {
 }
 
 /// The report of a run that passed.
-fn passed(system: &System, outcome: &Outcome, wall_ns: u64) -> String {
+fn passed(system: &System, outcome: &Outcome, wall_ns: u64, palette: Palette) -> String {
     let counters = &outcome.counters;
     let took = if wall_ns > 0 { format!(", in {}", wall(wall_ns)) } else { String::new() };
     let but = if outcome.waived.is_empty() { "" } else { ", with caveats" };
     let mut text = format!(
-        "PASS  seed {}  after {} of virtual time, {}{took}{but}\n\n",
+        "{}  seed {}  after {} of virtual time, {}{took}{but}\n\n",
+        palette.verdict(Tone::Success, "PASS"),
         outcome.seed.number(),
         seconds(outcome.virtual_time),
         counted(counters.events, "event"),
@@ -174,25 +176,36 @@ impl FailureContext {
 
 /// The report of a run. A wall time of zero is left out.
 #[must_use]
-pub fn run(system: &System, outcome: &Outcome, wall_ns: u64, context: &FailureContext) -> String {
+pub fn run(
+    system: &System,
+    outcome: &Outcome,
+    wall_ns: u64,
+    context: &FailureContext,
+    palette: Palette,
+) -> String {
     let seed = outcome.seed.number();
     let mut text = match &outcome.verdict {
-        Verdict::Pass => return passed(system, outcome, wall_ns),
-        Verdict::Unknown(reason) => format!("UNKNOWN  seed {seed}  no verdict: {reason}\n"),
+        Verdict::Pass => return passed(system, outcome, wall_ns, palette),
+        Verdict::Unknown(reason) => format!(
+            "{}  seed {seed}  no verdict: {reason}\n",
+            palette.verdict(Tone::Warning, "UNKNOWN")
+        ),
         Verdict::Fail(finding) => format!(
-            "FAIL  seed {seed}  {}  after {} of virtual time, {}\n",
+            "{}  seed {seed}  {}  after {} of virtual time, {}\n",
+            palette.verdict(Tone::Alarm, "FAIL"),
             finding.property,
             seconds(finding.at.since(Time::ZERO)),
             counted(outcome.counters.events, "event")
         ),
     };
 
-    let suspects: Vec<String> = context.explanation.suspects.iter().flat_map(cause).collect();
+    let suspects: Vec<String> =
+        context.explanation.suspects.iter().flat_map(|cause| cause_lines(cause, palette)).collect();
     if !suspects.is_empty() {
         text += &paragraph(&format!("Likely cause\n{}", suspects.join("\n")));
     }
     text += &paragraph(&findings(system, outcome));
-    text += &paragraph(&explanation(&context.explanation).join("\n"));
+    text += &paragraph(&explanation(&context.explanation, palette).join("\n"));
     text += &format!("\n{}", not_simulated(outcome));
     for NextStep { label, command, advice } in context.next_steps.iter().take(NEXT_STEPS_SHOWN) {
         text += &row(label, advice.as_ref().unwrap_or(command));
@@ -222,13 +235,13 @@ fn paragraph(text: &str) -> String {
 
 /// The lines of an explanation.
 #[must_use]
-pub fn explanation(explanation: &Explanation) -> Vec<String> {
+pub fn explanation(explanation: &Explanation, palette: Palette) -> Vec<String> {
     let Explanation { causes, violation, passing, decision, .. } = explanation;
     if causes.is_empty() {
         return Vec::new();
     }
     let mut lines = vec!["What led here".to_owned()];
-    lines.extend(causes.iter().chain(violation).flat_map(cause));
+    lines.extend(causes.iter().chain(violation).flat_map(|cause| cause_lines(cause, palette)));
     if passing.is_some() || decision.is_some() {
         lines.push(String::new());
     }
@@ -236,21 +249,25 @@ pub fn explanation(explanation: &Explanation) -> Vec<String> {
     if let Some(passing) = passing {
         let more = if passing.instead.is_empty() { "" } else { " Only that run has:" };
         lines.push(passing.sentence() + more);
-        lines.extend(passing.instead.iter().flat_map(cause));
+        lines.extend(passing.instead.iter().flat_map(|cause| cause_lines(cause, palette)));
     }
     lines
 }
 
 /// The time, the event and its effects. Effects that make a line too long begin another one.
-fn cause(cause: &Cause) -> Vec<String> {
-    let mut lines = vec![format!("{:>12}  {}", time(cause.at), cause.what)];
+fn cause_lines(cause: &Cause, palette: Palette) -> Vec<String> {
+    let what = palette.paint(cause.tone, &cause.what);
+    // Escape codes take no room on the screen.
+    let mut invisible = what.len() - cause.what.len();
+    let mut lines = vec![format!("{:>12}  {what}", time(cause.at))];
     for (index, effect) in cause.effects.iter().enumerate() {
         let line = lines.last_mut().expect("there is a first line");
         line.push(if index == 0 { ':' } else { ';' });
-        if line.chars().count() + effect.chars().count() < COLUMNS {
+        if line.chars().count() - invisible + effect.chars().count() < COLUMNS {
             *line += &format!(" {effect}");
         } else {
             lines.push(format!("{:18}{effect}", ""));
+            invisible = 0;
         }
     }
     lines
@@ -258,9 +275,9 @@ fn cause(cause: &Cause) -> Vec<String> {
 
 /// The report of a regression with another result than expected. `command` repeats its run.
 #[must_use]
-pub fn unmet(unmet: &Unmet, command: &str) -> String {
+pub fn unmet(unmet: &Unmet, command: &str, palette: Palette) -> String {
     let Unmet { path, title, expected, found, message, causes, .. } = unmet;
-    let mut text = format!("FAIL  regression {path}\n");
+    let mut text = format!("{}  regression {path}\n", palette.verdict(Tone::Alarm, "FAIL"));
     if !title.is_empty() {
         text += &paragraph(&format!("Title: {title}"));
     }
@@ -291,6 +308,36 @@ pub struct SweepContext {
     pub missing: Vec<String>,
     /// A failing seed that ran differently when its files were written.
     pub nondeterministic: Option<Seed>,
+}
+
+#[derive(Clone, Copy, Debug)]
+pub(super) enum SweepVerdict {
+    Pass,
+    Fail,
+    /// Each run has only known failures.
+    Known,
+    Unknown,
+    Interrupted,
+}
+
+impl SweepVerdict {
+    pub(super) const fn word(self) -> &'static str {
+        match self {
+            Self::Pass => "PASS",
+            Self::Fail => "FAIL",
+            Self::Known => "KNOWN",
+            Self::Unknown => "UNKNOWN",
+            Self::Interrupted => "INTERRUPTED",
+        }
+    }
+
+    const fn tone(self) -> Tone {
+        match self {
+            Self::Pass => Tone::Success,
+            Self::Fail => Tone::Alarm,
+            Self::Known | Self::Unknown | Self::Interrupted => Tone::Warning,
+        }
+    }
 }
 
 impl SweepContext {
@@ -325,25 +372,25 @@ impl SweepContext {
         }
     }
 
-    /// The verdict of the sweep, in one word. `KNOWN` means that each run has only known failures.
-    pub(super) fn verdict(&self, summary: &Summary) -> &'static str {
+    /// The verdict of the sweep as a whole.
+    pub(super) fn verdict(&self, summary: &Summary) -> SweepVerdict {
         if self.failures(summary).next().is_some() {
-            "FAIL"
+            SweepVerdict::Fail
         } else if self.is_interrupted {
-            "INTERRUPTED"
+            SweepVerdict::Interrupted
         } else if self.is_incomplete(summary) {
-            "UNKNOWN"
+            SweepVerdict::Unknown
         } else if summary.passed == 0 && summary.failed > 0 {
-            "KNOWN"
+            SweepVerdict::Known
         } else {
-            "PASS"
+            SweepVerdict::Pass
         }
     }
 }
 
 /// The report of a sweep: the verdict and the figures. Each failure has its own report.
 #[must_use]
-pub fn sweep(summary: &Summary, context: &SweepContext) -> String {
+pub fn sweep(summary: &Summary, context: &SweepContext, palette: Palette) -> String {
     let SweepContext { wall_ns, jobs, is_interrupted, is_verbose, .. } = *context;
     let mut text = String::new();
     let mut line = |label: &str, value: String| text += &format!("  {label:<14} {value}\n");
@@ -404,10 +451,14 @@ pub fn sweep(summary: &Summary, context: &SweepContext) -> String {
         _ => format!(" on {} ({rate})", counted(jobs as u64, "thread")),
     };
     let but = match verdict {
-        "KNOWN" => ": no seed passed, but no failure is new",
-        "PASS" if summary.failed > 0 => ", apart from known failures",
-        _ => "",
+        SweepVerdict::Known => ": no seed passed, but no failure is new",
+        SweepVerdict::Pass if summary.failed > 0 => ", apart from known failures",
+        SweepVerdict::Pass
+        | SweepVerdict::Fail
+        | SweepVerdict::Unknown
+        | SweepVerdict::Interrupted => "",
     };
+    let verdict = palette.verdict(verdict.tone(), verdict.word());
     format!("{verdict}  {seeds} in {}{speed}{but}\n\n{text}", wall(wall_ns))
 }
 

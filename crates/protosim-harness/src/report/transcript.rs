@@ -12,6 +12,9 @@ use protosim_engine::names::NodeNames;
 use protosim_engine::run::{EventView, Listener, Notice, PacketView};
 use protosim_engine::scenario::Scenario;
 
+use super::grid::PendingLine;
+use crate::report::color::{Palette, Tone};
+
 /// The widths of the event and of each column, in characters.
 const EVENT_WIDTH: usize = 60;
 const COLUMN_WIDTH: usize = 12;
@@ -28,7 +31,8 @@ pub struct Transcript {
     columns: Vec<String>,
     written: Vec<String>,
     /// Events of the current engine event. The columns show the state after it.
-    pending: Vec<(Time, String)>,
+    pending: Vec<PendingLine>,
+    palette: Palette,
     /// The last text that was noted.
     last: String,
     /// Why the current step is there.
@@ -96,32 +100,38 @@ impl Transcript {
         }
     }
 
+    /// The same trace, with colors.
+    #[must_use]
+    pub fn colored(self) -> Self {
+        Self { palette: Palette::Ansi, ..self }
+    }
+
     /// The lines, without line ends.
     #[must_use]
     pub fn lines(&self) -> &[String] {
         &self.lines
     }
 
-    fn note(&mut self, now: Time, text: String) {
+    fn note(&mut self, now: Time, tone: Tone, text: String) {
         self.joined = None;
         self.series = None;
         // The event of a step may repeat the text of the step.
         if self.last != text {
             self.last.clone_from(&text);
-            self.pending.push((now, text));
+            self.pending.push(PendingLine { at: now, tone, text });
         }
     }
 
-    fn note_node(&mut self, now: Time, node: NodeIndex, text: &str) {
+    fn note_node(&mut self, now: Time, node: NodeIndex, tone: Tone, text: &str) {
         let name = self.names.label(node);
-        self.note(now, format!("{name} {text}"));
+        self.note(now, tone, format!("{name} {text}"));
     }
 
     /// Notes an event that ends with a number. Consecutive numbers share a line.
     fn note_series(&mut self, now: Time, node: NodeIndex, text: &str) {
         let prefix = text.trim_end_matches(|character: char| character.is_ascii_digit()).to_owned();
         let Ok(number) = text[prefix.len()..].parse::<u64>() else {
-            return self.note_node(now, node, text);
+            return self.note_node(now, node, Tone::Normal, text);
         };
 
         let mut first = number;
@@ -133,9 +143,9 @@ impl Transcript {
         {
             first = series.first;
             self.pending.pop();
-            self.note_node(now, node, &format!("{prefix}{first}..{number}"));
+            self.note_node(now, node, Tone::Normal, &format!("{prefix}{first}..{number}"));
         } else {
-            self.note_node(now, node, text);
+            self.note_node(now, node, Tone::Normal, text);
         }
         self.series = Some(Series { node, prefix, first, last: number });
     }
@@ -151,14 +161,14 @@ impl Transcript {
         if event.is_series() {
             self.note_series(now, node, &event.text());
         } else {
-            self.note_node(now, node, &event.text());
+            self.note_node(now, node, Tone::of_event(event), &event.text());
         }
     }
 
-    fn note_step(&mut self, now: Time, text: &str) {
+    fn note_step(&mut self, now: Time, tone: Tone, text: &str) {
         let reason = std::mem::take(&mut self.reason);
         let separator = if reason.is_empty() { "" } else { ": " };
-        self.note(now, format!("{text}{separator}{reason}"));
+        self.note(now, tone, format!("{text}{separator}{reason}"));
         self.flush();
     }
 
@@ -173,15 +183,15 @@ impl Transcript {
         {
             broadcast.receivers.push(to);
             self.last = format!("{from} → {} {text}", broadcast.receivers.join(" "));
-            let (_, line) = self.pending.last_mut().expect("the packet before is pending");
-            line.clone_from(&self.last);
+            let line = self.pending.last_mut().expect("the packet before is pending");
+            line.text.clone_from(&self.last);
             return;
         }
 
         let key =
             DroppedPacket { how, sender: name.from, kind: name.kind, identity: name.identity };
         if self.packets.insert(key) {
-            self.note(now, format!("{from} → {to} {text}"));
+            self.note(now, Tone::Alarm, format!("{from} → {to} {text}"));
             self.joined = Some(Broadcast { sender: name.from, receivers: vec![to], text });
         }
     }
@@ -195,9 +205,10 @@ impl Transcript {
             Phase::Steps => {}
         }
         let last = pending.len().saturating_sub(1);
-        for (index, (now, text)) in pending.iter().enumerate() {
+        for (index, PendingLine { at, tone, text }) in pending.iter().enumerate() {
+            let event = self.palette.column(*tone, text, EVENT_WIDTH);
             let columns = if index == last { self.changed() } else { Vec::new() };
-            self.lines.push(line(&format::time(*now), text, columns));
+            self.lines.push(line(&format::time(*at), &event, columns));
         }
     }
 
@@ -215,7 +226,7 @@ impl Transcript {
         if self.phase == Phase::SetUp {
             self.pending.clear();
             self.phase = Phase::Steps;
-            self.note(now, "⋮".to_owned());
+            self.note(now, Tone::Normal, "⋮".to_owned());
             self.flush();
         }
     }
@@ -239,16 +250,16 @@ impl Listener for Transcript {
             }
             Notice::PacketDropped(packet, Dropped::Cut) => self.note_packet(now, packet, "cut off"),
             Notice::WriteResolved(write, zone, how) => {
-                self.note_node(now, write.node, &format::resolution(how, zone));
+                self.note_node(now, write.node, Tone::Warning, &format::resolution(how, zone));
             }
             Notice::NodeCrashed(node, _) => {
-                self.note_node(now, node, "crashes");
+                self.note_node(now, node, Tone::Alarm, "crashes");
                 if let Some(column) = self.columns.get_mut(node.index()) {
                     "-".clone_into(column);
                 }
             }
             Notice::NodeBooted(node, incarnation) if incarnation != Incarnation::FIRST => {
-                self.note_node(now, node, "restarts");
+                self.note_node(now, node, Tone::Milestone, "restarts");
             }
             Notice::Event(node, event) => self.note_event(now, node, event),
             Notice::AfterStep(node, process) => {
@@ -258,7 +269,7 @@ impl Listener for Transcript {
                 self.flush();
             }
             Notice::Panicked(node, message) => {
-                self.note_node(now, node, &format!("PANICS: {message}"));
+                self.note_node(now, node, Tone::Alarm, &format!("PANICS: {message}"));
                 self.flush();
             }
             Notice::StepBegins(step, _) => {
@@ -267,13 +278,13 @@ impl Listener for Transcript {
                 self.reason = self.reasons.get(step).cloned().unwrap_or_default();
             }
             Notice::FaultBegins(fault, nodes) => {
-                self.note_step(now, &format::fault(fault, nodes, self.names));
+                self.note_step(now, Tone::Warning, &format::fault(fault, nodes, self.names));
             }
             Notice::FaultEnds(fault) => {
-                self.note(now, format!("{} ends", fault.name()));
+                self.note(now, Tone::Warning, format!("{} ends", fault.name()));
                 self.flush();
             }
-            Notice::StepDone(text) => self.note_step(now, text),
+            Notice::StepDone(text) => self.note_step(now, Tone::Normal, text),
             Notice::PhaseBegins(_) => {
                 self.begin(Time::ZERO);
                 self.flush();

@@ -18,6 +18,7 @@ use protosim_engine::system::{Runner, System};
 use super::parallel::in_order;
 use super::sweep::{Judge, run_twice};
 use crate::explain::Explanation;
+use crate::report::color::Palette;
 use crate::report::summary::{Regressions, Unmet};
 use crate::report::text;
 use crate::scenario::file::{self, FileError};
@@ -94,7 +95,10 @@ pub fn replay(
             let outcome = judge(outcome);
             if let Some(unmet) = unmet(system, path, &scenario, &outcome) {
                 let seed = is_variant.then_some(scenario.seed);
-                let causes = text::explanation(&Explanation::of(system, &scenario, &outcome));
+                let causes = text::explanation(
+                    &Explanation::of(system, &scenario, &outcome),
+                    Palette::Plain,
+                );
                 return Replayed::Unmet(Box::new(Unmet { causes, seed, ..unmet }));
             }
             is_stale &= outcome.verdict == Verdict::Pass && !outcome.unfired.is_empty();

@@ -19,6 +19,7 @@ use super::recording::Recorder;
 use super::shrink::{End, Shrunk};
 use crate::explain::Explanation;
 use crate::explain::decision::Decision;
+use crate::report::color::Palette;
 use crate::report::event_at::SharedText;
 use crate::report::grid::{Detail, Grid};
 use crate::report::html::{self, Diagram};
@@ -176,8 +177,8 @@ impl<'a> Report<'a> {
 
     /// The report for people. A wall time of zero is left out.
     #[must_use]
-    pub fn text(&self, wall_ns: u64) -> String {
-        let text = text::run(self.system, &self.outcome, wall_ns, &self.context);
+    pub fn text(&self, wall_ns: u64, palette: Palette) -> String {
+        let text = text::run(self.system, &self.outcome, wall_ns, &self.context, palette);
         if self.note.is_empty() { text } else { format!("{text}\n{}", self.note) }
     }
 
@@ -243,7 +244,10 @@ impl<'a> Report<'a> {
             runner.run_with_history(&self.scenario, listeners);
         grid.finish();
 
-        write(README, &format!("# A failure\n\n```\n{}```\n\n{FILES}", self.text(0)))?;
+        write(
+            README,
+            &format!("# A failure\n\n```\n{}```\n\n{FILES}", self.text(0, Palette::Plain)),
+        )?;
         write(REPORT, &self.page(&mut diagram, &*history))?;
         let environment = self.system.environment();
         if !environment.is_empty() {

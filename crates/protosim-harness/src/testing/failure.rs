@@ -12,6 +12,7 @@ use protosim_engine::scenario::Scenario;
 use super::environment::Environment;
 use super::{Sweep, say};
 use crate::explain::decision;
+use crate::report::color::Palette;
 use crate::report::event_at::SharedText;
 use crate::report::grid::{Detail, Grid};
 use crate::report::text::{self, NextStep};
@@ -132,7 +133,7 @@ impl Reporter<'_> {
             let glossary = self.sweep.system.glossary(&report.scenario, finding);
             finding.message += &glossary;
         }
-        report.text(0)
+        report.text(0, Palette::Plain)
     }
 
     /// The trace of the run, if the environment asks for it.

@@ -35,6 +35,7 @@ pub use self::failure::Failed;
 use self::failure::Reporter;
 pub use self::options::Options;
 pub use self::unmodelled::{Judge, Unmodelled};
+use crate::report::color::Palette;
 use crate::report::summary::{Known, Summary};
 use crate::report::text;
 use crate::scenario::file;
@@ -290,7 +291,11 @@ impl Sweep {
         let replayed =
             regressions::replay(&scenarios, &self.system, self.options.jobs, &require_answers);
         if let Some(unmet) = replayed.unmet.first() {
-            let report = text::unmet(unmet, &environment.by_file(unmet.path.as_ref(), unmet.seed));
+            let report = text::unmet(
+                unmet,
+                &environment.by_file(unmet.path.as_ref(), unmet.seed),
+                Palette::Plain,
+            );
             return Err(Failed::because(format!("\n{report}\nregressions: {}\n", replayed.text())));
         }
         if !replayed.stale.is_empty() {

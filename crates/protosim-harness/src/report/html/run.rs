@@ -16,7 +16,7 @@ use crate::explain::{Cause, Explanation};
 use crate::report::text::FailureContext;
 
 /// A cause of the finding, as the page shows it.
-fn line(Cause { at, node, what, effects }: &Cause) -> Value {
+fn line(Cause { at, node, what, effects, .. }: &Cause) -> Value {
     let lane = node.map(NodeIndex::number);
     json!({ "at": at.as_ns(), "lane": lane, "what": what, "effects": effects })
 }

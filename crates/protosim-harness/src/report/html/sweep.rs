@@ -42,7 +42,7 @@ pub fn sweep(
 
     let sweep = json!({
         "kind": "sweep",
-        "verdict": context.verdict(summary),
+        "verdict": context.verdict(summary).word(),
         "subject": system.names().name,
         "wall_ns": context.wall_ns,
         "jobs": context.jobs,
