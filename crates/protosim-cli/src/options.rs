@@ -42,6 +42,7 @@ pub(crate) enum ClusterSource {
 enum Group {
     Config,
     Faults,
+    Focus,
     Execution,
     Coverage,
     Capture,
@@ -53,13 +54,22 @@ impl Group {
         if source == ClusterSource::ConfigFile {
             groups.push(Self::Config);
         }
-        // These two work on files that other commands have written.
-        if matches!(subcommand, Subcommand::Merge | Subcommand::Scenario) {
+        if subcommand == Subcommand::Scenario {
             return groups;
         }
 
-        if source != ClusterSource::Maelstrom {
+        let chooses_faults = source != ClusterSource::Maelstrom;
+        if chooses_faults {
             groups.push(Self::Faults);
+        }
+        // `merge` searches no seeds. It does run saved failures again, and the allowed faults decide
+        // which final checks such a run has.
+        if subcommand == Subcommand::Merge {
+            return groups;
+        }
+
+        if chooses_faults {
+            groups.push(Self::Focus);
         }
         groups.push(Self::Execution);
         if subcommand == Subcommand::Sweep {
@@ -83,6 +93,7 @@ pub(crate) fn definition(subcommand: Subcommand, source: ClusterSource) -> Comma
         command = match group {
             Group::Config => ConfigArgs::augment_args(command),
             Group::Faults => FaultArgs::augment_args(command),
+            Group::Focus => FocusArgs::augment_args(command),
             Group::Execution => ExecutionArgs::augment_args(command),
             Group::Coverage => CoverageArgs::augment_args(command),
             Group::Capture => Capture::augment_args(command),
@@ -96,6 +107,7 @@ pub(crate) fn definition(subcommand: Subcommand, source: ClusterSource) -> Comma
 pub(crate) struct Options {
     pub(crate) config: ConfigArgs,
     pub(crate) faults: FaultArgs,
+    pub(crate) focus: FocusArgs,
     pub(crate) execution: ExecutionArgs,
     pub(crate) coverage: CoverageArgs,
     pub(crate) capture: Option<Capture>,
@@ -113,6 +125,7 @@ impl Options {
             match group {
                 Group::Config => options.config = arguments(matches),
                 Group::Faults => options.faults = arguments(matches),
+                Group::Focus => options.focus = arguments(matches),
                 Group::Execution => options.execution = arguments(matches),
                 Group::Coverage => options.coverage = arguments(matches),
                 Group::Capture => options.capture = Some(arguments(matches)),
@@ -134,7 +147,7 @@ impl Options {
         for kind in &self.faults.only_faults {
             push("--only-faults", kind.to_string());
         }
-        for pattern in &self.faults.focus {
+        for pattern in &self.focus.patterns {
             push("--focus", pattern.clone());
         }
         words
@@ -170,10 +183,15 @@ pub(crate) struct FaultArgs {
     /// Inject only these kinds of faults. The test must allow them too.
     #[arg(long, value_name = "KIND,...", value_delimiter = ',', value_parser = FaultKindParser)]
     pub(crate) only_faults: Vec<FaultKind>,
+}
+
+#[derive(Debug, Default, Args)]
+#[command(next_help_heading = "Cluster")]
+pub(crate) struct FocusArgs {
     /// Aim most faults at this code: functions (wal.*), sources (log.rs:10-20), or the changes
     /// since a commit (since:main).
-    #[arg(long, value_name = "PATTERN,...", value_delimiter = ',')]
-    pub(crate) focus: Vec<String>,
+    #[arg(long = "focus", value_name = "PATTERN,...", value_delimiter = ',')]
+    pub(crate) patterns: Vec<String>,
 }
 
 /// Gives the same errors as the configuration file, and still lists all kinds in the help.

@@ -46,7 +46,7 @@ pub(crate) fn simulate(
     let flags = Flags {
         parameters: options.config.parameters.clone(),
         faults: options.faults.only_faults.clone(),
-        focus: options.faults.focus.clone(),
+        focus: options.focus.patterns.clone(),
         coverage: recording.as_ref().map(|recording| Arc::clone(&recording.coverage)),
         outputs,
         is_cold,
@@ -101,7 +101,7 @@ fn report_mix(config: &Config) {
 /// Says how much code the focus matches, so that a useless pattern shows before a long sweep.
 fn report_focus(cluster: &Arc<Cluster>, options: &Options) -> Result<(), CliError> {
     match cluster.check_focus().map_err(CliError::usage)? {
-        None if options.faults.focus.is_empty() => {}
+        None if options.focus.patterns.is_empty() => {}
         None | Some(0) => print_diagnostic(
             "warning: the first runs reach no code of the focus, so no fault aims at it",
         ),

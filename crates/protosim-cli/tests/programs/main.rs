@@ -10,6 +10,7 @@
 mod antithesis;
 mod checks;
 mod combined;
+mod command_line;
 mod compose;
 mod debugger;
 mod dns;

@@ -1,0 +1,83 @@
+//! The command line itself: help pages, former spellings, colors, and the names of faults.
+
+use std::path::Path;
+
+use insta::assert_snapshot;
+
+use crate::support::{Project, exit};
+
+const IDLE: &str = "machines.db.run = 'sleep 1000'";
+
+#[test]
+fn help_pages() {
+    let project = Project::empty("help");
+    let page = |line| format!("> {line}\n{}", project.run(line).exits(exit::OK).text);
+    let lines = ["-h", "run -h", "sweep -h", "shrink -h", "merge -h", "scenario -h", "schema -h"];
+    assert_snapshot!(lines.map(page).join("\n"));
+    assert_eq!(project.run("replay -h").text, project.run("run -h").text);
+}
+
+#[test]
+fn former_spellings_name_their_replacements() {
+    let project = Project::new("spellings", IDLE);
+    let lines = [
+        "run --scenario a.json",
+        "--scenario a.json",
+        "sweep --shrink=0s",
+        "shrink latest --budget 1s",
+        "shrink latest --to a.json",
+        "scenario schema",
+        "sweep --only-faults kill,decay",
+        "sweep --only-faults crash",
+    ];
+    assert_snapshot!(lines.map(|line| project.run(line).error_for(line)).concat());
+}
+
+#[test]
+fn former_fault_names_name_their_replacements() {
+    let project = Project::new("names", IDLE);
+    let steps = [
+        r#"{"at": "1s", "do": {"crash": {"node": "db"}}}"#,
+        r#"{"at": "1s", "do": {"power-loss": {"nodes": "db"}}}"#,
+        r#"{"at": "1s", "do": {"decay": {"node": "db"}}}"#,
+        r#"{"at": "1s", "do": {"delay": {}}}"#,
+    ];
+    let mut errors = steps.map(|step| project.run_steps(step, "").error_for(step)).concat();
+    errors += &project.config_errors(IDLE, &["faults.kinds = ['kill', 'decay']"]);
+    assert_snapshot!(errors);
+}
+
+#[test]
+fn wait_times_the_next_step_and_is_no_fault() {
+    let project = Project::new("wait", IDLE);
+    let steps = r#"{"at": "1.5s", "do": {"wait": {}}},
+        {"after": "250ms", "do": {"power-loss": {"node": "db"}}, "for": "1s"}"#;
+    let expected = ["1.750000s  power-loss {db}", "faults     power-loss 1\n"];
+    project.run_steps(steps, "--trace grid").has(exit::OK, &expected);
+
+    let lasting = r#"{"at": "1s", "do": {"wait": {}}, "for": "1s"}"#;
+    project.run_steps(lasting, "").has(exit::BAD_INPUT, &["`wait` has no duration"]);
+}
+
+#[test]
+fn colors_follow_the_kind_of_an_event_and_stay_out_of_files() {
+    let project =
+        Project::new("colors", &format!("{IDLE}\nchecks.no = {{ on = 'db', command = 'false' }}"));
+    let step = r#"{"at": "1s", "do": {"kill": {"node": "db"}}, "for": "1s"}"#;
+    project.run_steps(step, "--trace grid").exits(exit::SAFETY).lacks("\x1b");
+
+    let variables = [("CLICOLOR_FORCE", Path::new("1")), ("NO_COLOR", Path::new(""))];
+    let colored = project.run_with(&variables, "run steps.json --trace grid --out out");
+    colored.has(exit::SAFETY, &["\x1b[33mkill {db}\x1b[0m", "\x1b[31mFAIL\x1b[0m"]);
+    let files = project.shell("cat out/failures/*/README.md out/failures/*/trace.txt");
+    files.has(exit::OK, &["FAIL", "kill {db}"]).lacks("\x1b");
+}
+
+#[test]
+fn merge_recommends_the_options_of_the_sweep() {
+    let project =
+        Project::new("merge", &format!("{IDLE}\nchecks.no = {{ on = 'db', command = 'false' }}"));
+    project.run("sweep --only-faults kill --shrink-limit 0s --out slice").exits(exit::SAFETY);
+    let merged = project.run("merge slice --shrink-limit 0s");
+    merged.has(exit::SAFETY, &["protosim --only-faults kill run --seed 0"]);
+}
