@@ -3,6 +3,7 @@
 mod boot;
 mod caveats;
 mod checks;
+mod exec;
 mod held;
 mod inspection;
 mod monitor;
@@ -14,6 +15,7 @@ mod run;
 mod survey;
 mod transcript;
 mod twins;
+mod verdict;
 mod wait;
 
 pub use self::boot::not_ready;

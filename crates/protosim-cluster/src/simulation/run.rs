@@ -3,45 +3,31 @@
 use std::cell::RefCell;
 use std::collections::BTreeSet;
 use std::fmt;
-use std::fs::File;
 use std::rc::Rc;
 use std::sync::Arc;
 
 use protosim_diagnostic::Diagnostic;
-use protosim_engine::engine::{Mutation, NodeIndex, Span, Time, World};
-use protosim_engine::faults::{Fault, Selector, Skipped, TriggerContext};
-use protosim_engine::model::HistoryVerdict;
+use protosim_engine::engine::{Mutation, Span, Time, World};
+use protosim_engine::faults::{Fault, Skipped, TriggerContext};
 use protosim_engine::run::{
-    self, Controls, Driver, Ended, Finding, Monitor as _, Outcome, ProgramDetails, Progress,
-    RunObserver, Verdict, Watch, Watched,
+    self, Controls, Driver, Ended, Progress, RunObserver, Verdict, Watch, Watched,
 };
 use protosim_engine::sut::{Cluster as _, ScenarioRules as _};
-use protosim_kernel::{Command, DiskFault, Machine};
-use protosim_linux::{CodeLocation, Host};
+use protosim_kernel::{DiskFault, Machine};
+use protosim_linux::Host;
 
 use super::boot::{self, Booted};
+use super::held;
 use super::monitor::{Monitor, Record};
 use super::phases::{Pause, Phases};
-use super::properties::{self, Extent};
-use super::{held, transcript};
 use crate::cluster::Cluster;
-use crate::config::Program;
 use crate::history::Operation;
-use crate::machine::{
-    Blueprint, ClientSettings, Counters, Execution, Node, NodeCommand, RunContext,
-};
+use crate::machine::{Blueprint, ClientSettings, Execution, Node, RunContext};
 use crate::scenario::{self, Programs, Scenario, Section};
-use crate::tap::{Tap, warn_incomplete};
-use crate::workload::Judgement;
+use crate::tap::Tap;
 
 /// A run with more events has no verdict.
 const EVENTS_MAX: u64 = 5_000_000;
-
-/// How many steps the checker may take for each key.
-const CHECK_STEPS: u64 = 5_000_000;
-
-/// How often [`Simulation::exec`] checks whether its command has ended.
-const EXEC_INTERVAL: Span = Span::from_ms(1);
 
 /// All that watches a run for the user.
 pub(crate) type Observers = (Watch<Programs>, Option<Box<dyn Tap>>);
@@ -56,7 +42,7 @@ pub struct Simulation {
     pub(super) scenario: Rc<Scenario>,
     pub(super) world: Watched<Programs>,
     /// `None` only while a driver has it.
-    progress: Option<Progress<Operation>>,
+    pub(super) progress: Option<Progress<Operation>>,
     pub(super) phases: Phases,
     /// Earlier copies of the run, from which twins start.
     pub(super) origins: Vec<Rc<RefCell<Self>>>,
@@ -65,7 +51,7 @@ pub struct Simulation {
     /// When the checks that hold always run next.
     check_due: Option<Time>,
     /// The verdict of a boot that has failed.
-    failure: Option<Verdict>,
+    pub(super) failure: Option<Verdict>,
 }
 
 /// Why a simulation cannot do what it is asked to.
@@ -285,170 +271,10 @@ impl Simulation {
         Ok(())
     }
 
-    /// Runs a shell command on a machine, in the environment of its programs. This also works when
-    /// the run has ended.
-    ///
-    /// Time passes until the command has ended, and the run changes. Use a [fork](Self::fork) to
-    /// leave it as it is.
-    ///
-    /// # Errors
-    ///
-    /// If there is no such machine, if it has no power, or if the command does not end.
-    pub fn exec(&mut self, machine: &str, command: &str) -> Result<Execution, SimulationError> {
-        let node = self.node(machine)?;
-        if self.failure.is_some() {
-            return Err(SimulationError::Off(machine.to_owned()));
-        }
-        self.run_until(self.now());
-        self.world.monitor_mut().is_executing = true;
-        let result = self.execute(node, self.shell(node, command, None));
-        self.world.monitor_mut().is_executing = false;
-        self.keep_origin();
-        match result {
-            Ok(Some(execution)) if execution.exit.is_some() => Ok(execution),
-            Ok(Some(execution)) => Err(SimulationError::Unfinished(execution)),
-            Ok(None) => Err(SimulationError::Off(machine.to_owned())),
-            Err(ended) => {
-                self.ended.get_or_insert(Err(ended));
-                Err(SimulationError::Unfinished(self.world.view().latest(node).execution.clone()))
-            }
-        }
-    }
-
     /// Whether the boot has succeeded. If not, the run has no machines.
     #[must_use]
     pub const fn has_booted(&self) -> bool {
         self.failure.is_none()
-    }
-
-    pub(super) fn node(&self, machine: &str) -> Result<NodeIndex, SimulationError> {
-        let names = self.scenario.names();
-        let node = names.node(&names.canonical(&Selector::new(machine)));
-        node.ok_or_else(|| SimulationError::NoSuchMachine(machine.to_owned()))
-    }
-
-    /// A shell command in the environment of a machine's programs.
-    pub(super) fn shell(
-        &self,
-        node: NodeIndex,
-        command: &str,
-        terminal: Option<[u16; 2]>,
-    ) -> Arc<Program> {
-        let config = &self.world.view().latest(node).supervisor().config;
-        let program = config.run.iter().chain(config.commands.values()).next();
-        let usual = program.map(|program| program.command.clone()).unwrap_or_default();
-        let arguments = ["/bin/sh", "-c", command].map(str::to_owned).into();
-        let directory = program.map_or("/data", |program| &program.command.directory).to_owned();
-        let command = Command { arguments, directory, terminal, ..usual };
-        Arc::new(Program { name: "sh".to_owned(), command })
-    }
-
-    /// Runs a program until it ends, or for the time of a recovery. `None` if the machine is off.
-    pub(super) fn execute(
-        &mut self,
-        node: NodeIndex,
-        program: Arc<Program>,
-    ) -> Result<Option<Execution>, Ended> {
-        let Some(earlier) = self.world.process(node).map(|it| it.executions) else {
-            return Ok(None);
-        };
-        self.world.command(node, NodeCommand::Exec(program));
-        let deadline = self.now().plus(self.cluster.config.recovery);
-        loop {
-            let next = self.now().plus(EXEC_INTERVAL);
-            self.drive(|run| run.advance(next))?;
-            let Some(process) = self.world.process(node) else { return Ok(None) };
-            let execution = Some(&process.execution).filter(|_| process.executions > earlier);
-            if next >= deadline || execution.is_some_and(|it| it.exit.is_some()) {
-                return Ok(Some(execution.cloned().unwrap_or_default()));
-            }
-        }
-    }
-
-    /// Runs to the end, and judges the run.
-    #[must_use]
-    pub fn finish(self) -> Outcome {
-        self.finish_with(&mut Controls::default()).0
-    }
-
-    /// Returns the tap only if the run must start again.
-    pub(crate) fn finish_with(mut self, controls: &mut Controls) -> (Outcome, Observers) {
-        self.run_until(Time::MAX);
-        let judgement = self.judge_workloads();
-        let mut extent = Extent {
-            has_booted: self.failure.is_none(),
-            has_reached_end: matches!(self.ended, Some(Ok(()))),
-            is_judged: false,
-            of_workloads: judgement.properties.clone(),
-        };
-        let Self { cluster, scenario, mut world, progress, ended, failure, .. } = self;
-        let progress = progress.expect("no driver has it");
-        let mut run = Driver::resume(&scenario, &cluster, &mut world, progress);
-        let steps = controls.check_steps.map_or(CHECK_STEPS, |steps| steps.min(CHECK_STEPS));
-        let (mut verdict, further) = match failure {
-            Some(verdict) => (verdict, Vec::new()),
-            None => judge(&mut run, ended.and_then(Result::err), &judgement, steps, &mut extent),
-        };
-        let mut suspects = Vec::new();
-        if let Verdict::Fail(finding) = &mut verdict {
-            let notes = &run.world.monitor().notes;
-            suspects = notes.transcript.suspects(&cluster.config, finding);
-            let nodes = run.world.nodes().filter(|_| extent.has_booted);
-            let nodes = nodes.map(|node| run.world.view().latest(node));
-            finding.message.extend(nodes.map(held::paragraphs));
-            finding.message += &transcript::settings(&cluster, &scenario.cluster);
-            finding.message += &notes.transcript.paragraph(&cluster.config, finding.at);
-        }
-        let (outcome, watch) = run.finish(verdict, controls);
-        // The engine's own marks are about its disks and clocks, which machines do not use.
-        let monitor = world.monitor();
-        let mut outcome = Outcome { coverage: monitor.totals().coverage, further, ..outcome };
-        let mut properties = properties::results(&cluster, &outcome, &extent);
-        properties.extend(judgement.results);
-        let boot = monitor.run_context.age;
-        outcome.programs = Some(Box::new(ProgramDetails { boot, properties, suspects }));
-        if outcome.verdict == Verdict::Pass {
-            let mut counters = Counters::new();
-            for (name, count) in
-                world.nodes().flat_map(|it| &world.view().latest(it).machine.counters)
-            {
-                *counters.entry(name).or_default() += count;
-            }
-            let history = monitor.history();
-            for workload in &cluster.workloads {
-                workload.record(&outcome, &history, &counters);
-            }
-        }
-        if let Some((core, directory)) =
-            monitor.notes.core.as_ref().zip(controls.directory.as_ref())
-        {
-            let written = File::create(directory.join("core")).and_then(|file| core.write(file));
-            if let Err(error) = written {
-                warn_incomplete(&error);
-            }
-        }
-        let is_reproducible = monitor.run_context.is_reproducible();
-        let mut tap = world.monitor_mut().tap.take();
-        if is_reproducible && let Some(tap) = tap.take() {
-            tap.finish(world.into_processes().map(|node| node.machine).collect());
-        }
-        (outcome, (watch, tap))
-    }
-
-    /// The combined judgement of all workloads.
-    fn judge_workloads(&mut self) -> Judgement {
-        let mut combined = Judgement::default();
-        if !self.has_booted() {
-            return combined;
-        }
-        for coordinator in self.phases.coordinators.clone() {
-            let Judgement { findings, unknown, properties, results } = coordinator.judge(self);
-            combined.findings.extend(findings);
-            combined.unknown = combined.unknown.or(unknown);
-            combined.properties.extend(properties);
-            combined.results.extend(results);
-        }
-        combined
     }
 
     pub(super) fn drive<T>(&mut self, action: impl FnOnce(&mut Driver<'_, Programs>) -> T) -> T {
@@ -485,62 +311,6 @@ fn prepare(node: &mut Node, position: u8, cluster: &Cluster, scenario: &Scenario
         let settings = ClientSettings { seed: scenario.seed, round, size, maintenance, mutation };
         node.agents.extend(Arc::clone(workload).client(index, settings));
     }
-}
-
-/// The verdict of a run, and the further properties that it violates.
-fn judge(
-    run: &mut Driver<'_, Programs>,
-    ended: Option<Ended>,
-    judgement: &Judgement,
-    steps: u64,
-    extent: &mut Extent,
-) -> (Verdict, Vec<Finding>) {
-    // The programs are in other processes, so a panic is one of the simulator.
-    if let Some(panic) = run.panic_finding() {
-        return (Verdict::Unknown(format!("the simulator failed: {}", panic.message)), Vec::new());
-    }
-    let monitor = run.world.monitor();
-    if let Some(reason) = &monitor.record.aborted {
-        return (Verdict::Unknown(reason.clone()), Vec::new());
-    }
-    // A wrong answer comes before whatever has ended the run.
-    let mut findings = judgement.findings.clone();
-    let mut unknown = judgement.unknown.clone();
-    let history = monitor.history();
-    for verdict in monitor.cluster.judge(&history, true, steps) {
-        match verdict {
-            HistoryVerdict::NotLinearizable(_, finding) => findings.push(*finding),
-            HistoryVerdict::Unknown(reason) => unknown = Some(reason),
-            HistoryVerdict::Linearizable(_) | HistoryVerdict::Holds => {}
-        }
-    }
-    extent.is_judged = unknown.is_none();
-    unknown = unknown.or_else(|| missing_place(run.scenario, &monitor.run_context.host));
-    findings.extend(monitor.record.findings.iter().cloned());
-    match ended {
-        None => findings.extend(run.unmet_end_state()),
-        Some(Ended::Budget(budget)) => unknown = unknown.or(Some(budget)),
-        Some(Ended::Violation) => {
-            unknown = unknown.or_else(|| Some("an oracle has withdrawn its verdict".to_owned()));
-        }
-    }
-    let mut findings = findings.into_iter();
-    match findings.next() {
-        Some(first) => (Verdict::Fail(Box::new(first)), findings.collect()),
-        None => (unknown.map_or(Verdict::Pass, Verdict::Unknown), Vec::new()),
-    }
-}
-
-/// Describes a function or a line that the scenario names in vain. Exact places are drawn ones, and
-/// may belong to the program of another setting.
-fn missing_place(scenario: &Scenario, host: &Host) -> Option<String> {
-    let mut places = scenario.steps.iter().flat_map(scenario::places);
-    let name = places
-        .find(|it| matches!(it.parse(), Ok(CodeLocation::Named(_))) && !host.has_location(it))?;
-    Some(format!(
-        "no program has code for `{name}`. A function needs a symbol, and a line needs debug \
-         information. For an inlined function, name one of its lines"
-    ))
 }
 
 impl fmt::Display for SimulationError {

@@ -1,0 +1,88 @@
+//! The commands that a simulation sends to a machine. Each arrives as the input of a step, so it is
+//! part of the trace.
+
+use std::any::Any;
+use std::sync::Arc;
+
+use protosim_engine::engine::Intervention;
+use protosim_kernel::Exit;
+
+use super::{Message, Node};
+use crate::config::Program;
+use crate::machine::agent::{Machine, Work};
+use crate::machine::event::Event;
+use crate::machine::supervisor::{Goal, Purpose};
+
+/// A command of the simulation to a machine.
+#[derive(Clone, Debug)]
+pub enum NodeCommand {
+    /// Get this far.
+    Reach(Goal),
+    /// Begin or end a fault.
+    Intervene(Intervention),
+    /// The faults stop, so no further thread is held.
+    EndHolds,
+    /// See [`Agent::assign`].
+    Work(Work),
+    /// See [`Agent::on_message`].
+    Message(Arc<dyn Any + Send + Sync>),
+    /// The run ends: report unfinished lines, and panics that have begun.
+    FlushOutput,
+    /// Create the file at this path, with this text.
+    Install(&'static str, String),
+    /// Run a program, and keep its output.
+    Exec(Arc<Program>),
+    /// Press keys of the user's terminal.
+    Type(Vec<u8>),
+}
+
+/// What a command has printed on a machine, and how it has ended.
+#[derive(Clone, Debug, Default, PartialEq, Eq)]
+pub struct Execution {
+    /// The lines of its standard output.
+    pub stdout: Vec<String>,
+    /// The lines of its standard error.
+    pub stderr: Vec<String>,
+    /// `None` while it runs.
+    pub exit: Option<Exit>,
+}
+
+impl Node {
+    pub(super) fn obey(&mut self, order: NodeCommand) {
+        let Machine { kernel, supervisor, now, uptime, .. } = &mut self.machine;
+        if let NodeCommand::Intervene(Intervention::Outage { silent }) = order {
+            self.outages.begin(silent);
+        } else if let NodeCommand::Intervene(Intervention::EndOutage { silent }) = order {
+            self.outages.end(silent);
+        }
+        match order {
+            NodeCommand::Reach(goal) => supervisor.goal = supervisor.goal.max(goal),
+            NodeCommand::Intervene(what) => supervisor.intervene(kernel, *uptime, what),
+            NodeCommand::EndHolds => kernel.end_holds(),
+            NodeCommand::Work(work) => {
+                for agent in &mut self.agents {
+                    agent.assign(*now, work.clone());
+                }
+            }
+            NodeCommand::Message(message) => {
+                for agent in &mut self.agents {
+                    agent.on_message(&mut self.machine, &*message);
+                }
+            }
+            NodeCommand::Type(keys) => kernel.type_keys(&keys),
+            NodeCommand::FlushOutput => {
+                kernel.end_lines();
+                supervisor.report_panics();
+            }
+            NodeCommand::Install(path, text) => {
+                let error = kernel.install(path, Some(text.as_bytes()), 0o644).err();
+                supervisor.events.extend(error.map(|error| Event::Aborted(error.to_string())));
+            }
+            NodeCommand::Exec(program) => {
+                self.executions += 1;
+                self.execution = Execution::default();
+                supervisor.start(kernel, Purpose::Exec, program);
+            }
+        }
+    }
+}

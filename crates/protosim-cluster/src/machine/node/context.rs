@@ -1,0 +1,85 @@
+//! The state that all machines of one boot or run share. A fork gets its own copy.
+
+use std::cell::{Cell, RefCell};
+use std::collections::BTreeMap;
+use std::rc::Rc;
+use std::sync::Arc;
+
+use protosim_diagnostic::Diagnostic;
+use protosim_engine::engine::{Mutation, NodeIndex, NodeSet, Seed, Span};
+use protosim_kernel::{self as kernel, Core, SharedChange, Storage};
+use protosim_linux::Host;
+
+use crate::config::{Config, MachineConfig};
+use crate::dns::Zone;
+use crate::machine::provision;
+
+/// What all nodes of one world share.
+#[derive(Clone, Debug)]
+pub(crate) struct RunContext {
+    pub(crate) host: Rc<Host>,
+    pub(crate) config: Arc<Config>,
+    /// The number of machines that take part.
+    pub(crate) nodes: u8,
+    /// How long the machines have run before this world.
+    pub(crate) age: Span,
+    /// Whether each segment with data travels in two parts.
+    pub(crate) splits: bool,
+    /// Which of the draws decides about power losses.
+    pub(crate) draw: u32,
+    pub(crate) mutation: Option<Mutation>,
+    /// The places in the code for which the triggers of the scenario wait.
+    pub(crate) failpoints: Vec<&'static str>,
+    /// The machines without power. The monitor keeps it up to date.
+    pub(crate) off: Cell<NodeSet>,
+    /// The number of spin loops that were known at the start.
+    pub(crate) spin_loops: usize,
+    /// The process whose crash is a violation, until the monitor takes it.
+    pub(crate) core: RefCell<Option<Core>>,
+    pub(crate) zone: RefCell<Zone>,
+    /// For each machine with a shared volume, the changes of the others that it has not seen yet.
+    pub(crate) unseen: RefCell<BTreeMap<NodeIndex, Vec<SharedChange>>>,
+}
+
+impl RunContext {
+    /// Those of a boot: all machines take part, and nothing goes wrong.
+    pub(crate) fn new(host: &Rc<Host>, config: &Arc<Config>) -> Self {
+        let sharing = (0..).map(NodeIndex::new).zip(&config.machines).filter(|(_, machine)| {
+            machine.mounts.iter().any(|mount| matches!(mount.storage, Storage::Shared(_)))
+        });
+        Self {
+            host: Rc::clone(host),
+            config: Arc::clone(config),
+            nodes: config.names.servers + config.names.clients,
+            age: Span::ZERO,
+            splits: false,
+            draw: 0,
+            mutation: None,
+            failpoints: Vec::new(),
+            off: Cell::default(),
+            core: RefCell::default(),
+            spin_loops: host.spin_loops().len(),
+            zone: RefCell::new(Zone::new(config)),
+            unseen: RefCell::new(sharing.map(|(node, _)| (node, Vec::new())).collect()),
+        }
+    }
+
+    /// Whether this world would repeat. It would not after a new spin loop, which a timer finds,
+    /// or after a boot from a stale cache.
+    pub(crate) fn is_reproducible(&self) -> bool {
+        self.host.spin_loops().len() == self.spin_loops && !self.host.is_stale()
+    }
+
+    /// A kernel with the first files of the machine at `node`.
+    pub(super) fn kernel(
+        &self,
+        node: NodeIndex,
+        own: &MachineConfig,
+        seed: Seed,
+    ) -> Result<kernel::Machine, Diagnostic> {
+        let config = provision::config(&self.config, node, own);
+        let mut kernel = self.host.machine(config, seed.number()).map_err(|it| it.to_string())?;
+        provision::add_files(&mut kernel, own).map_err(|it| it.to_string())?;
+        Ok(kernel)
+    }
+}

@@ -1,0 +1,141 @@
+//! A machine as a node of the engine: its clocks, its packets and its power.
+
+mod command;
+mod context;
+mod kernel_events;
+mod network;
+mod step;
+
+use std::any::Any;
+use std::cell::RefCell;
+use std::collections::VecDeque;
+use std::rc::Rc;
+use std::sync::Arc;
+
+use protosim_diagnostic::Diagnostic;
+use protosim_engine::engine::random::Keyed;
+use protosim_engine::engine::{LocalTime, NodeIndex, Seed};
+use protosim_kernel::{self as kernel, Packet};
+
+pub use self::command::{Execution, NodeCommand};
+pub(crate) use self::context::RunContext;
+pub use self::network::Message;
+use crate::config::MachineConfig;
+use crate::dns::Queries;
+use crate::machine::agent::{Agent, Counters, Machine};
+use crate::machine::outage::Outages;
+use crate::machine::supervisor::{Purpose, Supervisor};
+
+/// The nodes that have not booted yet. Each is taken out when the engine boots it.
+#[derive(Debug)]
+pub struct Blueprint(pub(crate) RefCell<Vec<Option<Node>>>);
+
+/// A machine in the world of the engine.
+#[derive(Debug)]
+pub struct Node {
+    pub(crate) machine: Machine,
+    /// At most one for each workload.
+    pub(crate) agents: Vec<Box<dyn Agent>>,
+    pub(crate) run_context: Rc<RunContext>,
+    /// Its packets that were under way at the end of the boot. The run sends them again.
+    pub(crate) in_flight: Vec<(NodeIndex, Message)>,
+    /// The system calls that no observer has taken yet.
+    pub(crate) syscalls: RefCell<Vec<kernel::TracedCall>>,
+    /// The words of the crash point or the failpoint at which the last step has ended.
+    pub(crate) crash_point: Option<String>,
+    /// How often it has got [`NodeCommand::Exec`].
+    pub executions: u32,
+    /// The result of the last one.
+    pub execution: Execution,
+    /// What the user's terminal has shown, until it is taken.
+    pub(crate) screen: RefCell<Vec<u8>>,
+    /// The number of the latest change of a file that [`Event::Unsynced`] has reported.
+    unsynced: u64,
+    outages: Outages,
+    queries: Queries,
+    /// The answers to packets that reach no running machine, and when they are due.
+    errors: VecDeque<(u64, Packet)>,
+    /// The node's clock at the start of the run.
+    began: LocalTime,
+    /// The node's clock at the last boot, and the machine's monotonic clock at that moment.
+    booted: (LocalTime, u64),
+    names: Keyed,
+}
+
+impl Node {
+    pub(crate) fn new(
+        run_context: &Rc<RunContext>,
+        node: NodeIndex,
+        config: &Arc<MachineConfig>,
+        seed: Seed,
+    ) -> Result<Self, Diagnostic> {
+        let machine = Machine {
+            kernel: run_context.kernel(node, config, seed)?,
+            supervisor: Supervisor::new(Arc::clone(config), &run_context.config),
+            now: 0,
+            uptime: 0,
+            cause: 0,
+            outbox: Vec::new(),
+            counters: Counters::new(),
+        };
+        Ok(Self {
+            machine,
+            agents: Vec::new(),
+            run_context: Rc::clone(run_context),
+            in_flight: Vec::new(),
+            syscalls: RefCell::default(),
+            crash_point: None,
+            executions: 0,
+            execution: Execution::default(),
+            screen: RefCell::default(),
+            unsynced: 0,
+            outages: Outages::default(),
+            queries: Queries::default(),
+            errors: VecDeque::new(),
+            began: LocalTime::ZERO,
+            booted: (LocalTime::ZERO, 0),
+            names: Keyed::new(Seed::new(0), "packet"),
+        })
+    }
+
+    /// An independent copy for another world.
+    pub(crate) fn fork(&mut self, run_context: &Rc<RunContext>) -> Self {
+        let machine = Machine {
+            kernel: self.machine.kernel.fork(),
+            supervisor: self.machine.supervisor.clone(),
+            outbox: self.machine.outbox.clone(),
+            counters: self.machine.counters.clone(),
+            ..self.machine
+        };
+        Self {
+            machine,
+            agents: self.agents.clone(),
+            run_context: Rc::clone(run_context),
+            in_flight: self.in_flight.clone(),
+            syscalls: RefCell::default(),
+            crash_point: self.crash_point.clone(),
+            execution: self.execution.clone(),
+            screen: RefCell::default(),
+            outages: self.outages.clone(),
+            queries: self.queries.clone(),
+            errors: self.errors.clone(),
+            ..*self
+        }
+    }
+
+    /// The agent of type `A`, if the machine has one.
+    pub fn agent<A: Agent>(&self) -> Option<&A> {
+        self.agents.iter().find_map(|agent| <dyn Any>::downcast_ref(&**agent))
+    }
+
+    /// The supervisor of its programs.
+    pub const fn supervisor(&self) -> &Supervisor {
+        &self.machine.supervisor
+    }
+
+    /// Whether the client has work left.
+    pub fn is_busy(&self) -> bool {
+        self.agents.iter().any(|agent| agent.is_busy())
+            || self.supervisor().job(Purpose::Main).is_some()
+    }
+}

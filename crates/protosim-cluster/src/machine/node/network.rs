@@ -1,0 +1,103 @@
+//! Connects a machine's kernel to the engine's network.
+//!
+//! Some packets never enter that network: queries to the name server, requests to the machine's own
+//! agents, and those that an outage drops.
+
+use std::net::Ipv4Addr;
+
+use protosim_engine::engine::NodeIndex;
+use protosim_engine::engine::process::Context;
+use protosim_engine::run::NOT_SIMULATED;
+use protosim_kernel::Packet;
+
+use super::{Node, RunContext};
+use crate::config::address;
+use crate::dns::NAME_SERVER;
+use crate::machine::event::Event;
+use crate::machine::provision;
+
+/// A packet, named after the input that caused it. So it keeps its name, and with that its delay
+/// or loss, when the shrinker removes unrelated requests.
+#[derive(Clone, Debug)]
+pub struct Message {
+    pub(crate) packet: Packet,
+    pub(super) identity: u64,
+}
+
+impl Node {
+    pub(super) fn receive(&mut self, Message { packet, identity }: Message) {
+        self.machine.cause = identity;
+        if self.outages.is_on() {
+            self.machine.outbox.extend(self.outages.refuse(&packet, self.machine.uptime));
+        } else if !self.agents.iter_mut().any(|agent| agent.on_packet(&mut self.machine, &packet)) {
+            self.machine.kernel.receive(packet);
+        }
+    }
+
+    /// Passes the events so far to the engine, and then these packets.
+    pub(super) fn flush(
+        &mut self,
+        packets: impl IntoIterator<Item = Packet>,
+        context: &mut Context<'_, Self>,
+    ) {
+        self.machine.supervisor.events.drain(..).for_each(|event| context.event(event));
+        packets.into_iter().for_each(|packet| self.send(&packet, context));
+    }
+
+    fn send(&mut self, packet: &Packet, context: &mut Context<'_, Self>) {
+        if packet.to == NAME_SERVER {
+            return self.ask_name_server(packet, context);
+        }
+        if packet.to == provision::AGENT_ADDRESS && self.supervisor().config.agent_host.is_some() {
+            if let Some(answer) = self.agents.iter_mut().find_map(|agent| agent.serve(packet)) {
+                self.errors.push_front((self.machine.uptime + 1, answer));
+            }
+            return;
+        }
+        if self.outages.swallow(packet) {
+            return;
+        }
+        let to = self.route(packet, context);
+        let (me, RunContext { nodes, splits, off, .. }) = (context.node(), &*self.run_context);
+        let identity = self.names.name(me.number().into(), self.machine.cause);
+        let is_for_all = packet.to.is_multicast() || packet.to.octets()[3] == 255;
+        let mut is_heard = is_for_all;
+        for node in NodeIndex::first(*nodes) {
+            if is_for_all && node != me || address(node.number()) == to {
+                let parts = splits.then(|| packet.split(identity)).flatten();
+                for packet in parts.map_or_else(|| vec![packet.clone()], Vec::from) {
+                    context.send(node, Message { packet, identity });
+                }
+                is_heard |= !off.get().contains(node);
+            }
+        }
+        if !is_heard && let Some(error) = packet.unanswered() {
+            self.errors.push_back((self.machine.uptime + Packet::UNANSWERED_AFTER, error));
+        }
+    }
+
+    /// The main address of the machine that gets a packet.
+    fn route(&self, packet: &Packet, context: &mut Context<'_, Self>) -> Ipv4Addr {
+        let zone = self.run_context.zone.borrow();
+        let Some(lease) = zone.lease(packet.to) else { return packet.to };
+        if !zone.has_expired(lease) || packet.continues_connection() {
+            return address(lease.machine.number());
+        }
+        context.event(Event::Noted(format!(
+            "uses {}, an expired address of {}",
+            packet.to, lease.name
+        )));
+        packet.to
+    }
+
+    fn ask_name_server(&mut self, packet: &Packet, context: &mut Context<'_, Self>) {
+        let (zone, now) = (self.run_context.zone.borrow(), self.machine.uptime);
+        if let Some(error) = packet.unanswered() {
+            let name = format!("{NOT_SIMULATED}DNS over TCP");
+            context.event(Event::Mark { name, is_reached: true });
+            self.errors.push_back((now + Packet::UNANSWERED_AFTER, error));
+        } else if let Some(text) = self.queries.ask(&zone, context.node(), packet, now) {
+            context.event(Event::Noted(text));
+        }
+    }
+}

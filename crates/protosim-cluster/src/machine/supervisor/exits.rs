@@ -1,0 +1,215 @@
+//! Decides what follows when a program exits or crashes: the next step, a restart, or a failed run.
+//!
+//! Times are readings of the machine's monotonic clock.
+
+use std::sync::Arc;
+
+use protosim_engine::engine::Span;
+use protosim_engine::run::FindingKind;
+use protosim_kernel::{Exit, Job, Machine, Signal};
+
+use super::{AFTER_KILL, Goal, Purpose, Stage, Supervisor, Task};
+use crate::config::Program;
+use crate::machine::event::Event;
+use crate::machine::output::{self, Tail};
+
+const SIGABRT: Signal = Signal(6);
+
+/// A service of an application that exits within this time after its start is in a crash loop.
+/// After a few such exits, its pauses double up to a limit, as in Docker.
+const CRASH_LOOP: Span = Span::from_secs(10);
+
+const PROMPT_RESTARTS: u32 = 5;
+
+/// A program that an agent has started, after its exit.
+#[derive(Debug)]
+pub struct Exited {
+    /// What it was started as.
+    pub purpose: Purpose,
+    /// Its command.
+    pub program: Arc<Program>,
+    /// How it has ended.
+    pub exit: Exit,
+    tail: Tail,
+}
+
+impl Exited {
+    /// Whether it has exited with 0.
+    pub fn is_success(&self) -> bool {
+        self.exit == Exit::Code(0)
+    }
+}
+
+/// The end of a process that violates a property.
+struct Death<'a> {
+    program: &'a str,
+    how: String,
+    /// The fatal line or the function, without what differs from run to run. It may be empty.
+    cause: String,
+    tail: &'a Tail,
+}
+
+impl Supervisor {
+    /// Judges the exit of a program. If an agent has started it, returns it for that agent instead.
+    pub(crate) fn on_exit(
+        &mut self,
+        kernel: &mut Machine,
+        now: u64,
+        job: Job,
+        exit: Exit,
+    ) -> Option<Exited> {
+        self.report_panics();
+        let mut task = self.tasks.remove(&job)?;
+        task.tail.end(now);
+        if matches!(task.purpose, Purpose::Service(_) | Purpose::Stopping) {
+            self.forget_facts();
+            self.kill_attached(kernel);
+        }
+        let (how, is_success) = (exit_text(exit), exit == Exit::Code(0));
+        if task.purpose.is_reported() {
+            self.events.push(Event::Noted(format!("sees that {} {how}", task.program.name)));
+        }
+        // As in a container, nothing outlives the first process.
+        kernel.kill(job);
+        let cause = task.tail.cause().unwrap_or_default();
+        let death = Death { program: &task.program.name, how, cause, tail: &task.tail };
+        match task.purpose {
+            Purpose::Setup if is_success => {
+                self.steps_done += 1;
+                kernel.sync();
+            }
+            Purpose::Probe if self.stage == Stage::Stopped => {}
+            Purpose::Probe if is_success => self.stage = Stage::Probed,
+            Purpose::Probe => {
+                self.on_failed_probe(now);
+                self.last_exit = Some((task, exit));
+            }
+            Purpose::Service(_)
+                if !self.config.restarts
+                    && self
+                        .lifecycle
+                        .as_mut()
+                        .is_some_and(|it| it.exit(is_success, self.was_ready)) =>
+            {
+                self.events.push(Event::Ready);
+            }
+            Purpose::Service(_) if task.may_exit => {
+                (self.stage, self.wait_until) =
+                    (Stage::Stopped, Some(now + self.pause(now).as_ns()));
+                if !is_success {
+                    let failure = Some((exit, death.cause));
+                    self.equal_exits =
+                        if self.failure == failure { self.equal_exits + 1 } else { 1 };
+                    self.failure = failure;
+                }
+                self.last_exit = Some((task, exit));
+            }
+            Purpose::Stopping if self.config.grace.is_some() => {
+                self.wait_until = Some(now + AFTER_KILL.as_ns());
+            }
+            Purpose::Stopping | Purpose::Exec => {}
+            Purpose::Main | Purpose::Script | Purpose::Request | Purpose::Attached(_) => {
+                let Task { purpose, program, tail, .. } = task;
+                return Some(Exited { purpose, program, exit, tail });
+            }
+            Purpose::Setup => self.fail(FindingKind::Panic, "setup", &death, ""),
+            Purpose::Service(_) => {
+                let hint = self.exit_hint(is_success);
+                self.fail(FindingKind::Panic, "no-crash", &death, hint);
+            }
+        }
+        None
+    }
+
+    /// Fails the run because an exit violates `property`. The report has the program's last lines.
+    pub fn reject_exit(&mut self, property: &'static str, exited: &Exited) {
+        let death = Death {
+            program: &exited.program.name,
+            how: exit_text(exited.exit),
+            cause: exited.tail.cause().unwrap_or_default(),
+            tail: &exited.tail,
+        };
+        self.fail(FindingKind::Safety, property, &death, "");
+    }
+
+    fn exit_hint(&self, is_success: bool) -> &'static str {
+        if self.config.ready.handshake.is_some() {
+            ""
+        } else if let Some(hint) = self.lifecycle.as_ref().and_then(|it| it.exit_hint(is_success)) {
+            hint
+        } else if is_success {
+            "\n\nA program must stay in the foreground. If it may exit, set `restart`."
+        } else {
+            "\n\nIf it exits on purpose, and relies on a supervisor, set `restart`."
+        }
+    }
+
+    /// The time until a service that has just exited starts again.
+    fn pause(&mut self, now: u64) -> Span {
+        let (started, exits) = &mut self.started;
+        *exits = if now.saturating_sub(*started) < CRASH_LOOP.as_ns() { *exits + 1 } else { 0 };
+        self.timeout.times(1 << exits.saturating_sub(PROMPT_RESTARTS).min(16)).min(self.pause_max)
+    }
+
+    /// Any process of a job has died of a fault, or has aborted. Returns whether that ends the run.
+    pub(crate) fn on_crash(
+        &mut self,
+        now: u64,
+        job: Job,
+        (program, has_parent): (&str, bool),
+        signal: Signal,
+        frames: &[String],
+    ) -> bool {
+        if has_parent && self.config.children_may_crash {
+            let text = format!("sees that the child {program} dies of {signal}");
+            self.events.push(Event::Noted(text));
+            return false;
+        }
+        self.report_panics();
+        let Some(mut task) = self.tasks.get(&job).cloned() else { return false };
+        // Servers that rely on a restart often abort on purpose.
+        let may_abort = task.may_exit && task.panic.is_none();
+        if may_abort && signal == SIGABRT || task.purpose == Purpose::Exec || self.has_failed {
+            return false;
+        }
+        task.tail.end(now);
+        let file_name = |path: &str| path.rsplit('/').next().unwrap_or_default().to_owned();
+        let core = format!("In the directory of the failure, `gdb {program} core` shows more.");
+        let (program, command) = (file_name(program), &task.program.name);
+        let is_command = program == *command
+            || program == file_name(&task.program.command.arguments[0]) && !program.ends_with("sh");
+        let death = Death {
+            program: if is_command { command } else { &program },
+            how: format!("dies of {signal}"),
+            cause: task.tail.error().or_else(|| output::function(frames)).unwrap_or_default(),
+            tail: &task.tail,
+        };
+        let frames: String = frames.iter().map(|frame| format!("\n    {frame}")).collect();
+        let stack = format!("\n\nThe stack of {program}:\n{frames}\n\n{core}");
+        self.fail(FindingKind::Panic, "no-crash", &death, &stack);
+        true
+    }
+
+    fn fail(&mut self, kind: FindingKind, property: &'static str, death: &Death<'_>, more: &str) {
+        let Death { program, how, cause, tail } = death;
+        let place = format!("{program} on {} {how}: {cause}", self.config.group);
+        let message = format!("{program} on {} {how}.{}{more}", self.config.name, tail.paragraph());
+        let place = place.trim_end_matches([':', ' ']).to_owned();
+        self.halt(Event::violated(kind, property, place, message));
+    }
+
+    /// Reports the end of the run, but not what follows from it. Nothing starts any more.
+    pub(super) fn halt(&mut self, violation: Event) {
+        self.goal = Goal::Idle;
+        if !std::mem::replace(&mut self.has_failed, true) {
+            self.events.push(violation);
+        }
+    }
+}
+
+pub(crate) fn exit_text(exit: Exit) -> String {
+    match exit {
+        Exit::Code(code) => format!("exits with code {code}"),
+        Exit::Signal(signal) => format!("dies of {signal}"),
+    }
+}

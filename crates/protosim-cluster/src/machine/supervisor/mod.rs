@@ -1,0 +1,224 @@
+//! Starts and stops the programs of a machine, and judges how they end.
+
+mod exits;
+mod faults;
+mod logs;
+mod startup;
+mod status;
+
+use std::collections::{BTreeMap, BTreeSet};
+use std::sync::Arc;
+
+use protosim_engine::engine::Span;
+use protosim_engine::run::{NOT_SIMULATED, RunningProgram};
+use protosim_kernel::{Exit, Job};
+
+pub use self::exits::Exited;
+pub(crate) use self::exits::exit_text;
+pub use self::logs::FACT;
+pub use self::status::StatusReport;
+use crate::config::{Config, FaultMix, MachineConfig, Program};
+use crate::machine::event::Event;
+use crate::machine::lifecycle::Lifecycle;
+use crate::machine::output::{Panic, Tail};
+use crate::oracle::Facts;
+
+/// The time between a kill and the next start, in which the kernel frees ports and locks.
+const AFTER_KILL: Span = Span::from_ms(1);
+
+const PAUSE_MAX: Span = Span::from_secs(60);
+
+/// How far a machine gets by itself.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
+pub enum Goal {
+    /// Nothing starts.
+    Idle,
+    /// The setup is done and durable.
+    Installed,
+    /// The services run.
+    Running,
+}
+
+/// Why a program runs. That decides who judges its exit, and when it is killed.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum Purpose {
+    /// A step of the key `setup`.
+    Setup,
+    /// The program with this index in the key `run`.
+    Service(usize),
+    /// A service that was asked to stop.
+    Stopping,
+    /// The command that tests readiness.
+    Probe,
+    /// A check or a debugging command, whose caller judges its exit.
+    Exec,
+    /// An agent's long-running command. Its client is busy until it exits.
+    Main,
+    /// An agent's administrative script.
+    Script,
+    /// An agent's command for a single operation. Traces show the operation instead.
+    Request,
+    /// An agent's numbered command on a server. As with `docker exec`, it dies with the services.
+    Attached(u32),
+}
+
+impl Purpose {
+    /// Whether the start and the end of such a program are events.
+    const fn is_reported(self) -> bool {
+        !matches!(self, Self::Probe | Self::Request)
+    }
+}
+
+#[derive(Clone, Debug)]
+struct Task {
+    purpose: Purpose,
+    program: Arc<Program>,
+    tail: Tail,
+    /// Whether the program may end by itself, and is then started again.
+    may_exit: bool,
+    /// The panic that it is reporting. `None` if it may panic.
+    panic: Option<Panic>,
+    /// When its grace period ends.
+    killed_at: Option<u64>,
+}
+
+/// The progress of the services since their last start.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
+enum Stage {
+    Stopped,
+    Started,
+    /// The line that shows readiness has appeared.
+    Logged,
+    /// The command that tests readiness has succeeded.
+    Probed,
+    Ready,
+}
+
+/// The init system of one machine. Times are readings of the machine's monotonic clock.
+#[derive(Clone, Debug)]
+#[expect(clippy::struct_excessive_bools, reason = "independent facts about a machine")]
+pub struct Supervisor {
+    /// The machine's programs, with the parameters of this run.
+    pub config: Arc<MachineConfig>,
+    timeout: Span,
+    /// The longest pause before a service that has exited starts again.
+    pause_max: Span,
+    /// When the services have last started, and how many times in a row they have soon exited.
+    started: (u64, u32),
+    pub(crate) goal: Goal,
+    /// Whether the machine has ever been ready.
+    pub(crate) was_ready: bool,
+    /// Whether a file has become corrupt. The programs may then complain, and refuse to work.
+    pub(crate) has_corrupt_file: bool,
+    pub(crate) facts: Facts,
+    /// `None` unless it is a server with an image.
+    pub(crate) lifecycle: Option<Lifecycle>,
+    /// The places in the code at which a stall has held a thread.
+    pub(crate) held_at: BTreeSet<&'static str>,
+    has_failed: bool,
+    steps_done: usize,
+    stage: Stage,
+    is_upgraded: bool,
+    tasks: BTreeMap<Job, Task>,
+    /// The number of faults that keep the services stopped.
+    stops: u32,
+    /// No service or probe starts before this time.
+    wait_until: Option<u64>,
+    probes: u64,
+    /// The last probe or service that ended without being a failure.
+    last_exit: Option<(Task, Exit)>,
+    /// How many times in a row a service has failed in the same way, and that way.
+    pub(crate) equal_exits: u32,
+    failure: Option<(Exit, String)>,
+    /// What has happened since the node last took this list.
+    pub(crate) events: Vec<Event>,
+}
+
+impl Supervisor {
+    pub(crate) fn new(config: Arc<MachineConfig>, cluster: &Config) -> Self {
+        let longest = PAUSE_MAX.min(cluster.recovery_timeout().percent(30));
+        let keys = config.container.iter().flat_map(|container| &container.unenforced);
+        let events = keys
+            .map(|key| Event::Mark { name: format!("{NOT_SIMULATED}`{key}`"), is_reached: true })
+            .collect();
+        Self {
+            lifecycle: config.container.clone().filter(|_| !config.is_client()).map(Lifecycle::new),
+            config,
+            timeout: cluster.timeout,
+            pause_max: if cluster.faults.mix == FaultMix::Application {
+                longest
+            } else {
+                Span::ZERO
+            }
+            .max(cluster.timeout),
+            started: (0, 0),
+            goal: Goal::Idle,
+            was_ready: false,
+            has_corrupt_file: false,
+            facts: Facts::new(),
+            held_at: BTreeSet::new(),
+            has_failed: false,
+            steps_done: 0,
+            stage: Stage::Stopped,
+            is_upgraded: false,
+            tasks: BTreeMap::new(),
+            stops: 0,
+            wait_until: None,
+            probes: 0,
+            last_exit: None,
+            equal_exits: 0,
+            failure: None,
+            events,
+        }
+    }
+
+    pub(crate) fn has_reached(&self, goal: Goal) -> bool {
+        if goal == Goal::Running { self.is_ready() } else { self.is_installed() }
+    }
+
+    fn is_installed(&self) -> bool {
+        self.steps_done == self.config.setup.len()
+    }
+
+    /// Whether the services run, and meet all readiness conditions.
+    pub fn is_ready(&self) -> bool {
+        self.stage == Stage::Ready
+    }
+
+    /// Whether a program has ended after a file became corrupt. The machine waits for its repair.
+    pub(crate) const fn has_given_up(&self) -> bool {
+        self.has_corrupt_file && self.last_exit.is_some() && matches!(self.stage, Stage::Stopped)
+    }
+
+    pub(crate) const fn state(&self) -> &'static str {
+        match self.stage {
+            Stage::Stopped => "stopped",
+            Stage::Started | Stage::Logged | Stage::Probed => "starting",
+            Stage::Ready => "ready",
+        }
+    }
+
+    pub(crate) fn deadline(&self) -> Option<u64> {
+        let ports = self.lifecycle.as_ref().and_then(|lifecycle| lifecycle.deadline);
+        self.tasks
+            .values()
+            .filter_map(|task| task.killed_at)
+            .chain(self.wait_until)
+            .chain(ports)
+            .min()
+    }
+
+    /// The process group that runs for this purpose, if any.
+    pub fn job(&self, purpose: Purpose) -> Option<Job> {
+        self.tasks.iter().find(|(_, task)| task.purpose == purpose).map(|(job, _)| *job)
+    }
+
+    pub(crate) fn programs(&self) -> impl Iterator<Item = RunningProgram<'_>> {
+        let reported = self.tasks.iter().filter(|(_, task)| task.purpose.is_reported());
+        reported.map(|(job, Task { program, .. })| RunningProgram {
+            id: job.0,
+            name: &program.name,
+            arguments: &program.command.arguments,
+        })
+    }
+}

@@ -1,0 +1,137 @@
+//! Brings a machine up: its setup steps in order, then its services, then the readiness conditions.
+//!
+//! The node calls [`Supervisor::advance`] in every step. After a kill or a power loss, the same code
+//! starts the services again. Times are readings of the machine's monotonic clock.
+
+use std::sync::Arc;
+
+use protosim_engine::run::{FindingKind, NOT_SIMULATED};
+use protosim_kernel::{Job, Machine};
+
+use super::{AFTER_KILL, Goal, Purpose, Stage, Supervisor, Task};
+use crate::config::Program;
+use crate::machine::event::Event;
+use crate::machine::lifecycle::Lifecycle;
+use crate::machine::output::{Panic, Tail};
+
+impl Supervisor {
+    /// Starts whatever is due. Returns whether it has started a program.
+    pub(crate) fn advance(&mut self, kernel: &mut Machine, now: u64) -> bool {
+        self.wait_until.take_if(|time| *time <= now);
+        self.end_grace_periods(kernel, now);
+        if let Some(lifecycle) = &mut self.lifecycle {
+            lifecycle.deadline.take_if(|time| *time <= now);
+            if lifecycle.has_completed {
+                (self.stage, self.was_ready) = (Stage::Ready, true);
+            }
+        }
+        if self.goal == Goal::Idle || self.is_ready() || self.job(Purpose::Setup).is_some() {
+            return false;
+        }
+        if let Some(step) = self.config.setup.get(self.steps_done).cloned() {
+            return self.start(kernel, Purpose::Setup, step);
+        }
+        if self.goal < Goal::Running || self.stops > 0 || self.has_given_up() {
+            return false;
+        }
+        let may_start = self.config.overlaps || self.job(Purpose::Stopping).is_none();
+        if self.stage == Stage::Stopped && self.wait_until.is_none() && may_start {
+            (self.stage, self.probes, self.started.0) = (Stage::Started, 0, now);
+            self.wait_until = self.lifecycle.as_mut().and_then(|it| it.start(kernel, now));
+            let mut has_started = false;
+            let services = if self.is_upgraded { &self.config.upgrade } else { &self.config.run };
+            for (place, program) in services.clone().into_iter().enumerate() {
+                if self.job(Purpose::Service(place)).is_none() {
+                    has_started |= self.start(kernel, Purpose::Service(place), program);
+                }
+            }
+            return self.test_readiness(kernel) || has_started;
+        }
+        self.test_readiness(kernel)
+    }
+
+    fn end_grace_periods(&mut self, kernel: &mut Machine, now: u64) {
+        let is_due = |_: &Job, task: &mut Task| task.killed_at.is_some_and(|time| time <= now);
+        for (job, task) in self.tasks.extract_if(.., is_due) {
+            kernel.kill(job);
+            let name = &task.program.name;
+            let limit = if task.purpose == Purpose::Probe { "timeout" } else { "grace period" };
+            self.events.push(Event::Noted(format!("kills {name} after its {limit}")));
+            self.wait_until = Some(now + AFTER_KILL.as_ns());
+        }
+    }
+
+    /// Returns whether it has started a probe.
+    fn test_readiness(&mut self, kernel: &mut Machine) -> bool {
+        let ready = &self.config.ready;
+        let must_speak = ready.log.is_some() || ready.handshake.is_some();
+        let least = if must_speak { Stage::Logged } else { Stage::Started };
+        if self.stage < least || !ready.ports.iter().all(|port| kernel.is_listening(*port)) {
+            return false;
+        }
+        if self.lifecycle.as_mut().is_some_and(|it| !it.is_up(kernel) || it.config.is_one_shot) {
+            return false;
+        }
+        if let Some(probe) = ready.probe.clone().filter(|_| self.stage < Stage::Probed) {
+            let is_due = self.wait_until.is_none() && self.job(Purpose::Probe).is_none();
+            return is_due && self.start(kernel, Purpose::Probe, probe);
+        }
+        (self.stage, self.was_ready, self.last_exit) = (Stage::Ready, true, None);
+        self.tasks.values_mut().for_each(|task| task.tail.end_startup());
+        self.events.push(Event::Ready);
+        false
+    }
+
+    /// The program has answered the handshake of its agent.
+    pub const fn on_handshake(&mut self) {
+        self.stage = Stage::Logged;
+    }
+
+    pub(super) fn on_failed_probe(&mut self, now: u64) {
+        self.probes += 1;
+        self.wait_until = Some(now + self.timeout.percent(10 * self.probes).as_ns());
+        let age = now.saturating_sub(self.started.0);
+        if !self.was_ready && self.lifecycle.as_ref().is_some_and(|it| it.is_overdue(age)) {
+            let name =
+                format!("{NOT_SIMULATED}`retries`, which {} has exceeded", self.config.group);
+            self.events.push(Event::Mark { name, is_reached: true });
+        }
+    }
+
+    /// Starts a program. If that fails, it fails the run and returns false.
+    pub fn start(&mut self, kernel: &mut Machine, purpose: Purpose, program: Arc<Program>) -> bool {
+        match kernel.start(&program.command).map_err(|error| error.to_string()) {
+            Ok(job) => {
+                // Only an agent writes to a program. Others would wait for input in vain.
+                let reads = self.config.is_client()
+                    || self.config.ready.handshake.is_some()
+                    || self.lifecycle.as_ref().is_some_and(|it| it.config.keeps_input);
+                if !reads || purpose != Purpose::Service(0) {
+                    kernel.close_input(job);
+                }
+                let has_policy = self.lifecycle.as_ref().is_some_and(Lifecycle::restarts);
+                let may_exit = self.config.restarts || self.has_corrupt_file || has_policy;
+                let is_judged = matches!(purpose, Purpose::Service(_)) && !self.has_corrupt_file;
+                let panic =
+                    (is_judged && !self.config.may_panic && !has_policy).then(Panic::default);
+                if purpose.is_reported() {
+                    self.events.push(Event::Started(program.name.clone()));
+                }
+                let lifecycle = self.lifecycle.as_ref().filter(|_| purpose == Purpose::Probe);
+                let killed_at =
+                    lifecycle.and_then(|it| it.probe_deadline(kernel.clocks().monotonic));
+                let tail = Tail::default();
+                let task = Task { purpose, program, tail, may_exit, panic, killed_at };
+                self.tasks.insert(job, task);
+                true
+            }
+            Err(error) => {
+                let message =
+                    format!("{} cannot start {}: {error}", self.config.name, program.name);
+                let place = format!("{} on {}", program.name, self.config.group);
+                self.halt(Event::violated(FindingKind::Panic, "starts", place, message));
+                false
+            }
+        }
+    }
+}

@@ -1,0 +1,51 @@
+//! Explains why a machine makes no progress, for the report of a cluster that is stuck.
+
+use protosim_kernel::Machine;
+
+use super::{Purpose, Stage, Supervisor, exit_text};
+
+/// Describes a machine for the report of a cluster that is stuck.
+#[derive(Debug)]
+pub struct StatusReport {
+    /// The machine group and its last error, without details that vary between runs.
+    pub signature: String,
+    /// A paragraph with the last lines of each program.
+    pub details: String,
+}
+
+impl Supervisor {
+    /// Describes the running programs, and the last one that has exited.
+    pub fn status_report(&self) -> StatusReport {
+        let (name, mut error, mut text) = (&self.config.name, String::new(), String::new());
+        for task in self.tasks.values().filter(|task| task.purpose != Purpose::Probe) {
+            text += &format!("\n\n{} on {name} runs.{}", task.program.name, task.tail.paragraph());
+        }
+        if let Some((task, exit)) = &self.last_exit {
+            let (program, how) = (&task.program.name, exit_text(*exit));
+            text += &format!("\n\n{program} on {name} {how}.{}", task.tail.paragraph());
+            error = task.tail.cause().map(|cause| format!(": {cause}")).unwrap_or_default();
+        }
+        StatusReport { signature: format!("{}{error}", self.config.group), details: text }
+    }
+
+    /// A paragraph about a port of `ready` to which other machines cannot connect, if there is one.
+    pub(crate) fn unreachable(&self, kernel: &Machine) -> Option<String> {
+        let port = self.config.ready.ports.iter().find(|port| kernel.is_loopback_only(**port))?;
+        let (name, remedy) = (&self.config.name, "For other machines, it must listen on 0.0.0.0.");
+        Some(format!("\n\nPort {port} of {name} is open only on loopback. {remedy}"))
+    }
+
+    /// The first condition of readiness that the machine does not meet.
+    pub(crate) fn missing(&self, kernel: &Machine) -> String {
+        let ready = &self.config.ready;
+        let port = ready.ports.iter().find(|port| !kernel.is_listening(**port));
+        match (self.stage, port, &ready.log) {
+            _ if !self.is_installed() => "its setup has not ended".to_owned(),
+            (Stage::Stopped, ..) => "its programs do not keep running".to_owned(),
+            (_, Some(port), _) => format!("nothing listens on port {port}"),
+            (Stage::Started, _, Some(pattern)) => format!("no line matches `{pattern}`"),
+            _ if let Some(lifecycle) = &self.lifecycle => lifecycle.missing().to_owned(),
+            _ => ready.handshake.unwrap_or("the command in `ready` does not succeed").to_owned(),
+        }
+    }
+}

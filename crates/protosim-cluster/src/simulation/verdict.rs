@@ -1,0 +1,168 @@
+//! Ends a run, and combines the findings of workloads, oracles and machines into its outcome.
+//!
+//! A run fails if it has a finding. Otherwise its verdict is unknown if anything could not be judged.
+//! A failure of the simulator itself always makes it unknown.
+
+use std::fs::File;
+
+use protosim_engine::engine::Time;
+use protosim_engine::model::HistoryVerdict;
+use protosim_engine::run::{
+    Controls, Driver, Ended, Finding, Monitor as _, Outcome, ProgramDetails, Verdict,
+};
+use protosim_linux::{CodeLocation, Host};
+
+use super::properties::{self, Extent};
+use super::run::{Observers, Simulation};
+use super::{held, transcript};
+use crate::machine::Counters;
+use crate::scenario::{self, Programs, Scenario};
+use crate::tap::warn_incomplete;
+use crate::workload::Judgement;
+
+/// How many steps the checker may take for each key.
+const CHECK_STEPS: u64 = 5_000_000;
+
+impl Simulation {
+    /// Runs to the end, and judges the run.
+    #[must_use]
+    pub fn finish(self) -> Outcome {
+        self.finish_with(&mut Controls::default()).0
+    }
+
+    /// Returns the tap only if the run must start again.
+    pub(crate) fn finish_with(mut self, controls: &mut Controls) -> (Outcome, Observers) {
+        self.run_until(Time::MAX);
+        let judgement = self.judge_workloads();
+        let mut extent = Extent {
+            has_booted: self.failure.is_none(),
+            has_reached_end: matches!(self.ended, Some(Ok(()))),
+            is_judged: false,
+            of_workloads: judgement.properties.clone(),
+        };
+        let Self { cluster, scenario, mut world, progress, ended, failure, .. } = self;
+        let progress = progress.expect("no driver has it");
+        let mut run = Driver::resume(&scenario, &cluster, &mut world, progress);
+        let steps = controls.check_steps.map_or(CHECK_STEPS, |steps| steps.min(CHECK_STEPS));
+        let (mut verdict, further) = match failure {
+            Some(verdict) => (verdict, Vec::new()),
+            None => judge(&mut run, ended.and_then(Result::err), &judgement, steps, &mut extent),
+        };
+        let mut suspects = Vec::new();
+        if let Verdict::Fail(finding) = &mut verdict {
+            let notes = &run.world.monitor().notes;
+            suspects = notes.transcript.suspects(&cluster.config, finding);
+            let nodes = run.world.nodes().filter(|_| extent.has_booted);
+            let nodes = nodes.map(|node| run.world.view().latest(node));
+            finding.message.extend(nodes.map(held::paragraphs));
+            finding.message += &transcript::settings(&cluster, &scenario.cluster);
+            finding.message += &notes.transcript.paragraph(&cluster.config, finding.at);
+        }
+        let (outcome, watch) = run.finish(verdict, controls);
+        // The engine's own marks are about its disks and clocks, which machines do not use.
+        let monitor = world.monitor();
+        let mut outcome = Outcome { coverage: monitor.totals().coverage, further, ..outcome };
+        let mut properties = properties::results(&cluster, &outcome, &extent);
+        properties.extend(judgement.results);
+        let boot = monitor.run_context.age;
+        outcome.programs = Some(Box::new(ProgramDetails { boot, properties, suspects }));
+        if outcome.verdict == Verdict::Pass {
+            let mut counters = Counters::new();
+            for (name, count) in
+                world.nodes().flat_map(|it| &world.view().latest(it).machine.counters)
+            {
+                *counters.entry(name).or_default() += count;
+            }
+            let history = monitor.history();
+            for workload in &cluster.workloads {
+                workload.record(&outcome, &history, &counters);
+            }
+        }
+        if let Some((core, directory)) =
+            monitor.notes.core.as_ref().zip(controls.directory.as_ref())
+        {
+            let written = File::create(directory.join("core")).and_then(|file| core.write(file));
+            if let Err(error) = written {
+                warn_incomplete(&error);
+            }
+        }
+        let is_reproducible = monitor.run_context.is_reproducible();
+        let mut tap = world.monitor_mut().tap.take();
+        if is_reproducible && let Some(tap) = tap.take() {
+            tap.finish(world.into_processes().map(|node| node.machine).collect());
+        }
+        (outcome, (watch, tap))
+    }
+
+    /// The combined judgement of all workloads.
+    fn judge_workloads(&mut self) -> Judgement {
+        let mut combined = Judgement::default();
+        if !self.has_booted() {
+            return combined;
+        }
+        for coordinator in self.phases.coordinators.clone() {
+            let Judgement { findings, unknown, properties, results } = coordinator.judge(self);
+            combined.findings.extend(findings);
+            combined.unknown = combined.unknown.or(unknown);
+            combined.properties.extend(properties);
+            combined.results.extend(results);
+        }
+        combined
+    }
+}
+
+/// The verdict of a run, and the further properties that it violates.
+fn judge(
+    run: &mut Driver<'_, Programs>,
+    ended: Option<Ended>,
+    judgement: &Judgement,
+    steps: u64,
+    extent: &mut Extent,
+) -> (Verdict, Vec<Finding>) {
+    // The programs are in other processes, so a panic is one of the simulator.
+    if let Some(panic) = run.panic_finding() {
+        return (Verdict::Unknown(format!("the simulator failed: {}", panic.message)), Vec::new());
+    }
+    let monitor = run.world.monitor();
+    if let Some(reason) = &monitor.record.aborted {
+        return (Verdict::Unknown(reason.clone()), Vec::new());
+    }
+    // A wrong answer comes before whatever has ended the run.
+    let mut findings = judgement.findings.clone();
+    let mut unknown = judgement.unknown.clone();
+    let history = monitor.history();
+    for verdict in monitor.cluster.judge(&history, true, steps) {
+        match verdict {
+            HistoryVerdict::NotLinearizable(_, finding) => findings.push(*finding),
+            HistoryVerdict::Unknown(reason) => unknown = Some(reason),
+            HistoryVerdict::Linearizable(_) | HistoryVerdict::Holds => {}
+        }
+    }
+    extent.is_judged = unknown.is_none();
+    unknown = unknown.or_else(|| missing_place(run.scenario, &monitor.run_context.host));
+    findings.extend(monitor.record.findings.iter().cloned());
+    match ended {
+        None => findings.extend(run.unmet_end_state()),
+        Some(Ended::Budget(budget)) => unknown = unknown.or(Some(budget)),
+        Some(Ended::Violation) => {
+            unknown = unknown.or_else(|| Some("an oracle has withdrawn its verdict".to_owned()));
+        }
+    }
+    let mut findings = findings.into_iter();
+    match findings.next() {
+        Some(first) => (Verdict::Fail(Box::new(first)), findings.collect()),
+        None => (unknown.map_or(Verdict::Pass, Verdict::Unknown), Vec::new()),
+    }
+}
+
+/// Describes a function or a line that the scenario names in vain. Exact places are drawn ones, and
+/// may belong to the program of another setting.
+fn missing_place(scenario: &Scenario, host: &Host) -> Option<String> {
+    let mut places = scenario.steps.iter().flat_map(scenario::places);
+    let name = places
+        .find(|it| matches!(it.parse(), Ok(CodeLocation::Named(_))) && !host.has_location(it))?;
+    Some(format!(
+        "no program has code for `{name}`. A function needs a symbol, and a line needs debug \
+         information. For an inlined function, name one of its lines"
+    ))
+}
