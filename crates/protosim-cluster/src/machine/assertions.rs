@@ -46,6 +46,11 @@ pub(super) fn read(name: &str, line: &str) -> Option<Event> {
     Some(Event::violated(FindingKind::Safety, "assertion", message.to_owned(), text))
 }
 
+/// Whether a coverage mark stands for an SDK assertion. [`read`] puts their names in backticks.
+pub(crate) fn is_assertion_mark(name: &str) -> bool {
+    name.starts_with('`')
+}
+
 #[cfg(test)]
 mod tests {
     use serde_json::json;

@@ -11,6 +11,7 @@ mod provision;
 mod supervisor;
 
 pub use self::agent::{Agent, ClientSettings, Counters, Machine, Work};
+pub(crate) use self::assertions::is_assertion_mark;
 pub(crate) use self::event::KINDS as EVENT_KINDS;
 pub use self::event::{Event, UNSYNCED, Violation, WORK_ARRIVED};
 pub(crate) use self::node::RunContext;

@@ -2,7 +2,7 @@
 //!
 //! A check passes if it exits with 0 and prints nothing. Each runs in a fork, so the run itself does
 //! not notice. The faults end in that fork, but machines may still be restarting there: a bad exit
-//! code counts as soon as all of them are ready.
+//! code counts once all of them have been ready for the check's `within`.
 
 use std::sync::Arc;
 
@@ -41,7 +41,12 @@ impl Simulation {
         let at = self.now();
         for (node, check) in self.checks() {
             if !self.phases.is_twin && (is_end || check.holds == Holds::Always) {
-                match self.fork().examine(node, &check, is_end) {
+                let mut fork = self.fork();
+                let result = fork.examine(node, &check, is_end);
+                if is_end {
+                    self.world.monitor_mut().notes.adopt_from_check(&fork.world.monitor().notes);
+                }
+                match result {
                     Ok(None) => {}
                     Ok(Some(finding)) => {
                         self.world.monitor_mut().report(Finding { at, ..finding });
@@ -59,7 +64,7 @@ impl Simulation {
 
     /// Repeats a check in this fork until it passes, or until its failure counts.
     fn examine(
-        mut self,
+        &mut self,
         node: NodeIndex,
         check: &Check,
         is_end: bool,
@@ -71,8 +76,12 @@ impl Simulation {
         self.world.monitor_mut().is_executing = true;
         self.drive(|run| phases::end_faults(run, &config));
 
+        // A paused machine looks ready until it has taken the signals that were waiting for it.
+        self.drive(|run| run.advance(began))?;
+
+        let mut ready_since = None;
         loop {
-            let was_ready = self.start_machines();
+            ready_since = self.start_machines().then(|| ready_since.unwrap_or_else(|| self.now()));
             self.world.command(node, NodeCommand::Install(HISTORY_FILE, history.clone()));
             let execution = self.execute(node, Arc::clone(&check.program))?.unwrap_or_default();
 
@@ -87,21 +96,29 @@ impl Simulation {
             if is_silent && execution.exit == Some(Exit::Code(0)) {
                 return Ok(None);
             }
-            // A program may refuse to work with a corrupt file. Such a run has a caveat.
-            if is_silent && self.drive(|run| has_corrupt_file(run)) {
-                return Ok(None);
-            }
 
-            let is_ready = self.start_machines();
-            let has_excuse = is_silent && !(was_ready && is_ready);
-            let limit =
-                if has_excuse { check.within.max(config.recovery_timeout()) } else { check.within };
-            let waited = self.now().since(began);
-            if waited >= limit {
+            if !self.start_machines() {
+                ready_since = None;
+            }
+            let (counted_from, limit) = match ready_since {
+                // A printed violation is the check's own verdict, whatever the machines do.
+                _ if !is_silent => (began, check.within),
+                // A slow restart must not use up the time for retries.
+                Some(since) => (since, check.within),
+                None => (began, check.within.max(config.recovery_timeout())),
+            };
+            let deadline = counted_from.plus(limit);
+            if self.now() >= deadline {
+                // A program may refuse to work with a corrupt file. Such a run has a caveat.
+                if is_silent && self.drive(|run| has_corrupt_file(run)) {
+                    return Ok(None);
+                }
                 return Ok(Some(finding(check, &execution, is_silent, limit)));
             }
-            let next = self.now().plus(waited.percent(50).max(config.timeout.percent(10)));
-            self.drive(|run| run.advance(next.min(began.plus(limit))))?;
+
+            let backoff = self.now().since(began).percent(50).max(config.timeout.percent(10));
+            let next = self.now().plus(backoff).min(deadline);
+            self.drive(|run| run.advance(next))?;
         }
     }
 

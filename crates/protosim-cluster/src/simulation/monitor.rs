@@ -20,7 +20,7 @@ use super::transcript::{Sort, Transcript};
 use crate::cluster::Cluster;
 use crate::config::FaultKind;
 use crate::history::{Answer, History, Operation, Outages};
-use crate::machine::{Event, Message, Node, NodeCommand, RunContext, Violation};
+use crate::machine::{Event, Message, Node, NodeCommand, RunContext, Violation, is_assertion_mark};
 use crate::oracle::{Facts, Memory, Servers};
 use crate::scenario::Programs;
 use crate::tap::Tap;
@@ -53,6 +53,13 @@ impl Notes {
     /// What a failed boot leaves: its core, and the marks that say what was not simulated.
     pub(super) fn of_failed_boot(self) -> Self {
         Self { marks: self.marks, core: self.core, ..Self::default() }
+    }
+
+    /// Keeps what a final check has added in its fork: the SDK assertions that it has declared or
+    /// reached, and the core dump of a crash that it has caused.
+    pub(super) fn adopt_from_check(&mut self, fork: &Self) {
+        self.marks.extend(fork.marks.iter().filter(|(name, _)| is_assertion_mark(name)));
+        self.core.clone_from(&fork.core);
     }
 
     /// The time of a run starts at zero, and the first election belongs to the boot.

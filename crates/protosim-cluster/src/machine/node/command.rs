@@ -81,7 +81,7 @@ impl Node {
             NodeCommand::Exec(program) => {
                 self.executions += 1;
                 self.execution = Execution::default();
-                supervisor.start(kernel, Purpose::Exec, program);
+                self.exec_job = supervisor.spawn(kernel, Purpose::Exec, program);
             }
         }
     }

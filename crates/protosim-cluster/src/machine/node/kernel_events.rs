@@ -9,13 +9,11 @@ use crate::config::address;
 use crate::machine::agent::Machine;
 use crate::machine::assertions;
 use crate::machine::event::Event;
-use crate::machine::supervisor::Purpose;
 
 impl Node {
     /// Takes an event of the kernel. Returns it if it is a packet.
     pub(super) fn on_event(&mut self, event: kernel::Event) -> Option<Packet> {
         let Self { machine, agents, execution, .. } = self;
-        let has = |job, purpose| machine.supervisor.job(purpose) == Some(job);
         match event {
             kernel::Event::Packet(packet) => {
                 agents.iter_mut().for_each(|agent| agent.on_sent(machine.now, &packet));
@@ -28,7 +26,7 @@ impl Node {
                 let supervisor = &mut machine.supervisor;
                 supervisor.events.extend(assertions::read(&supervisor.config.name, &text));
             }
-            kernel::Event::Line { job, stream, text } if has(job, Purpose::Exec) => {
+            kernel::Event::Line { job, stream, text } if self.exec_job == Some(job) => {
                 let Execution { stdout, stderr, .. } = execution;
                 if stream == Stream::Stdout { stdout } else { stderr }.push(text);
             }
@@ -36,7 +34,8 @@ impl Node {
                 self.on_line(job, stream, text);
             }
             kernel::Event::Exited { job, exit } => {
-                if has(job, Purpose::Exec) {
+                if self.exec_job == Some(job) {
+                    self.exec_job = None;
                     execution.exit = Some(exit);
                 }
                 let Machine { kernel, supervisor, uptime, .. } = machine;

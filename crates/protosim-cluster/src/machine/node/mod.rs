@@ -47,6 +47,8 @@ pub struct Node {
     pub executions: u32,
     /// The result of the last one.
     pub execution: Execution,
+    /// The job of the last one. An earlier one may still run, and must not supply the result.
+    exec_job: Option<kernel::Job>,
     /// What the user's terminal has shown, until it is taken.
     pub(crate) screen: RefCell<Vec<u8>>,
     /// The number of the latest change of a file that [`Event::Unsynced`] has reported.
@@ -86,6 +88,7 @@ impl Node {
             syscalls: RefCell::default(),
             crash_point: None,
             executions: 0,
+            exec_job: None,
             execution: Execution::default(),
             screen: RefCell::default(),
             unsynced: 0,

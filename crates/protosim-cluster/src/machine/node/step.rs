@@ -67,6 +67,7 @@ impl Process for Node {
         }
         kernel.reseed(boot.seed.number());
         self.errors.clear();
+        self.exec_job = None;
         (self.outages, self.queries) = Default::default();
         self.agents.iter_mut().for_each(|agent| agent.lose_power());
         self.booted = (boot.now, UPTIME.as_ns());

@@ -100,38 +100,57 @@ impl Supervisor {
 
     /// Starts a program. If that fails, it fails the run and returns false.
     pub fn start(&mut self, kernel: &mut Machine, purpose: Purpose, program: Arc<Program>) -> bool {
-        match kernel.start(&program.command).map_err(|error| error.to_string()) {
-            Ok(job) => {
-                // Only an agent writes to a program. Others would wait for input in vain.
-                let reads = self.config.is_client()
-                    || self.config.ready.handshake.is_some()
-                    || self.lifecycle.as_ref().is_some_and(|it| it.config.keeps_input);
-                if !reads || purpose != Purpose::Service(0) {
-                    kernel.close_input(job);
-                }
-                let has_policy = self.lifecycle.as_ref().is_some_and(Lifecycle::restarts);
-                let may_exit = self.config.restarts || self.has_corrupt_file || has_policy;
-                let is_judged = matches!(purpose, Purpose::Service(_)) && !self.has_corrupt_file;
-                let panic =
-                    (is_judged && !self.config.may_panic && !has_policy).then(Panic::default);
-                if purpose.is_reported() {
-                    self.events.push(Event::Started(program.name.clone()));
-                }
-                let lifecycle = self.lifecycle.as_ref().filter(|_| purpose == Purpose::Probe);
-                let killed_at =
-                    lifecycle.and_then(|it| it.probe_deadline(kernel.clocks().monotonic));
-                let tail = Tail::default();
-                let task = Task { purpose, program, tail, may_exit, panic, killed_at };
-                self.tasks.insert(job, task);
-                true
-            }
+        self.spawn(kernel, purpose, program).is_some()
+    }
+
+    /// Like [`Self::start`], but returns the new job.
+    pub(crate) fn spawn(
+        &mut self,
+        kernel: &mut Machine,
+        purpose: Purpose,
+        program: Arc<Program>,
+    ) -> Option<Job> {
+        let job = match kernel.start(&program.command) {
+            Ok(job) => job,
             Err(error) => {
                 let message =
                     format!("{} cannot start {}: {error}", self.config.name, program.name);
-                let place = format!("{} on {}", program.name, self.config.group);
-                self.halt(Event::violated(FindingKind::Panic, "starts", place, message));
-                false
+                let signature = format!("{} on {}", program.name, self.config.group);
+                self.halt(Event::violated(FindingKind::Panic, "starts", signature, message));
+                return None;
             }
+        };
+        if purpose.is_reported() {
+            self.events.push(Event::Started(program.name.clone()));
         }
+
+        // Only an agent writes to a program. Any other reader of standard input would block forever.
+        let keeps_input = self.config.is_client()
+            || self.config.ready.handshake.is_some()
+            || self.lifecycle.as_ref().is_some_and(|lifecycle| lifecycle.config.keeps_input);
+        if !keeps_input || purpose != Purpose::Service(0) {
+            kernel.close_input(job);
+        }
+
+        let has_restart_policy = self.lifecycle.as_ref().is_some_and(Lifecycle::restarts);
+        let is_excused = self.has_corrupt_file || has_restart_policy;
+        let must_not_panic =
+            matches!(purpose, Purpose::Service(_)) && !self.config.may_panic && !is_excused;
+        let killed_at = match &self.lifecycle {
+            Some(lifecycle) if purpose == Purpose::Probe => {
+                lifecycle.probe_deadline(kernel.clocks().monotonic)
+            }
+            _ => None,
+        };
+        let task = Task {
+            purpose,
+            program,
+            tail: Tail::default(),
+            may_exit: self.config.restarts || is_excused,
+            panic: must_not_panic.then(Panic::default),
+            killed_at,
+        };
+        self.tasks.insert(job, task);
+        Some(job)
     }
 }
