@@ -1,4 +1,7 @@
-//! A cluster with its workload and its oracles.
+//! A [`Cluster`]: the machines, workloads and oracles of a test, which all its runs share.
+//!
+//! It also draws the parameters of each seed, and collects what runs on different threads learn
+//! about the programs.
 
 #![expect(clippy::disallowed_types, reason = "the workers of a cluster share what they learn")]
 
@@ -41,6 +44,7 @@ pub struct Cluster {
     pub parameters: Option<Parameters>,
     pub(crate) pool: Pool,
     pub(crate) learned: Mutex<Learned>,
+    /// The code locations at which faults can aim. They are searched for on first use.
     pub(crate) survey: OnceLock<Survey>,
 }
 
@@ -74,8 +78,10 @@ pub(crate) struct Learned {
     pub(crate) spin_loops: Vec<SpinLoop>,
     /// The reasons why runs might not repeat. The user has been warned of each.
     pub(crate) warnings: Vec<DeterminismWarning>,
+    /// The debugging tools for the next run.
     pub(crate) tap: Option<Box<dyn Tap>>,
     pub(crate) inspection_error: Option<Diagnostic>,
+    /// The configuration for each combination of parameters so far.
     configs: BTreeMap<Settings, Arc<Config>>,
 }
 
@@ -106,7 +112,7 @@ impl Cluster {
         self.workloads.iter().find_map(|workload| workload.describe(packet))
     }
 
-    /// See [`Self::draw`].
+    /// Draws the scenario of a seed. `survey` is slow, so it is called only if the seed needs it.
     pub(crate) fn draw_with<'a>(
         &self,
         seed: Seed,
@@ -121,8 +127,11 @@ impl Cluster {
         if profile != Profile::Calm {
             self.nemesis.aim_at_code(&self.config, &mut scenario, &|| &survey().sites);
         }
-        let block =
-            seed.number() / self.parameters.as_ref().map_or(1, |it| it.seeds_per_boot.into());
+
+        // Consecutive seeds form a block with equal settings. The first block has the defaults.
+        let seeds_per_boot =
+            self.parameters.as_ref().map_or(1, |parameters| parameters.seeds_per_boot);
+        let block = seed.number() / u64::from(seeds_per_boot);
         for (name, values) in self.choices() {
             let stream = &mut Seed::new(block).stream(&format!("setting {name}"));
             let value = if block == 0 { &values[0] } else { stream.pick(values) };
@@ -153,14 +162,16 @@ impl Cluster {
         lock(&self.learned).inspection_error.take()
     }
 
-    /// The verdicts of all oracles. Unless the history is `whole`, some of them must wait.
+    /// The verdicts of all oracles. Those that need the whole history are skipped unless
+    /// `is_whole`.
     pub(crate) fn judge(
         &self,
         history: &History,
         is_whole: bool,
         steps: u64,
     ) -> Vec<HistoryVerdict> {
-        let oracles = self.oracles.iter().filter(|it| is_whole || !it.needs_whole_history());
+        let oracles =
+            self.oracles.iter().filter(|oracle| is_whole || !oracle.needs_whole_history());
         oracles.flat_map(|oracle| oracle.judge(history, steps)).collect()
     }
 
@@ -177,15 +188,19 @@ impl Cluster {
     }
 
     /// The configuration with these settings. Only its machines count.
-    pub(crate) fn with(&self, settings: &Settings) -> Result<Arc<Config>, Diagnostic> {
-        let has = |name| self.parameters.as_ref().is_some_and(|it| it.values.contains_key(name));
-        if let Some(name) = settings.keys().find(|name| !has(*name)) {
+    pub(crate) fn config_with(&self, settings: &Settings) -> Result<Arc<Config>, Diagnostic> {
+        let is_known = |name: &String| {
+            self.parameters.as_ref().is_some_and(|parameters| parameters.values.contains_key(name))
+        };
+        if let Some(name) = settings.keys().find(|name| !is_known(name)) {
             return Err(format!("the cluster has no parameter `{name}`").into());
         }
         let settings = self.complete(settings);
-        let Some(parameters) = self.parameters.as_ref().filter(|_| !settings.is_empty()) else {
-            return Ok(Arc::clone(&self.config));
+        let parameters = match &self.parameters {
+            Some(parameters) if !settings.is_empty() => parameters,
+            _ => return Ok(Arc::clone(&self.config)),
         };
+
         let configs = &mut lock(&self.learned).configs;
         if !configs.contains_key(&settings) {
             configs.insert(settings.clone(), Arc::new((parameters.resolve)(&settings)?));

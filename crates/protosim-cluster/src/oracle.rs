@@ -13,6 +13,7 @@ use protosim_engine::run::Finding;
 use crate::history::History;
 
 /// Judges runs. Each check has a default that finds nothing.
+#[expect(unused_variables, reason = "the names document the arguments")]
 pub trait Oracle: Send + Sync {
     /// The properties that it checks. A report lists them with their results.
     fn properties(&self) -> Vec<Property>;
@@ -20,7 +21,6 @@ pub trait Oracle: Send + Sync {
     /// Judges what clients have seen, with at most `steps` steps for each key. Returns a verdict
     /// for each kind of anomaly. The list may be empty if there is none.
     fn judge(&self, history: &History, steps: u64) -> Vec<HistoryVerdict> {
-        let _ = (history, steps);
         Vec::new()
     }
 
@@ -32,7 +32,6 @@ pub trait Oracle: Send + Sync {
     /// Checks an invariant, whenever the facts of a server have changed. A fork calls it again for
     /// all earlier changes, with an empty `memory`.
     fn watch(&self, memory: &mut Memory, servers: Servers<'_>) -> Option<Finding> {
-        let _ = (memory, servers);
         None
     }
 
@@ -43,7 +42,6 @@ pub trait Oracle: Send + Sync {
 
     /// Checks a property that holds eventually.
     fn converged(&self, servers: Servers<'_>) -> Option<Finding> {
-        let _ = servers;
         None
     }
 }
@@ -84,7 +82,7 @@ impl Property {
 /// What an invariant remembers during a run.
 pub type Memory = Option<Box<dyn Any>>;
 
-/// The facts that the program of one server shows, by their names.
+/// The named values that a server has published, by printing `protosim: NAME=VALUE`.
 pub type Facts = BTreeMap<String, String>;
 
 /// What a property sees: the facts that all servers show at one moment. A server that is down shows

@@ -1,7 +1,7 @@
 //! Describes packets in a few words, for traces and reports.
 //!
-//! A payload can be anything, so these functions guess. They recognize plain text, HTTP, and the wire
-//! protocols of Redis (RESP) and PostgreSQL. In other data they look for readable words.
+//! A payload can be anything, so these functions guess. They recognize plain text, HTTP, and the
+//! wire protocols of Redis (RESP) and PostgreSQL. In other data they look for readable words.
 
 use protosim_kernel::{Control, Packet, Transport};
 

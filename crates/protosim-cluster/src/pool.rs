@@ -16,10 +16,17 @@ use std::thread;
 
 type Task = Box<dyn FnOnce(&mut Option<Box<dyn Any>>) + Send>;
 
-/// The queue of each worker, and the number of its tasks that have not ended. Dropping the pool
-/// ends the workers.
+/// The worker threads of a cluster. Dropping the pool ends them.
 #[derive(Debug, Default)]
-pub(crate) struct Pool(Mutex<Vec<(Sender<Task>, usize)>>);
+pub(crate) struct Pool {
+    workers: Mutex<Vec<WorkerHandle>>,
+}
+
+#[derive(Debug)]
+struct WorkerHandle {
+    queue: Sender<Task>,
+    unfinished_tasks: usize,
+}
 
 /// Locks a mutex. A panic under it has ended a sweep already.
 pub(crate) fn lock<T>(mutex: &Mutex<T>) -> MutexGuard<'_, T> {
@@ -28,10 +35,11 @@ pub(crate) fn lock<T>(mutex: &Mutex<T>) -> MutexGuard<'_, T> {
 
 impl Pool {
     /// Runs `task` on the worker with the least work, and waits for its result. There are only as
-    /// many workers as tasks at a time, and at most `most`. Each one's state is empty at first.
+    /// many workers as tasks at a time, and at most `max_workers`. Each one's state is empty at
+    /// first.
     pub(crate) fn run<S: 'static, T: Send + 'static>(
         &self,
-        most: usize,
+        max_workers: usize,
         task: impl FnOnce(&mut Option<S>) -> T + Send + 'static,
     ) -> T {
         let (sender, result) = channel();
@@ -39,27 +47,36 @@ impl Pool {
             let state = state.get_or_insert_with(|| Box::new(None::<S>)).downcast_mut();
             sender.send(task(state.expect("a pool has one type of state"))).ok();
         });
-        let worker = self.submit(most, task);
+        let worker = self.submit(max_workers, task);
         let result = result.recv().expect("the worker has panicked");
-        lock(&self.0)[worker].1 -= 1;
+        lock(&self.workers)[worker].unfinished_tasks -= 1;
         result
     }
 
-    fn submit(&self, most: usize, task: Task) -> usize {
-        let mut workers = lock(&self.0);
-        if workers.len() < most.max(1) && workers.iter().all(|(_, tasks)| *tasks > 0) {
+    /// Queues a task, and returns the index of its worker.
+    fn submit(&self, max_workers: usize, task: Task) -> usize {
+        let mut workers = lock(&self.workers);
+        if workers.len() < max_workers.max(1)
+            && workers.iter().all(|worker| worker.unfinished_tasks > 0)
+        {
             let (sender, tasks) = channel::<Task>();
             let work = move || {
                 let mut state = None;
-                tasks.into_iter().for_each(|task| task(&mut state));
+                for task in tasks {
+                    task(&mut state);
+                }
             };
+            // This lets the worker handle system calls inside the programs' own processes.
             thread::spawn(|| protosim_linux::migrating(work));
-            workers.push((sender, 0));
+            workers.push(WorkerHandle { queue: sender, unfinished_tasks: 0 });
         }
-        let least = workers.iter_mut().enumerate().min_by_key(|(_, (_, tasks))| *tasks);
-        let (worker, (queue, tasks)) = least.expect("there is at least one worker");
-        *tasks += 1;
-        queue.send(task).ok();
-        worker
+
+        let least_busy =
+            workers.iter_mut().enumerate().min_by_key(|(_, worker)| worker.unfinished_tasks);
+        let (index, worker) = least_busy.expect("there is at least one worker");
+        worker.unfinished_tasks += 1;
+        // If the worker has panicked, the caller finds out when it waits for the result.
+        worker.queue.send(task).ok();
+        index
     }
 }

@@ -1,4 +1,8 @@
-//! Runs scenarios on the workers of a cluster, each from a snapshot of its boot.
+//! Runs the scenarios of sweeps and commands on worker threads, each from a snapshot of its boot.
+//!
+//! A *spin loop* waits for another thread without a system call. A real timer detects it, so the
+//! run that first meets one is not reproducible. That run starts again from a new boot, with a
+//! breakpoint in the loop, and all workers learn about it.
 
 use std::env::consts::ARCH;
 use std::io::{self, Write as _};
@@ -20,18 +24,23 @@ use crate::simulation::{self, Booted, Observers, Simulation};
 use crate::syscall_log::SyscallLog;
 use crate::tap::Tap;
 
-/// The most snapshots of a worker. The shrinker needs those of its best and its next scenario.
-const SNAPSHOTS: usize = 3;
+/// The maximum number of snapshots per worker. The shrinker needs those of its best and its next
+/// scenario.
+const MAX_SNAPSHOTS: usize = 3;
 
 /// After this many runs that reuse nothing, a sweep has left its last failure behind.
 const FORGET_AFTER: u64 = 8;
 
-/// All that a boot depends on: whether it ends before the programs start, and the settings.
-type Start = (bool, Settings);
+/// Everything that a boot depends on.
+#[derive(PartialEq, Eq)]
+struct BootKey {
+    ends_before_services: bool,
+    settings: Settings,
+}
 
 struct Worker {
     /// The clusters that the last runs have started from, the latest one last.
-    snapshots: Vec<(Start, Booted)>,
+    snapshots: Vec<(BootKey, Booted)>,
     host: Rc<Host>,
     /// The number of spin loops that were known when the snapshots were taken.
     spin_loops: usize,
@@ -42,11 +51,13 @@ struct Worker {
 impl Worker {
     fn new(cluster: &Cluster) -> Self {
         let host = Host::new(cluster.config.host.clone()).expect("loading has tested the host");
-        let facts = [("architecture", ARCH.to_owned()), ("processor", host.processor().join(" "))];
-        lock(&cluster.learned).environment.extend(facts.map(|(name, it)| (name.to_owned(), it)));
+        let environment = &mut lock(&cluster.learned).environment;
+        environment.insert("architecture".to_owned(), ARCH.to_owned());
+        environment.insert("processor".to_owned(), host.processor().join(" "));
         Self { snapshots: Vec::new(), host: Rc::new(host), spin_loops: 0, plain_runs: 0 }
     }
 
+    /// Lets the host replay what programs have done in earlier runs, which speeds up shrinking.
     fn memoize(&mut self, is_on: bool) {
         self.host.memoize(is_on);
         self.plain_runs = if is_on { 0 } else { self.plain_runs + 1 };
@@ -61,7 +72,7 @@ impl Worker {
         cluster: &Arc<Cluster>,
         scenario: &Scenario,
         controls: &mut Controls,
-        (mut watch, mut tap): Observers,
+        Observers { mut watch, mut tap }: Observers,
     ) -> (Outcome, Watch<Programs>) {
         for known in simulation::learn_spin_loops(&self.host, &scenario.cluster) {
             let all = &mut lock(&cluster.learned).spin_loops;
@@ -75,17 +86,25 @@ impl Worker {
             if self.must_start_again(cluster, tap.is_some(), &mut tap) {
                 continue;
             }
+
             self.memoize(controls.may_reuse && !cluster.config.flags.is_cold);
-            let mut run =
-                Simulation::start(cluster, &self.host, booted, scenario, controls, (watch, tap));
+            let mut run = Simulation::start(
+                cluster,
+                &self.host,
+                booted,
+                scenario,
+                controls,
+                Observers { watch, tap },
+            );
             if let Some(inspector) = run.inspector()
                 && let Some(result) = inspector.inspect(&mut run, controls.until)
             {
                 run.end_inspection();
                 lock(&cluster.learned).inspection_error = result.err();
             }
+
             let mut outcome;
-            (outcome, (watch, tap)) = run.finish_with(controls);
+            (outcome, Observers { watch, tap }) = run.finish_with(controls);
             // `--run-limit` and failures of the host both leave a run without a verdict.
             outcome.is_cut_short = matches!(outcome.verdict, Verdict::Unknown(_));
             self.host.memoize(false);
@@ -93,9 +112,12 @@ impl Worker {
             if !self.must_start_again(cluster, tap.is_some() || !watch.is_repeatable(), &mut tap) {
                 return (outcome, watch);
             }
+            // A listener cannot forget what it has seen, so the caller must bring a new one.
             if !watch.is_repeatable() {
                 controls.needs_new_listener = true;
-                tap.into_iter().for_each(|tap| lock(&cluster.learned).tap = Some(tap));
+                if tap.is_some() {
+                    lock(&cluster.learned).tap = tap;
+                }
                 return (outcome, watch);
             }
         }
@@ -126,6 +148,7 @@ impl Worker {
         let Some(new) = self.host.spin_loops().into_iter().nth(self.spin_loops) else {
             return false;
         };
+        tracing::debug!(path = %new.path, offset = new.offset, "a new spin loop restarts the run");
         if is_observed {
             let note = "waits in a loop without system calls, so the run starts again";
             writeln!(io::stderr(), "note: {} {note}", new.path).ok();
@@ -142,25 +165,28 @@ impl Worker {
         let learned = &mut *lock(&cluster.learned);
         let programs = self.host.programs().into_iter();
         learned.environment.extend(programs.map(|(path, hash)| (path, format!("{hash:016x}"))));
-        for doubt in self.host.warnings() {
-            if !learned.warnings.contains(&doubt) {
-                writeln!(io::stderr(), "warning: {doubt}").ok();
-                learned
-                    .environment
-                    .insert(format!("doubt {}", learned.warnings.len() + 1), doubt.to_string());
-                learned.warnings.push(doubt);
+        for warning in self.host.warnings() {
+            if learned.warnings.contains(&warning) {
+                continue;
             }
+            writeln!(io::stderr(), "warning: {warning}").ok();
+            let key = format!("doubt {}", learned.warnings.len() + 1);
+            learned.environment.insert(key, warning.to_string());
+            learned.warnings.push(warning);
         }
     }
 
     /// Exchanges loops with the other workers. Snapshots from before a new one are dropped.
     fn share_spin_loops(&mut self, cluster: &Cluster) {
-        let (all, mut own) = (&mut lock(&cluster.learned).spin_loops, self.host.spin_loops());
+        let all = &mut lock(&cluster.learned).spin_loops;
+        let mut own = self.host.spin_loops();
         own.retain(|known| !all.contains(known));
         all.extend(own);
         if all.len() > self.spin_loops {
             self.snapshots.clear();
-            all.iter().for_each(|known| self.host.add_spin_loop(known.clone()));
+            for known in &*all {
+                self.host.add_spin_loop(known.clone());
+            }
             self.spin_loops = all.len();
         }
     }
@@ -175,13 +201,17 @@ impl Worker {
         if cluster.config.flags.is_cold || tap.as_ref().is_some_and(|tap| tap.records_boot()) {
             return simulation::boot(cluster, &self.host, section, tap);
         }
-        let start = (section.boot, cluster.complete(&section.settings));
-        if let Some(position) = self.snapshots.iter().position(|(other, _)| *other == start) {
+
+        let key = BootKey {
+            ends_before_services: section.boot,
+            settings: cluster.complete(&section.settings),
+        };
+        if let Some(position) = self.snapshots.iter().position(|(other, _)| *other == key) {
             self.snapshots[position..].rotate_left(1);
         } else {
-            self.snapshots.drain(..self.snapshots.len().saturating_sub(SNAPSHOTS - 1));
+            self.snapshots.drain(..self.snapshots.len().saturating_sub(MAX_SNAPSHOTS - 1));
             let booted = simulation::boot(cluster, &self.host, section, &mut None);
-            self.snapshots.push((start, booted));
+            self.snapshots.push((key, booted));
         }
         let (_, snapshot) = self.snapshots.last_mut().expect("it was just put there");
         snapshot.fork(section.servers() + section.clients())
@@ -191,14 +221,14 @@ impl Worker {
 impl Cluster {
     /// Draws the scenario of a seed.
     ///
-    /// The first seed with faults at places in the code takes as long as a boot and a few runs,
-    /// which find those places.
+    /// The first seed with faults at code locations takes as long as a boot and a few runs,
+    /// which find those locations.
     #[must_use]
     pub fn draw(self: &Arc<Self>, seed: Seed, overrides: &Overrides) -> Scenario {
         self.draw_with(seed, overrides, || self.survey())
     }
 
-    /// Says how many places the focus has, if there is one.
+    /// Counts the code locations that the focus matches. `None` if there is no focus.
     ///
     /// # Errors
     ///
@@ -208,7 +238,8 @@ impl Cluster {
             return Ok(None);
         }
         // The lines of a change may be comments, or belong to a test.
-        let Some(pattern) = self.survey().unmatched.iter().find(|it| !it.has_lines()) else {
+        let Some(pattern) = self.survey().unmatched.iter().find(|pattern| !pattern.has_lines())
+        else {
             return Ok(Some(self.survey().sites.len()));
         };
         Err(Diagnostic::new(format!("the focus `{pattern}` matches no compiled code of a server"))
@@ -237,15 +268,25 @@ impl Runner {
         scenario: &Scenario,
         observers: Observers,
     ) -> (Outcome, Watch<Programs>) {
-        let (cluster, scenario) = (Arc::clone(&self.cluster), scenario.clone());
+        let cluster = Arc::clone(&self.cluster);
+        let scenario = scenario.clone();
         let mut controls = std::mem::take(&mut self.controls);
         let task = move |worker: &mut Option<Worker>| {
             let worker = worker.get_or_insert_with(|| Worker::new(&cluster));
             (worker.run(&cluster, &scenario, &mut controls, observers), controls)
         };
-        let finished;
-        (finished, self.controls) = self.cluster.pool.run(self.cluster.config.flags.jobs, task);
+        let (finished, controls) = self.cluster.pool.run(self.cluster.config.flags.jobs, task);
+        self.controls = controls;
         finished
+    }
+
+    /// Runs a scenario, and returns its system calls with one line for each.
+    fn trace_syscalls(&mut self, scenario: &Scenario) -> String {
+        let text = SharedText::default();
+        let log = Box::new(SyscallLog::new(text.clone()));
+        self.run_on_worker(scenario, Observers { watch: Watch::default(), tap: Some(log) });
+        // With this last line, a trace also differs from a longer one that begins with it.
+        String::from_utf8_lossy(&text.take()).into_owned() + "the end of the run"
     }
 }
 
@@ -267,18 +308,12 @@ impl sut::Runner<Programs> for Runner {
             let needs_moment = tap.inspector().is_some_and(|inspector| inspector.needs_moment());
             !needs_moment || self.controls.until.is_some()
         });
-        self.run_on_worker(scenario, (watch, tap))
+        self.run_on_worker(scenario, Observers { watch, tap })
     }
 
     fn explain_difference(&mut self, scenario: &Scenario) -> Option<String> {
-        let [first, second] = [(); 2].map(|()| {
-            let text = SharedText::default();
-            self.run_on_worker(
-                scenario,
-                (Watch::default(), Some(Box::new(SyscallLog::new(text.clone())))),
-            );
-            String::from_utf8_lossy(&text.take()).into_owned() + "the end of the run"
-        });
+        let first = self.trace_syscalls(scenario);
+        let second = self.trace_syscalls(scenario);
         let (first, second) =
             first.lines().zip(second.lines()).find(|(one, other)| one != other)?;
         Some(format!("\n\n    {first}\n    {second}\n\nAll earlier system calls are equal"))

@@ -1,4 +1,7 @@
-//! The section `cluster` of a scenario.
+//! The section `cluster` of a scenario file: its keys, their validation, and how they shrink.
+//!
+//! It also validates the code locations that steps name. A *failpoint* is a location at which a
+//! trigger waits for a thread.
 
 use std::collections::BTreeMap;
 use std::sync::Arc;
@@ -19,7 +22,7 @@ use serde_json::Value;
 use crate::config::Config;
 use crate::workload::Workload;
 
-/// The most bytes of a value.
+/// The maximum number of bytes in a value.
 pub const SIZE_MAX: u32 = 1 << 20;
 
 /// Clusters of machines as a kind of system under test.
@@ -32,22 +35,22 @@ pub type Scenario = protosim_engine::scenario::Scenario<Programs>;
 /// A value for some of the parameters. The others have their first one.
 pub type Settings = BTreeMap<String, String>;
 
-/// The places in the code for which a step waits, to begin or to end. One may lack its name.
+/// The code locations for which a step waits, to begin or to end. One may lack its name.
 pub(crate) fn failpoints<A>(step: &Step<A>) -> impl Iterator<Item = &str> {
     let triggers = step.on.iter().chain(step.lasts.trigger());
     let reached = triggers.filter(|trigger| trigger.kind.as_deref() == Some(REACHED));
     reached.map(|trigger| trigger.text.as_deref().unwrap_or_default())
 }
 
-/// All places in the code that a step names.
-pub(crate) fn places<E>(step: &Step<Action<E>>) -> impl Iterator<Item = &str> {
+/// All code locations that a step names.
+pub(crate) fn code_locations<E>(step: &Step<Action<E>>) -> impl Iterator<Item = &str> {
     let stalled =
         if let Some(Fault::Stall { at, .. }) = step.action.fault() { at.as_deref() } else { None };
     failpoints(step).chain(stalled)
 }
 
-/// Why the places of a step are invalid, if they are.
-pub(crate) fn mistake_in_places<E>(step: &Step<Action<E>>) -> Option<String> {
+/// Why the code locations of a step are invalid, if they are.
+pub(crate) fn invalid_code_location<E>(step: &Step<Action<E>>) -> Option<String> {
     let message = match step.action.fault() {
         Some(Fault::Stall { places: Some(_), at: Some(_), .. }) => "use either `places` or `at`",
         Some(Fault::Stall { times: 0, .. }) => "`times` starts at 1",
@@ -59,7 +62,8 @@ pub(crate) fn mistake_in_places<E>(step: &Step<Action<E>>) -> Option<String> {
             "`Reached` needs a function or a line in `text`"
         }
         _ => {
-            return places(step).find_map(|it| Some(it.parse::<CodeLocation>().err()?.to_string()));
+            let error = code_locations(step).find_map(|text| text.parse::<CodeLocation>().err())?;
+            return Some(error.to_string());
         }
     };
     Some(message.to_owned())
@@ -163,6 +167,7 @@ impl Keeps {
         *self == Self::default()
     }
 
+    /// The number that seeds the random outcome of a power loss.
     pub(crate) const fn draw(self) -> u32 {
         if let Self::Drawn(number) = self { number } else { 0 }
     }
@@ -256,11 +261,13 @@ impl sut::Cluster for Section {
         all.map(|keeps| Self { keeps, ..self.clone() }).collect()
     }
 
-    /// In the order of how little a report must say about a power loss.
+    /// Replaces a random power loss by fixed ones. Those that are easiest to explain come first.
     fn plainer(&self) -> Vec<Self> {
+        if !matches!(self.keeps, Keeps::Drawn(_)) {
+            return Vec::new();
+        }
         let plain = [Keeps::Everything, Keeps::Names, Keeps::Nothing];
-        let plain = plain.into_iter().filter(|_| matches!(self.keeps, Keeps::Drawn(_)));
-        plain.map(|keeps| Self { keeps, ..self.clone() }).collect()
+        plain.into_iter().map(|keeps| Self { keeps, ..self.clone() }).collect()
     }
 
     /// A boot is expensive, so all first values are tried together before each one alone.
@@ -304,6 +311,7 @@ impl sut::Cluster for Section {
         if self.size > SIZE_MAX {
             validation.refuse(&path.field("size"), format!("expected at most {SIZE_MAX}"));
         }
+
         let NodeNames { servers, clients, .. } = self.fixed.names;
         let own: Vec<_> =
             NodeIndex::first(servers).map(|node| self.fixed.names.label(node)).collect();

@@ -1,4 +1,7 @@
-//! The cluster as a system under test: its types and its words for the engine.
+//! Implements the engine's traits for a cluster of programs.
+//!
+//! Through these, the generic sweeps, shrinker and reports draw and validate scenarios, and
+//! describe packets, events and operations. The runs themselves are in `simulation`.
 
 use std::collections::BTreeSet;
 use std::sync::Arc;
@@ -21,7 +24,7 @@ use protosim_harness::scenario::{Expectation, Workload};
 use serde_json::{Map, Value};
 
 use crate::cluster::Cluster;
-use crate::config::{FaultKind, MachineConfig, Remedies};
+use crate::config::{Config, FaultKind, Remedies};
 use crate::history::{Answer, History, Operation};
 use crate::machine::{EVENT_KINDS, Event, Message, Node, NodeCommand, Work, output};
 use crate::packet_text;
@@ -87,7 +90,8 @@ impl Search for Programs {
 
     fn fixed(cluster: &Arc<Cluster>) -> Overrides {
         let NodeNames { servers, clients, .. } = cluster.config.names;
-        let clients = Some(clients).filter(|_| !cluster.config.load.has_requests());
+        // Only the clients that take requests can vary in number.
+        let clients = if cluster.config.load.has_requests() { None } else { Some(clients) };
         Overrides { replicas: Some(servers), clients, ..Overrides::default() }
     }
 
@@ -124,15 +128,18 @@ impl ScenarioRules for Programs {
     }
 
     fn validate(cluster: &Arc<Cluster>, scenario: &Scenario, validation: &mut Validation<'_>) {
-        let (whole, config) = (Path::default(), &cluster.config);
-        if let Err(error) = cluster.with(&scenario.cluster.settings) {
+        let whole = Path::default();
+        let config = &cluster.config;
+        if let Err(error) = cluster.config_with(&scenario.cluster.settings) {
             validation.refuse(&whole.field("cluster").field("settings"), error.to_string());
         }
         if scenario.clock.uptime != UPTIME {
             let message = "`uptime` has no effect on machines, whose clocks start with their boot";
             validation.refuse_field(&whole.field("clock").field("uptime"), message);
         }
-        if !config.load.has_requests() && scenario.workload.is_some_and(|it| it.requests > 0) {
+        if !config.load.has_requests()
+            && scenario.workload.is_some_and(|workload| workload.requests > 0)
+        {
             let message = "`requests` has no effect: no workload of this test takes requests";
             validation.refuse(&whole.field("workload"), message);
         }
@@ -141,36 +148,17 @@ impl ScenarioRules for Programs {
             let message = "`maintenance` has no effect: the workload has no `admin` commands";
             validation.refuse(&section.field("maintenance"), message);
         }
-        // The shrinker would otherwise move the fault of another machine there.
-        for (position, step) in scenario.steps.iter().enumerate() {
-            if let Some(message) = crate::scenario::mistake_in_places(step) {
-                validation.refuse(&whole.field("steps").item(position), message);
+
+        for (index, step) in scenario.steps.iter().enumerate() {
+            let fault = step.action.fault();
+            let errors = [
+                crate::scenario::invalid_code_location(step),
+                fault.and_then(|fault| crate::dns::invalid_fault(config, fault)),
+                fault.and_then(|fault| protected_target(config, fault)),
+            ];
+            for message in errors.into_iter().flatten() {
+                validation.refuse(&whole.field("steps").item(index), message);
             }
-            let Some(fault) = step.action.fault() else { continue };
-            if let Some(message) = crate::dns::mistake(config, fault) {
-                validation.refuse(&whole.field("steps").item(position), message);
-            }
-            let nodes =
-                fault.selectors().into_iter().filter_map(|word| config.names.possible(word));
-            let is_spared = |it: &MachineConfig| {
-                FaultKind::of(fault).is_some_and(|kind| it.spared.contains(&kind))
-            };
-            let named = fault.selectors().into_iter().filter_map(|word| config.names.node(word));
-            let machine = |node: NodeIndex| config.machines.get(node.index());
-            let reliable = named.filter_map(machine).find(|it| it.is_reliable);
-            let trusted =
-                nodes.flat_map(NodeSet::iter).filter_map(machine).find(|it| is_spared(it));
-            let message = match (reliable, trusted) {
-                (Some(machine), _) => {
-                    format!("`{}` belongs to the simulator, and never fails", machine.name)
-                }
-                (None, Some(machine)) => format!(
-                    "`{}` is trusted: allow this fault in `faults.machines`, or use `outage`",
-                    machine.name
-                ),
-                (None, None) => continue,
-            };
-            validation.refuse(&whole.field("steps").item(position), message);
         }
     }
 
@@ -191,6 +179,22 @@ impl ScenarioRules for Programs {
     }
 }
 
+/// Why `fault` must not hit one of its targets. Without this rule, the shrinker could move the
+/// fault of another machine there.
+fn protected_target(config: &Config, fault: &Fault) -> Option<String> {
+    let machine = |node: NodeIndex| config.machines.get(node.index());
+    let named = fault.selectors().into_iter().filter_map(|word| config.names.node(word));
+    if let Some(reliable) = named.filter_map(machine).find(|machine| machine.is_reliable) {
+        return Some(format!("`{}` belongs to the simulator, and never fails", reliable.name));
+    }
+
+    let kind = FaultKind::of(fault)?;
+    let possible = fault.selectors().into_iter().filter_map(|word| config.names.possible(word));
+    let mut targets = possible.flat_map(NodeSet::iter).filter_map(machine);
+    let name = &targets.find(|machine| machine.spared.contains(&kind))?.name;
+    Some(format!("`{name}` is trusted: allow this fault in `faults.machines`, or use `outage`"))
+}
+
 impl Operations for Programs {
     type Operation = Operation;
     type Answer = Answer;
@@ -200,7 +204,8 @@ impl Operations for Programs {
         _: &Section,
         text: &str,
     ) -> Result<Operation, String> {
-        let (words, server) = split_server(text).map_or((text, None), |(it, to)| (it, Some(to)));
+        let (words, server) =
+            split_server(text).map_or((text, None), |(words, to)| (words, Some(to)));
         let servers = cluster.config.servers().iter().filter(|server| !server.is_reliable);
         let names: Vec<&str> = servers.map(|server| &*server.name).collect();
         if server.is_some_and(|server| usize::from(server) >= names.len()) {
@@ -233,7 +238,8 @@ impl Operations for Programs {
 
     fn unconditional(operation: &str) -> Option<String> {
         let (key, rest) = operation.strip_prefix("cas ")?.split_once(' ')?;
-        Some(format!("write {key} {}", rest.split_once(" to ")?.1))
+        let (_, new_value) = rest.split_once(" to ")?;
+        Some(format!("write {key} {new_value}"))
     }
 
     fn client_event(event: &Event) -> Option<ClientEvent<Operation, Answer>> {
@@ -247,6 +253,7 @@ impl Operations for Programs {
     ) -> HistoryVerdict {
         let mut verdicts =
             cluster.judge(&History::new(seen, None, cluster.config.names), true, steps);
+        // A violation takes precedence over all other verdicts.
         verdicts.sort_by_key(|verdict| !matches!(verdict, HistoryVerdict::NotLinearizable(..)));
         verdicts.into_iter().next().unwrap_or(HistoryVerdict::Holds)
     }
@@ -327,7 +334,8 @@ impl Reporting for Programs {
     ];
 
     fn overview(cluster: &Arc<Cluster>, outcome: &Outcome) -> Vec<(&'static str, String)> {
-        let names: Vec<&str> = cluster.config.servers().iter().map(|it| &*it.name).collect();
+        let names: Vec<&str> =
+            cluster.config.servers().iter().map(|server| &*server.name).collect();
         let mut rows = vec![("machines", names.join(", "))];
         for workload in &cluster.workloads {
             rows.extend(workload.summary(outcome));
@@ -345,16 +353,23 @@ impl Reporting for Programs {
 
     /// All requests, unless the finding itself lists the relevant ones.
     fn operations_in(finding: &Finding, _: &str) -> BTreeSet<u64> {
-        (finding.kind != FindingKind::NotLinearizable).then_some(0).into_iter().collect()
+        // The events of all requests have the operation number 0.
+        if finding.kind == FindingKind::NotLinearizable {
+            BTreeSet::new()
+        } else {
+            BTreeSet::from([0])
+        }
     }
 }
 
 impl NodeView for Node {
     fn state_text(&self) -> Option<String> {
         let supervisor = self.supervisor();
+        if supervisor.config.is_client() {
+            return None;
+        }
         let facts = supervisor.facts.iter().map(|(name, value)| format!(" {name}={value}"));
-        (!supervisor.config.is_client())
-            .then(|| supervisor.state().to_owned() + &facts.collect::<String>())
+        Some(supervisor.state().to_owned() + &facts.collect::<String>())
     }
 
     fn programs(&self) -> Vec<RunningProgram<'_>> {
@@ -372,14 +387,14 @@ impl Driven for Programs {
     type Roles = Roles;
 
     fn roles(names: NodeNames) -> Roles {
-        Roles(names)
+        Roles { names }
     }
 
     fn assign(world: &mut Watched<Self>, node: NodeIndex, work: run::Work<'_, Operation>) {
         let run::Work { next, until, first_listed, listed } = work;
         world.command(
             node,
-            NodeCommand::Work(Work { next, until, listed: (first_listed, listed.to_vec()) }),
+            NodeCommand::Work(Work { next, until, first_listed, listed: listed.to_vec() }),
         );
     }
 
@@ -395,21 +410,23 @@ impl Driven for Programs {
     ) -> Option<String> {
         let nodes = expectation.nodes.resolve(world, context, &mut roles);
         if nodes.is_empty() {
-            return Some(format!("`{}` matches no machine", roles.0.spell(&expectation.nodes)));
+            return Some(format!("`{}` matches no machine", roles.names.spell(&expectation.nodes)));
         }
         nodes.iter().find_map(|node| {
             let found = observe(expectation, world, node);
-            let shown = Expectation { nodes: roles.0.spell(&found.nodes), ..found.clone() };
-            (found != *expectation).then(|| format!("{} has {shown}", roles.0.label(node)))
+            let shown = Expectation { nodes: roles.names.spell(&found.nodes), ..found.clone() };
+            (found != *expectation).then(|| format!("{} has {shown}", roles.names.label(node)))
         })
     }
 }
 
 /// The actual values of all that `expectation` mentions.
 fn observe(expectation: &Expectation, world: &Watched<Programs>, node: NodeIndex) -> Expectation {
-    let (monitor, mut fields) = (world.monitor(), Fields::default());
-    fields.add("state", world.process(node).map_or("off", |it| it.supervisor().state()));
+    let monitor = world.monitor();
+    let mut fields = Fields::default();
+    fields.add("state", world.process(node).map_or("off", |node| node.supervisor().state()));
     let fields = fields.iter().filter(|(name, _)| expectation.fields.contains_key(*name));
+
     let client = node.number().checked_sub(monitor.cluster.config.names.servers);
     let client = client.map(|client| &monitor.record.clients[usize::from(client)]);
     let answer = client.and_then(|client| client.answer.as_ref()).map(Answer::to_string);

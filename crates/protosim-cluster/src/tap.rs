@@ -60,11 +60,12 @@ pub trait Inspector {
     /// The name of the machine that it inspects.
     fn machine(&self) -> &str;
 
-    /// Whether it waits for a run that stops at a given moment. Earlier runs search for that moment.
+    /// Whether it waits for a run that stops at a given moment. Earlier runs search for that
+    /// moment.
     fn needs_moment(&self) -> bool;
 
-    /// Takes a run at time zero, and serves the user at `moment`. Returns `None` if the run turns out
-    /// not to be [reproducible](Simulation::is_reproducible), and must start again first.
+    /// Takes a run at time zero, and serves the user at `moment`. Returns `None` if the run turns
+    /// out not to be [reproducible](Simulation::is_reproducible), and must start again first.
     fn inspect(&self, run: &mut Simulation, moment: Option<Time>)
     -> Option<Result<(), Diagnostic>>;
 }

@@ -1,7 +1,7 @@
 //! Looks inside a run of a simulated cluster, without changing it.
 //!
-//! [`Capture`] has the command-line options. It creates a [`Tap`](protosim_cluster::tap::Tap), which
-//! the cluster attaches to its next run. The interface of this crate is not stable.
+//! [`Capture`] has the command-line options. It creates a [`Tap`](protosim_cluster::tap::Tap),
+//! which the cluster attaches to its next run. The interface of this crate is not stable.
 //!
 //! | module | options | purpose |
 //! |---|---|---|

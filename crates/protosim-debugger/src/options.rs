@@ -34,8 +34,8 @@ pub struct Capture {
     /// the end. All further words belong to the command. Without any, this opens a shell.
     #[arg(long, value_names = ["MACHINE", "COMMAND"], num_args = 1.., allow_hyphen_values = true)]
     exec: Vec<String>,
-    /// Let gdb move through a process of this machine, also backwards: from the moment of
-    /// `replay --at`, or else from the start. `MACHINE:2` chooses another one of the listed processes.
+    /// Let gdb move through a process of this machine, also backwards: from the moment of `replay
+    /// --at`, or else from the start. `MACHINE:2` chooses another one of the listed processes.
     #[arg(long, value_name = "MACHINE", conflicts_with = "exec")]
     gdb: Option<String>,
 }

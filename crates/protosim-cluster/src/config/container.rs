@@ -1,4 +1,4 @@
-//! What a machine has if it runs an image.
+//! The settings of a machine that runs a container image. They come from a Compose service.
 
 use std::collections::BTreeSet;
 use std::net::Ipv4Addr;
@@ -23,7 +23,7 @@ pub struct Container {
     pub networks: BTreeSet<String>,
     /// The exposed and the published ports.
     pub ports: BTreeSet<Port>,
-    /// The machines that it waits for, but whose health or end it does not wait for.
+    /// The dependencies that only have to start, as with Compose's `service_started`.
     pub after_start: NodeSet,
     /// Whether it is ready only when it has exited with 0.
     pub is_one_shot: bool,

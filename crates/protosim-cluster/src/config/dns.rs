@@ -1,4 +1,4 @@
-//! The names that machines get from the name server.
+//! The checked form of the table `[dns]`.
 
 use std::collections::BTreeMap;
 

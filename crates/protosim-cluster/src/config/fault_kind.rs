@@ -87,7 +87,8 @@ impl FaultKind {
         }
     }
 
-    /// Its doc comment, taken from the JSON Schema, so that `--help` and editors show the same text.
+    /// Its doc comment, taken from the JSON Schema, so that `--help` and editors show the same
+    /// text.
     pub fn description(self) -> Option<String> {
         let schema = Self::json_schema(&mut schemars::SchemaGenerator::default());
         let variants = schema.get("oneOf")?.as_array()?;

@@ -35,7 +35,8 @@ impl fmt::Display for FaultMix {
 pub struct Faults {
     /// The patterns that seeds draw from.
     pub mix: FaultMix,
-    /// The kinds of network faults that seeds may draw. Each machine has its own list of the others.
+    /// The kinds of network faults that seeds may draw. Each machine has its own list of the
+    /// others.
     pub kinds: Vec<FaultKind>,
     /// The profile of runs for which the command line names none.
     pub profile: Profile,

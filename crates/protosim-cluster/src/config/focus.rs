@@ -1,4 +1,5 @@
-//! The code that a user cares about: patterns, or the changes since a commit.
+//! Parses the *focus*: the code at which most seeds aim their faults. The user names functions,
+//! source lines, or the changes since a commit.
 
 use std::path::Path;
 use std::process::Command;
@@ -13,7 +14,7 @@ const SINCE: &str = "since:";
 ///
 /// # Errors
 ///
-/// If it is no pattern, or Git does not know the commit.
+/// If it is not a pattern, or Git does not know the commit.
 pub fn patterns(word: &str, directory: &Path) -> Result<Vec<Pattern>, Diagnostic> {
     let Some(commit) = word.strip_prefix(SINCE) else {
         return Ok(vec![word.parse::<Pattern>().map_err(|error| error.to_string())?]);
@@ -35,12 +36,23 @@ pub fn patterns(word: &str, directory: &Path) -> Result<Vec<Pattern>, Diagnostic
 /// The new lines of each hunk. Its context stands in for lines that were deleted.
 fn changes(diff: &str) -> Vec<Pattern> {
     let mut path = "";
-    let hunks = diff.lines().filter_map(|line| {
-        path = line.strip_prefix("+++ ").map_or(path, str::trim_end);
-        let new = line.strip_prefix("@@ ")?.split(' ').find_map(|it| it.strip_prefix('+'))?;
-        let (first, count) = new.split_once(',').unwrap_or((new, "1"));
-        let (first, count): (u32, u32) = (first.parse().ok()?, count.parse().ok()?);
-        format!("{path}:{first}-{}", first + count.checked_sub(1)?).parse().ok()
-    });
-    hunks.filter(|pattern| matches!(pattern, Pattern::Source(..))).collect()
+    let mut patterns = Vec::new();
+    for line in diff.lines() {
+        if let Some(new_path) = line.strip_prefix("+++ ") {
+            path = new_path.trim_end();
+        } else if let Some(pattern @ Pattern::Source(..)) = hunk(path, line) {
+            patterns.push(pattern);
+        }
+    }
+    patterns
+}
+
+/// Reads a header such as `@@ -7,2 +7,3 @@`. `None` for other lines, and for a hunk without new
+/// lines.
+fn hunk(path: &str, line: &str) -> Option<Pattern> {
+    let range = line.strip_prefix("@@ ")?.split(' ').find_map(|word| word.strip_prefix('+'))?;
+    let (first, count) = range.split_once(',').unwrap_or((range, "1"));
+    let first: u32 = first.parse().ok()?;
+    let count: u32 = count.parse().ok()?;
+    format!("{path}:{first}-{}", first + count.checked_sub(1)?).parse().ok()
 }

@@ -1,4 +1,5 @@
-//! What one machine runs.
+//! The configuration of one machine: its programs, its files, its readiness conditions and its
+//! checks.
 
 use std::collections::BTreeMap;
 use std::net::Ipv4Addr;
@@ -17,7 +18,8 @@ use super::fault_kind::FaultKind;
 pub struct MachineConfig {
     /// Its host name.
     pub name: String,
-    /// The name that it shares with its replicas. Failure signatures use it instead of the host name.
+    /// The name that it shares with its replicas. Failure signatures use it instead of the host
+    /// name.
     pub group: String,
     /// Its other host names.
     pub aliases: Vec<String>,
@@ -61,7 +63,7 @@ pub struct MachineConfig {
     pub commands: BTreeMap<String, Arc<Program>>,
     /// Whether programs that exit are started again.
     pub restarts: bool,
-    /// Whether a panic of Rust is no failure by itself.
+    /// Whether a Rust panic is tolerated, as long as the program survives it.
     pub may_panic: bool,
     /// Whether the crash of a process is left to its parent, if it has one.
     pub children_may_crash: bool,
@@ -147,7 +149,7 @@ pub struct Readiness {
     pub log: Option<Regex>,
     /// A command that succeeds.
     pub probe: Option<Arc<Program>>,
-    /// What the program must answer on its standard streams, as words for a report.
+    /// Set if the program must answer its agent. The text explains a missing answer in reports.
     pub handshake: Option<&'static str>,
 }
 

@@ -28,10 +28,10 @@ pub use self::focus::patterns;
 pub use self::load::{Background, Load};
 pub use self::machine::{Check, HISTORY_FILE, Holds, MachineConfig, Program, Readiness, address};
 
-/// The most machines of a cluster, including those of clients.
+/// The maximum number of machines in a cluster, including those of clients.
 pub const MACHINES_MAX: u8 = protosim_engine::names::MACHINE_COUNT_MAX;
 
-/// The canonical word for any machine of a kind is this, followed by the kind.
+/// This prefix and the name of a group form the selector for any machine of that group.
 pub(crate) const GROUP_PREFIX: &str = "kind:";
 
 /// The canonical word for all servers that clients call.
@@ -92,7 +92,7 @@ pub struct Flags {
     pub is_cold: bool,
     /// Whether slow boots are kept in the user's cache directory.
     pub caches_boots: bool,
-    /// The most runs at a time.
+    /// The maximum number of parallel runs.
     pub jobs: usize,
     /// The real time that a boot or a run may take.
     pub run_limit: Span,
@@ -152,6 +152,7 @@ impl Config {
             let lists = flags.focus.iter().map(|word| patterns(word, directory));
             self.faults.focus = lists.collect::<Result<Vec<_>, _>>()?.concat();
         }
+
         self.host.coverage.clone_from(&flags.coverage);
         self.host.unlisted = flags.outputs.iter().flat_map(std::path::absolute).collect();
         self.host.unlisted_tag = Some(OUTPUT_TAG);
@@ -162,10 +163,17 @@ impl Config {
         // A slow computer would take long computations for spin loops.
         let share = Duration::from_nanos(flags.run_limit.as_ns() / 15);
         self.host.compute_limit = self.host.compute_limit.max(share);
+        // Workers create their own hosts later, when an error could no longer be reported well.
         Host::new(self.host.clone()).map_err(|error| error.to_string())?;
-        let entries = std::fs::read_dir(directory).into_iter().flatten().flatten();
+
+        // Programs can list this directory, so a new file in it may change a run.
+        let entries = std::fs::read_dir(directory).inspect_err(|error| {
+            tracing::debug!(%error, "cannot list the test's directory, so it counts as empty");
+        });
+        let entries = entries.into_iter().flatten().flatten();
         let entries = entries.filter(|entry| self.host.lists(&entry.path()));
-        let mut names: Vec<_> = entries.map(|it| it.file_name().display().to_string()).collect();
+        let mut names: Vec<_> =
+            entries.map(|entry| entry.file_name().display().to_string()).collect();
         names.sort();
         self.sources.push(("its directory".to_owned(), names.join(" ")));
         Ok(Arc::new(Self { flags, ..self }))
@@ -221,10 +229,12 @@ impl Config {
     }
 }
 
-/// The words for these machines. The engine copies them freely, so they stay in memory.
+/// The selectors for these machines. An alias pairs the engine's word, such as `r0`, with the
+/// user's. The lists are leaked, because `NodeNames` is `Copy`.
 fn names(machines: &[MachineConfig]) -> NodeNames {
     let servers: Vec<_> = machines.iter().filter(|machine| !machine.is_client()).collect();
-    let (mut roles, mut aliases) = (vec!["leader", "follower", NODES], Vec::new());
+    let mut roles = vec!["leader", "follower", NODES];
+    let mut aliases = Vec::new();
     for (number, server) in servers.iter().enumerate() {
         aliases.push((intern(&format!("r{number}")), intern(&server.name)));
     }
@@ -240,6 +250,10 @@ fn names(machines: &[MachineConfig]) -> NodeNames {
         aliases.push(("leader", "last-responder"));
     }
     let count = |count: usize| u8::try_from(count).expect("a cluster has few machines");
-    let (servers, clients) = (count(servers.len()), count(machines.len() - servers.len()));
-    NodeNames { servers, clients, roles: roles.leak(), aliases: aliases.leak() }
+    NodeNames {
+        servers: count(servers.len()),
+        clients: count(machines.len() - servers.len()),
+        roles: roles.leak(),
+        aliases: aliases.leak(),
+    }
 }

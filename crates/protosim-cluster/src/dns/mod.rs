@@ -5,4 +5,4 @@ mod server;
 mod zone;
 
 pub(crate) use self::server::{NAME_SERVER, PORT, Queries};
-pub(crate) use self::zone::{Zone, mistake};
+pub(crate) use self::zone::{Zone, invalid_fault};

@@ -1,4 +1,7 @@
-//! Answers queries for addresses and for the names of addresses.
+//! Answers the DNS queries of one machine, for A and PTR records.
+//!
+//! A query takes the delay and the failure that are active when it is sent. Its records are looked
+//! up when the answer is due.
 
 use std::net::Ipv4Addr;
 use std::time::Duration;
@@ -28,10 +31,12 @@ struct Query {
 
 /// The queries of one machine that wait for their answers.
 #[derive(Clone, Debug, Default)]
-pub(crate) struct Queries(Vec<Query>);
+pub(crate) struct Queries {
+    pending: Vec<Query>,
+}
 
 impl Queries {
-    /// Takes a datagram for the name server. Returns words for a report if it meets a fault.
+    /// Takes a datagram for the name server. If a fault affects it, returns a note for the trace.
     pub(crate) fn ask(
         &mut self,
         zone: &Zone,
@@ -39,38 +44,47 @@ impl Queries {
         packet: &Packet,
         now: u64,
     ) -> Option<String> {
-        let message = Message::parse(packet.data()).ok().filter(|_| packet.ports().1 == PORT)?;
+        let (_, port) = packet.ports();
+        if port != PORT {
+            return None;
+        }
+        let message = Message::parse(packet.data()).ok()?;
         let name = message.questions.first()?.qname.to_string().to_ascii_lowercase();
-        let (delay, failure) = zone.trouble(asker, &name);
+        let (delay, failure) = zone.lookup_faults(asker, &name);
         let text = match failure {
             Some(failure) => Some(format!("looks up {name}, and gets {}", failure.text())),
             None if delay.is_zero() => None,
             None => Some(format!("looks up {name}, which takes {}", format::seconds(delay))),
         };
         let due = now + ROUND_TRIP.plus(delay).as_ns();
-        self.0.push(Query { due, packet: packet.clone(), name, asker, failure });
+        self.pending.push(Query { due, packet: packet.clone(), name, asker, failure });
         text
     }
 
     pub(crate) fn deadline(&self) -> Option<u64> {
-        self.0.iter().map(|query| query.due).min()
+        self.pending.iter().map(|query| query.due).min()
     }
 
     /// The answers that are due. A late one has the current address, so its time to live is true.
     pub(crate) fn answers(&mut self, zone: &Zone, now: u64) -> Vec<Packet> {
-        self.0.extract_if(.., |query| query.due <= now).filter_map(|it| it.answer(zone)).collect()
+        self.pending
+            .extract_if(.., |query| query.due <= now)
+            .filter_map(|query| query.answer(zone))
+            .collect()
     }
 }
 
 impl Query {
     fn answer(&self, zone: &Zone) -> Option<Packet> {
         let query = Message::parse(self.packet.data()).ok()?;
-        let (question, mut reply) = (query.questions.first()?, Message::new_reply(query.id()));
+        let question = query.questions.first()?;
+        let mut reply = Message::new_reply(query.id());
         reply.questions.push(question.clone());
         reply.set_flags(PacketFlag::AUTHORITATIVE_ANSWER | PacketFlag::RECURSION_AVAILABLE);
         if query.has_flags(PacketFlag::RECURSION_DESIRED) {
             reply.set_flags(PacketFlag::RECURSION_DESIRED);
         }
+
         match (self.failure, find(zone, self.asker, &self.name)) {
             (Some(DnsFailure::Timeout), _) => return None,
             (Some(DnsFailure::Servfail), _) => *reply.rcode_mut() = RCODE::ServerFailure,
@@ -90,11 +104,12 @@ impl Query {
 /// The records of a name. That of a service has one for each replica.
 fn find<'a>(zone: &'a Zone, asker: NodeIndex, name: &str) -> Option<Vec<RData<'a>>> {
     let Some(reversed) = name.strip_suffix(".in-addr.arpa") else {
-        let records = zone.records(asker).filter(|record| record.0 == name);
+        let records = zone.records(asker).filter(|(other, _)| *other == name);
         let all: Vec<_> = records.map(|(_, address)| RData::A(address.into())).collect();
         return (!all.is_empty()).then_some(all);
     };
+    // A reverse lookup has the octets in reverse order.
     let address = Ipv4Addr::from_bits(reversed.parse::<Ipv4Addr>().ok()?.to_bits().swap_bytes());
-    let (name, _) = zone.records(asker).find(|record| record.1 == address)?;
+    let (name, _) = zone.records(asker).find(|(_, other)| *other == address)?;
     Some(vec![RData::PTR(PTR(Name::new_unchecked(name)))])
 }

@@ -1,4 +1,7 @@
-//! The names of a cluster, and the faults that they have.
+//! The records of the name server, and its active faults.
+//!
+//! Host names are fixed. A name from `dns.names` can *move* to another machine, as in a failover.
+//! Each move gives it a new address, a [`Lease`], and the old one expires some time later.
 
 use std::net::Ipv4Addr;
 use std::ops::Range;
@@ -24,21 +27,32 @@ pub(crate) struct Lease {
     left: Option<Time>,
 }
 
+#[derive(Clone, Debug)]
+struct ActiveFault {
+    id: FaultId,
+    fault: Fault,
+    /// The machines whose lookups it affects.
+    nodes: NodeSet,
+}
+
 /// The state of the name server. The monitor keeps it up to date.
 #[derive(Clone, Debug)]
 pub(crate) struct Zone {
     config: Arc<Config>,
     /// Oldest first.
     leases: Vec<Lease>,
-    /// The active faults, each with the machines whose lookups it affects.
-    faults: Vec<(FaultId, Fault, NodeSet)>,
+    faults: Vec<ActiveFault>,
     pub(crate) now: Time,
 }
 
 impl Zone {
     pub(crate) fn new(config: &Arc<Config>) -> Self {
-        let (leases, faults) = Default::default();
-        let mut zone = Self { config: Arc::clone(config), leases, faults, now: Time::ZERO };
+        let mut zone = Self {
+            config: Arc::clone(config),
+            leases: Vec::new(),
+            faults: Vec::new(),
+            now: Time::ZERO,
+        };
         for (name, machines) in config.dns.iter().flat_map(|dns| &dns.names) {
             zone.assign(name, machines[0]);
         }
@@ -67,10 +81,12 @@ impl Zone {
         self.now = now;
         match (fault, id) {
             (Fault::SlowDns { .. } | Fault::FailDns { .. }, Some(id)) => {
-                self.faults.push((id, fault.clone(), nodes));
+                self.faults.push(ActiveFault { id, fault: fault.clone(), nodes });
             }
             (Fault::MoveName { name, .. }, _) => {
-                nodes.iter().take(1).for_each(|machine| self.assign(name, machine));
+                if let Some(machine) = nodes.iter().next() {
+                    self.assign(name, machine);
+                }
             }
             (Fault::Heal {}, _) => self.faults_end(None),
             _ => {}
@@ -79,14 +95,24 @@ impl Zone {
 
     /// Ends the fault with this `id`, or else all.
     pub(crate) fn faults_end(&mut self, id: Option<FaultId>) {
-        self.faults.retain(|(other, ..)| id.is_some_and(|id| id != *other));
+        match id {
+            Some(id) => self.faults.retain(|active| active.id != id),
+            None => self.faults.clear(),
+        }
     }
 
     /// How late a machine gets the answer for a name, and how its lookup fails.
-    pub(super) fn trouble(&self, asker: NodeIndex, wanted: &str) -> (Span, Option<DnsFailure>) {
-        let (mut delay, mut failure) = (Span::ZERO, None);
+    pub(super) fn lookup_faults(
+        &self,
+        asker: NodeIndex,
+        wanted: &str,
+    ) -> (Span, Option<DnsFailure>) {
+        let mut delay = Span::ZERO;
+        let mut failure = None;
         let is_meant = |name: Option<&str>| name.is_none_or(|name| name == wanted);
-        for (_, fault, _) in self.faults.iter().filter(|(.., nodes)| nodes.contains(asker)) {
+        for ActiveFault { fault, .. } in
+            self.faults.iter().filter(|active| active.nodes.contains(asker))
+        {
             if let Fault::SlowDns { name, by, .. } = fault
                 && is_meant(name.as_deref())
             {
@@ -124,13 +150,13 @@ impl Zone {
 
     /// Whether an address has stopped taking new connections.
     pub(crate) fn has_expired(&self, lease: &Lease) -> bool {
-        let grace = self.config.dns.as_ref().map(Dns::grace);
-        lease.left.is_some_and(|left| Some(self.now.since(left)) >= grace)
+        let grace = self.config.dns.as_ref().map_or(Span::ZERO, Dns::grace);
+        lease.left.is_some_and(|left| self.now.since(left) >= grace)
     }
 }
 
-/// Why a cluster cannot have this fault of DNS. Any other fault has no mistake.
-pub(crate) fn mistake(config: &Config, fault: &Fault) -> Option<String> {
+/// Why a cluster cannot have this DNS fault. `None` if it can, or if the fault is not about DNS.
+pub(crate) fn invalid_fault(config: &Config, fault: &Fault) -> Option<String> {
     let name = if let Fault::SlowDns { name, .. } | Fault::FailDns { name, .. } = fault {
         name.as_deref()
     } else if let Fault::MoveName { name, .. } = fault {
@@ -144,9 +170,12 @@ pub(crate) fn mistake(config: &Config, fault: &Fault) -> Option<String> {
     if matches!(fault, Fault::SlowDns { by, .. } if *by > DELAY_MAX) {
         return Some(format!("`by` exceeds the maximum of {DELAY_MAX}"));
     }
+
+    // A fault without a name affects all lookups.
     let name = name?;
     let Fault::MoveName { to, .. } = fault else {
-        let known = config.hosts().map(|(host, _)| host).chain(dns.names.keys().map(|it| &**it));
+        let known =
+            config.hosts().map(|(host, _)| host).chain(dns.names.keys().map(String::as_str));
         let known = Vec::from_iter(known);
         return (!known.contains(&name))
             .then(|| format!("unknown name `{name}`. The cluster has: {}", known.join(", ")));

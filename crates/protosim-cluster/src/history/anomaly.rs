@@ -1,7 +1,8 @@
 //! Checks linearizability, and names the kind of each anomaly for the signature of its failure.
 //!
 //! The name follows from the history and from the outages of servers. An acknowledged change that a
-//! read misses is *lost* if a server has stopped since the change was last seen, and *stale* if not.
+//! read misses is *lost* if a server has stopped since the change was last seen, and *stale* if
+//! not.
 
 use linearizability::{Completion, Evidence, Model};
 use protosim_engine::engine::Time;
@@ -44,8 +45,11 @@ impl Diagnosis {
 impl Anomaly<'_> {
     /// [`Diagnosis::Outdated`], where `shows` says whether a read has the change of the witness.
     pub fn outdated(self, shows: impl Fn(&Entry, &Output) -> bool) -> Diagnosis {
-        let reads = self.entries.iter().filter(|it| output(it).is_some_and(|read| shows(it, read)));
-        Diagnosis::Outdated(reads.chain(self.witness).map(|it| it.call).max().unwrap_or(0))
+        let reads = self
+            .entries
+            .iter()
+            .filter(|entry| output(entry).is_some_and(|read| shows(entry, read)));
+        Diagnosis::Outdated(reads.chain(self.witness).map(|entry| entry.call).max().unwrap_or(0))
     }
 }
 
@@ -65,50 +69,44 @@ impl History {
     where
         M: Model<Input = I, Output = O>,
     {
-        // Evidence refers to positions. So an operation without an effect stays, and never returns.
-        let converted = |entry: &Entry| {
-            let is_void =
-                entry.input.is_admin() || matches!(entry.output(), Some(Answer::Failed(_)));
-            let (process, (input, result)) = match is_void {
-                true => (!entry.id, convert(None, None)),
-                false => (entry.process, convert(Some(&entry.input), output(entry))),
-            };
-            let completion = result.map(|output| Completion { at: entry.returned(), output });
-            linearizability::Operation {
-                id: entry.id,
-                process,
-                call: entry.call,
-                input,
-                completion,
-            }
-        };
-        let mut operations: Vec<_> = self.entries.iter().map(converted).collect();
-        let (model, mut rest) = (model(), None);
-        let (mut verdicts, mut places) = (Vec::new(), Vec::new());
+        let mut operations: Vec<_> =
+            self.entries.iter().map(|entry| for_checker(entry, &mut convert)).collect();
+        let model = model();
+        let mut rest = None;
+        let mut verdicts = Vec::new();
+        let mut signatures = Vec::new();
         for search in 0..=FURTHER_SEARCHES {
             let history = linearizability::History::from_operations(operations.clone());
             let steps = if search == 0 { steps } else { steps.min(FURTHER_STEPS) };
             let mut verdict = model::judge(&model, &history.expect("it was recorded"), steps);
             let HistoryVerdict::NotLinearizable(evidence, finding) = &mut verdict else {
-                verdicts.extend((search == 0).then_some(verdict));
+                // A later search sees an altered history, so only its anomalies count.
+                if search == 0 {
+                    verdicts.push(verdict);
+                }
                 break;
             };
+
             let rest: &mut Self = rest.get_or_insert_with(|| self.clone());
-            let (culprit, diagnosis) = (evidence.unplaced, diagnose(rest.anomaly(evidence)));
+            let culprit = evidence.unplaced;
+            let diagnosis = diagnose(rest.anomaly(evidence));
             finding.place = rest.place(evidence, diagnosis);
-            if !places.contains(&finding.place) {
-                places.push(finding.place.clone());
+            if !signatures.contains(&finding.place) {
+                signatures.push(finding.place.clone());
                 verdicts.push(verdict);
             }
             // After such an anomaly, the state of the object is unknown.
             if let Diagnosis::Other(_) = diagnosis {
                 break;
             }
+
+            // Forget the wrong answer, and search for the next anomaly.
             rest.entries[culprit].completion = None;
             let culprit = &mut operations[culprit];
-            // The lowest byte of a process names its client.
-            (culprit.completion, culprit.process) =
-                (None, culprit.process | (culprit.id + 1) << 32);
+            culprit.completion = None;
+            // A pending operation needs a process of its own. The lowest byte still names its
+            // client.
+            culprit.process |= (culprit.id + 1) << 32;
         }
         verdicts
     }
@@ -117,7 +115,7 @@ impl History {
         let culprit = &self.entries[evidence.unplaced];
         let others = evidence.operations.iter().map(|position| &self.entries[*position]);
         let earlier = others.filter(|other| other.returned() < culprit.call);
-        Anomaly { entries: &self.entries, culprit, witness: earlier.max_by_key(|it| it.call) }
+        Anomaly { entries: &self.entries, culprit, witness: earlier.max_by_key(|entry| entry.call) }
     }
 
     /// The kind of an anomaly in the words of its signature.
@@ -139,5 +137,26 @@ impl History {
             Diagnosis::Other(name) => (name, name, witness.map_or(0, |witness| witness.call)),
         };
         outage(since).map_or_else(|| plain.to_owned(), |outage| format!("{lost} after {outage}"))
+    }
+}
+
+/// Translates an entry for the checker. Evidence refers to positions, so an operation without an
+/// effect stays in the history, with a process of its own.
+fn for_checker<I, O>(
+    entry: &Entry,
+    convert: &mut impl FnMut(Option<&Operation>, Option<&Output>) -> (I, Option<O>),
+) -> linearizability::Operation<I, O> {
+    let has_no_effect = entry.input.is_admin() || matches!(entry.output(), Some(Answer::Failed(_)));
+    let (input, result) = if has_no_effect {
+        convert(None, None)
+    } else {
+        convert(Some(&entry.input), output(entry))
+    };
+    linearizability::Operation {
+        id: entry.id,
+        process: if has_no_effect { !entry.id } else { entry.process },
+        call: entry.call,
+        input,
+        completion: result.map(|output| Completion { at: entry.returned(), output }),
     }
 }

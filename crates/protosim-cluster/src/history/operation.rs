@@ -8,9 +8,9 @@ use serde_json::{Map, Value};
 /// A request of a client.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Operation {
-    /// Its words in reports, such as `write k0 7`.
+    /// Its text in reports, such as `write k0 7`.
     pub text: String,
-    /// Its words in scenarios, if they differ.
+    /// Its text in scenarios, if that differs.
     pub source: Option<String>,
     /// Its fields for client programs and in history files: `f`, `key` and `value`, as in Jepsen.
     pub fields: Map<String, Value>,
@@ -19,7 +19,7 @@ pub struct Operation {
 }
 
 impl Operation {
-    /// An operation with these words and fields. Fields that are null are left out.
+    /// An operation with this text and these fields. Fields that are null are left out.
     pub fn new<const N: usize>(text: String, fields: [(&str, Value); N]) -> Self {
         let fields = fields.into_iter().filter(|(_, value)| !value.is_null());
         let fields = fields.map(|(name, value)| (name.to_owned(), value)).collect();
@@ -118,14 +118,14 @@ impl From<Output> for Answer {
 /// The result of an operation that took effect.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Output {
-    /// Its words in reports.
+    /// Its text in reports.
     pub text: String,
     /// What it adds to the fields of its operation in a history file.
     pub fields: Map<String, Value>,
 }
 
 impl Output {
-    /// A result with these words and fields.
+    /// A result with this text and these fields.
     pub fn new<const N: usize>(text: impl ToString, fields: [(&str, Value); N]) -> Self {
         let fields = fields.into_iter().map(|(name, value)| (name.to_owned(), value)).collect();
         Self { text: text.to_string(), fields }

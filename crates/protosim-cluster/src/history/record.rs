@@ -53,8 +53,11 @@ impl History {
         outages: Option<Outages>,
         names: NodeNames,
     ) -> Self {
-        let (mut recorder, mut given_up, mut now) = (Recorder::new(), BTreeSet::new(), -1);
+        let mut recorder = Recorder::new();
+        let mut given_up = BTreeSet::new();
+        let mut now = -1;
         for Seen { process, at, event } in seen {
+            // The checker would take events at equal times to be concurrent.
             now = at.as_ns().cast_signed().max(now + 1);
             let recorded = match event {
                 ClientEvent::Invoked(operation) => {
@@ -75,8 +78,12 @@ impl History {
     pub(crate) fn to_json_lines(&self) -> String {
         let line = |entry: &Entry| {
             let mut line = json!({"process": entry.process, "call": entry.call});
-            entry.completion.iter().for_each(|completion| line["return"] = completion.at.into());
-            entry.input.line(entry.output()).into_iter().for_each(|(name, it)| line[name] = it);
+            if let Some(completion) = &entry.completion {
+                line["return"] = completion.at.into();
+            }
+            for (name, value) in entry.input.line(entry.output()) {
+                line[name] = value;
+            }
             format!("{line}\n")
         };
         self.entries.iter().map(line).collect()
@@ -95,7 +102,9 @@ impl History {
         members.sort_unstable();
         members.dedup();
         let time = |at: i64| Time::from_ns(at.unsigned_abs());
-        let end = |entry: &Entry| entry.completion.as_ref().map_or(entry.call, |it| it.at);
+        let end = |entry: &Entry| {
+            entry.completion.as_ref().map_or(entry.call, |completion| completion.at)
+        };
         let mut message = format!("{reason}\n");
         for entry in members.iter().map(|member| &self.entries[*member]) {
             let (returned, answer) = match entry.output() {
@@ -104,10 +113,14 @@ impl History {
             };
             let Entry { id, process, call, input, .. } = entry;
             let server = input.server.map(|server| self.names.label(NodeIndex::new(server)) + ": ");
-            let (call, client) = (format::time(time(*call)), process.to_le_bytes()[0]);
+            let call = format::time(time(*call));
+            // The lowest byte of a process names its client.
+            let client = process.to_le_bytes()[0];
             message += &format!("\n    {call} .. {returned}  c{client}  ");
             message += &format!("{}{input}{answer} (operation {id})", server.unwrap_or_default());
         }
+
+        // The violation becomes visible when the last of its operations ends.
         let last = members.iter().copied().max_by_key(|member| end(&self.entries[*member]));
         let at = last.map_or(Time::ZERO, |last| time(end(&self.entries[last])));
         let evidence = Evidence {
@@ -120,8 +133,13 @@ impl History {
             concurrent: Vec::new(),
             longest: Vec::new(),
         };
-        let (kind, place) = (FindingKind::NotLinearizable, place.to_owned());
-        let finding = Finding { kind, property, place, message, at };
+        let finding = Finding {
+            kind: FindingKind::NotLinearizable,
+            property,
+            place: place.to_owned(),
+            message,
+            at,
+        };
         HistoryVerdict::NotLinearizable(Box::new(evidence), Box::new(finding))
     }
 }

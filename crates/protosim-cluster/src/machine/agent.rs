@@ -92,7 +92,8 @@ pub struct Machine {
     pub now: u64,
     /// The monotonic clock, in nanoseconds.
     pub uptime: u64,
-    /// A name for the input of this step. The packets that it causes are named after it.
+    /// Identifies the input of this step. The identities of the packets that it causes derive from
+    /// it.
     pub cause: u64,
     /// The packets that the agent sends.
     pub outbox: Vec<Packet>,
@@ -119,13 +120,13 @@ impl Machine {
 pub struct ClientSettings {
     /// The seed of the run.
     pub seed: Seed,
-    /// Clients work in rounds of this length. So their requests meet, and yet last for the run.
+    /// Clients work in rounds of this length. So their requests overlap, yet span the whole run.
     pub round: Span,
     /// The size of values in bytes, or 0.
     pub size: u32,
-    /// Whether many requests are commands of operators, whatever the seed says.
+    /// Whether many requests are administrative commands, whatever the seed says.
     pub maintenance: bool,
-    /// The mistake that the cluster makes on purpose.
+    /// The bug that `mutate` plants, to find out whether the test notices it.
     pub mutation: Option<Mutation>,
 }
 
@@ -136,8 +137,10 @@ pub struct Work {
     pub next: u32,
     /// The number after that of the last operation.
     pub until: u32,
-    /// The number of the first operation that steps request, and these operations.
-    pub(crate) listed: (u32, Vec<Operation>),
+    /// The number of the first operation that steps request.
+    pub(crate) first_listed: u32,
+    /// The operations that the steps of the scenario request. The client draws all others.
+    pub(crate) listed: Vec<Operation>,
 }
 
 impl Work {
@@ -153,13 +156,15 @@ impl Work {
 
     /// The next operation, if a step requests it.
     pub fn listed(&self) -> Option<&Operation> {
-        let (first, operations) = &self.listed;
-        operations.get(self.next.checked_sub(*first)? as usize)
+        self.listed.get(self.next.checked_sub(self.first_listed)? as usize)
     }
 
     /// Takes the number of the next operation, unless all are done.
     pub fn take(&mut self) -> Option<u32> {
-        let number = Some(self.next).filter(|_| !self.is_done())?;
+        if self.is_done() {
+            return None;
+        }
+        let number = self.next;
         self.next += 1;
         Some(number)
     }

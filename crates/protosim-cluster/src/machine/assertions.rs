@@ -1,5 +1,7 @@
-//! Reads the verdicts of programs: those of clients, and the assertions of the Antithesis SDKs,
-//! which write JSON lines to the file that `ANTITHESIS_SDK_LOCAL_OUTPUT` names.
+//! Turns what programs report about their own correctness into events.
+//!
+//! A client can print a violation as a line of JSON. Any program can use an assertion SDK of
+//! Antithesis, which writes JSON lines to the file that `ANTITHESIS_SDK_LOCAL_OUTPUT` names.
 
 use protosim_engine::run::{FindingKind, intern};
 use serde_json::Value;
@@ -9,16 +11,19 @@ use super::event::Event;
 /// The violation that the client `name` reports with a line such as
 /// `{"violation": "balance", "message": "..."}`. The name of the property is its signature.
 pub(super) fn verdict(name: &str, line: &str) -> Option<Event> {
-    let line: Value =
-        serde_json::from_str(Some(line).filter(|it| it.contains("violation"))?).ok()?;
-    let property = intern(line.get("violation")?.as_str().filter(|it| !it.is_empty())?);
+    // Most lines are ordinary replies, which need not be parsed twice.
+    if !line.contains("violation") {
+        return None;
+    }
+    let line: Value = serde_json::from_str(line).ok()?;
+    let property = intern(line.get("violation")?.as_str().filter(|text| !text.is_empty())?);
     let message = line["message"].as_str().map(|text| format!(":\n\n    {text}"));
     let message = format!("{name} reports a violation{}", message.as_deref().unwrap_or("."));
     Some(Event::violated(FindingKind::Safety, property, String::new(), message))
 }
 
-/// The meaning of a line that the machine `name` has written. Other lines than assertions have
-/// none.
+/// Translates an SDK line from the machine `name` into a violation or a coverage mark. A sweep uses
+/// the marks to find assertions that no run has reached.
 pub(super) fn read(name: &str, line: &str) -> Option<Event> {
     let line: Value = serde_json::from_str(line).ok()?;
     let assertion = line.get("antithesis_assert")?;
@@ -29,12 +34,14 @@ pub(super) fn read(name: &str, line: &str) -> Option<Event> {
     let is_violated = match assertion["assert_type"].as_str()? {
         "sometimes" => return mark(flag("hit") && flag("condition")),
         "reachability" if flag("must_hit") => return mark(flag("hit")),
+        // An assertion that the code is unreachable.
         "reachability" => flag("hit"),
         _ => flag("hit") && !flag("condition"),
     };
     if !is_violated {
         return if flag("must_hit") { mark(flag("hit")) } else { None };
     }
+
     let mut text = format!("An assertion on {name} does not hold: {message}\n");
     let location = &assertion["location"];
     if let Some(file) = location["file"].as_str() {

@@ -1,4 +1,8 @@
-//! What a machine reports about itself.
+//! The events that a machine reports during a step.
+//!
+//! Events appear in traces, can trigger the faults of a scenario, and build the history that
+//! oracles judge. The text of each enters the trace hash, so changing its wording changes that
+//! hash.
 
 use std::any::Any;
 use std::sync::Arc;
@@ -67,11 +71,11 @@ pub enum Event {
     Logged(String),
     /// A sync of this path has begun.
     Syncing(String),
-    /// A power loss can leave other files now than before. The words name the call.
+    /// From now on, a power loss can leave different files. The text names the system call.
     CrashPoint(String),
     /// The machine is at the crash point after a rename.
     Renamed,
-    /// A thread is at the place in its code with this name.
+    /// A thread is at the code location with this name.
     Reached(&'static str),
     /// A packet about this piece of background work has reached the server.
     WorkArrived(String),
@@ -84,9 +88,9 @@ pub enum Event {
     },
     /// A reply has left a server before a new change of this path was durable.
     Unsynced(String),
-    /// The facts of the server have changed, as the words say. These are all of them.
+    /// The facts of the server have changed. The fields describe the change, and list all facts.
     Shown(String, Facts),
-    /// The disk has lost, corrupted or refused data, as the words say.
+    /// The disk has lost, corrupted or refused data, as the text describes.
     Damaged(String),
     /// Any other change of the machine.
     Noted(String),
@@ -170,6 +174,7 @@ impl Event {
         }
     }
 
+    /// How much it contributes to the explanation of a failure.
     pub(crate) fn relevance(&self) -> Relevance {
         match self {
             Self::Invoked { .. } | Self::Returned(_) | Self::GaveUp(_) => {
@@ -201,6 +206,7 @@ impl Event {
 
 impl process::Event for Event {
     fn describe(&self) -> (u8, u64) {
+        // The index into `KINDS`.
         let kind = match self {
             Self::Invoked { .. } => 0,
             Self::Returned(_) => 1,
@@ -228,6 +234,7 @@ impl process::Event for Event {
         (kind, identity_of_text(&self.text()))
     }
 
+    /// Lets a trigger wait for one particular failpoint or crash point.
     fn identity(&self) -> Option<u64> {
         if let Self::Reached(place) = self {
             return Some(identity_of_text(place));

@@ -1,4 +1,7 @@
-//! When a container is up, and what follows its exit.
+//! Docker's rules for a container: when it is up, how it is stopped, and whether it restarts.
+//!
+//! The supervisor consults these for a server that runs an image. A container is *up* once its
+//! ports are open. It is *ready* once its health check passes too.
 
 use std::sync::Arc;
 
@@ -20,6 +23,7 @@ pub(crate) struct Lifecycle {
     opened: Option<Vec<u16>>,
     /// Until when it may take to open its ports.
     pub(super) deadline: Option<u64>,
+    /// How often its command has failed, for the limit of `restart: on-failure`.
     failures: u32,
     /// Whether it has exited for good.
     pub(super) has_completed: bool,
@@ -37,6 +41,7 @@ impl Lifecycle {
 
     /// Its command starts. Returns the time of the first health check, unless that is now.
     pub(super) fn start(&mut self, kernel: &mut Machine, now: u64) -> Option<u64> {
+        // A restarted container gets empty tmpfs mounts.
         if self.was_up() || self.failures > 0 {
             kernel.clear_memory();
         }
@@ -45,12 +50,13 @@ impl Lifecycle {
         (!self.was_up() && !delay.is_zero()).then(|| now.saturating_add(delay.as_ns()))
     }
 
-    /// Whether it listens on all published ports, or else on an exposed one, or has had its time.
+    /// Whether it listens on all published ports, or else on an exposed one, or has timed out.
     pub(super) fn is_up(&mut self, kernel: &Machine) -> bool {
         let is_open = |port: &u16| kernel.is_listening(*port) && !kernel.is_loopback_only(*port);
         let ports = || self.config.ports.iter().filter(|port| !port.is_udp);
         let open: Vec<_> = ports().map(|port| port.target).filter(is_open).collect();
         let listens = match &self.opened {
+            // After a restart, only the ports from the first start are expected.
             Some(opened) => opened.iter().all(is_open),
             None => ports()
                 .all(|port| is_open(&port.target) || port.published.is_none() && !open.is_empty()),

@@ -1,4 +1,6 @@
-//! What the network does with the packets of a machine that has an outage.
+//! The fault `outage`: a machine keeps running, but the network cuts it off.
+//!
+//! Its peers get TCP resets, or no answer at all if the outage is *silent*.
 
 use protosim_engine::engine::Span;
 use protosim_kernel::Packet;
@@ -13,8 +15,8 @@ const INTERVAL: Span = Span::from_ms(200);
 pub(super) struct Outages {
     /// For each one, whether it is silent.
     silent: Vec<bool>,
-    /// The machine's clock when all resets so far are paid for.
-    paid: u64,
+    /// The rate limit is a token bucket. This is the machine's clock when it is full again.
+    refilled_at: u64,
 }
 
 impl Outages {
@@ -35,9 +37,11 @@ impl Outages {
 
     /// The answer to a packet that does not reach the machine.
     pub(super) fn refuse(&mut self, packet: &Packet, now: u64) -> Option<Packet> {
-        let is_allowed = self.paid < now + INTERVAL.times(BURST).as_ns();
-        let reset = packet.refusal().filter(|_| is_allowed)?;
-        self.paid = self.paid.max(now) + INTERVAL.as_ns();
+        if self.refilled_at >= now + INTERVAL.times(BURST).as_ns() {
+            return None;
+        }
+        let reset = packet.refusal()?;
+        self.refilled_at = self.refilled_at.max(now) + INTERVAL.as_ns();
         Some(reset)
     }
 

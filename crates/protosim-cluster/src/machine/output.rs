@@ -1,4 +1,8 @@
-//! The last lines of a program, and the error or the panic among them.
+//! Finds the reason for a failure in a program's output.
+//!
+//! The supervisor keeps a [`Tail`] of each program. Its lines go into the message of a failure, and
+//! its error goes into the *signature*, the text by which a sweep groups failures. Log formats
+//! vary, so all of this is heuristic. A *frame* is a line of a stack trace.
 
 use std::collections::VecDeque;
 
@@ -6,16 +10,16 @@ use protosim_engine::format::abridged;
 use serde_json::{Map, Value};
 
 /// The number of lines in the message of a failure.
-const LINES: usize = 12;
+const MAX_LINES: usize = 12;
 
 /// Lines from the start of a program only fill a message up to this number of lines.
 const LINES_WITH_STARTUP: usize = 3;
 
-/// The most bytes that are kept of a line.
-const WIDTH: usize = 400;
+/// Longer lines are cut.
+const MAX_LINE_BYTES: usize = 400;
 
-/// The most characters of an error in a signature.
-const SIGNATURE: usize = 120;
+/// The maximum number of characters in an error in a signature.
+const MAX_SIGNATURE_CHARS: usize = 120;
 
 /// A line says nothing about what happens more than this many nanoseconds later.
 const SILENCE: u64 = 1_000_000_000;
@@ -41,7 +45,7 @@ fn has_word(line: &str, words: &[&str]) -> bool {
         && !HARMLESS_LEVELS.iter().any(|level| line.contains(level))
 }
 
-/// A line of JSON begins with its message, and loses the fields that all lines have.
+/// Rewrites a JSON log line to begin with its message, and drops the fields that all lines have.
 pub(crate) fn message(line: &str) -> String {
     let Ok(mut fields) = serde_json::from_str::<Map<String, Value>>(line) else {
         return line.trim_start().to_owned();
@@ -97,7 +101,7 @@ pub(super) struct Tail {
     /// The last error, unless only the frames of a stack have followed the line before it. Go
     /// prints hundreds of them after its reason.
     error: Option<String>,
-    /// The number of lines since `error` that are no frames.
+    /// The number of lines since `error`, not counting frames.
     age: usize,
     /// The last fatal line. Hundreds of lines of a crash report may follow it.
     fatal: Option<Fatal>,
@@ -118,11 +122,12 @@ struct Fatal {
 impl Tail {
     /// Takes a line that was written at `now`, in nanoseconds.
     pub(super) fn push(&mut self, now: u64, whole: &str) {
-        let line = whole[..whole.floor_char_boundary(WIDTH)].trim_end();
+        let line = whole[..whole.floor_char_boundary(MAX_LINE_BYTES)].trim_end();
         if line.is_empty() {
             return;
         }
         self.note_fatal(now, line);
+        // A long stack trace must not push its error out of the tail.
         if is_frame(line) && self.error.is_some() && self.age == 0 && self.is_full_of_frames() {
             return;
         }
@@ -131,19 +136,25 @@ impl Tail {
             // A last word such as "ERROR Exiting JVM with code 1" is no reason.
             if is_error(line) && !(self.error.is_some() && line.to_lowercase().contains("exiting"))
             {
-                (self.error, self.age) = (Some(line.to_owned()), 0);
-            } else if self.age >= LINES {
+                self.error = Some(line.to_owned());
+                self.age = 0;
+            } else if self.age >= MAX_LINES {
                 self.error = None;
             }
         }
-        if self.lines.len() == LINES {
+
+        if self.lines.len() == MAX_LINES {
             self.lines.pop_front();
             self.shown.pop_front();
             self.startup = self.startup.saturating_sub(1);
         }
         self.lines.push_back(line.to_owned());
-        let is_cut = whole.len() > WIDTH;
-        self.shown.push_back(if is_cut { abridged(&readable(whole), WIDTH) } else { line.into() });
+        let is_cut = whole.len() > MAX_LINE_BYTES;
+        self.shown.push_back(if is_cut {
+            abridged(&readable(whole), MAX_LINE_BYTES)
+        } else {
+            line.into()
+        });
     }
 
     /// The machine is ready, so the lines up to now say little about a later failure.
@@ -175,30 +186,37 @@ impl Tail {
 
     /// Whether half of the lines are frames that follow the error.
     fn is_full_of_frames(&self) -> bool {
-        self.lines.iter().rev().take_while(|line| is_frame(line)).count() >= LINES / 2
+        self.lines.iter().rev().take_while(|line| is_frame(line)).count() >= MAX_LINES / 2
     }
 
     /// The lines as an indented paragraph that follows a sentence. It begins with the fatal line.
     pub(super) fn paragraph(&self) -> String {
-        let fatal = self.fatal.iter().filter(|fatal| !self.lines.contains(&fatal.lines[0]));
-        let fatal = fatal.map(|fatal| format!("\n    {}\n    ...", fatal.lines.join("\n    ")));
+        let mut lines = String::new();
+        if let Some(fatal) = &self.fatal
+            && !self.lines.contains(&fatal.lines[0])
+        {
+            lines = format!("\n    {}\n    ...", fatal.lines.join("\n    "));
+        }
+
         let routine = self.lines.iter().take(self.startup);
         let routine = routine.take_while(|line| !is_error(line) && !is_fatal(line)).count();
         let skipped = routine.min(self.lines.len().saturating_sub(LINES_WITH_STARTUP));
-        let lines: String =
-            fatal.chain(self.shown.iter().skip(skipped).map(|it| format!("\n    {it}"))).collect();
+        lines.extend(self.shown.iter().skip(skipped).map(|line| format!("\n    {line}")));
         if lines.is_empty() { lines } else { format!("\n{lines}") }
     }
 
     /// The fatal line or the error just before the end, without what differs from run to run.
     pub(super) fn error(&self) -> Option<String> {
+        if self.is_silent {
+            return None;
+        }
         let fatal = self.fatal.as_ref().map(|fatal| fatal.lines.join(" "));
-        fatal.or_else(|| self.error.clone()).filter(|_| !self.is_silent).map(|line| constant(&line))
+        fatal.or_else(|| self.error.clone()).map(|line| constant(&line))
     }
 
     /// The same for a program that exits by itself. Its last line may be a reason too.
     pub(super) fn cause(&self) -> Option<String> {
-        let last = self.lines.back().filter(|_| !self.is_silent);
+        let last = if self.is_silent { None } else { self.lines.back() };
         self.error().or_else(|| self.error.as_ref().or(last).map(|line| constant(line)))
     }
 }
@@ -213,25 +231,47 @@ pub(super) fn function(frames: &[String]) -> Option<String> {
 /// Reads what the panic hook of Rust prints: `thread 'main' panicked at src/main.rs:2:5:`, the
 /// message, and a note or a backtrace.
 #[derive(Clone, Debug, Default)]
-pub(super) struct Panic(Option<(String, Vec<String>)>);
+pub(super) struct Panic {
+    report: Option<PanicReport>,
+}
+
+#[derive(Clone, Debug)]
+pub(super) struct PanicReport {
+    /// Such as `src/main.rs:2:5`.
+    pub(super) location: String,
+    message: Vec<String>,
+}
+
+impl PanicReport {
+    /// Begins a report, if `line` is the first line of one.
+    fn begin(line: &str) -> Option<Self> {
+        let (_, location) = line.strip_prefix("thread '")?.split_once(" panicked at ")?;
+        Some(Self { location: location.strip_suffix(':')?.to_owned(), message: Vec::new() })
+    }
+
+    /// The message as an indented paragraph that follows a sentence.
+    pub(super) fn paragraph(&self) -> String {
+        self.message.iter().fold("\n".to_owned(), |text, line| text + "\n    " + line)
+    }
+}
 
 impl Panic {
     /// Takes a line. Returns whether a report is complete.
     pub(super) fn push(&mut self, line: &str) -> bool {
-        let Some((_, message)) = &mut self.0 else {
-            let place = line.strip_prefix("thread '").and_then(|it| it.split_once(" panicked at "));
-            self.0 = place.and_then(|(_, it)| Some((it.strip_suffix(':')?.to_owned(), Vec::new())));
+        let Some(report) = &mut self.report else {
+            self.report = PanicReport::begin(line);
             return false;
         };
-        let is_end = line.starts_with("note: ") || line == "stack backtrace:";
-        message.extend((!is_end).then(|| line[..line.floor_char_boundary(WIDTH)].to_owned()));
-        is_end || message.len() == LINES
+        if line.starts_with("note: ") || line == "stack backtrace:" {
+            return true;
+        }
+        report.message.push(line[..line.floor_char_boundary(MAX_LINE_BYTES)].to_owned());
+        report.message.len() == MAX_LINES
     }
 
-    /// The place of a report that has begun, and its message as a paragraph.
-    pub(super) fn take(&mut self) -> Option<(String, String)> {
-        let (place, message) = self.0.take()?;
-        Some((place, message.iter().fold("\n".to_owned(), |all, line| all + "\n    " + line)))
+    /// Takes the report that has begun, complete or not.
+    pub(super) const fn take(&mut self) -> Option<PanicReport> {
+        self.report.take()
     }
 }
 
@@ -255,11 +295,11 @@ const MONTHS: [&str; 12] =
 
 /// A line without dates and the words that contain digits, such as addresses and identifiers.
 pub fn constant(line: &str) -> String {
-    let words = line.split(|it: char| it.is_whitespace() || ",\"{}".contains(it));
+    let words = line.split(|letter: char| letter.is_whitespace() || ",\"{}".contains(letter));
     let words = words.filter(|word| word.contains(char::is_alphabetic) && !MONTHS.contains(word));
     let words: Vec<&str> =
-        words.filter(|word| !word.contains(|it: char| it.is_ascii_digit())).collect();
-    words.join(" ").chars().take(SIGNATURE).collect()
+        words.filter(|word| !word.contains(|letter: char| letter.is_ascii_digit())).collect();
+    words.join(" ").chars().take(MAX_SIGNATURE_CHARS).collect()
 }
 
 #[cfg(test)]
@@ -268,7 +308,9 @@ mod tests {
 
     fn tail(text: &str) -> Tail {
         let mut tail = Tail::default();
-        text.lines().for_each(|line| tail.push(0, line));
+        for line in text.lines() {
+            tail.push(0, line);
+        }
         tail
     }
 
@@ -296,7 +338,7 @@ mod tests {
 
     #[test]
     fn long_line_keeps_its_reason() {
-        let filler = "x".repeat(WIDTH);
+        let filler = "x".repeat(MAX_LINE_BYTES);
         let json = format!(r#"{{"a":"{filler}","msg":"no log","error":"torn","z":"{filler}"}}"#);
         assert!(tail(&json).paragraph().contains("no log: torn"));
         assert!(tail(&format!("cannot open {filler}: torn")).paragraph().ends_with(": torn"));
@@ -313,7 +355,8 @@ mod tests {
     fn startup_lines_make_room_for_later_ones() {
         let mut tail = tail("banner\nloading\nlistening");
         tail.end_startup();
-        ["one", "two"].iter().for_each(|line| tail.push(0, line));
+        tail.push(0, "one");
+        tail.push(0, "two");
         assert_eq!(tail.paragraph(), "\n\n    listening\n    one\n    two");
     }
 

@@ -18,6 +18,7 @@ const EMBEDDED_DNS: Forward = Forward {
     is_udp: true,
 };
 
+/// The kernel settings of the machine `own`, which has the index `node`.
 pub(super) fn config(cluster: &Config, node: NodeIndex, own: &MachineConfig) -> kernel::Config {
     let name = own.container.as_ref().map_or(&own.name, |container| &container.hostname);
     let mut config = kernel::Config::new(name, address(node.number()));
@@ -27,11 +28,15 @@ pub(super) fn config(cluster: &Config, node: NodeIndex, own: &MachineConfig) -> 
         config.hosts.extend(container.hosts.clone());
         config.forwards.push(EMBEDDED_DNS);
     } else {
-        let hosts =
-            cluster.hosts().filter(|host| cluster.dns.is_none() || host.1 == config.address);
+        // With `[dns]`, other machines must be looked up, so that DNS faults have an effect.
+        let hosts = cluster
+            .hosts()
+            .filter(|(_, address)| cluster.dns.is_none() || *address == config.address);
         config.hosts = hosts.map(|(name, address)| (name.to_owned(), address)).collect();
         config.visible.clone_from(&cluster.host.shared);
-        config.forwards.extend(published_ports(cluster).into_iter().filter(|_| own.is_client()));
+        if own.is_client() {
+            config.forwards.extend(published_ports(cluster));
+        }
     }
     if let Some(host) = own.agent_host {
         config.hosts.push((host.to_owned(), AGENT_ADDRESS));
@@ -58,8 +63,12 @@ pub(super) fn add_files(
     kernel: &mut kernel::Machine,
     own: &MachineConfig,
 ) -> Result<(), kernel::Error> {
-    own.mounts.iter().try_for_each(|mount| kernel.mount(mount))?;
-    own.directories.iter().try_for_each(|path| kernel.create_directories(path))?;
+    for mount in &own.mounts {
+        kernel.mount(mount)?;
+    }
+    for path in &own.directories {
+        kernel.create_directories(path)?;
+    }
     for (path, text) in &own.files {
         let mode = if text.starts_with("#!") { 0o755 } else { 0o644 };
         kernel.install(path, Some(text.as_bytes()), mode)?;

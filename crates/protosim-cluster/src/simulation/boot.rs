@@ -1,4 +1,7 @@
 //! Boots the cluster without faults. Runs start from the result, or from its forks.
+//!
+//! A boot has a world of its own. It starts the machines in the order of their dependencies, waits
+//! until they are ready, warms them up, and lets the workloads prepare.
 
 use std::cell::RefCell;
 use std::io::{self, Write as _};
@@ -14,21 +17,21 @@ use protosim_linux::{Host, SpinLoop};
 
 use super::monitor::{Monitor, Notes, Record};
 use crate::cluster::Cluster;
-use crate::config::Config;
+use crate::config::{Config, MachineConfig};
 use crate::machine::{Blueprint, Goal, Machine, Node, NodeCommand, RunContext};
 use crate::scenario::{Programs, Section};
 use crate::tap::Tap;
 
-/// All boots are equal, so a scenario needs no part of them.
+/// All boots use this seed, so that runs can share one.
 const SEED: Seed = Seed::new(0);
 
 /// How often the boot looks for machines that may start.
-const LOOK: Span = Span::from_ms(10);
+const POLL_INTERVAL: Span = Span::from_ms(10);
 
 /// How often a boot reports its progress, in real time.
-const PROGRESS: Duration = Duration::from_secs(10);
+const PROGRESS_INTERVAL: Duration = Duration::from_secs(10);
 
-/// A program that starts again and again has no hope after this many equal exits.
+/// The boot fails once a service has failed this many times in the same way.
 const EXITS_MAX: u32 = 5;
 
 /// A cluster after its boot.
@@ -53,9 +56,15 @@ impl Booted {
 
 /// The spin loops of a scenario. A breakpoint at the same offset of another file would damage it.
 pub(crate) fn learn_spin_loops(host: &Host, section: &Section) -> Vec<SpinLoop> {
-    let loops = section.spin_loops.iter();
-    let valid = loops.filter(|known| known.hash == format!("{:016x}", host.hash(&known.path)));
-    valid.map(|known| SpinLoop { path: known.path.clone(), offset: known.offset }).collect()
+    let mut loops = Vec::new();
+    for known in &section.spin_loops {
+        if known.hash == format!("{:016x}", host.hash(&known.path)) {
+            loops.push(SpinLoop { path: known.path.clone(), offset: known.offset });
+        } else {
+            tracing::debug!(path = %known.path, "ignoring the spin loop of a changed program");
+        }
+    }
+    loops
 }
 
 /// Boots the cluster until all machines are ready, or until only their setup is done if the run
@@ -66,26 +75,33 @@ pub(crate) fn boot(
     section: &Section,
     tap: &mut Option<Box<dyn Tap>>,
 ) -> Booted {
-    let (config, spin_loops) = (&cluster.config, host.spin_loops());
-    // A trace reads more memory than the cache has.
-    if config.host.boot_cache.is_none() || tap.as_ref().is_some_and(|tap| tap.records_syscalls()) {
+    let config = &cluster.config;
+    let spin_loops = host.spin_loops();
+    if config.host.boot_cache.is_none() {
         return simulate(cluster, host, section, tap);
     }
+    // A trace reads more memory than the cache has.
+    if tap.as_ref().is_some_and(|tap| tap.records_syscalls()) {
+        tracing::debug!("system calls are traced, so the boot cache is not used");
+        return simulate(cluster, host, section, tap);
+    }
+
     let settings = cluster.complete(&section.settings);
-    let programs = Vec::from_iter(config.machines.iter().map(|it| (&it.name, &it.setup, &it.run)));
+    let programs = Vec::from_iter(
+        config.machines.iter().map(|machine| (&machine.name, &machine.setup, &machine.run)),
+    );
     let name = (&config.host.shared, &config.flags.parameters, settings, programs, section.boot);
     host.cached(&format!("{name:?}"), || {
         let mut booted = simulate(cluster, host, section, tap);
-        // After a new spin loop, nobody needs the processes.
+        // After a new spin loop the boot starts again, and its processes are not needed.
         if host.spin_loops() == spin_loops {
             booted = booted.fork(u8::MAX);
         }
-        if let Some(tap) = tap.as_mut().filter(|_| host.is_stale()) {
-            writeln!(
-                io::stderr(),
-                "note: the boot differs from the cached one, so it starts again"
-            )
-            .ok();
+        if host.is_stale()
+            && let Some(tap) = tap
+        {
+            let note = "note: the boot differs from the cached one, so it starts again";
+            writeln!(io::stderr(), "{note}").ok();
             tap.restart();
         }
         booted
@@ -105,6 +121,7 @@ fn simulate(
     };
     let goal = if section.boot { Goal::Installed } else { Goal::Running };
     let result = run(&mut world, cluster, goal);
+
     let age = world.now().since(Time::ZERO);
     let mut in_flight: Vec<_> = world.network().in_flight().cloned().collect();
     in_flight.sort_by_key(|packet| (packet.sent, packet.name));
@@ -121,11 +138,17 @@ fn simulate(
         }
         return Booted { notes: notes.of_failed_boot(), ..failed(verdict) };
     }
-    (0..).map(NodeIndex::new).zip(&mut nodes).for_each(|(index, node)| node.share_volumes(index));
+
+    // A run has a new context and a new network, so the nodes take over what is pending in these.
+    for (index, node) in (0..).map(NodeIndex::new).zip(&mut nodes) {
+        node.share_volumes(index);
+    }
     for packet in in_flight {
         nodes[packet.name.from.index()].in_flight.push((packet.name.to, packet.message));
     }
-    tap.iter_mut().for_each(|tap| tap.end_boot(age));
+    if let Some(tap) = tap {
+        tap.end_boot(age);
+    }
     Booted { nodes, age, notes, failure: None }
 }
 
@@ -137,8 +160,8 @@ fn world(
 ) -> Result<Watched<Programs>, Diagnostic> {
     let run_context = Rc::new(RunContext::new(host, &cluster.config));
     let mut nodes = Vec::new();
-    for (index, config) in (0..).map(NodeIndex::new).zip(&cluster.with(&section.settings)?.machines)
-    {
+    let machines = &cluster.config_with(&section.settings)?.machines;
+    for (index, config) in (0..).map(NodeIndex::new).zip(machines) {
         let mut node = Node::new(&run_context, index, config, SEED)?;
         node.machine.kernel.trace(tap.as_ref().is_some_and(|tap| tap.records_syscalls()));
         if !config.is_client() {
@@ -149,17 +172,48 @@ fn world(
     }
     let mut monitor = Monitor::new(cluster, &run_context, Notes::default(), Record::default());
     monitor.tap = tap.take();
-    let (blueprint, setup) = (Blueprint(RefCell::new(nodes)), Setup::of(run_context.nodes));
+    let blueprint = Blueprint { nodes: RefCell::new(nodes) };
+    let setup = Setup::of(run_context.nodes);
     Ok(World::new(blueprint, setup, SEED, RunObserver { monitor, watch: Watch::default() }))
 }
 
 fn run(world: &mut Watched<Programs>, cluster: &Cluster, goal: Goal) -> Result<(), Verdict> {
     let config = &*cluster.config;
-    // Each machine that gets further shows that the boot is not stuck.
-    let (mut waiting, mut since) = (usize::MAX, Time::ZERO);
+    let progress = reach_goal(world, config, goal)?;
+    if goal != Goal::Running {
+        return Ok(());
+    }
+    advance(world, config, config.load.warmup)?;
+    await_stable_services(world, config, &progress)?;
+
+    let limit = config.drain_timeout().max(config.recovery);
+    while let Some(finding) = cluster.workloads.iter().find_map(|workload| workload.prepare(world))
+    {
+        if world.now().since(progress.reached_at) > limit {
+            return Err(failed(config, finding));
+        }
+        advance(world, config, config.timeout.percent(10))?;
+    }
+    Ok(())
+}
+
+struct GoalReached {
+    reached_at: Time,
+    /// For each machine, the failures of its services while others were still starting.
+    excused: Vec<u32>,
+}
+
+/// Runs until all machines have reached `goal`. Each one that does restarts the timeout.
+fn reach_goal(
+    world: &mut Watched<Programs>,
+    config: &Config,
+    goal: Goal,
+) -> Result<GoalReached, Verdict> {
+    let mut waiting = usize::MAX;
+    let mut since = Time::ZERO;
     let mut excused = vec![0; config.machines.len()];
     while waiting > 0 {
-        advance(world, config, LOOK)?;
+        advance(world, config, POLL_INTERVAL)?;
         let late = start_machines(world, config, goal);
         // A program may exit until another one is ready.
         let is_starting = |node: &NodeIndex| {
@@ -169,9 +223,10 @@ fn run(world: &mut Watched<Programs>, cluster: &Cluster, goal: Goal) -> Result<(
         if late.len() < waiting || late.iter().any(is_starting) {
             excused = exits(world);
         }
-        refuse_restarts(world, config, &excused)?;
+        fail_on_crash_loop(world, config, &excused)?;
         if late.len() < waiting {
-            (waiting, since) = (late.len(), world.now());
+            waiting = late.len();
+            since = world.now();
         } else if world.now().since(since) > config.recovery {
             let event = format!("{} after its start", config.recovery);
             // The others only wait for this one.
@@ -181,54 +236,52 @@ fn run(world: &mut Watched<Programs>, cluster: &Cluster, goal: Goal) -> Result<(
             return Err(failed(config, not_ready(world, *node, &event)));
         }
     }
-    if goal == Goal::Running {
-        advance(world, config, config.load.warmup)?;
-        // A machine without conditions is ready whenever it has just started.
-        let mut before = vec![0; excused.len()];
-        while exits(world) != before && world.now().since(since) < config.recovery {
-            before = exits(world);
-            for _ in 0..20 {
-                advance(world, config, config.timeout.percent(10))?;
-                refuse_restarts(world, config, &excused)?;
-            }
-        }
-        while let Some(finding) =
-            cluster.workloads.iter().find_map(|workload| workload.prepare(world))
-        {
-            if world.now().since(since) > config.drain_timeout().max(config.recovery) {
-                return Err(failed(config, finding));
-            }
+    Ok(GoalReached { reached_at: since, excused })
+}
+
+/// Runs until no service has failed for two timeouts. A machine without readiness conditions is
+/// ready whenever it has just started, even in a crash loop.
+fn await_stable_services(
+    world: &mut Watched<Programs>,
+    config: &Config,
+    progress: &GoalReached,
+) -> Result<(), Verdict> {
+    let mut before = vec![0; config.machines.len()];
+    while exits(world) != before && world.now().since(progress.reached_at) < config.recovery {
+        before = exits(world);
+        for _ in 0..20 {
             advance(world, config, config.timeout.percent(10))?;
+            fail_on_crash_loop(world, config, &progress.excused)?;
         }
     }
     Ok(())
 }
 
+/// For each machine, how many times in a row a service has failed in the same way.
 fn exits(world: &Watched<Programs>) -> Vec<u32> {
     world.nodes().map(|node| world.view().latest(node).supervisor().equal_exits).collect()
 }
 
 /// Fails if a program has exited in the same way too often, apart from the `excused` exits.
-fn refuse_restarts(
+fn fail_on_crash_loop(
     world: &Watched<Programs>,
     config: &Config,
     excused: &[u32],
 ) -> Result<(), Verdict> {
-    let is_hopeless = |node: &NodeIndex| {
+    let is_crash_looping = |node: &NodeIndex| {
         let supervisor = world.view().latest(*node).supervisor();
         supervisor.equal_exits >= excused[node.index()] + EXITS_MAX
     };
-    let event = format!("after {EXITS_MAX} starts that end in the same way");
-    world
-        .nodes()
-        .find(is_hopeless)
-        .map_or(Ok(()), |node| Err(failed(config, not_ready(world, node, &event))))
+    let Some(node) = world.nodes().find(is_crash_looping) else { return Ok(()) };
+    let when = format!("after {EXITS_MAX} starts that end in the same way");
+    Err(failed(config, not_ready(world, node, &when)))
 }
 
+/// Runs for `span`, in slices between which a slow boot can report its progress.
 fn advance(world: &mut Watched<Programs>, config: &Config, span: Span) -> Result<(), Verdict> {
     let end = world.now().plus(span);
     let stop = loop {
-        let next = end.min(world.now().plus(LOOK));
+        let next = end.min(world.now().plus(POLL_INTERVAL));
         let stop = protosim_linux::without_counter(|| world.run_until(next));
         report_progress(world);
         if next == end || !matches!(stop, Stop::Reached | Stop::Idle) {
@@ -246,15 +299,19 @@ fn advance(world: &mut Watched<Programs>, config: &Config, span: Span) -> Result
 
 fn report_progress(world: &mut Watched<Programs>) {
     let profile = &world.monitor().profile;
-    let Some(busiest) = (profile.covered() >= PROGRESS).then(|| profile.busiest()).flatten() else {
+    if profile.covered() < PROGRESS_INTERVAL {
         return;
-    };
-    let (real, now) = (profile.elapsed().as_secs(), format::seconds(world.now().since(Time::ZERO)));
+    }
+    let Some(busiest) = profile.busiest() else { return };
+
+    let real = profile.elapsed().as_secs();
+    let now = format::seconds(world.now().since(Time::ZERO));
     let mut text = format!("booting for {real} s, at {now} of virtual time\n");
     for node in world.nodes() {
         let Machine { supervisor, kernel, .. } = &world.view().latest(node).machine;
         if supervisor.goal > Goal::Idle && !supervisor.has_reached(supervisor.goal) {
-            let (name, missing) = (&supervisor.config.name, supervisor.missing(kernel));
+            let name = &supervisor.config.name;
+            let missing = supervisor.missing(kernel);
             text += &format!("  waiting for {name}: {missing}\n");
         }
     }
@@ -279,29 +336,44 @@ pub(super) fn start_machines(
 ) -> Vec<NodeIndex> {
     let mut late = Vec::new();
     for (node, machine) in world.nodes().zip(&config.machines) {
+        // A setup step, such as a migration, may need the services of another machine.
         let goal = match goal {
             Goal::Installed if config.serves_setup(node) => Goal::Running,
             Goal::Installed if machine.setup.is_empty() => continue,
             Goal::Idle | Goal::Installed | Goal::Running => goal,
         };
-        let supervisor = |node| world.process(node).map(Node::supervisor);
-        if !supervisor(node).is_some_and(|it| it.has_reached(goal) || it.has_given_up()) {
+        let Some(supervisor) = world.process(node).map(Node::supervisor) else {
+            late.push(node);
+            continue;
+        };
+        if !supervisor.has_reached(goal) && !supervisor.has_given_up() {
             late.push(node);
         }
-        let was_ready = |other: &NodeIndex| {
-            let needs_start_only =
-                machine.container.as_ref().is_some_and(|it| it.after_start.contains(*other));
-            supervisor(*other).is_some_and(|it| {
-                it.was_ready
-                    || needs_start_only && it.lifecycle.as_ref().is_some_and(|it| it.was_up())
-            })
-        };
-        if supervisor(node).is_some_and(|it| it.goal < goal) && machine.after.iter().all(was_ready)
+        if supervisor.goal < goal
+            && machine.after.iter().all(|other| is_dependency_met(world, machine, *other))
         {
             world.command(node, NodeCommand::Reach(goal));
         }
     }
     late
+}
+
+/// Whether `machine` no longer has to wait for `dependency`.
+fn is_dependency_met(
+    world: &Watched<Programs>,
+    machine: &MachineConfig,
+    dependency: NodeIndex,
+) -> bool {
+    let Some(other) = world.process(dependency).map(Node::supervisor) else { return false };
+    if other.was_ready {
+        return true;
+    }
+    // Compose's `service_started` does not wait for the health check.
+    let needs_start_only = machine
+        .container
+        .as_ref()
+        .is_some_and(|container| container.after_start.contains(dependency));
+    needs_start_only && other.lifecycle.as_ref().is_some_and(|lifecycle| lifecycle.was_up())
 }
 
 /// The finding about a machine that is not ready. `when` says how long it has had.

@@ -8,28 +8,32 @@ use crate::cluster::Cluster;
 use crate::scenario::Programs;
 
 /// Without a fault, this many equal exits of a container are no accident.
-const EXITS: u32 = 3;
+const CRASH_LOOP_EXITS: u32 = 3;
 
 /// What a run has not checked by the end of its workload.
-pub(super) fn of(
-    run: &Driver<'_, Programs>,
-    cluster: &Cluster,
-) -> impl Iterator<Item = &'static str> + use<> {
-    let all = || run.world.nodes().map(|node| run.world.view().latest(node).supervisor());
-    let containers = || all().filter(|it| it.lifecycle.is_some());
+pub(super) fn of(run: &Driver<'_, Programs>, cluster: &Cluster) -> Vec<&'static str> {
+    let machines = || run.world.nodes().map(|node| run.world.view().latest(node).supervisor());
+    let containers = || machines().filter(|machine| machine.lifecycle.is_some());
     let faults = || run.scenario.steps.iter().filter_map(|step| step.action.fault());
-    let is_idle = containers().next().is_some() && cluster.workloads.is_empty();
-    let keeps_failing = faults().next().is_none() && containers().any(|it| it.equal_exits >= EXITS);
-    // Seeds draw exact places, and many of those in vain.
-    let is_missed = |fault: &Fault| {
-        let Fault::Stall { at: Some(place), .. } = fault else { return false };
-        matches!(place.parse(), Ok(CodeLocation::Named(_)))
-            && !all().any(|it| it.held_at.contains(&**place))
+
+    let mut caveats = Vec::new();
+    if containers().next().is_some() && cluster.workloads.is_empty() {
+        caveats.push("the services at work: there is no workload");
+    }
+    if faults().next().is_none()
+        && containers().any(|container| container.equal_exits >= CRASH_LOOP_EXITS)
+    {
+        caveats.push("a service that fails again and again without any fault: see `--logs -`");
+    }
+
+    // Only a location that the user has named counts. Seeds draw many that no thread reaches.
+    let is_missed_stall = |fault: &Fault| {
+        let Fault::Stall { at: Some(location), .. } = fault else { return false };
+        matches!(location.parse(), Ok(CodeLocation::Named(_)))
+            && !machines().any(|machine| machine.held_at.contains(&**location))
     };
-    let caveats = [
-        (is_idle, "the services at work: there is no workload"),
-        (keeps_failing, "a service that fails again and again without any fault: see `--logs -`"),
-        (faults().any(is_missed), "a stall of the scenario: no thread has been held at its place"),
-    ];
-    caveats.into_iter().filter_map(|(applies, what)| applies.then_some(what))
+    if faults().any(is_missed_stall) {
+        caveats.push("a stall of the scenario: no thread has been held at its place");
+    }
+    caveats
 }

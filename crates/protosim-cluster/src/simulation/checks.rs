@@ -1,8 +1,8 @@
 //! Runs the commands in the user's `[checks]` table.
 //!
-//! A check passes if it exits with 0 and prints nothing. Each runs in a fork, so the run itself does
-//! not notice. The faults end in that fork, but machines may still be restarting there: a bad exit
-//! code counts once all of them have been ready for the check's `within`.
+//! A check passes if it exits with 0 and prints nothing. Each runs in a fork, so the run itself
+//! does not notice. The faults end in that fork, but machines may still be restarting there: a bad
+//! exit code counts once all of them have been ready for the check's `within`.
 
 use std::sync::Arc;
 
@@ -16,8 +16,8 @@ use super::{boot, phases};
 use crate::config::{Check, HISTORY_FILE, Holds};
 use crate::machine::{Execution, Goal, NodeCommand, exit_text};
 
-/// The most lines of a check's output in a message.
-const LINES: usize = 12;
+/// The maximum number of lines in a check's output in a message.
+const MAX_LINES: usize = 12;
 
 impl Simulation {
     /// The checks of all machines, as the settings of this run have them.
@@ -30,17 +30,21 @@ impl Simulation {
     /// The next moment for the checks that hold always. Long runs are mostly idle, so the
     /// distance grows.
     pub(super) fn next_check(&self) -> Option<Time> {
-        let all = self.cluster.config.machines.iter().flat_map(|machine| &machine.checks);
-        let (now, timeout) = (self.now(), self.cluster.config.timeout);
+        let mut all = self.cluster.config.machines.iter().flat_map(|machine| &machine.checks);
+        let now = self.now();
+        let timeout = self.cluster.config.timeout;
         let distance = now.since(Time::ZERO).percent(10).max(timeout.percent(50));
-        all.into_iter().any(|check| check.holds == Holds::Always).then(|| now.plus(distance))
+        all.any(|check| check.holds == Holds::Always).then(|| now.plus(distance))
     }
 
     /// Runs the checks that hold always, or all at the end of the workload.
     pub(super) fn check(&mut self, is_end: bool) {
+        if self.phases.is_twin {
+            return;
+        }
         let at = self.now();
         for (node, check) in self.checks() {
-            if !self.phases.is_twin && (is_end || check.holds == Holds::Always) {
+            if is_end || check.holds == Holds::Always {
                 let mut fork = self.fork();
                 let result = fork.examine(node, &check, is_end);
                 if is_end {
@@ -52,6 +56,7 @@ impl Simulation {
                         self.world.monitor_mut().report(Finding { at, ..finding });
                         self.ended = Some(Err(Ended::Violation));
                     }
+                    // No finding of a program stops the fork, so its world itself has broken down.
                     Err(Ended::Violation) => {
                         let reason = format!("the simulator failed in the check `{}`", check.name);
                         self.ended = Some(Err(Ended::Budget(reason)));
@@ -144,8 +149,8 @@ fn finding(check: &Check, execution: &Execution, is_silent: bool, limit: Span) -
     };
 
     // Violations come first on standard output, and the reason for an exit last on standard error.
-    let lines = if is_silent { &stderr[stderr.len().saturating_sub(LINES)..] } else { stdout };
-    message.extend(lines.iter().take(LINES).map(|line| format!("\n    {line}")));
+    let lines = if is_silent { &stderr[stderr.len().saturating_sub(MAX_LINES)..] } else { stdout };
+    message.extend(lines.iter().take(MAX_LINES).map(|line| format!("\n    {line}")));
     let mut message = message.trim_end().to_owned();
     if is_silent && limit.is_zero() {
         message += "\n\nAll machines were ready. If the check may fail for a while, set `within`.";

@@ -73,7 +73,7 @@ impl Simulation {
         node: NodeIndex,
         program: Arc<Program>,
     ) -> Result<Option<Execution>, Ended> {
-        let Some(earlier) = self.world.process(node).map(|it| it.executions) else {
+        let Some(earlier) = self.world.process(node).map(|process| process.executions) else {
             return Ok(None);
         };
         self.world.command(node, NodeCommand::Exec(program));
@@ -82,9 +82,13 @@ impl Simulation {
             let next = self.now().plus(EXEC_INTERVAL);
             self.drive(|run| run.advance(next))?;
             let Some(process) = self.world.process(node) else { return Ok(None) };
-            let execution = Some(&process.execution).filter(|_| process.executions > earlier);
-            if next >= deadline || execution.is_some_and(|it| it.exit.is_some()) {
-                return Ok(Some(execution.cloned().unwrap_or_default()));
+            // A paused machine takes the command late. Until then, it shows the previous result.
+            let has_started = process.executions > earlier;
+            if has_started && (process.execution.exit.is_some() || next >= deadline) {
+                return Ok(Some(process.execution.clone()));
+            }
+            if next >= deadline {
+                return Ok(Some(Execution::default()));
             }
         }
     }

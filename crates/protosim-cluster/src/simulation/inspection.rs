@@ -73,8 +73,8 @@ impl Simulation {
         self.ended.get_or_insert_with(|| Err(Ended::Budget(format!("stopped at {moment}"))));
     }
 
-    /// Runs to the end. Returns the time of each step of a machine, by the number of its first turn.
-    /// A turn is what a thread executes between two entries into the kernel.
+    /// Runs to the end. Returns the time of each step of a machine, by the number of its first
+    /// turn. A turn is what a thread executes between two entries into the kernel.
     pub fn time_turns(mut self, machine: &str) -> BTreeMap<u64, Time> {
         let Ok(node) = self.node(machine) else { return BTreeMap::new() };
         self.world.monitor_mut().turns = Some(TurnTimes { node, times: BTreeMap::new() });

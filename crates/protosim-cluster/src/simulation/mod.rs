@@ -1,4 +1,7 @@
 //! One run of a cluster.
+//!
+//! Start with `run`, which has the [`Simulation`]. It begins with a cluster from `boot`, goes
+//! through the `phases` while the `monitor` records what happens, and ends with a `verdict`.
 
 mod boot;
 mod caveats;

@@ -1,4 +1,8 @@
-//! Watches a run: records its history, its violations and its coverage marks.
+//! Observes a boot or a run: the engine reports every event, packet and fault here.
+//!
+//! The monitor builds the history, collects findings and coverage marks, and checks invariants on
+//! the *facts* (named values) that servers publish. It passes what it sees on to the recorders of
+//! workloads and to the debugging tap, and stops the world at the first violation.
 
 use std::any::Any;
 use std::collections::BTreeMap;
@@ -16,7 +20,7 @@ use protosim_engine::sut::Seen;
 use protosim_kernel::Core;
 
 use super::profile::Profile;
-use super::transcript::{Sort, Transcript};
+use super::transcript::{LineKind, Transcript};
 use crate::cluster::Cluster;
 use crate::config::FaultKind;
 use crate::history::{Answer, History, Operation, Outages};
@@ -66,7 +70,9 @@ impl Notes {
     pub(super) fn end_boot(&mut self) {
         self.transcript.end_boot();
         self.marks.entry(LEADER_CHANGE).and_modify(|count| *count = 0);
-        self.facts.iter_mut().for_each(|(since, _)| *since = Time::ZERO);
+        for (since, _) in &mut self.facts {
+            *since = Time::ZERO;
+        }
     }
 }
 
@@ -74,9 +80,10 @@ impl Notes {
 pub(crate) struct ClientRecord {
     /// Its process in the history. After an unknown outcome, a client is a new process.
     process: u64,
+    /// The number of its next operation.
     next: u32,
     /// The server that has last sent it data.
-    heard: Option<NodeIndex>,
+    last_sender: Option<NodeIndex>,
     pub(crate) answered: u64,
     pub(crate) answer: Option<Answer>,
 }
@@ -84,6 +91,7 @@ pub(crate) struct ClientRecord {
 /// What has happened since the boot.
 #[derive(Clone, Debug, Default)]
 pub(crate) struct Record {
+    /// The requests and answers of all clients, in order.
     pub(super) seen: Vec<Seen<Operation, Answer>>,
     pub(crate) clients: Vec<ClientRecord>,
     /// The violations in order, one for each signature.
@@ -101,7 +109,9 @@ pub(crate) struct Record {
     kill_reasons: BTreeMap<NodeIndex, &'static str>,
     /// The servers that have started, and are not ready yet.
     starting: NodeSet,
+    /// The number of history processes that have been handed out.
     processes: u64,
+    /// The time of the last event that shows activity. Steps can wait for the cluster to settle.
     changed: Time,
 }
 
@@ -139,6 +149,9 @@ impl Monitor {
     ) -> Self {
         let names = cluster.config.names;
         record.clients.resize(names.clients.into(), ClientRecord::default());
+
+        // The memory of an invariant cannot be cloned, so a fork rebuilds it from the earlier
+        // facts.
         let mut memories: Vec<Memory> = cluster.oracles.iter().map(|_| None).collect();
         for (now, facts) in &notes.facts {
             for (oracle, memory) in cluster.oracles.iter().zip(&mut memories) {
@@ -157,7 +170,7 @@ impl Monitor {
             memories,
         };
         if monitor.notes.facts.is_empty() {
-            monitor.show_all(Time::ZERO, vec![Facts::new(); names.servers.into()]);
+            monitor.record_facts(Time::ZERO, vec![Facts::new(); names.servers.into()]);
         }
         monitor
     }
@@ -228,19 +241,22 @@ impl Monitor {
         *self.notes.marks.entry(name).or_default() += 1;
     }
 
-    fn show(&mut self, now: Time, node: NodeIndex, facts: &Facts) {
+    fn update_facts(&mut self, now: Time, node: NodeIndex, facts: &Facts) {
         let shown = self.servers(now).facts;
         if shown.get(node.index()).is_some_and(|shown| shown != facts) {
             let mut all = shown.to_vec();
             all[node.index()].clone_from(facts);
-            self.show_all(now, all);
+            self.record_facts(now, all);
         }
     }
 
-    fn show_all(&mut self, now: Time, facts: Vec<Facts>) {
+    /// Records the new facts of all servers, and checks the invariants and marks on them.
+    fn record_facts(&mut self, now: Time, facts: Vec<Facts>) {
         let servers = Servers { facts: &facts, now };
         for (oracle, memory) in self.cluster.oracles.iter().zip(&mut self.memories) {
-            oracle.watch(memory, servers).into_iter().for_each(|it| self.record.report(it));
+            if let Some(finding) = oracle.watch(memory, servers) {
+                self.record.report(finding);
+            }
         }
         for (name, mark) in &self.cluster.marks {
             *self.notes.marks.entry(name).or_default() += u64::from(mark(servers));
@@ -257,23 +273,28 @@ impl Monitor {
         self.record.clients.get_mut(usize::from(index))
     }
 
+    /// Gives a client a new process in the history, because its last operation may never end.
     fn next_process(&mut self, node: NodeIndex) {
         self.record.processes += 1;
         let index = node.number().wrapping_sub(self.cluster.config.names.servers);
         let process = process_of(index, self.record.processes);
-        self.client(node).into_iter().for_each(|client| client.process = process);
+        if let Some(client) = self.client(node) {
+            client.process = process;
+        }
     }
 
     fn on_client_event(&mut self, now: Time, node: NodeIndex, event: &Event) {
-        let (Some(seen), Some(client)) = (event.of_client(), self.client(node)) else { return };
-        let (process, heard) = (client.process, client.heard);
+        let Some(seen) = event.of_client() else { return };
+        let Some(client) = self.client(node) else { return };
+        let process = client.process;
+        let last_sender = client.last_sender;
         if let Event::Invoked { number: Some(number), .. } = event {
             client.next = number + 1;
         } else if let Event::Returned(answer @ Answer::Ok(_)) = event {
             client.answered += 1;
             client.answer = Some(answer.clone());
             if !self.notes.is_elected {
-                self.notes.leader = heard;
+                self.notes.leader = last_sender;
             }
         }
         self.record.seen.push(Seen { process, at: now, event: seen });
@@ -328,6 +349,8 @@ impl run::Monitor<Programs> for Monitor {
             recorder.fault_begins(now, fault, nodes, id);
         }
         self.run_context.zone.borrow_mut().fault_begins(now, fault, nodes, id);
+
+        // Oracles use these times to tell a lost write from a stale read.
         let outages = &mut self.record.outages;
         match FaultKind::of(fault) {
             Some(Kill | Terminate | PowerLoss | Upgrade) => outages.stops.push(now),
@@ -362,8 +385,11 @@ impl Observer<Node> for Monitor {
 
     fn packet_delivered(&mut self, _: Time, packet: &Packet<Message>) {
         let from = packet.name.from;
-        if self.is_server(from) && !packet.message.packet.data().is_empty() {
-            self.client(packet.name.to).into_iter().for_each(|client| client.heard = Some(from));
+        if self.is_server(from)
+            && !packet.message.packet.data().is_empty()
+            && let Some(client) = self.client(packet.name.to)
+        {
+            client.last_sender = Some(from);
         }
     }
 
@@ -376,8 +402,8 @@ impl Observer<Node> for Monitor {
         if let Some(tap) = &mut self.tap {
             tap.lose_power(&process.supervisor().config.name);
         }
-        self.notes.transcript.push(now, node, "loses its power", Sort::Remark);
-        self.show(now, node, &Facts::new());
+        self.notes.transcript.push(now, node, "loses its power", LineKind::Remark);
+        self.update_facts(now, node, &Facts::new());
     }
 
     fn node_booted(&mut self, _: Time, node: NodeIndex, _: Incarnation) {
@@ -395,18 +421,20 @@ impl Observer<Node> for Monitor {
         match event {
             Event::Logged(line) => {
                 let name = self.cluster.config.name(node.number());
-                self.tap.iter_mut().for_each(|tap| tap.line(now, name, line));
+                if let Some(tap) = &mut self.tap {
+                    tap.line(now, name, line);
+                }
                 let is_starting = self.record.starting.contains(node);
-                let sort = if is_starting { Sort::Startup } else { Sort::Log };
-                return self.notes.transcript.push(now, node, line, sort);
+                let kind = if is_starting { LineKind::Startup } else { LineKind::Log };
+                return self.notes.transcript.push(now, node, line, kind);
             }
             Event::Sent(commands) => {
                 for (micros, text) in commands {
                     let at = now.as_ns().saturating_sub(u64::from(*micros) * 1_000);
-                    self.notes.transcript.push(Time::from_ns(at), node, text, Sort::Command);
+                    self.notes.transcript.push(Time::from_ns(at), node, text, LineKind::Command);
                 }
             }
-            // An idle server may sync for ever.
+            // These do not count as activity: an idle server may keep syncing forever.
             Event::Syncing(_)
             | Event::CrashPoint(_)
             | Event::Renamed
@@ -431,16 +459,16 @@ impl Observer<Node> for Monitor {
                 self.notes.core = self.notes.core.take().or_else(|| self.run_context.core.take());
                 self.record.report(Finding { kind, property, place, message, at: now });
             }
-            Event::Shown(_, facts) => self.show(now, node, facts),
+            Event::Shown(_, facts) => self.update_facts(now, node, facts),
             Event::Aborted(reason) => {
                 self.record.aborted.get_or_insert_with(|| reason.clone());
             }
             Event::Started(_) if self.is_server(node) && !self.is_executing => {
                 self.record.outages.stops.push(now);
                 self.record.starting.insert(node);
-                self.notes.transcript.push(now, node, &event.text(), Sort::Remark);
+                self.notes.transcript.push(now, node, &event.text(), LineKind::Remark);
             }
-            Event::Damaged(text) => self.notes.transcript.push(now, node, text, Sort::Damage),
+            Event::Damaged(text) => self.notes.transcript.push(now, node, text, LineKind::Damage),
             Event::Ready => self.record.starting.remove(node),
             Event::Started(_) | Event::Commanded | Event::Noted(_) | Event::Reported { .. } => {}
         }
@@ -457,9 +485,9 @@ impl Observer<Node> for Monitor {
         let Input::Command(NodeCommand::Intervene(what)) = input else { return };
         if matches!(what, Intervention::Kill) {
             let reason = self.record.kill_reasons.remove(&node).unwrap_or("gets SIGKILL");
-            self.notes.transcript.push(now, node, reason, Sort::Remark);
+            self.notes.transcript.push(now, node, reason, LineKind::Remark);
         } else if matches!(what, Intervention::Terminate | Intervention::Upgrade) {
-            self.notes.transcript.push(now, node, "gets SIGTERM", Sort::Remark);
+            self.notes.transcript.push(now, node, "gets SIGTERM", LineKind::Remark);
         }
     }
 
@@ -468,7 +496,7 @@ impl Observer<Node> for Monitor {
         let limit = self.cluster.config.flags.run_limit;
         if self.profile.sample(nodes.latest(node)).as_nanos() > limit.as_ns().into() {
             self.record.aborted.get_or_insert_with(|| {
-                let busiest = self.profile.busiest().map(|it| format!(", and {it}"));
+                let busiest = self.profile.busiest().map(|thread| format!(", and {thread}"));
                 let busiest = busiest.unwrap_or_default();
                 format!("{limit} of real time have passed{busiest}: see --run-limit")
             });

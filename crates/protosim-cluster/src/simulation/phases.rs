@@ -358,7 +358,8 @@ fn set_client_latency(run: &mut Run<'_>, config: &Config) {
 
 /// Whether a fault waits for a time that is still to come. It then meets an idle cluster.
 fn awaits_fault(run: &Run<'_>) -> bool {
-    let (now, seen) = (run.world.now(), &run.world.monitor().record.seen);
+    let now = run.world.now();
+    let seen = &run.world.monitor().record.seen;
     let idle = now.since(seen.last().map_or(now, |seen| seen.at));
     run.scenario.steps.iter().filter(|step| step.on.is_none()).any(|step| match step.gate {
         Gate::At(time) => now < time,
@@ -377,6 +378,6 @@ fn is_operating(run: &Run<'_>, config: &Config) -> bool {
 fn is_recovering(run: &Run<'_>, config: &Config) -> bool {
     NodeIndex::first(config.names.servers).any(|node| {
         let supervisor = run.world.process(node).map(Node::supervisor);
-        supervisor.is_none_or(|it| !it.is_ready() && !it.has_given_up())
+        supervisor.is_none_or(|server| !server.is_ready() && !server.has_given_up())
     })
 }

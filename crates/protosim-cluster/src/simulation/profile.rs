@@ -1,4 +1,5 @@
-//! Where the real time of a boot or a run goes.
+//! Measures where the real time of a boot or a run goes, so that a slow one can name its busiest
+//! thread.
 
 use std::collections::BTreeMap;
 use std::time::Duration;
@@ -13,6 +14,7 @@ const SAMPLE_INTERVAL: Duration = Duration::from_millis(5);
 #[derive(Debug)]
 pub(super) struct Profile {
     began: Duration,
+    /// The elapsed time at the last sample.
     sampled: Duration,
     /// The time of each thread, by what it was doing.
     threads: BTreeMap<String, BTreeMap<String, Duration>>,

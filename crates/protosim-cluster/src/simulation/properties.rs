@@ -1,4 +1,7 @@
-//! Lists each property of a test with its result in one run.
+//! Lists each property of a test with its result in one run, for reports and JUnit files.
+//!
+//! A property without a finding has *held* only if the run got far enough to check it. Otherwise it
+//! is *undecided*.
 
 use std::collections::BTreeSet;
 
@@ -7,7 +10,7 @@ use protosim_engine::run::{
 };
 
 use crate::cluster::Cluster;
-use crate::config::MachineConfig;
+use crate::machine::is_assertion_mark;
 use crate::oracle::{Checked, Property};
 
 /// How far the checks of a run have come.
@@ -31,19 +34,21 @@ pub(super) fn results(
     // An oracle may name a finding after its anomaly, and not after its property.
     let has_anomaly = outcome.findings().any(|finding| {
         finding.kind == FindingKind::NotLinearizable
-            && all.iter().all(|it| it.name != name(finding))
+            && all.iter().all(|property| property.name != name(finding))
     });
     let is_stuck = outcome.findings().any(|finding| finding.kind.is_slowness());
     let has_run = extent.has_booted && !matches!(outcome.verdict, Verdict::Unknown(_));
     let status = |is_checked| {
         if has_run && is_checked { PropertyStatus::Held } else { PropertyStatus::Undecided }
     };
+
     let violated = outcome.findings().map(|finding| {
         let title = finding.message.lines().next().unwrap_or_default();
         let text = if finding.place.is_empty() { title } else { &finding.place };
         PropertyResult { name: name(finding), text: text.into(), status: PropertyStatus::Violated }
     });
     let mut results: Vec<_> = violated.collect();
+
     let mut listed: BTreeSet<_> = results.iter().map(|result| result.name.clone()).collect();
     let others = all.into_iter().map(|Property { name, meaning, checked }| {
         let status = status(match checked {
@@ -53,7 +58,7 @@ pub(super) fn results(
         });
         PropertyResult { name, text: meaning, status }
     });
-    let assertions = outcome.coverage.iter().filter(|(mark, _)| mark.starts_with('`'));
+    let assertions = outcome.coverage.iter().filter(|(mark, _)| is_assertion_mark(mark));
     let assertions = assertions.map(|(mark, times)| PropertyResult {
         name: format!("assertion {mark}"),
         text: "An assertion in a program".to_owned(),
@@ -72,33 +77,32 @@ fn name(Finding { property, place, .. }: &Finding) -> String {
     }
 }
 
+/// All properties that the test has, whether this run has checked them or not.
 fn declared(cluster: &Cluster, extent: &Extent) -> Vec<Property> {
     use Checked::{Always, AtEnd};
-    let (machines, mut all) = (&cluster.config.machines, Vec::new());
+    let machines = &cluster.config.machines;
+    let mut all = Vec::new();
     for oracle in &cluster.oracles {
         let is_cut_short = oracle.needs_whole_history() && !extent.has_reached_end;
-        let checked = |usual| if is_cut_short { AtEnd } else { usual };
-        let properties = oracle.properties().into_iter();
-        all.extend(properties.map(|it| Property { checked: checked(it.checked), ..it }));
+        for mut property in oracle.properties() {
+            if is_cut_short {
+                property.checked = AtEnd;
+            }
+            all.push(property);
+        }
     }
     all.extend(extent.of_workloads.iter().cloned());
     for check in machines.iter().flat_map(|machine| &machine.checks) {
         all.push(Property::new(&format!("check `{}`", check.name), "It succeeds silently", AtEnd));
     }
-    let any = |has: fn(&MachineConfig) -> bool| machines.iter().any(|machine| has(machine));
-    let has_clients = any(|it| it.is_client());
-    let built_in = [
-        (
-            any(|it| !it.forbidden.is_empty()),
-            "no-forbidden-log",
-            "No line matches `forbid`",
-            Always,
-        ),
-        (true, "no-crash", "No program crashes or exits unexpectedly", Always),
-        (true, "becomes-ready", "All machines recover after the faults stop", AtEnd),
-        (has_clients, "requests-answered", "Clients finish after the faults stop", AtEnd),
-    ];
-    let built_in = built_in.into_iter().filter(|(applies, ..)| *applies);
-    all.extend(built_in.map(|(_, name, meaning, checked)| Property::new(name, meaning, checked)));
+
+    if machines.iter().any(|machine| !machine.forbidden.is_empty()) {
+        all.push(Property::new("no-forbidden-log", "No line matches `forbid`", Always));
+    }
+    all.push(Property::new("no-crash", "No program crashes or exits unexpectedly", Always));
+    all.push(Property::new("becomes-ready", "All machines recover after the faults stop", AtEnd));
+    if machines.iter().any(|machine| machine.is_client()) {
+        all.push(Property::new("requests-answered", "Clients finish after the faults stop", AtEnd));
+    }
     all
 }

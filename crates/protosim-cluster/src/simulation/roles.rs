@@ -1,4 +1,4 @@
-//! The words that select machines in a scenario.
+//! Resolves the selectors of a scenario, such as `db1`, `db` or `leader`, when their step begins.
 
 use protosim_engine::engine::{NodeIndex, NodeSet, NodeState};
 use protosim_engine::faults::selector::any_of;
@@ -10,13 +10,15 @@ use crate::config::{GROUP_PREFIX, NODES};
 use crate::machine::Node;
 use crate::scenario::Programs;
 
-/// Finds a machine by its name, by its kind, or by its role.
+/// Finds a machine by its name, by its group, or by its role.
 #[derive(Clone, Copy, Debug)]
-pub struct Roles(pub(crate) NodeNames);
+pub struct Roles {
+    pub(crate) names: NodeNames,
+}
 
 impl Resolver<Node, RunObserver<Programs>> for Roles {
     fn knows(&self, word: &str) -> bool {
-        self.0.is_word(&Selector::new(word))
+        self.names.is_word(&Selector::new(word))
     }
 
     fn resolve(
@@ -25,25 +27,31 @@ impl Resolver<Node, RunObserver<Programs>> for Roles {
         word: &str,
         context: &TriggerContext,
     ) -> Option<NodeSet> {
-        let (servers, monitor) = (self.0.party(Party::Server), world.monitor());
-        let (config, leader) = (&monitor.cluster.config, monitor.notes.leader);
+        let servers = self.names.party(Party::Server);
+        let monitor = world.monitor();
+        let config = &monitor.cluster.config;
+        let leader = monitor.notes.leader;
         let is_up = |node: &NodeIndex| world.state(*node) == NodeState::Up;
-        let set = match (word, word.strip_prefix(GROUP_PREFIX)) {
-            (_, Some(kind)) => {
-                servers.iter().filter(|it| config.machines[it.index()].group == kind).collect()
-            }
+        let candidates = match (word, word.strip_prefix(GROUP_PREFIX)) {
+            (_, Some(group)) => servers
+                .iter()
+                .filter(|server| config.machines[server.index()].group == group)
+                .collect(),
             // As long as no leader is known, any server may be it.
             ("leader", _) => leader.map_or(servers, NodeSet::only),
             ("follower", _) => {
-                servers.iter().filter(|it| Some(*it) != leader).filter(is_up).collect()
+                servers.iter().filter(|server| Some(*server) != leader).filter(is_up).collect()
             }
             ("replica", _) => servers,
-            ("client", _) => self.0.party(Party::Client),
+            ("client", _) => self.names.party(Party::Client),
             (NODES, _) => {
-                return Some(config.load.servers.iter().map(|it| NodeIndex::new(*it)).collect());
+                return Some(
+                    config.load.servers.iter().map(|server| NodeIndex::new(*server)).collect(),
+                );
             }
-            _ => return self.0.fixed(word),
+            _ => return self.names.fixed(word),
         };
-        Some(any_of(set, context.dice, 0))
+        // A group or a role selects one of its machines at random.
+        Some(any_of(candidates, context.dice, 0))
     }
 }

@@ -1,4 +1,7 @@
-//! A run as a value, which can be paused, forked and inspected.
+//! A run as a value: it can be started, paused, forked, and given faults.
+//!
+//! The engine's `World` has the machines and the network. Its `Driver` executes the steps of the
+//! scenario. A driver borrows the world, so only its `Progress` is stored between calls.
 
 use std::cell::RefCell;
 use std::collections::BTreeSet;
@@ -30,7 +33,12 @@ use crate::tap::Tap;
 const EVENTS_MAX: u64 = 5_000_000;
 
 /// All that watches a run for the user.
-pub(crate) type Observers = (Watch<Programs>, Option<Box<dyn Tap>>);
+#[derive(Default)]
+pub(crate) struct Observers {
+    /// The engine's listeners, which write traces and reports.
+    pub(crate) watch: Watch<Programs>,
+    pub(crate) tap: Option<Box<dyn Tap>>,
+}
 
 /// One run of a scenario on a cluster.
 ///
@@ -78,16 +86,19 @@ impl Simulation {
     /// fails, [`Self::finish`] says why.
     ///
     /// A thread that spins without a system call is found by a real timer. So a run that meets such
-    /// a loop after its boot repeats exactly only if the scenario lists it, as those of failures do.
+    /// a loop after its boot repeats exactly only if the scenario lists it, as those of failures
+    /// do.
     ///
     /// # Errors
     ///
     /// If this computer cannot run programs.
     pub fn boot(cluster: &Arc<Cluster>, scenario: &Scenario) -> Result<Self, Diagnostic> {
-        let host = Rc::new(Host::new(cluster.config.host.clone()).map_err(|it| it.to_string())?);
+        let host =
+            Rc::new(Host::new(cluster.config.host.clone()).map_err(|error| error.to_string())?);
         for known in boot::learn_spin_loops(&host, &scenario.cluster) {
             host.add_spin_loop(known);
         }
+        // A boot that finds a new spin loop is not reproducible, so it starts again.
         let booted = loop {
             let known = host.spin_loops().len();
             let booted = boot::boot(cluster, &host, &scenario.cluster, &mut None);
@@ -95,7 +106,7 @@ impl Simulation {
                 break booted;
             }
         };
-        let observers = (Watch::default(), None);
+        let observers = Observers::default();
         Ok(Self::start(cluster, &host, booted, scenario, &Controls::default(), observers))
     }
 
@@ -106,9 +117,10 @@ impl Simulation {
         Booted { mut nodes, age, notes, failure }: Booted,
         scenario: &Scenario,
         controls: &Controls,
-        (mut watch, tap): Observers,
+        Observers { mut watch, tap }: Observers,
     ) -> Self {
         let mut setup = run::setup(scenario, controls, controls.events_max.unwrap_or(EVENTS_MAX));
+        // The machines implement all other mutations themselves.
         setup.mutation.take_if(|(mutation, _)| *mutation != Mutation::NoRecovery);
         let failpoints: BTreeSet<_> =
             scenario.steps.iter().flat_map(scenario::failpoints).collect();
@@ -116,8 +128,8 @@ impl Simulation {
             failpoints: failpoints.into_iter().map(run::intern).collect(),
             nodes: setup.nodes,
             age,
-            splits: scenario.cluster.split,
-            draw: scenario.cluster.keeps.draw(),
+            splits_segments: scenario.cluster.split,
+            power_loss_draw: scenario.cluster.keeps.draw(),
             mutation: controls.mutation,
             ..RunContext::new(host, &cluster.config)
         });
@@ -126,17 +138,19 @@ impl Simulation {
             node.run_context = Rc::clone(&run_context);
             prepare(node, position, cluster, scenario);
         }
+
         watch.run_begins(cluster);
         let mut monitor = Monitor::new(cluster, &run_context, notes, Record::new(cluster));
         // The fork of an inspection must be able to go on.
         let is_inspected = tap.as_ref().is_some_and(|tap| tap.inspector().is_some());
         let until = if is_inspected { None } else { controls.until };
         monitor.tap = tap;
-        let blueprint = Blueprint(RefCell::new(nodes.into_iter().map(Some).collect()));
+        let blueprint = Blueprint { nodes: RefCell::new(nodes.into_iter().map(Some).collect()) };
         let mut world = World::new(blueprint, setup, scenario.seed, RunObserver { monitor, watch });
         run::prepare(scenario, &mut world, controls);
         let mut driver = Driver::new(scenario, cluster, &mut world, u32::MAX, until);
         let phases = Phases::begin(&mut driver, cluster);
+
         let mut run = Self {
             cluster: Arc::clone(cluster),
             scenario: Rc::new(scenario.clone()),
@@ -213,7 +227,8 @@ impl Simulation {
     pub fn fork_with(&mut self, machine: &str, change: &dyn Fn(&mut Machine)) -> Self {
         let monitor = self.world.monitor();
         let run_context = Rc::new((*monitor.run_context).clone());
-        let (notes, record) = (monitor.notes.clone(), monitor.record.clone());
+        let notes = monitor.notes.clone();
+        let record = monitor.record.clone();
         let observers = RunObserver {
             monitor: Monitor::new(&self.cluster, &run_context, notes, record),
             watch: Watch::default(),
@@ -225,12 +240,13 @@ impl Simulation {
             }
             copy
         };
-        let waiting = self.world.blueprint_mut().0.get_mut();
+        // Before the first step, the nodes are still in the blueprint.
+        let waiting = self.world.blueprint_mut().nodes.get_mut();
         let waiting = waiting.iter_mut().map(|node| node.as_mut().map(fork)).collect();
         Self {
             cluster: Arc::clone(&self.cluster),
             scenario: Rc::clone(&self.scenario),
-            world: self.world.fork(Blueprint(RefCell::new(waiting)), observers, fork),
+            world: self.world.fork(Blueprint { nodes: RefCell::new(waiting) }, observers, fork),
             progress: self.progress.clone(),
             phases: self.phases.clone(),
             origins: self.origins.clone(),
@@ -252,17 +268,19 @@ impl Simulation {
         }
         let names = self.scenario.names();
         let is_known =
-            |word| names.possible(&names.canonical(word)).is_some_and(|it| !it.is_empty());
+            |word| names.possible(&names.canonical(word)).is_some_and(|nodes| !nodes.is_empty());
         if let Some(word) = fault.selectors().into_iter().find(|word| !is_known(word)) {
             return Err(SimulationError::NoSuchMachine(word.to_string()));
         }
+
+        // Whatever is due now happens first, including the boot of the nodes at time zero.
         self.run_until(self.now());
         if self.has_ended() || !self.phases.has_faults() {
             return Err(SimulationError::FaultsStopped);
         }
         let mut fault = fault.clone();
         fault.rename(&|word| Some(names.canonical(word)));
-        if let Some(reason) = crate::dns::mistake(&self.cluster.config, &fault) {
+        if let Some(reason) = crate::dns::invalid_fault(&self.cluster.config, &fault) {
             return Err(SimulationError::Invalid(reason));
         }
         let context = TriggerContext::at(self.now());
@@ -277,6 +295,7 @@ impl Simulation {
         self.failure.is_none()
     }
 
+    /// Lends the world and the progress of the scenario to a driver.
     pub(super) fn drive<T>(&mut self, action: impl FnOnce(&mut Driver<'_, Programs>) -> T) -> T {
         let progress = self.progress.take().expect("no driver has it");
         let mut run = Driver::resume(&self.scenario, &self.cluster, &mut self.world, progress);
@@ -288,7 +307,8 @@ impl Simulation {
 
 /// Applies a scenario to a machine that has booted.
 fn prepare(node: &mut Node, position: u8, cluster: &Cluster, scenario: &Scenario) {
-    let (section, mutation) = (&scenario.cluster, node.run_context.mutation);
+    let section = &scenario.cluster;
+    let mutation = node.run_context.mutation;
     let kernel = &mut node.machine.kernel;
     kernel.set_strict(section.strict);
     kernel.set_persistence(section.keeps.into());
@@ -302,6 +322,7 @@ fn prepare(node: &mut Node, position: u8, cluster: &Cluster, scenario: &Scenario
     if !section.fresh {
         kernel.sync();
     }
+
     if let Some(index) = position.checked_sub(section.servers())
         && let Some(name) = node.supervisor().config.workload
         && let Some(workload) = cluster.workload(name)

@@ -1,17 +1,19 @@
-//! A few runs that show where the threads of the servers meet. They are the same in each process,
-//! so a scenario stays a function of its seed.
+//! The survey: a few runs that find code locations for faults to aim at.
+//!
+//! These are where the threads of servers share memory, or the code of the user's focus. The runs
+//! have fixed seeds, so a scenario stays a function of its own seed.
 
 use std::rc::Rc;
 use std::sync::Arc;
 
 use protosim_engine::engine::{Seed, Time};
-use protosim_engine::run::{Controls, Watch};
+use protosim_engine::run::Controls;
 use protosim_engine::scenario::{Overrides, Profile};
 use protosim_engine::sut::Cluster as _;
 use protosim_linux::{Host, Survey};
 
 use super::boot::Booted;
-use super::run::Simulation;
+use super::run::{Observers, Simulation};
 use crate::cluster::Cluster;
 use crate::config::FaultKind;
 
@@ -33,8 +35,10 @@ pub(crate) fn survey(cluster: &Arc<Cluster>, host: &Rc<Host>, mut booted: Booted
             node.machine.kernel.join_survey(number);
         }
     }
+
     let before: u64 = booted.nodes.iter().map(|node| node.machine.kernel.turns()).sum();
-    let (factor, mut turns) = (if has_focus { FOCUS_FACTOR } else { 1 }, 0);
+    let factor = if has_focus { FOCUS_FACTOR } else { 1 };
+    let mut turns = 0;
     host.begin_survey(&config.faults.focus);
     for seed in 0..factor * RUNS_MAX {
         if turns >= factor * TURNS || booted.failure.is_some() {
@@ -45,7 +49,7 @@ pub(crate) fn survey(cluster: &Arc<Cluster>, host: &Rc<Host>, mut booted: Booted
         let mut scenario = cluster.nemesis.draw(config, Seed::new(seed), &overrides);
         scenario.cluster.boot = false;
         let fork = booted.fork(scenario.cluster.servers() + scenario.cluster.clients());
-        let observers = (Watch::default(), None);
+        let observers = Observers::default();
         let mut run =
             Simulation::start(cluster, host, fork, &scenario, &Controls::default(), observers);
         run.run_until(Time::MAX);
@@ -53,8 +57,12 @@ pub(crate) fn survey(cluster: &Arc<Cluster>, host: &Rc<Host>, mut booted: Booted
             run.world.nodes().map(|node| run.world.view().latest(node).machine.kernel.turns());
         turns += after.sum::<u64>().saturating_sub(before);
     }
+
     let mut survey = host.end_survey();
     // The runs of the sweep will say why nothing has started.
-    survey.unmatched.retain(|_| booted.failure.is_none());
+    if booted.failure.is_some() {
+        tracing::debug!("the boot fails, so the survey finds no code locations");
+        survey.unmatched.clear();
+    }
     survey
 }

@@ -1,4 +1,8 @@
-//! The end of a run in the words of its programs: what a maintainer needs to recognize a failure.
+//! Keeps the recent log lines and commands of a run, and picks those that help to recognize a
+//! failure.
+//!
+//! Lines are compared by their *gist*, the text without numbers and dates. A line whose gist
+//! already appeared in the boot, or earlier on the same machine, is routine and is left out.
 
 use std::collections::{BTreeSet, VecDeque};
 use std::rc::Rc;
@@ -13,8 +17,10 @@ use crate::history::Diagnosis;
 use crate::machine::output::{self, message, readable};
 use crate::scenario::Section;
 
-/// The most lines that are kept of a run, and the most of each sort that a report shows.
+/// The number of recent lines that are kept.
 const KEPT: usize = 4096;
+
+// How many lines of each kind a report shows.
 const LOGS: usize = 8;
 const FIRST_ERRORS: usize = 3;
 const STARTUP: usize = 2;
@@ -22,11 +28,11 @@ const COMMANDS: usize = 6;
 const REMARKS: usize = 6;
 const DAMAGES: usize = 2;
 
-/// The most letters of a line.
-const LETTERS: usize = 240;
+/// Longer lines are abridged.
+const MAX_CHARS: usize = 240;
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(super) enum Sort {
+pub(super) enum LineKind {
     Log,
     /// A log line of a server that is not ready yet. Most of these say little.
     Startup,
@@ -43,12 +49,12 @@ struct Line {
     at: Time,
     node: NodeIndex,
     text: String,
-    sort: Sort,
+    kind: LineKind,
 }
 
 impl Line {
     const fn is_log(&self) -> bool {
-        matches!(self.sort, Sort::Log | Sort::Startup)
+        matches!(self.kind, LineKind::Log | LineKind::Startup)
     }
 }
 
@@ -60,11 +66,11 @@ pub(super) struct Transcript {
 }
 
 impl Transcript {
-    pub(super) fn push(&mut self, at: Time, node: NodeIndex, text: &str, sort: Sort) {
+    pub(super) fn push(&mut self, at: Time, node: NodeIndex, text: &str, kind: LineKind) {
         if self.lines.len() == KEPT {
             self.lines.pop_front();
         }
-        self.lines.push_back(Line { at, node, text: text.to_owned(), sort });
+        self.lines.push_back(Line { at, node, text: text.to_owned(), kind });
     }
 
     pub(super) fn end_boot(&mut self) {
@@ -78,6 +84,7 @@ impl Transcript {
         config: &Config,
         finding: &Finding,
     ) -> Vec<(Time, NodeIndex, String)> {
+        // Lost data cannot explain this anomaly.
         if finding.place == Diagnosis::TOO_HIGH {
             return Vec::new();
         }
@@ -89,52 +96,85 @@ impl Transcript {
         // The message has the last lines of that program. Older errors are not the reason.
         let is_quoted = |line: &&Line| {
             let has =
-                |text: &str| finding.message.contains(&text[..text.floor_char_boundary(LETTERS)]);
+                |text: &str| finding.message.contains(&text[..text.floor_char_boundary(MAX_CHARS)]);
             has(line.text.trim()) || has(&readable(&line.text))
         };
-        let logs = || latest().filter(|it| has_failed && it.is_log()).filter(is_named);
-        let is_error = |it: &&Line| output::is_error(&it.text) && !output::is_indented(&it.text);
-        let fatal = logs().filter(|it| output::is_fatal(&it.text));
-        let fatal = fatal.chain(logs().filter(is_error)).find(is_quoted);
-        let fatal =
-            fatal.map(|it| (it, format!("logs {}", abridged(&readable(&it.text), LETTERS))));
-        let damages =
-            latest().filter(|it| it.sort == Sort::Damage && (!has_failed || is_named(it)));
-        let lines = damages.take(DAMAGES).map(|it| (it, it.text.clone())).chain(fatal);
-        lines.map(|(line, text)| (line.at, line.node, format!("{} {text}", name(line)))).collect()
+
+        let suspect =
+            |line: &Line, text: &str| (line.at, line.node, format!("{} {text}", name(line)));
+        let damages = latest()
+            .filter(|line| line.kind == LineKind::Damage && (!has_failed || is_named(line)));
+        let mut suspects: Vec<_> =
+            damages.take(DAMAGES).map(|line| suspect(line, &line.text)).collect();
+        if !has_failed {
+            return suspects;
+        }
+
+        let logs = || latest().filter(|line| line.is_log()).filter(is_named);
+        let fatal = logs().filter(|line| output::is_fatal(&line.text));
+        let errors =
+            logs().filter(|line| output::is_error(&line.text) && !output::is_indented(&line.text));
+        if let Some(line) = fatal.chain(errors).find(is_quoted) {
+            suspects.push(suspect(
+                line,
+                &format!("logs {}", abridged(&readable(&line.text), MAX_CHARS)),
+            ));
+        }
+        suspects
+    }
+
+    /// The lines up to `end` that are not routine.
+    fn unusual_lines(&self, end: Time) -> Vec<&Line> {
+        let mut seen = BTreeSet::new();
+        let mut lines = Vec::new();
+        for line in self.lines.iter().filter(|line| line.at <= end) {
+            let gist = gist(&line.text);
+            if !line.is_log() || !self.routine.contains(&gist) && seen.insert((line.node, gist)) {
+                lines.push(line);
+            }
+        }
+        // Stack traces would crowd out the errors.
+        if lines.iter().filter(|line| line.kind == LineKind::Log).count() > LOGS {
+            lines.retain(|line| line.kind != LineKind::Log || !output::is_indented(&line.text));
+        }
+        lines
+    }
+
+    /// The last few unusual lines of each kind, and the first errors, in the order of their times.
+    fn select(&self, end: Time) -> Vec<&Line> {
+        let lines = &self.unusual_lines(end);
+        let last = |kind, count| {
+            (0..lines.len()).rev().filter(move |index| lines[*index].kind == kind).take(count)
+        };
+        let is_error =
+            |index: &usize| lines[*index].is_log() && output::is_error(&lines[*index].text);
+
+        // The first error is often the cause of the later ones.
+        let mut chosen: Vec<_> = (0..lines.len()).filter(is_error).take(FIRST_ERRORS).collect();
+        chosen.extend(last(LineKind::Log, LOGS));
+        chosen.extend(last(LineKind::Startup, STARTUP));
+        chosen.extend(last(LineKind::Command, COMMANDS));
+        // Remarks only give context to the other lines.
+        if !chosen.is_empty() {
+            chosen.extend(last(LineKind::Remark, REMARKS));
+        }
+        chosen.sort_by_key(|index| (lines[*index].at, *index));
+        chosen.dedup();
+        chosen.into_iter().map(|index| lines[index]).collect()
     }
 
     /// A paragraph with the last commands and the unusual log lines up to `end`, if there are any.
     pub(super) fn paragraph(&self, config: &Config, end: Time) -> String {
-        let past = || self.lines.iter().enumerate().filter(move |(_, line)| line.at <= end);
-        let mut seen = BTreeSet::new();
-        let is_news = |(_, line): &(usize, &Line)| {
-            let gist = gist(&line.text);
-            !line.is_log() || !self.routine.contains(&gist) && seen.insert((line.node, gist))
-        };
-        let mut news: Vec<_> = past().filter(is_news).collect();
-        // Frames of stacks would crowd out the errors. The first error is often the cause.
-        if news.iter().filter(|(_, line)| line.sort == Sort::Log).count() > LOGS {
-            news.retain(|(_, line)| line.sort != Sort::Log || !output::is_indented(&line.text));
-        }
-        let is_error = |it: &&(usize, &Line)| it.1.is_log() && output::is_error(&it.1.text);
-        let first = news.iter().filter(is_error).take(FIRST_ERRORS);
-        let last = |(sort, most)| news.iter().rev().filter(move |it| it.1.sort == sort).take(most);
-        let limits = [(Sort::Log, LOGS), (Sort::Startup, STARTUP), (Sort::Command, COMMANDS)];
-        let mut shown: Vec<_> = limits.into_iter().flat_map(last).chain(first).copied().collect();
-        shown.extend(last((Sort::Remark, if shown.is_empty() { 0 } else { REMARKS })));
-        shown.sort_by_key(|(place, line)| (line.at, *place));
-        shown.dedup_by_key(|(place, _)| *place);
-        let line = |(_, Line { at, node, text, sort }): &(usize, &Line)| {
+        let line = |Line { at, node, text, kind }: &Line| {
             let name = config.name(node.number());
-            let text = match sort {
-                Sort::Log | Sort::Startup => abridged(&readable(text), LETTERS),
-                Sort::Command => format!("> {}", abridged(text, LETTERS)),
-                Sort::Remark | Sort::Damage => format!("({text})"),
+            let text = match kind {
+                LineKind::Log | LineKind::Startup => abridged(&readable(text), MAX_CHARS),
+                LineKind::Command => format!("> {}", abridged(text, MAX_CHARS)),
+                LineKind::Remark | LineKind::Damage => format!("({text})"),
             };
             format!("\n{:>12}  {name}  {text}", format::time(*at))
         };
-        let lines: String = shown.iter().map(line).collect();
+        let lines: String = self.select(end).into_iter().map(line).collect();
         if lines.is_empty() { lines } else { format!("\n\nCommands and unusual log lines{lines}") }
     }
 }
@@ -144,9 +184,15 @@ pub(super) fn settings(cluster: &Cluster, section: &Section) -> String {
     let settings = cluster.complete(&section.settings);
     let mut words: Vec<_> =
         settings.iter().map(|(name, value)| format!("{name}={value}")).collect();
-    words.extend((section.size > 0).then(|| format!("values of {} bytes", section.size)));
-    words.extend(section.fresh.then(|| "files from the boot are not on the disk yet".to_owned()));
-    words.extend(section.split.then(|| "each segment of TCP arrives in two parts".to_owned()));
+    if section.size > 0 {
+        words.push(format!("values of {} bytes", section.size));
+    }
+    if section.fresh {
+        words.push("files from the boot are not on the disk yet".to_owned());
+    }
+    if section.split {
+        words.push("each segment of TCP arrives in two parts".to_owned());
+    }
     if words.is_empty() { String::new() } else { format!("\n\nSettings: {}", words.join(", ")) }
 }
 

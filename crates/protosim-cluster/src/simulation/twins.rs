@@ -1,7 +1,7 @@
 //! Twins: forks that repeat a run up to some moment, and go on from there without faults.
 //!
-//! A twin has the same clock and the same random numbers as its run. So a workload can use it as the
-//! model of what should have happened.
+//! A twin has the same clock and the same random numbers as its run. So a workload can use it as
+//! the model of what should have happened.
 
 use std::any::Any;
 use std::cell::RefCell;
@@ -26,8 +26,8 @@ impl Simulation {
         }
     }
 
-    /// Repeats the run until just before `diverges_at`, and ends its faults. The twin is then at the
-    /// start of the drain phase, which is its last one.
+    /// Repeats the run until just before `diverges_at`, and ends its faults. The twin is then at
+    /// the start of the drain phase, which is its last one.
     ///
     /// # Panics
     ///

@@ -1,7 +1,7 @@
 //! Ends a run, and combines the findings of workloads, oracles and machines into its outcome.
 //!
-//! A run fails if it has a finding. Otherwise its verdict is unknown if anything could not be judged.
-//! A failure of the simulator itself always makes it unknown.
+//! A run fails if it has a finding. Otherwise its verdict is unknown if anything could not be
+//! judged. A failure of the simulator itself always makes it unknown.
 
 use std::fs::File;
 
@@ -12,6 +12,7 @@ use protosim_engine::run::{
 };
 use protosim_linux::{CodeLocation, Host};
 
+use super::monitor::World;
 use super::properties::{self, Extent};
 use super::run::{Observers, Simulation};
 use super::{held, transcript};
@@ -27,10 +28,12 @@ impl Simulation {
     /// Runs to the end, and judges the run.
     #[must_use]
     pub fn finish(self) -> Outcome {
-        self.finish_with(&mut Controls::default()).0
+        let (outcome, _) = self.finish_with(&mut Controls::default());
+        outcome
     }
 
-    /// Returns the tap only if the run must start again.
+    /// Like [`Self::finish`], but hands the observers back: the tap only if the run must start
+    /// again.
     pub(crate) fn finish_with(mut self, controls: &mut Controls) -> (Outcome, Observers) {
         self.run_until(Time::MAX);
         let judgement = self.judge_workloads();
@@ -40,6 +43,7 @@ impl Simulation {
             is_judged: false,
             of_workloads: judgement.properties.clone(),
         };
+
         let Self { cluster, scenario, mut world, progress, ended, failure, .. } = self;
         let progress = progress.expect("no driver has it");
         let mut run = Driver::resume(&scenario, &cluster, &mut world, progress);
@@ -52,12 +56,15 @@ impl Simulation {
         if let Verdict::Fail(finding) = &mut verdict {
             let notes = &run.world.monitor().notes;
             suspects = notes.transcript.suspects(&cluster.config, finding);
-            let nodes = run.world.nodes().filter(|_| extent.has_booted);
-            let nodes = nodes.map(|node| run.world.view().latest(node));
-            finding.message.extend(nodes.map(held::paragraphs));
+            if extent.has_booted {
+                for node in run.world.nodes() {
+                    finding.message += &held::paragraphs(run.world.view().latest(node));
+                }
+            }
             finding.message += &transcript::settings(&cluster, &scenario.cluster);
             finding.message += &notes.transcript.paragraph(&cluster.config, finding.at);
         }
+
         let (outcome, watch) = run.finish(verdict, controls);
         // The engine's own marks are about its disks and clocks, which machines do not use.
         let monitor = world.monitor();
@@ -67,19 +74,11 @@ impl Simulation {
         let boot = monitor.run_context.age;
         outcome.programs = Some(Box::new(ProgramDetails { boot, properties, suspects }));
         if outcome.verdict == Verdict::Pass {
-            let mut counters = Counters::new();
-            for (name, count) in
-                world.nodes().flat_map(|it| &world.view().latest(it).machine.counters)
-            {
-                *counters.entry(name).or_default() += count;
-            }
-            let history = monitor.history();
-            for workload in &cluster.workloads {
-                workload.record(&outcome, &history, &counters);
-            }
+            record_statistics(&world, &outcome);
         }
-        if let Some((core, directory)) =
-            monitor.notes.core.as_ref().zip(controls.directory.as_ref())
+
+        if let Some(core) = &monitor.notes.core
+            && let Some(directory) = &controls.directory
         {
             let written = File::create(directory.join("core")).and_then(|file| core.write(file));
             if let Err(error) = written {
@@ -91,7 +90,7 @@ impl Simulation {
         if is_reproducible && let Some(tap) = tap.take() {
             tap.finish(world.into_processes().map(|node| node.machine).collect());
         }
-        (outcome, (watch, tap))
+        (outcome, Observers { watch, tap })
     }
 
     /// The combined judgement of all workloads.
@@ -111,6 +110,20 @@ impl Simulation {
     }
 }
 
+/// Gives the workloads the history and the summed counters of a run that has passed.
+fn record_statistics(world: &World, outcome: &Outcome) {
+    let mut counters = Counters::new();
+    for node in world.nodes() {
+        for (name, count) in &world.view().latest(node).machine.counters {
+            *counters.entry(name).or_default() += count;
+        }
+    }
+    let history = world.monitor().history();
+    for workload in &world.monitor().cluster.workloads {
+        workload.record(outcome, &history, &counters);
+    }
+}
+
 /// The verdict of a run, and the further properties that it violates.
 fn judge(
     run: &mut Driver<'_, Programs>,
@@ -127,6 +140,7 @@ fn judge(
     if let Some(reason) = &monitor.record.aborted {
         return (Verdict::Unknown(reason.clone()), Vec::new());
     }
+
     // A wrong answer comes before whatever has ended the run.
     let mut findings = judgement.findings.clone();
     let mut unknown = judgement.unknown.clone();
@@ -139,11 +153,12 @@ fn judge(
         }
     }
     extent.is_judged = unknown.is_none();
-    unknown = unknown.or_else(|| missing_place(run.scenario, &monitor.run_context.host));
+    unknown = unknown.or_else(|| missing_location(run.scenario, &monitor.run_context.host));
     findings.extend(monitor.record.findings.iter().cloned());
     match ended {
         None => findings.extend(run.unmet_end_state()),
         Some(Ended::Budget(budget)) => unknown = unknown.or(Some(budget)),
+        // This matters only without a finding: a run that was stopped early must not pass.
         Some(Ended::Violation) => {
             unknown = unknown.or_else(|| Some("an oracle has withdrawn its verdict".to_owned()));
         }
@@ -155,12 +170,13 @@ fn judge(
     }
 }
 
-/// Describes a function or a line that the scenario names in vain. Exact places are drawn ones, and
-/// may belong to the program of another setting.
-fn missing_place(scenario: &Scenario, host: &Host) -> Option<String> {
-    let mut places = scenario.steps.iter().flat_map(scenario::places);
-    let name = places
-        .find(|it| matches!(it.parse(), Ok(CodeLocation::Named(_))) && !host.has_location(it))?;
+/// Describes a function or a line that the scenario names, but that no program has. Exact locations
+/// are exempt: seeds draw them, and they may belong to the program of another setting.
+fn missing_location(scenario: &Scenario, host: &Host) -> Option<String> {
+    let mut locations = scenario.steps.iter().flat_map(scenario::code_locations);
+    let name = locations.find(|name| {
+        matches!(name.parse(), Ok(CodeLocation::Named(_))) && !host.has_location(name)
+    })?;
     Some(format!(
         "no program has code for `{name}`. A function needs a symbol, and a line needs debug \
          information. For an inlined function, name one of its lines"

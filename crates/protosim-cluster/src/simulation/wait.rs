@@ -34,8 +34,8 @@ impl Wait {
         Self::until(run, run.world.now().plus(limit))
     }
 
-    /// Takes the result of a poll: what is still `missing`, if anything. Returns the time of the next
-    /// poll, or `None` if the wait is over.
+    /// Takes the result of a poll: what is still `missing`, if anything. Returns the time of the
+    /// next poll, or `None` if the wait is over.
     ///
     /// # Errors
     ///

@@ -1,4 +1,5 @@
-//! Moves through one process of a recorded run: step and continue, forwards and backwards, as in rr.
+//! Moves through one process of a recorded run: step and continue, forwards and backwards, as in
+//! rr.
 //!
 //! The position is a turn (what a thread executes between two entries into the kernel) and a cursor
 //! within it. A move first tries the current turn, and then searches the timeline for another one.

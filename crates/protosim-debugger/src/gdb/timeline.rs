@@ -1,7 +1,8 @@
-//! The turns of one machine in a whole run. A turn is what a thread executes between two entries into
-//! the kernel.
+//! The turns of one machine in a whole run. A turn is what a thread executes between two entries
+//! into the kernel.
 //!
-//! No memory is recorded. The run is deterministic, so a fork of its start can reach any turn again.
+//! No memory is recorded. The run is deterministic, so a fork of its start can reach any turn
+//! again.
 
 use std::cell::RefCell;
 use std::collections::BTreeMap;

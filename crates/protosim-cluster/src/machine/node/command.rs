@@ -5,9 +5,9 @@ use std::any::Any;
 use std::sync::Arc;
 
 use protosim_engine::engine::Intervention;
-use protosim_kernel::Exit;
+use protosim_kernel::{Exit, Stream};
 
-use super::{Message, Node};
+use super::Node;
 use crate::config::Program;
 use crate::machine::agent::{Machine, Work};
 use crate::machine::event::Event;
@@ -16,15 +16,15 @@ use crate::machine::supervisor::{Goal, Purpose};
 /// A command of the simulation to a machine.
 #[derive(Clone, Debug)]
 pub enum NodeCommand {
-    /// Get this far.
+    /// Run the setup, or also the services.
     Reach(Goal),
     /// Begin or end a fault.
     Intervene(Intervention),
     /// The faults stop, so no further thread is held.
     EndHolds,
-    /// See [`Agent::assign`].
+    /// See [`Agent::assign`](crate::machine::Agent::assign).
     Work(Work),
-    /// See [`Agent::on_message`].
+    /// See [`Agent::on_message`](crate::machine::Agent::on_message).
     Message(Arc<dyn Any + Send + Sync>),
     /// The run ends: report unfinished lines, and panics that have begun.
     FlushOutput,
@@ -47,15 +47,25 @@ pub struct Execution {
     pub exit: Option<Exit>,
 }
 
+impl Execution {
+    pub(super) fn push_line(&mut self, stream: Stream, line: String) {
+        if stream == Stream::Stdout {
+            self.stdout.push(line);
+        } else {
+            self.stderr.push(line);
+        }
+    }
+}
+
 impl Node {
-    pub(super) fn obey(&mut self, order: NodeCommand) {
+    pub(super) fn on_command(&mut self, command: NodeCommand) {
         let Machine { kernel, supervisor, now, uptime, .. } = &mut self.machine;
-        if let NodeCommand::Intervene(Intervention::Outage { silent }) = order {
+        if let NodeCommand::Intervene(Intervention::Outage { silent }) = command {
             self.outages.begin(silent);
-        } else if let NodeCommand::Intervene(Intervention::EndOutage { silent }) = order {
+        } else if let NodeCommand::Intervene(Intervention::EndOutage { silent }) = command {
             self.outages.end(silent);
         }
-        match order {
+        match command {
             NodeCommand::Reach(goal) => supervisor.goal = supervisor.goal.max(goal),
             NodeCommand::Intervene(what) => supervisor.intervene(kernel, *uptime, what),
             NodeCommand::EndHolds => kernel.end_holds(),

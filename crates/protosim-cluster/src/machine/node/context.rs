@@ -24,11 +24,11 @@ pub(crate) struct RunContext {
     /// How long the machines have run before this world.
     pub(crate) age: Span,
     /// Whether each segment with data travels in two parts.
-    pub(crate) splits: bool,
-    /// Which of the draws decides about power losses.
-    pub(crate) draw: u32,
+    pub(crate) splits_segments: bool,
+    /// Selects one of the random outcomes of each power loss.
+    pub(crate) power_loss_draw: u32,
     pub(crate) mutation: Option<Mutation>,
-    /// The places in the code for which the triggers of the scenario wait.
+    /// The code locations for which the triggers of the scenario wait.
     pub(crate) failpoints: Vec<&'static str>,
     /// The machines without power. The monitor keeps it up to date.
     pub(crate) off: Cell<NodeSet>,
@@ -42,7 +42,7 @@ pub(crate) struct RunContext {
 }
 
 impl RunContext {
-    /// Those of a boot: all machines take part, and nothing goes wrong.
+    /// The context of a boot: all machines take part, and nothing goes wrong.
     pub(crate) fn new(host: &Rc<Host>, config: &Arc<Config>) -> Self {
         let sharing = (0..).map(NodeIndex::new).zip(&config.machines).filter(|(_, machine)| {
             machine.mounts.iter().any(|mount| matches!(mount.storage, Storage::Shared(_)))
@@ -52,8 +52,8 @@ impl RunContext {
             config: Arc::clone(config),
             nodes: config.names.servers + config.names.clients,
             age: Span::ZERO,
-            splits: false,
-            draw: 0,
+            splits_segments: false,
+            power_loss_draw: 0,
             mutation: None,
             failpoints: Vec::new(),
             off: Cell::default(),
@@ -78,8 +78,9 @@ impl RunContext {
         seed: Seed,
     ) -> Result<kernel::Machine, Diagnostic> {
         let config = provision::config(&self.config, node, own);
-        let mut kernel = self.host.machine(config, seed.number()).map_err(|it| it.to_string())?;
-        provision::add_files(&mut kernel, own).map_err(|it| it.to_string())?;
+        let mut kernel =
+            self.host.machine(config, seed.number()).map_err(|error| error.to_string())?;
+        provision::add_files(&mut kernel, own).map_err(|error| error.to_string())?;
         Ok(kernel)
     }
 }

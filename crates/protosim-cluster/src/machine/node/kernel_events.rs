@@ -4,19 +4,22 @@
 use protosim_engine::run::NOT_SIMULATED;
 use protosim_kernel::{self as kernel, Packet, Stream};
 
-use super::{Execution, Node};
+use super::Node;
 use crate::config::address;
 use crate::machine::agent::Machine;
 use crate::machine::assertions;
 use crate::machine::event::Event;
+use crate::machine::supervisor::Crash;
 
 impl Node {
-    /// Takes an event of the kernel. Returns it if it is a packet.
+    /// Handles a kernel event. A packet is returned, for the caller to send.
     pub(super) fn on_event(&mut self, event: kernel::Event) -> Option<Packet> {
         let Self { machine, agents, execution, .. } = self;
         match event {
             kernel::Event::Packet(packet) => {
-                agents.iter_mut().for_each(|agent| agent.on_sent(machine.now, &packet));
+                for agent in agents {
+                    agent.on_sent(machine.now, &packet);
+                }
                 return Some(packet);
             }
             kernel::Event::Line { stream: Stream::Assertions, text, .. } => {
@@ -27,8 +30,7 @@ impl Node {
                 supervisor.events.extend(assertions::read(&supervisor.config.name, &text));
             }
             kernel::Event::Line { job, stream, text } if self.exec_job == Some(job) => {
-                let Execution { stdout, stderr, .. } = execution;
-                if stream == Stream::Stdout { stdout } else { stderr }.push(text);
+                execution.push_line(stream, text);
             }
             kernel::Event::Line { job, stream, text } => {
                 self.on_line(job, stream, text);
@@ -48,7 +50,8 @@ impl Node {
             kernel::Event::Crashed { job, program, signal, has_parent, backtrace } => {
                 let Machine { kernel, supervisor, uptime, .. } = machine;
                 let core = kernel.take_core();
-                if supervisor.on_crash(*uptime, job, (&program, has_parent), signal, &backtrace) {
+                let crash = Crash { job, program, has_parent, signal, backtrace };
+                if supervisor.on_crash(*uptime, crash) {
                     self.run_context.core.replace(core);
                 }
             }
@@ -58,15 +61,11 @@ impl Node {
             }
             kernel::Event::Syncing(path) => machine.emit(Event::Syncing(path)),
             kernel::Event::CrashPoint(point) => {
-                let words = point.to_string();
-                self.crash_point = Some(words.clone());
-                let renamed = point.is_rename().then_some(Event::Renamed);
-                machine.emit(Event::CrashPoint(words));
-                machine.supervisor.events.extend(renamed);
+                self.on_crash_point(&point);
             }
-            kernel::Event::Reached(place) => {
-                self.crash_point = Some(format!("at `{place}`"));
-                machine.emit(Event::Reached(place));
+            kernel::Event::Reached(location) => {
+                self.crash_point = Some(format!("at `{location}`"));
+                machine.emit(Event::Reached(location));
             }
             kernel::Event::Held { thread, at, span } => {
                 machine.supervisor.on_hold(thread, at, span);
@@ -84,6 +83,17 @@ impl Node {
         None
     }
 
+    /// The machine is at a moment at which a power loss can leave new file contents.
+    fn on_crash_point(&mut self, point: &kernel::CrashPoint) {
+        let description = point.to_string();
+        self.crash_point = Some(description.clone());
+        self.machine.emit(Event::CrashPoint(description));
+        if point.is_rename() {
+            self.machine.emit(Event::Renamed);
+        }
+    }
+
+    /// A line is a client's report of a violation, a message for an agent, or else a log line.
     fn on_line(&mut self, job: kernel::Job, stream: Stream, text: String) {
         let Self { machine, agents, .. } = self;
         let config = &machine.supervisor.config;
@@ -104,8 +114,8 @@ impl Node {
         if !config.load.reports_unsynced_replies || !is_reply {
             return None;
         }
-        let path;
-        (self.unsynced, path) = self.machine.kernel.unsynced_since(self.unsynced)?;
+        let (change, path) = self.machine.kernel.unsynced_since(self.unsynced)?;
+        self.unsynced = change;
         Some(Event::Unsynced(path))
     }
 }

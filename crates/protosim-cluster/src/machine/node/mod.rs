@@ -1,4 +1,8 @@
-//! A machine as a node of the engine: its clocks, its packets and its power.
+//! A machine as a node of the simulation engine.
+//!
+//! A [`Node`] wraps the kernel, the supervisor and the agents of one machine, and translates
+//! between them and the engine's packets, events and clocks. This file has the state; `step` is the
+//! entry point.
 
 mod command;
 mod context;
@@ -28,7 +32,9 @@ use crate::machine::supervisor::{Purpose, Supervisor};
 
 /// The nodes that have not booted yet. Each is taken out when the engine boots it.
 #[derive(Debug)]
-pub struct Blueprint(pub(crate) RefCell<Vec<Option<Node>>>);
+pub struct Blueprint {
+    pub(crate) nodes: RefCell<Vec<Option<Node>>>,
+}
 
 /// A machine in the world of the engine.
 #[derive(Debug)]
@@ -41,9 +47,9 @@ pub struct Node {
     pub(crate) in_flight: Vec<(NodeIndex, Message)>,
     /// The system calls that no observer has taken yet.
     pub(crate) syscalls: RefCell<Vec<kernel::TracedCall>>,
-    /// The words of the crash point or the failpoint at which the last step has ended.
+    /// Describes the crash point or the failpoint at which the last step has ended.
     pub(crate) crash_point: Option<String>,
-    /// How often it has got [`NodeCommand::Exec`].
+    /// How often it has received [`NodeCommand::Exec`].
     pub executions: u32,
     /// The result of the last one.
     pub execution: Execution,
@@ -51,17 +57,21 @@ pub struct Node {
     exec_job: Option<kernel::Job>,
     /// What the user's terminal has shown, until it is taken.
     pub(crate) screen: RefCell<Vec<u8>>,
-    /// The number of the latest change of a file that [`Event::Unsynced`] has reported.
+    /// The number of the latest change of a file that `Event::Unsynced` has reported.
     unsynced: u64,
     outages: Outages,
     queries: Queries,
-    /// The answers to packets that reach no running machine, and when they are due.
-    errors: VecDeque<(u64, Packet)>,
+    /// Packets for its own kernel that bypass the network, each with the uptime at which it is due:
+    /// ICMP errors, and the responses of agents.
+    local_replies: VecDeque<(u64, Packet)>,
     /// The node's clock at the start of the run.
     began: LocalTime,
-    /// The node's clock at the last boot, and the machine's monotonic clock at that moment.
-    booted: (LocalTime, u64),
-    names: Keyed,
+    /// The node's clock at the last boot.
+    booted_at: LocalTime,
+    /// The machine's monotonic clock at that moment.
+    uptime_at_boot: u64,
+    /// Derives the identity of a packet from its cause.
+    packet_identities: Keyed,
 }
 
 impl Node {
@@ -94,10 +104,11 @@ impl Node {
             unsynced: 0,
             outages: Outages::default(),
             queries: Queries::default(),
-            errors: VecDeque::new(),
+            local_replies: VecDeque::new(),
             began: LocalTime::ZERO,
-            booted: (LocalTime::ZERO, 0),
-            names: Keyed::new(Seed::new(0), "packet"),
+            booted_at: LocalTime::ZERO,
+            uptime_at_boot: 0,
+            packet_identities: Keyed::new(Seed::new(0), "packet"),
         })
     }
 
@@ -121,7 +132,7 @@ impl Node {
             screen: RefCell::default(),
             outages: self.outages.clone(),
             queries: self.queries.clone(),
-            errors: self.errors.clone(),
+            local_replies: self.local_replies.clone(),
             ..*self
         }
     }

@@ -40,8 +40,12 @@ impl Node {
         packets: impl IntoIterator<Item = Packet>,
         context: &mut Context<'_, Self>,
     ) {
-        self.machine.supervisor.events.drain(..).for_each(|event| context.event(event));
-        packets.into_iter().for_each(|packet| self.send(&packet, context));
+        for event in self.machine.supervisor.events.drain(..) {
+            context.event(event);
+        }
+        for packet in packets {
+            self.send(&packet, context);
+        }
     }
 
     fn send(&mut self, packet: &Packet, context: &mut Context<'_, Self>) {
@@ -50,33 +54,41 @@ impl Node {
         }
         if packet.to == provision::AGENT_ADDRESS && self.supervisor().config.agent_host.is_some() {
             if let Some(answer) = self.agents.iter_mut().find_map(|agent| agent.serve(packet)) {
-                self.errors.push_front((self.machine.uptime + 1, answer));
+                self.local_replies.push_front((self.machine.uptime + 1, answer));
             }
             return;
         }
         if self.outages.swallow(packet) {
             return;
         }
+
         let to = self.route(packet, context);
-        let (me, RunContext { nodes, splits, off, .. }) = (context.node(), &*self.run_context);
-        let identity = self.names.name(me.number().into(), self.machine.cause);
-        let is_for_all = packet.to.is_multicast() || packet.to.octets()[3] == 255;
-        let mut is_heard = is_for_all;
+        let sender = context.node();
+        let RunContext { nodes, splits_segments, off, .. } = &*self.run_context;
+        let identity = self.packet_identities.name(sender.number().into(), self.machine.cause);
+        let is_broadcast = packet.to.is_multicast() || packet.to.octets()[3] == 255;
+        let mut has_receiver = is_broadcast;
         for node in NodeIndex::first(*nodes) {
-            if is_for_all && node != me || address(node.number()) == to {
-                let parts = splits.then(|| packet.split(identity)).flatten();
-                for packet in parts.map_or_else(|| vec![packet.clone()], Vec::from) {
-                    context.send(node, Message { packet, identity });
+            if is_broadcast && node != sender || address(node.number()) == to {
+                if *splits_segments && let Some(parts) = packet.split(identity) {
+                    for packet in parts {
+                        context.send(node, Message { packet, identity });
+                    }
+                } else {
+                    context.send(node, Message { packet: packet.clone(), identity });
                 }
-                is_heard |= !off.get().contains(node);
+                has_receiver |= !off.get().contains(node);
             }
         }
-        if !is_heard && let Some(error) = packet.unanswered() {
-            self.errors.push_back((self.machine.uptime + Packet::UNANSWERED_AFTER, error));
+
+        // On Linux, `connect` fails once no host has answered the ARP requests.
+        if !has_receiver && let Some(error) = packet.unanswered() {
+            self.local_replies.push_back((self.machine.uptime + Packet::UNANSWERED_AFTER, error));
         }
     }
 
-    /// The main address of the machine that gets a packet.
+    /// The main address of the machine that gets a packet. A DNS name that can move has an
+    /// address of its own, which leads nowhere once it has expired.
     fn route(&self, packet: &Packet, context: &mut Context<'_, Self>) -> Ipv4Addr {
         let zone = self.run_context.zone.borrow();
         let Some(lease) = zone.lease(packet.to) else { return packet.to };
@@ -91,11 +103,13 @@ impl Node {
     }
 
     fn ask_name_server(&mut self, packet: &Packet, context: &mut Context<'_, Self>) {
-        let (zone, now) = (self.run_context.zone.borrow(), self.machine.uptime);
+        let zone = self.run_context.zone.borrow();
+        let now = self.machine.uptime;
+        // Only a SYN has such an error.
         if let Some(error) = packet.unanswered() {
             let name = format!("{NOT_SIMULATED}DNS over TCP");
             context.event(Event::Mark { name, is_reached: true });
-            self.errors.push_back((now + Packet::UNANSWERED_AFTER, error));
+            self.local_replies.push_back((now + Packet::UNANSWERED_AFTER, error));
         } else if let Some(text) = self.queries.ask(&zone, context.node(), packet, now) {
             context.event(Event::Noted(text));
         }

@@ -7,8 +7,10 @@ use protosim_engine::engine::{Boot, Intervention, LocalTime, Mutation, NodeIndex
 use protosim_kernel::{Clocks, Packet};
 
 use super::{Blueprint, Message, Node, NodeCommand};
+use crate::dns::Queries;
 use crate::machine::agent::Machine;
 use crate::machine::event::{self, Event};
+use crate::machine::outage::Outages;
 
 /// The monotonic clock of a machine when its first program starts. Zero often means "never".
 const UPTIME: Span = Span::from_secs(1);
@@ -17,7 +19,7 @@ const UPTIME: Span = Span::from_secs(1);
 const WALL_MAX: u64 = 1 << 62;
 
 /// The headers of IPv4 and TCP, in bytes.
-const HEADERS: usize = 40;
+const HEADER_BYTES: usize = 40;
 
 impl Process for Node {
     type Message = Message;
@@ -35,7 +37,7 @@ impl Process for Node {
             kind: packet.kind(),
             identity: *identity,
             digest: packet.digest(),
-            size: u32::try_from(packet.data().len() + HEADERS).unwrap_or(u32::MAX),
+            size: u32::try_from(packet.data().len() + HEADER_BYTES).unwrap_or(u32::MAX),
             resent_after: Span::ZERO,
         }
     }
@@ -44,19 +46,22 @@ impl Process for Node {
         Some(NodeCommand::Intervene(what))
     }
 
-    fn boot(Blueprint(nodes): &Blueprint, boot: &Boot) -> Self {
+    fn boot(Blueprint { nodes }: &Blueprint, boot: &Boot) -> Self {
         let mut node = nodes.borrow_mut()[boot.node.index()].take().expect("a node boots once");
         node.machine.kernel.reseed(boot.seed.number());
         node.machine.counters.clear();
-        node.agents.iter_mut().for_each(|agent| agent.reseed(boot.seed));
-        let booted = (boot.now, UPTIME.plus(node.run_context.age).as_ns());
-        Self { began: boot.now, booted, ..node }
+        for agent in &mut node.agents {
+            agent.reseed(boot.seed);
+        }
+        // The machine's clock continues from the end of the cluster's boot.
+        let uptime_at_boot = UPTIME.plus(node.run_context.age).as_ns();
+        Self { began: boot.now, booted_at: boot.now, uptime_at_boot, ..node }
     }
 
     /// The engine calls this after a crash, which is a power loss of the machine.
     fn reboot(&mut self, _: &Blueprint, boot: &Boot) {
         let Machine { kernel, supervisor, .. } = &mut self.machine;
-        let seed = boot.seed.derive("power loss", self.run_context.draw.into());
+        let seed = boot.seed.derive("power loss", self.run_context.power_loss_draw.into());
         supervisor.lose_power(kernel, seed.number());
         if self.run_context.mutation == Some(Mutation::DiskLost) {
             match self.run_context.kernel(boot.node, &supervisor.config, boot.seed) {
@@ -66,42 +71,88 @@ impl Process for Node {
             supervisor.lose_disk();
         }
         kernel.reseed(boot.seed.number());
-        self.errors.clear();
+        self.local_replies.clear();
         self.exec_job = None;
-        (self.outages, self.queries) = Default::default();
-        self.agents.iter_mut().for_each(|agent| agent.lose_power());
-        self.booted = (boot.now, UPTIME.as_ns());
+        self.outages = Outages::default();
+        self.queries = Queries::default();
+        for agent in &mut self.agents {
+            agent.lose_power();
+        }
+        self.booted_at = boot.now;
+        self.uptime_at_boot = UPTIME.as_ns();
     }
 
     fn step(&mut self, now: LocalTime, input: Input<'_, Self>, context: &mut Context<'_, Self>) {
+        // The boot had a network of its own, so its undelivered packets are sent again.
         for (node, message) in std::mem::take(&mut self.in_flight) {
             if node.number() < self.run_context.nodes {
                 context.send(node, message);
             }
         }
-        let monotonic = self.booted.1 + now.since(self.booted.0).as_ns();
+        self.set_clocks(now, context);
+        self.crash_point = None;
+        self.share_volumes(context.node());
+
+        self.deliver_local_replies();
+        if let Input::Message { message, .. } = input {
+            self.receive(message);
+        } else if let Input::Command(command) = input {
+            self.on_command(command);
+        }
+
+        // A thread stops at a failpoint only while a trigger waits for it.
+        let failpoints = self.run_context.failpoints.iter().copied();
+        let awaited = failpoints.filter(|location| context.is_awaited(&Event::Reached(location)));
+        self.machine.kernel.set_failpoints(awaited);
+        self.run_programs(context);
+
+        self.share_volumes(context.node());
+        self.screen.get_mut().extend(self.machine.kernel.take_screen());
+        context.digest(self.machine.kernel.hash());
+    }
+
+    fn deadline(&self) -> Option<LocalTime> {
+        let Machine { kernel, supervisor, .. } = &self.machine;
+        let next_reply = self.local_replies.front().map(|(due, _)| *due);
+        let uptimes =
+            [kernel.deadline(), supervisor.deadline(), next_reply, self.queries.deadline()];
+        let own = uptimes.into_iter().flatten().min().map(|uptime| {
+            self.booted_at.plus(Span::from_ns(uptime.saturating_sub(self.uptime_at_boot)))
+        });
+        // Agents wait for the programs of their machine.
+        if !supervisor.is_ready() {
+            return own;
+        }
+
+        let agents = self.agents.iter().filter_map(|agent| agent.deadline());
+        agents.map(|elapsed| self.began.plus(Span::from_ns(elapsed))).chain(own).min()
+    }
+}
+
+impl Node {
+    fn set_clocks(&mut self, now: LocalTime, context: &Context<'_, Self>) {
+        let monotonic = self.uptime_at_boot + now.since(self.booted_at).as_ns();
         let realtime = context.wall().plus(self.run_context.age).as_ns().min(WALL_MAX);
         self.machine.kernel.set_clocks(Clocks { monotonic, realtime });
         self.machine.now = now.since(self.began).as_ns();
         self.machine.uptime = monotonic;
+        // The time identifies a step, unless a packet or a request causes it.
         self.machine.cause = monotonic;
-        self.crash_point = None;
-        self.share_volumes(context.node());
-        while let Some((_, error)) = self.errors.pop_front_if(|(due, _)| *due <= monotonic) {
-            self.machine.kernel.receive(error);
+    }
+
+    /// Delivers the packets that are due and bypass the network, including DNS answers.
+    fn deliver_local_replies(&mut self) {
+        let uptime = self.machine.uptime;
+        while let Some((_, reply)) = self.local_replies.pop_front_if(|(due, _)| *due <= uptime) {
+            self.machine.kernel.receive(reply);
         }
-        for answer in self.queries.answers(&self.run_context.zone.borrow(), monotonic) {
+        for answer in self.queries.answers(&self.run_context.zone.borrow(), uptime) {
             self.machine.kernel.receive(answer);
         }
-        if let Input::Message { message, .. } = input {
-            self.receive(message);
-        } else if let Input::Command(order) = input {
-            self.obey(order);
-        }
-        let places = self.run_context.failpoints.iter().copied();
-        self.machine
-            .kernel
-            .set_failpoints(places.filter(|it| context.is_awaited(&Event::Reached(it))));
+    }
+
+    /// Runs the kernel until neither the supervisor nor an agent has more work for it.
+    fn run_programs(&mut self, context: &mut Context<'_, Self>) {
         self.feed();
         loop {
             let events = self.machine.kernel.run();
@@ -111,8 +162,11 @@ impl Process for Node {
                 let unsynced = packet.as_ref().and_then(|packet| self.unsynced(packet));
                 self.flush(packet, context);
                 // A fault at this event must not keep the reply from leaving.
-                unsynced.into_iter().for_each(|event| context.event(event));
+                if let Some(event) = unsynced {
+                    context.event(event);
+                }
             }
+
             let has_work = self.feed();
             let packets = std::mem::take(&mut self.machine.outbox);
             self.flush(packets, context);
@@ -121,27 +175,8 @@ impl Process for Node {
                 break;
             }
         }
-        self.share_volumes(context.node());
-        self.screen.get_mut().extend(self.machine.kernel.take_screen());
-        context.digest(self.machine.kernel.hash());
     }
 
-    fn deadline(&self) -> Option<LocalTime> {
-        let Machine { kernel, supervisor, .. } = &self.machine;
-        let (booted, uptime) = self.booted;
-        let own = kernel.deadline().into_iter().chain(supervisor.deadline());
-        let own =
-            own.chain(self.errors.front().map(|(due, _)| *due)).chain(self.queries.deadline());
-        let own = own.map(|time| booted.plus(Span::from_ns(time.saturating_sub(uptime))));
-        if !supervisor.is_ready() {
-            return own.min();
-        }
-        let agent = self.agents.iter().filter_map(|agent| agent.deadline());
-        own.chain(agent.map(|elapsed| self.began.plus(Span::from_ns(elapsed)))).min()
-    }
-}
-
-impl Node {
     /// Gives the programs what is due. Returns whether they have new work.
     fn feed(&mut self) -> bool {
         let Machine { kernel, supervisor, uptime, .. } = &mut self.machine;
@@ -158,7 +193,9 @@ impl Node {
         let published = kernel.take_shared_changes();
         for (node, unseen) in &mut *self.run_context.unseen.borrow_mut() {
             if *node == own {
-                unseen.drain(..).for_each(|change| kernel.apply_shared_change(&change));
+                for change in unseen.drain(..) {
+                    kernel.apply_shared_change(&change);
+                }
             } else {
                 unseen.extend_from_slice(&published);
             }

@@ -8,18 +8,31 @@ use protosim_engine::engine::Span;
 use protosim_engine::run::FindingKind;
 use protosim_kernel::{Exit, Job, Machine, Signal};
 
-use super::{AFTER_KILL, Goal, Purpose, Stage, Supervisor, Task};
+use super::{AFTER_KILL, Goal, Purpose, ServiceFailure, Stage, Supervisor, Task};
 use crate::config::Program;
 use crate::machine::event::Event;
 use crate::machine::output::{self, Tail};
 
 const SIGABRT: Signal = Signal(6);
 
-/// A service of an application that exits within this time after its start is in a crash loop.
-/// After a few such exits, its pauses double up to a limit, as in Docker.
+/// A service that exits within this time after its start is in a crash loop.
 const CRASH_LOOP: Span = Span::from_secs(10);
 
+/// After this many quick exits, the delay of each restart doubles.
 const PROMPT_RESTARTS: u32 = 5;
+
+/// Keeps the doubling from overflowing.
+const MAX_DOUBLINGS: u32 = 16;
+
+/// A process that has died of a fault, or has aborted.
+pub(crate) struct Crash {
+    pub(crate) job: Job,
+    /// The path of its executable.
+    pub(crate) program: String,
+    pub(crate) has_parent: bool,
+    pub(crate) signal: Signal,
+    pub(crate) backtrace: Vec<String>,
+}
 
 /// A program that an agent has started, after its exit.
 #[derive(Debug)]
@@ -65,12 +78,14 @@ impl Supervisor {
             self.forget_facts();
             self.kill_attached(kernel);
         }
-        let (how, is_success) = (exit_text(exit), exit == Exit::Code(0));
+        let how = exit_text(exit);
+        let is_success = exit == Exit::Code(0);
         if task.purpose.is_reported() {
             self.events.push(Event::Noted(format!("sees that {} {how}", task.program.name)));
         }
         // As in a container, nothing outlives the first process.
         kernel.kill(job);
+
         let cause = task.tail.cause().unwrap_or_default();
         let death = Death { program: &task.program.name, how, cause, tail: &task.tail };
         match task.purpose {
@@ -78,29 +93,21 @@ impl Supervisor {
                 self.steps_done += 1;
                 kernel.sync();
             }
+            // The services that it has probed are gone.
             Purpose::Probe if self.stage == Stage::Stopped => {}
             Purpose::Probe if is_success => self.stage = Stage::Probed,
             Purpose::Probe => {
                 self.on_failed_probe(now);
                 self.last_exit = Some((task, exit));
             }
-            Purpose::Service(_)
-                if !self.config.restarts
-                    && self
-                        .lifecycle
-                        .as_mut()
-                        .is_some_and(|it| it.exit(is_success, self.was_ready)) =>
-            {
+            Purpose::Service(_) if self.completes_container(is_success) => {
                 self.events.push(Event::Ready);
             }
             Purpose::Service(_) if task.may_exit => {
-                (self.stage, self.wait_until) =
-                    (Stage::Stopped, Some(now + self.pause(now).as_ns()));
+                self.stage = Stage::Stopped;
+                self.wait_until = Some(now + self.restart_delay(now).as_ns());
                 if !is_success {
-                    let failure = Some((exit, death.cause));
-                    self.equal_exits =
-                        if self.failure == failure { self.equal_exits + 1 } else { 1 };
-                    self.failure = failure;
+                    self.count_failure(ServiceFailure { exit, cause: death.cause });
                 }
                 self.last_exit = Some((task, exit));
             }
@@ -121,6 +128,22 @@ impl Supervisor {
         None
     }
 
+    /// Tells the container, if there is one, that its command has exited. Returns whether it is
+    /// done.
+    fn completes_container(&mut self, is_success: bool) -> bool {
+        // The key `restart` overrides the container's own policy.
+        if self.config.restarts {
+            return false;
+        }
+        self.lifecycle.as_mut().is_some_and(|lifecycle| lifecycle.exit(is_success, self.was_ready))
+    }
+
+    fn count_failure(&mut self, failure: ServiceFailure) {
+        let is_repeated = self.failure.as_ref() == Some(&failure);
+        self.equal_exits = if is_repeated { self.equal_exits + 1 } else { 1 };
+        self.failure = Some(failure);
+    }
+
     /// Fails the run because an exit violates `property`. The report has the program's last lines.
     pub fn reject_exit(&mut self, property: &'static str, exited: &Exited) {
         let death = Death {
@@ -135,7 +158,9 @@ impl Supervisor {
     fn exit_hint(&self, is_success: bool) -> &'static str {
         if self.config.ready.handshake.is_some() {
             ""
-        } else if let Some(hint) = self.lifecycle.as_ref().and_then(|it| it.exit_hint(is_success)) {
+        } else if let Some(hint) =
+            self.lifecycle.as_ref().and_then(|lifecycle| lifecycle.exit_hint(is_success))
+        {
             hint
         } else if is_success {
             "\n\nA program must stay in the foreground. If it may exit, set `restart`."
@@ -145,21 +170,20 @@ impl Supervisor {
     }
 
     /// The time until a service that has just exited starts again.
-    fn pause(&mut self, now: u64) -> Span {
-        let (started, exits) = &mut self.started;
-        *exits = if now.saturating_sub(*started) < CRASH_LOOP.as_ns() { *exits + 1 } else { 0 };
-        self.timeout.times(1 << exits.saturating_sub(PROMPT_RESTARTS).min(16)).min(self.pause_max)
+    fn restart_delay(&mut self, now: u64) -> Span {
+        let backoff = &mut self.backoff;
+        if now.saturating_sub(backoff.last_start) < CRASH_LOOP.as_ns() {
+            backoff.consecutive_quick_exits += 1;
+        } else {
+            backoff.consecutive_quick_exits = 0;
+        }
+        let doublings = backoff.consecutive_quick_exits.saturating_sub(PROMPT_RESTARTS);
+        self.timeout.times(1 << doublings.min(MAX_DOUBLINGS)).min(backoff.max_delay)
     }
 
-    /// Any process of a job has died of a fault, or has aborted. Returns whether that ends the run.
-    pub(crate) fn on_crash(
-        &mut self,
-        now: u64,
-        job: Job,
-        (program, has_parent): (&str, bool),
-        signal: Signal,
-        frames: &[String],
-    ) -> bool {
+    /// Judges the crash of any process of a job. Returns whether it ends the run.
+    pub(crate) fn on_crash(&mut self, now: u64, crash: Crash) -> bool {
+        let Crash { job, program, has_parent, signal, backtrace } = crash;
         if has_parent && self.config.children_may_crash {
             let text = format!("sees that the child {program} dies of {signal}");
             self.events.push(Event::Noted(text));
@@ -173,18 +197,21 @@ impl Supervisor {
             return false;
         }
         task.tail.end(now);
+
         let file_name = |path: &str| path.rsplit('/').next().unwrap_or_default().to_owned();
         let core = format!("In the directory of the failure, `gdb {program} core` shows more.");
-        let (program, command) = (file_name(program), &task.program.name);
+        let program = file_name(&program);
+        // Prefer the configured name, such as that of a script, to that of its interpreter.
+        let command = &task.program.name;
         let is_command = program == *command
             || program == file_name(&task.program.command.arguments[0]) && !program.ends_with("sh");
         let death = Death {
             program: if is_command { command } else { &program },
             how: format!("dies of {signal}"),
-            cause: task.tail.error().or_else(|| output::function(frames)).unwrap_or_default(),
+            cause: task.tail.error().or_else(|| output::function(&backtrace)).unwrap_or_default(),
             tail: &task.tail,
         };
-        let frames: String = frames.iter().map(|frame| format!("\n    {frame}")).collect();
+        let frames: String = backtrace.iter().map(|frame| format!("\n    {frame}")).collect();
         let stack = format!("\n\nThe stack of {program}:\n{frames}\n\n{core}");
         self.fail(FindingKind::Panic, "no-crash", &death, &stack);
         true
@@ -192,13 +219,13 @@ impl Supervisor {
 
     fn fail(&mut self, kind: FindingKind, property: &'static str, death: &Death<'_>, more: &str) {
         let Death { program, how, cause, tail } = death;
-        let place = format!("{program} on {} {how}: {cause}", self.config.group);
+        let signature = format!("{program} on {} {how}: {cause}", self.config.group);
         let message = format!("{program} on {} {how}.{}{more}", self.config.name, tail.paragraph());
-        let place = place.trim_end_matches([':', ' ']).to_owned();
-        self.halt(Event::violated(kind, property, place, message));
+        let signature = signature.trim_end_matches([':', ' ']).to_owned();
+        self.halt(Event::violated(kind, property, signature, message));
     }
 
-    /// Reports the end of the run, but not what follows from it. Nothing starts any more.
+    /// Reports a violation, and starts nothing more. Later ones would only be its consequences.
     pub(super) fn halt(&mut self, violation: Event) {
         self.goal = Goal::Idle;
         if !std::mem::replace(&mut self.has_failed, true) {

@@ -1,5 +1,5 @@
-//! Applies faults to the programs and the disk of one machine: signals, power losses, stalled threads
-//! and disk errors. Times are readings of the machine's monotonic clock.
+//! Applies faults to the programs and the disk of one machine: signals, power losses, stalled
+//! threads and disk errors. Times are readings of the machine's monotonic clock.
 
 use protosim_engine::engine::disk::{HUNG, ORDINARY};
 use protosim_engine::engine::{DiskFailureMode, Intervention, Span, WriteFault};
@@ -13,36 +13,25 @@ use crate::machine::event::Event;
 const SIGTERM: Signal = Signal(15);
 
 impl Supervisor {
+    /// Begins or ends a fault. Each fault that stops the services ends with `Intervention::Start`.
     pub(crate) fn intervene(&mut self, kernel: &mut Machine, now: u64, what: Intervention) {
         match what {
             Intervention::Kill => {
                 self.stops += 1;
                 self.kill_services(kernel, now);
             }
-            Intervention::Terminate | Intervention::Upgrade => {
-                (self.stops, self.stage) = (self.stops + 1, Stage::Stopped);
-                if what == Intervention::Upgrade && !self.config.upgrade.is_empty() {
+            Intervention::Terminate => self.terminate_services(kernel, now),
+            Intervention::Upgrade => {
+                if !self.config.upgrade.is_empty() {
                     self.is_upgraded = !(self.is_upgraded && self.config.rolls_back);
                 }
-                for (job, task) in &mut self.tasks {
-                    if let Purpose::Service(_) = task.purpose {
-                        task.purpose = Purpose::Stopping;
-                        task.killed_at = self.config.grace.map(|grace| now + grace.as_ns());
-                        match self.lifecycle.as_ref().map(|it| it.stop(kernel, *job)) {
-                            None => kernel.signal(*job, SIGTERM),
-                            Some(true) => {}
-                            Some(false) => self.events.push(Event::Noted(format!(
-                                "sees that {} ignores the signal, as process 1",
-                                task.program.name
-                            ))),
-                        }
-                    }
-                }
+                self.terminate_services(kernel, now);
             }
             // After a power loss, the services run already.
             Intervention::Start if self.stops == 0 => {}
             Intervention::Start => {
                 self.stops -= 1;
+                // Without a grace period, the old programs have until the end of the fault.
                 if self.config.grace.is_none() {
                     self.kill_services(kernel, now);
                 }
@@ -67,9 +56,34 @@ impl Supervisor {
             Intervention::Decay { seed } => {
                 let directory = if self.lifecycle.is_some() { "/" } else { "/data" };
                 let Some(damage) = kernel.decay(directory, seed.into()) else { return };
-                (self.has_corrupt_file, self.last_exit) = (true, None);
-                self.excuse();
+                self.has_corrupt_file = true;
+                // Only an exit from now on means that the program has given up.
+                self.last_exit = None;
+                self.allow_exits();
                 self.events.push(Event::Damaged(format!("finds that {damage}")));
+            }
+        }
+    }
+
+    /// Asks the services to stop, and keeps them from starting again.
+    fn terminate_services(&mut self, kernel: &mut Machine, now: u64) {
+        self.stops += 1;
+        self.stage = Stage::Stopped;
+        for (job, task) in &mut self.tasks {
+            if !matches!(task.purpose, Purpose::Service(_)) {
+                continue;
+            }
+            task.purpose = Purpose::Stopping;
+            task.killed_at = self.config.grace.map(|grace| now + grace.as_ns());
+
+            let Some(lifecycle) = &self.lifecycle else {
+                kernel.signal(*job, SIGTERM);
+                continue;
+            };
+            if !lifecycle.stop(kernel, *job) {
+                let name = &task.program.name;
+                let note = format!("sees that {name} ignores the signal, as process 1");
+                self.events.push(Event::Noted(note));
             }
         }
     }
@@ -82,7 +96,9 @@ impl Supervisor {
         set_disk(kernel, ORDINARY, DiskFailureMode::default());
         self.tasks.clear();
         self.facts.clear();
-        (self.stage, self.stops, self.wait_until) = (Stage::Stopped, 0, None);
+        self.stage = Stage::Stopped;
+        self.stops = 0;
+        self.wait_until = None;
     }
 
     /// The machine has lost its files too, so the setup runs again.
@@ -111,7 +127,8 @@ impl Supervisor {
             }
             !ends
         });
-        (self.stage, self.wait_until) = (Stage::Stopped, Some(now + AFTER_KILL.as_ns()));
+        self.stage = Stage::Stopped;
+        self.wait_until = Some(now + AFTER_KILL.as_ns());
         self.forget_facts();
     }
 
@@ -126,19 +143,23 @@ impl Supervisor {
     }
 
     /// The programs that run may exit and panic from now on.
-    fn excuse(&mut self) {
-        self.tasks.values_mut().for_each(|task| (task.may_exit, task.panic) = (true, None));
+    fn allow_exits(&mut self) {
+        for task in self.tasks.values_mut() {
+            task.may_exit = true;
+            task.panic = None;
+        }
     }
 
-    /// To stop is a proper reaction to an error of the disk.
+    /// Reports the disk errors that programs have seen. Exiting is a correct reaction to them.
     pub(crate) fn on_disk_errors(&mut self, errors: Vec<String>) {
         if !errors.is_empty() {
-            self.excuse();
+            self.allow_exits();
         }
         self.events
             .extend(errors.into_iter().map(|error| Event::Damaged(format!("sees that {error}"))));
     }
 
+    /// A stall has suspended a thread.
     pub(crate) fn on_hold(&mut self, thread: u32, at: HeldAt, nanoseconds: u64) {
         if let HeldAt::Place(place) = at {
             self.held_at.insert(place);
@@ -148,6 +169,7 @@ impl Supervisor {
     }
 }
 
+/// `percent` is the disk's latency relative to the usual one.
 fn set_disk(kernel: &mut Machine, percent: u64, failure: DiskFailureMode) {
     kernel.set_disk_latency(u32::try_from(percent).unwrap_or(100));
     kernel.set_disk_fault(DiskFault::Hang, percent == HUNG);

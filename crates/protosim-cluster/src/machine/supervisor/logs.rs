@@ -1,76 +1,104 @@
-//! Interprets the lines that programs print: readiness, leadership, forbidden lines and Rust panics.
+//! Interprets the lines that programs print: readiness, leadership, forbidden lines and Rust
+//! panics.
 //!
-//! A line may also publish a *fact*, a named value from the program's state that invariants can read.
-
-use std::sync::Arc;
+//! A line may also publish a *fact*, a named value from the program's state that invariants can
+//! read.
 
 use protosim_engine::run::FindingKind;
 use protosim_kernel::Job;
 
-use super::{Purpose, Stage, Supervisor, Task};
+use super::{Purpose, Stage, Supervisor};
 use crate::machine::event::Event;
+use crate::machine::output::Panic;
 use crate::oracle::Facts;
 
 /// A program shows a fact with a line that has this prefix, and then `NAME=VALUE`.
 pub const FACT: &str = "protosim: ";
 
-/// The harness of Rust prints this before a test becomes a server or a client.
+/// Rust's test harness prints this before a test becomes a server or a client.
 const HARNESS_LINE: &str = "running 1 test";
 
 impl Supervisor {
+    /// Takes a line that a program has printed at `now`, on the machine's monotonic clock.
     pub(crate) fn on_line(&mut self, now: u64, job: Job, line: String) {
-        if let Some((name, value)) = line.strip_prefix(FACT).and_then(|it| it.split_once('=')) {
-            let is_alive = self.tasks.contains_key(&job);
-            if is_alive && self.facts.insert(name.into(), value.into()).as_deref() != Some(value) {
-                self.events.push(Event::Shown(format!("shows {name}={value}"), self.facts.clone()));
-            }
-            return;
-        } else if line == HARNESS_LINE {
+        if let Some((name, value)) = line.strip_prefix(FACT).and_then(|fact| fact.split_once('=')) {
+            self.on_fact(job, name, value);
             return;
         }
-        let (config, task, mut has_panicked) =
-            (Arc::clone(&self.config), self.tasks.get_mut(&job), false);
-        let purpose = task.map(|task| {
+        if line == HARNESS_LINE {
+            return;
+        }
+
+        // A line may arrive after its program was killed.
+        let mut purpose = None;
+        if let Some(task) = self.tasks.get_mut(&job) {
+            purpose = Some(task.purpose);
             task.tail.push(now, &line);
-            has_panicked = task.panic.as_mut().is_some_and(|panic| panic.push(&line));
-            task.purpose
-        });
-        if has_panicked {
-            return self.report_panics();
+            if task.panic.as_mut().is_some_and(|panic| panic.push(&line)) {
+                self.report_panics();
+                return;
+            }
         }
         if purpose == Some(Purpose::Probe) || line.is_empty() {
             return;
         }
-        let has =
-            |pattern: &Option<regex::Regex>| pattern.as_ref().is_some_and(|it| it.is_match(&line));
+
         let is_service = matches!(purpose, Some(Purpose::Service(_)));
-        if is_service && self.stage == Stage::Started && has(&config.ready.log) {
+        let service_logs = |pattern: &regex::Regex| is_service && pattern.is_match(&line);
+        if self.stage == Stage::Started && self.config.ready.log.as_ref().is_some_and(service_logs)
+        {
             self.stage = Stage::Logged;
         }
-        let leads = (is_service && has(&config.leader)).then_some(Event::Leads);
-        let forbidden =
-            config.forbidden.iter().find(|it| !self.has_corrupt_file && it.is_match(&line));
-        let violation = forbidden.map(|pattern| {
-            let message =
-                format!("{} logs a line that matches `{pattern}`:\n\n    {line}", config.name);
-            let place = format!("`{pattern}` on {}", config.group);
-            Event::violated(FindingKind::Safety, "no-forbidden-log", place, message)
-        });
+        let leads = self.config.leader.as_ref().is_some_and(service_logs);
+        let violation = self.check_forbidden(&line);
+
         self.events.push(Event::Logged(line));
-        self.events.extend(leads.into_iter().chain(violation));
+        if leads {
+            self.events.push(Event::Leads);
+        }
+        self.events.extend(violation);
+    }
+
+    fn on_fact(&mut self, job: Job, name: &str, value: &str) {
+        if !self.tasks.contains_key(&job) {
+            return;
+        }
+        let previous = self.facts.insert(name.into(), value.into());
+        if previous.as_deref() != Some(value) {
+            self.events.push(Event::Shown(format!("shows {name}={value}"), self.facts.clone()));
+        }
+    }
+
+    fn check_forbidden(&self, line: &str) -> Option<Event> {
+        // A program is right to complain about a corrupt file.
+        if self.has_corrupt_file {
+            return None;
+        }
+        let config = &self.config;
+        let pattern = config.forbidden.iter().find(|pattern| pattern.is_match(line))?;
+        let message =
+            format!("{} logs a line that matches `{pattern}`:\n\n    {line}", config.name);
+        let signature = format!("`{pattern}` on {}", config.group);
+        Some(Event::violated(FindingKind::Safety, "no-forbidden-log", signature, message))
     }
 
     /// Fails the run if a program has begun to report a panic, even if its runtime has caught it.
     pub(crate) fn report_panics(&mut self) {
-        let panic =
-            |task: &mut Task| Some((Arc::clone(&task.program), task.panic.as_mut()?.take()?));
-        if let Some((program, (place, text))) = self.tasks.values_mut().find_map(panic) {
-            let message =
-                format!("{} on {} panics at {place}:{text}", program.name, self.config.name);
-            self.halt(Event::violated(FindingKind::Panic, "no-panic", place, message));
+        for task in self.tasks.values_mut() {
+            let Some(report) = task.panic.as_mut().and_then(Panic::take) else { continue };
+            let message = format!(
+                "{} on {} panics at {}:{}",
+                task.program.name,
+                self.config.name,
+                report.location,
+                report.paragraph()
+            );
+            self.halt(Event::violated(FindingKind::Panic, "no-panic", report.location, message));
+            return;
         }
     }
 
+    /// Withdraws all facts, because the program that published them has ended.
     pub(super) fn forget_facts(&mut self) {
         if !std::mem::take(&mut self.facts).is_empty() {
             self.events.push(Event::Shown("shows nothing any more".to_owned(), Facts::new()));

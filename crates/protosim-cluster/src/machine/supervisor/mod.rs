@@ -1,4 +1,8 @@
-//! Starts and stops the programs of a machine, and judges how they end.
+//! The init system of a machine: it starts and stops the programs, and judges how they end.
+//!
+//! A *service* is a long-running program from the key `run`. A *job* is the kernel's handle for a
+//! started program and its children, and a [`Task`] is what the supervisor knows about one. This
+//! file has the state, and each submodule has one group of transitions.
 
 mod exits;
 mod faults;
@@ -14,7 +18,7 @@ use protosim_engine::run::{NOT_SIMULATED, RunningProgram};
 use protosim_kernel::{Exit, Job};
 
 pub use self::exits::Exited;
-pub(crate) use self::exits::exit_text;
+pub(crate) use self::exits::{Crash, exit_text};
 pub use self::logs::FACT;
 pub use self::status::StatusReport;
 use crate::config::{Config, FaultMix, MachineConfig, Program};
@@ -26,7 +30,8 @@ use crate::oracle::Facts;
 /// The time between a kill and the next start, in which the kernel frees ports and locks.
 const AFTER_KILL: Span = Span::from_ms(1);
 
-const PAUSE_MAX: Span = Span::from_secs(60);
+/// The longest backoff of a service in a crash loop, as in Docker.
+const MAX_RESTART_DELAY: Span = Span::from_secs(60);
 
 /// How far a machine gets by itself.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
@@ -78,8 +83,36 @@ struct Task {
     may_exit: bool,
     /// The panic that it is reporting. `None` if it may panic.
     panic: Option<Panic>,
-    /// When its grace period ends.
+    /// When its grace period ends, or its timeout if it is a probe.
     killed_at: Option<u64>,
+}
+
+/// Delays the restart of services that keep exiting.
+#[derive(Clone, Debug)]
+struct RestartBackoff {
+    last_start: u64,
+    consecutive_quick_exits: u32,
+    max_delay: Span,
+}
+
+impl RestartBackoff {
+    fn new(cluster: &Config) -> Self {
+        // Only the long outages of the application mix need a backoff. It must leave room for a few
+        // restarts within the recovery timeout.
+        let max_delay = if cluster.faults.mix == FaultMix::Application {
+            MAX_RESTART_DELAY.min(cluster.recovery_timeout().percent(30)).max(cluster.timeout)
+        } else {
+            cluster.timeout
+        };
+        Self { last_start: 0, consecutive_quick_exits: 0, max_delay }
+    }
+}
+
+/// How a service has failed, without details that vary between attempts.
+#[derive(Clone, Debug, PartialEq, Eq)]
+struct ServiceFailure {
+    exit: Exit,
+    cause: String,
 }
 
 /// The progress of the services since their last start.
@@ -101,10 +134,7 @@ pub struct Supervisor {
     /// The machine's programs, with the parameters of this run.
     pub config: Arc<MachineConfig>,
     timeout: Span,
-    /// The longest pause before a service that has exited starts again.
-    pause_max: Span,
-    /// When the services have last started, and how many times in a row they have soon exited.
-    started: (u64, u32),
+    backoff: RestartBackoff,
     pub(crate) goal: Goal,
     /// Whether the machine has ever been ready.
     pub(crate) was_ready: bool,
@@ -113,9 +143,11 @@ pub struct Supervisor {
     pub(crate) facts: Facts,
     /// `None` unless it is a server with an image.
     pub(crate) lifecycle: Option<Lifecycle>,
-    /// The places in the code at which a stall has held a thread.
+    /// The code locations at which a stall has held a thread.
     pub(crate) held_at: BTreeSet<&'static str>,
+    /// Whether it has reported a violation that ends the run.
     has_failed: bool,
+    /// The number of setup steps that have succeeded.
     steps_done: usize,
     stage: Stage,
     is_upgraded: bool,
@@ -124,34 +156,31 @@ pub struct Supervisor {
     stops: u32,
     /// No service or probe starts before this time.
     wait_until: Option<u64>,
+    /// The number of failed readiness probes since the services started.
     probes: u64,
     /// The last probe or service that ended without being a failure.
     last_exit: Option<(Task, Exit)>,
-    /// How many times in a row a service has failed in the same way, and that way.
+    /// How many times in a row a service has failed in the same way.
     pub(crate) equal_exits: u32,
-    failure: Option<(Exit, String)>,
+    failure: Option<ServiceFailure>,
     /// What has happened since the node last took this list.
     pub(crate) events: Vec<Event>,
 }
 
 impl Supervisor {
     pub(crate) fn new(config: Arc<MachineConfig>, cluster: &Config) -> Self {
-        let longest = PAUSE_MAX.min(cluster.recovery_timeout().percent(30));
+        let lifecycle =
+            if config.is_client() { None } else { config.container.clone().map(Lifecycle::new) };
+        // A passing run must say which Compose keys it has ignored.
         let keys = config.container.iter().flat_map(|container| &container.unenforced);
         let events = keys
             .map(|key| Event::Mark { name: format!("{NOT_SIMULATED}`{key}`"), is_reached: true })
             .collect();
         Self {
-            lifecycle: config.container.clone().filter(|_| !config.is_client()).map(Lifecycle::new),
+            lifecycle,
             config,
             timeout: cluster.timeout,
-            pause_max: if cluster.faults.mix == FaultMix::Application {
-                longest
-            } else {
-                Span::ZERO
-            }
-            .max(cluster.timeout),
-            started: (0, 0),
+            backoff: RestartBackoff::new(cluster),
             goal: Goal::Idle,
             was_ready: false,
             has_corrupt_file: false,
@@ -198,6 +227,7 @@ impl Supervisor {
         }
     }
 
+    /// When [`Self::advance`] must be called again.
     pub(crate) fn deadline(&self) -> Option<u64> {
         let ports = self.lifecycle.as_ref().and_then(|lifecycle| lifecycle.deadline);
         self.tasks
@@ -213,6 +243,7 @@ impl Supervisor {
         self.tasks.iter().find(|(_, task)| task.purpose == purpose).map(|(job, _)| *job)
     }
 
+    /// The running programs that reports show.
     pub(crate) fn programs(&self) -> impl Iterator<Item = RunningProgram<'_>> {
         let reported = self.tasks.iter().filter(|(_, task)| task.purpose.is_reported());
         reported.map(|(job, Task { program, .. })| RunningProgram {

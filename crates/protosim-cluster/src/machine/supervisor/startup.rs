@@ -1,7 +1,7 @@
 //! Brings a machine up: its setup steps in order, then its services, then the readiness conditions.
 //!
-//! The node calls [`Supervisor::advance`] in every step. After a kill or a power loss, the same code
-//! starts the services again. Times are readings of the machine's monotonic clock.
+//! The node calls [`Supervisor::advance`] in every step. After a kill or a power loss, the same
+//! code starts the services again. Times are readings of the machine's monotonic clock.
 
 use std::sync::Arc;
 
@@ -18,13 +18,15 @@ impl Supervisor {
     /// Starts whatever is due. Returns whether it has started a program.
     pub(crate) fn advance(&mut self, kernel: &mut Machine, now: u64) -> bool {
         self.wait_until.take_if(|time| *time <= now);
-        self.end_grace_periods(kernel, now);
+        self.kill_overdue(kernel, now);
         if let Some(lifecycle) = &mut self.lifecycle {
             lifecycle.deadline.take_if(|time| *time <= now);
             if lifecycle.has_completed {
-                (self.stage, self.was_ready) = (Stage::Ready, true);
+                self.stage = Stage::Ready;
+                self.was_ready = true;
             }
         }
+
         if self.goal == Goal::Idle || self.is_ready() || self.job(Purpose::Setup).is_some() {
             return false;
         }
@@ -34,23 +36,34 @@ impl Supervisor {
         if self.goal < Goal::Running || self.stops > 0 || self.has_given_up() {
             return false;
         }
+
         let may_start = self.config.overlaps || self.job(Purpose::Stopping).is_none();
         if self.stage == Stage::Stopped && self.wait_until.is_none() && may_start {
-            (self.stage, self.probes, self.started.0) = (Stage::Started, 0, now);
-            self.wait_until = self.lifecycle.as_mut().and_then(|it| it.start(kernel, now));
-            let mut has_started = false;
-            let services = if self.is_upgraded { &self.config.upgrade } else { &self.config.run };
-            for (place, program) in services.clone().into_iter().enumerate() {
-                if self.job(Purpose::Service(place)).is_none() {
-                    has_started |= self.start(kernel, Purpose::Service(place), program);
-                }
-            }
+            let has_started = self.start_services(kernel, now);
             return self.test_readiness(kernel) || has_started;
         }
         self.test_readiness(kernel)
     }
 
-    fn end_grace_periods(&mut self, kernel: &mut Machine, now: u64) {
+    /// Starts the services that are not running. Returns whether there were any.
+    fn start_services(&mut self, kernel: &mut Machine, now: u64) -> bool {
+        self.stage = Stage::Started;
+        self.probes = 0;
+        self.backoff.last_start = now;
+        self.wait_until =
+            self.lifecycle.as_mut().and_then(|lifecycle| lifecycle.start(kernel, now));
+
+        let mut has_started = false;
+        let services = if self.is_upgraded { &self.config.upgrade } else { &self.config.run };
+        for (index, program) in services.clone().into_iter().enumerate() {
+            if self.job(Purpose::Service(index)).is_none() {
+                has_started |= self.start(kernel, Purpose::Service(index), program);
+            }
+        }
+        has_started
+    }
+
+    fn kill_overdue(&mut self, kernel: &mut Machine, now: u64) {
         let is_due = |_: &Job, task: &mut Task| task.killed_at.is_some_and(|time| time <= now);
         for (job, task) in self.tasks.extract_if(.., is_due) {
             kernel.kill(job);
@@ -61,23 +74,34 @@ impl Supervisor {
         }
     }
 
-    /// Returns whether it has started a probe.
+    /// Marks the machine as ready if it meets all conditions. Returns whether it has started a
+    /// probe.
     fn test_readiness(&mut self, kernel: &mut Machine) -> bool {
         let ready = &self.config.ready;
-        let must_speak = ready.log.is_some() || ready.handshake.is_some();
-        let least = if must_speak { Stage::Logged } else { Stage::Started };
+        let needs_output = ready.log.is_some() || ready.handshake.is_some();
+        let least = if needs_output { Stage::Logged } else { Stage::Started };
         if self.stage < least || !ready.ports.iter().all(|port| kernel.is_listening(*port)) {
             return false;
         }
-        if self.lifecycle.as_mut().is_some_and(|it| !it.is_up(kernel) || it.config.is_one_shot) {
+        // A one-shot container becomes ready only by exiting.
+        if let Some(lifecycle) = &mut self.lifecycle
+            && (!lifecycle.is_up(kernel) || lifecycle.config.is_one_shot)
+        {
             return false;
         }
-        if let Some(probe) = ready.probe.clone().filter(|_| self.stage < Stage::Probed) {
+        if self.stage < Stage::Probed
+            && let Some(probe) = ready.probe.clone()
+        {
             let is_due = self.wait_until.is_none() && self.job(Purpose::Probe).is_none();
             return is_due && self.start(kernel, Purpose::Probe, probe);
         }
-        (self.stage, self.was_ready, self.last_exit) = (Stage::Ready, true, None);
-        self.tasks.values_mut().for_each(|task| task.tail.end_startup());
+
+        self.stage = Stage::Ready;
+        self.was_ready = true;
+        self.last_exit = None;
+        for task in self.tasks.values_mut() {
+            task.tail.end_startup();
+        }
         self.events.push(Event::Ready);
         false
     }
@@ -87,11 +111,16 @@ impl Supervisor {
         self.stage = Stage::Logged;
     }
 
+    /// Schedules the next probe, with a linear backoff.
     pub(super) fn on_failed_probe(&mut self, now: u64) {
         self.probes += 1;
         self.wait_until = Some(now + self.timeout.percent(10 * self.probes).as_ns());
-        let age = now.saturating_sub(self.started.0);
-        if !self.was_ready && self.lifecycle.as_ref().is_some_and(|it| it.is_overdue(age)) {
+
+        // Compose would give up here. The simulation keeps waiting, and says so.
+        let age = now.saturating_sub(self.backoff.last_start);
+        if !self.was_ready
+            && self.lifecycle.as_ref().is_some_and(|lifecycle| lifecycle.is_overdue(age))
+        {
             let name =
                 format!("{NOT_SIMULATED}`retries`, which {} has exceeded", self.config.group);
             self.events.push(Event::Mark { name, is_reached: true });
@@ -124,7 +153,8 @@ impl Supervisor {
             self.events.push(Event::Started(program.name.clone()));
         }
 
-        // Only an agent writes to a program. Any other reader of standard input would block forever.
+        // Only an agent writes to a program. Any other reader of standard input would block
+        // forever.
         let keeps_input = self.config.is_client()
             || self.config.ready.handshake.is_some()
             || self.lifecycle.as_ref().is_some_and(|lifecycle| lifecycle.config.keeps_input);

@@ -16,12 +16,15 @@ pub struct StatusReport {
 impl Supervisor {
     /// Describes the running programs, and the last one that has exited.
     pub fn status_report(&self) -> StatusReport {
-        let (name, mut error, mut text) = (&self.config.name, String::new(), String::new());
+        let name = &self.config.name;
+        let mut error = String::new();
+        let mut text = String::new();
         for task in self.tasks.values().filter(|task| task.purpose != Purpose::Probe) {
             text += &format!("\n\n{} on {name} runs.{}", task.program.name, task.tail.paragraph());
         }
         if let Some((task, exit)) = &self.last_exit {
-            let (program, how) = (&task.program.name, exit_text(*exit));
+            let program = &task.program.name;
+            let how = exit_text(*exit);
             text += &format!("\n\n{program} on {name} {how}.{}", task.tail.paragraph());
             error = task.tail.cause().map(|cause| format!(": {cause}")).unwrap_or_default();
         }
@@ -31,11 +34,12 @@ impl Supervisor {
     /// A paragraph about a port of `ready` to which other machines cannot connect, if there is one.
     pub(crate) fn unreachable(&self, kernel: &Machine) -> Option<String> {
         let port = self.config.ready.ports.iter().find(|port| kernel.is_loopback_only(**port))?;
-        let (name, remedy) = (&self.config.name, "For other machines, it must listen on 0.0.0.0.");
+        let name = &self.config.name;
+        let remedy = "For other machines, it must listen on 0.0.0.0.";
         Some(format!("\n\nPort {port} of {name} is open only on loopback. {remedy}"))
     }
 
-    /// The first condition of readiness that the machine does not meet.
+    /// The first readiness condition that the machine does not meet.
     pub(crate) fn missing(&self, kernel: &Machine) -> String {
         let ready = &self.config.ready;
         let port = ready.ports.iter().find(|port| !kernel.is_listening(**port));
