@@ -80,3 +80,15 @@ fn bad_exit_code_is_retried_while_a_machine_restarts() {
     project.run_steps("", "").exits(exit::OK);
     project.run_steps(kill, "").has(exit::SAFETY, &["`up`"]);
 }
+
+/// The restart takes longer than `within`, and the check passes one second after it.
+#[test]
+fn slow_restart_does_not_use_up_the_time_for_retries() {
+    let config = "
+        machines.db.run = 'rm -f up; sleep 3; echo serving; sleep 1; touch up; sleep 999'
+        machines.db.ready.log = 'serving'
+        workload.suite = { command = 'sleep 9', warmup = '4s' }
+        checks.up = { command = 'test -e up', holds = 'always', on = 'db', within = '2s' }";
+    let kill = r#"{"at": "1s", "do": {"kill": {"node": "db"}}, "for": "1s"}"#;
+    Project::new("slow-restart", config).run_steps(kill, "").exits(exit::OK);
+}

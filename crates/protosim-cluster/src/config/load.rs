@@ -4,7 +4,6 @@ use protosim_engine::engine::{NodeSet, Span};
 
 /// The amount and the timing of the clients' work. Each workload fills in its part.
 #[derive(Clone, Debug, Default)]
-#[expect(clippy::struct_excessive_bools, reason = "independent traits of a load")]
 pub struct Load {
     /// The servers to which clients are sent. Empty if they find one themselves.
     pub servers: Vec<u8>,

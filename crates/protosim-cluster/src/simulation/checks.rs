@@ -81,12 +81,13 @@ impl Simulation {
         self.world.monitor_mut().is_executing = true;
         self.drive(|run| phases::end_faults(run, &config));
 
-        // A paused machine looks ready until it has taken the signals that were waiting for it.
+        // The first attempt counts only if the end of the faults restarts nothing. A paused machine
+        // looks ready until it has taken the signals that were waiting for it.
+        let was_ready = self.start_machines();
         self.drive(|run| run.advance(began))?;
+        let mut ready_since = (self.start_machines() && was_ready).then_some(began);
 
-        let mut ready_since = None;
         loop {
-            ready_since = self.start_machines().then(|| ready_since.unwrap_or_else(|| self.now()));
             self.world.command(node, NodeCommand::Install(HISTORY_FILE, history.clone()));
             let execution = self.execute(node, Arc::clone(&check.program))?.unwrap_or_default();
 
@@ -124,6 +125,11 @@ impl Simulation {
             let backoff = self.now().since(began).percent(50).max(config.timeout.percent(10));
             let next = self.now().plus(backoff).min(deadline);
             self.drive(|run| run.advance(next))?;
+            if self.start_machines() {
+                ready_since.get_or_insert(next);
+            } else {
+                ready_since = None;
+            }
         }
     }
 
