@@ -104,7 +104,10 @@ fn malformed_steps_are_refused() {
         "unknown field `hard`",
     );
     refuse_step(", { \"at\": \"1s\", \"do\": { \"crash\": ^{} } }", "missing field `node`");
-    refuse_step(", { \"at\": \"1s\", \"do\": { ^\"delay\": {} } }", "a packet that is `sent`");
+    refuse_step(
+        ", { \"at\": \"1s\", \"do\": { ^\"delay-packet\": {} } }",
+        "a packet that is `sent`",
+    );
     refuse_step(
         ", { \"at\": \"1s\", \"do\": { \"hang-disk\": { \"node\": \"r0\", \"zone\": ^\"Log\" } } }",
         "unknown kind `Log`",

@@ -35,8 +35,8 @@ fn disk_plans_draw_all_faults_and_crash_plans_corrupt_nothing() {
         let rates = draw_rates(Seed::new(number), DiskRates::default(), SHAPE.timeout, true);
         assert_eq!((rates.rot_ppm, rates.lost_ppm, rates.misdirected_ppm), (0, 0, 0));
     }
-    let [first, end] =
-        ["rot", "delay"].map(|one| Fault::NAMES.iter().position(|name| *name == one).unwrap());
+    let [first, end] = ["rot", "delay-packet"]
+        .map(|one| Fault::NAMES.iter().position(|name| *name == one).unwrap());
     for name in &Fault::NAMES[first..end] {
         assert!(drawn.contains(name), "{name} {drawn:?}");
     }

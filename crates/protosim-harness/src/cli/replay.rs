@@ -260,7 +260,7 @@ impl Replay<'_> {
         match &self.comparison {
             None => {}
             Some(Comparison::Equal { events }) => {
-                text += &row("as recorded", &counted(*events, "event"))
+                text += &row("as recorded", &counted(*events, "event"));
             }
             Some(Comparison::Different(difference)) => {
                 text += &row("differs", &difference.summary());

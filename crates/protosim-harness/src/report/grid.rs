@@ -146,7 +146,7 @@ impl Listener for Grid {
         match notice {
             Notice::EventBegins(..) if is_full => self.flush(),
             Notice::PacketSent(packet) if is_full => {
-                self.note_packet(now, packet, Tone::Normal, "")
+                self.note_packet(now, packet, Tone::Normal, "");
             }
             Notice::PacketDropped(packet, reason) if is_full => {
                 let how = match reason {
@@ -195,7 +195,7 @@ impl Listener for Grid {
                 self.announce(now, Tone::Warning, format::fault(fault, nodes, self.names));
             }
             Notice::FaultEnds(fault) => {
-                self.announce(now, Tone::Warning, format!("{} ends", fault.name()))
+                self.announce(now, Tone::Warning, format!("{} ends", fault.name()));
             }
             Notice::StepDone(text) | Notice::PhaseBegins(text) => {
                 self.announce(now, Tone::Normal, text.to_owned());
