@@ -110,7 +110,8 @@ pub(crate) fn vectored(
     call: &mut Call<'_>,
     transfer: fn(&mut Call<'_>, u64, &Buffers, Option<u64>) -> Outcome,
     fd: u64,
-    [address, count]: [u64; 2],
+    address: u64,
+    count: u64,
     offset: Option<u64>,
 ) -> Outcome {
     let buffers = call.read_buffers(address, count)?;

@@ -38,8 +38,8 @@ use crate::poll::Readiness;
 use socket::Common;
 use table::{Key, Table};
 
-pub(crate) use ip::receive;
 pub use header::{Header, Transport};
+pub(crate) use ip::receive;
 pub use packet::{Control, Packet};
 pub(crate) use pipe::{
     PipeEnd, close as close_pipe, open_fifo, readiness as pipe_readiness, size as pipe_size,

@@ -475,6 +475,7 @@ pub(crate) fn sendfile(call: &mut Call<'_>, to: u64, from: u64, offset: u64, siz
     copy(call, from, End { file: to, offset_address: 0 }, size.min(limit))
 }
 
+/// `from` and `to` are descriptors. `source` and `target` point to their offsets, or are null.
 pub(crate) fn copy_file_range(
     call: &mut Call<'_>,
     [from, source, to, target]: [u64; 4],

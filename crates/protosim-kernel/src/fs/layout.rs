@@ -76,11 +76,11 @@ impl Tree {
     }
 
     /// Fills `/dev`, `/proc` and `/sys`, and adds one more symbolic link.
-    fn add_special_files(&mut self, link: (&str, &str)) {
+    fn add_special_files(&mut self, link_path: &str, link_target: &str) {
         for (name, device) in DEVICES {
             self.provide(&format!("/dev/{name}"), &Kind::Device(device), 0o666);
         }
-        for (path, target) in LINKS.into_iter().chain([link]) {
+        for (path, target) in LINKS.into_iter().chain([(link_path, link_target)]) {
             self.provide(path, &Kind::Link(target.as_bytes().into()), 0o777);
         }
         for path in ["/dev/pts", "/proc", "/sys"] {
@@ -155,7 +155,7 @@ fn image_tree(image: &Source) -> Tree {
         ("/dev/shm", None, 0o1777, Volume::Memory),
         ("/dev/antithesis", None, 0o1777, Volume::Data),
     ]);
-    tree.add_special_files(("/dev/antithesis/sdk.jsonl", "/dev/assertions"));
+    tree.add_special_files("/dev/antithesis/sdk.jsonl", "/dev/assertions");
     tree.provide("/.dockerenv", &Kind::File(File::default()), 0o755);
     tree.entries(ROOT).source = Some(image.clone());
     tree
@@ -194,7 +194,7 @@ fn host_tree(config: &Config) -> Tree {
         &Kind::File(File::with(options.as_bytes())),
         0o644,
     );
-    tree.add_special_files(("/var/run", "/run"));
+    tree.add_special_files("/var/run", "/run");
     for ino in ROOT..=tree.last() {
         if tree[ino].is_read_only() {
             tree[ino].owner = Owner::ROOT;

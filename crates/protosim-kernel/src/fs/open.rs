@@ -294,10 +294,16 @@ pub(crate) fn memfd_create(call: &mut Call<'_>, name: u64, flags: u32) -> Outcom
         Err(Errno::ENAMETOOLONG) => return Err(Errno::EINVAL.into()),
         name => [b"memfd:", &name?[..]].concat(),
     };
-    let (seals, mode) = if flags & MFD_NOEXEC_SEAL == 0 {
-        ((flags & MFD_ALLOW_SEALING != 0).then_some(0), 0o777)
+
+    // `MFD_NOEXEC_SEAL` implies that the file can be sealed.
+    let is_executable = flags & MFD_NOEXEC_SEAL == 0;
+    let mode = if is_executable { 0o777 } else { 0o666 };
+    let seals = if !is_executable {
+        Some(F_SEAL_EXEC)
+    } else if flags & MFD_ALLOW_SEALING != 0 {
+        Some(0)
     } else {
-        (Some(F_SEAL_EXEC), 0o666)
+        None
     };
 
     let kind = Kind::File(File { seals, ..File::default() });

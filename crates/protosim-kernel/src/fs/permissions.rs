@@ -9,7 +9,7 @@ use crate::call::{Call, Outcome};
 use crate::config::Owner;
 use crate::descriptors::FileId;
 use crate::kernel::Kernel;
-use crate::process::credentials::Credentials;
+use crate::process::credentials::{Credentials, GrantedIds};
 
 /// Without the permission to execute, the set-group-ID bit has another meaning.
 const GRANTS_GROUP: u32 = S_ISGID | S_IXGRP;
@@ -89,11 +89,14 @@ pub(super) fn check_sticky(call: &Call<'_>, directory: Ino, ino: Ino) -> Result<
 }
 
 /// The effective user and group that an executable sets.
-pub(crate) fn granted_ids(kernel: &Kernel, file: FileId) -> [Option<u32>; 2] {
-    let Node::Own(ino) = node_of(kernel, file) else { return [None; 2] };
+pub(crate) fn granted_ids(kernel: &Kernel, file: FileId) -> GrantedIds {
+    let Node::Own(ino) = node_of(kernel, file) else { return GrantedIds::default() };
     let inode = &kernel.fs.tree[ino];
     let has = |bits| inode.permissions & bits == bits;
-    [has(S_ISUID).then_some(inode.owner.user), has(GRANTS_GROUP).then_some(inode.owner.group)]
+    GrantedIds {
+        user: has(S_ISUID).then_some(inode.owner.user),
+        group: has(GRANTS_GROUP).then_some(inode.owner.group),
+    }
 }
 
 pub(crate) fn access(call: &mut Call<'_>, at: At, wanted: u32) -> Outcome {

@@ -1,8 +1,7 @@
 //! Extended attributes, as `xattr(7)` describes them.
 //!
 //! Only the `user.` namespace is stored, and only for regular files and directories. The other
-//! namespaces look as they do to an unprivileged user. A `buffer` is an address and a size in the
-//! caller's memory.
+//! namespaces look as they do to an unprivileged user.
 
 use super::path::{At, READ, WRITE};
 use super::tree::Ino;
@@ -38,7 +37,7 @@ fn find(call: &mut Call<'_>, at: At, name: u64, wanted: u32) -> Result<(Ino, Vec
 }
 
 /// Copies a result to the caller's buffer. A size of zero only asks for the length.
-fn reply(call: &mut Call<'_>, (address, size): (u64, u64), bytes: &[u8]) -> Outcome {
+fn reply(call: &mut Call<'_>, address: u64, size: u64, bytes: &[u8]) -> Outcome {
     match size as usize {
         0 => {}
         size if size < bytes.len() => return Err(Errno::ERANGE.into()),
@@ -47,24 +46,25 @@ fn reply(call: &mut Call<'_>, (address, size): (u64, u64), bytes: &[u8]) -> Outc
     Ok(bytes.len() as u64)
 }
 
-pub(crate) fn get(call: &mut Call<'_>, at: At, name: u64, buffer: (u64, u64)) -> Outcome {
+pub(crate) fn get(call: &mut Call<'_>, at: At, name: u64, address: u64, size: u64) -> Outcome {
     let (ino, name) = find(call, at, name, READ)?;
     let value = call.kernel.fs.tree[ino].attributes.get(&name).ok_or(Errno::ENODATA)?.clone();
-    reply(call, buffer, &value)
+    reply(call, address, size, &value)
 }
 
-pub(crate) fn list(call: &mut Call<'_>, at: At, buffer: (u64, u64)) -> Outcome {
+pub(crate) fn list(call: &mut Call<'_>, at: At, address: u64, size: u64) -> Outcome {
     let Node::Own(ino) = at.node(call)? else { return Ok(0) };
     let names = call.kernel.fs.tree[ino].attributes.keys();
     let bytes: Vec<_> = names.flat_map(|name| name.iter().copied().chain([0])).collect();
-    reply(call, buffer, &bytes)
+    reply(call, address, size, &bytes)
 }
 
 pub(crate) fn set(
     call: &mut Call<'_>,
     at: At,
     name: u64,
-    (address, size): (u64, u64),
+    address: u64,
+    size: u64,
     flags: u32,
 ) -> Outcome {
     if flags & !(XATTR_CREATE | XATTR_REPLACE) != 0 {

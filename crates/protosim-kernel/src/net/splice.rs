@@ -89,6 +89,7 @@ fn copy(call: &mut Call<'_>, ends @ [from, to]: [End; 2], size: u64, flags: u32)
     if bytes.is_empty() { Ok(0) } else { io::write_some(call, to.file, &bytes, to.offset) }
 }
 
+/// `from` and `to` are descriptors. `source` and `target` point to their offsets, or are null.
 pub(crate) fn splice(
     call: &mut Call<'_>,
     [from, source, to, target]: [u64; 4],
@@ -116,7 +117,8 @@ pub(crate) fn tee(call: &mut Call<'_>, from: u64, to: u64, size: u64, flags: u32
 pub(crate) fn vmsplice(
     call: &mut Call<'_>,
     descriptor: u64,
-    [address, count]: [u64; 2],
+    address: u64,
+    count: u64,
     flags: u32,
 ) -> Outcome {
     let wait = stop_for(flags)?;

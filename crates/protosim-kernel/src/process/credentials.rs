@@ -37,6 +37,13 @@ impl Ids {
     }
 }
 
+/// The effective IDs that a set-user-ID or set-group-ID executable runs with.
+#[derive(Clone, Copy, Debug, Default)]
+pub(crate) struct GrantedIds {
+    pub(crate) user: Option<u32>,
+    pub(crate) group: Option<u32>,
+}
+
 /// Sets of capabilities, with one bit for each.
 #[derive(Clone, Copy, Debug, Default)]
 pub(super) struct Capabilities {
@@ -81,7 +88,7 @@ impl Credentials {
         let capabilities = Capabilities { bounding: *capabilities, ..Capabilities::default() };
         let mut credentials = Self { user, group, groups: groups.clone(), capabilities };
         credentials.groups.sort_unstable();
-        credentials.execute(None, None);
+        credentials.execute(GrantedIds::default());
         credentials
     }
 
@@ -125,8 +132,8 @@ impl Credentials {
     }
 
     /// Applies `execve` of a program that may set the effective user or group.
-    pub(super) fn execute(&mut self, user: Option<u32>, group: Option<u32>) {
-        for (ids, new) in [(&mut self.user, user), (&mut self.group, group)] {
+    pub(super) fn execute(&mut self, granted: GrantedIds) {
+        for (ids, new) in [(&mut self.user, granted.user), (&mut self.group, granted.group)] {
             let effective = new.unwrap_or(ids.effective);
             *ids = Ids::new(ids.real, effective, effective);
         }

@@ -7,13 +7,14 @@
 use std::collections::BTreeMap;
 
 use super::address_space::{Area, STACK_TOP};
-use super::credentials::Credentials;
+use super::credentials::{Credentials, GrantedIds};
 use super::elf::Elf;
 use super::limits::Limits;
 use super::signal::SIG_IGN;
 use super::{AddressSpace, INIT, Process, Settings, Signal, Thread, exit, memory, time};
 use crate::abi::*;
 use crate::call::{Attempt, Call, Outcome, Stop};
+use crate::clock::SECOND;
 use crate::config::Command;
 use crate::console::Console;
 use crate::descriptors::{self, Descriptors, FileId, Object, release};
@@ -131,9 +132,9 @@ fn execute(
         reset_process(call, path);
         call.process().program = fs::path_of(call.kernel, *file);
         let honors_setuid = !call.process().settings.no_new_privileges;
-        let [user, group] =
-            if honors_setuid { fs::granted_ids(call.kernel, *file) } else { [None; 2] };
-        call.process().credentials.execute(user, group);
+        let granted =
+            if honors_setuid { fs::granted_ids(call.kernel, *file) } else { GrantedIds::default() };
+        call.process().credentials.execute(granted);
         load(call, program, linker.as_ref(), path, &arguments, environment);
     }
 
@@ -234,6 +235,8 @@ fn load(
     program.load(call, base);
     let heap = (base + program.end).next_multiple_of(PAGE);
     call.kernel.tasks.memory(call.space).heap = heap..heap;
+
+    // A dynamically linked program starts in its linker, which finds it through `AT_PHDR`.
     let mut entry = base.wrapping_add(program.entry);
     let mut linker_base = 0;
     if let Some(linker) = linker {
@@ -280,11 +283,12 @@ fn load(
         [AT_GID.into(), credentials.group.real.into()],
         [AT_EGID.into(), credentials.group.effective.into()],
         [AT_PLATFORM.into(), random + RANDOM_SIZE],
-        [AT_CLKTCK.into(), 100],
+        [AT_CLKTCK.into(), SECOND / time::CLOCK_TICK],
         [AT_SECURE.into(), credentials.is_elevated().into()],
         [AT_RANDOM.into(), random],
         [AT_EXECFN.into(), next],
         [AT_SYSINFO_EHDR.into(), VDSO],
+        // A signal frame needs room for the vector registers and for the rest of the context.
         [AT_MINSIGSTKSZ.into(), MINSIGSTKSZ.max(call.platform.vector_size() + 1024)],
     ];
     let auxiliary = [&auxiliary, CAPABILITIES, &[[0; 2]]].concat();

@@ -297,7 +297,8 @@ pub(crate) fn madvise(call: &mut Call<'_>, address: u64, length: u64, advice: u3
 
 pub(crate) fn mremap(
     call: &mut Call<'_>,
-    (address, old_length): (u64, u64),
+    address: u64,
+    old_length: u64,
     length: u64,
     flags: u64,
     target: u64,

@@ -194,7 +194,8 @@ pub(crate) fn task_counts(kernel: &Kernel) -> TaskCounts {
 pub(crate) fn read(
     kernel: &Kernel,
     platform: &mut dyn Platform,
-    (id, is_thread): (Pid, bool),
+    id: Pid,
+    is_thread: bool,
     name: &str,
 ) -> Option<Vec<u8>> {
     let tasks = &kernel.tasks;

@@ -192,7 +192,6 @@ fn fire_timers(kernel: &mut Kernel, platform: &mut dyn Platform) {
         net::expire(kernel);
         kernel.changes += 1;
     }
-
     if is_due(poll::deadline(kernel)) {
         poll::expire(kernel);
         kernel.changes += 1;

@@ -114,17 +114,17 @@ syscalls! { |call|
     Full pwrite64(fd: Fd, from: Input, size: Long, offset: Long)
         => io::write(call, fd, &Buffers::single(from, size)?, Some(offset));
     Full readv(fd: Fd, iov: Scatter, count: Long)
-        => io::vectored(call, io::read, fd, [iov, count], None);
+        => io::vectored(call, io::read, fd, iov, count, None);
     Full writev(fd: Fd, iov: Gather, count: Long)
-        => io::vectored(call, io::write, fd, [iov, count], None);
+        => io::vectored(call, io::write, fd, iov, count, None);
     Full preadv(fd: Fd, iov: Scatter, count: Long, offset: Long)
-        => io::vectored(call, io::read, fd, [iov, count], Some(offset));
+        => io::vectored(call, io::read, fd, iov, count, Some(offset));
     Full pwritev(fd: Fd, iov: Gather, count: Long, offset: Long)
-        => io::vectored(call, io::write, fd, [iov, count], Some(offset));
+        => io::vectored(call, io::write, fd, iov, count, Some(offset));
     Partial preadv2(fd: Fd, iov: Scatter, count: Long, offset: Long, _high: Long, flags: Flags)
-        => io::vectored(call, io::read, fd, [iov, count], io::offset_with(offset, flags)?);
+        => io::vectored(call, io::read, fd, iov, count, io::offset_with(offset, flags)?);
     Partial pwritev2(fd: Fd, iov: Gather, count: Long, offset: Long, _high: Long, flags: Flags)
-        => io::vectored(call, io::write, fd, [iov, count], io::offset_with(offset, flags)?);
+        => io::vectored(call, io::write, fd, iov, count, io::offset_with(offset, flags)?);
     Full close(fd: Fd) => net::close(call, fd);
     Full close_range(first: Uint, last: Uint, flags: Flags)
         => descriptors::close_range(call, first, last, flags);
@@ -172,7 +172,7 @@ syscalls! { |call|
     Partial tee(from: Fd, to: Fd, size: Long, flags: Flags)
         => splice::tee(call, from, to, size, flags);
     Partial vmsplice(fd: Fd, iov: Scatter, count: Long, flags: Flags)
-        => splice::vmsplice(call, fd, [iov, count], flags);
+        => splice::vmsplice(call, fd, iov, count, flags);
     Partial socket(family: Uint, kind: Flags, protocol: Uint)
         => net::socket(call, [family, kind, protocol]);
     Full socketpair(family: Uint, kind: Flags, protocol: Uint, fds: Ptr)
@@ -305,22 +305,22 @@ syscalls! { |call|
     Full utimensat(at: Fd, path: Path, times: Ptr, flags: Bits)
         => fs::utimes(call, At::optional(at, path).checked(flags, 0)?, times);
     Partial setxattr(path: Path, name: Path, value: Input, size: Long, flags: Flags)
-        => xattr::set(call, At::path(path), name, (value, size), flags);
+        => xattr::set(call, At::path(path), name, value, size, flags);
     Partial lsetxattr(path: Path, name: Path, value: Input, size: Long, flags: Flags)
-        => xattr::set(call, At::link(path), name, (value, size), flags);
+        => xattr::set(call, At::link(path), name, value, size, flags);
     Partial fsetxattr(fd: Fd, name: Path, value: Input, size: Long, flags: Flags)
-        => xattr::set(call, At::file(fd), name, (value, size), flags);
+        => xattr::set(call, At::file(fd), name, value, size, flags);
     Full getxattr(path: Path, name: Path, to: Ptr, size: Long)
-        => xattr::get(call, At::path(path), name, (to, size));
+        => xattr::get(call, At::path(path), name, to, size);
     Full lgetxattr(path: Path, name: Path, to: Ptr, size: Long)
-        => xattr::get(call, At::link(path), name, (to, size));
+        => xattr::get(call, At::link(path), name, to, size);
     Full fgetxattr(fd: Fd, name: Path, to: Ptr, size: Long)
-        => xattr::get(call, At::file(fd), name, (to, size));
+        => xattr::get(call, At::file(fd), name, to, size);
     Full listxattr(path: Path, to: Ptr, size: Long)
-        => xattr::list(call, At::path(path), (to, size));
+        => xattr::list(call, At::path(path), to, size);
     Full llistxattr(path: Path, to: Ptr, size: Long)
-        => xattr::list(call, At::link(path), (to, size));
-    Full flistxattr(fd: Fd, to: Ptr, size: Long) => xattr::list(call, At::file(fd), (to, size));
+        => xattr::list(call, At::link(path), to, size);
+    Full flistxattr(fd: Fd, to: Ptr, size: Long) => xattr::list(call, At::file(fd), to, size);
     Full removexattr(path: Path, name: Path) => xattr::remove(call, At::path(path), name);
     Full lremovexattr(path: Path, name: Path) => xattr::remove(call, At::link(path), name);
     Full fremovexattr(fd: Fd, name: Path) => xattr::remove(call, At::file(fd), name);
@@ -447,7 +447,7 @@ syscalls! { |call|
     Partial madvise(start: Ptr, size: Long, advice: Uint) [Local]
         => memory::madvise(call, start, size, advice);
     Partial mremap(start: Ptr, old_size: Long, size: Long, flags: Bits, target: Ptr)
-        => memory::mremap(call, (start, old_size), size, flags, target);
+        => memory::mremap(call, start, old_size, size, flags, target);
     Partial msync(start: Ptr, size: Long, flags: Bits) => memory::msync(call, start, size, flags);
     Partial mincore(start: Ptr, size: Long, to: Ptr) => memory::mincore(call, start, size, to);
     Full brk(end: Ptr) [Local] => memory::brk(call, end);

@@ -90,7 +90,7 @@ impl Vfs<'_> {
             ["fdinfo", number] if self.kernel.tasks.is_alive(path.pid) => {
                 self.descriptor_text(path.pid, number.parse().ok()?).map(Into::into)
             }
-            [name] => procfs::read(self.kernel, self.platform, (path.id, path.is_thread), name),
+            [name] => procfs::read(self.kernel, self.platform, path.id, path.is_thread, name),
             _ => None,
         }
     }
