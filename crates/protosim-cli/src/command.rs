@@ -84,6 +84,8 @@ fn process_arguments() -> Vec<OsString> {
 }
 
 fn protosim(words: Vec<OsString>) -> Result<ExitCode, CliError> {
+    crate::environment::start_log()?;
+
     // Maelstrom's options may come in any order with ours, so clap cannot parse the line as it is.
     if let [first, rest @ ..] = &*words
         && first == MAELSTROM

@@ -6,6 +6,7 @@
 mod check;
 mod command;
 mod coverage;
+mod environment;
 mod init;
 mod options;
 mod simulate;

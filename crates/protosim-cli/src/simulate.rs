@@ -55,9 +55,7 @@ pub(crate) fn simulate(
         jobs: jobs.map_or_else(|| Flags::default().jobs, |jobs| usize::from(*jobs)),
         run_limit: options.execution.run_limit,
     };
-    if !is_cold {
-        protosim_linux::enable_migration();
-    }
+    crate::environment::configure_system_calls(is_cold)?;
 
     let cluster = load(&options, flags).map_err(CliError::usage)?;
     if let Some(tap) = tap {

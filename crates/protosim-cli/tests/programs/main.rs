@@ -14,6 +14,7 @@ mod command_line;
 mod compose;
 mod debugger;
 mod dns;
+mod environment;
 mod fault_mix;
 mod file;
 mod images;
