@@ -78,6 +78,7 @@ pub(crate) fn boot(
     let config = &cluster.config;
     let spin_loops = host.spin_loops();
     if config.host.boot_cache.is_none() {
+        tracing::debug!("the boot cache is off for this command");
         return simulate(cluster, host, section, tap);
     }
     // A trace reads more memory than the cache has.

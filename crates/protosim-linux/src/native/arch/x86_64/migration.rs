@@ -4,7 +4,7 @@
 //! page, `docs/in-process.md`, before you change anything here.
 //!
 //! - A *worker* is a coroutine that runs simulations. Its stack and heap are in the [`arena`],
-//! which   its stubs map too. It *parks* where it would wait for a stub's reply.
+//!   which its stubs map too. It *parks* where it would wait for a stub's reply.
 //! - Its *owner thread* is the ordinary thread that has called [`migrating`].
 //! - Its *hosting process* is the stub in which it currently runs.
 //! - Its *resumer* is whichever of these two has resumed it last.
