@@ -1,8 +1,9 @@
 #!/usr/bin/env python3
-"""Compares the CPU time of two builds of `protosim` on the same scenario files, in turns.
+"""Compares the CPU time of two builds of `protosim` on the same seeds, in turns.
 
-The older build draws the files. It needs the packages that the examples name. Both builds
-must understand the options and examples of this checkout. For older ones, use an older checkout.
+Each build reads the examples of its own commit, and draws its own scenario files, because their
+formats change. The builds do the same work only as long as their seeds draw the same scenarios.
+This needs the packages that the examples name.
 """
 
 import argparse
@@ -21,13 +22,20 @@ from pathlib import Path
 
 from common import ROOT, log
 
-PASSING = ["etcd", "sentinel", "orders idempotent=yes", "systems/postgres", "systems/node"]
+PASSING = ["etcd", "sentinel", "orders idempotent=yes", "systems/postgres", "stores/etcd",
+           "stores/sqlite", "systems/node"]
 FAILING = ["etcd reads=serializable", "sentinel", "orders"]
 IDLE = {
     "redis": 'run = "redis-server"\nready = { port = 6379 }',
     "etcd": 'run = "etcd --data-dir /data/etcd"\nready = { port = 2379 }',
 }
 PR_SET_CHILD_SUBREAPER = 36
+
+# The options of each subcommand that builds from before `--shrink-limit` spell differently.
+OLD_SPELLINGS = {
+    "sweep": {"--shrink-limit": "--shrink"},
+    "shrink": {"--shrink-limit": "--budget", "--out": "--to"},
+}
 
 # How often a sweep runs each regression, to test that it repeats.
 REPEATS = 2
@@ -44,17 +52,24 @@ def cpu_so_far():
 class Build:
     """An executable without a name, so that a sweep cannot repeat its seeds in another process."""
 
-    def __init__(self, path):
+    def __init__(self, path, checkout):
+        self.examples = checkout / "examples"
+        # Its working directory. A relative path names another file for each build.
+        self.directory = Path(tempfile.mkdtemp(dir=".")).resolve()
+        self.is_old = b"--shrink-limit" not in subprocess.check_output([path, "sweep", "--help"])
         self.file = os.open(shutil.copy(path, "protosim"), os.O_RDONLY)
         os.unlink("protosim")
 
     def start(self, example, *words):
         directory, *settings = example.split()
-        config = ROOT / "examples" / directory / "protosim.toml"
+        config = self.examples / directory / "protosim.toml"
+        if self.is_old:
+            words = [OLD_SPELLINGS.get(words[0], {}).get(word, word) for word in words]
         command = ["protosim", *map(str, words), "--config", config, "--format", "json"]
         command += [f"--set={setting}" for setting in settings]
         return subprocess.Popen(command, executable=f"/proc/self/fd/{self.file}", text=True,
-                                pass_fds=[self.file], stdout=subprocess.PIPE, stderr=subprocess.PIPE)
+                                cwd=self.directory, pass_fds=[self.file],
+                                stdout=subprocess.PIPE, stderr=subprocess.PIPE)
 
     def run(self, example, *words):
         """Returns the CPU time and the last record."""
@@ -69,9 +84,18 @@ class Build:
                         "--shrink-limit", "0s", "--regressions", directory)
 
 
-def draw(old, example, seed, directory):
+def new_directory(builds):
+    """Creates an empty directory for each build, and returns its relative path."""
+    name = Path(tempfile.mkdtemp(dir=".")).name
+    for build in builds:
+        (build.directory / name).mkdir()
+    return name
+
+
+def draw(builds, example, seed, directory):
     path = Path(directory) / f"{seed:03}.json"
-    old.run(example, "run", "--seed", seed, "--write-scenario", path, "--run-limit", "1ms")
+    for build in builds:
+        build.run(example, "run", "--seed", seed, "--write-scenario", path, "--run-limit", "1ms")
     return path
 
 
@@ -91,20 +115,22 @@ def sweeps(old, new, args):
     table("sweep", "files", "old, ms a run", "new", "speedup")
     ratios = []
     for example in PASSING:
-        files, empty = tempfile.mkdtemp(dir="."), tempfile.mkdtemp(dir=".")
+        files, empty = new_directory([old, new]), new_directory([old, new])
         for seed in range(args.seeds):
-            draw(old, example, seed, files)
+            draw([old, new], example, seed, files)
+        old.replay_all(example, empty)
         new.replay_all(example, empty)
         times = {old: [], new: []}
         while len(times[new]) < args.rounds:
             results = {build: build.replay_all(example, files) for build in times}
             unmet = set(re.findall(r"\d{3}\.json", str([it["regressions_unmet"] for _, it in results.values()])))
             for name in unmet:
-                Path(files, name).unlink()
+                for build in times:
+                    (build.directory / files / name).unlink()
             for build, (cpu, _) in {} if unmet else results.items():
                 times[build].append(cpu - build.replay_all(example, empty)[0])
-        count = len(os.listdir(files))
-        before = statistics.mean(times[old]) * 1000 / (args.old_repeats * count)
+        count = len(os.listdir(new.directory / files))
+        before = statistics.mean(times[old]) * 1000 / (REPEATS * count)
         after = statistics.mean(times[new]) * 1000 / (REPEATS * count)
         ratios.append(before / after)
         row(example, count, round(before), round(after), before / after)
@@ -113,12 +139,12 @@ def sweeps(old, new, args):
 
 def failures(old, new, example):
     """The first two files that fail in both builds."""
-    directory, found = tempfile.mkdtemp(dir="."), []
+    directory, found = new_directory([old, new]), []
     for start in range(0, 400, 10):
         seeds = f"{start}..{start + 10}"
         _, sweep = old.run(example, "sweep", "--jobs", 1, "--count-failures", "--seeds", seeds)
         for failure in sweep["failures"]:
-            path = draw(old, example, failure["seed"], directory)
+            path = draw([old, new], example, failure["seed"], directory)
             if new.run(example, "replay", path)[1]["verdict"] == "fail":
                 found.append(path)
             if len(found) == 2:
@@ -148,7 +174,7 @@ def idle(old, new, args):
     for name, machine in IDLE.items():
         directory = Path(tempfile.mkdtemp(dir=".")).resolve()
         (directory / "protosim.toml").write_text(f"[machines.{name}]\n{machine}\n")
-        path, times = Path("idle.json"), {old: 0.0, new: 0.0}
+        path, times = Path("idle.json").resolve(), {old: 0.0, new: 0.0}
         old.run(str(directory), "run", "--seed", 0, "--profile", "calm", "--write-scenario", path)
         path.write_text(json.dumps(json.loads(path.read_text()) | {"duration": "3600s"}))
         for build in [old, new] * args.rounds:
@@ -204,31 +230,35 @@ def memory(old, new, _):
 def boot(old, new, args):
     table("start of a replay", "old, s", "new, at first", "again", "speedup")
     for example in args.boot or ["systems/postgres"]:
-        words = ["run", draw(old, example, 0, "."), "--events-max", 1]
+        words = ["replay", draw([old, new], example, 0, "."), "--until", "1ms"]
         shutil.rmtree(Path(os.environ["XDG_CACHE_HOME"]) / "protosim/boots", ignore_errors=True)
         before, first, second = (build.run(example, *words)[0] for build in (old, new, new))
         row(example, before, first, second, before / second)
 
 
 def executable(name):
-    """A file, or the release build of a commit."""
+    """Takes a commit, or an executable inside a checkout. Returns the executable and the checkout."""
     if Path(name).is_file():
-        return Path(name).resolve()
+        path = Path(name).resolve()
+        return path, next((parent for parent in path.parents if (parent / ".git").exists()), ROOT)
     commit = subprocess.check_output(["git", "rev-parse", name], cwd=ROOT, text=True).strip()
-    root = ROOT / "target/speed" / commit
-    if not (root / "bin/protosim").exists():
+    checkout = ROOT / "target/speed" / commit
+    if not checkout.exists():
+        subprocess.run(["git", "clone", "--quiet", "--no-checkout", ROOT, checkout], check=True)
+    subprocess.run(["git", "checkout", "--quiet", commit], cwd=checkout, check=True)
+    if not (checkout / "bin/protosim").exists():
         log(f"building {name}")
-        subprocess.run(["cargo", "install", "--quiet", "--locked", "--git", ROOT.as_uri(), "--rev", commit,
-                        "--root", root, "protosim-cli"], check=True)
-    return root / "bin/protosim"
+        package = "protosim-cli" if (checkout / "crates/protosim-cli").exists() else "protosim"
+        subprocess.run(["cargo", "install", "--quiet", "--locked", "--path", f"crates/{package}",
+                        "--root", "."], cwd=checkout, check=True)
+    return checkout / "bin/protosim", checkout
 
 
 def main():
     parts = {part.__name__: part for part in (sweeps, shrinking, idle, jobs, memory, boot)}
     parser = argparse.ArgumentParser(description=__doc__)
     parser.add_argument("parts", nargs="*", help=f"some of: {' '.join(parts)}")
-    parser.add_argument("--old", default="eeaed839", help="a commit or an executable")
-    parser.add_argument("--old-repeats", type=int, default=1, help="its runs of each regression")
+    parser.add_argument("--old", default="716df162", help="a commit or an executable")
     parser.add_argument("--new", default="HEAD", help="the same")
     parser.add_argument("--seeds", type=int, default=12, help="the files of each sweep")
     parser.add_argument("--rounds", type=int, default=2)
@@ -242,7 +272,7 @@ def main():
     with tempfile.TemporaryDirectory() as scratch:
         os.chdir(scratch)
         os.environ["XDG_CACHE_HOME"] = scratch
-        old, new = map(Build, paths)
+        old, new = (Build(path, checkout) for path, checkout in paths)
         for name in args.parts or parts:
             parts[name](old, new, args)
 
