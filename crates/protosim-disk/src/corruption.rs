@@ -1,4 +1,7 @@
 //! Corrupt sectors: overlays on the bytes that a healthy disk would hold.
+//!
+//! Keeping both versions lets checkers compare what a disk holds with what it should hold. A *zone
+//! id* identifies one zone of one node.
 
 use std::collections::BTreeMap;
 
@@ -21,12 +24,12 @@ pub(crate) struct CorruptSectors {
 }
 
 /// A zone with its healthy pages.
-pub(crate) struct Target<'a> {
-    pub(crate) place: usize,
+pub(crate) struct HealthyZone<'a> {
+    pub(crate) zone_id: usize,
     pub(crate) pages: &'a Pages,
 }
 
-impl Target<'_> {
+impl HealthyZone<'_> {
     fn sector(&self, sector: usize) -> Box<[u8; SECTOR_SIZE]> {
         let mut bytes = Box::new([0; SECTOR_SIZE]);
         self.pages.read(sector_offset(sector), &mut bytes[..]);
@@ -41,31 +44,31 @@ impl CorruptSectors {
     }
 
     /// Whether a read of these bytes fails.
-    pub(crate) fn is_unreadable(&self, place: usize, offset: u64, size: usize) -> bool {
-        self.within(place, offset, size).any(|overlay| overlay.is_unreadable)
+    pub(crate) fn is_unreadable(&self, zone_id: usize, offset: u64, size: usize) -> bool {
+        self.within(zone_id, offset, size).any(|overlay| overlay.is_unreadable)
     }
 
     /// Whether any of these bytes is in a corrupt sector.
-    pub(crate) fn touches(&self, place: usize, offset: u64, size: usize) -> bool {
-        self.within(place, offset, size).next().is_some()
+    pub(crate) fn touches(&self, zone_id: usize, offset: u64, size: usize) -> bool {
+        self.within(zone_id, offset, size).next().is_some()
     }
 
     fn within(
         &self,
-        place: usize,
+        zone_id: usize,
         offset: u64,
         size: usize,
     ) -> impl Iterator<Item = &CorruptSector> {
         let first = sector_number(offset);
         let last = sector_number(offset + size.max(1) as u64 - 1);
-        self.sectors.range((place, first)..=(place, last)).map(|(_, overlay)| overlay)
+        self.sectors.range((zone_id, first)..=(zone_id, last)).map(|(_, overlay)| overlay)
     }
 
     /// Replaces healthy `bytes` by the actual content.
-    pub(crate) fn read(&self, place: usize, offset: u64, bytes: &mut [u8]) {
+    pub(crate) fn read(&self, zone_id: usize, offset: u64, bytes: &mut [u8]) {
         for part in sectors(offset, bytes.len()) {
             let at = offset + part.start as u64;
-            if let Some(overlay) = self.sectors.get(&(place, sector_number(at))) {
+            if let Some(overlay) = self.sectors.get(&(zone_id, sector_number(at))) {
                 let length = part.len();
                 bytes[part].copy_from_slice(&overlay.bytes[in_sector(at)..][..length]);
             }
@@ -74,40 +77,39 @@ impl CorruptSectors {
 
     /// Updates overlays after a write, which is in the pages already. The rest of a corrupt sector
     /// stays as it was.
-    pub(crate) fn written(&mut self, target: &Target<'_>, offset: u64, bytes: &[u8]) {
+    pub(crate) fn written(&mut self, target: &HealthyZone<'_>, offset: u64, bytes: &[u8]) {
         for part in sectors(offset, bytes.len()) {
             let at = offset + part.start as u64;
-            if self.touches(target.place, at, 1) {
+            if self.touches(target.zone_id, at, 1) {
                 self.overwrite(target, at, &bytes[part]);
-                self.forget_equal(target, at, 1);
+                self.drop_if_healthy(target, at, 1);
             }
         }
     }
 
     /// Preserves the actual content of sectors before a lost write changes the pages.
-    /// [`Self::forget_equal`] must follow.
-    pub(crate) fn keep(&mut self, target: &Target<'_>, offset: u64, size: usize) {
+    /// [`Self::drop_if_healthy`] must follow.
+    pub(crate) fn keep(&mut self, target: &HealthyZone<'_>, offset: u64, size: usize) {
         for part in sectors(offset, size) {
             self.overlay(target, sector_number(offset + part.start as u64));
         }
     }
 
     /// Removes overlays that are equal to the pages.
-    pub(crate) fn forget_equal(&mut self, target: &Target<'_>, offset: u64, size: usize) {
+    pub(crate) fn drop_if_healthy(&mut self, target: &HealthyZone<'_>, offset: u64, size: usize) {
         for part in sectors(offset, size) {
             let sector = sector_number(offset + part.start as u64);
-            let is_equal = self
-                .sectors
-                .get(&(target.place, sector))
-                .is_some_and(|one| !one.is_unreadable && one.bytes == target.sector(sector));
+            let is_equal = self.sectors.get(&(target.zone_id, sector)).is_some_and(|overlay| {
+                !overlay.is_unreadable && overlay.bytes == target.sector(sector)
+            });
             if is_equal {
-                self.sectors.remove(&(target.place, sector));
+                self.sectors.remove(&(target.zone_id, sector));
             }
         }
     }
 
     /// Puts bytes over the actual content, as a misdirected write does.
-    pub(crate) fn overwrite(&mut self, target: &Target<'_>, offset: u64, bytes: &[u8]) {
+    pub(crate) fn overwrite(&mut self, target: &HealthyZone<'_>, offset: u64, bytes: &[u8]) {
         for part in sectors(offset, bytes.len()) {
             let at = offset + part.start as u64;
             let overlay = self.overlay(target, sector_number(at));
@@ -117,7 +119,7 @@ impl CorruptSectors {
     }
 
     /// Flips one bit of a sector, counted from its start.
-    pub(crate) fn flip(&mut self, target: &Target<'_>, sector: usize, bit: usize) {
+    pub(crate) fn flip(&mut self, target: &HealthyZone<'_>, sector: usize, bit: usize) {
         let overlay = self.overlay(target, sector);
         overlay.bytes[bit / 8] ^= 1 << (bit % 8);
     }
@@ -125,7 +127,7 @@ impl CorruptSectors {
     /// Fills a sector with random bytes.
     pub(crate) fn randomize(
         &mut self,
-        target: &Target<'_>,
+        target: &HealthyZone<'_>,
         sector: usize,
         dice: Dice,
         is_unreadable: bool,
@@ -138,13 +140,13 @@ impl CorruptSectors {
     }
 
     /// Removes the overlays of a zone whose pages are gone.
-    pub(crate) fn drop_zone(&mut self, place: usize) {
-        self.sectors.retain(|(other, _), _| *other != place);
+    pub(crate) fn drop_zone(&mut self, zone_id: usize) {
+        self.sectors.retain(|(other, _), _| *other != zone_id);
     }
 
-    fn overlay(&mut self, target: &Target<'_>, sector: usize) -> &mut CorruptSector {
+    fn overlay(&mut self, target: &HealthyZone<'_>, sector: usize) -> &mut CorruptSector {
         self.sectors
-            .entry((target.place, sector))
+            .entry((target.zone_id, sector))
             .or_insert_with(|| CorruptSector { bytes: target.sector(sector), is_unreadable: false })
     }
 }

@@ -1,4 +1,8 @@
 //! Disk faults: corrupt sectors, and requests that fail, are lost or go to the wrong place.
+//!
+//! A *zone id* identifies one zone of one node in the tables of [`Disk`]. A *slot* is the key of a
+//! pending request. Each random decision about a request reads its own *lane* of the request's
+//! dice, so that decisions do not affect each other.
 
 use protosim_engine::engine::disk::{
     Corruption, CorruptionTarget, DiskIncident, DiskIncidentKind, Read, Resolution, Write,
@@ -7,7 +11,7 @@ use protosim_engine::engine::disk::{
 use protosim_engine::engine::random::Dice;
 use protosim_engine::engine::{DiskError, NodeIndex, NodeSet, Zone};
 
-use super::corruption::Target;
+use super::corruption::HealthyZone;
 use super::fault_mask::FaultMask;
 use super::pages::{
     Pages, ReadBuffer, SECTOR_SIZE, in_sector, sector_number, sector_offset, sectors,
@@ -33,9 +37,9 @@ impl Disk {
         class: DiskFaultClass,
         bytes: std::ops::Range<u64>,
     ) {
-        let place = self.place(node, zone);
+        let zone_id = self.zone_id(node, zone);
         let end = sector_number(bytes.end + SECTOR_SIZE as u64 - 1);
-        self.permits[place].permit(class, sector_number(bytes.start)..end);
+        self.permits[zone_id].permit(class, sector_number(bytes.start)..end);
     }
 
     /// Permits the loss of the whole disk.
@@ -46,59 +50,67 @@ impl Disk {
     /// Whether the sector of this byte may have such a fault.
     #[must_use]
     pub fn permits(&self, node: NodeIndex, zone: Zone, class: DiskFaultClass, offset: u64) -> bool {
-        self.allows(class, self.place(node, zone), offset, 1)
+        self.allows(class, self.zone_id(node, zone), offset, 1)
     }
 
     /// Whether all sectors of these bytes may have such a fault.
     pub(crate) fn allows(
         &self,
         class: DiskFaultClass,
-        place: usize,
+        zone_id: usize,
         offset: u64,
         size: usize,
     ) -> bool {
         !self.is_limited
             || sectors(offset, size).all(|part| {
-                self.permits[place].allows(class, sector_number(offset + part.start as u64))
+                self.permits[zone_id].allows(class, sector_number(offset + part.start as u64))
             })
     }
 
-    fn allows_sector(&self, class: DiskFaultClass, place: usize, sector: usize) -> bool {
-        !self.is_limited || self.permits[place].allows(class, sector)
+    fn allows_sector(&self, class: DiskFaultClass, zone_id: usize, sector: usize) -> bool {
+        !self.is_limited || self.permits[zone_id].allows(class, sector)
     }
 
     /// Corrupts sectors. Returns false, without an effect, if no such sector may become corrupt.
     pub(crate) fn corrupt(
         &mut self,
-        (node, zone): (NodeIndex, Zone),
+        node: NodeIndex,
+        zone: Zone,
         target: CorruptionTarget,
         corruption: Corruption,
         dice: Dice,
     ) -> bool {
-        let place = self.place(node, zone);
+        let zone_id = self.zone_id(node, zone);
         match target {
             CorruptionTarget::LastWritten => {
-                let found = self.last[place].iter().find_map(|&(offset, size)| {
+                let found = self.recent_writes[zone_id].iter().find_map(|&(offset, size)| {
                     let end = sector_number(offset + size.max(1) as u64 - 1) + 1;
-                    Some((self.pick_sector(place, sector_number(offset)..end, dice)?, offset, size))
+                    Some((
+                        self.pick_sector(zone_id, sector_number(offset)..end, dice)?,
+                        offset,
+                        size,
+                    ))
                 });
                 let Some((sector, offset, size)) = found else { return false };
+                // A flipped bit must hit the part of the sector that this write covered.
                 let first = offset.max(sector_offset(sector)) - sector_offset(sector);
                 let end =
                     (offset + size as u64).min(sector_offset(sector + 1)) - sector_offset(sector);
-                let (first, end) = (in_sector(first), usize::try_from(end).expect("in a sector"));
+                let first = in_sector(first);
+                let end = usize::try_from(end).expect("in a sector");
                 self.corrupt_sector((node, zone), sector, corruption, dice, first..end);
             }
             CorruptionTarget::Anywhere => {
-                let Some(sector) = self.pick_sector(place, 0..self.zones[place].end(), dice) else {
+                let Some(sector) = self.pick_sector(zone_id, 0..self.zones[zone_id].end(), dice)
+                else {
                     return false;
                 };
-                let bytes = self.written_bytes(place, sector, dice);
+                let bytes = self.written_bytes(zone_id, sector, dice);
                 self.corrupt_sector((node, zone), sector, corruption, dice, bytes);
             }
             CorruptionTarget::At { offset, size } => {
                 let size = usize::try_from(size).unwrap_or(usize::MAX).min(ZONE_BYTES_MAX);
-                if size == 0 || !self.allows(DiskFaultClass::Detectable, place, offset, size) {
+                if size == 0 || !self.allows(DiskFaultClass::Detectable, zone_id, offset, size) {
                     return false;
                 }
                 for part in sectors(offset, size) {
@@ -114,21 +126,21 @@ impl Disk {
     /// A written sector of `among` that may become corrupt.
     fn pick_sector(
         &self,
-        place: usize,
+        zone_id: usize,
         among: std::ops::Range<usize>,
         dice: Dice,
     ) -> Option<usize> {
-        let may = |sector: &usize| {
-            self.zones[place].is_written(*sector)
-                && self.allows_sector(DiskFaultClass::Detectable, place, *sector)
+        let is_eligible = |sector: &usize| {
+            self.zones[zone_id].is_written(*sector)
+                && self.allows_sector(DiskFaultClass::Detectable, zone_id, *sector)
         };
-        pick(among.filter(may), dice, lane::ROT_SECTOR)
+        pick(among.filter(is_eligible), dice, lane::ROT_SECTOR)
     }
 
     /// A byte of the sector that isn't zero, so that a change to it matters.
-    fn written_bytes(&self, place: usize, sector: usize, dice: Dice) -> std::ops::Range<usize> {
+    fn written_bytes(&self, zone_id: usize, sector: usize, dice: Dice) -> std::ops::Range<usize> {
         let mut bytes = [0; SECTOR_SIZE];
-        self.read_place(place, sector_offset(sector), &mut bytes);
+        self.read_zone(zone_id, sector_offset(sector), &mut bytes);
         let from = in_sector(dice.lane(lane::ROT_BYTE));
         let byte = (from..SECTOR_SIZE).chain(0..from).find(|byte| bytes[*byte] != 0);
         let byte = byte.unwrap_or(from);
@@ -144,8 +156,8 @@ impl Disk {
         dice: Dice,
         bytes: std::ops::Range<usize>,
     ) {
-        let place = self.place(node, zone);
-        let target = Target { place, pages: &self.zones[place] };
+        let zone_id = self.zone_id(node, zone);
+        let target = HealthyZone { zone_id, pages: &self.zones[zone_id] };
         let kind = match corruption {
             Corruption::Bit => {
                 let most = (bytes.len() * 8 - 1) as u64;
@@ -163,7 +175,8 @@ impl Disk {
                 DiskIncidentKind::Unreadable
             }
         };
-        let (offset, size) = (sector_offset(sector), SECTOR_SIZE as u64);
+        let offset = sector_offset(sector);
+        let size = SECTOR_SIZE as u64;
         self.incidents.push_back(DiskIncident { node, zone, offset, size, kind });
     }
 
@@ -175,20 +188,21 @@ impl Disk {
         zone: Zone,
         fault: WriteFault,
     ) -> bool {
-        let place = self.place(node, zone);
-        let may = |slot: &&usize| {
+        let zone_id = self.zone_id(node, zone);
+        let is_eligible = |slot: &&usize| {
             let write = &self.writes[**slot];
             write.request.zone == zone
                 && write.fault.is_none()
                 && (!fault.is_silent()
                     || self.allows(
                         DiskFaultClass::Silent,
-                        place,
+                        zone_id,
                         write.request.offset,
                         write.request.bytes.len(),
                     ))
         };
-        let Some(slot) = self.under_way[node.index()].iter().rev().find(may).copied() else {
+        let Some(slot) = self.under_way[node.index()].iter().rev().find(is_eligible).copied()
+        else {
             return false;
         };
         self.writes[slot].fault = Some(fault);
@@ -208,15 +222,18 @@ impl Disk {
         if self.is_limited && !self.wipeable.contains(node) {
             return false;
         }
-        for place in node.index() * self.zone_count..(node.index() + 1) * self.zone_count {
-            let size = sector_offset(self.zones[place].end());
-            self.zones[place] = Pages::default();
-            self.corrupt_sectors.drop_zone(place);
-            self.last[place].clear();
-            let number = u8::try_from(place % self.zone_count).expect("zones are few");
-            let (zone, kind) = (Zone(number), DiskIncidentKind::Wiped);
+        for zone_id in node.index() * self.zone_count..(node.index() + 1) * self.zone_count {
+            let size = sector_offset(self.zones[zone_id].end());
+            self.zones[zone_id] = Pages::default();
+            self.corrupt_sectors.drop_zone(zone_id);
+            self.recent_writes[zone_id].clear();
+            let number = u8::try_from(zone_id % self.zone_count).expect("zones are few");
+            let zone = Zone(number);
+            let kind = DiskIncidentKind::Wiped;
             self.incidents.push_back(DiskIncident { node, zone, offset: 0, size, kind });
         }
+
+        // Late writes were meant for the old disk.
         for late in self.late.iter_mut().filter(|late| late.node == node) {
             late.superseded.fill(true);
         }
@@ -226,7 +243,7 @@ impl Disk {
     /// The fault of a write that is due: its own, that of its disk, or a random one.
     pub(crate) fn fault_of(&self, slot: usize) -> Option<WriteFault> {
         let write = &self.writes[slot];
-        if self.lacks_rest_of_sector(write) {
+        if self.needs_unreadable_sector(write) {
             return Some(WriteFault::Failed);
         }
         if write.fault.is_some() {
@@ -238,14 +255,15 @@ impl Disk {
         if self.healthy.contains(write.request.node) {
             return None;
         }
-        let (rates, dice) = (&self.rates, write.dice);
+        let rates = &self.rates;
+        let dice = write.dice;
         if rates.error_ppm > 0 && dice.chance_ppm(lane::ERROR, rates.error_ppm) {
             return Some(WriteFault::Failed);
         }
         if rates.is_healthy() {
             return None;
         }
-        let place = self.place(write.request.node, write.request.zone);
+        let zone_id = self.zone_id(write.request.node, write.request.zone);
         let fault = if dice.chance_ppm(lane::LOST, rates.lost_ppm) {
             WriteFault::Lost
         } else if dice.chance_ppm(lane::MISDIRECTED, rates.misdirected_ppm) {
@@ -253,8 +271,13 @@ impl Disk {
         } else {
             return None;
         };
-        self.allows(DiskFaultClass::Silent, place, write.request.offset, write.request.bytes.len())
-            .then_some(fault)
+        self.allows(
+            DiskFaultClass::Silent,
+            zone_id,
+            write.request.offset,
+            write.request.bytes.len(),
+        )
+        .then_some(fault)
     }
 
     /// Reports a write as durable that is lost or misdirected.
@@ -264,28 +287,31 @@ impl Disk {
         let Write { node, zone, offset, .. } = write.request;
         let dice = write.dice;
         let bytes = std::mem::take(&mut write.request.bytes);
-        let place = self.place(node, zone);
-        self.supersede(place, offset, bytes.len());
-        let target = Target { place, pages: &self.zones[place] };
+        let zone_id = self.zone_id(node, zone);
+
+        // The pages get the new bytes, as on a healthy disk, while overlays keep the old ones.
+        self.supersede(zone_id, offset, bytes.len());
+        let target = HealthyZone { zone_id, pages: &self.zones[zone_id] };
         self.corrupt_sectors.keep(&target, offset, bytes.len());
-        self.zones[place].write(offset, &bytes);
-        let target = Target { place, pages: &self.zones[place] };
-        self.corrupt_sectors.forget_equal(&target, offset, bytes.len());
-        let elsewhere = match fault {
-            WriteFault::Misdirected => self.elsewhere(place, offset, bytes.len(), dice),
+        self.zones[zone_id].write(offset, &bytes);
+        let target = HealthyZone { zone_id, pages: &self.zones[zone_id] };
+        self.corrupt_sectors.drop_if_healthy(&target, offset, bytes.len());
+
+        let misdirected_offset = match fault {
+            WriteFault::Misdirected => self.misdirected_offset(zone_id, offset, bytes.len(), dice),
             WriteFault::Lost | WriteFault::Failed | WriteFault::Full => None,
         };
-        let mut tell = |offset, kind| {
+        let mut report = |offset, kind| {
             let size = bytes.len() as u64;
             self.incidents.push_back(DiskIncident { node, zone, offset, size, kind });
         };
-        match elsewhere {
-            None => tell(offset, DiskIncidentKind::WriteLost),
+        match misdirected_offset {
+            None => report(offset, DiskIncidentKind::WriteLost),
             Some(there) => {
-                let target = Target { place, pages: &self.zones[place] };
+                let target = HealthyZone { zone_id, pages: &self.zones[zone_id] };
                 self.corrupt_sectors.overwrite(&target, there, &bytes);
-                tell(offset, DiskIncidentKind::WriteMisdirected);
-                tell(there, DiskIncidentKind::Overwritten);
+                report(offset, DiskIncidentKind::WriteMisdirected);
+                report(there, DiskIncidentKind::Overwritten);
             }
         }
         self.writes[slot].request.bytes = bytes;
@@ -293,16 +319,22 @@ impl Disk {
 
     /// The address for a misdirected write: in sectors that may become corrupt, at the same offset
     /// within the sector.
-    fn elsewhere(&self, place: usize, offset: u64, size: usize, dice: Dice) -> Option<u64> {
+    fn misdirected_offset(
+        &self,
+        zone_id: usize,
+        offset: u64,
+        size: usize,
+        dice: Dice,
+    ) -> Option<u64> {
         let count = sectors(offset, size).count();
         let own = sector_number(offset);
-        let may = |first: &usize| {
+        let is_eligible = |first: &usize| {
             first.abs_diff(own) >= count
                 && (*first..*first + count)
-                    .all(|sector| self.allows_sector(DiskFaultClass::Detectable, place, sector))
+                    .all(|sector| self.allows_sector(DiskFaultClass::Detectable, zone_id, sector))
         };
-        let among = 0..self.zones[place].end().saturating_sub(count - 1);
-        let first = pick(among.filter(may), dice, lane::ELSEWHERE)?;
+        let among = 0..self.zones[zone_id].end().saturating_sub(count - 1);
+        let first = pick(among.filter(is_eligible), dice, lane::ELSEWHERE)?;
         Some(sector_offset(first) + in_sector(offset) as u64)
     }
 
@@ -336,10 +368,10 @@ impl Disk {
         let Write { node, zone, .. } = write.request;
         let dice = write.dice;
         let size = write.request.bytes.len() as u64;
-        let place = self.place(node, zone);
+        let zone_id = self.zone_id(node, zone);
         if self.allows(
             DiskFaultClass::Detectable,
-            place,
+            zone_id,
             write.request.offset,
             write.request.bytes.len(),
         ) {
@@ -348,15 +380,15 @@ impl Disk {
             } else {
                 CorruptionTarget::At { offset: write.request.offset, size }
             };
-            self.corrupt((node, zone), target, corruption, dice);
+            self.corrupt(node, zone, target, corruption, dice);
         }
     }
 
     /// Carries out a late write, except for sectors that were written in the meantime.
     #[cold]
-    pub(crate) fn land(&mut self, slot: usize) {
-        let place = self.late.iter().position(|late| late.slot == slot);
-        let late = self.late.remove(place.expect("a late write is on the list"));
+    pub(crate) fn apply_late_write(&mut self, slot: usize) {
+        let index = self.late.iter().position(|late| late.slot == slot);
+        let late = self.late.remove(index.expect("a late write is on the list"));
         let write = &mut self.writes[slot];
         write.state = WriteState::Over;
         let is_new = |number: u64| {
@@ -370,9 +402,9 @@ impl Disk {
     /// Marks the sectors of these bytes, so that late writes don't overwrite them. This includes
     /// bytes that the disk has lost, because the process relies on them.
     #[cold]
-    pub(crate) fn supersede(&mut self, place: usize, offset: u64, size: usize) {
-        for Late { place: other, offset: start, size: length, superseded, .. } in &mut self.late {
-            if *other != place {
+    pub(crate) fn supersede(&mut self, zone_id: usize, offset: u64, size: usize) {
+        for Late { zone_id: other, offset: start, size: length, superseded, .. } in &mut self.late {
+            if *other != zone_id {
                 continue;
             }
             for (part, is_over) in sectors(*start, *length).zip(superseded) {
@@ -390,54 +422,57 @@ impl Disk {
         read: &PendingRead,
         buffer: &mut ReadBuffer,
     ) -> Result<(), DiskError> {
-        let (place, size) =
-            (self.place(read.request.node, read.request.zone), read.request.size as usize);
+        let zone_id = self.zone_id(read.request.node, read.request.zone);
+        let size = read.request.size as usize;
         buffer.begin(size);
-        self.zones[place].read_into(read.request.offset, buffer);
+        self.zones[zone_id].read_into(read.request.offset, buffer);
         if !self.corrupt_sectors.is_empty() {
-            self.corrupt_sectors.read(place, read.request.offset, buffer.bytes_mut());
+            self.corrupt_sectors.read(zone_id, read.request.offset, buffer.bytes_mut());
         }
+
         let is_healthy = self.healthy.contains(read.request.node);
         // Old bytes in place of newer ones are a silent fault.
-        let may_be_silent = self.allows(DiskFaultClass::Silent, place, read.request.offset, size);
+        let may_be_silent = self.allows(DiskFaultClass::Silent, zone_id, read.request.offset, size);
         let failing = self.failing[read.request.node.index()];
         let fails =
             failing.reads || !is_healthy && read.dice.chance_ppm(lane::ERROR, self.rates.error_ppm);
-        let mut tell = |kind| {
+        let mut report = |kind| {
             let Read { node, zone, offset, .. } = read.request;
             let size = u64::from(read.request.size);
             self.incidents.push_back(DiskIncident { node, zone, offset, size, kind });
         };
-        let error = if self.corrupt_sectors.is_unreadable(place, read.request.offset, size) {
+
+        let error = if self.corrupt_sectors.is_unreadable(zone_id, read.request.offset, size) {
             Some(DiskError::Unreadable)
         } else {
             fails.then_some(DiskError::Failed)
         };
         if let Some(error) = error {
-            tell(DiskIncidentKind::ReadFailed);
+            report(DiskIncidentKind::ReadFailed);
             return Err(error);
         }
-        let is_astray = may_be_silent
+
+        let is_misdirected = may_be_silent
             && (failing.misreads
                 || !is_healthy
                     && self.rates.misread_ppm > 0
                     && read.dice.chance_ppm(lane::MISREAD, self.rates.misread_ppm));
-        if is_astray {
-            tell(DiskIncidentKind::ReadMisdirected);
-            self.misread(place, read, buffer.bytes_mut());
+        if is_misdirected {
+            report(DiskIncidentKind::ReadMisdirected);
+            self.misread(zone_id, read, buffer.bytes_mut());
         }
         Ok(())
     }
 
     /// Replaces one sector of the result by another one of the zone.
-    fn misread(&self, place: usize, read: &PendingRead, bytes: &mut [u8]) {
+    fn misread(&self, zone_id: usize, read: &PendingRead, bytes: &mut [u8]) {
         let parts = sectors(read.request.offset, bytes.len());
         let Some(part) = pick(parts, read.dice, lane::MISREAD_SECTOR) else { return };
         let at = read.request.offset + part.start as u64;
-        let end = self.zones[place].end().max(2) as u64 - 1;
+        let end = self.zones[zone_id].end().max(2) as u64 - 1;
         let other = usize::try_from(read.dice.up_to(lane::ELSEWHERE, end)).expect("below a count");
         let from = sector_offset(other) + in_sector(at) as u64;
-        self.read_place(place, from, &mut bytes[part]);
+        self.read_zone(zone_id, from, &mut bytes[part]);
     }
 }
 

@@ -10,6 +10,10 @@
 //!
 //! Disks also have faults. Corrupt sectors are overlays on the healthy bytes and disappear when
 //! they are overwritten. [`Disk::limit`] restricts the sectors that may become corrupt.
+//!
+//! A *zone id* identifies one zone of one node in the tables of [`Disk`]. A *slot* is the key of a
+//! pending request. Each random decision about a request reads its own *lane* of the request's
+//! dice, so that decisions do not affect each other.
 
 mod corruption;
 mod fault_mask;
@@ -32,7 +36,7 @@ use protosim_engine::engine::random::{Dice, Keyed, MILLION};
 use protosim_engine::engine::{NodeIndex, NodeSet, Seed, Span, Time, Zone};
 use slab::Slab;
 
-use self::corruption::{CorruptSectors, Target};
+use self::corruption::{CorruptSectors, HealthyZone};
 pub use self::fault_mask::DiskFaultClass;
 use self::fault_mask::FaultMask;
 use self::faults::LAST_WRITES;
@@ -53,9 +57,12 @@ pub struct Disk {
     /// The last copy of each disk, if one was made.
     copies: Vec<Option<DiskContent>>,
     /// By node and zone: offset and size of the writes that were reported durable, newest first.
-    last: Vec<VecDeque<(u64, usize)>>,
+    recent_writes: Vec<VecDeque<(u64, usize)>>,
+    /// By node and zone: the sectors that may become corrupt.
     permits: Vec<FaultMask>,
+    /// Whether `permits` and `wipeable` apply. Otherwise, all faults are allowed everywhere.
     is_limited: bool,
+    /// The nodes that may lose their whole disk.
     wipeable: NodeSet,
     /// The latency in percent of the usual one, by node and zone.
     slowness: Vec<u64>,
@@ -63,7 +70,7 @@ pub struct Disk {
     /// The nodes without random disk faults.
     healthy: NodeSet,
     keyed: Keyed,
-    recent: OccurrenceCounter,
+    occurrences: OccurrenceCounter,
     writes: Slab<PendingWrite>,
     reads: Slab<PendingRead>,
     /// By node: how to undo its last durable write, if a mutation loses that at a restart.
@@ -81,7 +88,7 @@ pub struct Disk {
 struct Late {
     slot: usize,
     node: NodeIndex,
-    place: usize,
+    zone_id: usize,
     offset: u64,
     size: usize,
     /// By sector: whether a newer write replaced it.
@@ -122,22 +129,22 @@ impl Disk {
     pub fn new(seed: Seed, node_count: u8, zone_count: usize, rates: DiskRates) -> Self {
         assert!(rates.crash_kept_ppm.saturating_add(rates.crash_lost_ppm) <= MILLION);
         let node_count = usize::from(node_count);
-        let place_count = node_count * zone_count;
+        let total_zones = node_count * zone_count;
         Self {
             rates,
-            zones: vec![Pages::default(); place_count],
+            zones: vec![Pages::default(); total_zones],
             zone_count,
             corrupt_sectors: CorruptSectors::default(),
             copies: vec![None; node_count],
-            last: vec![VecDeque::new(); place_count],
-            permits: vec![FaultMask::default(); place_count],
+            recent_writes: vec![VecDeque::new(); total_zones],
+            permits: vec![FaultMask::default(); total_zones],
             is_limited: false,
             wipeable: NodeSet::EMPTY,
-            slowness: vec![ORDINARY; place_count],
+            slowness: vec![ORDINARY; total_zones],
             failing: vec![DiskFailureMode::default(); node_count],
             healthy: NodeSet::EMPTY,
             keyed: Keyed::new(seed, "disk"),
-            recent: OccurrenceCounter::new(2 * place_count),
+            occurrences: OccurrenceCounter::new(2 * total_zones),
             writes: Slab::new(),
             reads: Slab::new(),
             undo: vec![None; node_count],
@@ -149,42 +156,42 @@ impl Disk {
 
     /// Reads the actual durable bytes from `offset` on, including corruption.
     pub fn read(&self, node: NodeIndex, zone: Zone, offset: u64, bytes: &mut [u8]) {
-        self.read_place(self.place(node, zone), offset, bytes);
+        self.read_zone(self.zone_id(node, zone), offset, bytes);
     }
 
-    fn read_place(&self, place: usize, offset: u64, bytes: &mut [u8]) {
-        self.zones[place].read(offset, bytes);
+    fn read_zone(&self, zone_id: usize, offset: u64, bytes: &mut [u8]) {
+        self.zones[zone_id].read(offset, bytes);
         if !self.corrupt_sectors.is_empty() {
-            self.corrupt_sectors.read(place, offset, bytes);
+            self.corrupt_sectors.read(zone_id, offset, bytes);
         }
     }
 
     /// Reads the bytes that a disk without faults would hold.
     pub fn read_pristine(&self, node: NodeIndex, zone: Zone, offset: u64, bytes: &mut [u8]) {
-        self.zones[self.place(node, zone)].read(offset, bytes);
+        self.zones[self.zone_id(node, zone)].read(offset, bytes);
     }
 
     /// Whether any of these bytes is in a corrupt sector.
     #[must_use]
     pub fn is_corrupt(&self, node: NodeIndex, zone: Zone, offset: u64, size: usize) -> bool {
         !self.corrupt_sectors.is_empty()
-            && self.corrupt_sectors.touches(self.place(node, zone), offset, size)
+            && self.corrupt_sectors.touches(self.zone_id(node, zone), offset, size)
     }
 
     /// Whether a read of these bytes fails because of an unreadable sector.
     #[must_use]
     pub fn is_unreadable(&self, node: NodeIndex, zone: Zone, offset: u64, size: usize) -> bool {
-        self.corrupt_sectors.is_unreadable(self.place(node, zone), offset, size)
+        self.corrupt_sectors.is_unreadable(self.zone_id(node, zone), offset, size)
     }
 
     /// Changes durable bytes directly, to prepare a disk before a run.
     pub fn overwrite(&mut self, node: NodeIndex, zone: Zone, offset: u64, bytes: &[u8]) {
-        let place = self.place(node, zone);
-        self.put(place, offset, bytes);
+        let zone_id = self.zone_id(node, zone);
+        self.put(zone_id, offset, bytes);
     }
 
     /// Loses all durable bytes of a disk.
-    fn forget(&mut self, node: NodeIndex) {
+    fn erase(&mut self, node: NodeIndex) {
         let first = node.index() * self.zone_count;
         self.zones[first..first + self.zone_count].fill(Pages::default());
     }
@@ -196,6 +203,7 @@ impl Disk {
             let pages = &self.zones[node.index() * self.zone_count + zone];
             let mut written =
                 (0..pages.end()).filter(|sector| pages.is_written(*sector)).peekable();
+            // Each run of consecutive written sectors becomes one entry.
             while let Some(first) = written.next() {
                 let mut end = first + 1;
                 while written.next_if_eq(&end).is_some() {
@@ -235,7 +243,7 @@ impl Disk {
     /// The time that the disk of `node` takes in this zone, in percent of its ordinary time.
     #[must_use]
     pub fn slowness(&self, node: NodeIndex, zone: Zone) -> u64 {
-        self.slowness[self.place(node, zone)]
+        self.slowness[self.zone_id(node, zone)]
     }
 
     /// Takes the oldest incident that observers haven't seen yet.
@@ -244,19 +252,19 @@ impl Disk {
         self.incidents.pop_front()
     }
 
-    fn place(&self, node: NodeIndex, zone: Zone) -> usize {
+    fn zone_id(&self, node: NodeIndex, zone: Zone) -> usize {
         assert!(zone.index() < self.zone_count);
         node.index() * self.zone_count + zone.index()
     }
 
     /// Makes bytes durable without a fault.
-    fn put(&mut self, place: usize, offset: u64, bytes: &[u8]) {
+    fn put(&mut self, zone_id: usize, offset: u64, bytes: &[u8]) {
         if !self.late.is_empty() {
-            self.supersede(place, offset, bytes.len());
+            self.supersede(zone_id, offset, bytes.len());
         }
-        self.zones[place].write(offset, bytes);
+        self.zones[zone_id].write(offset, bytes);
         if !self.corrupt_sectors.is_empty() {
-            let target = Target { place, pages: &self.zones[place] };
+            let target = HealthyZone { zone_id, pages: &self.zones[zone_id] };
             self.corrupt_sectors.written(&target, offset, bytes);
         }
     }
@@ -266,13 +274,15 @@ impl Disk {
     fn put_sectors(&mut self, slot: usize, is_new: impl Fn(u64) -> bool) -> Resolution {
         let write = &mut self.writes[slot];
         let Write { node, zone, offset, .. } = write.request;
+        // Taken out and put back, because `put` borrows the whole disk.
         let bytes = std::mem::take(&mut write.request.bytes);
-        let place = self.place(node, zone);
-        let (mut new, mut old) = (0, 0);
+        let zone_id = self.zone_id(node, zone);
+        let mut new = 0;
+        let mut old = 0;
         for (number, sector) in (0..).zip(sectors(offset, bytes.len())) {
             let at = offset + sector.start as u64;
-            if is_new(number) && !self.lacks_rest(place, at, sector.len()) {
-                self.put(place, at, &bytes[sector]);
+            if is_new(number) && !self.needs_unreadable_rest(zone_id, at, sector.len()) {
+                self.put(zone_id, at, &bytes[sector]);
                 new += 1;
             } else {
                 old += 1;
@@ -288,33 +298,43 @@ impl Disk {
 
     /// Whether a write covers a part of a sector that can't be read. The device must read the rest
     /// of it first, so it fails.
-    fn lacks_rest_of_sector(&self, write: &PendingWrite) -> bool {
-        let place = self.place(write.request.node, write.request.zone);
+    fn needs_unreadable_sector(&self, write: &PendingWrite) -> bool {
+        let zone_id = self.zone_id(write.request.node, write.request.zone);
         !self.corrupt_sectors.is_empty()
             && sectors(write.request.offset, write.request.bytes.len()).any(|part| {
-                self.lacks_rest(place, write.request.offset + part.start as u64, part.len())
+                self.needs_unreadable_rest(
+                    zone_id,
+                    write.request.offset + part.start as u64,
+                    part.len(),
+                )
             })
     }
 
-    /// As [`Self::lacks_rest_of_sector`], for the part of a write that falls into one sector.
-    fn lacks_rest(&self, place: usize, offset: u64, size: usize) -> bool {
-        size < SECTOR_SIZE && self.corrupt_sectors.is_unreadable(place, offset, size)
+    /// As [`Self::needs_unreadable_sector`], for the part of a write that falls into one sector.
+    fn needs_unreadable_rest(&self, zone_id: usize, offset: u64, size: usize) -> bool {
+        size < SECTOR_SIZE && self.corrupt_sectors.is_unreadable(zone_id, offset, size)
     }
 
     /// The dice of the next request at an address, and the number of earlier ones there.
-    fn dice(&mut self, way: Way, node: NodeIndex, zone: Zone, offset: u64) -> (Dice, u32) {
-        let what = u64::from_le_bytes([way as u8, node.number(), zone.0, 0, 0, 0, 0, 0]);
+    fn dice(
+        &mut self,
+        direction: Direction,
+        node: NodeIndex,
+        zone: Zone,
+        offset: u64,
+    ) -> (Dice, u32) {
+        let what = u64::from_le_bytes([direction as u8, node.number(), zone.0, 0, 0, 0, 0, 0]);
         let name = self.keyed.name(what, offset);
-        let stream = self.place(node, zone) * 2 + way as usize;
-        let nth = self.recent.count(stream, offset);
+        let stream = self.zone_id(node, zone) * 2 + direction as usize;
+        let nth = self.occurrences.count(stream, offset);
         (Dice::of(name, nth), nth)
     }
 
-    fn delay(&self, place: usize, latency: Span, sectors: u64, dice: Dice) -> Span {
+    fn delay(&self, zone_id: usize, latency: Span, sectors: u64, dice: Dice) -> Span {
         let rates = &self.rates;
         let jitter = Span::from_ns(dice.up_to(lane::DELAY, rates.jitter.as_ns()));
         let ordinary = latency.plus(rates.sector_latency.times(sectors)).plus(jitter);
-        let delay = match self.slowness[place] {
+        let delay = match self.slowness[zone_id] {
             ORDINARY | HUNG => ordinary,
             percent => ordinary.percent(percent),
         };
@@ -324,9 +344,9 @@ impl Disk {
         delay.plus(Span::from_ns(dice.up_to(lane::TAIL_LENGTH, rates.tail.as_ns())))
     }
 
-    /// When to look again at a request whose disk has not carried it out at `now`.
-    fn next_look(&self, now: Time, place: usize, due: Time) -> Option<Time> {
-        match self.slowness[place] {
+    /// When to poll a request again whose disk has not carried it out at `now`.
+    fn next_poll(&self, now: Time, zone_id: usize, due: Time) -> Option<Time> {
+        match self.slowness[zone_id] {
             ORDINARY => None,
             // The waits double, so that short hangs end in time and long ones cost few events.
             HUNG if due <= now => {
@@ -337,31 +357,31 @@ impl Disk {
         }
     }
 
-    /// As [`Self::next_look`], for the read in `slot`.
-    fn next_look_at_read(&self, now: Time, slot: usize) -> Option<Time> {
+    /// As [`Self::next_poll`], for the read in `slot`.
+    fn next_poll_of_read(&self, now: Time, slot: usize) -> Option<Time> {
         let read = &self.reads[slot];
-        self.next_look(now, self.place(read.request.node, read.request.zone), read.due)
+        self.next_poll(now, self.zone_id(read.request.node, read.request.zone), read.due)
     }
 
-    /// Starts a write. Returns its key, and when to look at it first.
+    /// Starts a write. Returns its key, and when to poll it first.
     fn start_write(&mut self, mut request: Write) -> (usize, Span) {
-        let (dice, nth) = self.dice(Way::Write, request.node, request.zone, request.offset);
+        let (dice, nth) = self.dice(Direction::Write, request.node, request.zone, request.offset);
         request.nth = nth;
         let sectors = sector_count(request.offset, request.bytes.len());
-        let place = self.place(request.node, request.zone);
-        let delay = self.delay(place, self.rates.write_latency, sectors, dice);
+        let zone_id = self.zone_id(request.node, request.zone);
+        let delay = self.delay(zone_id, self.rates.write_latency, sectors, dice);
 
         let due = request.started.plus(delay);
         let node = request.node.index();
         let write = PendingWrite { request, due, dice, state: WriteState::UnderWay, fault: None };
         let slot = self.writes.insert(write);
         self.under_way[node].push(slot);
-        (slot, delay.min(self.first_look(place)))
+        (slot, delay.min(self.first_poll(zone_id)))
     }
 
-    /// The time after which to look at a new request at the latest.
-    fn first_look(&self, place: usize) -> Span {
-        if self.slowness[place] == ORDINARY { Span::MAX } else { RECOVERY_MAX }
+    /// The time after which to poll a new request at the latest.
+    fn first_poll(&self, zone_id: usize) -> Span {
+        if self.slowness[zone_id] == ORDINARY { Span::MAX } else { RECOVERY_MAX }
     }
 
     /// Completes a write that is due.
@@ -369,56 +389,59 @@ impl Disk {
         let write = &self.writes[slot];
         match write.state {
             WriteState::UnderWay => {
-                let place = self.place(write.request.node, write.request.zone);
-                if let Some(time) = self.next_look(now, place, write.due) {
+                let zone_id = self.zone_id(write.request.node, write.request.zone);
+                if let Some(time) = self.next_poll(now, zone_id, write.due) {
                     return Finish::NotYet(time);
                 }
             }
             WriteState::Late(time) if time > now => return Finish::NotYet(time),
             WriteState::Late(_) => {
-                self.land(slot);
+                self.apply_late_write(slot);
                 return Finish::Landed;
             }
             WriteState::Done(_) | WriteState::Over => return Finish::Over,
         }
+
         let fault = self.fault_of(slot);
         let write = &mut self.writes[slot];
         let under_way = &mut self.under_way[write.request.node.index()];
-        let place = under_way.iter().position(|other| *other == slot);
-        under_way.remove(place.expect("a write is on its node's list while it is under way"));
+        let index = under_way.iter().position(|other| *other == slot);
+        under_way.remove(index.expect("a write is on its node's list while it is under way"));
         if let Some(fault @ (WriteFault::Failed | WriteFault::Full)) = fault {
             return Finish::Failed(self.fail(slot, fault));
         }
+
         write.state = WriteState::Done(Ok(()));
-        let place = write.request.node.index() * self.zone_count + write.request.zone.index();
-        self.last[place].truncate(LAST_WRITES - 1);
-        self.last[place].push_front((write.request.offset, write.request.bytes.len()));
+        let zone_id = write.request.node.index() * self.zone_count + write.request.zone.index();
+        self.recent_writes[zone_id].truncate(LAST_WRITES - 1);
+        self.recent_writes[zone_id].push_front((write.request.offset, write.request.bytes.len()));
         match fault {
             Some(fault) => self.complete_silently(slot, fault),
             None => {
-                self.put_whole(place, slot);
+                self.put_whole(zone_id, slot);
                 self.corrupt_written(slot);
             }
         }
         Finish::Durable
     }
 
-    fn put_whole(&mut self, place: usize, slot: usize) {
+    fn put_whole(&mut self, zone_id: usize, slot: usize) {
         let write = &mut self.writes[slot];
-        let (offset, bytes) = (write.request.offset, std::mem::take(&mut write.request.bytes));
-        self.put(place, offset, &bytes);
+        let offset = write.request.offset;
+        let bytes = std::mem::take(&mut write.request.bytes);
+        self.put(zone_id, offset, &bytes);
         self.writes[slot].request.bytes = bytes;
     }
 
-    /// Starts a read. Returns its key, and when to look at it first.
+    /// Starts a read. Returns its key, and when to poll it first.
     fn start_read(&mut self, now: Time, request: Read) -> (usize, Span) {
-        let (dice, _) = self.dice(Way::Read, request.node, request.zone, request.offset);
+        let (dice, _) = self.dice(Direction::Read, request.node, request.zone, request.offset);
         let sectors = sector_count(request.offset, request.size as usize);
-        let place = self.place(request.node, request.zone);
-        let delay = self.delay(place, self.rates.read_latency, sectors, dice);
+        let zone_id = self.zone_id(request.node, request.zone);
+        let delay = self.delay(zone_id, self.rates.read_latency, sectors, dice);
 
         let read = PendingRead { request, due: now.plus(delay), dice };
-        (self.reads.insert(read), delay.min(self.first_look(place)))
+        (self.reads.insert(read), delay.min(self.first_poll(zone_id)))
     }
 
     /// Resolves the oldest write under way of a crashed node. Its slot stays in use until the
@@ -431,14 +454,17 @@ impl Disk {
         let write = &mut self.writes[slot];
         write.state = WriteState::Over;
         let dice = write.dice;
+
+        // One draw falls into one of three ranges: kept, lost, and the rest for torn.
         let draw = dice.up_to(lane::CRASH, u64::from(MILLION) - 1);
         let kept = u64::from(self.rates.crash_kept_ppm);
         let lost = u64::from(self.rates.crash_lost_ppm);
         let is_lost = (kept..kept + lost).contains(&draw);
         if is_lost && dice.chance_ppm(lane::LATE, self.rates.crash_late_ppm) {
-            self.put_off(now, slot);
+            self.schedule_late_write(now, slot);
             return Some((slot, Resolution::Late));
         }
+
         let is_torn_new = |number| dice.lane(lane::SECTOR + number) & 1 == 1;
         let is_new = |number| draw < kept || !is_lost && is_torn_new(number);
         Some((slot, self.put_sectors(slot, is_new)))
@@ -446,21 +472,22 @@ impl Disk {
 
     /// Schedules a lost write to reach the disk later.
     #[cold]
-    fn put_off(&mut self, now: Time, slot: usize) {
-        let (most, place_count) = (self.rates.crash_late.as_ns(), self.zone_count);
+    fn schedule_late_write(&mut self, now: Time, slot: usize) {
+        let delay_max = self.rates.crash_late.as_ns();
         let write = &mut self.writes[slot];
-        let later = Span::from_ns(write.dice.up_to(lane::LATE_LENGTH, most));
+        let later = Span::from_ns(write.dice.up_to(lane::LATE_LENGTH, delay_max));
         write.state = WriteState::Late(now.plus(later));
-        let place = write.request.node.index() * place_count + write.request.zone.index();
-        let (node, offset, size) =
-            (write.request.node, write.request.offset, write.request.bytes.len());
+        let zone_id = write.request.node.index() * self.zone_count + write.request.zone.index();
+        let node = write.request.node;
+        let offset = write.request.offset;
+        let size = write.request.bytes.len();
         let superseded = vec![false; sectors(offset, size).count()];
-        self.late.push(Late { slot, node, place, offset, size, superseded });
+        self.late.push(Late { slot, node, zone_id, offset, size, superseded });
     }
 }
 
 #[derive(Clone, Copy, Debug)]
-enum Way {
+enum Direction {
     Write = 0,
     Read = 1,
 }

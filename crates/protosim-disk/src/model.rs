@@ -117,14 +117,14 @@ impl Disks for Disk {
             self.overwrite(node, zone, offset, &bytes);
         }
         if host.mutation_of(node) == Some(Mutation::DiskLost) {
-            self.forget(node);
+            self.erase(node);
         }
     }
 
     fn inject(&mut self, host: &mut Host<'_>, node: NodeIndex, fault: DiskFault) -> bool {
         match fault {
             DiskFault::Corrupt { zone, target, how, dice } => {
-                let has_effect = self.corrupt((node, zone), target, how, dice);
+                let has_effect = self.corrupt(node, zone, target, how, dice);
                 self.report_incidents(host);
                 has_effect
             }
@@ -156,11 +156,11 @@ impl Disks for Disk {
 
     fn set_slowness(&mut self, node: NodeIndex, zone: Option<Zone>, percent: u64) {
         let first = node.index() * self.zone_count;
-        let places = match zone {
-            Some(zone) => self.place(node, zone)..self.place(node, zone) + 1,
+        let zone_ids = match zone {
+            Some(zone) => self.zone_id(node, zone)..self.zone_id(node, zone) + 1,
             None => first..first + self.zone_count,
         };
-        self.slowness[places].fill(percent);
+        self.slowness[zone_ids].fill(percent);
     }
 
     fn set_failing(&mut self, node: NodeIndex, failing: DiskFailureMode) {
@@ -202,7 +202,7 @@ impl Disk {
                 host.report(self, DiskReport::WriteCompleted(&write.request));
             }
             Finish::Failed(resolution) => {
-                host.report(self, DiskReport::WriteFailed(&write.request, resolution))
+                host.report(self, DiskReport::WriteFailed(&write.request, resolution));
             }
             Finish::Over | Finish::Landed => {}
         }
@@ -222,7 +222,7 @@ impl Disk {
             self.reads.remove(slot);
             return None;
         }
-        if let Some(time) = self.next_look_at_read(host.now(), slot) {
+        if let Some(time) = self.next_poll_of_read(host.now(), slot) {
             self.count_if_hung(host, node, zone, due);
             host.schedule(time, DiskEvent::Read(slot));
             return None;

@@ -1,4 +1,5 @@
-//! The content of zones in sectors.
+//! Sparse storage for the healthy content of one zone, and arithmetic on sectors. A *page* holds
+//! the bytes of one sector.
 
 /// The size of a sector, which a crash never tears.
 pub const SECTOR_SIZE: usize = 4096;

@@ -31,13 +31,13 @@ pub struct DiskSwarmConfig<'a> {
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 enum FaultPattern {
-    SpoilAcknowledged,
-    SpoilThenPowerLoss,
-    SpoilWhileWriting,
-    SpoilAll,
-    SpoilApart,
-    LieThenCrash,
-    PowerLossRow,
+    CorruptAcknowledged,
+    CorruptThenPowerLoss,
+    CorruptWhileWriting,
+    CorruptAll,
+    CorruptWhileIsolated,
+    SilentFaultThenCrash,
+    RepeatedPowerLoss,
     TearAll,
     SlowZone,
     FailingWrites,
@@ -45,14 +45,15 @@ enum FaultPattern {
     Wipe,
 }
 
+/// Each pattern with its weight. A pattern is a few steps that aim at one kind of bug.
 const PATTERNS: [(u32, FaultPattern); 12] = [
-    (8, FaultPattern::SpoilAcknowledged),
-    (6, FaultPattern::SpoilThenPowerLoss),
-    (4, FaultPattern::SpoilWhileWriting),
-    (4, FaultPattern::SpoilAll),
-    (5, FaultPattern::SpoilApart),
-    (6, FaultPattern::LieThenCrash),
-    (4, FaultPattern::PowerLossRow),
+    (8, FaultPattern::CorruptAcknowledged),
+    (6, FaultPattern::CorruptThenPowerLoss),
+    (4, FaultPattern::CorruptWhileWriting),
+    (4, FaultPattern::CorruptAll),
+    (5, FaultPattern::CorruptWhileIsolated),
+    (6, FaultPattern::SilentFaultThenCrash),
+    (4, FaultPattern::RepeatedPowerLoss),
     (5, FaultPattern::TearAll),
     (4, FaultPattern::SlowZone),
     (3, FaultPattern::FailingWrites),
@@ -62,7 +63,7 @@ const PATTERNS: [(u32, FaultPattern); 12] = [
 
 /// The patterns whose effects on a disk a crash alone can have.
 const CRASH_PATTERNS: [(u32, FaultPattern); 4] = [
-    (4, FaultPattern::PowerLossRow),
+    (4, FaultPattern::RepeatedPowerLoss),
     (4, FaultPattern::TearAll),
     (3, FaultPattern::SlowZone),
     (3, FaultPattern::FailingWrites),
@@ -74,60 +75,68 @@ const TORN_PPM: u32 = 350_000;
 const PATTERNS_MIN: u64 = 1;
 const PATTERNS_MAX: u64 = 12;
 
-/// Adds random disk faults to `rates`. With `is_honest` the disks lose only what a crash may lose.
+/// Adds random disk faults to `rates`. With `is_crash_only` no durable data is corrupted.
 #[must_use]
-pub fn draw_rates(seed: Seed, rates: DiskRates, timeout: Span, is_honest: bool) -> DiskRates {
+pub fn draw_rates(seed: Seed, rates: DiskRates, timeout: Span, is_crash_only: bool) -> DiskRates {
     let stream = &mut seed.stream("disk lies");
-    let late = stream.chance_ppm(EVEN_PPM).then(|| ppm(stream.magnitude(10_000, 900_000)));
+    let late = stream.chance_ppm(EVEN_PPM).then(|| to_u32(stream.magnitude(10_000, 900_000)));
     // Sometimes a crash tears nearly all writes.
-    let calmer = if stream.chance_ppm(TORN_PPM) { 8 } else { 1 };
+    let untorn_divisor = if stream.chance_ppm(TORN_PPM) { 8 } else { 1 };
     let crash_late = Span::from_ns(stream.magnitude(10_000, timeout.as_ns().saturating_mul(2)));
     let mut rate = |likely, most| {
-        let drawn = ppm(stream.magnitude(50, most));
+        let drawn = to_u32(stream.magnitude(50, most));
         if stream.chance_ppm(likely) { drawn } else { 0 }
     };
     let error_ppm = rate(200_000, 3_000);
-    let (rot, lost) = (rate(EVEN_PPM, 100_000), rate(EVEN_PPM, 100_000));
-    let (misdirected, misread) = (rate(300_000, 50_000), rate(300_000, 50_000));
-    let corrupts_disk = |ppm| if is_honest { 0 } else { ppm };
+    let rot = rate(EVEN_PPM, 100_000);
+    let lost = rate(EVEN_PPM, 100_000);
+    let misdirected = rate(300_000, 50_000);
+    let misread = rate(300_000, 50_000);
+    let unless_crash_only = |ppm| if is_crash_only { 0 } else { ppm };
     DiskRates {
         error_ppm,
-        crash_kept_ppm: rates.crash_kept_ppm / calmer,
-        crash_lost_ppm: rates.crash_lost_ppm / calmer,
+        crash_kept_ppm: rates.crash_kept_ppm / untorn_divisor,
+        crash_lost_ppm: rates.crash_lost_ppm / untorn_divisor,
         crash_late_ppm: late.unwrap_or(0),
         crash_late,
-        rot_ppm: corrupts_disk(rot),
-        lost_ppm: corrupts_disk(lost),
-        misdirected_ppm: corrupts_disk(misdirected),
-        misread_ppm: corrupts_disk(misread),
+        rot_ppm: unless_crash_only(rot),
+        lost_ppm: unless_crash_only(lost),
+        misdirected_ppm: unless_crash_only(misdirected),
+        misread_ppm: unless_crash_only(misread),
         ..rates
     }
 }
 
-/// Draws a plan of disk faults. With `is_honest` the disks lose only what a crash may lose.
+/// Draws a plan of disk faults. With `is_crash_only` no durable data is corrupted.
 #[must_use]
-pub fn draw_disk_plan(seed: Seed, config: &DiskSwarmConfig<'_>, is_honest: bool) -> Plan<Fault> {
+pub fn draw_disk_plan(
+    seed: Seed,
+    config: &DiskSwarmConfig<'_>,
+    is_crash_only: bool,
+) -> Plan<Fault> {
     let stream = seed.stream("disk plan");
     let mut generator = PlanGenerator { stream, config, steps: Vec::new() };
-    let all: &[(u32, FaultPattern)] = if is_honest { &CRASH_PATTERNS } else { &PATTERNS };
+    let all: &[(u32, FaultPattern)] = if is_crash_only { &CRASH_PATTERNS } else { &PATTERNS };
+
+    // Swarm testing: each seed enables a random half of the patterns.
     let mut patterns: Vec<(u32, FaultPattern)> = Vec::new();
-    for one in all {
+    for pattern in all {
         if generator.stream.chance_ppm(EVEN_PPM) {
-            patterns.push(*one);
+            patterns.push(*pattern);
         }
     }
     if patterns.is_empty() {
         patterns.push(all[0]);
     }
     for _ in 0..generator.stream.magnitude(PATTERNS_MIN, PATTERNS_MAX) {
-        let one = *generator.stream.pick_weighted(&patterns);
-        generator.draw_pattern(one);
+        let pattern = *generator.stream.pick_weighted(&patterns);
+        generator.draw_pattern(pattern);
     }
     Plan { steps: generator.steps }
 }
 
-fn ppm(parts: u64) -> u32 {
-    u32::try_from(parts).expect("parts of a million are few")
+fn to_u32(number: u64) -> u32 {
+    u32::try_from(number).expect("all draws have small bounds")
 }
 
 struct PlanGenerator<'a> {
@@ -137,15 +146,15 @@ struct PlanGenerator<'a> {
 }
 
 impl<'a> PlanGenerator<'a> {
-    fn draw_pattern(&mut self, one: FaultPattern) {
-        match one {
-            FaultPattern::SpoilAcknowledged => self.spoil_acknowledged(),
-            FaultPattern::SpoilThenPowerLoss => self.spoil_then_power_loss(),
-            FaultPattern::SpoilWhileWriting => self.spoil_while_writing(),
-            FaultPattern::SpoilAll => self.spoil_all(),
-            FaultPattern::SpoilApart => self.spoil_apart(),
-            FaultPattern::LieThenCrash => self.lie_then_crash(),
-            FaultPattern::PowerLossRow => self.power_loss_row(),
+    fn draw_pattern(&mut self, pattern: FaultPattern) {
+        match pattern {
+            FaultPattern::CorruptAcknowledged => self.corrupt_acknowledged(),
+            FaultPattern::CorruptThenPowerLoss => self.corrupt_then_power_loss(),
+            FaultPattern::CorruptWhileWriting => self.corrupt_while_writing(),
+            FaultPattern::CorruptAll => self.corrupt_all(),
+            FaultPattern::CorruptWhileIsolated => self.corrupt_while_isolated(),
+            FaultPattern::SilentFaultThenCrash => self.silent_fault_then_crash(),
+            FaultPattern::RepeatedPowerLoss => self.repeated_power_loss(),
             FaultPattern::TearAll => self.tear_all(),
             FaultPattern::SlowZone => self.slow_zone(),
             FaultPattern::FailingWrites => self.failing_writes(),
@@ -155,18 +164,18 @@ impl<'a> PlanGenerator<'a> {
     }
 
     /// Corrupts an entry that a server has just acknowledged and crashes the server.
-    fn spoil_acknowledged(&mut self) {
+    fn corrupt_acknowledged(&mut self) {
         let on = self.acknowledgement();
         let rot = self.rot_last(Selector::subject());
         self.push(Step::on(on.clone(), rot), "the acknowledged entry becomes corrupt");
-        self.lasting(
+        self.push_lasting(
             Step::on(on, Fault::Crash { node: Selector::subject() }),
             "the server crashes",
         );
     }
 
     /// Corrupts entries that several servers have acknowledged, then crashes all of them.
-    fn spoil_then_power_loss(&mut self) {
+    fn corrupt_then_power_loss(&mut self) {
         for _ in 0..self.stream.within(1, 4) {
             let on = self.acknowledgement();
             let rot = self.rot_last(Selector::subject());
@@ -174,24 +183,24 @@ impl<'a> PlanGenerator<'a> {
         }
         let gap = self.gap();
         let step = Step::after(gap, self.power_loss());
-        self.lasting(step, "power loss");
+        self.push_lasting(step, "power loss");
     }
 
     /// Corrupts a sector while its zone is written and crashes the writer.
-    fn spoil_while_writing(&mut self) {
-        let (zone, on) = self.writing();
+    fn corrupt_while_writing(&mut self) {
+        let (zone, on) = self.write_trigger();
         let rot = self.rot(Selector::subject(), zone, CorruptionTarget::LastWritten);
         self.push(Step::on(on.clone(), rot), "a copy becomes corrupt during a write");
-        self.lasting(
+        self.push_lasting(
             Step::on(on, Fault::Crash { node: Selector::subject() }),
             "the server crashes",
         );
     }
 
     /// Corrupts the same entry on all disks where that is permitted, then crashes all servers.
-    fn spoil_all(&mut self) {
+    fn corrupt_all(&mut self) {
         let on = self.acknowledgement();
-        let zone = self.zone().0.to_owned();
+        let zone = self.zone_name();
         let target = if self.stream.chance_ppm(EVEN_PPM) {
             CorruptionTarget::LastWritten
         } else {
@@ -201,18 +210,18 @@ impl<'a> PlanGenerator<'a> {
         self.push(Step::on(on, rot), "all disks become corrupt");
         let gap = self.gap();
         let step = Step::after(gap, self.power_loss());
-        self.lasting(step, "power loss");
+        self.push_lasting(step, "power loss");
     }
 
     /// Isolates a server while the others acknowledge an entry, and corrupts copies of it. Then
     /// another server stays down for long, and the rest must find out without it what was
     /// acknowledged.
-    fn spoil_apart(&mut self) {
+    fn corrupt_while_isolated(&mut self) {
         let on = self.acknowledgement();
         let apart = Step::on(on, Fault::Isolate { node: self.server() });
         let back = StepDuration::Until(Trigger::first(WorldEventName::Booted, ""));
         self.push(Step { lasts: back, ..apart }, "a server misses the next acknowledgements");
-        let zone = self.zone().0.to_owned();
+        let zone = self.zone_name();
         let all = Selector::new(self.config.all_servers);
         let mut rot = Step::after(Span::ZERO, self.rot(all, zone, CorruptionTarget::LastWritten));
         rot.on = Some(self.soon(Self::acknowledgement));
@@ -223,39 +232,39 @@ impl<'a> PlanGenerator<'a> {
         let lasts = StepDuration::For(Span::from_ns(long));
         self.push(Step { lasts, ..away }, "a server stays down for long");
         let step = Step::after(Span::ZERO, self.power_loss());
-        self.lasting(step, "the others restart without it");
+        self.push_lasting(step, "the others restart without it");
     }
 
     /// Loses or misdirects a write that is reported durable. Some time later its server or all
     /// servers restart.
-    fn lie_then_crash(&mut self) {
-        let (zone, on) = self.writing();
+    fn silent_fault_then_crash(&mut self) {
+        let (zone, on) = self.write_trigger();
         let node = Selector::subject();
-        let complete_silently = if self.stream.chance_ppm(650_000) {
+        let silent_fault = if self.stream.chance_ppm(650_000) {
             Fault::LoseWrite { node, zone }
         } else {
             Fault::MisdirectWrite { node, zone }
         };
-        self.push(Step::on(on, complete_silently), "a write is lost or misdirected");
+        self.push(Step::on(on, silent_fault), "a write is lost or misdirected");
         let gap = self.gap();
         let crash = if self.stream.chance_ppm(EVEN_PPM) {
             self.power_loss()
         } else {
             Fault::Crash { node: self.server() }
         };
-        self.lasting(Step::after(gap, crash), "the disk is read again");
+        self.push_lasting(Step::after(gap, crash), "the disk is read again");
     }
 
     /// Several power losses in a row, each during a write.
-    fn power_loss_row(&mut self) {
-        let (_, on) = self.writing();
+    fn repeated_power_loss(&mut self) {
+        let (_, on) = self.write_trigger();
         let step = Step::on(on, self.power_loss());
-        self.lasting(step, "power loss");
+        self.push_lasting(step, "power loss");
         for _ in 0..self.stream.within(1, 4) {
-            let on = self.soon(|generator| generator.writing().1);
+            let on = self.soon(|generator| generator.write_trigger().1);
             let mut again = Step::after(Span::ZERO, self.power_loss());
             again.on = Some(on);
-            self.lasting(again, "power loss during the next write");
+            self.push_lasting(again, "power loss during the next write");
         }
     }
 
@@ -264,10 +273,10 @@ impl<'a> PlanGenerator<'a> {
         let on = self.acknowledgement();
         let slow = Fault::SlowDisk {
             node: Selector::new(self.config.all_servers),
-            percent: ppm(self.stream.magnitude(200, 5_000)),
+            percent: to_u32(self.stream.magnitude(200, 5_000)),
             zone: None,
         };
-        self.lasting(Step::on(on, slow), "all disks are slow");
+        self.push_lasting(Step::on(on, slow), "all disks are slow");
         let mut step = Step::after(Span::ZERO, self.power_loss());
         step.on = Some(self.soon(|generator| {
             let most = generator.config.zones.iter().max_by_key(|(weight, _)| weight);
@@ -275,39 +284,40 @@ impl<'a> PlanGenerator<'a> {
                 Some((_, (zone, _))) if generator.stream.chance_ppm(LIKELY_PPM) => {
                     Trigger::first(WorldEventName::WriteStarted, zone)
                 }
-                Some(_) | None => generator.writing().1,
+                Some(_) | None => generator.write_trigger().1,
             }
         }));
-        self.lasting(step, "power loss during many writes");
+        self.push_lasting(step, "power loss during many writes");
     }
 
     /// Slows down the same zone of several disks, one after the other as they write there. The
     /// other servers get ahead.
     fn slow_zone(&mut self) {
         let zones = self.config.zones.iter().map(|(_, zone)| *zone);
-        let rarest =
-            zones.min_by_key(|(_, times)| *times).filter(|_| self.stream.chance_ppm(EVEN_PPM));
-        let (zone, times) = rarest.unwrap_or_else(|| self.zone());
+        let (zone, times) = match zones.min_by_key(|(_, times)| *times) {
+            Some(rarest) if self.stream.chance_ppm(EVEN_PPM) => rarest,
+            Some(_) | None => self.zone(),
+        };
         let mut on = Trigger::first(WorldEventName::WriteStarted, zone);
         on.nth = self.nth(times);
         for _ in 0..self.stream.within(1, 4) {
             let slow = Fault::SlowDisk {
                 node: Selector::subject(),
-                percent: ppm(self.stream.magnitude(5_000, 300_000)),
+                percent: to_u32(self.stream.magnitude(5_000, 300_000)),
                 zone: Some(zone.to_owned()),
             };
-            self.lasting(Step::on(on.clone(), slow), "a zone of a disk is slow");
+            self.push_lasting(Step::on(on.clone(), slow), "a zone of a disk is slow");
             on.nth += 1;
         }
     }
 
     fn failing_writes(&mut self) {
-        let (_, on) = self.writing();
+        let (_, on) = self.write_trigger();
         let node = Selector::subject();
         match self.stream.below(3) {
             0 => self.push(Step::on(on, Fault::FailFlush { node }), "a flush fails"),
-            1 => self.lasting(Step::on(on, Fault::WriteError { node }), "writes fail"),
-            _ => self.lasting(Step::on(on, Fault::FullDisk { node }), "a disk is full"),
+            1 => self.push_lasting(Step::on(on, Fault::WriteError { node }), "writes fail"),
+            _ => self.push_lasting(Step::on(on, Fault::FullDisk { node }), "a disk is full"),
         }
     }
 
@@ -315,7 +325,7 @@ impl<'a> PlanGenerator<'a> {
     fn failing_reads(&mut self) {
         let on = self.acknowledgement();
         let crash = Step::on(on, Fault::Crash { node: Selector::subject() });
-        self.lasting(crash, "a server crashes");
+        self.push_lasting(crash, "a server crashes");
         let node = Selector::subject();
         let reads = if self.stream.chance_ppm(EVEN_PPM) {
             Fault::ReadError { node }
@@ -324,14 +334,14 @@ impl<'a> PlanGenerator<'a> {
         };
         let mut step = Step::after(Span::ZERO, reads);
         step.on = Some(Trigger::first(WorldEventName::Booted, ""));
-        self.lasting(step, "it restarts with read faults");
+        self.push_lasting(step, "it restarts with read faults");
     }
 
     /// Erases or replaces the disk of a server that may lose it, while all are down.
     fn wipe(&mut self) {
         let on = self.acknowledgement();
         let step = Step::on(on, self.power_loss());
-        self.lasting(step, "power loss");
+        self.push_lasting(step, "power loss");
         let node = Selector::new(self.config.all_servers);
         let (new, why) = if self.stream.chance_ppm(EVEN_PPM) {
             (Fault::WipeDisk { node }, "a disk is erased")
@@ -342,7 +352,7 @@ impl<'a> PlanGenerator<'a> {
     }
 
     fn rot_last(&mut self, node: Selector) -> Fault {
-        let zone = self.zone().0.to_owned();
+        let zone = self.zone_name();
         self.rot(node, zone, CorruptionTarget::LastWritten)
     }
 
@@ -369,12 +379,12 @@ impl<'a> PlanGenerator<'a> {
     /// One of the next occurrences of the trigger that `draw` returns.
     fn soon(&mut self, draw: impl FnOnce(&mut Self) -> Trigger) -> Trigger {
         let mut on = draw(self);
-        on.nth = ppm(self.stream.magnitude(1, 12));
+        on.nth = to_u32(self.stream.magnitude(1, 12));
         on
     }
 
     /// A zone and a trigger for a write to it.
-    fn writing(&mut self) -> (String, Trigger) {
+    fn write_trigger(&mut self) -> (String, Trigger) {
         let (zone, times) = self.zone();
         let nth = self.nth(times);
         (zone.to_owned(), Trigger { nth, ..Trigger::first(WorldEventName::WriteStarted, zone) })
@@ -384,12 +394,17 @@ impl<'a> PlanGenerator<'a> {
         *self.stream.pick_weighted(self.config.zones)
     }
 
+    fn zone_name(&mut self) -> String {
+        let (name, _) = self.zone();
+        name.to_owned()
+    }
+
     fn server(&mut self) -> Selector {
         Selector::new(*self.stream.pick_weighted(self.config.servers))
     }
 
     fn nth(&mut self, times: u32) -> u32 {
-        ppm(self.stream.within(1, times.max(1).into()))
+        to_u32(self.stream.within(1, times.max(1).into()))
     }
 
     fn gap(&mut self) -> Span {
@@ -402,7 +417,7 @@ impl<'a> PlanGenerator<'a> {
     }
 
     /// As [`Self::push`], for a limited time.
-    fn lasting(&mut self, step: Step, why: &str) {
+    fn push_lasting(&mut self, step: Step, why: &str) {
         let timeout = self.config.timeout.as_ns();
         let span = self.stream.magnitude((timeout / 50).max(1), timeout.saturating_mul(6).max(1));
         self.push(Step { lasts: StepDuration::For(Span::from_ns(span)), ..step }, why);

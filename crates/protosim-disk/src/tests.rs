@@ -40,14 +40,16 @@ fn write_becomes_visible_at_its_completion() {
     assert_eq!(disk.finish_write(Time::ZERO, slot), Finish::Durable);
     assert_eq!(disk.writes.remove(slot).state, WriteState::Done(Ok(())));
     let seen = contents(&disk, 0, 10_000);
-    assert!((0..10_000).all(|place| seen[place] == u8::from((4_000..9_000).contains(&place))));
+    assert!((0..10_000).all(|index| seen[index] == u8::from((4_000..9_000).contains(&index))));
     assert_eq!(disk.writes_under_way(NODE).len(), 0);
 }
 
 /// Each sector is entirely old or entirely new. Over many seeds the write is kept, lost and torn.
 #[test]
 fn crash_never_tears_a_sector() {
-    let (mut kept, mut lost, mut torn) = (0, 0, 0);
+    let mut kept = 0;
+    let mut lost = 0;
+    let mut torn = 0;
     for seed in 0..300 {
         let mut disk = disk(seed, DiskRates::default());
         disk.overwrite(NODE, ZONE, 0, &[1; 8 * SECTOR_SIZE]);
@@ -114,7 +116,8 @@ fn single_zone_can_be_slow() {
 /// Looks at a write whenever the disk asks for it. Returns the time of completion and the number of
 /// looks.
 fn complete(disk: &mut Disk, slot: usize, first: Span, recovers: Time) -> (Time, u32) {
-    let (mut now, mut looks) = (Time::ZERO.plus(first), 1);
+    let mut now = Time::ZERO.plus(first);
+    let mut looks = 1;
     loop {
         if now >= recovers {
             disk.set_slowness(NODE, None, ORDINARY);
@@ -124,7 +127,8 @@ fn complete(disk: &mut Disk, slot: usize, first: Span, recovers: Time) -> (Time,
             assert_eq!(finish, Finish::Durable);
             return (now, looks);
         };
-        (now, looks) = (next, looks + 1);
+        now = next;
+        looks += 1;
     }
 }
 
@@ -234,9 +238,10 @@ fn corruption_lasts_until_the_sector_is_overwritten() {
     let mut disk = eight_sectors(DiskRates::default());
     let dice = Dice::of(1, 0);
     let whole = CorruptionTarget::At { offset: 3 * SECTOR, size: SECTOR };
-    assert!(disk.corrupt((NODE, ZONE), whole, Corruption::Sector, dice));
+    assert!(disk.corrupt(NODE, ZONE, whole, Corruption::Sector, dice));
     assert!(disk.corrupt(
-        (NODE, ZONE),
+        NODE,
+        ZONE,
         CorruptionTarget::At { offset: 5 * SECTOR + 8, size: 1 },
         Corruption::Bit,
         dice
@@ -250,7 +255,7 @@ fn corruption_lasts_until_the_sector_is_overwritten() {
         .collect();
     assert_eq!(bad, [3, 5]);
     let flipped: Vec<usize> =
-        (5 * SECTOR_SIZE..6 * SECTOR_SIZE).filter(|place| seen[*place] != 6).collect();
+        (5 * SECTOR_SIZE..6 * SECTOR_SIZE).filter(|index| seen[*index] != 6).collect();
     assert_eq!(flipped, [5 * SECTOR_SIZE + 8], "one byte, the one that was meant");
     let mut pristine = vec![0; 8 * SECTOR_SIZE];
     disk.read_pristine(NODE, ZONE, 0, &mut pristine);
@@ -269,7 +274,7 @@ fn corruption_lasts_until_the_sector_is_overwritten() {
 fn unreadable_sector_fails_reads_until_it_is_overwritten() {
     let mut disk = eight_sectors(DiskRates::default());
     let target = CorruptionTarget::At { offset: 2 * SECTOR, size: 1 };
-    assert!(disk.corrupt((NODE, ZONE), target, Corruption::Unreadable, Dice::of(1, 0)));
+    assert!(disk.corrupt(NODE, ZONE, target, Corruption::Unreadable, Dice::of(1, 0)));
     assert_eq!(read(&mut disk, 0, 8192), Ok([vec![1; 4096], vec![2; 4096]].concat()));
     assert_eq!(read(&mut disk, SECTOR, 4097), Err(DiskError::Unreadable));
     assert_eq!(
@@ -285,7 +290,7 @@ fn unreadable_sector_fails_reads_until_it_is_overwritten() {
 fn partial_write_of_an_unreadable_sector_fails() {
     let mut disk = eight_sectors(DiskRates::default());
     let target = CorruptionTarget::At { offset: 2 * SECTOR, size: 1 };
-    assert!(disk.corrupt((NODE, ZONE), target, Corruption::Unreadable, Dice::of(1, 0)));
+    assert!(disk.corrupt(NODE, ZONE, target, Corruption::Unreadable, Dice::of(1, 0)));
     for offset in [2 * SECTOR + 8, SECTOR + 10] {
         let finish = write_out(&mut disk, offset, vec![9; 4_090]);
         assert!(matches!(finish, Finish::Failed(_)), "{finish:?}");
@@ -329,7 +334,7 @@ fn misdirected_write_stays_within_its_permits() {
             .iter()
             .enumerate()
             .filter(|(_, byte)| **byte == 9)
-            .map(|(place, _)| place)
+            .map(|(index, _)| index)
             .collect();
         let first = there[0] as u64;
         assert_eq!(there.len(), 300);
@@ -362,7 +367,8 @@ fn misread_returns_one_sector_from_the_wrong_place() {
 }
 
 fn always_late() -> DiskRates {
-    let (crash_lost_ppm, crash_late_ppm) = (MILLION, MILLION);
+    let crash_lost_ppm = MILLION;
+    let crash_late_ppm = MILLION;
     DiskRates { crash_kept_ppm: 0, crash_lost_ppm, crash_late_ppm, ..DiskRates::default() }
 }
 
@@ -408,18 +414,19 @@ fn corruption_needs_a_permit() {
         CorruptionTarget::LastWritten,
         CorruptionTarget::At { offset: 0, size: 1 },
     ] {
-        assert!(!disk.corrupt((NODE, ZONE), target, Corruption::Sector, dice), "{target:?}");
+        assert!(!disk.corrupt(NODE, ZONE, target, Corruption::Sector, dice), "{target:?}");
     }
     disk.permit(NODE, ZONE, DiskFaultClass::Detectable, 2 * SECTOR..4 * SECTOR);
     for sector in [1, 2, 3, 6] {
         write_out(&mut disk, sector * SECTOR, vec![9; 16]);
     }
-    assert!(disk.corrupt((NODE, ZONE), CorruptionTarget::LastWritten, Corruption::Bit, dice));
+    assert!(disk.corrupt(NODE, ZONE, CorruptionTarget::LastWritten, Corruption::Bit, dice));
     assert_eq!(incidents(&mut disk), [(DiskIncidentKind::BitFlipped, 3 * SECTOR)]);
     assert_ne!(contents(&disk, 3 * SECTOR, 16), [9; 16], "a bit of what was written");
     for name in 0..20 {
         assert!(disk.corrupt(
-            (NODE, ZONE),
+            NODE,
+            ZONE,
             CorruptionTarget::Anywhere,
             Corruption::Sector,
             Dice::of(name, 0)
