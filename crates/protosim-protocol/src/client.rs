@@ -1,4 +1,7 @@
 //! Clients: they send requests one at a time, and repeat them until they have an answer.
+//!
+//! One deadline serves three purposes: it ends the pause before a request, triggers a retry, or
+//! makes the client give up.
 
 use std::sync::Arc;
 
@@ -8,20 +11,21 @@ use protosim_engine::engine::{Boot, LocalTime, Mutation, NodeIndex};
 use crate::node::{Config, Drawn, Event, Node, Packet};
 use crate::{Draw, Protocol, Request};
 
-/// An order of the driver to a client: its operations from number `next` up to `until`.
+/// The assignment of a client: its operations from number `next` up to `until`.
 #[derive(Debug)]
 pub struct Work<P: Protocol> {
     pub(crate) next: u32,
     pub(crate) until: u32,
-    /// The number of the first operation that is not drawn, and these operations.
-    pub(crate) requests: (u32, Vec<Drawn<P>>),
+    /// The operations that the scenario's steps request. All others are drawn.
+    pub(crate) listed: Vec<Drawn<P>>,
+    /// The number of the first listed operation.
+    pub(crate) first_listed: u32,
 }
 
 impl<P: Protocol> Work<P> {
     /// The operation with this number, if a step requests it.
     fn listed(&self, number: u32) -> Option<&Drawn<P>> {
-        let (first, requests) = &self.requests;
-        requests.get(number.checked_sub(*first)? as usize)
+        self.listed.get(number.checked_sub(self.first_listed)? as usize)
     }
 }
 
@@ -31,10 +35,12 @@ pub struct Client<P: Protocol> {
     config: Arc<Config<P>>,
     /// The number of the client, starting at 0.
     index: u8,
-    name: u64,
+    /// Identifies this process. The lowest byte is its node, so that answers can find it.
+    id: u64,
     /// The number of the last request.
     number: u32,
     work: Work<P>,
+    /// The unanswered operation.
     open: Option<P::Operation>,
     /// When the last request was sent for the first time.
     since: LocalTime,
@@ -55,13 +61,13 @@ impl<P: Protocol> Client<P> {
     pub(crate) fn new(config: Arc<Config<P>>, boot: &Boot) -> Self {
         let node = boot.node.number();
         let index = node - config.servers;
-        let name = (u64::from(boot.incarnation.number()) + 1) << 8 | u64::from(node);
+        let id = (u64::from(boot.incarnation.number()) + 1) << 8 | u64::from(node);
         let server = index % config.servers;
-        let work = Work { next: 0, until: 0, requests: (0, Vec::new()) };
+        let work = Work { next: 0, until: 0, listed: Vec::new(), first_listed: 0 };
         Self {
             config,
             index,
-            name,
+            id,
             number: 0,
             work,
             open: None,
@@ -94,14 +100,15 @@ impl<P: Protocol> Client<P> {
     ) {
         match input {
             Input::Command(work) => {
+                // The client may have moved on while the command waited.
                 let next = self.work.next.max(work.next);
                 self.work = Work { next, ..work };
-                self.think(now);
+                self.schedule_next(now);
             }
             Input::Deadline if self.gives_up(now) => {
                 self.open = None;
                 context.event(Event::GaveUp);
-                self.think(now);
+                self.schedule_next(now);
             }
             Input::Deadline if self.open.is_some() => {
                 // This server may be down, cut off, or no leader.
@@ -113,9 +120,9 @@ impl<P: Protocol> Client<P> {
                 if request == self.request() && self.open.is_some() =>
             {
                 self.open = None;
-                let answer = self.answered(answer);
+                let answer = self.mutate_answer(answer);
                 context.event(Event::Returned(answer));
-                self.think(now);
+                self.schedule_next(now);
             }
             Input::Message { .. }
             | Input::Start
@@ -125,8 +132,8 @@ impl<P: Protocol> Client<P> {
         }
     }
 
-    /// The answer that the client sees: the one before, if it makes this mistake on purpose.
-    fn answered(&mut self, answer: P::Answer) -> P::Answer {
+    /// The answer that the client sees: the previous one under [`Mutation::EarlierAnswer`].
+    fn mutate_answer(&mut self, answer: P::Answer) -> P::Answer {
         if self.config.mutation != Some(Mutation::EarlierAnswer) {
             return answer;
         }
@@ -135,16 +142,16 @@ impl<P: Protocol> Client<P> {
 
     /// Whether the client has waited for too long.
     fn gives_up(&self, now: LocalTime) -> bool {
-        let most = self.config.spec.rules().give_up;
-        self.open.is_some() && most.is_some_and(|most| now.since(self.since) >= most)
+        let timeout = self.config.spec.rules().give_up;
+        self.open.is_some() && timeout.is_some_and(|timeout| now.since(self.since) >= timeout)
     }
 
     const fn request(&self) -> Request {
-        Request { client: self.name, number: self.number }
+        Request { client: self.id, number: self.number }
     }
 
     /// Plans the next request.
-    fn think(&mut self, now: LocalTime) {
+    fn schedule_next(&mut self, now: LocalTime) {
         if self.open.is_some() {
             return;
         }
@@ -157,11 +164,13 @@ impl<P: Protocol> Client<P> {
         let number = self.work.next;
         self.work.next += 1;
         self.number += 1;
+
         let listed = self.work.listed(number).cloned();
         let draw = Draw::new(self.config.seed, self.index, number).among(self.config.servers);
         let other = draw.other_server();
         let drawn = listed.unwrap_or_else(|| self.config.spec.drawn(draw));
         self.server = drawn.server.or(other).unwrap_or(self.server);
+
         self.open = Some(drawn.operation.clone());
         self.since = now;
         context.event(Event::Invoked { number, drawn: Drawn { server: None, ..drawn } });

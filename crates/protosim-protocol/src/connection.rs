@@ -14,6 +14,15 @@ use crate::node::Packet;
 use crate::shell::Waiting;
 use crate::{Node, Protocol};
 
+/// How long a server waits for [`Segment::Accept`], in percent of [`Protocol::TIMEOUT`].
+const HANDSHAKE_PERCENT: u64 = 50;
+/// The pause before a broken connection is opened again, in the same unit.
+const RECONNECT_PERCENT: u64 = 10;
+/// The interval between keepalives, in the same unit.
+const KEEPALIVE_PERCENT: u64 = 25;
+/// The chance that a program notices the end of a connection only after the next one has begun.
+const HALF_OPEN_PPM: u32 = 500_000;
+
 /// A packet of a connection.
 #[derive(Clone, Debug, Hash)]
 pub enum Segment<M> {
@@ -23,7 +32,7 @@ pub enum Segment<M> {
     Accept { id: u32 },
     /// The connection is over, or unknown.
     Reset { id: u32 },
-    /// Nothing else was sent for a while. `sent` is the number of messages so far.
+    /// A keepalive. `sent` is the number of messages so far.
     Alive { id: u32, sent: u32 },
     /// Message `number` of the sender.
     Message { id: u32, number: u32, message: M },
@@ -41,7 +50,7 @@ impl<M> Segment<M> {
     }
 
     /// A number for its kind.
-    pub(crate) const fn name(&self) -> u64 {
+    pub(crate) const fn kind(&self) -> u64 {
         match self {
             Self::Open { .. } => 0,
             Self::Accept { .. } => 1,
@@ -61,20 +70,34 @@ struct End<M> {
     /// The number of messages that were received in order.
     received: u32,
     /// Messages that overtook others.
-    early: BTreeMap<u32, M>,
+    out_of_order: BTreeMap<u32, M>,
     /// The last time at which nothing was missing.
-    complete: LocalTime,
-    /// When to send a sign of life.
-    alive_at: LocalTime,
+    in_sync_at: LocalTime,
+    /// When to send a keepalive.
+    keepalive_at: LocalTime,
 }
 
 #[derive(Debug)]
 enum State<M> {
     /// No connection. The server that opens it tries again at this time.
-    Idle(LocalTime),
+    Idle {
+        retry_at: LocalTime,
+    },
     /// This end waits for the answer to its [`Segment::Open`].
-    Opening(u32, LocalTime),
+    Opening {
+        id: u32,
+        retry_at: LocalTime,
+    },
     Open(End<M>),
+}
+
+/// A replaced connection that still delivers messages for a while.
+#[derive(Debug)]
+struct HalfOpen<M> {
+    peer: u8,
+    end: End<M>,
+    /// When the program learns that it is closed.
+    until: LocalTime,
 }
 
 /// The connections of one server.
@@ -84,8 +107,8 @@ pub(crate) struct Connections<M> {
     timeout: Span,
     /// By the number of the other server.
     peers: Vec<State<M>>,
-    /// Earlier connections whose end the program has not noticed yet, and when it will.
-    dying: Vec<(u8, End<M>, LocalTime)>,
+    /// Earlier connections whose end the program has not noticed yet.
+    half_open: Vec<HalfOpen<M>>,
     /// The number of connections that this server has opened, after those of earlier processes.
     opened: u32,
     stream: Stream,
@@ -98,21 +121,22 @@ impl<M: Clone> Connections<M> {
         Self {
             me: boot.node.number(),
             timeout,
-            peers: (0..servers).map(|_| State::Idle(boot.now)).collect(),
-            dying: Vec::new(),
+            peers: (0..servers).map(|_| State::Idle { retry_at: boot.now }).collect(),
+            half_open: Vec::new(),
+            // Ids must keep growing across restarts, or the peer would reject them as stale.
             opened: boot.incarnation.number() << 16,
             stream: boot.seed.stream("connections"),
         }
     }
 
-    /// When to call [`Self::work`].
+    /// When to call [`Self::on_deadline`].
     pub(crate) fn deadline(&self) -> LocalTime {
         let of_peers = (0..).zip(&self.peers).filter_map(|(peer, state)| match state {
-            State::Idle(at) => (peer < self.me).then_some(*at),
-            State::Opening(_, until) => Some(*until),
-            State::Open(end) => Some(end.alive_at.min(end.complete.plus(self.timeout))),
+            State::Idle { retry_at } => (peer < self.me).then_some(*retry_at),
+            State::Opening { retry_at, .. } => Some(*retry_at),
+            State::Open(end) => Some(end.keepalive_at.min(end.in_sync_at.plus(self.timeout))),
         });
-        let of_dying = self.dying.iter().map(|(_, _, until)| *until);
+        let of_dying = self.half_open.iter().map(|old| old.until);
         of_peers.chain(of_dying).min().unwrap_or(LocalTime::MAX)
     }
 
@@ -127,43 +151,49 @@ impl<M: Clone> Connections<M> {
         Some(Packet::Segment(Segment::Message { id: end.id, number: end.sent, message }))
     }
 
-    /// Opens connections, sends signs of life, and gives up connections that are silent.
-    pub(crate) fn work<P: Protocol<Message = M>>(
+    /// Opens connections, sends keepalives, and gives up connections that are silent.
+    pub(crate) fn on_deadline<P: Protocol<Message = M>>(
         &mut self,
         now: LocalTime,
         context: &mut Context<'_, Node<P>>,
         inputs: &mut Inputs<P>,
     ) {
-        for (peer, end, _) in self.dying.extract_if(.., |(_, _, until)| *until <= now) {
+        for HalfOpen { peer, end, .. } in self.half_open.extract_if(.., |old| old.until <= now) {
             inputs.push_back(Waiting::Disconnected { peer, connection: end.id });
         }
         for peer in 0..u8::try_from(self.peers.len()).expect("a cluster has few servers") {
             let mut send = |segment| context.send(NodeIndex::new(peer), Packet::Segment(segment));
             let state = &mut self.peers[usize::from(peer)];
             match state {
-                State::Idle(at) | State::Opening(_, at) if *at <= now && peer < self.me => {
+                State::Idle { retry_at } | State::Opening { retry_at, .. }
+                    if *retry_at <= now && peer < self.me =>
+                {
                     self.opened += 1;
                     let id = self.opened;
-                    *state = State::Opening(id, now.plus(self.timeout.percent(50)));
+                    *state = State::Opening {
+                        id,
+                        retry_at: now.plus(self.timeout.percent(HANDSHAKE_PERCENT)),
+                    };
                     send(Segment::Open { id });
                 }
-                State::Open(end) if end.complete.plus(self.timeout) <= now => {
+                State::Open(end) if end.in_sync_at.plus(self.timeout) <= now => {
                     let id = end.id;
-                    *state = State::Idle(now.plus(self.timeout.percent(10)));
+                    *state =
+                        State::Idle { retry_at: now.plus(self.timeout.percent(RECONNECT_PERCENT)) };
                     send(Segment::Reset { id });
                     inputs.push_back(Waiting::Disconnected { peer, connection: id });
                 }
-                State::Open(end) if end.alive_at <= now => {
-                    end.alive_at = now.plus(self.timeout.percent(25));
+                State::Open(end) if end.keepalive_at <= now => {
+                    end.keepalive_at = now.plus(self.timeout.percent(KEEPALIVE_PERCENT));
                     send(Segment::Alive { id: end.id, sent: end.sent });
                 }
-                State::Idle(_) | State::Opening(..) | State::Open(_) => {}
+                State::Idle { .. } | State::Opening { .. } | State::Open(_) => {}
             }
         }
     }
 
     /// Takes a packet. The inputs of the protocol that follow from it are added to `inputs`.
-    pub(crate) fn take<P: Protocol<Message = M>>(
+    pub(crate) fn on_segment<P: Protocol<Message = M>>(
         &mut self,
         now: LocalTime,
         from: u8,
@@ -176,8 +206,9 @@ impl<M: Clone> Connections<M> {
             Segment::Open { id } => {
                 let known = match &self.peers[usize::from(from)] {
                     State::Open(end) => Some(end.id),
-                    State::Idle(_) | State::Opening(..) => None,
+                    State::Idle { .. } | State::Opening { .. } => None,
                 };
+                // A late packet must not replace a newer connection.
                 if known.is_some_and(|known| known > id) {
                     return send(Segment::Reset { id });
                 }
@@ -187,7 +218,8 @@ impl<M: Clone> Connections<M> {
                 }
             }
             Segment::Accept { id } => {
-                if matches!(self.peers[usize::from(from)], State::Opening(awaited, _) if awaited == id)
+                if let State::Opening { id: awaited, .. } = self.peers[usize::from(from)]
+                    && awaited == id
                 {
                     self.open(now, from, id, inputs);
                 }
@@ -195,26 +227,27 @@ impl<M: Clone> Connections<M> {
             Segment::Reset { id } => {
                 let state = &mut self.peers[usize::from(from)];
                 if matches!(state, State::Open(end) if end.id == id) {
-                    *state = State::Idle(now.plus(self.timeout.percent(10)));
+                    *state =
+                        State::Idle { retry_at: now.plus(self.timeout.percent(RECONNECT_PERCENT)) };
                     inputs.push_back(Waiting::Disconnected { peer: from, connection: id });
                 }
             }
             Segment::Alive { id, sent } => match self.end(from, id) {
-                Some(end) if end.received == sent => end.complete = now,
+                Some(end) if end.received == sent => end.in_sync_at = now,
                 Some(_) => {}
                 None => send(Segment::Reset { id }),
             },
             Segment::Message { id, number, message } => match self.end(from, id) {
                 Some(end) => {
-                    end.early.insert(number, message);
-                    while let Some(message) = end.early.remove(&(end.received + 1)) {
+                    end.out_of_order.insert(number, message);
+                    while let Some(message) = end.out_of_order.remove(&(end.received + 1)) {
                         end.received += 1;
                         inputs.push_back(Waiting::Message { from, message });
                     }
                     // Duplicates of messages that were received already.
-                    end.early = end.early.split_off(&(end.received + 1));
-                    if end.early.is_empty() {
-                        end.complete = now;
+                    end.out_of_order = end.out_of_order.split_off(&(end.received + 1));
+                    if end.out_of_order.is_empty() {
+                        end.in_sync_at = now;
                     }
                 }
                 None => send(Segment::Reset { id }),
@@ -229,8 +262,8 @@ impl<M: Clone> Connections<M> {
         {
             return Some(end);
         }
-        let dying = self.dying.iter_mut().find(|(other, end, _)| (*other, end.id) == (peer, id));
-        dying.map(|(_, end, _)| end)
+        let half_open = self.half_open.iter_mut().find(|old| old.peer == peer && old.end.id == id);
+        half_open.map(|old| &mut old.end)
     }
 
     /// A connection begins. The program may notice only later that the one before it is over, and
@@ -242,13 +275,14 @@ impl<M: Clone> Connections<M> {
         id: u32,
         inputs: &mut Inputs<P>,
     ) {
-        let (early, alive_at) = (BTreeMap::new(), now.plus(self.timeout.percent(25)));
-        let end = End { id, sent: 0, received: 0, early, complete: now, alive_at };
+        let out_of_order = BTreeMap::new();
+        let keepalive_at = now.plus(self.timeout.percent(KEEPALIVE_PERCENT));
+        let end = End { id, sent: 0, received: 0, out_of_order, in_sync_at: now, keepalive_at };
         let before = std::mem::replace(&mut self.peers[usize::from(peer)], State::Open(end));
         if let State::Open(before) = before {
-            if self.stream.chance_ppm(500_000) {
+            if self.stream.chance_ppm(HALF_OPEN_PPM) {
                 let late = Span::from_ns(self.stream.within(1, self.timeout.as_ns()));
-                self.dying.push((peer, before, now.plus(late)));
+                self.half_open.push(HalfOpen { peer, end: before, until: now.plus(late) });
             } else {
                 inputs.push_back(Waiting::Disconnected { peer, connection: before.id });
             }

@@ -1,4 +1,7 @@
-//! Draws the scenario of a seed.
+//! Draws the scenario of a seed: the size of the cluster, its workload and its faults.
+//!
+//! Values are drawn even if an override replaces them, so that the later draws stay the same.
+//! Tables of pairs hold a weight and a choice.
 
 use protosim_engine::engine::{DiskRates, NodeIndex, Seed, Span};
 use protosim_engine::faults::{
@@ -16,31 +19,33 @@ const EQUAL_SERVERS: [(u32, &str); 1] = [(1, "replica")];
 const HANDOVERS: [TriggerTemplate<'_>; 1] = [trigger(1, WorldEventName::Event, "Leads", 2)];
 const CLIENTS: [(u32, &str); 1] = [(1, "client")];
 
-/// Draws a run around a kept scenario: its faults, under the load and a few faults of a drawn run.
+/// Draws a run around a regression: its faults, under the load and a few faults of a drawn run.
 pub(crate) fn around<P: Protocol>(
     seed: Seed,
     overrides: &Overrides,
     spec: &Spec<P>,
 ) -> Scenario<Simple<P>> {
-    let fits = |kept: &&Scenario<Simple<P>>| {
-        let Cluster { replicas, clients } = kept.cluster;
+    let fits = |regression: &&Scenario<Simple<P>>| {
+        let Cluster { replicas, clients } = regression.cluster;
         overrides.replicas.is_none_or(|count| count == replicas)
             && overrides.clients.is_none_or(|count| count >= clients)
     };
-    let kept: Vec<_> = spec.regressions().iter().filter(fits).collect();
-    if kept.is_empty() {
+    let candidates: Vec<_> = spec.regressions().iter().filter(fits).collect();
+    if candidates.is_empty() {
         return scenario(seed, overrides, spec);
     }
+
     let stream = &mut seed.stream("around");
-    let kept = *stream.pick(&kept);
+    let regression = *stream.pick(&candidates);
     let usual = scenario(seed, overrides, spec).cluster;
-    let clients = Some(usual.clients.max(kept.cluster.clients));
-    let replicas = Some(kept.cluster.replicas);
+    let clients = Some(usual.clients.max(regression.cluster.clients));
+    let replicas = Some(regression.cluster.replicas);
     let drawn = scenario(seed, &Overrides { replicas, clients, ..*overrides }, spec);
-    let mut steps = situation(stream, &kept.steps, false, P::TIMEOUT);
+
+    let mut steps = situation(stream, &regression.steps, false, P::TIMEOUT);
     steps.extend(few(stream, drawn.steps, 1));
-    let duration = drawn.duration.max(kept.duration);
-    Scenario { duration, steps, packet_faults: kept.packet_faults.clone(), ..drawn }
+    let duration = drawn.duration.max(regression.duration);
+    Scenario { duration, steps, packet_faults: regression.packet_faults.clone(), ..drawn }
 }
 
 /// Draws the scenario of `seed`.
@@ -55,7 +60,9 @@ pub(crate) fn scenario<P: Protocol>(
     let requests = u32::try_from(stream.within(30, 70)).expect("a small number");
     let think_max = Span::from_us(stream.magnitude(100, 50_000));
     let duration = P::TIMEOUT.times(stream.within(20, 60));
-    let (has_leader, has_clients) = (P::IS_LEADER.is_some(), overrides.clients != Some(0));
+
+    let has_leader = P::IS_LEADER.is_some();
+    let has_clients = overrides.clients != Some(0);
     let swarm = draw_swarm(
         seed,
         &SwarmConfig {
@@ -76,11 +83,12 @@ pub(crate) fn scenario<P: Protocol>(
             zones: &[(1, "disk")],
         },
     );
+
     let mut workload = Workload { requests, think_max };
     if swarm.has_late_leader {
-        workload = longer(&workload, duration, clients);
+        workload = stretch_workload(&workload, duration, clients);
     }
-    let steps = swarm.plan.steps.into_iter().map(|step| named(step, replicas));
+    let steps = swarm.plan.steps.into_iter().map(|step| rename_nodes(step, replicas));
     let mut scenario = Scenario {
         cluster: Cluster {
             replicas: overrides.replicas.unwrap_or(replicas),
@@ -108,11 +116,13 @@ fn restrict<P: Protocol>(
     spec: &Spec<P>,
 ) {
     if overrides.profile == Profile::Calm {
-        calm_down(scenario);
+        remove_faults(scenario);
     }
-    if let Some(most) = spec.rules().latency_max {
-        limit_latency(scenario, most);
+    if let Some(latency_max) = spec.rules().latency_max {
+        limit_latency(scenario, latency_max);
     }
+
+    // The faults were drawn for the drawn cluster, which may have had more nodes.
     let names = scenario.names();
     for step in &mut scenario.steps {
         if let Some(Fault::Partition { sides }) = step.action.fault_mut() {
@@ -123,7 +133,7 @@ fn restrict<P: Protocol>(
     }
 }
 
-fn calm_down<P: Protocol>(scenario: &mut Scenario<Simple<P>>) {
+fn remove_faults<P: Protocol>(scenario: &mut Scenario<Simple<P>>) {
     scenario.steps.clear();
     scenario.network = scenario.network.without_faults();
     scenario.disk = DiskRates { tail_ppm: 0, ..scenario.disk };
@@ -131,24 +141,25 @@ fn calm_down<P: Protocol>(scenario: &mut Scenario<Simple<P>>) {
 }
 
 /// More requests, which keep clients at work for about half of the time.
-fn longer(workload: &Workload, duration: Span, clients: u8) -> Workload {
+fn stretch_workload(workload: &Workload, duration: Span, clients: u8) -> Workload {
     let requests = workload.requests * 2;
     let pause = duration.as_ns() / u64::from((requests / u32::from(clients)).max(1));
     Workload { requests, think_max: Span::from_ns(pause) }
 }
 
 /// Shortens all delays, and removes the faults that only delay packets.
-fn limit_latency<P: Protocol>(scenario: &mut Scenario<Simple<P>>, most: Span) {
+fn limit_latency<P: Protocol>(scenario: &mut Scenario<Simple<P>>, latency_max: Span) {
     let links = &mut scenario.network;
-    links.latency = links.latency.min(most.percent(50));
-    links.jitter = links.jitter.min(most.percent(50));
+    links.latency = links.latency.min(latency_max.percent(50));
+    links.jitter = links.jitter.min(latency_max.percent(50));
     links.tail_ppm = 0;
     scenario.steps.retain(|step| {
         !matches!(step.action.fault(), Some(Fault::Hold { .. } | Fault::DelayPacket { .. }))
     });
     for step in &mut scenario.steps {
         if let Some(Fault::Rates { change, .. }) = step.action.fault_mut() {
-            (change.tail_ppm, change.latency_percent) = (None, None);
+            change.tail_ppm = None;
+            change.latency_percent = None;
         }
     }
 }
@@ -181,7 +192,7 @@ fn triggers<P: Protocol>(requests: u32, servers: u8) -> Vec<TriggerTemplate<'sta
 }
 
 /// Replaces names such as `n3` by `r3` or `c0`.
-fn named(mut step: Step, servers: u8) -> Step {
+fn rename_nodes(mut step: Step, servers: u8) -> Step {
     for selector in step.action.selectors_mut() {
         let number = selector.word().strip_prefix('n').and_then(|digits| digits.parse().ok());
         if let Some(number) = number {

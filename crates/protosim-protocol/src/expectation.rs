@@ -1,5 +1,5 @@
-//! Expectations of a step: the state of servers, as [`Protocol::inspect`] names it, and the
-//! progress of clients.
+//! Checks the `expect` steps of a scenario against a protocol's cluster: the fields that
+//! [`Protocol::inspect`] adds, and the progress of clients.
 
 use protosim_engine::engine::{NodeIndex, NodeState};
 use protosim_engine::faults::TriggerContext;
@@ -12,19 +12,20 @@ use crate::{Expectation, Fields, Protocol, leads};
 pub(crate) fn unmet<P: Protocol>(
     expectation: &Expectation,
     world: &Watched<Simple<P>>,
-    roles: Roles,
+    mut roles: Roles,
     context: &TriggerContext,
 ) -> Option<String> {
-    let nodes = expectation.nodes.resolve(world, context, &mut { roles });
+    let nodes = expectation.nodes.resolve(world, context, &mut roles);
     if nodes.is_empty() {
         return Some(format!("`{}` matches no node", expectation.nodes));
     }
     nodes.iter().find_map(|node| {
         let unmet = unmet_by(expectation, world, roles, node)?;
-        Some(format!("{} {unmet}", roles.0.name(node)))
+        Some(format!("{} {unmet}", roles.names.name(node)))
     })
 }
 
+/// The first difference for one node, as a phrase that follows its name.
 fn unmet_by<P: Protocol>(
     expectation: &Expectation,
     world: &Watched<Simple<P>>,
@@ -35,16 +36,21 @@ fn unmet_by<P: Protocol>(
     if expectation.up.is_some_and(|up| up != is_up) {
         return Some(format!("is {}", if is_up { "up" } else { "down" }));
     }
-    if let Some(client) = node.number().checked_sub(roles.0.servers) {
+
+    // Clients are numbered after the servers.
+    if let Some(client) = node.number().checked_sub(roles.names.servers) {
         let (answered, answer) = world.monitor().answers(client);
         if expectation.answered.is_some_and(|expected| expected != answered) {
             return Some(format!("has {answered} answers"));
         }
         let expected = expectation.answer.as_ref()?;
         let answer = answer.map(|answer| format!("{answer:?}"));
-        return (answer.as_ref() != Some(expected))
-            .then(|| format!("has the answer {}", answer.as_deref().unwrap_or("none")));
+        if answer.as_ref() == Some(expected) {
+            return None;
+        }
+        return Some(format!("has the answer {}", answer.as_deref().unwrap_or("none")));
     }
+
     if expectation.leader.is_none() && expectation.fields.is_empty() {
         return None;
     }
@@ -54,6 +60,7 @@ fn unmet_by<P: Protocol>(
     if expectation.leader.is_some_and(|leader| leader != leads(server)) {
         return Some(format!("leads: {}", leads(server)));
     }
+
     let mut fields = Fields::default();
     server.inspect(&mut fields);
     expectation.fields.iter().find_map(|(name, expected)| match fields.get(name) {

@@ -100,7 +100,7 @@ pub trait Protocol: Debug + Sized + 'static {
         None
     }
 
-    /// The place of a message's kind in [`Self::MESSAGES`].
+    /// The index of a message's kind in [`Self::MESSAGES`].
     fn message_kind(message: &Self::Message) -> u8 {
         0
     }
@@ -234,7 +234,8 @@ impl<P: Protocol> Output<'_, '_, P> {
 
     /// Answers a request.
     pub fn answer(&mut self, request: Request, answer: P::Answer) {
-        if request.client & node::TWIN != 0 {
+        // A mutation has made this request up, so no client waits for the answer.
+        if request.client & node::DUPLICATE_CLIENT != 0 {
             return;
         }
         let message = node::Packet::Answer { request, answer, step: self.step };

@@ -1,4 +1,7 @@
 //! Watches a run: records the history, checks the invariants and counts coverage marks.
+//!
+//! The engine calls the monitor for everything that happens. Its first finding stops the run. The
+//! history is checked only at the end, when the runner calls [`Monitor::judge`].
 
 use std::any::Any;
 use std::panic::{AssertUnwindSafe, catch_unwind};
@@ -101,6 +104,7 @@ impl<P: Protocol> Monitor<P> {
         Servers { nodes, count, latest, now, healed }
     }
 
+    /// How many answers a client has received, and the last one.
     pub(crate) fn answers(&self, client: u8) -> (u64, Option<&P::Answer>) {
         let client = &self.clients[usize::from(client)];
         (client.answered, client.answer.as_ref())
@@ -122,15 +126,15 @@ impl<P: Protocol> Monitor<P> {
     }
 
     fn mark(&mut self, name: &str) {
-        let place = MARKS.iter().position(|mark| *mark == name).expect("one of the marks");
-        self.marks[place] += 1;
+        let index = MARKS.iter().position(|mark| *mark == name).expect("one of the marks");
+        self.marks[index] += 1;
     }
 
     fn client(&mut self, node: NodeIndex) -> &mut ClientRecord<P::Answer> {
         &mut self.clients[usize::from(node.number() - self.servers)]
     }
 
-    /// The open request of the client stays open in the history.
+    /// Continues a client as a new process. Its open request stays open in the history.
     fn next_process(&mut self, node: NodeIndex) {
         self.processes += 1;
         self.client(node).process = process_of(node.number() - self.servers, self.processes);
@@ -146,10 +150,11 @@ impl<P: Protocol> Monitor<P> {
                 Ok(Ok(())) => continue,
                 Ok(Err(message)) => (FindingKind::Safety, message),
                 Err(_) => {
-                    let place = panics::take().unwrap_or_else(|| "an unknown place".to_owned());
-                    (FindingKind::Panic, format!("the invariant itself panicked at {place}"))
+                    let location = panics::take().unwrap_or_else(|| "an unknown place".to_owned());
+                    (FindingKind::Panic, format!("the invariant itself panicked at {location}"))
                 }
             };
+
             let name = format::node(self.latest, self.servers);
             self.findings.push(Finding {
                 kind,
@@ -240,10 +245,13 @@ impl<P: Protocol> Observer<Node<P>> for Monitor<P> {
                 client.answered += 1;
                 client.answer = Some(answer.clone());
                 client.gave_up = false;
-                let (process, step) = (client.process, client.step);
+                let process = client.process;
+                let step = client.step;
                 self.requests += 1;
                 self.recorder.complete(process, at, answer.clone()).map(|operation| {
-                    self.steps.answers.extend(step.map(|step| (operation, step)));
+                    if let Some(step) = step {
+                        self.steps.answers.insert(operation, step);
+                    }
                 })
             }
             Event::GaveUp => {
@@ -262,6 +270,7 @@ impl<P: Protocol> Observer<Node<P>> for Monitor<P> {
     }
 
     fn after_step(&mut self, now: Time, node: NodeIndex, nodes: Nodes<'_, Node<P>>) {
+        // Steps of clients cannot change the state of a server.
         let Some(step) = nodes.latest(node).last_step() else { return };
         self.latest = node;
         let servers = self.servers(now, nodes);

@@ -1,4 +1,8 @@
 //! The nodes of a protocol's cluster: servers, followed by clients.
+//!
+//! [`Node`] adapts a [`Protocol`] to the engine's [`Process`]. The engine identifies messages and
+//! events by a small number, their *kind*. Message kinds are `Request` and `Answer`, then the
+//! protocol's own, and finally `Connection`.
 
 use std::fmt::Debug;
 use std::hash::{Hash, Hasher};
@@ -17,6 +21,22 @@ use crate::shell::Shell;
 use crate::step_kind::StepKind;
 use crate::{Input, Output, Protocol, Request, Spec, leads};
 
+/// Indices into [`Process::MESSAGE_KINDS`].
+pub(crate) mod message_kind {
+    pub(crate) const REQUEST: u8 = 0;
+    pub(crate) const ANSWER: u8 = 1;
+}
+
+/// Indices into [`Process::EVENT_KINDS`].
+pub(crate) mod event_kind {
+    pub(crate) const INVOKED: u8 = 0;
+    pub(crate) const RETURNED: u8 = 1;
+    pub(crate) const LEADS: u8 = 2;
+    pub(crate) const GAVE_UP: u8 = 3;
+    pub(crate) const REPORTED: u8 = 4;
+    pub(crate) const LOGGED: u8 = 5;
+}
+
 /// A packet between nodes.
 #[derive(Debug)]
 pub enum Packet<P: Protocol> {
@@ -33,7 +53,7 @@ pub enum Packet<P: Protocol> {
         request: Request,
         /// The result that the client adds to its history.
         answer: P::Answer,
-        /// The step that sent it. It is no part of the message.
+        /// The step that sent it. It is not part of the message.
         step: StepKind,
     },
     /// Between servers.
@@ -83,13 +103,15 @@ pub enum Event<P: Protocol> {
 impl<P: Protocol> process::Event for Event<P> {
     fn describe(&self) -> (u8, u64) {
         match self {
-            Self::Invoked { number, drawn } => (0, stable_hash(&(number, &drawn.operation))),
-            Self::Returned(answer) => (1, stable_hash(answer)),
-            Self::Leads => (2, 0),
-            Self::GaveUp => (3, 0),
-            Self::Reported(text) => (4, stable_hash(text)),
+            Self::Invoked { number, drawn } => {
+                (event_kind::INVOKED, stable_hash(&(number, &drawn.operation)))
+            }
+            Self::Returned(answer) => (event_kind::RETURNED, stable_hash(answer)),
+            Self::Leads => (event_kind::LEADS, 0),
+            Self::GaveUp => (event_kind::GAVE_UP, 0),
+            Self::Reported(text) => (event_kind::REPORTED, stable_hash(text)),
             // Log lines may contain numbers of threads or tasks, which depend on earlier runs.
-            Self::Logged(_) => (5, 0),
+            Self::Logged(_) => (event_kind::LOGGED, 0),
         }
     }
 
@@ -149,8 +171,11 @@ pub struct Server<P: Protocol> {
     /// The last step.
     step: StepKind,
     /// How many deadlines in a row left the next one in the past.
-    stuck: u32,
+    overdue_deadlines: u32,
 }
+
+/// The delay of a lost packet on a connection, in percent of [`Protocol::TIMEOUT`].
+const RETRANSMIT_PERCENT: u64 = 20;
 
 /// After this many deadlines at one moment, the protocol is stuck.
 const STUCK_MAX: u32 = 1_000;
@@ -159,15 +184,16 @@ const STUCK_MAX: u32 = 1_000;
 const OWN_KINDS: usize = 2;
 
 impl<P: Protocol> Node<P> {
+    /// Padded to the maximum, because the length of an array cannot depend on `P`.
     const ALL_KINDS: &'static [&'static str; 64] = &{
         let mut kinds = ["Request"; 64];
-        kinds[1] = "Answer";
-        let mut place = 0;
-        while place < P::MESSAGES.len() {
-            kinds[place + OWN_KINDS] = P::MESSAGES[place];
-            place += 1;
+        kinds[message_kind::ANSWER as usize] = "Answer";
+        let mut index = 0;
+        while index < P::MESSAGES.len() {
+            kinds[index + OWN_KINDS] = P::MESSAGES[index];
+            index += 1;
         }
-        kinds[place + OWN_KINDS] = "Connection";
+        kinds[index + OWN_KINDS] = "Connection";
         kinds
     };
 
@@ -177,9 +203,9 @@ impl<P: Protocol> Node<P> {
         u8::try_from(kind).expect("at most 60 kinds")
     }
 
-    /// Whether the server makes this mistake, and not the engine. A message that the engine ignores
+    /// Whether the server applies this mutation, not the engine. A message that the engine ignores
     /// would also block all later ones of its connection.
-    pub(crate) fn makes(mutation: Mutation) -> bool {
+    pub(crate) fn applies(mutation: Mutation) -> bool {
         let kinds = OWN_KINDS..OWN_KINDS + P::MESSAGES.len();
         matches!(mutation, Mutation::MessageIgnored(kind) if kinds.contains(&kind.into()))
     }
@@ -224,8 +250,12 @@ impl<P: Protocol> Process for Node<P> {
 
     fn describe(packet: &Packet<P>) -> MessageInfo {
         let (kind, digest) = match packet {
-            Packet::Request { request, operation } => (0, stable_hash(&(request, operation))),
-            Packet::Answer { request, answer, step: _ } => (1, stable_hash(&(request, answer))),
+            Packet::Request { request, operation } => {
+                (message_kind::REQUEST, stable_hash(&(request, operation)))
+            }
+            Packet::Answer { request, answer, step: _ } => {
+                (message_kind::ANSWER, stable_hash(&(request, answer)))
+            }
             Packet::Server(message) => (Self::kind_of(message), stable_hash(message)),
             Packet::Segment(segment) => {
                 let kind = match segment {
@@ -240,34 +270,38 @@ impl<P: Protocol> Process for Node<P> {
                 (kind, stable_hash(segment))
             }
         };
+
         // The numbers of a connection depend on what was sent before, so they name no packet.
-        let named = match packet {
+        let identity = match packet {
             Packet::Server(message) => P::message_identity(message),
             Packet::Segment(Segment::Message { message, .. }) => {
                 Some(P::message_identity(message).unwrap_or_else(|| stable_hash(message)))
             }
-            Packet::Segment(segment) => Some(segment.name()),
+            Packet::Segment(segment) => Some(segment.kind()),
             Packet::Request { .. } | Packet::Answer { .. } => None,
         };
+
         let is_resent = matches!(packet, Packet::Segment(_));
-        let resent_after = if is_resent { P::TIMEOUT.percent(20) } else { Span::ZERO };
+        let resent_after =
+            if is_resent { P::TIMEOUT.percent(RETRANSMIT_PERCENT) } else { Span::ZERO };
         // Equal messages share an identity, so that a lost message does not change the outcome of
         // others.
-        MessageInfo { kind, identity: named.unwrap_or(digest), digest, size: 0, resent_after }
+        MessageInfo { kind, identity: identity.unwrap_or(digest), digest, size: 0, resent_after }
     }
 
     fn boot(config: &Arc<Config<P>>, boot: &Boot) -> Self {
         let me = boot.node.number();
         if me < config.servers {
             let protocol = (config.spec.rules().boot)(me, config.servers, boot);
-            let (servers, step) = (config.servers, StepKind::START);
+            let servers = config.servers;
+            let step = StepKind::START;
             return Self::Server(Server {
                 protocol,
                 shell: Box::new(Shell::new(servers, config.mutation, boot)),
                 servers,
                 leads: false,
                 step,
-                stuck: 0,
+                overdue_deadlines: 0,
             });
         }
         Self::Client(Box::new(Client::new(Arc::clone(config), boot)))
@@ -305,14 +339,18 @@ impl<P: Protocol> Server<P> {
             self.run(now, input, context);
         }
         while let Some(waiting) = self.shell.next() {
-            waiting.give(|input| self.run(now, input, context));
+            waiting.deliver(|input| self.run(now, input, context));
         }
+
+        // A deadline that stays in the past would fire forever without advancing virtual time.
         let is_past = self.deadline().is_some_and(|deadline| deadline <= now);
-        self.stuck = if is_deadline && is_past { self.stuck + 1 } else { 0 };
+        self.overdue_deadlines =
+            if is_deadline && is_past { self.overdue_deadlines + 1 } else { 0 };
         assert!(
-            self.stuck < STUCK_MAX,
+            self.overdue_deadlines < STUCK_MAX,
             "the deadline never advances: `step` must move it on when it handles `Input::Deadline`"
         );
+
         let leads = leads(&self.protocol);
         if leads && !self.leads {
             context.event(Event::Leads);
@@ -323,10 +361,12 @@ impl<P: Protocol> Server<P> {
     /// Gives an input to the protocol.
     fn run(&mut self, now: LocalTime, input: Input<'_, P>, context: &mut Context<'_, Node<P>>) {
         self.step = StepKind { input: name_of(&input), leads: self.leads };
-        let (servers, step, shell) = (self.servers, self.step, &mut self.shell);
-        let again = match (shell.mutation, &input) {
+        let servers = self.servers;
+        let step = self.step;
+        let shell = &mut self.shell;
+        let duplicate = match (shell.mutation, &input) {
             (Some(Mutation::ExecutedTwice), Input::Request { request, operation }) => {
-                shell.twin.replace((twin_of(*request), operation.clone()))
+                shell.duplicate.replace((duplicate_of(*request), operation.clone()))
             }
             (Some(Mutation::MessageIgnored(kind)), Input::Message { message, .. })
                 if Node::<P>::kind_of(message) == kind =>
@@ -335,9 +375,10 @@ impl<P: Protocol> Server<P> {
             }
             _ => None,
         };
+
         let mut out = Output { context, shell, servers, step };
         self.protocol.step(now, input, &mut out);
-        if let Some((request, operation)) = again {
+        if let Some((request, operation)) = duplicate {
             self.protocol.step(now, Input::Request { request, operation }, &mut out);
         }
     }
@@ -352,12 +393,12 @@ impl<P: Protocol> Server<P> {
 ///
 /// It follows the next request, as a late copy would. A second write of the same value does harm
 /// only after another write.
-const fn twin_of(request: Request) -> Request {
-    Request { client: request.client | TWIN, ..request }
+const fn duplicate_of(request: Request) -> Request {
+    Request { client: request.client | DUPLICATE_CLIENT, ..request }
 }
 
 /// The bit in the name of a client that does not exist.
-pub(crate) const TWIN: u64 = 1 << 63;
+pub(crate) const DUPLICATE_CLIENT: u64 = 1 << 63;
 
 /// The input as the protocol sees it, if it is one for the protocol.
 pub(crate) fn for_protocol<P: Protocol>(
@@ -406,10 +447,10 @@ pub(crate) fn stable_hash<T: Hash + ?Sized>(value: &T) -> u64 {
 }
 
 /// Values up to this number of bytes are hashed without an allocation.
-const SHORT: usize = 256;
+const INLINE_BYTES: usize = 256;
 
 /// Feeds integers in one byte order and one size to the hash.
-struct StableHasher(SmallVec<[u8; SHORT]>);
+struct StableHasher(SmallVec<[u8; INLINE_BYTES]>);
 
 impl Hasher for StableHasher {
     fn finish(&self) -> u64 {
@@ -450,7 +491,7 @@ mod tests {
     #[test]
     fn hash_does_not_depend_on_how_a_value_is_buffered() {
         let bytes: Vec<u8> = (0..=255).cycle().take(1_000).collect();
-        for size in [0, 1, SHORT - 1, SHORT, SHORT + 1, 999] {
+        for size in [0, 1, INLINE_BYTES - 1, INLINE_BYTES, INLINE_BYTES + 1, 999] {
             let words = (1_u64, &bytes[..size], 2_u16);
             let mut expected = [1_u64.to_le_bytes(), (size as u64).to_le_bytes()].concat();
             expected.extend(&bytes[..size]);

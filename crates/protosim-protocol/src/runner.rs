@@ -37,7 +37,7 @@ const CHECK_STEPS: u64 = 5_000_000;
 const LATE_REQUESTS: u32 = 2;
 
 /// How long a run without clients goes on after the last property was judged, in multiples of
-/// [`Protocol::TIMEOUT`]. Invariants can demand peace in this time.
+/// [`Protocol::TIMEOUT`]. Invariants can check that the cluster stays stable.
 const REST_TIMEOUTS: u64 = 20;
 
 /// Runs the scenarios of a protocol.
@@ -65,15 +65,18 @@ impl<P: Protocol> sut::Runner<Simple<P>> for Runner<P> {
         watch.run_begins(&self.spec);
         let mut world = self.world(scenario, watch);
         let _watchdog = Watchdog::new(scenario, &world);
+        // Crashes leave a majority up, except in clusters that could not have a crash otherwise.
         let down_max = u32::from((scenario.cluster.replicas - 1) / 2).max(1);
         let mut driver =
             Driver::new(scenario, &self.spec, &mut world, down_max, self.controls.until);
-        let check_steps = self.controls.check_steps.map_or(CHECK_STEPS, |it| it.min(CHECK_STEPS));
+
+        let check_steps = self.controls.check_steps.unwrap_or(CHECK_STEPS).min(CHECK_STEPS);
         let verdict = panics::catch(|| {
-            let ended = phases(&mut driver, self.spec.rules().heals_all);
+            let ended = run_phases(&mut driver, self.spec.rules().heals_all);
             verdict(&mut driver, ended, check_steps)
         });
         let verdict = verdict.unwrap_or_else(|panic| panic.verdict(driver.world.now()));
+
         let mut further = driver.world.monitor().findings.clone();
         let (outcome, watch) = driver.finish(verdict, &mut self.controls);
         drop(guard);
@@ -84,14 +87,20 @@ impl<P: Protocol> sut::Runner<Simple<P>> for Runner<P> {
 
 impl<P: Protocol> Runner<P> {
     fn world(&self, scenario: &Scenario<P>, watch: Watch<Simple<P>>) -> Watched<Simple<P>> {
-        let (servers, clients) = (scenario.cluster.replicas, scenario.cluster.clients);
+        let servers = scenario.cluster.replicas;
+        let clients = scenario.cluster.clients;
         let think_max = scenario.workload.map_or(Span::ZERO, |workload| workload.think_max);
         let spec = self.spec.clone();
-        let (seed, mutation) = (scenario.seed, self.controls.mutation);
+        let seed = scenario.seed;
+        let mutation = self.controls.mutation;
         let config = Config { servers, seed, think_max, mutation, spec };
         let events_max = self.controls.events_max.unwrap_or(EVENTS_MAX);
         let mut setup = run::setup(scenario, &self.controls, events_max);
-        setup.mutation.take_if(|(mutation, _)| Node::<P>::makes(*mutation));
+        if mutation.is_some_and(Node::<P>::applies) {
+            // The engine must not apply it as well.
+            setup.mutation = None;
+        }
+
         let monitor = Monitor::new(&self.spec, servers, clients);
         let mut world =
             World::new(Arc::new(config), setup, scenario.seed, RunObserver { monitor, watch });
@@ -102,21 +111,25 @@ impl<P: Protocol> Runner<P> {
 
 type SimpleDriver<'a, P> = Driver<'a, Simple<P>>;
 
-fn phases<P: Protocol>(driver: &mut SimpleDriver<'_, P>, heals_all: bool) -> Result<(), Ended> {
+fn run_phases<P: Protocol>(driver: &mut SimpleDriver<'_, P>, heals_all: bool) -> Result<(), Ended> {
     driver.boot()?;
     while driver.has_faults_left() {
         driver.run_faults()?;
     }
     driver.refuse_unfired()?;
+
     let cut_off = heal(driver, heals_all);
     let healed = driver.world.now();
     driver.world.monitor_mut().healed = Some(healed);
-    progress(driver, cut_off)?;
-    convergence(driver, healed)
+    check_progress(driver, cut_off)?;
+    check_convergence(driver, healed)
 }
 
 /// Judges each property that must hold by now.
-fn convergence<P: Protocol>(driver: &mut SimpleDriver<'_, P>, healed: Time) -> Result<(), Ended> {
+fn check_convergence<P: Protocol>(
+    driver: &mut SimpleDriver<'_, P>,
+    healed: Time,
+) -> Result<(), Ended> {
     let spec = driver.world.blueprint().spec.clone();
     let mut properties: Vec<_> = spec.rules().eventually.iter().collect();
     properties.sort_by_key(|property| property.within);
@@ -145,6 +158,7 @@ fn heal<P: Protocol>(driver: &mut SimpleDriver<'_, P>, heals_all: bool) -> NodeS
     let healed = if heals_all { order.len() } else { size };
     let cut_off: NodeSet = order.into_iter().skip(healed).collect();
     driver.stop_faults(NodeSet::first(driver.world.setup().nodes).difference(cut_off));
+
     let mut text = "the faults stop".to_owned();
     if !cut_off.is_empty() {
         text += &format!("; still cut off: {}", format::nodes(cut_off, driver.scenario.names()));
@@ -154,7 +168,10 @@ fn heal<P: Protocol>(driver: &mut SimpleDriver<'_, P>, heals_all: bool) -> NodeS
 }
 
 /// All requests must be answered, among them some new ones.
-fn progress<P: Protocol>(driver: &mut SimpleDriver<'_, P>, cut_off: NodeSet) -> Result<(), Ended> {
+fn check_progress<P: Protocol>(
+    driver: &mut SimpleDriver<'_, P>,
+    cut_off: NodeSet,
+) -> Result<(), Ended> {
     let has_workload = driver.scenario.workload.is_some();
     driver.assign_late(if has_workload { LATE_REQUESTS } else { 0 });
     let end = driver.world.now().plus(driver.world.blueprint().spec.rules().progress);
@@ -163,8 +180,9 @@ fn progress<P: Protocol>(driver: &mut SimpleDriver<'_, P>, cut_off: NodeSet) -> 
             driver.assign();
             driver.run_on()?;
             if driver.world.now() >= end {
-                let (kind, place) = (FindingKind::NoProgress, leaders(driver, cut_off).to_owned());
-                let message = stuck(driver, cut_off);
+                let kind = FindingKind::NoProgress;
+                let place = describe_leaders(driver, cut_off).to_owned();
+                let message = describe_stall(driver, cut_off);
                 return driver.fail(kind, "requests-answered", place, message);
             }
         }
@@ -177,7 +195,7 @@ fn progress<P: Protocol>(driver: &mut SimpleDriver<'_, P>, cut_off: NodeSet) -> 
 }
 
 /// How many of the healed servers lead.
-fn leaders<P: Protocol>(driver: &SimpleDriver<'_, P>, cut_off: NodeSet) -> &'static str {
+fn describe_leaders<P: Protocol>(driver: &SimpleDriver<'_, P>, cut_off: NodeSet) -> &'static str {
     let leads = |node: &NodeIndex| {
         let server = driver.world.process(*node).and_then(Node::server);
         !cut_off.contains(*node) && server.is_some_and(super::leads)
@@ -190,21 +208,21 @@ fn leaders<P: Protocol>(driver: &SimpleDriver<'_, P>, cut_off: NodeSet) -> &'sta
 }
 
 /// Describes a cluster that does not answer: the open requests, and the state of each server.
-fn stuck<P: Protocol>(driver: &SimpleDriver<'_, P>, cut_off: NodeSet) -> String {
+fn describe_stall<P: Protocol>(driver: &SimpleDriver<'_, P>, cut_off: NodeSet) -> String {
     let span = driver.world.blueprint().spec.rules().progress;
     let mut text = format!("Requests are not answered {span} after the faults stopped.\n");
     for (_, node) in driver.clients() {
         let client = driver.world.process(node).and_then(Node::client);
         if let Some(operation) = client.and_then(Client::open) {
             // Writing to a string never fails.
-            write!(text, "\n{} waits for {operation:?}", driver.roles.0.name(node)).ok();
+            write!(text, "\n{} waits for {operation:?}", driver.roles.names.name(node)).ok();
         }
     }
     for client in driver.world.monitor().gave_up() {
         write!(text, "\nc{client} gave up its last request").ok();
     }
     for node in NodeIndex::first(driver.scenario.cluster.replicas) {
-        let name = driver.roles.0.name(node);
+        let name = driver.roles.names.name(node);
         let cut = if cut_off.contains(node) { " (still cut off)" } else { "" };
         let mut fields = Fields::default();
         match driver.world.process(node).and_then(Node::server) {
@@ -220,6 +238,7 @@ fn stuck<P: Protocol>(driver: &SimpleDriver<'_, P>, cut_off: NodeSet) -> String 
     text
 }
 
+/// A panic takes precedence, then a finding, then the history, and then the expected end state.
 fn verdict<P: Protocol>(
     driver: &mut SimpleDriver<'_, P>,
     ended: Result<(), Ended>,

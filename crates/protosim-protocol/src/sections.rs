@@ -1,4 +1,4 @@
-//! The sections of a protocol's scenario file.
+//! The `cluster` section of a protocol's scenario file.
 
 use protosim_engine::scenario::source_location::Path;
 use protosim_engine::scenario::validate::Validation;

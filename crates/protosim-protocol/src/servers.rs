@@ -49,9 +49,10 @@ impl<'a, P: Protocol> Servers<'a, P> {
     /// The servers that run and can talk with a majority of all servers.
     pub fn connected(&self) -> impl Iterator<Item = (u8, &'a P)> + '_ {
         let all = NodeSet::first(self.count);
-        let majority = u32::from(self.count / 2);
+        // Together with the server itself, these form a majority.
+        let peers_needed = u32::from(self.count / 2);
         self.running().filter(move |(number, _)| {
-            self.nodes.peers(NodeIndex::new(*number), all).count() >= majority
+            self.nodes.peers(NodeIndex::new(*number), all).count() >= peers_needed
         })
     }
 

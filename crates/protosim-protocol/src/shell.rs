@@ -1,5 +1,8 @@
 //! What the framework keeps for each server besides the protocol: timers, connections, and the
 //! effects and inputs that wait for a write.
+//!
+//! The shell sits between the engine and the protocol. It makes `write_and_wait` look like a
+//! blocking call: until that write is durable, it holds back all later effects and inputs.
 
 use std::collections::{BTreeMap, VecDeque};
 use std::fmt::Debug;
@@ -11,9 +14,9 @@ use crate::connection::Connections;
 use crate::{Input, Node, Protocol, Request};
 
 /// The token of writes that a server waits for.
-const AWAITED: Token = Token(u64::MAX);
+const BLOCKING_WRITE: Token = Token(u64::MAX);
 
-/// An input that waits. Its bytes are its own.
+/// A queued input. Unlike an [`Input`], it owns its bytes.
 #[derive(Debug)]
 pub(crate) enum Waiting<P: Protocol> {
     Message { from: u8, message: P::Message },
@@ -30,10 +33,10 @@ pub(crate) enum Waiting<P: Protocol> {
 pub(crate) struct Shell<P: Protocol> {
     timers: BTreeMap<Token, LocalTime>,
     pub(crate) connections: Option<Connections<P::Message>>,
-    /// The mistake that the run makes on purpose.
+    /// The deliberate bug of this run.
     pub(crate) mutation: Option<Mutation>,
     /// The request that is executed again after the next one, for [`Mutation::ExecutedTwice`].
-    pub(crate) twin: Option<(Request, P::Operation)>,
+    pub(crate) duplicate: Option<(Request, P::Operation)>,
     is_writing: bool,
     /// The effects after the write that the server waits for.
     held: VecDeque<Effect<Node<P>>>,
@@ -46,7 +49,7 @@ impl<P: Protocol> Shell<P> {
             timers: BTreeMap::new(),
             connections: P::CONNECTIONS.then(|| Connections::new(servers, P::TIMEOUT, boot)),
             mutation,
-            twin: None,
+            duplicate: None,
             is_writing: false,
             held: VecDeque::new(),
             waiting: VecDeque::new(),
@@ -80,12 +83,19 @@ impl<P: Protocol> Shell<P> {
         context: &mut Context<'_, Node<P>>,
     ) {
         let bytes = bytes.to_vec();
-        self.carry_out(Effect::Write { token: AWAITED, zone: Zone(0), offset, bytes }, context);
+        self.carry_out(
+            Effect::Write { token: BLOCKING_WRITE, zone: Zone(0), offset, bytes },
+            context,
+        );
         self.is_writing = true;
     }
 
     /// The write that the server waits for has ended. Carries out the effects up to the next one.
-    fn go_on(&mut self, result: Result<(), DiskError>, context: &mut Context<'_, Node<P>>) {
+    fn resume_after_write(
+        &mut self,
+        result: Result<(), DiskError>,
+        context: &mut Context<'_, Node<P>>,
+    ) {
         self.is_writing = false;
         if result.is_err() {
             // Nothing is known about the bytes, so the program cannot go on.
@@ -94,7 +104,7 @@ impl<P: Protocol> Shell<P> {
             return context.carry_out(Effect::Stop { restart_after: P::TIMEOUT });
         }
         while let Some(effect) = self.held.pop_front() {
-            self.is_writing = matches!(effect, Effect::Write { token: AWAITED, .. });
+            self.is_writing = matches!(effect, Effect::Write { token: BLOCKING_WRITE, .. });
             context.carry_out(effect);
             if self.is_writing {
                 return;
@@ -102,7 +112,7 @@ impl<P: Protocol> Shell<P> {
         }
     }
 
-    /// The input for the protocol, unless it has to wait or is none for it.
+    /// The input for the protocol, unless it has to wait or concerns only the shell.
     pub(crate) fn take<'a>(
         &mut self,
         now: LocalTime,
@@ -110,19 +120,19 @@ impl<P: Protocol> Shell<P> {
         context: &mut Context<'_, Node<P>>,
     ) -> Option<Input<'a, P>> {
         let input = match input {
-            process::Input::Written { token: AWAITED, result } => {
-                self.go_on(result, context);
+            process::Input::Written { token: BLOCKING_WRITE, result } => {
+                self.resume_after_write(result, context);
                 return None;
             }
             process::Input::Deadline => return self.deadline_passed(now, context),
             process::Input::Message { from, message: super::node::Packet::Segment(segment) } => {
                 let connections = self.connections.as_mut()?;
-                connections.take(now, from.number(), segment, context, &mut self.waiting);
+                connections.on_segment(now, from.number(), segment, context, &mut self.waiting);
                 return None;
             }
             process::Input::Start => {
                 if let Some(connections) = &mut self.connections {
-                    connections.work(now, context, &mut self.waiting);
+                    connections.on_deadline(now, context, &mut self.waiting);
                 }
                 Input::Start
             }
@@ -132,13 +142,16 @@ impl<P: Protocol> Shell<P> {
             | process::Input::Read { .. }
             | process::Input::Drain) => super::node::for_protocol(input)?,
         };
+
+        // An input must not overtake those that wait already.
         if !self.is_writing && self.waiting.is_empty() {
             return Some(input);
         }
-        self.waiting.extend(kept(input));
+        self.waiting.extend(to_waiting(input));
         None
     }
 
+    /// Serves one due deadline. If others are due too, the engine calls again at once.
     fn deadline_passed(
         &mut self,
         now: LocalTime,
@@ -148,8 +161,10 @@ impl<P: Protocol> Shell<P> {
             self.timers.remove(&token);
             return Some(Input::Timer { token });
         }
-        if let Some(connections) = self.connections.as_mut().filter(|it| it.deadline() <= now) {
-            connections.work(now, context, &mut self.waiting);
+        if let Some(connections) = &mut self.connections
+            && connections.deadline() <= now
+        {
+            connections.on_deadline(now, context, &mut self.waiting);
             return None;
         }
         Some(Input::Deadline)
@@ -172,8 +187,8 @@ impl<P: Protocol> Shell<P> {
     }
 }
 
-/// An input as it waits. Deadlines come again by themselves.
-fn kept<P: Protocol>(input: Input<'_, P>) -> Option<Waiting<P>> {
+/// Prepares an input for the queue. Deadlines need none, because they stay due.
+fn to_waiting<P: Protocol>(input: Input<'_, P>) -> Option<Waiting<P>> {
     Some(match input {
         Input::Message { from, message } => Waiting::Message { from, message },
         Input::Request { request, operation } => Waiting::Request { request, operation },
@@ -190,7 +205,7 @@ fn kept<P: Protocol>(input: Input<'_, P>) -> Option<Waiting<P>> {
 
 impl<P: Protocol> Waiting<P> {
     /// Calls `step` with the input.
-    pub(crate) fn give(self, step: impl FnOnce(Input<'_, P>)) {
+    pub(crate) fn deliver(self, step: impl FnOnce(Input<'_, P>)) {
         let input = match self {
             Self::Message { from, message } => Input::Message { from, message },
             Self::Request { request, operation } => Input::Request { request, operation },

@@ -1,4 +1,6 @@
 //! The definition of a test: operations, the sequential model, invariants and coverage marks.
+//!
+//! The builder in `test.rs` fills in [`Rules`]. All runs and threads then share them as a [`Spec`].
 
 use std::any::Any;
 use std::fmt;
@@ -53,7 +55,7 @@ pub(crate) struct Rules<P: Protocol> {
     pub(crate) sometimes: Vec<(&'static str, Box<Mark<P>>)>,
     /// Whether all servers are healed when the faults stop, instead of a random majority.
     pub(crate) heals_all: bool,
-    /// The longest way of a packet, if the test limits it.
+    /// The highest latency of a packet, if the test limits it.
     pub(crate) latency_max: Option<Span>,
     /// When a client sends its request again.
     pub(crate) retry: Span,

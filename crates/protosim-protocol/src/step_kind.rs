@@ -1,5 +1,7 @@
 //! Names the kind of step in which a server violates a property. Bugs with a property in common
 //! usually differ in it, like two crashes in their stack traces.
+//!
+//! The name becomes part of the failure's signature.
 
 use std::collections::BTreeMap;
 use std::fmt;
@@ -38,7 +40,7 @@ pub(crate) struct AnswerStep {
 /// The steps that answered the requests of a run, and when servers became leaders.
 #[derive(Debug, Default)]
 pub(crate) struct AnswerSteps {
-    /// By the place of the operation in the history.
+    /// By the index of the operation in the history.
     pub(crate) answers: BTreeMap<usize, AnswerStep>,
     pub(crate) leaders: Vec<(Time, NodeIndex)>,
 }
@@ -47,14 +49,19 @@ impl AnswerSteps {
     /// The kind of step that gave the wrong answer, and the role of its server.
     pub(crate) fn place_of(&self, evidence: &Evidence) -> String {
         let Some(wrong) = self.answers.get(&evidence.unplaced) else { return String::new() };
-        let newest = self.leaders.iter().rfind(|(at, _)| *at <= wrong.at);
-        let answers = evidence.operations.iter().filter_map(|place| self.answers.get(place));
-        let first = answers.map(|step| step.at).min();
-        let role = match newest {
-            _ if !wrong.kind.leads => "",
+        if !wrong.kind.leads {
+            return format!("answered {}", wrong.kind);
+        }
+
+        let newest_leader = self.leaders.iter().rfind(|(at, _)| *at <= wrong.at);
+        let answers = evidence.operations.iter().filter_map(|index| self.answers.get(index));
+        let first_answer = answers.map(|step| step.at).min();
+        let role = match newest_leader {
             Some((_, server)) if *server != wrong.server => " by a deposed leader",
             // The answers that contradict it are those of an earlier leader.
-            Some((since, _)) if first.is_some_and(|first| first < *since) => " by a new leader",
+            Some((since, _)) if first_answer.is_some_and(|first_answer| first_answer < *since) => {
+                " by a new leader"
+            }
             Some(_) | None => " by the leader",
         };
         format!("answered {}{role}", wrong.kind)

@@ -1,4 +1,5 @@
-//! Makes every protocol a system under test.
+//! Implements the engine's traits for every [`Protocol`], through the marker type [`Simple`]. Most
+//! texts are the `Debug` output of the protocol's own types.
 
 use std::collections::BTreeSet;
 use std::fmt;
@@ -19,7 +20,7 @@ use protosim_engine::sut::{
 use crate::client::{self, Client};
 use crate::connection::Segment;
 use crate::monitor::Monitor;
-use crate::node::{Drawn, Event, Packet};
+use crate::node::{Drawn, Event, Packet, event_kind, message_kind};
 use crate::runner::Runner;
 use crate::{Cluster, Draw, Expectation, Fields, Node, Protocol, Spec, Workload, leads};
 use crate::{DrawId, draw};
@@ -27,6 +28,7 @@ use crate::{DrawId, draw};
 /// A protocol as a system under test.
 pub struct Simple<P>(PhantomData<fn() -> P>);
 
+// Deriving these traits would require them of `P` too.
 impl<P> Clone for Simple<P> {
     fn clone(&self) -> Self {
         *self
@@ -55,8 +57,11 @@ impl<P> fmt::Debug for Simple<P> {
     }
 }
 
+/// Protocols do not number their operations, so explanations give this number to all of them.
+const ANY_REQUEST: u64 = 0;
+
 /// How many drawn operations [`Operations::parse_operation`] compares with a text.
-const SEARCH: u32 = 20_000;
+const PARSE_ATTEMPTS: u32 = 20_000;
 
 impl<P: Protocol> SystemUnderTest for Simple<P> {
     const NAME: &'static str = P::NAME;
@@ -105,16 +110,16 @@ impl<P: Protocol> Search for Simple<P> {
 impl<P: Protocol> ScenarioRules for Simple<P> {
     fn ends_of(kind: u8) -> (Party, Party) {
         match kind {
-            0 => (Party::Client, Party::Server),
-            1 => (Party::Server, Party::Client),
+            message_kind::REQUEST => (Party::Client, Party::Server),
+            message_kind::ANSWER => (Party::Server, Party::Client),
             _ => (Party::Server, Party::Server),
         }
     }
 
     fn emitter_of(kind: u8) -> Party {
         match kind {
-            0 | 1 | 3 => Party::Client,
-            2 => Party::Server,
+            event_kind::INVOKED | event_kind::RETURNED | event_kind::GAVE_UP => Party::Client,
+            event_kind::LEADS => Party::Server,
             _ => Party::Any,
         }
     }
@@ -143,8 +148,10 @@ impl<P: Protocol> Operations for Simple<P> {
         if let Some(id) = text.rsplit_once(" = ").and_then(|(_, id)| DrawId::parse(id)) {
             return Ok(spec.drawn(Draw::of(id).among(cluster.replicas)));
         }
+
+        // Operations have no parser, so draw until one prints as this text.
         let clients = u32::from(cluster.clients.max(1));
-        let drawn = (0..SEARCH).map(|number| {
+        let drawn = (0..PARSE_ATTEMPTS).map(|number| {
             let client = u8::try_from(number % clients).expect("a small number");
             spec.drawn(Draw::new(Seed::new(0), client, number / clients).among(cluster.replicas))
         });
@@ -234,7 +241,7 @@ impl<P: Protocol> Describe for Simple<P> {
             }
             Event::Logged(_) => Relevance::Routine,
             Event::Invoked { .. } | Event::Returned(_) | Event::GaveUp => {
-                Relevance::Step { operation: 0 }
+                Relevance::Step { operation: ANY_REQUEST }
             }
         }
     }
@@ -247,8 +254,10 @@ impl<P: Protocol> Describe for Simple<P> {
 impl<P: Protocol> Reporting for Simple<P> {
     /// All requests, unless the finding itself lists the relevant ones.
     fn operations_in(finding: &Finding, _: &str) -> BTreeSet<u64> {
-        let is_listed = finding.kind == FindingKind::NotLinearizable;
-        (!is_listed).then_some(0).into_iter().collect()
+        if finding.kind == FindingKind::NotLinearizable {
+            return BTreeSet::new();
+        }
+        BTreeSet::from([ANY_REQUEST])
     }
 }
 
@@ -280,13 +289,13 @@ impl<P: Protocol> Driven for Simple<P> {
     type Roles = Roles;
 
     fn roles(names: NodeNames) -> Roles {
-        Roles(names)
+        Roles { names }
     }
 
     fn assign(world: &mut Watched<Self>, node: NodeIndex, work: Work<'_, Drawn<P>>) {
         let Work { next, until, first_listed, listed } = work;
-        let requests = (first_listed, listed.to_vec());
-        world.command(node, client::Work { next, until, requests });
+
+        world.command(node, client::Work { next, until, first_listed, listed: listed.to_vec() });
     }
 
     fn is_busy(node: &Node<P>) -> bool {
@@ -305,11 +314,13 @@ impl<P: Protocol> Driven for Simple<P> {
 
 /// Finds leaders and followers.
 #[derive(Clone, Copy, Debug)]
-pub struct Roles(pub(crate) NodeNames);
+pub struct Roles {
+    pub(crate) names: NodeNames,
+}
 
 impl<P: Protocol> Resolver<Node<P>, RunObserver<Simple<P>>> for Roles {
     fn knows(&self, word: &str) -> bool {
-        self.0.is_word(&Selector::new(word))
+        self.names.is_word(&Selector::new(word))
     }
 
     fn resolve(
@@ -319,7 +330,7 @@ impl<P: Protocol> Resolver<Node<P>, RunObserver<Simple<P>>> for Roles {
         context: &TriggerContext,
     ) -> Option<NodeSet> {
         let word = word.strip_prefix(BUSY).unwrap_or(word);
-        let servers = || NodeIndex::first(self.0.servers);
+        let servers = || NodeIndex::first(self.names.servers);
         let with_role = |is_leader: bool| -> NodeSet {
             let has_role = |node: &NodeIndex| {
                 let server = world.process(*node).and_then(Node::server);
@@ -330,9 +341,9 @@ impl<P: Protocol> Resolver<Node<P>, RunObserver<Simple<P>>> for Roles {
         let set = match word {
             "leader" => with_role(true),
             "follower" => with_role(false),
-            "replica" => self.0.party(Party::Server),
-            "client" => self.0.party(Party::Client),
-            _ => return self.0.fixed(word),
+            "replica" => self.names.party(Party::Server),
+            "client" => self.names.party(Party::Client),
+            _ => return self.names.fixed(word),
         };
         Some(any_of(set, context.dice, 0))
     }

@@ -1,4 +1,5 @@
-//! The test of a protocol: its operations, its model, its invariants and its coverage marks.
+//! The builder of a protocol's test. [`test()`] takes the operations, then the model, and then
+//! returns a [`Test`], which takes invariants and options and runs the sweep.
 
 use std::any::Any;
 use std::fmt::{self, Debug};
