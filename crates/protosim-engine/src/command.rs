@@ -1,4 +1,4 @@
-//! Command lines to copy: the one that starts this program again, and its arguments.
+//! Builds the command lines that reports print, so that a user can paste them to repeat a run.
 
 use std::path::Path;
 
@@ -32,15 +32,14 @@ pub fn argument(path: &Path) -> String {
 /// A command without the name of a program runs the main one of a package. This program may be one
 /// of its examples.
 fn with_example(command: &str, program: Option<&Path>) -> String {
-    let directory =
-        program.and_then(Path::parent).filter(|directory| directory.ends_with("examples"));
-    let name = directory.and(program).and_then(Path::file_name);
-    match name {
-        Some(name) if command == "cargo run --" => {
-            format!("cargo run --example {} --", name.to_string_lossy())
-        }
-        _ => command.to_owned(),
+    if command == "cargo run --"
+        && let Some(program) = program
+        && program.parent().is_some_and(|directory| directory.ends_with("examples"))
+        && let Some(name) = program.file_name()
+    {
+        return format!("cargo run --example {} --", name.to_string_lossy());
     }
+    command.to_owned()
 }
 
 /// `command` with the flag for this profile of Cargo instead of its own one.
@@ -49,8 +48,10 @@ fn with_profile(command: &str, profile: Option<&str>) -> String {
         return command.to_owned();
     };
     let rest = rest.strip_prefix(" --release").unwrap_or(rest);
+    if rest.contains("--release") || rest.contains("--profile") {
+        return command.to_owned();
+    }
     match profile {
-        _ if rest.contains("--release") || rest.contains("--profile") => command.to_owned(),
         "debug" => format!("cargo run{rest}"),
         "release" => format!("cargo run --release{rest}"),
         name => format!("cargo run --profile {name}{rest}"),
@@ -63,6 +64,7 @@ fn profile_of(program: &Path) -> Option<String> {
     let is_inner = directory.ends_with("examples") || directory.ends_with("deps");
     let directory = if is_inner { directory.parent()? } else { directory };
     let name = directory.file_name()?.to_str()?;
+    // Cargo keeps this file in each profile's directory. An installed program has none beside it.
     directory.join(".cargo-lock").exists().then(|| name.to_owned())
 }
 
@@ -84,7 +86,8 @@ mod tests {
 
     #[test]
     fn a_command_names_the_example() {
-        let (short, long) = ("cargo run --", "cargo run --example simulate --");
+        let short = "cargo run --";
+        let long = "cargo run --example simulate --";
         let example = Path::new("target/debug/examples/simulate");
         assert_eq!(with_example(short, Some(example)), long);
         assert_eq!(with_example(long, Some(example)), long);

@@ -78,8 +78,8 @@ impl Fields {
 
 impl fmt::Display for Fields {
     fn fmt(&self, formatter: &mut fmt::Formatter<'_>) -> fmt::Result {
-        for (place, (name, value)) in self.iter().enumerate() {
-            let space = if place == 0 { "" } else { " " };
+        for (index, (name, value)) in self.iter().enumerate() {
+            let space = if index == 0 { "" } else { " " };
             write!(formatter, "{space}{name}={value}")?;
         }
         Ok(())

@@ -21,11 +21,11 @@ pub fn nodes(set: NodeSet, names: NodeNames) -> String {
 /// The numbers of all words of a text that start with `prefix` and go on with a number, such as
 /// `op12`.
 pub fn numbers_in<'a>(text: &'a str, prefix: &'a str) -> impl Iterator<Item = u64> + 'a {
-    text.split(|letter: char| !letter.is_ascii_alphanumeric())
+    text.split(|character: char| !character.is_ascii_alphanumeric())
         .filter_map(move |word| word.strip_prefix(prefix)?.parse().ok())
 }
 
-/// A mistake of a disk.
+/// Describes a disk fault that took effect.
 #[must_use]
 pub const fn incident(kind: DiskIncidentKind) -> &'static str {
     match kind {
@@ -59,8 +59,8 @@ pub fn resolution(how: Resolution, zone: &str) -> String {
 /// A fault and the nodes that it affects.
 #[must_use]
 #[expect(clippy::too_many_lines, reason = "one arm for each fault")]
-pub fn fault(fault: &Fault, struck: NodeSet, names: NodeNames) -> String {
-    let struck = nodes(struck, names);
+pub fn fault(fault: &Fault, affected: NodeSet, names: NodeNames) -> String {
+    let affected = nodes(affected, names);
     let word = |selector: &Selector| names.spell(selector).to_string();
     match fault {
         Fault::Partition { sides } => {
@@ -71,47 +71,50 @@ pub fn fault(fault: &Fault, struck: NodeSet, names: NodeNames) -> String {
             let sides: Vec<String> = sides.iter().map(side).collect();
             format!("partition {}", sides.join(" | "))
         }
-        Fault::Cut { from, to } => format!("cut from {} to {}, {struck}", word(from), word(to)),
+        Fault::Cut { from, to } => format!("cut from {} to {}, {affected}", word(from), word(to)),
         Fault::Hold { from, to, kinds } => {
             let kinds = if kinds.is_empty() { "all".to_owned() } else { kinds.join(" ") };
-            format!("hold {kinds} from {} to {}, {struck}", word(from), word(to))
+            format!("hold {kinds} from {} to {}, {affected}", word(from), word(to))
         }
-        Fault::Isolate { .. } => format!("isolate {struck}"),
-        Fault::Outage { silent: false, .. } => format!("outage of {struck}, with resets"),
-        Fault::Outage { silent: true, .. } => format!("silent outage of {struck}"),
+        Fault::Isolate { .. } => format!("isolate {affected}"),
+        Fault::Outage { silent: false, .. } => format!("outage of {affected}, with resets"),
+        Fault::Outage { silent: true, .. } => format!("silent outage of {affected}"),
         Fault::SlowDns { name, by, .. } => {
             format!(
-                "slow-dns {struck}: {} for {}",
+                "slow-dns {affected}: {} for {}",
                 seconds(*by),
                 name.as_deref().unwrap_or("all names")
             )
         }
         Fault::FailDns { name, how, .. } => {
             format!(
-                "fail-dns {struck}: {} for {}",
+                "fail-dns {affected}: {} for {}",
                 how.text(),
                 name.as_deref().unwrap_or("all names")
             )
         }
-        Fault::MoveName { name, .. } => format!("move-name {name} to {struck}"),
-        Fault::Sleep { .. } => format!("sleep {struck}, whose monotonic clock stands still"),
+        Fault::MoveName { name, .. } => format!("move-name {name} to {affected}"),
+        Fault::Sleep { .. } => format!("sleep {affected}, whose monotonic clock stands still"),
         Fault::Stall { span, places: Some(group), .. } => {
             format!(
-                "stall threads of {struck} for {} at rare system calls (group {group})",
+                "stall threads of {affected} for {} at rare system calls (group {group})",
                 seconds(*span)
             )
         }
-        Fault::Stall { after, span, at: Some(place), times, until_overtaken, .. } => {
-            let (span, visit) = (seconds(*span), u64::from(*after) + 1);
+        Fault::Stall { after, span, at: Some(location), times, until_overtaken, .. } => {
+            let span = seconds(*span);
+            let visit = u64::from(*after) + 1;
             let span = if *until_overtaken { format!("up to {span}") } else { span };
             let again = if *times > 1 { format!(", {times} times") } else { String::new() };
-            format!("stall a thread of {struck} for {span} at visit {visit} of `{place}`{again}")
+            format!(
+                "stall a thread of {affected} for {span} at visit {visit} of `{location}`{again}"
+            )
         }
         Fault::Stall { after, span, .. } => {
-            format!("stall a thread of {struck} for {}, after {after} calls", seconds(*span))
+            format!("stall a thread of {affected} for {}, after {after} calls", seconds(*span))
         }
         Fault::Lose { from, to, kind, identity, .. } => {
-            format!("lose {kind} {identity} from {} to {}, {struck}", word(from), word(to))
+            format!("lose {kind} {identity} from {} to {}, {affected}", word(from), word(to))
         }
         Fault::Crash { .. }
         | Fault::Restart { .. }
@@ -141,13 +144,13 @@ pub fn fault(fault: &Fault, struck: NodeSet, names: NodeNames) -> String {
         | Fault::WipeDisk { .. }
         | Fault::ReplaceDisk { .. }
         | Fault::CopyDisk { .. }
-        | Fault::RestoreDisk { .. } => format!("{} {struck}", fault.name()),
+        | Fault::RestoreDisk { .. } => format!("{} {affected}", fault.name()),
         Fault::SlowDisk { zone: Some(zone), .. }
         | Fault::HangDisk { zone: Some(zone), .. }
         | Fault::Rot { zone, .. }
         | Fault::LoseWrite { zone, .. }
         | Fault::MisdirectWrite { zone, .. } => {
-            format!("{} in {zone}, {struck}", fault.name())
+            format!("{} in {zone}, {affected}", fault.name())
         }
     }
 }
@@ -173,8 +176,8 @@ pub fn seconds(span: Span) -> String {
 pub fn count(number: u64) -> String {
     let digits = number.to_string();
     let mut text = String::with_capacity(digits.len() + digits.len() / 3);
-    for (place, digit) in digits.chars().enumerate() {
-        if place > 0 && (digits.len() - place).is_multiple_of(3) {
+    for (index, digit) in digits.chars().enumerate() {
+        if index > 0 && (digits.len() - index).is_multiple_of(3) {
             text.push(',');
         }
         text.push(digit);
@@ -207,15 +210,16 @@ pub fn signature(signature: u64) -> String {
     format!("{signature:016x}")
 }
 
-/// At most about `letters` of a text. The middle is left out, because a log line often ends with
-/// its reason.
+/// Shortens a string to about `max_chars`. The middle is left out, because a log line often ends
+/// with its reason.
 #[must_use]
-pub fn abridged(text: &str, letters: usize) -> String {
+pub fn abridged(text: &str, max_chars: usize) -> String {
     let all: Vec<char> = text.chars().collect();
-    if all.len() <= letters {
+    if all.len() <= max_chars {
         return text.to_owned();
     }
-    let (start, end) = (&all[..letters * 2 / 3], &all[all.len() - letters / 3..]);
+    let start = &all[..max_chars * 2 / 3];
+    let end = &all[all.len() - max_chars / 3..];
     start.iter().chain(&['…']).chain(end).collect()
 }
 

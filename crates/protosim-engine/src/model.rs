@@ -1,4 +1,8 @@
 //! Sequential models: the behaviour of a service that handles one operation after the other.
+//!
+//! This module builds models from closures, checks a history against one, and words the finding.
+//! The type parameters are `I` for an operation, `A` for its answer, `K` for the key of an
+//! independent part, and `T` for the state of that part.
 
 use std::collections::BTreeSet;
 use std::fmt::Debug;
@@ -91,15 +95,18 @@ where
 /// Whether some order of a history's operations explains all results.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub enum HistoryVerdict {
-    /// This order does.
+    /// The witness is such an order.
     Linearizable(Witness),
     /// The transactions satisfy their isolation level.
     Holds,
-    /// No order does. The finding explains the evidence.
+    /// There is no such order. The finding explains the evidence.
     NotLinearizable(Box<Evidence>, Box<Finding>),
     /// The budget ran out.
     Unknown(String),
 }
+
+/// The memory limit of the checker.
+const CHECK_BYTES_MAX: usize = 64 << 20;
 
 /// Judges a history with at most `steps` steps for each independent part.
 pub fn judge<M: Model>(
@@ -107,7 +114,7 @@ pub fn judge<M: Model>(
     history: &History<M::Input, M::Output>,
     steps: u64,
 ) -> HistoryVerdict {
-    let budget = Budget { steps, bytes: 64 << 20, stop: None };
+    let budget = Budget { steps, bytes: CHECK_BYTES_MAX, stop: None };
     explained(model, history, check(model, history, &budget), &budget)
 }
 
@@ -165,6 +172,8 @@ fn text_of<M: Model>(
     };
     let reasons = evidence.reasons(model, history, "operation");
     let mut text = format!("no order explains `{}`: {reasons}\n", describe(evidence.unplaced));
+
+    // The reasons may quote operations outside the evidence. List those too.
     let attempts = evidence.attempts.iter();
     let tried = attempts.flat_map(|attempt| attempt.before.iter().chain([&attempt.failed]));
     let mentioned = tried.filter(|index| reasons.contains(&describe(**index)));
@@ -176,7 +185,8 @@ fn text_of<M: Model>(
         let returned =
             returned.map_or_else(|| "never".to_owned(), |completion| time(completion.at));
         let [client, ..] = operation.process.to_le_bytes();
-        let (what, id) = (describe(index), operation.id);
+        let what = describe(index);
+        let id = operation.id;
         text.push_str(&format!("\n    {call} .. {returned}  c{client}  {what} (operation {id})"));
     }
     text

@@ -91,7 +91,7 @@ impl NodeNames {
         WORDS.contains(&word)
             || self.roles.contains(&word)
             || numbered(word).is_some()
-            || Selector::new(word).is_built_in(128)
+            || Selector::new(word).is_built_in(NodeIndex::COUNT_MAX)
     }
 
     /// The nodes that `selector` can name at some moment. The set is empty if the cluster has no
@@ -121,8 +121,8 @@ impl NodeNames {
     /// All nodes of a party.
     #[must_use]
     pub fn party(self, party: Party) -> NodeSet {
-        let (all, servers) =
-            (NodeSet::first(self.servers + self.clients), NodeSet::first(self.servers));
+        let all = NodeSet::first(self.servers + self.clients);
+        let servers = NodeSet::first(self.servers);
         match party {
             Party::Server => servers,
             Party::Client => all.difference(servers),
@@ -163,11 +163,15 @@ impl NodeNames {
         })
     }
 
-    fn numbered(self, (is_server, number): (bool, u8)) -> NodeSet {
-        match is_server {
-            true if number < self.servers => NodeSet::only(NodeIndex::new(number)),
-            false if number < self.clients => NodeSet::only(NodeIndex::new(self.servers + number)),
-            true | false => NodeSet::EMPTY,
+    fn numbered(self, name: Numbered) -> NodeSet {
+        match name {
+            Numbered::Server(number) if number < self.servers => {
+                NodeSet::only(NodeIndex::new(number))
+            }
+            Numbered::Client(number) if number < self.clients => {
+                NodeSet::only(NodeIndex::new(self.servers + number))
+            }
+            Numbered::Server(_) | Numbered::Client(_) => NodeSet::EMPTY,
         }
     }
 }
@@ -188,16 +192,26 @@ pub fn split_server(text: &str) -> Option<(&str, u8)> {
     Some((operation, server.parse().ok()?))
 }
 
-/// Parses a name such as `r3` or `c12`: whether it is a server, and its number.
-fn numbered(word: &str) -> Option<(bool, u8)> {
-    let (is_server, digits) = match word.split_at_checked(1)? {
-        ("r", digits) => (true, digits),
-        ("c", digits) => (false, digits),
-        _ => return None,
-    };
-    let is_plain = digits.bytes().all(|byte| byte.is_ascii_digit());
-    let number: u8 = digits.parse().ok().filter(|number| is_plain && *number < CLIENT_COUNT_MAX)?;
-    (number < MACHINE_COUNT_MAX || !is_server).then_some((is_server, number))
+/// A name such as `r3` or `c12`.
+#[derive(Clone, Copy)]
+enum Numbered {
+    Server(u8),
+    Client(u8),
+}
+
+/// Parses the name of one node. `None` if no cluster can have that node.
+fn numbered(word: &str) -> Option<Numbered> {
+    let (prefix, digits) = word.split_at_checked(1)?;
+    // `parse` would also accept a sign.
+    if !digits.bytes().all(|byte| byte.is_ascii_digit()) {
+        return None;
+    }
+    let number = digits.parse().ok()?;
+    match prefix {
+        "r" if number < MACHINE_COUNT_MAX => Some(Numbered::Server(number)),
+        "c" if number < CLIENT_COUNT_MAX => Some(Numbered::Client(number)),
+        _ => None,
+    }
 }
 
 #[cfg(test)]

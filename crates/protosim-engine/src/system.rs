@@ -26,13 +26,13 @@ use crate::sut::{
 /// The names that a system uses.
 #[derive(Clone, Copy, Debug)]
 pub struct Names {
-    /// [`SystemUnderTest::NAME`].
+    /// The name of the command, and of its directory below `target/`.
     pub name: &'static str,
-    /// [`SystemUnderTest::COMMAND`], with all that it needs to start this program again.
+    /// The command line that starts this program again, with its profile and options.
     pub command: &'static str,
-    /// [`SystemUnderTest::REGRESSIONS`].
+    /// The directory of regressions.
     pub regressions: &'static str,
-    /// [`SystemUnderTest::SCENARIOS`].
+    /// The directory of all scenarios that a sweep replays first.
     pub scenarios: &'static str,
     /// The kinds of messages, events and disk zones.
     pub kinds: Kinds,
@@ -45,7 +45,7 @@ pub struct System {
     mutation: Option<Mutation>,
     may_reuse: bool,
     names: Names,
-    /// See [`Self::with_options`].
+    /// The options before the subcommand, which commands in reports repeat.
     pub options: Vec<String>,
     /// How explanations present the steps of a node.
     pub explanation_style: ExplanationStyle,
@@ -59,27 +59,27 @@ pub struct System {
     pub shrink_strategy: ShrinkStrategy,
     /// The mutations that take effect in every run with requests.
     pub certain_mutations: &'static [Mutation],
-    /// The mistakes that the servers can make on purpose.
+    /// The deliberate bugs that `mutate` tries.
     pub mutations: Vec<Mutation>,
-    /// See [`Search::required_marks`].
+    /// The coverage marks that a sweep must reach.
     pub required_marks: Vec<&'static str>,
-    /// See [`Search::fixed`].
+    /// The settings that the test fixes, and that the shrinker must keep.
     pub fixed: Overrides,
-    /// [`ScenarioRules::has_fault`].
+    /// Whether a scenario may contain this kind of fault.
     pub has_fault: fn(&Fault) -> bool,
-    /// [`Reporting::words_for`].
+    /// The words that a report highlights, given a finding and its readable message.
     pub words_for: fn(&Finding, &str) -> Vec<String>,
-    /// [`Reporting::operations_in`].
+    /// The operations that a finding and its readable message mention.
     pub operations_in: fn(&Finding, &str) -> BTreeSet<u64>,
-    /// [`sut::Operations::unconditional`].
+    /// Rewrites a conditional operation as one with the same effect and no condition.
     pub unconditional: fn(&str) -> Option<String>,
-    /// [`ScenarioRules::ends_of`].
+    /// The sender and the receiver of a kind of message.
     pub ends_of: fn(u8) -> (Party, Party),
-    /// [`ScenarioRules::emitter_of`].
+    /// The nodes that emit a kind of event.
     pub emitter_of: fn(u8) -> Party,
-    /// [`ScenarioRules::event_subject`].
+    /// The counter behind the identity of a kind of event, if it has one.
     pub event_subject: fn(u8) -> Option<Subject>,
-    /// [`ScenarioRules::message_subject`].
+    /// The counter behind the identity of a kind of message.
     pub message_subject: fn(u8) -> Subject,
     /// The types of the system's sections of a scenario.
     pub section_types: Arc<SectionTypes>,
@@ -106,12 +106,16 @@ impl System {
     #[must_use]
     pub fn with_command<G: Search + ScenarioRules + Reporting>(
         service: G::Service,
-        command: String,
+        mut command: String,
         options: Vec<String>,
     ) -> Self {
-        let words = options.iter().map(|option| command::argument(option.as_ref()));
-        // Names live as long as the program, which has a few systems.
-        let command = words.fold(command, |command, word| command + " " + &word).leak();
+        for option in &options {
+            command.push(' ');
+            command.push_str(&command::argument(option.as_ref()));
+        }
+        // Leaking keeps `Names` copyable. A program creates only a few systems.
+        let command = command.leak();
+
         let kinds = Kinds::of::<G::Node>();
 
         Self {
@@ -153,7 +157,7 @@ impl System {
         self.names
     }
 
-    /// The same system, whose servers make a mistake on purpose.
+    /// The same system, with a deliberate bug in its servers.
     #[must_use]
     pub fn with(&self, mutation: Mutation) -> Self {
         Self { mutation: Some(mutation), ..self.clone() }
@@ -191,32 +195,32 @@ impl Deref for System {
 
 /// What the framework asks of a system. The methods are those of the traits in [`sut`].
 pub trait Interface: Debug + Send + Sync {
-    /// See [`Search::draw`].
+    /// Draws the scenario of a seed.
     fn draw(&self, seed: Seed, overrides: &Overrides) -> Scenario;
 
-    /// See [`ScenarioRules::complete`].
+    /// Adds what the system fixes to a scenario that was read from a file.
     fn complete(&self, scenario: &mut Scenario);
 
-    /// See [`Search::record`].
+    /// Adds what another process needs to repeat the runs so far.
     fn record(&self, scenario: &mut Scenario);
 
-    /// See [`ScenarioRules::validate`].
+    /// Reports values of a scenario that make no sense together.
     fn validate(&self, scenario: &Scenario, validation: &mut Validation<'_>);
 
-    /// See [`Search::check_overrides`].
+    /// Checks the settings of the command line.
     ///
     /// # Errors
     ///
     /// When a setting cannot apply.
     fn check_overrides(&self, overrides: &Overrides) -> Result<(), String>;
 
-    /// See [`Reporting::overview`].
+    /// The first lines in the report of a passing run, as labels and values.
     fn overview(&self, outcome: &Outcome) -> Vec<(&'static str, String)>;
 
-    /// See [`Reporting::environment`].
+    /// What the runs have depended on besides their scenarios, as names and values.
     fn environment(&self) -> Vec<(String, String)>;
 
-    /// Memory for runs.
+    /// A new runner with default controls.
     fn any_runner(&self) -> Box<dyn AnyRunner>;
 
     /// Checks the text of an operation: see [`sut::Operations::parse_operation`].
@@ -226,13 +230,13 @@ pub trait Interface: Debug + Send + Sync {
     /// When the clients of this scenario can request no such operation.
     fn check_operation(&self, scenario: &Scenario, text: &str) -> Result<(), String>;
 
-    /// See [`Reporting::readable`].
+    /// Replaces the identities in the text of a finding by names.
     fn readable(&self, text: &str, servers: u8) -> String;
 
-    /// See [`Reporting::glossary`].
+    /// Further lines that explain the terms of a finding.
     fn glossary(&self, scenario: &Scenario, finding: &Finding) -> String;
 
-    /// See [`SystemUnderTest::suspicion`].
+    /// How long a server is silent before others suspect it.
     fn suspicion(&self, scenario: &Scenario) -> Span;
 }
 
@@ -271,13 +275,14 @@ impl dyn AnyRunner {
         scenario: &Scenario,
     ) -> (Outcome, Vec<(PacketName, PacketFault)>) {
         self.controls().recorded = Some(Vec::new());
-        (self.run(scenario), self.controls().recorded.take().unwrap_or_default())
+        let outcome = self.run(scenario);
+        (outcome, self.controls().recorded.take().unwrap_or_default())
     }
 }
 
 /// A [`sut::Runner`] as an object.
 pub trait AnyRunner {
-    /// See [`sut::Runner::run`].
+    /// Runs `scenario` without a listener.
     fn run(&mut self, scenario: &Scenario) -> Outcome;
 
     /// Runs `scenario` and lets `listener` watch it. Records the clients' history if `has_history`
@@ -289,14 +294,14 @@ pub trait AnyRunner {
         has_history: bool,
     ) -> (Outcome, Box<dyn Listener>, Box<dyn ClientHistory>);
 
-    /// See [`sut::Runner::explain_difference`].
+    /// Says why two runs of `scenario` differ, if the system can find out.
     fn explain_difference(&mut self, scenario: &Scenario) -> Option<String>;
 
-    /// See [`sut::Runner::controls`].
+    /// The settings for all later runs.
     fn controls(&mut self) -> &mut Controls;
 }
 
-/// The service of a system.
+/// Implements [`Interface`] by restoring the types of each scenario, and calling `G`.
 #[derive(Debug)]
 struct Typed<G: SystemUnderTest> {
     service: G::Service,
@@ -332,7 +337,7 @@ impl<G: Search + ScenarioRules + Reporting> Interface for Typed<G> {
     }
 
     fn any_runner(&self) -> Box<dyn AnyRunner> {
-        Box::new(TypedRunner::<G>(G::Runner::new(&self.service)))
+        Box::new(TypedRunner::<G> { runner: G::Runner::new(&self.service) })
     }
 
     fn check_operation(&self, scenario: &Scenario, text: &str) -> Result<(), String> {
@@ -352,11 +357,13 @@ impl<G: Search + ScenarioRules + Reporting> Interface for Typed<G> {
     }
 }
 
-struct TypedRunner<G: Search>(G::Runner);
+struct TypedRunner<G: Search> {
+    runner: G::Runner,
+}
 
 impl<G: Search> AnyRunner for TypedRunner<G> {
     fn run(&mut self, scenario: &Scenario) -> Outcome {
-        sut::Runner::run(&mut self.0, &scenario.typed())
+        sut::Runner::run(&mut self.runner, &scenario.typed())
     }
 
     fn run_boxed(
@@ -366,16 +373,16 @@ impl<G: Search> AnyRunner for TypedRunner<G> {
         has_history: bool,
     ) -> (Outcome, Box<dyn Listener>, Box<dyn ClientHistory>) {
         let watch = Watch::new(listener, has_history);
-        let (outcome, watch) = self.0.run_with(&scenario.typed(), watch);
+        let (outcome, watch) = self.runner.run_with(&scenario.typed(), watch);
         let (listener, history) = watch.into_parts();
         (outcome, listener, Box::new(history))
     }
 
     fn explain_difference(&mut self, scenario: &Scenario) -> Option<String> {
-        self.0.explain_difference(&scenario.typed())
+        self.runner.explain_difference(&scenario.typed())
     }
 
     fn controls(&mut self) -> &mut Controls {
-        self.0.controls()
+        self.runner.controls()
     }
 }

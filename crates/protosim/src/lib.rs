@@ -62,9 +62,9 @@
 //!
 //! # Stability
 //!
-//! The items on this page follow semantic versioning. They are implemented in `protosim-engine` and
-//! `protosim-harness`, whose other items may change in any release, even if a field or a method
-//! here leads to them.
+//! The items on this page follow semantic versioning. They are implemented in the `protosim-*`
+//! crates, whose other items may change in any release, even if a field or a method here leads to
+//! them.
 //!
 //! # Sources
 //!

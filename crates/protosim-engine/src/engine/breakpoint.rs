@@ -1,6 +1,9 @@
 //! Breakpoints: a run stops at the nth observation of a pattern.
 //!
 //! A breakpoint is hit once. Without breakpoints each event costs one test of a bit.
+//!
+//! The fault scheduler uses breakpoints to implement triggers, such as "the third `Prepare` that is
+//! sent".
 
 use super::network::PacketName;
 use super::node::{NodeIndex, NodeSet};
@@ -26,7 +29,7 @@ pub enum WorldEvent {
     Crashed,
 }
 
-const MOMENTS: usize = 7;
+const WORLD_EVENT_COUNT: usize = WorldEvent::Crashed as usize + 1;
 
 /// The observations that a breakpoint counts.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -41,6 +44,16 @@ pub struct Pattern {
     pub peers: NodeSet,
     /// The subject. Any, if it is missing.
     pub identity: Option<u64>,
+}
+
+impl Pattern {
+    fn matches(&self, observation: &Observation) -> bool {
+        self.moment == observation.moment
+            && self.kind == observation.kind
+            && self.nodes.contains(observation.node)
+            && observation.peer.is_none_or(|peer| self.peers.contains(peer))
+            && self.identity.is_none_or(|identity| observation.identity == Some(identity))
+    }
 }
 
 /// Identifies a breakpoint.
@@ -109,15 +122,16 @@ impl Observation {
 struct Breakpoint {
     id: BreakpointId,
     pattern: Pattern,
+    /// The number of matches until it is hit.
     left: u32,
 }
 
 #[derive(Clone, Debug, Default)]
 pub(crate) struct Breakpoints {
     /// By kind of event: the kinds that some breakpoint waits for.
-    masks: [u64; MOMENTS],
+    masks: [u64; WORLD_EVENT_COUNT],
     breakpoints: Vec<Breakpoint>,
-    count: u32,
+    next_id: u32,
     hits: Vec<BreakpointHit>,
 }
 
@@ -126,17 +140,19 @@ impl Breakpoints {
     pub(crate) fn add(&mut self, pattern: Pattern, nth: u32) -> BreakpointId {
         assert!(nth > 0);
         assert!(pattern.kind < 64);
-        let id = BreakpointId(self.count);
-        self.count += 1;
+        let id = BreakpointId(self.next_id);
+        self.next_id += 1;
         self.masks[pattern.moment as usize] |= 1 << pattern.kind;
         self.breakpoints.push(Breakpoint { id, pattern, left: nth });
         id
     }
 
     pub(crate) fn remove(&mut self, id: BreakpointId) {
-        self.breakpoints.retain(|watch| watch.id != id);
+        self.breakpoints.retain(|breakpoint| breakpoint.id != id);
         self.hits.retain(|hit| hit.watch != id);
-        self.masks = [0; MOMENTS];
+
+        // Another breakpoint may wait for the same kind, so the bit cannot just be cleared.
+        self.masks = [0; WORLD_EVENT_COUNT];
         for Breakpoint { pattern, .. } in &self.breakpoints {
             self.masks[pattern.moment as usize] |= 1 << pattern.kind;
         }
@@ -162,22 +178,20 @@ impl Breakpoints {
 
     #[cold]
     fn count_down(&mut self, time: Time, observation: Observation) {
-        let mut over = Vec::new();
-        for watch in &mut self.breakpoints {
-            let Pattern { moment, kind, nodes, peers, identity } = watch.pattern;
-            let same = (moment, kind) == (observation.moment, observation.kind);
-            let there = observation.peer.is_none_or(|peer| peers.contains(peer));
-            let about = identity.is_none_or(|identity| observation.identity == Some(identity));
-            if same && nodes.contains(observation.node) && there && about {
-                watch.left -= 1;
-                if watch.left == 0 {
-                    over.push(watch.id);
-                }
+        let mut reached = Vec::new();
+        for breakpoint in &mut self.breakpoints {
+            if !breakpoint.pattern.matches(&observation) {
+                continue;
+            }
+            breakpoint.left -= 1;
+            if breakpoint.left == 0 {
+                reached.push(breakpoint.id);
             }
         }
-        for watch in over {
-            self.remove(watch);
-            self.hits.push(BreakpointHit { watch, observation, time });
+
+        for id in reached {
+            self.remove(id);
+            self.hits.push(BreakpointHit { watch: id, observation, time });
         }
     }
 

@@ -54,7 +54,8 @@ impl Clock {
             return self.local.plus(passed);
         }
         // passed * rate / MILLION, without overflow.
-        let (millions, rest) = (passed.as_ns() / MILLION, passed.as_ns() % MILLION);
+        let millions = passed.as_ns() / MILLION;
+        let rest = passed.as_ns() % MILLION;
         let shown =
             millions.saturating_mul(self.rate()).saturating_add(rest * self.rate() / MILLION);
         self.local.plus(Span::from_ns(shown))
@@ -72,7 +73,9 @@ impl Clock {
         if self.skew_ppm == 0 {
             return self.since.plus(shown);
         }
-        let (turns, rest) = (shown.as_ns() / self.rate(), shown.as_ns() % self.rate());
+        // shown * MILLION / rate, without overflow. Rounding up keeps a timer from firing early.
+        let turns = shown.as_ns() / self.rate();
+        let rest = shown.as_ns() % self.rate();
         let passed =
             turns.saturating_mul(MILLION).saturating_add((rest * MILLION).div_ceil(self.rate()));
         self.since.plus(Span::from_ns(passed))
@@ -167,7 +170,8 @@ mod tests {
     #[test]
     fn wall_clock_takes_any_value() {
         let mut clock = Clock::default();
-        let (noon, later) = (Time::from_ns(12 * SECOND), Time::from_ns(13 * SECOND));
+        let noon = Time::from_ns(12 * SECOND);
+        let later = Time::from_ns(13 * SECOND);
         let local = clock.local(noon);
         assert_eq!(clock.wall(noon), EPOCH.plus(Span::from_secs(12)));
         for (set, shown) in [

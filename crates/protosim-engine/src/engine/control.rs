@@ -1,4 +1,7 @@
-//! The driver's interface to a world between events.
+//! The methods that inspect or change a world between two events: crashes, restarts, pauses, clocks
+//! and commands. The fault injector and the driver of a run call them.
+//!
+//! None of them runs a process. They only change state and schedule events.
 
 use super::breakpoint::{Observation, WorldEvent};
 use super::disk::{DiskFault, Disks as _};
@@ -23,13 +26,16 @@ impl<P: Process, O: Observer<P>> World<P, O> {
             return false;
         }
         node.state = NodeState::Down;
-        (node.wake, node.deadline) = (None, None);
+        node.wake = None;
+        node.deadline = None;
         node.busy_until = Time::ZERO;
         let backlog = std::mem::take(&mut node.backlog);
         let process = node.process.as_ref().expect("a node that is up has a process");
         self.counters.crashes += 1;
         self.trace.add(node_words(tag::CRASHED, index, 0, [self.now.as_ns(), 0]));
         self.observer.node_crashed(self.now, index, process);
+
+        // The crash has struck at a breakpoint between two effects of a step.
         if self.acting == Some(index) {
             self.acting = None;
             self.effects = Effects::default();
@@ -38,14 +44,14 @@ impl<P: Process, O: Observer<P>> World<P, O> {
         let (disks, mut host) = self.disks_and_host();
         disks.node_crashed(&mut host, index);
         for scheduled in backlog {
-            self.forget(scheduled);
+            self.discard_input(scheduled);
         }
         self.breakpoints.observe(self.now, Observation::at_node(WorldEvent::Crashed, 0, index));
         true
     }
 
     /// Drops an input that waited for a crashed process.
-    fn forget(&mut self, scheduled: Scheduled) {
+    fn discard_input(&mut self, scheduled: Scheduled) {
         match scheduled {
             Scheduled::Arrive { packet } | Scheduled::Deliver { packet } => {
                 self.drop_packet(packet, Dropped::NodeDown);
@@ -119,7 +125,7 @@ impl<P: Process, O: Observer<P>> World<P, O> {
         node.clock.set_skew(self.now, skew_ppm);
         node.deadline = None;
         if node.state == NodeState::Up {
-            self.set_wake(index);
+            self.schedule_wake(index);
         }
     }
 
@@ -145,11 +151,15 @@ impl<P: Process, O: Observer<P>> World<P, O> {
         self.queue.push(self.now, Scheduled::Command { node, command });
     }
 
-    /// Schedules an intervention for this moment. Returns false if the node isn't up, or is no
-    /// machine.
-    pub fn intervene(&mut self, node: NodeIndex, what: Intervention) -> bool {
-        let command = P::intervention(what).filter(|_| self.state(node) == NodeState::Up);
-        command.map(|command| self.command(node, command)).is_some()
+    /// Schedules an intervention for this moment. Returns false if the node isn't up, or if its
+    /// process does not support interventions.
+    pub fn intervene(&mut self, node: NodeIndex, intervention: Intervention) -> bool {
+        if self.state(node) != NodeState::Up {
+            return false;
+        }
+        let Some(command) = P::intervention(intervention) else { return false };
+        self.command(node, command);
+        true
     }
 
     /// Tells the process of a node that it will stop soon. Returns false if the node isn't up.
@@ -171,12 +181,14 @@ impl<P: Process, O: Observer<P>> World<P, O> {
     /// Ends a network fault. Packets that no other fault holds back continue. Returns false if the
     /// fault had ended before.
     pub fn lift(&mut self, fault: NetworkFaultId) -> bool {
-        let (queue, trace, now) = (&mut self.queue, &mut self.trace, self.now);
+        let queue = &mut self.queue;
+        let trace = &mut self.trace;
+        let now = self.now;
         // One nanosecond apart, so that they arrive in the order in which they were sent.
-        let mut place = 0;
+        let mut spacing_ns = 0;
         self.network.lift(fault, |packet, latency| {
-            let time = now.plus(latency).plus(Span::from_ns(place));
-            place += 1;
+            let time = now.plus(latency).plus(Span::from_ns(spacing_ns));
+            spacing_ns += 1;
             trace.add([tag::RELEASED.into(), packet as u64, time.as_ns()]);
             queue.push(time, Scheduled::Arrive { packet });
         })
@@ -184,7 +196,7 @@ impl<P: Process, O: Observer<P>> World<P, O> {
 
     /// Ends all network faults.
     pub fn heal_network(&mut self) {
-        for fault in self.network.faults_on() {
+        for fault in self.network.active_faults() {
             self.lift(fault);
         }
     }
@@ -237,7 +249,7 @@ impl<P: Process, O: Observer<P>> World<P, O> {
         &mut self.blueprint
     }
 
-    /// The observer that this world tells of everything that happens.
+    /// The observer of this world.
     #[must_use]
     pub const fn observer(&self) -> &O {
         &self.observer
@@ -276,7 +288,7 @@ impl<P: Process, O: Observer<P>> World<P, O> {
         Nodes::new(&self.nodes, &self.network)
     }
 
-    /// A view of the nodes at this moment, for invariants.
+    /// The indices of all nodes.
     pub fn nodes(
         &self,
     ) -> impl DoubleEndedIterator<Item = NodeIndex> + ExactSizeIterator + Clone + use<P, O> {

@@ -1,4 +1,9 @@
 //! The event loop: what each scheduled event does to the world.
+//!
+//! Most events give one input to a process. That call is a *step*, and the effects that it requests
+//! are carried out right afterwards. While a node is paused or busy, its inputs wait in its
+//! *backlog*. Packets and commands are stored in slabs, and events refer to them by *slot*.
+//! Everything that happens is added to the trace hash, so the order of statements matters here.
 
 use super::breakpoint::{Observation, WorldEvent};
 use super::disk::{Completion, DiskEvent, DiskRequest, Disks as _, Read, Write};
@@ -7,6 +12,7 @@ use super::node::{Incarnation, NodeIndex};
 use super::nodes::Nodes;
 use super::observer::Observer;
 use super::process::{Boot, Context, Effect, Event as _, Input, Process};
+use super::pulse::MessageOrigin;
 use super::time::{Span, Time};
 use super::trace::{node_word, node_words, tag};
 use super::world::{NodeState, Scheduled, World};
@@ -25,13 +31,16 @@ impl<P: Process, O: Observer<P>> World<P, O> {
         }
     }
 
-    /// Queues an input if the node is paused or busy, or if older inputs wait for it.
-    fn must_wait(&mut self, node: NodeIndex, input: Scheduled) -> bool {
+    /// Queues an input if the node is paused or busy, or if older inputs wait for it. Returns
+    /// whether the input was queued.
+    fn defer_if_busy(&mut self, node: NodeIndex, input: Scheduled) -> bool {
         let node = &mut self.nodes[node.index()];
         if node.is_free(self.now) && node.backlog.is_empty() {
             return false;
         }
-        self.counters.inputs_queued += u64::from(node.pauses == 0);
+        if node.pauses == 0 {
+            self.counters.inputs_queued += 1;
+        }
         node.backlog.push_back(input);
         true
     }
@@ -46,10 +55,11 @@ impl<P: Process, O: Observer<P>> World<P, O> {
         if !node.is_free(now) {
             return;
         }
+
         // The input finds an empty queue, so that it doesn't wait again.
         let mut backlog = std::mem::take(&mut node.backlog);
         if node.state == NodeState::Up {
-            self.set_wake(index);
+            self.schedule_wake(index);
         }
         if let Some(input) = backlog.pop_front() {
             self.dispatch(input);
@@ -61,6 +71,7 @@ impl<P: Process, O: Observer<P>> World<P, O> {
         }
     }
 
+    /// Checks the link again, because a fault may have begun while the packet was in flight.
     fn arrive(&mut self, slot: usize) {
         let name = self.network.packets[slot].name;
         if self.network.is_delayed(&name) {
@@ -74,23 +85,23 @@ impl<P: Process, O: Observer<P>> World<P, O> {
 
     pub(super) fn drop_packet(&mut self, slot: usize, reason: Dropped) {
         let packet = self.network.packets.remove(slot);
-        self.note_dropped(&packet, reason);
+        self.record_drop(&packet, reason);
     }
 
     #[inline(never)]
-    fn note_dropped(&mut self, packet: &Packet<P::Message>, reason: Dropped) {
+    fn record_drop(&mut self, packet: &Packet<P::Message>, reason: Dropped) {
         self.counters.dropped[reason.index()] += 1;
         self.trace_packet(tag::DROPPED, packet, reason.index() as u64);
         self.observer.packet_dropped(self.now, packet, reason);
     }
 
     /// Adds a packet to the trace. The identity of the message is part of its digest.
-    fn trace_packet(&mut self, tag: u8, packet: &Packet<P::Message>, more: u64) {
+    fn trace_packet(&mut self, tag: u8, packet: &Packet<P::Message>, detail: u64) {
         let name = &packet.name;
         let ends =
             u64::from_le_bytes([tag, name.from.number(), name.to.number(), name.kind, 0, 0, 0, 0]);
         let copied = u64::from(packet.copy) << 63;
-        self.trace.add([ends | u64::from(name.nth) << 32, packet.digest, more ^ copied]);
+        self.trace.add([ends | u64::from(name.nth) << 32, packet.digest, detail ^ copied]);
     }
 
     fn deliver(&mut self, slot: usize) {
@@ -98,24 +109,25 @@ impl<P: Process, O: Observer<P>> World<P, O> {
         if self.nodes[to.index()].state != NodeState::Up {
             return self.drop_packet(slot, Dropped::NodeDown);
         }
-        if self.must_wait(to, Scheduled::Deliver { packet: slot }) {
+        if self.defer_if_busy(to, Scheduled::Deliver { packet: slot }) {
             return;
         }
         let packet = self.network.packets.remove(slot);
+
         self.counters.delivered += 1;
         self.trace_packet(tag::DELIVERED, &packet, self.now.as_ns());
         self.observer.packet_delivered(self.now, &packet);
         let name = packet.name;
         self.breakpoints.observe(self.now, Observation::delivered(name));
         let input = Input::Message { from: name.from, message: packet.message };
-        self.step_with(name.to, input, Some((name.from, name.kind)));
+        self.step_with(name.to, input, Some(MessageOrigin { from: name.from, kind: name.kind }));
     }
 
     /// Advances a disk request, and gives its result to the process if it is ready.
     fn disk_event(&mut self, event: DiskEvent) {
         let (disks, mut host) = self.disks_and_host();
         let Some(node) = disks.poll(&mut host, event) else { return };
-        if self.must_wait(node, Scheduled::Disk(event)) {
+        if self.defer_if_busy(node, Scheduled::Disk(event)) {
             return;
         }
 
@@ -124,7 +136,7 @@ impl<P: Process, O: Observer<P>> World<P, O> {
         let (disks, mut host) = self.disks_and_host();
         match disks.complete(&mut host, event, &mut buffer) {
             Some(Completion::Written(token, result)) => {
-                self.step(node, Input::Written { token, result })
+                self.step(node, Input::Written { token, result });
             }
             Some(Completion::Read(token, result)) => self.step(node, Input::Read { token, result }),
             None => {}
@@ -139,26 +151,31 @@ impl<P: Process, O: Observer<P>> World<P, O> {
 
     fn wake(&mut self, index: NodeIndex) {
         let node = &mut self.nodes[index.index()];
+        // Entries are never removed from the queue. This one is stale if a crash or an earlier
+        // deadline has replaced it.
         if node.wake != Some(self.now) {
             return;
         }
         node.wake = None;
         node.deadline = None;
+
+        // A node that becomes free again schedules a new wake in `take_waiting`.
         if node.state != NodeState::Up || !node.is_free(self.now) {
             return;
         }
         let process = node.process.as_ref().expect("a node that is up has a process");
+        // The process may have postponed its deadline since this wake was scheduled.
         if process.deadline().is_some_and(|deadline| deadline <= node.clock.local(self.now)) {
             self.trace.add(node_words(tag::DEADLINE, index, 0, [self.now.as_ns(), 0]));
             self.step(index, Input::Deadline);
         } else {
-            self.set_wake(index);
+            self.schedule_wake(index);
         }
     }
 
     #[inline(never)]
     fn command_arrives(&mut self, node: NodeIndex, slot: usize) {
-        if self.must_wait(node, Scheduled::Command { node, command: slot }) {
+        if self.defer_if_busy(node, Scheduled::Command { node, command: slot }) {
             return;
         }
         let command = self.commands.remove(slot);
@@ -172,9 +189,10 @@ impl<P: Process, O: Observer<P>> World<P, O> {
 
     #[cold]
     fn drain_arrives(&mut self, node: NodeIndex) {
-        if !self.must_wait(node, Scheduled::Drain { node })
-            && self.nodes[node.index()].state == NodeState::Up
-        {
+        if self.defer_if_busy(node, Scheduled::Drain { node }) {
+            return;
+        }
+        if self.nodes[node.index()].state == NodeState::Up {
             self.trace.add(node_words(tag::DRAINED, node, 0, [self.now.as_ns(), 0]));
             self.step(node, Input::Drain);
         }
@@ -182,8 +200,9 @@ impl<P: Process, O: Observer<P>> World<P, O> {
 
     #[inline(never)]
     fn boot(&mut self, index: NodeIndex) {
+        // `hurry_boot` schedules a second event for the same boot.
         if self.nodes[index.index()].state != NodeState::Booting
-            || self.must_wait(index, Scheduled::Boot { node: index })
+            || self.defer_if_busy(index, Scheduled::Boot { node: index })
         {
             return;
         }
@@ -198,6 +217,7 @@ impl<P: Process, O: Observer<P>> World<P, O> {
         };
         node.boots += 1;
         node.state = NodeState::Up;
+
         let number = u64::from(index.number()) << 32 | u64::from(node.incarnation.number());
         let seed = self.seed.derive("process", number);
         let boot = Boot {
@@ -206,6 +226,7 @@ impl<P: Process, O: Observer<P>> World<P, O> {
             seed,
             now: node.clock.local(self.now),
         };
+
         self.stepping = Some(index);
         self.pulse.begin(self.now, index, None);
         match &mut node.process {
@@ -214,6 +235,7 @@ impl<P: Process, O: Observer<P>> World<P, O> {
         }
         self.pulse.end();
         self.stepping = None;
+
         self.trace.add(node_words(tag::BOOTED, index, 0, [self.now.as_ns(), number]));
         self.observer.node_booted(self.now, index, boot.incarnation);
         self.breakpoints.observe(self.now, Observation::at_node(WorldEvent::Booted, 0, index));
@@ -226,12 +248,7 @@ impl<P: Process, O: Observer<P>> World<P, O> {
     }
 
     /// As [`Self::step`], with the sender and the kind of a message.
-    fn step_with(
-        &mut self,
-        index: NodeIndex,
-        input: Input<'_, P>,
-        message: Option<(NodeIndex, u8)>,
-    ) {
+    fn step_with(&mut self, index: NodeIndex, input: Input<'_, P>, message: Option<MessageOrigin>) {
         let node = &mut self.nodes[index.index()];
         if let Some(mutation) = self.setup.mutation_of(index)
             && mutation.ignores(&input, index == NodeIndex::new(0), node.boots > 1)
@@ -239,31 +256,39 @@ impl<P: Process, O: Observer<P>> World<P, O> {
             return;
         }
         let process = node.process.as_mut().expect("a node that is up has a process");
+
         self.observer.before_step(self.now, index, process, &input);
         let wall = node.clock.wall(self.now);
-        let (effects, breakpoints) = (&mut self.effects, &self.breakpoints);
-        let mut context = Context { effects, node: index, wall, breakpoints };
+        let mut context = Context {
+            effects: &mut self.effects,
+            node: index,
+            wall,
+            breakpoints: &self.breakpoints,
+        };
         self.stepping = Some(index);
         self.pulse.begin(self.now, index, message);
         process.step(node.clock.local(self.now), input, &mut context);
         self.pulse.end();
         self.stepping = None;
+
         self.counters.steps += 1;
         if let Some(digest) = self.effects.digest.take() {
             self.trace.add([node_word(tag::DIGEST, index, 0), digest]);
         }
+
+        // The effects leave now, but a step that takes time makes later inputs wait.
         let cost = std::mem::take(&mut self.effects.cost).plus(node.step_cost);
         if cost > Span::ZERO {
             node.busy_until = self.now.plus(cost);
             self.queue.push(node.busy_until, Scheduled::TakeWaiting { node: index });
         }
         self.acting = Some(index);
-        self.act();
+        self.apply_effects();
     }
 
     /// Carries out effects until none are left or a breakpoint is hit. The driver then handles the
     /// hit first.
-    pub(super) fn act(&mut self) {
+    pub(super) fn apply_effects(&mut self) {
         let node = self.acting.expect("effects are those of a node");
         loop {
             if self.breakpoints.is_hit() {
@@ -283,7 +308,7 @@ impl<P: Process, O: Observer<P>> World<P, O> {
                     let read = Read { node, incarnation, token, zone, offset, size };
                     self.submit(DiskRequest::Read(read));
                 }
-                Some(Effect::Event(event)) => self.tell(node, &event),
+                Some(Effect::Event(event)) => self.emit_event(node, &event),
                 Some(Effect::Stop { restart_after }) => {
                     self.crash(node);
                     self.restart_after(node, restart_after);
@@ -292,22 +317,24 @@ impl<P: Process, O: Observer<P>> World<P, O> {
                 None => break,
             }
         }
+
         self.acting = None;
         self.observer.after_step(self.now, node, Nodes::new(&self.nodes, &self.network));
-        self.set_wake(node);
+        self.schedule_wake(node);
     }
 
     fn send(&mut self, from: NodeIndex, to: NodeIndex, message: P::Message) {
         assert!(to.number() < self.setup.nodes);
         let info = P::describe(&message);
-        let (packet, dice) = self.network.pack(self.now, (from, to), message, info);
+        let (packet, dice) = self.network.pack(self.now, from, to, message, info);
         let name = packet.name;
         self.counters.sent += 1;
         self.counters.sent_bytes += u64::from(info.size);
         self.observer.packet_sent(self.now, &packet);
         self.breakpoints.observe(self.now, Observation::sent(name));
+
         match self.network.route(self.now, &name, dice, info.resent_after) {
-            Route::Drop(reason) => self.note_dropped(&packet, reason),
+            Route::Drop(reason) => self.record_drop(&packet, reason),
             Route::Hold => {
                 self.trace_packet(tag::HELD, &packet, 0);
                 let slot = self.network.packets.insert(packet);
@@ -336,7 +363,7 @@ impl<P: Process, O: Observer<P>> World<P, O> {
         self.queue.push(arrives, Scheduled::Arrive { packet });
     }
 
-    fn tell(&mut self, node: NodeIndex, event: &P::Event) {
+    fn emit_event(&mut self, node: NodeIndex, event: &P::Event) {
         let (kind, digest) = event.describe();
         assert!(usize::from(kind) < P::EVENT_KINDS.len());
         // The record of the step has the time.
@@ -353,10 +380,11 @@ impl<P: Process, O: Observer<P>> World<P, O> {
 
     /// Schedules a wake for the process's deadline. A wake that is too early schedules the next
     /// one.
-    pub(super) fn set_wake(&mut self, index: NodeIndex) {
+    pub(super) fn schedule_wake(&mut self, index: NodeIndex) {
         let node = &mut self.nodes[index.index()];
         let process = node.process.as_ref().expect("a node that is up has a process");
         let Some(deadline) = process.deadline() else { return };
+        // Most steps postpone the deadline. Keeping the earlier wake saves an entry for each.
         if node.deadline.is_some_and(|served| served <= deadline) {
             return;
         }

@@ -1,4 +1,8 @@
 //! The simulated world, for any protocol.
+//!
+//! A [`World`] has nodes, each of which runs a [`Process`], and a queue of events in virtual time.
+//! The *driver* is the code that owns a world: it runs it up to some time, injects faults, and runs
+//! it again. An [`Observer`] sees everything that happens.
 
 pub mod breakpoint;
 pub mod clock;

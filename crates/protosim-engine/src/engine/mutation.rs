@@ -1,11 +1,11 @@
-//! Mistakes that the simulator makes on purpose in the place of the code under test.
+//! Deliberate bugs that the simulator adds on behalf of the code under test, for `mutate`.
 //!
-//! A test that notices none of them would notice none in the code either. This is mutation testing
-//! at the border between a process and its world, so the code stays as it is.
+//! A test that misses them would also miss such bugs in the real code. The mutations act at the
+//! boundary between a process and its world, so the code itself stays unchanged.
 
 use super::process::{Input, Process};
 
-/// A mistake. All servers make it, unless it says otherwise.
+/// A deliberate bug. It affects all servers unless stated otherwise.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
 pub enum Mutation {
     /// Messages of this kind are never handled.
@@ -36,7 +36,7 @@ pub enum Mutation {
 }
 
 impl Mutation {
-    /// The mistakes that the engine makes, for a system with these kinds of messages to servers.
+    /// The mutations of the engine and the sector disk, given the message kinds that servers get.
     #[must_use]
     pub fn of_engine(kinds: Vec<u8>) -> Vec<Self> {
         let others = [
@@ -54,7 +54,7 @@ impl Mutation {
     pub(super) fn ignores<P: Process>(
         self,
         input: &Input<'_, P>,
-        is_first: bool,
+        is_first_server: bool,
         has_restarted: bool,
     ) -> bool {
         match (self, input) {
@@ -62,7 +62,7 @@ impl Mutation {
                 P::describe(message).kind == kind
             }
             (Self::DeadlinesIgnored, Input::Deadline) => true,
-            (Self::NoRecovery, _) => is_first && has_restarted,
+            (Self::NoRecovery, _) => is_first_server && has_restarted,
             _ => false,
         }
     }

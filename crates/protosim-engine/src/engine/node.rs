@@ -85,7 +85,7 @@ impl NodeSet {
     #[must_use]
     pub const fn first(count: u8) -> Self {
         assert!(count <= NodeIndex::COUNT_MAX);
-        if count == 128 { Self(u128::MAX) } else { Self((1 << count) - 1) }
+        if count == NodeIndex::COUNT_MAX { Self(u128::MAX) } else { Self((1 << count) - 1) }
     }
 
     /// The set of one node.
@@ -166,8 +166,8 @@ impl FromIterator<NodeIndex> for NodeSet {
 impl fmt::Display for NodeSet {
     fn fmt(&self, formatter: &mut fmt::Formatter<'_>) -> fmt::Result {
         formatter.write_str("{")?;
-        for (place, node) in self.iter().enumerate() {
-            let separator = if place == 0 { "" } else { " " };
+        for (index, node) in self.iter().enumerate() {
+            let separator = if index == 0 { "" } else { " " };
             write!(formatter, "{separator}{node}")?;
         }
         formatter.write_str("}")

@@ -5,7 +5,7 @@ use super::node::{NodeIndex, NodeSet};
 use super::process::Process;
 use super::world::{Node, NodeState};
 
-/// The processes of all nodes, and who can reach whom.
+/// The processes of all nodes, and the links between them.
 #[derive(Debug)]
 pub struct Nodes<'a, P: Process> {
     nodes: &'a [Node<P>],
@@ -39,7 +39,10 @@ impl<'a, P: Process> Nodes<'a, P> {
     #[must_use]
     pub fn process(&self, node: NodeIndex) -> Option<&'a P> {
         let node = &self.nodes[node.index()];
-        node.process.as_ref().filter(|_| node.state == NodeState::Up)
+        if node.state != NodeState::Up {
+            return None;
+        }
+        node.process.as_ref()
     }
 
     /// Whether both nodes run, and packets pass `from` one `to` the other.

@@ -2,6 +2,8 @@
 //!
 //! They belong to streams, such as the packets of one kind on one link. A stream keeps the counts
 //! of its last thousand identities or so. Other streams don't affect it, and memory stays bounded.
+//!
+//! The count is an input of the random draws, so that a retransmission gets a new outcome.
 
 /// Counts occurrences by stream and identity.
 #[derive(Clone, Debug)]
@@ -16,11 +18,12 @@ pub struct OccurrenceCounter {
 struct Stream {
     sets: Vec<Set>,
     /// The greatest identity that was evicted.
-    forgotten_max: Option<u64>,
+    evicted_max: Option<u64>,
     /// The number of identities that may have been evicted and occurred again.
     revived: u32,
 }
 
+/// The number of cells in a set, as in a set-associative cache.
 const WAYS: usize = 4;
 const SETS_MIN: usize = 4;
 const SETS_MAX: usize = 256;
@@ -57,13 +60,13 @@ impl OccurrenceCounter {
         if stream.sets.is_empty() {
             stream.sets = vec![Set::default(); SETS_MIN];
         }
-        let place = stream.set(identity);
-        let mut cells = stream.sets[place].0.iter_mut();
+        let index = stream.set(identity);
+        let mut cells = stream.sets[index].0.iter_mut();
         if let Some(cell) = cells.find(|cell| cell.count > 0 && cell.identity == identity) {
             cell.count += 1;
             return cell.count - 1;
         }
-        let before = stream.first(identity);
+        let before = stream.initial_count(identity);
         stream.insert(Cell { identity, count: before + 1 });
         before
     }
@@ -73,14 +76,15 @@ impl Stream {
     #[expect(clippy::cast_possible_truncation, reason = "masked to the number of sets")]
     #[inline]
     const fn set(&self, identity: u64) -> usize {
+        // The higher bits are folded in, because addresses of sectors differ only there.
         let folded = (identity >> 2) ^ (identity >> 11) ^ (identity >> 20) ^ (identity >> 32);
         folded as usize & (self.sets.len() - 1)
     }
 
     /// The first count for an identity that isn't in the table.
     #[inline]
-    fn first(&mut self, identity: u64) -> u32 {
-        if self.forgotten_max.is_none_or(|forgotten| identity > forgotten) {
+    fn initial_count(&mut self, identity: u64) -> u32 {
+        if self.evicted_max.is_none_or(|evicted| identity > evicted) {
             return 0;
         }
         self.revived += 1;
@@ -89,17 +93,17 @@ impl Stream {
 
     fn insert(&mut self, new: Cell) {
         loop {
-            let place = self.set(new.identity);
-            let is_grown = self.sets.len() == SETS_MAX;
-            let set = &mut self.sets[place].0;
+            let index = self.set(new.identity);
+            let is_at_max_size = self.sets.len() == SETS_MAX;
+            let set = &mut self.sets[index].0;
             if let Some(cell) = set.iter_mut().find(|cell| cell.count == 0) {
                 *cell = new;
                 return;
             }
-            if is_grown {
+            if is_at_max_size {
                 let oldest = set.iter_mut().min_by_key(|cell| cell.identity);
                 let oldest = oldest.expect("a set has cells");
-                self.forgotten_max = self.forgotten_max.max(Some(oldest.identity));
+                self.evicted_max = self.evicted_max.max(Some(oldest.identity));
                 *oldest = new;
                 return;
             }

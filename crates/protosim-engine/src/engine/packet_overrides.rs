@@ -60,6 +60,7 @@ impl PacketOverrides {
     /// The decided faults of the packet called `name`.
     pub(super) fn of(&self, name: &PacketName) -> PacketOverride {
         let mut decision = PacketOverride::default();
+        // `Lost` sorts first, so the range begins with this packet's first fault.
         let later = self.faults.range((*name, PacketFault::Lost)..);
         for (_, fault) in later.take_while(|(other, _)| other == name) {
             match *fault {

@@ -55,7 +55,7 @@ pub fn identity_of_text(text: &str) -> u64 {
     xxh3_64(text.as_bytes())
 }
 
-/// An act of an operator or a fault on a node that is a whole machine. The machine stays on.
+/// An operator action or a fault on a node that is a whole machine. The machine stays on.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub enum Intervention {
     /// Its programs die at once, and stay stopped until [`Self::Start`].
@@ -64,19 +64,19 @@ pub enum Intervention {
     Terminate,
     /// As [`Self::Terminate`], but the next version of the programs starts.
     Upgrade,
-    /// Takes back one of the above.
+    /// Undoes one of the above.
     Start,
-    /// One thread stands still at a system call, or at a place in its code.
+    /// One thread stalls at a system call or at a code location.
     Stall {
         /// The number of calls or visits that pass first.
         after: u32,
-        /// How long the thread stands still.
+        /// How long the thread stalls.
         span: Span,
-        /// The group of places at which threads stand still again and again.
+        /// The group of rare system calls at which threads stall repeatedly.
         places: Option<u8>,
-        /// The place in the code.
+        /// The code location.
         at: Option<Arc<str>>,
-        /// How many threads stand still there.
+        /// How many threads stall there.
         times: u32,
         /// Whether they may go on early.
         until_overtaken: bool,
@@ -100,7 +100,7 @@ pub enum Intervention {
         /// Whether it sends no resets.
         silent: bool,
     },
-    /// Takes back one outage.
+    /// Undoes one outage.
     EndOutage {
         /// Whether that one was silent.
         silent: bool,
@@ -108,7 +108,7 @@ pub enum Intervention {
 }
 
 impl Intervention {
-    /// What takes it back, unless it is instant.
+    /// The intervention that undoes this one, unless it is instant.
     #[must_use]
     pub const fn end(&self) -> Option<Self> {
         match *self {
@@ -375,7 +375,8 @@ impl<P: Process> Context<'_, P> {
     #[must_use]
     pub fn is_awaited(&self, event: &P::Event) -> bool {
         self.breakpoints.patterns().any(|pattern| {
-            (pattern.moment, pattern.identity) == (WorldEvent::Event, event.identity())
+            pattern.moment == WorldEvent::Event
+                && pattern.identity == event.identity()
                 && pattern.nodes.contains(self.node)
                 && pattern.kind == event.describe().0
         })

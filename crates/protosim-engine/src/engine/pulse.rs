@@ -1,4 +1,7 @@
-//! Shows another thread which step a world is in. No run depends on it.
+//! Shows the watchdog's thread which step a world is in, so that it can report an endless loop.
+//!
+//! Only the world's thread writes, and no run depends on these values. So relaxed loads and stores
+//! are enough.
 
 use std::sync::atomic::AtomicU64;
 use std::sync::atomic::Ordering::Relaxed;
@@ -12,7 +15,7 @@ pub(crate) struct Pulse {
     /// How often a step has begun or ended. It is odd during a step.
     beats: AtomicU64,
     time: AtomicU64,
-    /// The node of the step, and the sender and the kind of its message.
+    /// One byte each: the node, whether its input is a message, the sender, and the kind.
     nodes: AtomicU64,
 }
 
@@ -24,14 +27,25 @@ pub(crate) struct OpenStep {
     pub(crate) time: Time,
     pub(crate) node: NodeIndex,
     /// The sender and the kind of its input, if that is a message.
-    pub(crate) message: Option<(NodeIndex, u8)>,
+    pub(crate) message: Option<MessageOrigin>,
+}
+
+/// The message that has triggered a step.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(crate) struct MessageOrigin {
+    pub(crate) from: NodeIndex,
+    pub(crate) kind: u8,
 }
 
 impl Pulse {
     #[inline]
-    pub(super) fn begin(&self, time: Time, node: NodeIndex, message: Option<(NodeIndex, u8)>) {
-        let (from, kind) = message.map_or((0, 0), |(from, kind)| (from.number(), kind));
-        let nodes = [node.number(), message.is_some().into(), from, kind, 0, 0, 0, 0];
+    pub(super) fn begin(&self, time: Time, node: NodeIndex, message: Option<MessageOrigin>) {
+        let nodes = match message {
+            Some(MessageOrigin { from, kind }) => {
+                [node.number(), 1, from.number(), kind, 0, 0, 0, 0]
+            }
+            None => [node.number(), 0, 0, 0, 0, 0, 0, 0],
+        };
         self.nodes.store(u64::from_le_bytes(nodes), Relaxed);
         self.time.store(time.as_ns(), Relaxed);
         self.beats.store(self.beats.load(Relaxed) | 1, Relaxed);
@@ -50,7 +64,7 @@ impl Pulse {
             beats,
             time: Time::from_ns(self.time.load(Relaxed)),
             node: NodeIndex::new(node),
-            message: (is_message == 1).then(|| (NodeIndex::new(from), kind)),
+            message: (is_message == 1).then(|| MessageOrigin { from: NodeIndex::new(from), kind }),
         })
     }
 }

@@ -47,7 +47,11 @@ impl<T: Ord> Queue<T> {
 
     /// Removes the next entry if its time is at most `limit`.
     pub fn pop_until(&mut self, limit: Time) -> Option<(Time, T)> {
-        self.heap.peek().filter(|Reverse((time, ..))| *time <= limit)?;
+        let Reverse((next, ..)) = self.heap.peek()?;
+        if *next > limit {
+            return None;
+        }
+
         let Reverse((time, _, event)) = self.heap.pop()?;
         self.now = time;
         Some((time, event))

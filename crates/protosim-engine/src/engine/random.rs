@@ -121,6 +121,7 @@ impl Stream {
     pub fn magnitude(&mut self, low: u64, high: u64) -> u64 {
         assert!(low > 0);
         assert!(low <= high);
+        // Draw a power of two first, and then a number between it and the next one.
         let bits = self.within(low.ilog2().into(), high.ilog2().into());
         let floor = low.max(1 << bits);
         let ceiling = high.min((1 << bits) + ((1 << bits) - 1));
@@ -138,16 +139,16 @@ impl Stream {
     /// # Panics
     /// If `length` is zero.
     pub fn place(&mut self, length: usize) -> usize {
-        let place = self.below(length as u64);
-        usize::try_from(place).expect("a place in a list fits an index")
+        let index = self.below(length as u64);
+        usize::try_from(index).expect("it is less than a length")
     }
 
     /// A uniform choice.
     ///
     /// # Panics
-    /// If `things` is empty.
-    pub fn pick<'a, T>(&mut self, things: &'a [T]) -> &'a T {
-        &things[self.place(things.len())]
+    /// If `items` is empty.
+    pub fn pick<'a, T>(&mut self, items: &'a [T]) -> &'a T {
+        &items[self.place(items.len())]
     }
 
     /// A weighted choice.
@@ -155,23 +156,23 @@ impl Stream {
     /// # Panics
     /// If all weights are zero.
     #[inline(never)]
-    pub fn pick_weighted<'a, T>(&mut self, things: &'a [(u32, T)]) -> &'a T {
-        let sum = things.iter().map(|(weight, _)| u64::from(*weight)).sum();
+    pub fn pick_weighted<'a, T>(&mut self, items: &'a [(u32, T)]) -> &'a T {
+        let sum = items.iter().map(|(weight, _)| u64::from(*weight)).sum();
         let mut rest = self.below(sum);
-        for (weight, thing) in things {
+        for (weight, item) in items {
             match rest.checked_sub(u64::from(*weight)) {
                 Some(less) => rest = less,
-                None => return thing,
+                None => return item,
             }
         }
         unreachable!("a draw below the sum of the weights falls on one of them")
     }
 
     /// Shuffles uniformly.
-    pub fn shuffle<T>(&mut self, things: &mut [T]) {
-        for last in (1..things.len()).rev() {
+    pub fn shuffle<T>(&mut self, items: &mut [T]) {
+        for last in (1..items.len()).rev() {
             let other = self.place(last + 1);
-            things.swap(last, other);
+            items.swap(last, other);
         }
     }
 }
@@ -257,7 +258,8 @@ impl Dice {
     pub fn up_to(self, lane: u64, most: u64) -> u64 {
         // The high half of `bits * (most + 1)`.
         let bits = self.lane(lane);
-        bits.carrying_mul(most, bits).1
+        let (_, high) = bits.carrying_mul(most, bits);
+        high
     }
 }
 
@@ -311,20 +313,20 @@ mod tests {
     #[test]
     fn weight_of_zero_is_never_picked() {
         let mut stream = Seed::new(3).stream("weights");
-        let things = [(0, 'a'), (1, 'b'), (3, 'c'), (0, 'd')];
-        let picked: Vec<char> = (0..4_000).map(|_| *stream.pick_weighted(&things)).collect();
-        let common = picked.iter().filter(|thing| **thing == 'c').count();
-        assert!(picked.iter().all(|thing| matches!(thing, 'b' | 'c')));
+        let items = [(0, 'a'), (1, 'b'), (3, 'c'), (0, 'd')];
+        let picked: Vec<char> = (0..4_000).map(|_| *stream.pick_weighted(&items)).collect();
+        let common = picked.iter().filter(|item| **item == 'c').count();
+        assert!(picked.iter().all(|item| matches!(item, 'b' | 'c')));
         assert!((2_800..3_200).contains(&common), "{common}");
     }
 
     #[test]
     fn shuffle_keeps_all_items() {
-        let mut things: Vec<u32> = (0..100).collect();
-        Seed::new(4).stream("shuffle").shuffle(&mut things);
-        assert_ne!(things, (0..100).collect::<Vec<_>>());
-        things.sort_unstable();
-        assert_eq!(things, (0..100).collect::<Vec<_>>());
+        let mut items: Vec<u32> = (0..100).collect();
+        Seed::new(4).stream("shuffle").shuffle(&mut items);
+        assert_ne!(items, (0..100).collect::<Vec<_>>());
+        items.sort_unstable();
+        assert_eq!(items, (0..100).collect::<Vec<_>>());
     }
 
     #[test]

@@ -181,21 +181,24 @@ impl FromStr for Span {
     type Err = SpanError;
 
     fn from_str(text: &str) -> Result<Self, SpanError> {
-        let error = || SpanError(text.to_owned());
-        let end = text.bytes().take_while(|byte| byte.is_ascii_digit() || *byte == b'.').count();
-        let (number, name) = text.split_at(end);
-        let mut units = LONG_UNITS.into_iter().chain(UNITS);
-        let (unit, _) = units.find(|(_, unit)| *unit == name).ok_or_else(error)?;
-        let units = |digits: &str| digits.parse::<u64>().ok()?.checked_mul(unit);
-        let Some((whole, fraction)) = number.split_once('.') else {
-            return units(number).map(Self).ok_or_else(error);
-        };
-        let parts =
-            u32::try_from(fraction.len()).ok().and_then(|digits| 10_u64.checked_pow(digits));
-        let exact = parts.zip(units(fraction)).filter(|(parts, ns)| ns.is_multiple_of(*parts));
-        let rest = exact.map(|(parts, ns)| ns / parts);
-        units(whole).zip(rest).and_then(|(a, b)| a.checked_add(b)).map(Self).ok_or_else(error)
+        parse_ns(text).map(Self).ok_or_else(|| SpanError(text.to_owned()))
     }
+}
+
+/// Reads a duration such as `1.25s`. `None` unless it is a whole number of nanoseconds.
+fn parse_ns(text: &str) -> Option<u64> {
+    let end = text.bytes().take_while(|byte| byte.is_ascii_digit() || *byte == b'.').count();
+    let (number, suffix) = text.split_at(end);
+    let (unit, _) = LONG_UNITS.into_iter().chain(UNITS).find(|(_, name)| *name == suffix)?;
+    let times_unit = |digits: &str| digits.parse::<u64>().ok()?.checked_mul(unit);
+    let Some((whole, fraction)) = number.split_once('.') else { return times_unit(number) };
+
+    let numerator = times_unit(fraction)?;
+    let denominator = 10_u64.checked_pow(u32::try_from(fraction.len()).ok()?)?;
+    if !numerator.is_multiple_of(denominator) {
+        return None;
+    }
+    times_unit(whole)?.checked_add(numerator / denominator)
 }
 
 impl Span {

@@ -1,19 +1,22 @@
 //! The trace hash: one number for the ordered record of a run.
+//!
+//! The event loop appends a few words for everything that happens. Determinism checks compare the
+//! hashes of two runs.
 
 use xxhash_rust::xxh3::{xxh3_64, xxh3_128};
 
 use super::node::NodeIndex;
 
 /// The number of words in a block. The first two are the hash of all earlier blocks.
-const BLOCK: usize = 512;
-const STATE: usize = 2;
+const BLOCK_WORDS: usize = 512;
+const STATE_WORDS: usize = 2;
 
 /// A 128-bit hash over a sequence of words. It is the same on every machine.
 ///
 /// Words are collected into blocks. Each block is hashed together with the hash before it.
 #[derive(Clone, Debug)]
 pub struct Trace {
-    block: Box<[[u8; 8]; BLOCK]>,
+    block: Box<[[u8; 8]; BLOCK_WORDS]>,
     filled: usize,
     /// The number of words in completed blocks.
     words: u64,
@@ -21,7 +24,7 @@ pub struct Trace {
 
 impl Default for Trace {
     fn default() -> Self {
-        Self { block: Box::new([[0; 8]; BLOCK]), filled: STATE, words: 0 }
+        Self { block: Box::new([[0; 8]; BLOCK_WORDS]), filled: STATE_WORDS, words: 0 }
     }
 }
 
@@ -29,12 +32,12 @@ impl Trace {
     /// Appends words.
     #[inline]
     pub fn add<const N: usize>(&mut self, words: [u64; N]) {
-        if self.filled + N > BLOCK {
+        if self.filled + N > BLOCK_WORDS {
             self.close_block();
         }
         let filled = self.filled + N;
-        for (place, word) in self.block[self.filled..filled].iter_mut().zip(words) {
-            *place = word.to_le_bytes();
+        for (slot, word) in self.block[self.filled..filled].iter_mut().zip(words) {
+            *slot = word.to_le_bytes();
         }
         self.filled = filled;
     }
@@ -42,13 +45,13 @@ impl Trace {
     #[cold]
     #[inline(never)]
     fn close_block(&mut self) {
-        self.words += (self.filled - STATE) as u64;
+        self.words += (self.filled - STATE_WORDS) as u64;
         let state = self.state();
-        self.block[..STATE].copy_from_slice(&state);
-        self.filled = STATE;
+        self.block[..STATE_WORDS].copy_from_slice(&state);
+        self.filled = STATE_WORDS;
     }
 
-    fn state(&self) -> [[u8; 8]; STATE] {
+    fn state(&self) -> [[u8; 8]; STATE_WORDS] {
         let hash = xxh3_128(self.block[..self.filled].as_flattened()).to_le_bytes();
         let (halves, _) = hash.as_chunks();
         [halves[0], halves[1]]
@@ -58,7 +61,7 @@ impl Trace {
     #[must_use]
     pub fn hash(&self) -> u128 {
         let [low, high] = self.state();
-        let words = self.words + (self.filled - STATE) as u64;
+        let words = self.words + (self.filled - STATE_WORDS) as u64;
         xxh3_128([low, high, words.to_le_bytes()].as_flattened())
     }
 }
@@ -155,7 +158,8 @@ mod tests {
     #[test]
     fn digest_depends_on_both_ends_and_the_length() {
         let zeros = vec![0; 4096];
-        let (mut head, mut tail) = (zeros.clone(), zeros.clone());
+        let mut head = zeros.clone();
+        let mut tail = zeros.clone();
         head[0] = 1;
         tail[4095] = 1;
         let digests = [digest(&zeros), digest(&head), digest(&tail), digest(&zeros[1..])];

@@ -21,7 +21,7 @@ use super::observer::Observer;
 use super::process::{Effects, Process};
 use super::pulse::Pulse;
 use super::queue::Queue;
-use super::random::{Keyed, Seed};
+use super::random::{Keyed, MILLION, Seed};
 use super::time::{LocalTime, Span, Time};
 use super::trace::Trace;
 
@@ -38,7 +38,7 @@ pub struct Setup {
     pub uptime: Span,
     /// The number of events after which a run stops with [`Stop::Budget`].
     pub events_max: u64,
-    /// A mistake on purpose, and the nodes that make it.
+    /// A deliberate bug, and the nodes that have it.
     pub mutation: Option<(Mutation, NodeSet)>,
 }
 
@@ -56,7 +56,7 @@ impl Setup {
         }
     }
 
-    /// The mistake that `node` makes on purpose.
+    /// The deliberate bug of `node`.
     #[inline]
     pub(super) fn mutation_of(&self, node: NodeIndex) -> Option<Mutation> {
         let (mutation, nodes) = self.mutation?;
@@ -72,9 +72,9 @@ impl Setup {
             return Clock::default();
         }
         let dice = Keyed::new(seed, "uptime").dice(node.number().into(), 0);
-        let most = if dice.chance_ppm(1, 500_000) { UPTIME } else { self.uptime };
-        let less = dice.up_to(0, most.as_ns());
-        let local = LocalTime::from_ns(self.uptime.as_ns().saturating_sub(less));
+        let lag_max = if dice.chance_ppm(1, MILLION / 2) { UPTIME } else { self.uptime };
+        let lag = dice.up_to(0, lag_max.as_ns());
+        let local = LocalTime::from_ns(self.uptime.as_ns().saturating_sub(lag));
         Clock::starting_at(local.max(ORIGIN))
     }
 }
@@ -116,11 +116,13 @@ pub struct Panicked {
 
 /// The message of a panic with this payload.
 pub(crate) fn message_of(payload: &(dyn Any + Send)) -> String {
-    payload
-        .downcast_ref::<&str>()
-        .map(|text| (*text).to_owned())
-        .or_else(|| payload.downcast_ref::<String>().cloned())
-        .unwrap_or_else(|| "a panic without words".to_owned())
+    if let Some(text) = payload.downcast_ref::<&str>() {
+        return (*text).to_owned();
+    }
+    if let Some(text) = payload.downcast_ref::<String>() {
+        return text.clone();
+    }
+    "a panic without words".to_owned()
 }
 
 /// Event counts since the start of the run.
@@ -190,6 +192,7 @@ pub enum NodeState {
     Down,
 }
 
+/// The engine's record of one node. It outlives the node's processes.
 #[derive(Debug)]
 pub(super) struct Node<P> {
     pub(super) state: NodeState,
@@ -253,7 +256,8 @@ impl<P: Process, O: Observer<P>> World<P, O> {
     #[must_use]
     pub fn new(blueprint: P::Blueprint, setup: Setup, seed: Seed, observer: O) -> Self {
         for names in [P::MESSAGE_KINDS, P::EVENT_KINDS, P::ZONES] {
-            assert!(names.len() <= 64);
+            // Breakpoints and links keep sets of kinds in one word.
+            assert!(names.len() <= u64::BITS as usize);
         }
         let mut world = Self {
             blueprint,
@@ -292,7 +296,7 @@ impl<P: Process, O: Observer<P>> World<P, O> {
     where
         P: Process<Command: Clone, Event: Clone>,
     {
-        let node = |node: &mut Node<P>| Node {
+        let fork_node = |node: &mut Node<P>| Node {
             process: node.process.as_mut().map(&mut fork),
             backlog: node.backlog.clone(),
             ..*node
@@ -300,7 +304,7 @@ impl<P: Process, O: Observer<P>> World<P, O> {
         Self {
             blueprint,
             observer,
-            nodes: self.nodes.iter_mut().map(node).collect(),
+            nodes: self.nodes.iter_mut().map(fork_node).collect(),
             queue: self.queue.clone(),
             network: self.network.clone(),
             disk: self.disk.clone(),
@@ -324,13 +328,16 @@ impl<P: Process, O: Observer<P>> World<P, O> {
 
     /// Starts a new run. Blueprint and observer stay the same, and processes reuse their memory.
     pub fn reset(&mut self, setup: Setup, seed: Seed) {
-        (self.seed, self.setup, self.now) = (seed, setup, Time::ZERO);
+        self.seed = seed;
+        self.setup = setup;
+        self.now = Time::ZERO;
         self.queue = Queue::default();
         self.network = Network::new(seed, setup.nodes, P::MESSAGE_KINDS.len(), setup.links);
         self.disk = P::Disks::create(seed, setup.nodes, P::ZONES.len(), setup.disks);
         self.commands = Slab::new();
         self.effects = Effects::default();
-        (self.acting, self.stepping) = (None, None);
+        self.acting = None;
+        self.stepping = None;
         self.breakpoints = Breakpoints::default();
         self.trace = Trace::default();
         self.counters = Counters::default();
@@ -371,6 +378,7 @@ impl<P: Process, O: Observer<P>> World<P, O> {
         if let Some(panicked) = &self.panicked {
             return Stop::Panicked(panicked.clone());
         }
+
         let events_max = self.setup.events_max.min(self.counters.events.saturating_add(count));
         match catch_unwind(AssertUnwindSafe(|| self.run(limit, events_max))) {
             Ok(stop) => stop,
@@ -380,8 +388,9 @@ impl<P: Process, O: Observer<P>> World<P, O> {
 
     fn run(&mut self, limit: Time, events_max: u64) -> Stop {
         loop {
+            // A breakpoint has interrupted the effects of the last step.
             if self.acting.is_some() {
-                self.act();
+                self.apply_effects();
             }
             if self.breakpoints.is_hit() {
                 return Stop::BreakpointHit;
@@ -395,8 +404,11 @@ impl<P: Process, O: Observer<P>> World<P, O> {
             if self.queue.len() > PENDING_MAX {
                 return Stop::Flood;
             }
+
             let Some((time, scheduled)) = self.queue.pop_until(limit) else {
-                self.now = if limit == Time::MAX { self.now } else { limit.max(self.now) };
+                if limit != Time::MAX {
+                    self.now = limit.max(self.now);
+                }
                 return if self.queue.is_empty() { Stop::Idle } else { Stop::Reached };
             };
             self.now = time;
@@ -407,6 +419,7 @@ impl<P: Process, O: Observer<P>> World<P, O> {
     }
 
     fn on_panic(&mut self, payload: Box<dyn Any + Send>) -> Stop {
+        // A panic outside a step comes from the simulator or an observer, not from a process.
         let Some(node) = self.stepping else { resume_unwind(payload) };
         self.pulse.end();
         let message = message_of(&*payload);
@@ -430,8 +443,8 @@ impl<P: Process, O: Observer<P>> World<P, O> {
     }
 
     /// Stops watching for the pattern of a breakpoint.
-    pub fn remove_breakpoint(&mut self, watch: BreakpointId) {
-        self.breakpoints.remove(watch);
+    pub fn remove_breakpoint(&mut self, id: BreakpointId) {
+        self.breakpoints.remove(id);
     }
 
     /// Takes the oldest hit. A world doesn't run while hits are left.

@@ -282,6 +282,10 @@ impl<P: Process, O: Observer<P>, R: Resolver<P, O>> Injection<'_, P, O, R> {
         }
     }
 
+    fn inject_into_disks(&mut self, node: &Selector, fault: DiskFault) -> Result<Started, Skipped> {
+        self.on_whole_disks(node, |world, node| world.inject_disk_fault(node, fault))
+    }
+
     /// Starts a disk fault.
     fn on_disk(&mut self, fault: &Fault) -> Result<Started, Skipped> {
         let context = self.context;
@@ -301,26 +305,18 @@ impl<P: Process, O: Observer<P>, R: Resolver<P, O>> Injection<'_, P, O, R> {
             }),
             Fault::MisdirectWrite { node, zone } => {
                 self.on_disks(node, zone, |world, node, zone| {
-                    world.inject_disk_fault(
-                        node,
-                        DiskFault::NewestWrite(zone, WriteFault::Misdirected),
-                    )
+                    let fault = DiskFault::NewestWrite(zone, WriteFault::Misdirected);
+                    world.inject_disk_fault(node, fault)
                 })
             }
             Fault::FailFlush { node } => self.on_whole_disks(node, |world, node| {
                 world.intervene(node, Intervention::FailFlush)
                     || world.inject_disk_fault(node, DiskFault::FailFlush)
             }),
-            Fault::WipeDisk { node } => self
-                .on_whole_disks(node, |world, node| world.inject_disk_fault(node, DiskFault::Wipe)),
-            Fault::ReplaceDisk { node } => self.on_whole_disks(node, |world, node| {
-                world.inject_disk_fault(node, DiskFault::Replace)
-            }),
-            Fault::CopyDisk { node } => self
-                .on_whole_disks(node, |world, node| world.inject_disk_fault(node, DiskFault::Copy)),
-            Fault::RestoreDisk { node } => self.on_whole_disks(node, |world, node| {
-                world.inject_disk_fault(node, DiskFault::Restore)
-            }),
+            Fault::WipeDisk { node } => self.inject_into_disks(node, DiskFault::Wipe),
+            Fault::ReplaceDisk { node } => self.inject_into_disks(node, DiskFault::Replace),
+            Fault::CopyDisk { node } => self.inject_into_disks(node, DiskFault::Copy),
+            Fault::RestoreDisk { node } => self.inject_into_disks(node, DiskFault::Restore),
             Fault::WriteError { node } => {
                 failing(node, DiskFailureMode { writes: Some(WriteFault::Failed), ..mode })
             }

@@ -12,9 +12,9 @@ pub struct Controls {
     pub check_steps: Option<u64>,
     /// The time at which a run is interrupted.
     pub until: Option<Time>,
-    /// The mistake that the servers make on purpose.
+    /// The deliberate bug of the servers.
     pub mutation: Option<Mutation>,
-    /// While runs are recorded: the packets of the last one that had a fault by chance.
+    /// Set this to `Some` to receive the random packet faults of each run.
     pub recorded: Option<Vec<(PacketName, PacketFault)>>,
     /// The directory of a failure, to which the run may add files of its own.
     pub directory: Option<std::path::PathBuf>,

@@ -1,16 +1,16 @@
 //! Coverage: which interesting situations runs reached, and how often.
 //!
-//! A fault that meets no work proves nothing. So a sweep reports what it reached, and what it never
-//! reached.
+//! A *mark* is the name of such a situation. A fault that strikes an idle cluster proves little, so
+//! a sweep reports the marks that it reached and those that it missed.
 
 use std::fmt;
 
 use serde::{Deserialize, Deserializer, Serialize};
 
-use super::name::Read;
+use super::name::Interned;
 use crate::engine::{Observer, Process, World};
 
-/// The prefix of marks that name something which the code under test has asked for in vain, such as
+/// The prefix of marks that name an unsupported feature that the code under test used, such as
 /// a system call. Reports always show them.
 pub const NOT_SIMULATED: &str = "not simulated: ";
 
@@ -23,8 +23,8 @@ pub struct Coverage(Vec<(&'static str, u64)>);
 
 impl<'de> Deserialize<'de> for Coverage {
     fn deserialize<D: Deserializer<'de>>(from: D) -> Result<Self, D::Error> {
-        let counters = Vec::<(Read, u64)>::deserialize(from)?;
-        Ok(Self::new(counters.into_iter().map(|(Read(name), count)| (name, count))))
+        let counters = Vec::<(Interned, u64)>::deserialize(from)?;
+        Ok(Self::new(counters.into_iter().map(|(Interned(name), count)| (name, count))))
     }
 }
 
@@ -66,14 +66,16 @@ impl Coverage {
 
     /// Adds the counters of another run.
     pub fn merge(&mut self, other: &Self) {
-        for (place, (name, count)) in other.0.iter().enumerate() {
-            let mine = match self.0.get(place) {
-                // Runs of one system have the same marks in the same order.
-                Some((mine, _)) if mine == name => Some(place),
-                Some(_) | None => self.0.iter().position(|(mine, _)| mine == name),
+        for (index, (name, count)) in other.0.iter().enumerate() {
+            // Runs of one system usually have the same marks in the same order.
+            let is_aligned = self.0.get(index).is_some_and(|(mine, _)| mine == name);
+            let counter = if is_aligned {
+                self.0.get_mut(index)
+            } else {
+                self.0.iter_mut().find(|(mine, _)| mine == name)
             };
-            match mine {
-                Some(place) => self.0[place].1 = self.0[place].1.saturating_add(*count),
+            match counter {
+                Some((_, total)) => *total = total.saturating_add(*count),
                 None => self.0.push((name, *count)),
             }
         }
@@ -83,7 +85,7 @@ impl Coverage {
     #[must_use]
     pub fn not_simulated(&self) -> Option<String> {
         let mut names: Vec<_> =
-            self.0.iter().filter_map(|it| it.0.strip_prefix(NOT_SIMULATED)).collect();
+            self.0.iter().filter_map(|(name, _)| name.strip_prefix(NOT_SIMULATED)).collect();
         names.sort_unstable();
         (!names.is_empty()).then(|| names.join(" · "))
     }

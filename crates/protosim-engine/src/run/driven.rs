@@ -1,4 +1,5 @@
-//! The parts of a system that the driver of a run needs.
+//! The parts of a system that the driver of a run needs: a monitor that checks the run, a way to
+//! find nodes by role, and a way to give work to clients.
 
 use super::{Coverage, Finding, RunObserver};
 use crate::engine::{NodeIndex, NodeSet, Observer, Time, World};

@@ -1,4 +1,10 @@
 //! Drives a run: injects the faults of a scenario, sends its requests and checks its expectations.
+//!
+//! The runner of a system decides on the phases, and calls a [`Driver`] for each. A *step* here is
+//! an entry of the scenario, identified by its index. The driver runs the world in short slices,
+//! and polls between them: it gives work to restarted clients, and checks whether the phase is
+//! over. Slices scale with the *suspicion timeout*, after which the system suspects a silent
+//! server.
 
 use std::fmt;
 
@@ -20,10 +26,10 @@ use crate::sut::{Cluster as _, Expectation as _, Workload as _};
 
 /// How often clients get new work and the driver checks whether a phase is over, in hundredths of
 /// the system's suspicion timeout.
-const LOOK_PERCENT: u64 = 20;
+const POLL_PERCENT: u64 = 20;
 
 /// The same while a step waits for a settled cluster.
-const SETTLING_LOOK_PERCENT: u64 = 1;
+const SETTLING_POLL_PERCENT: u64 = 1;
 
 /// How long a quiet cluster must stay unchanged, in suspicion timeouts.
 pub const QUIET_TIMEOUTS: u64 = 3;
@@ -53,8 +59,15 @@ struct Assignment<O> {
     until: u32,
     /// The operations that steps request. They follow the client's share of the workload.
     listed: Vec<O>,
-    /// The last `until` that the client was told, and the process that was told.
-    told: Option<(u32, Incarnation)>,
+    /// The last assignment that was sent to the client.
+    sent: Option<SentWork>,
+}
+
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+struct SentWork {
+    until: u32,
+    /// The receiver. A client that restarts has forgotten its work.
+    incarnation: Incarnation,
 }
 
 /// A run in progress.
@@ -80,9 +93,11 @@ pub struct Progress<O> {
     active: Vec<Option<FaultId>>,
     steps: Vec<StepState>,
     faults: FaultCounts,
+    /// The properties that do not apply to this run.
     waived: Vec<&'static str>,
     assignments: Vec<Assignment<O>>,
     suspicion: Span,
+    /// The time at which the run is interrupted.
     until: Option<Time>,
     /// The change of the seed that is still to come.
     redraw: Option<Redraw>,
@@ -125,8 +140,9 @@ impl<'a, G: Driven> Driver<'a, G> {
         let servers = NodeSet::first(scenario.cluster.servers());
         let assignment = |client| {
             let until = share(scenario, client);
-            Assignment { until, listed: Vec::new(), told: None }
+            Assignment { until, listed: Vec::new(), sent: None }
         };
+
         let progress = Progress {
             injector: Injector::new(Limits { servers, down_max }),
             scheduler,
@@ -206,9 +222,9 @@ impl<'a, G: Driven> Driver<'a, G> {
     #[must_use]
     pub fn next_check(&self) -> Time {
         let percent = if self.progress.scheduler.settling().is_empty() {
-            LOOK_PERCENT
+            POLL_PERCENT
         } else {
-            SETTLING_LOOK_PERCENT
+            SETTLING_POLL_PERCENT
         };
         let end = Time::ZERO.plus(self.scenario.duration);
         self.world.now().plus(self.progress.suspicion.percent(percent)).min(end)
@@ -222,7 +238,7 @@ impl<'a, G: Driven> Driver<'a, G> {
         self.notify(Notice::FaultsStop(healed));
     }
 
-    /// Tells the listener what the world does not know.
+    /// Passes a notice to the listener, such as the start of a phase.
     pub fn notify(&mut self, notice: Notice<'_>) {
         let now = self.world.now();
         self.world.observer_mut().watch.notify(now, notice);
@@ -234,10 +250,10 @@ impl<'a, G: Driven> Driver<'a, G> {
     ///
     /// When the run ends.
     pub fn run_on(&mut self) -> Result<(), Ended> {
-        self.advance(self.world.now().plus(self.progress.suspicion.percent(LOOK_PERCENT)))
+        self.advance(self.world.now().plus(self.progress.suspicion.percent(POLL_PERCENT)))
     }
 
-    /// Runs until `time`, unless it is over.
+    /// Runs until `time`, unless that time has passed.
     ///
     /// # Errors
     ///
@@ -252,11 +268,11 @@ impl<'a, G: Driven> Driver<'a, G> {
         for (client, _) in self.clients() {
             let next = self.next_operation(client);
             let assignment = &mut self.progress.assignments[usize::from(client)];
-            let listed = match u32::try_from(assignment.listed.len()) {
+            let listed_end = match u32::try_from(assignment.listed.len()) {
                 Ok(0) | Err(_) => 0,
                 Ok(count) => share(self.scenario, client) + count,
             };
-            assignment.until = next.max(listed) + late;
+            assignment.until = next.max(listed_end) + late;
         }
         self.assign();
     }
@@ -267,7 +283,7 @@ impl<'a, G: Driven> Driver<'a, G> {
         self.progress.assignments[usize::from(client)].until = until;
     }
 
-    /// Tells each client its last operation, unless its process knows it.
+    /// Sends each running client its assignment, unless it has the current one.
     pub fn assign(&mut self) {
         for (client, node) in self.clients() {
             if self.world.state(node) != NodeState::Up {
@@ -277,8 +293,8 @@ impl<'a, G: Driven> Driver<'a, G> {
             let incarnation = self.world.incarnation(node);
             let assignment = &mut self.progress.assignments[usize::from(client)];
             let until = assignment.until;
-            if assignment.told != Some((until, incarnation)) {
-                assignment.told = Some((until, incarnation));
+            if assignment.sent != Some(SentWork { until, incarnation }) {
+                assignment.sent = Some(SentWork { until, incarnation });
                 let first_listed = share(self.scenario, client);
                 G::assign(
                     self.world,
@@ -292,12 +308,12 @@ impl<'a, G: Driven> Driver<'a, G> {
     /// Whether every client is up and has an answer to its last operation.
     #[must_use]
     pub fn clients_are_done(&self) -> bool {
-        let is_told = |(client, node): (u8, NodeIndex)| {
-            let told = self.progress.assignments[usize::from(client)].told;
+        let has_assignment = |(client, node): (u8, NodeIndex)| {
+            let sent = self.progress.assignments[usize::from(client)].sent;
             self.world.state(node) == NodeState::Up
-                && told.is_some_and(|(_, process)| process == self.world.incarnation(node))
+                && sent.is_some_and(|sent| sent.incarnation == self.world.incarnation(node))
         };
-        self.clients().all(is_told) && self.all_is_answered()
+        self.clients().all(has_assignment) && self.all_is_answered()
     }
 
     /// Whether clients have sent all their requests and wait for none.
@@ -318,10 +334,13 @@ impl<'a, G: Driven> Driver<'a, G> {
     ///
     /// When the run ends.
     pub fn advance(&mut self, limit: Time) -> Result<(), Ended> {
+        // If the seed changes within this slice, run up to that moment first.
         if let Some(redraw) = self.progress.redraw.take_if(|redraw| redraw.after < limit) {
             self.advance(redraw.after)?;
-            self.draw_again(redraw);
+            self.apply_redraw(redraw);
         }
+
+        // The user may have asked to stop before the end of the slice.
         let until = self.progress.until.filter(|until| *until < limit);
         loop {
             let limit = until.unwrap_or(limit);
@@ -330,8 +349,10 @@ impl<'a, G: Driven> Driver<'a, G> {
                 SchedulerEvent::End(step) => self.end_step(step),
                 SchedulerEvent::BreakpointHit(_) => unreachable!("only the scheduler waits"),
                 SchedulerEvent::Stopped(Stop::Reached | Stop::Idle | Stop::BreakpointHit) => {
-                    let stopped = |until| Err(Ended::Budget(format!("stopped at {until}")));
-                    return until.map_or(Ok(()), stopped);
+                    if let Some(until) = until {
+                        return Err(Ended::Budget(format!("stopped at {until}")));
+                    }
+                    return Ok(());
                 }
                 SchedulerEvent::Stopped(Stop::Observer | Stop::Panicked(_)) => {
                     return Err(Ended::Violation);
@@ -341,15 +362,16 @@ impl<'a, G: Driven> Driver<'a, G> {
                     return self.fail(FindingKind::NoProgress, "no-flood", String::new(), message);
                 }
                 SchedulerEvent::Stopped(Stop::Budget) => {
-                    let most = self.world.setup().events_max;
-                    return Err(Ended::Budget(format!("{most} events")));
+                    let events_max = self.world.setup().events_max;
+                    return Err(Ended::Budget(format!("{events_max} events")));
                 }
             }
         }
     }
 
+    /// Switches all later random draws to another seed.
     #[cold]
-    fn draw_again(&mut self, Redraw { after, seed }: Redraw) {
+    fn apply_redraw(&mut self, Redraw { after, seed }: Redraw) {
         let seed = self.scenario.seed.derive("redraw", seed.number());
         self.world.reseed(seed);
         let is_fault = |step: usize| matches!(self.scenario.steps[step].action, Action::Fault(_));
@@ -436,19 +458,23 @@ impl<'a, G: Driven> Driver<'a, G> {
 let selected = selected.intersection(NodeSet::first(end)).difference(servers);
         if selected.is_empty() {
             let message = format!("{request}, but `{}` is no client at this moment", request.from);
-            return self.violated(step, "unfired-step", &message);
+            return self.fail_step(step, "unfired-step", &message);
         }
-        let (service, cluster) = (self.service, &self.scenario.cluster);
+
+        let service = self.service;
+        let cluster = &self.scenario.cluster;
         let operation = match G::parse_operation(service, cluster, &request.operation) {
             Ok(operation) => operation,
-            Err(error) => return self.violated(step, "unfired-step", &error),
+            Err(error) => return self.fail_step(step, "unfired-step", &error),
         };
+
         for (client, _) in self.clients().filter(|(_, node)| selected.contains(*node)) {
             let assignment = &mut self.progress.assignments[usize::from(client)];
             assignment.listed.push(operation.clone());
             assignment.until += 1;
         }
         self.assign();
+
         let names = self.scenario.names();
         let mut spelled = request.clone();
         spelled.rename(&|word| Some(names.spell(word)));
@@ -465,8 +491,9 @@ let selected = selected.intersection(NodeSet::first(end)).difference(servers);
     ) -> Result<(), Ended> {
         let spelled = self.spelled(expectation);
         if let Some(unmet) = G::unmet(expectation, self.world, self.roles, context) {
-            return self.violated(step, "expectation", &format!("{spelled}; but {unmet}"));
+            return self.fail_step(step, "expectation", &format!("{spelled}; but {unmet}"));
         }
+
         let nodes = expectation
             .nodes()
             .map_or(NodeSet::EMPTY, |nodes| nodes.resolve(self.world, context, &mut self.roles));
@@ -476,7 +503,8 @@ let selected = selected.intersection(NodeSet::first(end)).difference(servers);
 
     /// An expectation in the user's names.
     fn spelled(&self, expectation: &G::Expectation) -> G::Expectation {
-        let (names, mut spelled) = (self.scenario.names(), expectation.clone());
+        let names = self.scenario.names();
+        let mut spelled = expectation.clone();
         spelled.rename_nodes(&|word| Some(names.spell(word)));
         spelled
     }
@@ -489,8 +517,9 @@ let selected = selected.intersection(NodeSet::first(end)).difference(servers);
     }
 
     /// Ends the run: the outcome of this step differs from the scenario.
-    fn violated(&mut self, step: usize, property: &'static str, unmet: &str) -> Result<(), Ended> {
+    fn fail_step(&mut self, step: usize, property: &'static str, unmet: &str) -> Result<(), Ended> {
         let expected = &self.scenario.spelled().steps[step];
+        // This enters the signature, so it leaves out the index, which shrinking changes.
         let place = match &expected.action {
             Action::Fault(fault) => fault.name().to_owned(),
             Action::Request(request) => request.to_string(),
@@ -536,24 +565,25 @@ let selected = selected.intersection(NodeSet::first(end)).difference(servers);
     ///
     /// When there is such a step.
     pub fn refuse_unfired(&mut self) -> Result<(), Ended> {
-        let missing = |step: &usize| {
+        let is_missing = |step: &usize| {
             let action = &self.scenario.steps[*step].action;
             let may_skip =
                 self.scenario.expect.may_skip_requests && matches!(action, Action::Request(_));
             self.progress.steps[*step] == StepState::Waiting && action.must_happen() && !may_skip
         };
-        let Some(step) = (0..self.progress.steps.len()).find(missing) else { return Ok(()) };
+        let Some(step) = (0..self.progress.steps.len()).find(is_missing) else { return Ok(()) };
         let expected = &self.scenario.spelled().steps[step];
-        let missing = match expected.gate {
+
+        let reason = match expected.gate {
             Gate::Settled(Settled::Answered) => "not all requests were answered",
             Gate::Settled(Settled::Quiet) => "the cluster did not settle",
             Gate::Start | Gate::At(_) | Gate::After(_) => "its trigger did not happen",
         };
-        let mut message = format!("{missing} within {}", self.scenario.duration);
+        let mut message = format!("{reason} within {}", self.scenario.duration);
         if let Some(trigger) = &expected.on {
             message.push_str(&format!(": {trigger}"));
         }
-        self.violated(step, "unfired-step", &message)
+        self.fail_step(step, "unfired-step", &message)
     }
 
     /// Ends the run with this verdict, and takes the listener out of the world. If the run was
@@ -562,6 +592,7 @@ let selected = selected.intersection(NodeSet::first(end)).difference(servers);
         if let Some(recorded) = &mut controls.recorded {
             *recorded = self.world.network_mut().take_recorded();
         }
+
         let Totals { requests, view_changes, coverage } = self.world.monitor().totals();
         let outcome = Outcome {
             seed: self.scenario.reported_seed(),
@@ -611,8 +642,9 @@ let selected = selected.intersection(NodeSet::first(end)).difference(servers);
     /// Triggers the steps that wait for a settled cluster, if it has settled.
     pub fn settle(&mut self) {
         let now = self.world.now();
-        for place in (0..self.progress.scheduler.settling().len()).rev() {
-            let wait = self.progress.scheduler.settling()[place];
+        // In reverse, because a step that settles leaves the list.
+        for index in (0..self.progress.scheduler.settling().len()).rev() {
+            let wait = self.progress.scheduler.settling()[index];
             let has_settled = match wait.settled {
                 Settled::Answered => self.all_is_answered(),
                 Settled::Quiet => {
@@ -635,6 +667,7 @@ let selected = selected.intersection(NodeSet::first(end)).difference(servers);
         let Stop::Panicked(Panicked { node, message }) = self.world.run_events(at, 0) else {
             return None;
         };
+
         let name = self.scenario.names().label(node);
         let place = panics::take();
         let at_place = place.as_ref().map_or_else(String::new, |place| format!(" at {place}"));
@@ -675,5 +708,8 @@ if client >= clients { return 0; }
 
 /// The part of a panic message that does not depend on the seed: everything before the first digit.
 fn constant_part(message: &str) -> String {
-    message.chars().take_while(|letter| !letter.is_ascii_digit() && *letter != '\n').collect()
+    message
+        .chars()
+        .take_while(|character| !character.is_ascii_digit() && *character != '\n')
+        .collect()
 }

@@ -11,7 +11,7 @@ pub enum ClientEvent<O, A> {
     Restarted,
 }
 
-/// Which message or event belongs to the explanation of a failure.
+/// How much a message or an event contributes to the explanation of a failure.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Relevance {
     /// An operation in the finding is created: one side of the contradiction.
@@ -30,7 +30,7 @@ pub enum Relevance {
     Turn,
     /// It may explain something, such as a warning in a log.
     Hint,
-    /// Daily work.
+    /// Ordinary traffic, which explains nothing by itself.
     Routine,
     /// It only opens, confirms or closes a connection.
     Transport,

@@ -63,7 +63,7 @@ pub struct Finding {
     pub at: Time,
 }
 
-/// The places of invariants begin with this word, and go on with the input of a step.
+/// The prefix of an invariant's [`Finding::place`]. The input of the violating step follows it.
 pub const STEP: &str = "on ";
 
 impl Finding {

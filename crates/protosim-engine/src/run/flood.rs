@@ -1,4 +1,5 @@
-//! Describes work that multiplies.
+//! Words the `no-flood` finding: the event queue has overflowed, because packets or disk requests
+//! multiply faster than they complete.
 
 use std::collections::BTreeMap;
 
@@ -6,7 +7,7 @@ use crate::engine::{NodeIndex, Observer, Process, World};
 use crate::format::count;
 use crate::names::NodeNames;
 
-/// Names the work of which most is under way.
+/// Names the node and the kind of work with the most pending events.
 pub(super) fn describe<P: Process, O: Observer<P>>(
     world: &World<P, O>,
     names: NodeNames,

@@ -17,11 +17,18 @@ use crate::sut::{ClientEvent, Operations, Seen};
 pub struct History<G: Operations> {
     pub(super) service: G::Service,
     processes: u64,
-    /// For each client: its process, and its open operation.
-    clients: BTreeMap<NodeIndex, (u64, Option<usize>)>,
+    clients: BTreeMap<NodeIndex, Client>,
     operations: Vec<Entry<G>>,
     /// Everything that clients have seen, in order.
     seen: Vec<Seen<G::Operation, G::Answer>>,
+}
+
+#[derive(Debug)]
+struct Client {
+    /// Its current process in the history.
+    process: u64,
+    /// The index of its unanswered operation.
+    open: Option<usize>,
 }
 
 #[derive(Debug)]
@@ -33,7 +40,7 @@ struct Entry<G: Operations> {
     answer: Option<(Time, G::Answer)>,
 }
 
-/// An operation in the words of the system.
+/// An operation as text.
 #[derive(Clone, Debug)]
 pub struct Described {
     /// The client.
@@ -48,7 +55,7 @@ pub struct Described {
     pub answer: String,
 }
 
-/// The history of a run's clients in the words of the system.
+/// The history of a run's clients as text.
 pub trait ClientHistory: Debug {
     /// The text of the history, in the order of the requests.
     fn lines(&self) -> String;
@@ -63,8 +70,13 @@ pub trait ClientHistory: Debug {
 impl<G: Operations> History<G> {
     /// An empty history of clients of `service`.
     pub(super) fn new(service: &G::Service) -> Self {
-        let (clients, operations, seen) = Default::default();
-        Self { service: service.clone(), processes: 0, clients, operations, seen }
+        Self {
+            service: service.clone(),
+            processes: 0,
+            clients: BTreeMap::new(),
+            operations: Vec::new(),
+            seen: Vec::new(),
+        }
     }
 
     fn line(&self, entry: &Entry<G>) -> Map<String, Value> {
@@ -82,7 +94,7 @@ impl<G: Operations> History<G> {
 
     fn next_process(&mut self, node: NodeIndex) {
         self.processes += 1;
-        self.clients.insert(node, (self.processes, None));
+        self.clients.insert(node, Client { process: self.processes, open: None });
     }
 
     /// A client was booted.
@@ -99,7 +111,8 @@ impl<G: Operations> History<G> {
         event: &<G::Node as Process>::Event,
     ) {
         let Some(event) = G::client_event(event) else { return };
-        let Some((process, open)) = self.clients.get_mut(&node) else { return };
+        let Some(Client { process, open }) = self.clients.get_mut(&node) else { return };
+
         self.seen.push(Seen { process: *process, at: now, event: event.clone() });
         match event {
             ClientEvent::Invoked(operation) => {

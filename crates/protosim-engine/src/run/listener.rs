@@ -9,7 +9,7 @@ use crate::engine::{Dropped, Incarnation, NodeIndex, NodeSet, PacketName, Time, 
 use crate::faults::Fault;
 use crate::fields::Fields;
 
-/// A message in the words of its system.
+/// A message, as its system describes it.
 pub trait MessageView {
     /// A short text.
     fn text(&self) -> String;
@@ -36,7 +36,7 @@ pub struct PacketView<'a> {
     pub message: &'a dyn MessageView,
 }
 
-/// An event of a node, in the words of its system.
+/// An event of a node, as its system describes it.
 pub trait EventView {
     /// The text, which follows the name of the node.
     fn text(&self) -> String;
@@ -69,7 +69,7 @@ pub trait EventView {
     fn event(&self) -> &dyn Any;
 }
 
-/// The process of a node, in the words of its system.
+/// The process of a node, as its system describes it.
 pub trait NodeView {
     /// The state of a server in a few letters.
     fn state_text(&self) -> Option<String>;
@@ -98,7 +98,7 @@ pub trait NodeView {
     fn role_text(&self) -> String;
 }
 
-/// An input of a process that is no packet.
+/// An input of a process other than a packet.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Stimulus {
     /// The process was booted.
@@ -137,7 +137,7 @@ pub enum Notice<'a> {
     PacketDuplicated(PacketView<'a>, Time),
     /// A packet arrived, and the process is about to take it.
     PacketDelivered(PacketView<'a>),
-    /// A process is about to take an input that is no packet.
+    /// A process is about to take an input other than a packet.
     Stimulus(NodeIndex, Stimulus),
     /// A write started.
     WriteStarted(&'a Write, &'static str),
@@ -167,7 +167,7 @@ pub enum Notice<'a> {
     FaultEnds(&'a Fault),
     /// All faults of the network and of these nodes end, without [`Self::FaultEnds`].
     FaultsStop(NodeSet),
-    /// A step that is no fault is done: a request is sent, or an expectation is met.
+    /// A step other than a fault is done: a request is sent, or an expectation is met.
     StepDone(&'a str),
     /// The run enters its next phase.
     PhaseBegins(&'a str),

@@ -11,9 +11,9 @@ use serde::{Deserialize, Deserializer};
 pub type Name = &'static str;
 
 /// A name that was read from a file.
-pub(super) struct Read(pub(super) Name);
+pub(super) struct Interned(pub(super) Name);
 
-impl<'de> Deserialize<'de> for Read {
+impl<'de> Deserialize<'de> for Interned {
     fn deserialize<D: Deserializer<'de>>(from: D) -> Result<Self, D::Error> {
         name(from).map(Self)
     }
@@ -28,7 +28,10 @@ pub(super) fn name<'de, D: Deserializer<'de>>(from: D) -> Result<Name, D::Error>
 pub fn intern(name: &str) -> Name {
     static NAMES: Mutex<BTreeSet<Name>> = Mutex::new(BTreeSet::new());
     let mut names = NAMES.lock().unwrap_or_else(PoisonError::into_inner);
-    let name = names.get(name).copied().unwrap_or_else(|| name.to_owned().leak());
+    if let Some(known) = names.get(name) {
+        return known;
+    }
+    let name: Name = name.to_owned().leak();
     names.insert(name);
     name
 }

@@ -48,7 +48,7 @@ impl Verdict {
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct FaultCounts(pub [u64; Fault::NAMES.len()]);
 
-// Derived, it would end at 32 kinds.
+// Arrays implement `Default` only up to a length of 32.
 impl Default for FaultCounts {
     fn default() -> Self {
         Self([0; Fault::NAMES.len()])
@@ -66,7 +66,7 @@ impl Deref for FaultCounts {
 /// A step that did nothing.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct Unfired {
-    /// Its place in the scenario.
+    /// Its index in the scenario.
     pub step: usize,
     /// Why it was skipped. `None` if its trigger never came.
     pub skipped: Option<Skipped>,
@@ -124,7 +124,7 @@ pub struct Outcome {
     pub replicas: u8,
     /// The number of clients.
     pub clients: u8,
-    /// More for reports, if the run was one of real programs.
+    /// Further details for reports, if real programs have run.
     #[doc(hidden)]
     pub programs: Option<Box<ProgramDetails>>,
 }

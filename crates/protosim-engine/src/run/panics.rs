@@ -1,5 +1,5 @@
 //! Finds out where the code under test panicked. The world catches the panic, but only the panic
-//! hook knows the place.
+//! hook knows the location.
 
 use std::backtrace::{Backtrace, BacktraceStatus};
 use std::panic::{self, AssertUnwindSafe, PanicHookInfo};
@@ -31,21 +31,21 @@ struct ActiveRun {
 /// The last panic of a run. The default hook has not printed it.
 #[derive(Debug)]
 struct Panicked {
-    /// Its place, if that is in the code under test.
-    place: Option<String>,
+    /// Its location, if that is in the code under test.
+    location: Option<String>,
     text: String,
     backtrace: Backtrace,
 }
 
-/// Installs a panic hook that keeps the panics of runs quiet, and their places for [`take`].
+/// Installs a panic hook that keeps the panics of runs quiet, and their locations for [`take`].
 ///
 /// Panics on threads that run no scenario still print their message.
 pub fn install() {
     INSTALLED.call_once(|| {
-        let before = panic::take_hook();
+        let previous_hook = panic::take_hook();
         panic::set_hook(Box::new(move |info| {
             if !keep(info) {
-                before(info);
+                previous_hook(info);
             }
         }));
     });
@@ -53,27 +53,29 @@ pub fn install() {
 
 /// Keeps the panic if this thread runs a scenario. Returns whether it does.
 fn keep(info: &PanicHookInfo<'_>) -> bool {
-    let place = info.location().and_then(|location| {
+    let location = info.location().and_then(|location| {
         let file = file_under_test(location.file())?;
         Some(format!("{file}:{}:{}", location.line(), location.column()))
     });
     let keep = |run: &mut ActiveRun| {
-        let (text, backtrace) = (info.to_string(), Backtrace::capture());
-        run.panicked = Some(Panicked { place, text, backtrace });
+        let text = info.to_string();
+        let backtrace = Backtrace::capture();
+        run.panicked = Some(Panicked { location, text, backtrace });
     };
     with_active_run(keep).is_some()
 }
 
-/// Takes the place of this run's panic, if the code under test panicked and [`install`] was called.
+/// Takes the location of this run's panic, if it is in the code under test and [`install`] was
+/// called.
 #[must_use]
 pub fn take() -> Option<String> {
-    with_active_run(|run| run.panicked.take()).flatten()?.place
+    with_active_run(|run| run.panicked.take()).flatten()?.location
 }
 
 /// A panic of the code under test outside of any step: a check has called it.
 #[derive(Debug)]
 pub struct Caught {
-    place: String,
+    location: String,
     message: String,
 }
 
@@ -81,10 +83,16 @@ impl Caught {
     /// The verdict of a run that has ended in this way at `at`.
     #[must_use]
     pub fn verdict(self, at: Time) -> Verdict {
-        let Self { place, message } = self;
-        let message = format!("A check of the run panicked at {place}:\n\n{message}");
+        let Self { location, message } = self;
+        let message = format!("A check of the run panicked at {location}:\n\n{message}");
         let kind = FindingKind::Panic;
-        Verdict::Fail(Box::new(Finding { kind, property: "no-panic", place, message, at }))
+        Verdict::Fail(Box::new(Finding {
+            kind,
+            property: "no-panic",
+            place: location,
+            message,
+            at,
+        }))
     }
 }
 
@@ -95,8 +103,8 @@ impl Caught {
 /// When other code panics, and [`install`] was called.
 pub fn catch<T>(work: impl FnOnce() -> T) -> Result<T, Caught> {
     panic::catch_unwind(AssertUnwindSafe(work)).map_err(|payload| {
-        match with_active_run(|run| run.panicked.as_ref()?.place.clone()).flatten() {
-            Some(place) => Caught { place, message: message_of(&*payload) },
+        match with_active_run(|run| run.panicked.as_ref()?.location.clone()).flatten() {
+            Some(location) => Caught { location, message: message_of(&*payload) },
             None => panic::resume_unwind(payload),
         }
     })
@@ -119,10 +127,10 @@ impl RunGuard {
 impl Drop for RunGuard {
     #[expect(clippy::print_stderr, reason = "the panic hook would have printed it")]
     fn drop(&mut self) {
-        let me = thread::current().id();
+        let current = thread::current().id();
         let mut runs = RUNS.lock().unwrap_or_else(PoisonError::into_inner);
-        let place = runs.iter().rposition(|run| run.thread == me);
-        let run = place.map(|place| runs.swap_remove(place));
+        let index = runs.iter().rposition(|run| run.thread == current);
+        let run = index.map(|index| runs.swap_remove(index));
         drop(runs);
         // The world did not catch this panic, so it was no process that panicked: print it after
         // all.
@@ -139,9 +147,9 @@ impl Drop for RunGuard {
 
 /// Changes the record of the scenario that this thread runs, if it runs one.
 fn with_active_run<T>(change: impl FnOnce(&mut ActiveRun) -> T) -> Option<T> {
-    let me = thread::current().id();
+    let current = thread::current().id();
     let mut runs = RUNS.lock().unwrap_or_else(PoisonError::into_inner);
-    runs.iter_mut().rfind(|run| run.thread == me).map(change)
+    runs.iter_mut().rfind(|run| run.thread == current).map(change)
 }
 
 /// The path of a file from the directory of its package on, unless the file belongs to the
@@ -171,8 +179,8 @@ mod tests {
     fn a_panic_is_kept_only_while_this_thread_runs_a_scenario() {
         assert_eq!(with_active_run(|_| ()), None);
         let guard = RunGuard::enter();
-        let place = Some("a:1:1".to_owned());
-        let panicked = Panicked { place, text: String::new(), backtrace: Backtrace::disabled() };
+        let location = Some("a:1:1".to_owned());
+        let panicked = Panicked { location, text: String::new(), backtrace: Backtrace::disabled() };
         assert_eq!(with_active_run(|run| run.panicked = Some(panicked)), Some(()));
         assert_eq!(take().as_deref(), Some("a:1:1"));
         assert_eq!(take(), None);

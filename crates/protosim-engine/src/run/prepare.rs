@@ -7,7 +7,7 @@ use crate::engine::{Kinds, NodeSet, Observer, Process, Seed, World};
 use crate::scenario::{Clocks, Scenario};
 use crate::sut::{Cluster as _, SystemUnderTest};
 
-/// The machines of `scenario`, for a run with at most `events_max` events.
+/// The parameters of the scenario's world, for a run with at most `events_max` events.
 #[must_use]
 pub fn setup<G: SystemUnderTest>(
     scenario: &Scenario<G>,
@@ -21,7 +21,7 @@ pub fn setup<G: SystemUnderTest>(
         disks: scenario.disk,
         uptime: scenario.clock.uptime,
         events_max,
-        mutation: controls.mutation.map(|it| (it, NodeSet::first(servers))),
+        mutation: controls.mutation.map(|mutation| (mutation, NodeSet::first(servers))),
     }
 }
 
@@ -36,7 +36,8 @@ pub fn prepare<G: SystemUnderTest, O: Observer<G::Node>>(
     world: &mut World<G::Node, O>,
     controls: &Controls,
 ) {
-    let (names, kinds) = (scenario.names(), Kinds::of::<G::Node>());
+    let names = scenario.names();
+    let kinds = Kinds::of::<G::Node>();
     for named in &scenario.packet_faults {
         // The shrinker may have removed the node.
         if let Some(packet) = named.packet(names, kinds) {
@@ -54,15 +55,16 @@ fn set_clocks<P: Process, O: Observer<P>>(seed: Seed, clocks: &Clocks, world: &m
     let keyed = Keyed::new(seed, "clock");
     for node in world.nodes() {
         let dice = keyed.dice(u64::from(node.number()), 0);
-        let either_way = |lane, most: u64| {
-            let most = most.min(i64::MAX.unsigned_abs() / 2);
-            let drawn = dice.up_to(lane, 2 * most);
-            drawn.cast_signed() - most.cast_signed()
+        let draw_signed = |lane, bound: u64| {
+            // Twice the bound must fit into a signed number.
+            let bound = bound.min(i64::MAX.unsigned_abs() / 2);
+            let drawn = dice.up_to(lane, 2 * bound);
+            drawn.cast_signed() - bound.cast_signed()
         };
-        let skew = either_way(0, clocks.skew_ppm.into());
+        let skew = draw_signed(0, clocks.skew_ppm.into());
         if skew != 0 {
             world.set_skew(node, i32::try_from(skew).expect("a skew is below a million"));
         }
-        world.jump_wall_clock(node, either_way(1, clocks.wall_offset.as_ns()));
+        world.jump_wall_clock(node, draw_signed(1, clocks.wall_offset.as_ns()));
     }
 }

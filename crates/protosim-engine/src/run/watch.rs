@@ -1,4 +1,8 @@
-//! Connects a listener to the world of a system. It translates everything into the system's words.
+//! Connects a world to the monitor and the listener of a run.
+//!
+//! The monitor belongs to the system, and sees its real types. A listener belongs to a report, and
+//! sees only [`Notice`]s. Their messages and events are wrapped in a [`View`], which produces text
+//! only on demand.
 
 use std::any::Any;
 use std::fmt;
@@ -14,7 +18,7 @@ use crate::sut::{Describe, EventOf, MessageOf, Operations, SystemUnderTest};
 
 type DisksOf<G> = <<G as SystemUnderTest>::Node as Process>::Disks;
 
-/// The place of a listener in a run. A run without a listener pays almost nothing for it.
+/// Holds the optional listener of a run. A run without one pays almost nothing for it.
 #[derive(Default)]
 pub struct Watch<G: Operations> {
     listener: Option<Box<dyn Listener>>,
@@ -67,7 +71,7 @@ impl<G: Operations> Watch<G> {
         }
     }
 
-    /// Passes on a notice about `value`, in the words of the system.
+    /// Passes on a notice about `value`, wrapped in a [`View`].
     fn notify_of<T>(
         &mut self,
         now: Time,
@@ -92,7 +96,7 @@ impl<G: Operations> Watch<G> {
 
     /// The history, if it is recorded.
     fn recorded(&mut self) -> Option<&mut History<G>> {
-        self.history.as_mut().filter(|_| self.has_history)
+        if self.has_history { self.history.as_mut() } else { None }
     }
 }
 
@@ -281,6 +285,7 @@ impl<G: Driven> Observer<G::Node> for RunObserver<G> {
     ) {
         self.monitor.before_step(now, node, process, input);
         let stimulus = match input {
+            // The listener has seen it as `PacketDelivered`.
             Input::Message { .. } => return,
             Input::Start => Stimulus::Start,
             Input::Command(_) => Stimulus::Command,

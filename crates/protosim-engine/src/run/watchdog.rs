@@ -15,7 +15,7 @@ use std::time::Duration;
 use std::{env, thread};
 
 use super::{Driven, FindingKind, Watched};
-use crate::engine::pulse::{OpenStep, Pulse};
+use crate::engine::pulse::{MessageOrigin, OpenStep, Pulse};
 use crate::engine::{Process as _, Seed};
 use crate::names::NodeNames;
 use crate::scenario::Scenario;
@@ -55,8 +55,10 @@ struct Run {
     title: String,
     names: NodeNames,
     message_kinds: &'static [&'static str],
-    /// The step of the last look, and how many looks have found it again.
-    seen: Option<(OpenStep, u64)>,
+    /// The step that was running at the last poll.
+    last_step: Option<OpenStep>,
+    /// How many polls in a row have found that step again.
+    stuck_seconds: u64,
 }
 
 /// Watches the steps of a run until it is dropped.
@@ -73,13 +75,14 @@ impl Watchdog {
             title: scenario.title.clone(),
             names: scenario.names(),
             message_kinds: G::Node::MESSAGE_KINDS,
-            seen: None,
+            last_step: None,
+            stuck_seconds: 0,
         })
     }
 
     fn watch(run: Run) -> Self {
         static STARTED: Once = Once::new();
-        STARTED.call_once(|| drop(thread::spawn(look_for_ever)));
+        STARTED.call_once(|| drop(thread::spawn(poll_forever)));
         let pulse = Arc::clone(&run.pulse);
         runs().push(run);
         Self(pulse)
@@ -92,32 +95,37 @@ impl Drop for Watchdog {
     }
 }
 
-/// It counts its looks instead of reading a clock, so a process that was suspended is not stuck.
+/// Counts polls instead of reading a clock, so that a suspended process does not look stuck.
 #[expect(clippy::exit, reason = "a thread that is stuck cannot be ended alone")]
-fn look_for_ever() {
+fn poll_forever() {
     let limit = limit().max(1);
     loop {
         thread::sleep(Duration::from_secs(1));
         for run in runs().iter_mut() {
-            let before = run.seen.take();
-            let Some(step) = run.pulse.open_step() else { continue };
-            let same = before.filter(|(seen, _)| *seen == step);
-            let seconds = same.map_or(0, |(_, seconds)| seconds + 1);
-            if seconds >= limit {
-                print_failure(run.seed, &run.describe(&step, seconds));
+            let previous = std::mem::replace(&mut run.last_step, run.pulse.open_step());
+            let Some(step) = run.last_step else { continue };
+            if previous != Some(step) {
+                run.stuck_seconds = 0;
+                continue;
+            }
+
+            run.stuck_seconds += 1;
+            if run.stuck_seconds >= limit {
+                print_failure(run.seed, &run.describe(&step, run.stuck_seconds));
                 std::process::exit(FindingKind::Panic.exit_code().into());
             }
-            run.seen = Some((step, seconds));
         }
     }
 }
 
 impl Run {
     fn describe(&self, step: &OpenStep, seconds: u64) -> String {
-        let (who, time) = (self.names.label(step.node), step.time);
-        let mut text = format!("{who} has not returned for {seconds} s from its step at {time}");
-        if let Some((from, kind)) = step.message {
-            let (kind, from) = (self.message_kinds[usize::from(kind)], self.names.label(from));
+        let node = self.names.label(step.node);
+        let time = step.time;
+        let mut text = format!("{node} has not returned for {seconds} s from its step at {time}");
+        if let Some(MessageOrigin { from, kind }) = step.message {
+            let kind = self.message_kinds[usize::from(kind)];
+            let from = self.names.label(from);
             text += &format!(", in which it takes {kind} from {from}");
         }
         if !self.title.is_empty() {

@@ -1,5 +1,13 @@
 //! Scenarios without the types of their system. Everything above a run uses them, so it is compiled
 //! once for all systems.
+//!
+//! Four *sections* of a scenario belong to its system: cluster, workload, budget and expectation.
+//! Here each becomes an [`Opaque`] trait object. The `Any` traits mirror those in `sections.rs` in
+//! an object-safe form. [`HasNodes`], [`HasSelectors`] and [`IsDefault`] are implemented for both
+//! forms, so that some code works on typed and untyped scenarios alike.
+//!
+//! Reading a section needs its real type, but serde passes no context to the types that it reads.
+//! So [`SectionTypes::during`] keeps the types in a thread-local variable while a file is read.
 
 use std::any::Any;
 use std::borrow::Cow;
@@ -64,12 +72,12 @@ pub struct SectionTypes {
 }
 
 thread_local! {
-    /// Those of the scenario that this thread reads or describes, and only during that.
+    /// The section types of the scenario that this thread reads or describes, and only during that.
     static TYPES: RefCell<Option<Arc<SectionTypes>>> = const { RefCell::new(None) };
 }
 
 impl SectionTypes {
-    /// Those of the system `G`.
+    /// The section types of the system `G`.
     #[must_use]
     pub fn of<G>() -> Self
     where
@@ -106,7 +114,7 @@ impl SectionTypes {
         result
     }
 
-    /// Those of the scenario that this thread reads or describes.
+    /// The section types of the scenario that this thread reads or describes.
     fn current() -> Arc<Self> {
         TYPES.with_borrow(Clone::clone).expect("called inside of `SectionTypes::during`")
     }
@@ -180,7 +188,7 @@ pub trait AnyWorkload: AnySection {
     fn plainer(&self) -> Vec<Opaque<dyn AnyWorkload>>;
 }
 
-/// A section that a file may leave out.
+/// A section that is not written to a file if it has its default value.
 pub trait IsDefault {
     /// Whether all values are the default ones.
     fn is_default(&self) -> bool;
@@ -189,7 +197,7 @@ pub trait IsDefault {
 /// A fault budget as an object.
 pub trait AnyBudget: AnySection + IsDefault {}
 
-/// A [`Expectation`] as an object.
+/// An [`Expectation`] as an object.
 pub trait AnyExpectation: AnySection + Display {
     /// See [`Expectation::validate`].
     fn validate(&self, validation: &mut Validation<'_>, path: &Path);
@@ -302,7 +310,10 @@ impl<E: Expectation> AnyExpectation for E {
 
     fn renamed(&self, name: &Rename<'_>) -> Option<Arc<dyn AnyExpectation>> {
         let mut changed = self.clone();
-        changed.rename_nodes(name).then(|| -> Arc<dyn AnyExpectation> { Arc::new(changed) })
+        if !changed.rename_nodes(name) {
+            return None;
+        }
+        Some(Arc::new(changed))
     }
 }
 
@@ -314,7 +325,9 @@ impl<E: Expectation> HasSelectors for E {
 
 impl HasSelectors for Opaque<dyn AnyExpectation> {
     fn rename_nodes(&mut self, name: &Rename<'_>) -> bool {
-        self.0.renamed(name).map(|renamed| self.0 = renamed).is_some()
+        let Some(renamed) = self.0.renamed(name) else { return false };
+        self.0 = renamed;
+        true
     }
 }
 

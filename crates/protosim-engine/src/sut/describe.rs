@@ -50,8 +50,7 @@ pub trait Describe: SystemUnderTest {
         false
     }
 
-    /// A number that equal events share which the trace of a scenario shows only once for each
-    /// node, though they are minor.
+    /// A key for a minor event that a scenario's trace still shows, once for each node and key.
     fn repeat_key(event: &EventOf<Self>) -> Option<u64> {
         None
     }

@@ -92,13 +92,15 @@ pub trait Runner<G: Operations>: Sized {
 
     /// Runs `scenario`.
     fn run(&mut self, scenario: &Scenario<G>) -> Outcome {
-        self.run_with(scenario, Watch::default()).0
+        let (outcome, _) = self.run_with(scenario, Watch::default());
+        outcome
     }
 
     /// Runs `scenario` and lets `listener` watch it.
     fn run_watched<L: Listener>(&mut self, scenario: &Scenario<G>, listener: L) -> (Outcome, L) {
         let (outcome, watch) = self.run_with(scenario, Watch::new(Box::new(listener), false));
-        (outcome, downcast(watch.into_parts().0))
+        let (listener, _) = watch.into_parts();
+        (outcome, downcast(listener))
     }
 
     /// Runs `scenario`, and returns each packet that was lost, duplicated or delayed by chance.

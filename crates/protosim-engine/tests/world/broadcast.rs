@@ -162,7 +162,8 @@ impl BroadcastNode {
             };
             if *retry_at <= now {
                 *retry_at = now.plus(self.broadcast.retry);
-                let (value, acknowledged) = (*value, *acknowledged);
+                let value = *value;
+                let acknowledged = *acknowledged;
                 self.send_value(value, acknowledged, context);
             }
         }

@@ -82,7 +82,8 @@ impl PlanRun {
                         Err(_) => self.scheduler.give_up(world, step),
                     }
                     let outcome = done.map(|(_, nodes)| nodes);
-                    let (time, observation) = (world.now(), context.observation);
+                    let time = world.now();
+                    let observation = context.observation;
                     self.firings.push(Firing { step, time, observation, outcome });
                 }
                 SchedulerEvent::End(step) => {
@@ -430,8 +431,12 @@ fn swarm_survives_serialisation() {
 fn swarms_draw_all_faults_and_crashes_meet_work() {
     let mut world = world(100);
     let mut done: BTreeMap<&str, u32> = BTreeMap::new();
-    let (mut due, mut skipped, mut calm) = (0, 0, 0);
-    let (mut crashes, mut while_writing, mut torn) = (0, 0, 0);
+    let mut due = 0;
+    let mut skipped = 0;
+    let mut calm = 0;
+    let mut crashes = 0;
+    let mut while_writing = 0;
+    let mut torn = 0;
     let mut dropped = [0; Dropped::COUNT];
     for number in 0..400 {
         let swarm = draw(Seed::new(number), &SHAPE);

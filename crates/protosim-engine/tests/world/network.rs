@@ -132,7 +132,8 @@ fn faults_do_not_change_the_outcome_of_other_packets() {
         let untouched = arrivals.into_iter().filter(|((name, _), _)| name.to.number() > 2);
         untouched.filter(|((name, _), _)| name.nth == 0).collect::<Vec<_>>()
     };
-    let (calm, troubled) = (untouched(arrivals(false)), untouched(arrivals(true)));
+    let calm = untouched(arrivals(false));
+    let troubled = untouched(arrivals(true));
     assert!(calm.len() > 80);
     assert_eq!(calm, troubled);
 }
@@ -142,7 +143,8 @@ fn cut_link_delivers_nothing() {
     let mut world = world(harsh(), 1_000, 4);
     world.run_until(Time::from_ns(100_000));
     let two = NodeIndex::new(2);
-    let (ways, back) = ([(SENDER, two), (two, SENDER)], [(two, SENDER)]);
+    let ways = [(SENDER, two), (two, SENDER)];
+    let back = [(two, SENDER)];
     assert!(world.network().in_flight().any(|packet| packet.name.to == two));
     let both = world.network_mut().cut(ways);
     let overlapping = world.network_mut().cut(back);

@@ -172,7 +172,7 @@ impl<P: Process, O: Observer<P>> DiskHost<P::Disks> for Host<'_, P, O> {
                 self.observer.disk_incident(now, incident, disks);
             }
             DiskReport::Replaced(node, content) => {
-                self.observer.disk_replaced(now, node, content, disks)
+                self.observer.disk_replaced(now, node, content, disks);
             }
         }
     }

@@ -4,9 +4,9 @@
 //! [`Process::Disks`](super::Process::Disks): state machines use the sector disk of
 //! `protosim-disk`, and machines, which have a file system of their own, use [`NoDisks`].
 //!
-//! A request takes three steps. The model starts it and schedules a [`DiskEvent`]. When that is due,
-//! the engine calls [`Disks::poll`]. As soon as the process can take the result, which may be later
-//! if it is paused or busy, the engine calls [`Disks::complete`].
+//! A request takes three steps. The model starts it and schedules a [`DiskEvent`]. When that is
+//! due, the engine calls [`Disks::poll`]. As soon as the process can take the result, which may be
+//! later if it is paused or busy, the engine calls [`Disks::complete`].
 
 mod fault;
 mod host;
