@@ -11,6 +11,7 @@ mod origin;
 use std::fmt;
 use std::sync::OnceLock;
 
+use memchr::memmem::Finder;
 use memmap2::{Mmap, UncheckedAdvice};
 use tracing::debug;
 use xxhash_rust::xxh3::xxh3_64;
@@ -126,9 +127,9 @@ impl Program {
     pub(super) fn find(&self, pattern: &Pattern) -> Vec<(&Function, u64)> {
         let functions = self.functions().iter();
         if let Pattern::Function(name) = pattern {
-            let hint = function::hint(name);
+            let hint = Finder::new(function::hint(name));
             let found = functions.filter(|function| {
-                function.mentions(hint) && pattern.matches_function(function.name())
+                function.mentions(&hint) && pattern.matches_function(function.name())
             });
             return found.map(|function| (function, function.entry)).collect();
         }
@@ -162,11 +163,11 @@ impl Program {
                 Vec::from_iter(self.elf().and_then(|elf| elf.offset_of(*offset)))
             }
             CodeLocation::Exact { function: Some(name), offset, .. } => {
-                let hint = function::hint(name);
+                let hint = Finder::new(function::hint(name));
                 let named = self
                     .functions()
                     .iter()
-                    .filter(|function| function.mentions(hint) && function.name() == name);
+                    .filter(|function| function.mentions(&hint) && function.name() == name);
                 let inner = named.filter(|function| *offset < function.size());
                 inner.map(|function| function.range.start + offset).collect()
             }

@@ -12,6 +12,7 @@
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 
+use memchr::memmem;
 use protosim_kernel::platform::{Registers, SurveyedThread};
 
 use super::arch::{Effect, sites};
@@ -83,8 +84,7 @@ struct Use {
 struct SurveyedModule {
     origin: Origin,
     is_covered: bool,
-    /// The offsets of the table entries through which it calls functions that synchronize.
-    lock_slots: BTreeSet<u64>,
+    slots: CallSlots,
     /// Whether the code at each offset that it calls synchronizes.
     callees: BTreeMap<u64, bool>,
 }
@@ -134,7 +134,7 @@ impl Surveyor {
                     SurveyedModule {
                         origin: module.origin(),
                         is_covered: false,
-                        lock_slots: BTreeSet::new(),
+                        slots: CallSlots::default(),
                         callees: BTreeMap::new(),
                     }
                 });
@@ -145,7 +145,7 @@ impl Surveyor {
             surveyed.is_covered = true;
 
             let program = Arc::clone(&module.program);
-            surveyed.lock_slots = lock_slots(&program);
+            surveyed.slots = CallSlots::of(&program);
             let mut functions = Vec::new();
             if self.focus.is_empty() {
                 functions.extend(
@@ -346,10 +346,10 @@ impl SurveyedModule {
         let is_lock = match effect {
             Effect::Access => return Kind::Access,
             Effect::Atomic => return Kind::Atomic,
-            Effect::CallThrough(slot) => self.lock_slots.contains(&slot),
+            Effect::CallThrough(slot) => self.slots.is_lock(program, slot),
             Effect::Call(callee) => *self.callees.entry(callee).or_insert_with(|| {
                 let slot = sites::plt_slot(program.bytes(), callee);
-                slot.is_some_and(|slot| self.lock_slots.contains(&slot))
+                slot.is_some_and(|slot| self.slots.is_lock(program, slot))
                     || program
                         .function_at(callee)
                         .is_some_and(|function| synchronizes(&function.symbol))
@@ -361,17 +361,42 @@ impl SurveyedModule {
 
 fn synchronizes(symbol: &str) -> bool {
     let symbol = symbol.to_ascii_lowercase();
-    let has = |words: &[&str]| words.iter().any(|word| symbol.contains(word));
+    let has = |words: &[&str]| {
+        words.iter().any(|word| memmem::find(symbol.as_bytes(), word.as_bytes()).is_some())
+    };
     has(&SYNCHRONIZES) && !has(&ONLY_RELEASES)
 }
 
-fn lock_slots(program: &Program) -> BTreeSet<u64> {
-    let imports = program.elf().map(|elf| elf.imports()).unwrap_or_default();
-    let is_lock = |(_, import): &(u64, Import<'_>)| match import {
-        Import::Symbol(symbol) => synchronizes(symbol),
-        Import::Own(offset) => {
-            program.function_at(*offset).is_some_and(|function| synchronizes(&function.symbol))
+/// The slots of a module's global offset table, through which it calls functions.
+#[derive(Debug, Default)]
+struct CallSlots {
+    /// The offsets of the slots whose function is in another module, and synchronizes.
+    foreign_locks: BTreeSet<u64>,
+    /// The offset of the module's own function in each slot. A Rust program has many thousands of
+    /// these and calls few, so their names are read only on demand.
+    own_functions: BTreeMap<u64, u64>,
+}
+
+impl CallSlots {
+    fn of(program: &Program) -> Self {
+        let mut foreign_locks = BTreeSet::new();
+        let mut own_functions = Vec::new();
+        for (slot, import) in program.elf().map(|elf| elf.imports()).unwrap_or_default() {
+            match import {
+                Import::Own(offset) => own_functions.push((slot, offset)),
+                Import::Symbol(symbol) if synchronizes(symbol) => {
+                    foreign_locks.insert(slot);
+                }
+                Import::Symbol(_) => {}
+            }
         }
-    };
-    imports.into_iter().filter(is_lock).map(|(slot, _)| slot).collect()
+        Self { foreign_locks, own_functions: BTreeMap::from_iter(own_functions) }
+    }
+
+    /// Whether a call through this slot synchronizes.
+    fn is_lock(&self, program: &Program, slot: u64) -> bool {
+        let own = self.own_functions.get(&slot).and_then(|offset| program.function_at(*offset));
+        self.foreign_locks.contains(&slot)
+            || own.is_some_and(|function| synchronizes(&function.symbol))
+    }
 }

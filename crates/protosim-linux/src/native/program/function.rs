@@ -6,6 +6,7 @@ use std::ops::Range;
 use std::sync::OnceLock;
 
 use cpp_demangle::DemangleOptions;
+use memchr::memmem::Finder;
 
 #[derive(Debug)]
 pub(crate) struct Function {
@@ -40,8 +41,8 @@ impl Function {
     }
 
     /// Whether it may have a name with this [`hint`]. This is much faster than demangling.
-    pub(super) fn mentions(&self, hint: &str) -> bool {
-        !self.symbol.is_empty() && self.symbol.contains(hint)
+    pub(super) fn mentions(&self, hint: &Finder<'_>) -> bool {
+        !self.symbol.is_empty() && hint.find(self.symbol.as_bytes()).is_some()
     }
 }
 

@@ -31,7 +31,8 @@ const GO_PACKAGES: &str = "archive bufio bytes cmp compress container context cr
     path reflect regexp runtime slices sort strconv strings sync syscall text time type unicode \
     unique vendor weak";
 
-const ALLOCATORS: &str = "je_ _rjem_ mi_ _mi_";
+/// An array, because a survey compares it with every function of a program.
+const ALLOCATORS: [&str; 4] = ["je_", "_rjem_", "mi_", "_mi_"];
 
 /// The standard libraries of Rust and C++ are no runtimes here, because a user's code is inlined
 /// into their generic functions.
@@ -67,7 +68,7 @@ impl Origin {
     /// This needs no demangling.
     pub(crate) fn is_runtime(Function { symbol, is_go, .. }: &Function) -> bool {
         if !is_go {
-            return ALLOCATORS.split(' ').any(|prefix| symbol.starts_with(prefix));
+            return ALLOCATORS.iter().any(|prefix| symbol.starts_with(prefix));
         }
         // The arguments of a generic function name other packages.
         let symbol = symbol.split_once('[').map_or(&**symbol, |(name, _)| name);
