@@ -12,6 +12,7 @@ mod regressions;
 mod replay;
 mod scenarios;
 mod schema;
+mod simulator;
 mod sweep;
 
 /// Cargo finds the files of tests itself, but not the modules of this one.

@@ -14,8 +14,6 @@ pub mod cluster;
 pub mod embed;
 pub mod scenario;
 mod sut;
-#[cfg(test)]
-mod tests;
 
 pub use embed::{Draw, Failed, Operations, Sweep, sweep};
 pub use sut::{Vsr, system};

@@ -67,8 +67,6 @@
 mod model;
 mod operations;
 mod service;
-#[cfg(test)]
-mod tests;
 
 use std::fmt::{self, Debug};
 use std::hash::Hash;
@@ -153,8 +151,16 @@ where
     where
         M: Model<Input = O::Operation, Output = O::Answer> + Send + Sync + 'static,
     {
-        let service = AnyService::new(Embedded::<S, O, M>::new(self.operations, model));
-        Sweep::new(crate::system(service))
+        Sweep::new(crate::system(self.into_service(model)))
+    }
+
+    /// The service with its model, for [`system`](crate::system) or for a
+    /// [`Runner`](crate::scenario::run::Runner) of single scenarios.
+    pub fn into_service<M>(self, model: M) -> AnyService
+    where
+        M: Model<Input = O::Operation, Output = O::Answer> + Send + Sync + 'static,
+    {
+        AnyService::new(Embedded::<S, O, M>::new(self.operations, model))
     }
 }
 

@@ -34,6 +34,7 @@ mod wrong_disk;
 pub use cluster::{Cluster, TimeoutSpans};
 pub use epilogue::Branch;
 pub use fork::{Fork, Meeting};
+pub use phases::LATE_REQUESTS;
 pub use protosim_engine::engine::Seed;
 pub use protosim_engine::scenario::{Clocks, Expect, FORMAT, Overrides, Profile};
 pub use protosim_harness::scenario::file;

@@ -20,7 +20,7 @@ use protosim_engine::engine::time::Time;
 use protosim_engine::run::{Driver, Ended, FindingKind, Notice, QUIET_TIMEOUTS};
 
 /// Operations that each client requests after the faults have stopped.
-pub(super) const LATE_REQUESTS: u32 = 2;
+pub const LATE_REQUESTS: u32 = 2;
 
 /// A run in progress.
 pub(super) struct Run<'a> {

@@ -3,8 +3,8 @@
 use protosim_engine::sut::Runner as _;
 use protosim_harness::report::transcript::Transcript;
 
-use crate::scenario::parse;
-use crate::scenario::run::Runner;
+use vsr_sim::scenario::parse;
+use vsr_sim::scenario::run::Runner;
 
 fn lines(steps: &str) -> Vec<String> {
     let text = format!(

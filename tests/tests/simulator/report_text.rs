@@ -13,7 +13,7 @@ use protosim_harness::report::summary::{Regressions, Summary, Unmet};
 use protosim_harness::report::text::{self, FailureContext, NextStep, SweepContext};
 use protosim_harness::search::report::Launcher as _;
 
-use crate::cluster::service::AnyService;
+use vsr_sim::cluster::service::AnyService;
 
 fn outcome(verdict: Verdict) -> Outcome {
     Outcome {
@@ -56,7 +56,7 @@ fn failure_report_has_verdict_evidence_and_commands() {
     let crash = cause(1_201, "r0 crashes", &[]);
     let effects = ["commits op118", "commit 117→118", "sends Reply v2 req7 op118 done to c1"];
     let curve = vec![(0, 3), (1_201_000_000, 19)];
-    let system = crate::system(AnyService::default());
+    let system = vsr_sim::system(AnyService::default());
     let (outcome, path) = (outcome(Verdict::Fail(Box::new(finding))), "f/s.json".as_ref());
     let reproduce = NextStep::new("reproduce", system.by_file(path, None));
     let context = FailureContext {
@@ -100,7 +100,7 @@ fn withheld_faults_are_always_shown_and_are_no_caveat() {
     let unfired = [Some(Skipped::NotPermitted), Some(Skipped::NoNode), Some(Skipped::NoNode)];
     let unfired = unfired.map(|skipped| Unfired { step: 0, skipped }).to_vec();
     let outcome = Outcome { unfired, ..outcome(Verdict::Pass) };
-    let system = crate::system(AnyService::default());
+    let system = vsr_sim::system(AnyService::default());
     let run = text::run(&system, &outcome, 0, &FailureContext::default(), Palette::Plain);
     let mut summary = Summary::default();
     summary.add(&outcome, 1);
@@ -122,7 +122,7 @@ fn withheld_faults_are_always_shown_and_are_no_caveat() {
 fn unknown_is_never_reported_as_a_pass() {
     let outcome = outcome(Verdict::Unknown("the log of r0 is full".to_owned()));
     let text = text::run(
-        &crate::system(AnyService::default()),
+        &vsr_sim::system(AnyService::default()),
         &outcome,
         0,
         &FailureContext::default(),

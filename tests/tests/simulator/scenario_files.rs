@@ -4,8 +4,8 @@ use protosim_engine::engine::Seed;
 
 use protosim_harness::scenario::readable;
 
-use crate::cluster::service::AnyService;
-use crate::scenario::{Overrides, draw, file, parse};
+use vsr_sim::cluster::service::AnyService;
+use vsr_sim::scenario::{Overrides, draw, file, parse};
 
 #[test]
 fn drawn_scenarios_survive_a_file() {
@@ -271,7 +271,7 @@ fn invalid_requests_and_expectations_are_refused() {
 #[test]
 fn all_errors_are_reported_in_order() {
     let text = "{ \"format\": 1, \"expect\": { \"verdict\": \"pass\", \"property\": \"x\" }, \"network\": { \"loss_ppm\": 2000000 },\n\"steps\": [{ \"at\": \"1s\", \"do\": { \"crash\": { \"node\": \"r9\" } } }] }";
-    let errors = file::parse(text, &crate::system(AnyService::default())).unwrap_err();
+    let errors = file::parse(text, &vsr_sim::system(AnyService::default())).unwrap_err();
     let places: Vec<_> = errors.iter().map(|error| (error.line, error.column)).collect();
     assert_eq!(places, [(1, 59), (1, 91), (2, 52)]);
 }
@@ -281,7 +281,7 @@ fn readable_text_has_one_step_on_a_line_and_no_defaults() {
     let text = r#"{"format": 1, "cluster": {"replicas": 5, "slots": 1024}, "duration": "10s",
         "steps": [{"at": "1s", "do": {"crash": {"node": "r0"}}, "why": "one"},
                   {"at": "2s", "do": {"crash": {"node": "r1"}}, "why": ""}]}"#;
-    let system = crate::system(AnyService::default());
+    let system = vsr_sim::system(AnyService::default());
     let expected = r#"{
   "format": 1,
   "seed": 0,

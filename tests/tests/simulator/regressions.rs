@@ -4,8 +4,8 @@ use std::path::PathBuf;
 
 use protosim_harness::search::regressions;
 
-use crate::cluster::service::AnyService;
-use crate::scenario::parse;
+use vsr_sim::cluster::service::AnyService;
+use vsr_sim::scenario::parse;
 
 #[test]
 fn reports_expected_and_actual_verdict() {
@@ -15,7 +15,7 @@ fn reports_expected_and_actual_verdict() {
         let scenario = parse(&text).unwrap();
         regressions::replay(
             &[(PathBuf::from("a.json"), scenario.untyped())],
-            &crate::system(AnyService::default()),
+            &vsr_sim::system(AnyService::default()),
             1,
             &|outcome| outcome,
         )

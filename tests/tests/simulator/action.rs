@@ -1,6 +1,6 @@
 //! Steps in scenario files.
 
-use crate::scenario::{Action, parse};
+use vsr_sim::scenario::{Action, parse};
 
 fn read(action: &str) -> Result<Action, String> {
     let text = format!("{{\"format\":1,\"steps\":[{{\"at\":\"1ms\",\"do\":{action}}}]}}");

@@ -5,9 +5,9 @@ use protosim_engine::names::NodeNames;
 use protosim_engine::scenario::NamedPacketFault;
 use protosim_engine::sut::Runner as _;
 
-use crate::cluster::Node;
-use crate::scenario::run::Runner;
-use crate::scenario::{Overrides, draw, file, parse};
+use vsr_sim::cluster::Node;
+use vsr_sim::scenario::run::Runner;
+use vsr_sim::scenario::{Overrides, draw, file, parse};
 
 fn read(text: &str) -> Result<NamedPacketFault, String> {
     let whole = format!("{{\"format\":1,\"packet_faults\":[{text}]}}");

@@ -9,13 +9,11 @@ use protosim_engine::sut::Runner as _;
 use protosim_harness::scenario::file::write_atomically;
 use vsr_core::state_machine::StateMachine;
 
-use super::service::Embedded;
-use super::{Draw, Operations, SweepBuilder, sweep};
-use crate::cluster::service::AnyService;
-use crate::scenario::run::Runner;
-use crate::scenario::{Overrides, Profile, draw};
 use protosim_engine::model::{Whole, nondeterministic, sequential};
 use protosim_harness::search::review::Detection;
+use vsr_sim::embed::{Draw, Operations, SweepBuilder, sweep};
+use vsr_sim::scenario::run::Runner;
+use vsr_sim::scenario::{Overrides, Profile, draw};
 
 /// A sum of bytes.
 #[derive(Debug, Default)]
@@ -199,7 +197,7 @@ fn pruned_runs_have_the_same_outcome() {
     scenario.duration = Span::from_secs(1_000);
     let judged_by = |step: fn(&mut u64, &u8) -> u64| {
         let model = sequential(|_: &u8| Whole, step);
-        let service = AnyService::new(Embedded::<Sum, _, _>::new(Additions, model));
+        let service = sweep_builder::<Sum>().into_service(model);
         let mut runner = Runner::new(&service);
         runner.prune_from(2_001, 0);
         let complete = runner.run(&scenario);

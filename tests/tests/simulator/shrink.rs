@@ -2,8 +2,8 @@
 
 use protosim_harness::search::shrink::{Budget, End, NotShrunk, Shrunk, shrink};
 
-use crate::cluster::service::AnyService;
-use crate::scenario::parse;
+use vsr_sim::cluster::service::AnyService;
+use vsr_sim::scenario::parse;
 
 /// A busy run with many faults, in which r1 is down at 600 ms against its expectation.
 const BUSY: &str = r#"{
@@ -25,7 +25,7 @@ const BUSY: &str = r#"{
 fn shrunk(text: &str, jobs: usize, runs_max: u64) -> Result<Shrunk, NotShrunk> {
     let scenario = parse(text).unwrap_or_else(|error| panic!("{error}"));
     let budget = Budget { runs_max, ..Budget::default() };
-    shrink(&scenario.untyped(), &crate::system(AnyService::default()), &|_| true, jobs, budget)
+    shrink(&scenario.untyped(), &vsr_sim::system(AnyService::default()), &|_| true, jobs, budget)
 }
 
 #[test]

@@ -1,11 +1,11 @@
 //! The steps of a scenario in a VSR cluster.
 
-use crate::scenario::parse;
-use crate::scenario::run::Runner;
 use protosim_engine::format::signature;
 use protosim_engine::run::{Outcome, Verdict};
 use protosim_engine::scenario::{Expect, ExpectedVerdict};
 use protosim_engine::sut::Runner as _;
+use vsr_sim::scenario::parse;
+use vsr_sim::scenario::run::Runner;
 
 /// A scenario with three replicas and two clients without a workload.
 fn run(rest: &str) -> Outcome {

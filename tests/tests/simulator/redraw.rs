@@ -5,11 +5,11 @@ use protosim_engine::run::Verdict;
 use protosim_engine::scenario::{Overrides, Redraw, Scenario};
 use protosim_harness::search::recording::{EventHash, Recorder};
 
-use crate::cluster::service::AnyService;
+use vsr_sim::cluster::service::AnyService;
 
 #[test]
 fn a_run_is_the_same_up_to_the_moment_and_differs_after_it() {
-    let system = crate::system(AnyService::default());
+    let system = vsr_sim::system(AnyService::default());
     let record = |scenario: &Scenario| {
         let (outcome, recorder) = system.runner().run_watched(scenario, Recorder::default);
         assert_eq!(outcome.verdict, Verdict::Pass, "a correct cluster survives any course");

@@ -4,8 +4,8 @@ use protosim_engine::engine::{Seed, Time};
 use protosim_engine::sut::Runner as _;
 use protosim_harness::search::recording::{Divergence, EventHash, Recorder, Recording};
 
-use crate::scenario::run::Runner;
-use crate::scenario::{Overrides, Scenario, draw, parse};
+use vsr_sim::scenario::run::Runner;
+use vsr_sim::scenario::{Overrides, Scenario, draw, parse};
 
 fn record(scenario: &Scenario) -> Recording {
     let (outcome, recorder) = Runner::default().run_watched(scenario, Recorder::default());

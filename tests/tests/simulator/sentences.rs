@@ -2,7 +2,7 @@
 
 use protosim_harness::report::sentences;
 
-use crate::scenario::parse;
+use vsr_sim::scenario::parse;
 
 #[test]
 fn scenario_reads_as_sentences() {

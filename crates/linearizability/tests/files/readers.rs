@@ -34,7 +34,7 @@ fn holds(content: &Content) -> bool {
         Content::Transactions(history, _) => {
             transactions::check(history, Level::StrictSerializable).holds()
         }
-        Content::Workload(_) | _ => panic!("{content:?}"),
+        Content::Workload(_) => panic!("{content:?}"),
     }
 }
 

@@ -7,8 +7,8 @@ use protosim_engine::run::Watch;
 use protosim_engine::run::history::ClientHistory as _;
 use protosim_engine::sut::Runner as _;
 
-use crate::scenario::run::Runner;
-use crate::scenario::{Overrides, draw};
+use vsr_sim::scenario::run::Runner;
+use vsr_sim::scenario::{Overrides, draw};
 
 #[test]
 fn history_file_is_linearizable_like_the_run() {

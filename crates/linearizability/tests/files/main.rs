@@ -1,0 +1,4 @@
+//! Histories from files.
+
+mod foreign;
+mod readers;

@@ -1,0 +1,5 @@
+//! Clusters of real server processes.
+
+mod clients;
+mod operations;
+mod processes;

@@ -1,0 +1,4 @@
+//! Clusters of real nodes in one process.
+
+mod cluster;
+mod typed;
