@@ -39,6 +39,15 @@ impl Failed {
     }
 }
 
+/// A run that did not pass, after the attempt to shrink it.
+struct FailedRun {
+    scenario: Scenario,
+    outcome: Outcome,
+    /// `None` if the run has no verdict, or does not repeat.
+    shrunk: Option<Shrunk>,
+    shrinking_ns: u64,
+}
+
 /// Reports the runs of a sweep.
 pub(super) struct Reporter<'a> {
     pub(super) sweep: &'a Sweep,
@@ -67,26 +76,45 @@ impl Reporter<'_> {
 
     /// The report of the run that shrinks to the smallest scenario.
     pub(super) fn smallest(&self, runs: Vec<(Scenario, Outcome)>) -> Failed {
-        let mut failed = Vec::new();
-        for (scenario, outcome) in runs {
-            let property = outcome.finding().map_or("no verdict", |finding| finding.property);
-            let name = format!("seed {} ({property})", scenario.seed.number());
-            failed.push((name, self.shrink(scenario, outcome)));
-        }
+        let mut runs: Vec<FailedRun> =
+            runs.into_iter().map(|(scenario, outcome)| self.shrink(scenario, outcome)).collect();
 
         // Failures that could not be shrunk come last.
-        failed.sort_by_key(|(_, failed)| {
-            let size = failed.shrunk.as_ref().map(|shrunk| shrunk.size);
+        runs.sort_by_key(|run| {
+            let size = run.shrunk.as_ref().map(|shrunk| shrunk.size);
             size.map_or((u64::MAX, 0), |size| (size.faults + size.requests, size.events))
         });
-        let (_, mut smallest) = failed.remove(0);
-        smallest.text.extend(failed.iter().map(|(name, _)| text::row("also fails", name)));
+
+        // A report takes hundreds of further runs, so the other seeds are only named.
+        let mut smallest = self.report(runs.remove(0));
+        for run in runs {
+            let property = run.outcome.finding().map_or("no verdict", |finding| finding.property);
+            let name = format!("seed {} ({property})", run.scenario.seed.number());
+            smallest.text += &text::row("also fails", &name);
+        }
         smallest
     }
 
-    /// Shrinks a run that did not pass, writes it down, and reports it.
-    fn shrink(&self, scenario: Scenario, outcome: Outcome) -> Failed {
-        let Sweep { system, overrides, options } = self.sweep;
+    /// Shrinks a run that did not pass.
+    fn shrink(&self, scenario: Scenario, outcome: Outcome) -> FailedRun {
+        let Sweep { system, options, .. } = self.sweep;
+        let Some(finding) = outcome.finding() else {
+            return FailedRun { scenario, outcome, shrunk: None, shrinking_ns: 0 };
+        };
+
+        // A test that is killed while it shrinks has at least named its seed.
+        say(&format!("seed {} violates {}: shrinking", scenario.seed.number(), finding.property));
+        let stopwatch = Stopwatch::start();
+        let budget = Budget { runs_max: options.shrink_runs, ..Budget::default() };
+        let is_same = |other: &Finding| other.is_form_of(finding);
+        let shrunk = shrink(&scenario, system, &is_same, options.jobs, budget).ok();
+        FailedRun { scenario, outcome, shrunk, shrinking_ns: stopwatch.ns() }
+    }
+
+    /// Writes down a run that did not pass, and reports it.
+    fn report(&self, run: FailedRun) -> Failed {
+        let Sweep { system, overrides, .. } = self.sweep;
+        let FailedRun { scenario, outcome, shrunk, shrinking_ns } = run;
         let trace = self.trace(&scenario);
         let Some(finding) = outcome.finding().cloned() else {
             let mut report = Report::new(system, self.environment, scenario, outcome);
@@ -96,18 +124,11 @@ impl Reporter<'_> {
         let directory =
             self.environment.out.join(failure_directory(scenario.seed, &finding, overrides));
 
-        // A test that is killed while it shrinks has at least named its seed.
-        say(&format!("seed {} violates {}: shrinking", scenario.seed.number(), finding.property));
-        let stopwatch = Stopwatch::start();
-        let budget = Budget { runs_max: options.shrink_runs, ..Budget::default() };
-        let is_same = |other: &Finding| other.is_form_of(&finding);
-        let shrunk = shrink(&scenario, system, &is_same, options.jobs, budget).ok();
-
         let (mut report, name) = if let Some(shrunk) = &shrunk {
             if let Err(error) = file::write(&directory.join(SCENARIO), &scenario) {
                 tracing::debug!(%error, "the original scenario is not kept");
             }
-            let mut report = Report::of_shrunk(system, self.environment, shrunk, stopwatch.ns());
+            let mut report = Report::of_shrunk(system, self.environment, shrunk, shrinking_ns);
             // A test that limits the runs of the shrinker stays fast.
             let runs = (decision::RUNS / system.run_cost).min(shrunk.runs / 2);
             report.add_decision(runs, &|| false);
