@@ -26,7 +26,7 @@ fuzz_target!(|input: &[u8]| match read(input, &ReadOptions::default()) {
                 }
             }
         }
-        _ => {}
+        Content::Workload(_) => {}
     },
 });
 

@@ -334,7 +334,13 @@ fn main() -> ExitCode {
 mod tests {
     #[test]
     fn tokens_are_safe_with_wrong_clocks() {
-        super::test(false).seeds(0..300).run();
+        super::test(false).seeds(0..40).run();
+    }
+
+    #[test]
+    #[ignore = "slow, so only .ci/run runs it"]
+    fn tokens_are_safe_under_more_seeds() {
+        super::test(false).seeds(40..300).run();
     }
 
     /// The history then allows both: the request took effect, or never will.

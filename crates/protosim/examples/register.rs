@@ -167,7 +167,13 @@ mod tests {
 
     #[test]
     fn register_is_linearizable() {
-        test(0).seeds(0..10).run();
+        test(0).seeds(0..2).run();
+    }
+
+    #[test]
+    #[ignore = "slow, so only .ci/run runs it"]
+    fn register_is_linearizable_under_more_seeds() {
+        test(0).seeds(2..10).run();
     }
 
     /// Takes the first failure from this seed on. Starting at a failing seed only saves time.
@@ -191,6 +197,7 @@ mod tests {
     }
 
     #[test]
+    #[ignore = "slow, so only .ci/run runs it"]
     fn write_to_a_single_server_is_found() {
         assert_found(test(3), 0);
     }

@@ -90,7 +90,13 @@ mod tests {
 
     #[test]
     fn servers_can_upgrade_and_return() {
-        test(NEW).requests(12).seeds(0..40).run();
+        test(NEW).requests(12).seeds(0..6).run();
+    }
+
+    #[test]
+    #[ignore = "slow, so only .ci/run runs it"]
+    fn servers_can_upgrade_under_more_seeds() {
+        test(NEW).requests(12).seeds(6..40).run();
     }
 
     #[test]

@@ -305,3 +305,12 @@ fn names_of_earlier_releases_are_still_read() {
             {"from": "r0", "to": "r1", "kind": "Commit", "identity": 1, "fault": "lost"}]}"#;
     assert_eq!(parse(old).unwrap(), parse(new).unwrap());
 }
+
+#[test]
+fn bootstrap_is_accepted_with_corruption_on_a_minority() {
+    for budget in ["nothing", "scattered"] {
+        let text =
+            format!(r#"{{"format": 1, "cluster": {{"bootstrap": true}}, "budget": "{budget}"}}"#);
+        assert!(parse(&text).is_ok(), "{budget}");
+    }
+}

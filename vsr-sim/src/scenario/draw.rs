@@ -37,7 +37,7 @@ pub fn scenario(seed: Seed, overrides: &Overrides) -> Scenario {
 
 /// Whether this default seed is almost calm. Only such runs show needless view changes and retries.
 /// Their faults depend on the size of the cluster and of the load.
-pub(super) fn is_degraded(seed: Seed) -> bool {
+pub fn is_degraded(seed: Seed) -> bool {
     seed.stream("almost calm").chance_ppm(50_000)
 }
 
@@ -138,7 +138,7 @@ fn resize(
 
 /// Makes the scenario `longer` times as long, so that the additional operations can be answered.
 /// Faults at fixed times are spread over the whole run.
-fn stretch(scenario: &mut Scenario, longer: u64) {
+pub fn stretch(scenario: &mut Scenario, longer: u64) {
     let longer = longer.min(DURATION_MAX.as_ns() / scenario.duration.as_ns());
     scenario.duration = scenario.duration.times(longer);
     for step in &mut scenario.steps {
@@ -480,7 +480,7 @@ fn named(mut step: Step, replicas: u8) -> Step {
 
 /// Removes nodes from the sides of a partition that a smaller cluster does not have. The scenario
 /// then names only existing nodes.
-fn forget_missing(step: &mut Step<Action>, words: NodeNames) {
+pub fn forget_missing(step: &mut Step<Action>, words: NodeNames) {
     if let Some(Fault::Partition { sides }) = step.action.fault_mut() {
         for side in sides {
             side.retain(|node| !NodeNames::is_numbered(node) || words.node(node).is_some());
@@ -547,69 +547,4 @@ fn draw_clocks(stream: &mut Stream, uptime: Span) -> Clocks {
 
 fn draw_duration(stream: &mut Stream, timeouts: &TimeoutSpans) -> Span {
     timeouts.abandon_view_change.times(stream.within(20, 60))
-}
-
-#[cfg(test)]
-mod tests {
-    use super::*;
-    use crate::scenario::{file, parse};
-
-    fn draw(number: u64, overrides: &Overrides) -> Scenario {
-        scenario(Seed::new(number), overrides)
-    }
-
-    #[test]
-    fn a_flag_moves_nothing_but_its_own_part() {
-        for number in (0..).filter(|number| !is_degraded(Seed::new(*number))).take(50) {
-            let drawn = draw(number, &Overrides::default());
-            let replicas = if drawn.cluster.replicas == 5 { 3 } else { 5 };
-            let mut other =
-                draw(number, &Overrides { replicas: Some(replicas), ..Overrides::default() });
-            assert_eq!(other.cluster.replicas, replicas);
-            assert_eq!(parse(&file::text_of(&other)), Ok(other.clone()), "seed {number}");
-            other.cluster.replicas = drawn.cluster.replicas;
-            let mut fewer = drawn.clone();
-            // The size of the cluster decides whether it has room for a foreign replica.
-            if drawn.cluster.foreign.or(other.cluster.foreign).is_some() {
-                (other.cluster.foreign, other.workload) = (drawn.cluster.foreign, drawn.workload);
-            }
-            other.cluster.fork = drawn.cluster.fork;
-            other.cluster.wrong_disk = drawn.cluster.wrong_disk;
-            if drawn.budget != other.budget {
-                other.cluster.restored = drawn.cluster.restored;
-            }
-            let words =
-                NodeNames { servers: replicas.min(drawn.cluster.replicas), ..drawn.names() };
-            fewer.steps.iter_mut().for_each(|step| forget_missing(step, words));
-            // The size of the cluster decides which replica can get a new disk.
-            if ![drawn.budget, other.budget].contains(&Budget::Wiped) {
-                assert_eq!(other, fewer);
-            }
-
-            // Fewer operations take less time; more operations scale the whole run.
-            for requests in [10, 1_000, 5_000_000] {
-                let overrides = Overrides { requests: Some(requests), ..Overrides::default() };
-                let mut other = draw(number, &overrides);
-                assert_eq!(parse(&file::text_of(&other)), Ok(other.clone()), "seed {number}");
-                let longer = requests.div_ceil(drawn.workload.unwrap().requests);
-                other.workload = drawn.workload;
-                let mut stretched = drawn.clone();
-                stretch(&mut stretched, longer.into());
-                assert_eq!(other.duration, drawn.duration.times(longer.into()).min(DURATION_MAX));
-                assert_eq!(other, stretched);
-            }
-        }
-    }
-
-    #[test]
-    fn most_seeds_have_three_replicas_or_more_and_all_make_sense() {
-        let mut large = 0;
-        for number in 0..2_000 {
-            let drawn = draw(number, &Overrides::default());
-            large += u32::from(drawn.cluster.replicas >= 3);
-            assert_eq!(drawn.cluster.configuration().validate(), Ok(()));
-            assert_eq!(parse(&file::text_of(&drawn)), Ok(drawn), "seed {number}");
-        }
-        assert!((1_600..2_000).contains(&large), "{large}");
-    }
 }

@@ -72,7 +72,7 @@ pub(super) fn slow_down(stream: &mut Stream, disk: &mut DiskRates, timeouts: &Ti
 
 /// The share of routine runs without faults, in parts per million. They reveal unnecessary work in
 /// a healthy cluster.
-const CALM_PPM: u32 = 20_000;
+pub const CALM_PPM: u32 = 20_000;
 
 /// Removes all faults. Links and disks keep their normal latency.
 pub(super) fn calm(scenario: &mut Scenario) {
@@ -261,78 +261,4 @@ fn add_steps(
         ],
     };
     scenario.steps.extend(draw(&config).into_iter().map(|step| step.map(Action::Fault)));
-}
-
-#[cfg(test)]
-mod tests {
-    use super::*;
-    use crate::cluster::Node;
-    use crate::scenario::{Overrides, draw};
-    use protosim_engine::engine::disk::DiskRates;
-    use protosim_engine::engine::{Kinds, random::Seed};
-
-    fn draw(number: u64, profile: Profile) -> Scenario {
-        draw::scenario(Seed::new(number), &Overrides { profile, ..Overrides::default() })
-    }
-
-    #[test]
-    fn harsh_disk_profile_changes_only_disks_and_value_sizes() {
-        let mut alone = 0;
-        let mut compared = 0;
-        for number in 0..500 {
-            let swarm = draw(number, Profile::Swarm);
-            let mut harsh = draw(number, Profile::HarshDisk);
-            let names = harsh.names();
-            let faults = harsh.steps.iter().filter_map(|step| step.action.fault());
-            assert!(faults.clone().all(|fault| {
-                fault.check(Kinds::of::<Node>(), &|word| names.is_word(word)).is_ok()
-            }));
-            assert!(faults.count() > 0 && harsh.budget.is_within() && !harsh.budget.is_by_hand());
-            let is_calm = swarm.seed.stream("calm").chance_ppm(CALM_PPM);
-            if is_calm || draw::is_degraded(swarm.seed) || !swarm.budget.is_by_hand() {
-                continue;
-            }
-            compared += 1;
-            alone += u32::from(!harsh.steps.starts_with(&swarm.steps));
-            harsh.steps.clone_from(&swarm.steps);
-            (harsh.budget, harsh.disk) = (swarm.budget, swarm.disk);
-            (harsh.workload, harsh.cluster.bootstrap) = (swarm.workload, swarm.cluster.bootstrap);
-            // The budget decides whether a replica can be foreign or restored.
-            harsh.cluster.foreign = swarm.cluster.foreign;
-            harsh.cluster.restored = swarm.cluster.restored;
-            harsh.cluster.fork = swarm.cluster.fork;
-            harsh.cluster.wrong_disk = swarm.cluster.wrong_disk;
-            assert_eq!(harsh, swarm);
-        }
-        assert!((200..360).contains(&compared) && alone > 30, "{compared} {alone}");
-    }
-
-    /// [`Budget::Nothing`] permits no corruption, so none is drawn.
-    #[test]
-    fn budget_without_corruption_has_no_corrupting_faults() {
-        let mut uncorrupted = 0;
-        for number in 0..400 {
-            let swarm = draw(number, Profile::Swarm);
-            if swarm.budget != Budget::Nothing {
-                continue;
-            }
-            uncorrupted += 1;
-            let DiskRates { rot_ppm, lost_ppm, misdirected_ppm, misread_ppm, .. } = swarm.disk;
-            assert_eq!([rot_ppm, lost_ppm, misdirected_ppm, misread_ppm], [0; 4]);
-            let mut faults = swarm.steps.iter().filter_map(|step| step.action.fault());
-            assert!(faults.all(|fault| !fault.corrupts_disk()));
-        }
-        assert!(uncorrupted > 50, "{uncorrupted}");
-    }
-
-    #[test]
-    fn calm_profile_has_no_faults() {
-        for number in 0..50 {
-            let calm = draw(number, Profile::Calm);
-            assert!(calm.steps.is_empty() && calm.network.loss_ppm == 0);
-            assert!(calm.budget.is_by_hand() && calm.disk.error_ppm == 0);
-            let load = calm.workload.and_then(|workload| workload.load);
-            assert_eq!(load.and_then(|load| load.failure), None);
-        }
-    }
 }

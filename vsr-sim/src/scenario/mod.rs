@@ -32,6 +32,8 @@ mod verdict;
 mod wrong_disk;
 
 pub use cluster::{Cluster, TimeoutSpans};
+pub use cost::efficiency::crashes_if_healthy;
+pub use draw_disks::CALM_PPM;
 pub use epilogue::Branch;
 pub use fork::{Fork, Meeting};
 pub use phases::LATE_REQUESTS;

@@ -79,18 +79,3 @@ fn named(names: NodeNames, selector: &Selector) -> NodeSet {
     let word = if selector.word() == "all" { "replicas" } else { selector.word() };
     names.fixed(word).unwrap_or_default()
 }
-
-#[cfg(test)]
-mod tests {
-    use crate::scenario::parse;
-
-    #[test]
-    fn bootstrap_is_accepted_with_corruption_on_a_minority() {
-        for budget in ["nothing", "scattered"] {
-            let text = format!(
-                r#"{{"format": 1, "cluster": {{"bootstrap": true}}, "budget": "{budget}"}}"#
-            );
-            assert!(parse(&text).is_ok(), "{budget}");
-        }
-    }
-}

@@ -8,11 +8,12 @@ use crate::{
 use rand_chacha::ChaCha8Rng;
 use rand_chacha::rand_core::{Rng as _, SeedableRng as _};
 use std::collections::{BTreeSet, VecDeque};
+use test_effort::quick_or_full;
 
 /// The number of histories for each model.
 pub(crate) const HISTORIES: usize = match option_env!("LINEARIZABILITY_HISTORIES") {
     Some(digits) => parse(digits.as_bytes()),
-    None => 3_000,
+    None => quick_or_full(400, 3_000),
 };
 
 const fn parse(digits: &[u8]) -> usize {

@@ -10,11 +10,13 @@ mod verifier;
 use super::{Access, Checker, History, Level, Outcome, Transaction, Verdict};
 use rand_chacha::ChaCha8Rng;
 use rand_chacha::rand_core::{Rng as _, SeedableRng as _};
+use test_effort::quick_or_full;
 use verifier::{Record, verify};
 
 /// The number of random histories in each test.
 fn histories() -> u64 {
-    std::env::var_os("HISTORIES").map_or(500, |count| count.to_str().unwrap().parse().unwrap())
+    std::env::var_os("HISTORIES")
+        .map_or(quick_or_full(100, 500), |count| count.to_str().unwrap().parse().unwrap())
 }
 
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]

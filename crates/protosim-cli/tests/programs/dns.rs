@@ -63,6 +63,7 @@ fn old_address_serves_for_twice_the_time_to_live() {
 }
 
 #[test]
+#[ignore = "slow, so only .ci/run runs it"]
 fn seeds_find_each_mistake() {
     let project = project("seeds", FILE);
     let sweep = |mistake| {

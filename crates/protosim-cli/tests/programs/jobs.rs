@@ -113,6 +113,7 @@ fn deploy_has_a_grace_period() {
 }
 
 #[test]
+#[ignore = "slow, so only .ci/run runs it"]
 fn outages_last_from_milliseconds_to_minutes() {
     let file = "faults.mix = 'application'\nmachines.db = { run = 'sleep 9999', trusted = true }";
     let project = Project::new("lengths", file);

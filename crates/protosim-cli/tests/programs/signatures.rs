@@ -66,6 +66,7 @@ fn crash_is_named_after_its_fatal_line_and_its_process() {
 }
 
 #[test]
+#[ignore = "slow, so only .ci/run runs it"]
 fn scenarios_and_reports_have_the_names_of_the_user() {
     let project = store("names");
     let report = project.run("sweep --seeds 0..60 --max-failures 1 --jobs 1");

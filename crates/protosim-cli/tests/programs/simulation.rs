@@ -10,6 +10,7 @@ use protosim_engine::engine::{Seed, Span, Time};
 use protosim_engine::faults::{Fault, Selector};
 use protosim_engine::run::Verdict;
 use protosim_engine::scenario::{Overrides, Profile};
+use test_effort::quick_or_full;
 
 use crate::store::store;
 use crate::support::{Project, exit};
@@ -30,7 +31,7 @@ fn ms(count: u64) -> Time {
 #[test]
 fn fork_of_a_fork_ends_like_the_straight_run() {
     let cluster = load(&store("forks"));
-    for seed in (0..10).map(Seed::new) {
+    for seed in (0..quick_or_full(2, 10)).map(Seed::new) {
         let scenario = cluster.draw(seed, &Overrides::default());
         let straight = Simulation::boot(&cluster, &scenario).unwrap().finish();
         let end = straight.virtual_time.as_ns();

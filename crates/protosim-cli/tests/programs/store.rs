@@ -184,6 +184,7 @@ fn report_names_a_server_that_listens_on_loopback() {
 }
 
 #[test]
+#[ignore = "slow, so only .ci/run runs it"]
 fn sweep_finds_a_loss_during_recovery() {
     let found = store("recovery").run("--set sync=rewrite sweep --seeds 0..40 --max-failures 1");
     found.has(exit::BAD_HISTORY, &["store crashes (power loss"]);
@@ -237,6 +238,7 @@ fn server_may_refuse_to_work_after_bit_rot() {
 }
 
 #[test]
+#[ignore = "slow, so only .ci/run runs it"]
 fn store_that_only_reads_after_a_restart_has_not_recovered() {
     let arguments =
         "--set sync=until-restart sweep --seeds 0..40 --max-failures 1 --shrink-limit 0s";
@@ -244,6 +246,7 @@ fn store_that_only_reads_after_a_restart_has_not_recovered() {
 }
 
 #[test]
+#[ignore = "slow, so only .ci/run runs it"]
 fn cold_runs_equal_those_from_a_snapshot() {
     let project = store("cold");
     let hashes = project.run("hashes --seeds 0..30");

@@ -455,7 +455,7 @@ impl<'a, G: Driven> Driver<'a, G> {
         let servers = NodeSet::first(self.scenario.cluster.servers());
         let selected = request.from.resolve(self.world, context, &mut self.roles);
         let end = self.scenario.cluster.servers() + self.scenario.cluster.requesting_clients();
-let selected = selected.intersection(NodeSet::first(end)).difference(servers);
+        let selected = selected.intersection(NodeSet::first(end)).difference(servers);
         if selected.is_empty() {
             let message = format!("{request}, but `{}` is no client at this moment", request.from);
             return self.fail_step(step, "unfired-step", &message);
@@ -702,7 +702,9 @@ let selected = selected.intersection(NodeSet::first(end)).difference(servers);
 /// How many operations of the workload a client requests.
 fn share<G: Driven>(scenario: &Scenario<G>, client: u8) -> u32 {
     let clients = scenario.cluster.requesting_clients();
-if client >= clients { return 0; }
+    if client >= clients {
+        return 0;
+    }
     scenario.workload.as_ref().map_or(0, |workload| workload.share(client, clients))
 }
 

@@ -40,9 +40,11 @@ pub trait Cluster: Section + Default {
     fn clients(&self) -> u8;
 
     /// How many clients take requests from the scenario. They are the first ones.
-fn requesting_clients(&self) -> u8 { self.clients() }
+    fn requesting_clients(&self) -> u8 {
+        self.clients()
+    }
 
-/// Changes the number of servers.
+    /// Changes the number of servers.
     fn set_servers(&mut self, count: u8);
 
     /// Changes the number of clients.

@@ -24,7 +24,9 @@ fn main() -> Result<(), Box<dyn std::error::Error>> {
         [command, seeds] if command == "sweep" => Ok(sweep::passes(seeds.parse()?)?),
         _ => {
             let finds = |it| Trial::test(format!("finds_{it:?}"), move || Ok(sweep::finds(it)?));
-            let passes = Trial::test("correct_log_passes", || Ok(sweep::passes(50)?));
+            let passes = Trial::test("correct_log_passes", || {
+                Ok(sweep::passes(test_effort::quick_or_full(15, 50))?)
+            });
             let trials = log::MISTAKES.into_iter().map(finds).chain([passes]).collect();
             libtest_mimic::run(&Arguments::from_args(), trials).exit()
         }

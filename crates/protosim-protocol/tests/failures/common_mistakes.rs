@@ -126,11 +126,13 @@ fn stuck_deadline_is_reported() {
 }
 
 #[test]
+#[ignore = "slow, so only .ci/run runs it"]
 fn missing_reply_is_reported() {
     assert_snapshot!(report_of(test(Some(Mistake::NoReply))));
 }
 
 #[test]
+#[ignore = "slow, so only .ci/run runs it"]
 fn needed_server_that_stays_cut_off_is_reported() {
     assert_snapshot!(report_of(test(Some(Mistake::OnlyFirstReplies))));
     test(Some(Mistake::OnlyFirstReplies)).heal_all_servers().outcome().unwrap();

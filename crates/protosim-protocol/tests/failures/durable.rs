@@ -8,6 +8,7 @@ use insta::assert_snapshot;
 use protosim_engine::engine::Mutation;
 use protosim_harness::search::review::Detection;
 use protosim_protocol::{Boot, Input, LocalTime, Output, Protocol, Span, Test, Token};
+use test_effort::quick_or_full;
 
 use crate::redact::redact;
 
@@ -83,7 +84,7 @@ fn test(waits: bool) -> Test<Tally> {
 
 #[test]
 fn what_was_told_is_durable() {
-    test(true).seeds(0..100).run();
+    test(true).seeds(0..quick_or_full(20, 100)).run();
 }
 
 #[test]

@@ -50,6 +50,7 @@ fn failure_of(seed: u64) -> Option<Failed> {
 
 /// Either the network delays a packet by chance, or a fault holds it back.
 #[test]
+#[ignore = "slow, so only .ci/run runs it"]
 fn late_packets_are_named() {
     let mut delayed = false;
     let mut held = false;

@@ -1,4 +1,5 @@
-//! Tests of whole worlds. They need a disk model, which the engine does not contain.
+//! Tests of the engine's whole worlds. They need a disk model, which the engine does not contain,
+//! and they build much faster in this unoptimized package.
 
 #![cfg(test)]
 

@@ -115,7 +115,13 @@ mod tests {
 
     #[test]
     fn raft_is_linearizable() {
-        test(&[]).regressions("examples/raft/regressions").seeds(0..500).run();
+        test(&[]).regressions("examples/raft/regressions").seeds(0..40).run();
+    }
+
+    #[test]
+    #[ignore = "slow, so only .ci/run runs it"]
+    fn raft_is_linearizable_under_more_seeds() {
+        test(&[]).seeds(40..500).run();
     }
 
     /// About one seed in 1,500 shows this bug. The range is short, so that the test is fast.
@@ -132,6 +138,7 @@ mod tests {
 
     /// About one seed in 300 shows this bug. In that of the README, a client loses a write.
     #[test]
+    #[ignore = "slow, so only .ci/run runs it"]
     fn entries_of_earlier_terms_are_not_committed_by_counting() {
         let failed = test(&[Bug::OldTerm]).seeds(1_780..1_790).outcome().unwrap_err();
         assert!(failed.text.contains("seed 1785  committed-writes-stay"), "{failed}");

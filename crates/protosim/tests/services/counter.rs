@@ -6,6 +6,7 @@ use std::sync::Arc;
 
 use protosim::service::{self, Server, Test};
 use protosim::{Failed, Mutation};
+use test_effort::quick_or_full;
 use tokio::io::{AsyncReadExt as _, AsyncWriteExt as _};
 use tokio::net::{TcpListener, TcpStream};
 use tokio::sync::{Mutex, mpsc};
@@ -125,7 +126,7 @@ fn found(mistake: Mistake) -> Failed {
 
 #[test]
 fn correct_service_passes() {
-    test(Mistake::None).seeds(0..30).run();
+    test(Mistake::None).seeds(0..quick_or_full(5, 30)).run();
 }
 
 #[test]
@@ -134,6 +135,7 @@ fn update_between_two_locks_is_lost() {
 }
 
 #[test]
+#[ignore = "slow, so only .ci/run runs it"]
 fn read_after_the_lock_was_free_sees_other_requests() {
     assert_reports(&found(Mistake::LateRead), &["no order explains"]);
 }
@@ -154,17 +156,20 @@ fn failure_names_the_file_that_a_power_loss_has_damaged() {
 }
 
 #[test]
+#[ignore = "slow, so only .ci/run runs it"]
 fn server_that_cannot_restart_is_explained() {
     assert_reports(&found(Mistake::NoRestart), &["the file has an unknown format"]);
 }
 
 #[test]
+#[ignore = "slow, so only .ci/run runs it"]
 fn endless_loop_is_a_failure_like_any_other() {
     let test = test(Mistake::EndlessLoop).clients(1).timeout(protosim::Span::from_ms(10));
     assert_reports(&test.shrink_runs(1).jobs(1).outcome().unwrap_err(), &["requests-answered"]);
 }
 
 #[test]
+#[ignore = "slow, so only .ci/run runs it"]
 fn mutate_finds_that_the_test_needs_each_fsync() {
     let tried = test(Mistake::None).seeds(0..30).mutate().unwrap().tried;
     let missed = tried.iter().filter(|tried| tried.failure.is_none()).map(|tried| tried.mutation);

@@ -141,7 +141,7 @@ fn leaderless_max(scenario: &Scenario, departure: Departure) -> Span {
 ///
 /// Each heartbeat and each reply arrives long before a timeout, and a quorum of replicas reach each
 /// other at any time. There are no faults except restarts and harmless conditions.
-fn crashes_if_healthy(scenario: &Scenario) -> Option<u64> {
+pub fn crashes_if_healthy(scenario: &Scenario) -> Option<u64> {
     let Scenario { network, disk, cluster, clock, .. } = scenario;
     let timeouts = &cluster.timeouts;
     let packet = network.latency.plus(network.jitter);
@@ -242,28 +242,4 @@ fn is_harmless(step: &Step<Action>) -> bool {
         false
     };
     is_one && is_from_the_start && step.lasts == StepDuration::Permanent
-}
-
-#[cfg(test)]
-mod tests {
-    use super::*;
-    use crate::scenario::{Overrides, Profile, draw};
-    use protosim_engine::engine::Seed;
-
-    fn judged(profile: Profile) -> usize {
-        let overrides = Overrides { profile, ..Overrides::default() };
-        let scenarios = (0..400).map(|number| draw::scenario(Seed::new(number), &overrides));
-        // A wrong state may cause a view change, and has a judge of its own.
-        let is_judged = |scenario: &Scenario| {
-            crashes_if_healthy(scenario).is_some() || scenario.cluster.wrong_state.is_some()
-        };
-        scenarios.filter(is_judged).count()
-    }
-
-    #[test]
-    fn calm_and_degraded_runs_are_judged_strictly() {
-        let (calm, degraded, swarm) =
-            (judged(Profile::Calm), judged(Profile::Degraded), judged(Profile::Swarm));
-        assert!(calm > 300 && degraded > 300 && swarm < 40, "{calm} {degraded} {swarm}");
-    }
 }
