@@ -4,6 +4,7 @@
 use std::fs;
 use std::path::Path;
 
+use test_effort::quick_or_full;
 use vsr_tests::command::{Done, run_in};
 
 /// A scenario with one step, which is on line 3.
@@ -91,7 +92,7 @@ fn cases() -> Vec<(String, &'static str, &'static str)> {
 fn every_command_that_reads_a_scenario_refuses_bad_ones_in_the_same_words() {
     let directory = tempfile::tempdir().unwrap();
     let path = directory.path().join("bad.json");
-    for (text, place, words) in cases() {
+    for (text, place, words) in cases().into_iter().step_by(quick_or_full(5, 1)) {
         fs::write(&path, &text).unwrap();
         let place = format!("bad.json:{place}");
         for arguments in [

@@ -170,6 +170,7 @@ fn a_fault_that_is_taken_out_leaves_the_outcome_of_every_other_packet_alone() {
 }
 
 #[test]
+#[ignore = "slow, so only .ci/run runs it"]
 fn a_client_that_is_taken_out_leaves_the_outcome_of_every_other_packet_alone() {
     let mut runner: Runner = Runner::default();
     let (mut common, mut unlucky) = (0, 0);

@@ -9,6 +9,7 @@ use boon::{Compiler, SchemaIndex, Schemas};
 use protosim_engine::engine::{Kinds, Seed};
 use protosim_engine::sut::Runner as _;
 use serde_json::{Value, json};
+use test_effort::quick_or_full;
 use vsr_sim::cluster::Node;
 use vsr_sim::scenario::run::Runner;
 use vsr_sim::scenario::{Overrides, Profile, draw};
@@ -73,7 +74,7 @@ fn every_scenario_of_the_repository_is_one_by_the_schema() {
 fn drawn_and_decided_scenarios_are_scenarios_by_the_schema() {
     let judge = Judge::new();
     let mut runner: Runner = Runner::default();
-    for number in 0..200 {
+    for number in 0..quick_or_full(30, 200) {
         let profiles = [
             Profile::Swarm,
             Profile::Calm,

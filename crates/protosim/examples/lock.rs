@@ -341,12 +341,13 @@ mod tests {
     #[ignore = "slow, so only .ci/run runs it"]
     fn tokens_are_safe_under_more_seeds() {
         super::test(false).seeds(40..300).run();
+        super::test(false).request_timeout(super::HOLD).seeds(20..100).run();
     }
 
     /// The history then allows both: the request took effect, or never will.
     #[test]
     fn clients_may_give_up() {
-        super::test(false).request_timeout(super::HOLD).seeds(0..100).run();
+        super::test(false).request_timeout(super::HOLD).seeds(0..20).run();
     }
 
     #[test]

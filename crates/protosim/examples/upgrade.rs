@@ -100,6 +100,7 @@ mod tests {
     }
 
     #[test]
+    #[ignore = "slow, so only .ci/run runs it"]
     fn format_that_the_old_version_cannot_read_is_found() {
         let test = test(HASTY).requests(12).seeds(0..50).shrink_runs(150);
         let failed = test.outcome().expect_err("the count is lost");

@@ -89,6 +89,7 @@ fn correct_service_passes() {
 }
 
 #[test]
+#[ignore = "slow, so only .ci/run runs it"]
 fn answers_that_contradict_the_model_fail() {
     let miscounts = |sum: &mut u64, operation: &u8| {
         *sum += u64::from(*operation);

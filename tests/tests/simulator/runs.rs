@@ -1,5 +1,6 @@
 //! Whole runs of drawn scenarios: calm ones, pruned ones and repeated ones.
 
+use test_effort::quick_or_full;
 use vsr_core::number::OpNumber;
 
 use protosim_engine::sut::Runner as _;
@@ -65,8 +66,9 @@ fn pruned_runs_have_the_same_outcome_as_complete_runs() {
 #[test]
 fn runs_can_be_repeated_from_the_seed_and_from_the_file() {
     let mut runner: Runner = Runner::default();
-    let first: Vec<u128> = (0..40).map(|seed| runner.run(&drawn(seed)).trace_hash).collect();
-    for number in (0..40).rev() {
+    let first: Vec<u128> =
+        (0..quick_or_full(10, 40)).map(|seed| runner.run(&drawn(seed)).trace_hash).collect();
+    for number in (0..quick_or_full(10, 40)).rev() {
         let (seed, hash) = (u64::try_from(number).unwrap(), first[number]);
         assert_eq!(runner.run(&drawn(seed)).trace_hash, hash, "seed {number}");
         let read = parse(&file::text_of(&drawn(seed))).unwrap();

@@ -7,6 +7,7 @@ use crate::{
 };
 use rand_chacha::ChaCha8Rng;
 use rand_chacha::rand_core::{Rng as _, SeedableRng as _};
+use test_effort::quick_or_full;
 
 use CasRegisterInput as Input;
 use CasRegisterOutput as Output;
@@ -194,7 +195,8 @@ fn run_both(operations: &[TestOperation]) -> Verdicts {
 fn streaming_check_agrees_with_check_of_whole_history() {
     let mut dice = Dice(ChaCha8Rng::seed_from_u64(1));
     let (mut good, mut wrong, mut impossible) = (0, 0, 0);
-    for round in 0..30_000 {
+    let rounds = quick_or_full(6_000, 30_000);
+    for round in 0..rounds {
         let mut operations = correct_history(&mut dice);
         let has_error = round % 3 > 0;
         if has_error {
@@ -217,7 +219,10 @@ fn streaming_check_agrees_with_check_of_whole_history() {
         if stream.is_ok() { good += 1 } else { wrong += 1 }
     }
     // All three cases must be frequent.
-    assert!(good > 10_000 && wrong > 3_000 && impossible > 2_000, "{good} {wrong} {impossible}");
+    assert!(
+        good > rounds / 3 && wrong > rounds / 10 && impossible > rounds / 15,
+        "{good} {wrong} {impossible}"
+    );
 }
 
 #[test]

@@ -43,6 +43,7 @@ fn stop(fault: &str, at: &str) -> Value {
 
 /// Stamps have the time and a random number, so only a twin can know them.
 #[test]
+#[ignore = "slow, so only .ci/run runs it"]
 fn correct_store_passes_with_all_faults() {
     let replica = "copy = { run = 'python3 -IS {dir}/store.py follow', ready.port = 7000 }";
     let workload = "servers = ['db', 'copy']\nbackup = 'cp all.log backup || : >backup; sync'\n\

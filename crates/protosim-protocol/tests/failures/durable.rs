@@ -94,6 +94,7 @@ fn telling_too_early_is_found() {
 }
 
 #[test]
+#[ignore = "slow, so only .ci/run runs it"]
 fn mutate_misses_lost_writes_without_the_invariant() {
     for (test, expected) in
         [(test(true), Detection::Noticed), (without_invariant(true), Detection::Missed)]

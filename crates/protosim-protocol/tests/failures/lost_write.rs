@@ -58,6 +58,7 @@ fn test() -> Test<Register> {
 }
 
 #[test]
+#[ignore = "slow, so only .ci/run runs it"]
 fn lost_write_is_explained() {
     let failed = test().outcome().expect_err("a write is lost");
     // The causes must have the request, the step that answers too early, and the crash.

@@ -27,6 +27,7 @@ impl Protocol for Counter {
 }
 
 #[test]
+#[ignore = "slow, so only .ci/run runs it"]
 fn both_executions_are_shown() {
     let count = |count: &mut u64, (): &()| {
         *count += 1;

@@ -130,6 +130,7 @@ fn correct_service_passes() {
 }
 
 #[test]
+#[ignore = "slow, so only .ci/run runs it"]
 fn update_between_two_locks_is_lost() {
     assert_reports(&found(Mistake::LostUpdate), &["no order explains"]);
 }
