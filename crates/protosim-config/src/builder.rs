@@ -173,7 +173,7 @@ impl<'a> Builder<'a> {
     pub fn find(&self, name: &str) -> Vec<u8> {
         let named = (0..)
             .zip(&self.servers)
-            .filter(|(_, server)| server.kind.get_ref() == name || server.name == name);
+            .filter(|(_, server)| server.group.get_ref() == name || server.name == name);
         named.map(|(position, _)| position).collect()
     }
 

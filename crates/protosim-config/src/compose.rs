@@ -1,4 +1,7 @@
-//! Turns the services of a Compose file into machine groups, and gets all images.
+//! Turns the services of a Compose file into machine groups, and fetches or builds all images.
+//!
+//! This happens once, between parsing `protosim.toml` and building its machines. A `[machines.NAME]`
+//! table with the name of a service adds to that service.
 
 use std::collections::BTreeMap;
 use std::path::Path;
@@ -13,9 +16,9 @@ use crate::container::Definition;
 use crate::file::Manifest;
 use crate::layout::check_machine_name;
 use crate::placeholders::Values;
-use crate::value::{Result, Spanned, Text, without_effect};
+use crate::value::{OneOrMany, Result, Spanned, Text, Word, without_effect};
 
-/// Adds the place in `protosim.toml` to an error.
+/// Adds the path and the text of `protosim.toml` to an error.
 type Locate<'a> = &'a dyn Fn(Diagnostic) -> Diagnostic;
 
 /// The environment of this process, for the variables in a Compose file.
@@ -26,8 +29,8 @@ pub fn variables() -> Variables {
     std::env::vars_os().filter_map(text).collect()
 }
 
-/// The name of the machines of a service. Programs can still use that of the service.
-pub fn kind_name(service: &str) -> String {
+/// The name of a service's machine group. Programs can still use the name of the service.
+pub fn group_name(service: &str) -> String {
     let name = service.to_lowercase();
     if check_machine_name(&name).is_ok() { name } else { format!("service-{name}") }
 }
@@ -63,8 +66,11 @@ impl Images<'_> {
     /// `image` replaces that of the service.
     fn define(&mut self, mut service: Service, image: Option<&Text>) -> Result<Definition> {
         if let Some(image) = image {
-            (service.image, service.build) = (image.fill(&self.values).map_err(self.locate)?, None);
+            service.image = image.fill(&self.values).map_err(self.locate)?;
+            service.build = None;
         }
+
+        // An error points at the file that has named the image.
         let place = service.place.clone().unwrap_or_default();
         let result = self.get(&service).and_then(|image| Definition::new(service, image));
         result.map_err(|error| match image {
@@ -73,26 +79,26 @@ impl Images<'_> {
         })
     }
 
-    fn get(
-        &mut self,
-        Service { image, build, .. }: &Service,
-    ) -> std::result::Result<Arc<Image>, Diagnostic> {
-        if !self.known.contains_key(image) {
-            self.known.insert(
-                image.clone(),
-                Arc::new(self.store.image(image, build.as_ref(), self.directory)?),
-            );
+    fn get(&mut self, Service { image, build, .. }: &Service) -> Result<Arc<Image>> {
+        if let Some(known) = self.known.get(image) {
+            return Ok(Arc::clone(known));
         }
-        Ok(Arc::clone(&self.known[image]))
+        let fetched = Arc::new(self.store.image(image, build.as_ref(), self.directory)?);
+        self.known.insert(image.clone(), Arc::clone(&fetched));
+        Ok(fetched)
     }
 }
 
 impl Manifest {
     /// Adds the services of `compose`, and loads the images of all machines.
     pub(crate) fn load_containers(&mut self, directory: &Path, locate: Locate<'_>) -> Result<()> {
-        let fixed = self.parameters.iter().filter(|(_, values)| values.get_ref().0.len() == 1);
-        let values =
-            fixed.map(|(name, values)| (name.clone(), values.get_ref().0[0].0.clone())).collect();
+        let mut values = Values::new();
+        for (name, choices) in &self.parameters {
+            let OneOrMany(choices) = choices.get_ref();
+            if let [Word(only)] = &choices[..] {
+                values.insert(name.clone(), only.clone());
+            }
+        }
         let images = &mut Images {
             store: Store::default(),
             known: BTreeMap::new(),
@@ -100,6 +106,8 @@ impl Manifest {
             values,
             locate,
         };
+
+        // The service of a workload is loaded even if none of its profiles is active.
         let runner =
             self.workloads.iter().find_map(|entry| Some(entry.table.service()?.name.clone()));
         if let Some(files) = &self.compose {
@@ -113,6 +121,7 @@ impl Manifest {
             without_effect("profiles", self.profiles.first(), "there is no `compose`")
                 .map_err(locate)?;
         }
+
         for entry in &self.workloads {
             if let Some(service) = entry.table.service()
                 && entry.clients.container.is_none()
@@ -123,10 +132,12 @@ impl Manifest {
                     .map_err(locate);
             }
         }
-        for table in
-            self.machines.values_mut().filter(|it| it.image.is_some() && it.container.is_none())
-        {
-            table.container = Some(images.define(Service::default(), table.image.as_ref())?);
+
+        // A table with an `image` and no service is a container with default settings.
+        for table in self.machines.values_mut() {
+            if table.image.is_some() && table.container.is_none() {
+                table.container = Some(images.define(Service::default(), table.image.as_ref())?);
+            }
         }
         Ok(())
     }
@@ -138,14 +149,15 @@ impl Manifest {
         // A service may use the image that another one builds.
         services.sort_by_key(|(_, service)| service.build.is_none());
         for (name, service) in services {
-            let kind = Spanned::new(span.clone(), kind_name(name));
-            let mut table = self.machines.remove(&kind).unwrap_or_default();
+            let group = Spanned::new(span.clone(), group_name(name));
+            let mut table = self.machines.remove(&group).unwrap_or_default();
             let workload = self.workloads.iter_mut().find(|entry| {
                 entry.table.service().is_some_and(|service| service.name.get_ref() == name)
             });
             if service.replicas == 0 && workload.is_none() {
                 continue;
             }
+
             let mut definition = images.define(service.clone(), table.image.as_ref())?;
             if let Some(workload) = workload {
                 workload.clients.container = Some(definition.clone());
@@ -155,6 +167,7 @@ impl Manifest {
                     continue;
                 }
             }
+
             definition.settings.is_one_shot = is_awaited(project, name, Condition::Completed);
             definition.settings.health.is_awaited = is_awaited(project, name, Condition::Healthy);
             definition.service.aliases.insert(name.clone());
@@ -163,7 +176,7 @@ impl Manifest {
                 table.count.get_or_insert_with(|| Spanned::new(span.clone(), service.replicas));
             }
             table.container = Some(definition);
-            self.machines.insert(kind, table);
+            self.machines.insert(group, table);
         }
         Ok(())
     }
@@ -171,16 +184,16 @@ impl Manifest {
     /// The digests of all images, and hashes of their settings, for a failure's record.
     pub(crate) fn container_sources(&self) -> BTreeMap<String, String> {
         let servers =
-            self.machines.iter().map(|(kind, table)| (&**kind.get_ref(), &table.container));
+            self.machines.iter().map(|(group, table)| (&**group.get_ref(), &table.container));
         let clients = self.workloads.iter().map(|entry| ("the clients", &entry.clients.container));
         let mut sources = BTreeMap::new();
-        for (kind, definition) in servers.chain(clients) {
+        for (group, definition) in servers.chain(clients) {
             let Some(Definition { service, image, .. }) = definition else { continue };
             let settings =
                 format!("{:?}", (&service.entrypoint, &service.command, &service.environment));
             let hash = protosim_engine::engine::process::identity_of_text(&settings);
-            sources.insert(format!("the image of {kind}"), image.id.clone());
-            sources.insert(format!("the command and variables of {kind}"), format!("{hash:016x}"));
+            sources.insert(format!("the image of {group}"), image.id.clone());
+            sources.insert(format!("the command and variables of {group}"), format!("{hash:016x}"));
         }
         sources
     }

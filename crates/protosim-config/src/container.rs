@@ -1,4 +1,6 @@
-//! Joins a service and its image as Docker does.
+//! Merges the settings of a Compose service with the defaults of its image, by Docker's rules.
+//!
+//! The result is a [`Definition`], from which each replica gets its container and its programs.
 
 use std::collections::BTreeMap;
 use std::net::Ipv4Addr;
@@ -21,7 +23,7 @@ const ENVIRONMENT: [(&str, &str); 4] = [
     ("PYTHONUNBUFFERED", "1"),
 ];
 
-/// In the order of their numbers.
+/// Linux's capabilities and resource limits, each in the order of their numbers.
 const CAPABILITIES: &str = "CHOWN DAC_OVERRIDE DAC_READ_SEARCH FOWNER FSETID KILL SETGID SETUID \
     SETPCAP LINUX_IMMUTABLE NET_BIND_SERVICE NET_BROADCAST NET_ADMIN NET_RAW IPC_LOCK IPC_OWNER \
     SYS_MODULE SYS_RAWIO SYS_CHROOT SYS_PTRACE SYS_PACCT SYS_ADMIN SYS_BOOT SYS_NICE SYS_RESOURCE \
@@ -30,7 +32,7 @@ const CAPABILITIES: &str = "CHOWN DAC_OVERRIDE DAC_READ_SEARCH FOWNER FSETID KIL
 const LIMITS: &str = "cpu fsize data stack core rss nproc nofile memlock as locks sigpending \
     msgqueue nice rtprio rttime";
 
-/// Engines allow far more open files than a service of the host gets.
+/// The soft and hard limit. Container engines allow far more open files than the host's default.
 const OPEN_FILES: (&str, [u64; 2]) = ("nofile", [65_536; 2]);
 
 /// What root has in a container of Docker.
@@ -65,6 +67,7 @@ impl Definition {
             is_awaited: false,
             limit: period.plus(interval.times(check.retries)),
         };
+
         let exposed = image.settings.exposed_ports.iter().flat_map(BTreeMap::keys);
         let exposed = exposed.filter_map(|text| text.trim_end_matches("/tcp").parse().ok());
         let exposed = exposed.map(|target| Port { target, published: None, is_udp: false });
@@ -79,7 +82,7 @@ impl Definition {
             after_start: NodeSet::EMPTY,
             is_one_shot: false,
             restart: service.restart,
-            health: check.command().map(|_| health).unwrap_or_default(),
+            health: if check.command().is_some() { health } else { Health::default() },
             stop_signal: stop_signal.map_or(Ok(Signal::TERM), |name| signal(name))?,
             has_init: service.has_init,
             keeps_input: service.keeps_input,
@@ -92,10 +95,8 @@ impl Definition {
     /// The settings of one container. `gateway` stands for the host of the engine.
     pub(crate) fn instance(&self, name: &str, gateway: Ipv4Addr) -> Container {
         let hosts = self.service.hosts.iter().filter_map(|(name, address)| {
-            Some((
-                name.clone(),
-                if address == "host-gateway" { gateway } else { address.parse().ok()? },
-            ))
+            let address = if address == "host-gateway" { gateway } else { address.parse().ok()? };
+            Some((name.clone(), address))
         });
         let hostname = self.service.hostname.as_deref().unwrap_or(name).to_owned();
         Container { hostname, hosts: hosts.collect(), ..self.settings.clone() }
@@ -111,7 +112,11 @@ impl Definition {
 
     fn entrypoint(&self) -> &[String] {
         let words = self.service.entrypoint.as_ref().or(self.image.settings.entrypoint.as_ref());
-        words.filter(|words| **words != [""]).map_or(&[], |words| words)
+        match words {
+            // One empty word clears the entrypoint.
+            Some(words) if *words != [""] => words,
+            Some(_) | None => &[],
+        }
     }
 
     /// Whether the entrypoint is like `sh -c`, which runs only the first word of a command.
@@ -119,24 +124,29 @@ impl Definition {
         let [before @ .., option] = self.entrypoint() else { return false };
         option.starts_with('-')
             && option.contains('c')
-            && before.iter().any(|it| it.ends_with("sh") && !it.ends_with(".sh"))
+            && before.iter().any(|word| word.ends_with("sh") && !word.ends_with(".sh"))
     }
 
     /// Whether the entrypoint is a whole script, which ignores a command.
     pub fn ignores_command(&self) -> bool {
-        matches!(self.entrypoint(), [.., shell, option, script] if shell.ends_with("sh") && option.starts_with('-') && option.ends_with('c') && !["$0", "$@", "$*"].iter().any(|it| script.contains(it)))
+        let [.., shell, option, script] = self.entrypoint() else { return false };
+        let is_script = shell.ends_with("sh") && option.starts_with('-') && option.ends_with('c');
+        let reads_arguments = ["$0", "$@", "$*"].iter().any(|variable| script.contains(variable));
+        is_script && !reads_arguments
     }
 
     /// The entrypoint with a command, or else with the usual one. `None` if both are empty.
     pub fn main(&self, base: &Command, command: Option<Vec<String>>) -> Option<Program> {
-        let (service, image) = (&self.service, &self.image.settings);
-        let inherited = image.cmd.clone().filter(|_| service.entrypoint.is_none());
+        let service = &self.service;
+        let image = &self.image.settings;
+        // A service that replaces the entrypoint also drops the image's command.
+        let inherited = if service.entrypoint.is_none() { image.cmd.clone() } else { None };
         let command = command.or_else(|| service.command.clone()).filter(|words| !words.is_empty());
         let command = command.or(inherited).unwrap_or_default();
         let mut program = program_in_image(base, [self.entrypoint(), &command].concat());
         // Such a script only prepares for the command, whose name says more.
         if program.name.contains("entrypoint")
-            && command.first().is_some_and(|it| !it.starts_with('-'))
+            && command.first().is_some_and(|word| !word.starts_with('-'))
         {
             program.name = program_in_image(base, command).name;
         }
@@ -144,6 +154,7 @@ impl Definition {
     }
 }
 
+/// The root file system: the unpacked files, with the owners and modes that the image gives them.
 fn root(image: &Image) -> Source {
     let attributes = image.attributes.iter().map(|(path, file)| {
         let owner = Owner { user: file.user, group: file.group };
@@ -156,15 +167,19 @@ fn root(image: &Image) -> Source {
     }
 }
 
+/// The user, environment, directory and limits of all programs in a container.
 fn command(service: &Service, image: &Image) -> Result<Command, Diagnostic> {
     let settings = &image.settings;
     let user = service.user.as_deref().or(settings.user.as_deref()).unwrap_or_default();
     let account = image.account(user, &service.groups)?;
+
+    // Later variables win, and the service can unset one with `None`.
     let of_image = settings.env.iter().flatten().filter_map(|text| text.split_once('='));
     let usual = ENVIRONMENT.into_iter().chain([("HOME", &*account.home)]).chain(of_image);
     let mut environment: BTreeMap<_, _> =
         usual.map(|(name, value)| (name.to_owned(), Some(value.to_owned()))).collect();
     environment.extend(service.environment.clone());
+
     let directory = service.directory.as_deref().or(settings.working_dir.as_deref());
     let limits = service.limits.iter().map(|(name, limit)| (&**name, *limit));
     let limits = [OPEN_FILES].into_iter().chain(limits);
@@ -186,6 +201,7 @@ fn command(service: &Service, image: &Image) -> Result<Command, Diagnostic> {
     })
 }
 
+/// The index of `name` in a list of words.
 fn position(list: &str, name: &str, what: &str) -> Result<usize, Diagnostic> {
     let position = list.split(' ').position(|other| other == name);
     position.ok_or_else(|| {
@@ -193,25 +209,26 @@ fn position(list: &str, name: &str, what: &str) -> Result<usize, Diagnostic> {
     })
 }
 
-fn capabilities(service: &Service) -> Result<u64, Diagnostic> {
-    let set = |names: &str| {
-        names.to_uppercase().replace("ALL", CAPABILITIES).split_whitespace().try_fold(
-            0_u64,
-            |set, name| {
-                position(CAPABILITIES, name.trim_start_matches("CAP_"), "capability")
-                    .map(|bit| set | 1 << bit)
-            },
-        )
-    };
-    let added = set(&service.added_capabilities.join(" "))?;
-    let dropped = set(&service.dropped_capabilities.join(" "))?;
-    Ok(if added == set("ALL")? {
-        added & !dropped
-    } else {
-        set(USUAL_CAPABILITIES)? & !dropped | added
-    })
+/// The bit mask for some names such as `NET_ADMIN`, `cap_chown` or `ALL`.
+fn capability_mask(names: &str) -> Result<u64, Diagnostic> {
+    let mut mask = 0;
+    for name in names.to_uppercase().replace("ALL", CAPABILITIES).split_whitespace() {
+        mask |= 1 << position(CAPABILITIES, name.trim_start_matches("CAP_"), "capability")?;
+    }
+    Ok(mask)
 }
 
+/// Applies `cap_add` and `cap_drop`. An addition wins, unless it is `ALL`.
+fn capabilities(service: &Service) -> Result<u64, Diagnostic> {
+    let added = capability_mask(&service.added_capabilities.join(" "))?;
+    let dropped = capability_mask(&service.dropped_capabilities.join(" "))?;
+    if added == capability_mask("ALL")? {
+        return Ok(added & !dropped);
+    }
+    Ok(capability_mask(USUAL_CAPABILITIES)? & !dropped | added)
+}
+
+/// Reads a signal such as `SIGINT`, `int` or `2`.
 fn signal(text: &str) -> Result<Signal, Diagnostic> {
     let name = format!("SIG{}", text.to_uppercase().trim_start_matches("SIG"));
     let found = (1..=64)

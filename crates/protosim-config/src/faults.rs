@@ -98,7 +98,7 @@ impl FaultsTable {
     pub(crate) fn allowed(&self, server: &Server<'_>) -> Result<Vec<FaultKind>> {
         use FaultKind::{Dns, Outage, Packets, Partition, Pause, Terminate};
 
-        if let Some(own) = self.machines.get(server.kind) {
+        if let Some(own) = self.machines.get(server.group) {
             if own.get_ref().iter().any(|kind| [Partition, Packets, Dns].contains(kind)) {
                 return own.refuse("network faults belong in `faults.kinds`");
             }
@@ -135,7 +135,7 @@ impl FaultsTable {
         if server.table.mock.is_none() {
             spared.push(Terminate);
         }
-        if let Some(wanted) = self.machines.get(server.kind) {
+        if let Some(wanted) = self.machines.get(server.group) {
             spared.retain(|kind| !wanted.get_ref().contains(kind));
         }
         spared

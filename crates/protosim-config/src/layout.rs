@@ -17,15 +17,17 @@ const RESERVED: [&str; 3] = ["any-server", "all-servers", "last-responder"];
 pub(crate) struct Server<'a> {
     pub(crate) name: String,
     /// The name of its group.
-    pub(crate) kind: &'a Text,
+    pub(crate) group: &'a Text,
     pub(crate) table: &'a Group,
     /// Its index in that group.
     pub(crate) index: u8,
 }
 
 pub(crate) fn check_host_name(word: &str) -> Result<()> {
-    let is_plain = |it: char| it.is_ascii_lowercase() || it.is_ascii_digit() || "-_.".contains(it);
-    if word.starts_with(|it: char| it.is_ascii_lowercase()) && word.chars().all(is_plain) {
+    let is_plain = |letter: char| {
+        letter.is_ascii_lowercase() || letter.is_ascii_digit() || "-_.".contains(letter)
+    };
+    if word.starts_with(|letter: char| letter.is_ascii_lowercase()) && word.chars().all(is_plain) {
         return Ok(());
     }
     let hint = "use lowercase letters, digits, `-`, `_` and `.`";
@@ -33,8 +35,9 @@ pub(crate) fn check_host_name(word: &str) -> Result<()> {
 }
 
 pub(crate) fn check_machine_name(word: &str) -> Result<()> {
+    // Scenarios number their machines as in `c0`, `n1` and `r2`.
     let number = word.strip_prefix(['c', 'n', 'r']);
-    if number.is_some_and(|it| it.parse::<u8>().is_ok()) || RESERVED.contains(&word) {
+    if number.is_some_and(|digits| digits.parse::<u8>().is_ok()) || RESERVED.contains(&word) {
         return Err(Diagnostic::new("this name is reserved for machines in scenarios")
             .hint("choose another"));
     }
@@ -43,21 +46,21 @@ pub(crate) fn check_machine_name(word: &str) -> Result<()> {
 
 /// The servers in the order of the file.
 pub(crate) fn servers(manifest: &Manifest) -> Result<Vec<Server<'_>>> {
-    let mut kinds: Vec<_> = manifest.machines.iter().collect();
-    kinds.sort_by_key(|(name, _)| name.span().start);
+    let mut groups: Vec<_> = manifest.machines.iter().collect();
+    groups.sort_by_key(|(name, _)| name.span().start);
     let mut servers = Vec::<Server<'_>>::new();
-    for (kind, table) in kinds {
-        let word = kind.get_ref();
-        kind.locate(check_machine_name(word))?;
+    for (group, table) in groups {
+        let word = group.get_ref();
+        group.locate(check_machine_name(word))?;
         for index in 0..within(table.count.as_ref(), 1..=MACHINES_MAX, 1)? {
             let name = if table.count.is_some() { format!("{word}-{index}") } else { word.clone() };
             if servers.iter().any(|other| other.name == name) {
-                return kind.refuse(format!("two machines are called `{name}`"));
+                return group.refuse(format!("two machines are called `{name}`"));
             }
-            servers.push(Server { name, kind, table, index });
+            servers.push(Server { name, group, table, index });
         }
         if servers.len() > MACHINES_MAX.into() {
-            return kind.refuse(format!("a cluster has at most {MACHINES_MAX} machines"));
+            return group.refuse(format!("a cluster has at most {MACHINES_MAX} machines"));
         }
     }
     if servers.is_empty() {
@@ -82,8 +85,11 @@ pub(crate) fn common_values(
     for (position, server) in (0..).zip(servers) {
         let address = address(position).to_string();
         for (list, item) in [("names", &server.name), ("addresses", &address)] {
-            let list = values.entry(format!("{list}.{}", server.kind.get_ref())).or_default();
-            *list += &format!("{}{item}", if list.is_empty() { "" } else { "," });
+            let list = values.entry(format!("{list}.{}", server.group.get_ref())).or_default();
+            if !list.is_empty() {
+                list.push(',');
+            }
+            list.push_str(item);
         }
         values.insert(format!("address.{}", server.name), address);
     }

@@ -1,4 +1,7 @@
 //! Finds the programs of commands on the host, and the directories that machines must see.
+//!
+//! A machine without an image sees only the host's system directories and that of the test. So each
+//! lookup also makes the program's installation visible, and may extend the machines' `PATH`.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::fs::{self, File};
@@ -31,6 +34,16 @@ const SHELL_SYNTAX: &str = "|&;<>()$`*?[~#\n";
 /// Programs whose first argument says more than their own name.
 const INTERPRETERS: [&str; 7] = ["python", "node", "ruby", "perl", "bash", "sh", "java"];
 
+/// How much of a script Linux reads to find its interpreter.
+const SHEBANG_BYTES: u64 = 256;
+
+/// An ELF header up to and including `e_machine`, and some values of its fields.
+const ELF_PREFIX_BYTES: u64 = 20;
+const ELFCLASS32: u8 = 1;
+const ELFCLASS64: u8 = 2;
+const EM_X86_64: u8 = 62;
+const EM_AARCH64: u8 = 183;
+
 /// Environment variables by name.
 pub type Environment = BTreeMap<String, String>;
 
@@ -54,10 +67,10 @@ impl Lookup {
     pub fn new(directory: &Path) -> Self {
         let visible = BTreeSet::from([directory.to_owned()]);
         let is_system = |path: &PathBuf| SYSTEM_PATH.iter().any(|system| path == Path::new(system));
-        let preferred = host_path().into_iter().take_while(|it| !is_system(it));
+        let preferred = host_path().into_iter().take_while(|path| !is_system(path));
         Self {
             // The shim of a version manager needs the user's home, and is slow to simulate.
-            preferred: preferred.filter(|it| !it.ends_with("shims")).collect(),
+            preferred: preferred.filter(|path| !path.ends_with("shims")).collect(),
             directory: directory.to_owned(),
             path: Vec::new(),
             discovered: Vec::new(),
@@ -86,12 +99,14 @@ impl Lookup {
             let names = fs::read_dir(&parent).into_iter().flatten().flatten();
             let fitting = names.map(|entry| parent.join(entry.file_name()).join(rest));
             let fitting = fitting.filter(|path| path.is_dir());
-            directory =
-                fitting.max_by_key(|it| (it.as_os_str().len(), it.clone())).unwrap_or(directory);
+            // Longer names come last, so version 15 beats version 9.
+            directory = fitting
+                .max_by_key(|path| (path.as_os_str().len(), path.clone()))
+                .unwrap_or(directory);
         }
         if !directory.is_dir() {
             let error = Diagnostic::new(format!("there is no directory {pattern}"));
-            return Err(error.hint("install the package that has it"));
+            return Err(error.hint("install the package that has path"));
         }
         self.show_installation(&directory);
         self.path.push(directory);
@@ -103,10 +118,10 @@ impl Lookup {
         self.searched().map(Path::to_string_lossy).collect::<Vec<_>>().join(":")
     }
 
-    /// A discovered directory keeps its side of those of the system.
+    /// The directories of that `PATH`. A discovered one precedes the system's if it does on the host.
     fn searched(&self) -> impl Iterator<Item = &Path> {
-        let early = self.preferred.iter().filter(|it| self.discovered.contains(it));
-        let late = self.discovered.iter().filter(|it| !self.preferred.contains(it));
+        let early = self.preferred.iter().filter(|path| self.discovered.contains(path));
+        let late = self.discovered.iter().filter(|path| !self.preferred.contains(path));
         let own = self.path.iter().chain(early).map(Path::new);
         own.chain(SYSTEM_PATH.map(Path::new)).chain(late.map(Path::new))
     }
@@ -142,7 +157,8 @@ impl Lookup {
     ) -> Result<Program, Diagnostic> {
         let (name, arguments) = self.command(text, is_own)?;
         environment.entry("PATH".to_owned()).or_insert_with(|| self.path());
-        let (environment, directory) = (environment.into_iter().collect(), "/data".to_owned());
+        let environment = environment.into_iter().collect();
+        let directory = "/data".to_owned();
         Ok(Program {
             name,
             command: Command { arguments, environment, directory, ..Command::default() },
@@ -155,7 +171,7 @@ impl Lookup {
         text: &str,
         is_own: impl Fn(&str) -> bool,
     ) -> Result<(String, Vec<String>), Diagnostic> {
-        let (mut words, shell) = split(text)?;
+        let CommandLine { mut words, shell } = split(text)?;
         let program = &words[0];
         if let Some(arguments) = shell {
             // Any word may be a program, and any may be missing on purpose.
@@ -191,25 +207,32 @@ impl Lookup {
         Ok(found)
     }
 
+    /// Finds a program by its path or its name, and makes it visible.
     fn find_file(&mut self, program: &str) -> Result<PathBuf, Diagnostic> {
         let found = if program.contains('/') {
             let path: PathBuf = self.directory.join(program).components().collect();
-            Some(path)
-                .filter(|it| it.is_file())
-                .ok_or_else(|| format!("there is no program {program}"))?
+            if !path.is_file() {
+                return Err(format!("there is no program {program}").into());
+            }
+            path
         } else {
             self.candidates(program).into_iter().next().ok_or_else(|| {
                 Diagnostic::new(format!("cannot find `{program}`"))
                     .hint("install it, or add its directory to `path`")
             })?
         };
-        let real = fs::canonicalize(&found).ok();
-        for directory in
-            [Some(&found), real.as_ref()].into_iter().flatten().flat_map(|it| it.parent())
-        {
-            self.show_installation(directory);
+
+        // A symbolic link, as in a virtual environment, needs the installation of its target too.
+        let target = fs::canonicalize(&found).ok();
+        for file in std::iter::once(&found).chain(&target) {
+            if let Some(directory) = file.parent() {
+                self.show_installation(directory);
+            }
         }
-        if let Some(directory) = found.parent().filter(|_| !program.contains('/'))
+
+        // A shell on the machine must find the same program by this name.
+        if !program.contains('/')
+            && let Some(directory) = found.parent()
             && !self.searched().any(|known| known == directory)
         {
             self.discovered.push(directory.to_owned());
@@ -219,9 +242,14 @@ impl Lookup {
 
     /// Shows a directory of programs. For `PREFIX/bin` that is all of `PREFIX`, with its libraries.
     fn show_installation(&mut self, directory: &Path) {
-        let prefix =
-            directory.parent().filter(|it| directory.ends_with("bin") && it.parent().is_some());
-        self.visible.extend(fs::canonicalize(prefix.unwrap_or(directory)));
+        let installation = match directory.parent() {
+            // The prefix of `/bin` would be the whole host.
+            Some(prefix) if directory.ends_with("bin") && prefix.parent().is_some() => prefix,
+            Some(_) | None => directory,
+        };
+        if let Ok(real) = fs::canonicalize(installation) {
+            self.visible.insert(real);
+        }
     }
 }
 
@@ -231,11 +259,11 @@ fn host_path() -> Vec<PathBuf> {
 
 /// A program of an image, with the user, the environment and the directory of `base`.
 pub fn program_in_image(base: &Command, arguments: Vec<String>) -> Program {
-    let script = arguments
-        .iter()
-        .position(|word| word == "-c")
-        .filter(|flag| *flag == 1 && arguments[0].ends_with("sh"));
-    let words = script.and_then(|flag| shlex::split(arguments.get(flag + 1)?));
+    // `sh -c SCRIPT` is named after the program in its script.
+    let words = match &arguments[..] {
+        [shell, flag, script, ..] if shell.ends_with("sh") && flag == "-c" => shlex::split(script),
+        _ => None,
+    };
     Program {
         name: name(words.as_ref().unwrap_or(&arguments)),
         command: Command { arguments, ..base.clone() },
@@ -244,23 +272,32 @@ pub fn program_in_image(base: &Command, arguments: Vec<String>) -> Program {
 
 /// The same for a command line. The image needs a shell only if the line does.
 pub(crate) fn parse_in_image(base: &Command, text: &str) -> Result<Program, Diagnostic> {
-    let (words, shell) = split(text)?;
+    let CommandLine { words, shell } = split(text)?;
     Ok(program_in_image(base, shell.unwrap_or(words)))
 }
 
-/// The words of a command line, and the arguments of a shell if it needs one.
-fn split(text: &str) -> Result<(Vec<String>, Option<Vec<String>>), Diagnostic> {
+struct CommandLine {
+    /// There is at least one.
+    words: Vec<String>,
+    /// `/bin/sh -c LINE`, if the line has shell syntax or sets a variable.
+    shell: Option<Vec<String>>,
+}
+
+fn split(text: &str) -> Result<CommandLine, Diagnostic> {
     let text = text.trim();
     let words = shlex::split(text).ok_or("the command has an unclosed quote")?;
     let is_script = words.first().ok_or("the command is empty")?.contains('=') || needs_shell(text);
-    Ok((words, is_script.then(|| ["/bin/sh", "-c", text].map(str::to_owned).into())))
+    let shell = is_script.then(|| ["/bin/sh", "-c", text].map(str::to_owned).into());
+    Ok(CommandLine { words, shell })
 }
 
 fn needs_shell(text: &str) -> bool {
-    let (mut quote, mut letters) = (None, text.chars());
+    let mut quote = None;
+    let mut letters = text.chars();
     while let Some(letter) = letters.next() {
         match (quote, letter) {
             (Some(open), _) if letter == open => quote = None,
+            // Single quotes protect everything. Double quotes still allow substitutions.
             (Some('\''), _) => {}
             (_, '\\') => drop(letters.next()),
             (Some(_), '$' | '`') => return true,
@@ -275,19 +312,22 @@ fn needs_shell(text: &str) -> bool {
 /// The name of a command in reports: that of its program or script.
 fn name(words: &[String]) -> String {
     let base = |word: &String| word.rsplit('/').next().unwrap_or_default().to_owned();
-    let last_exec = words.iter().rposition(|word| word == "exec").map_or(0, |place| place + 1);
+    let last_exec = words.iter().rposition(|word| word == "exec").map_or(0, |index| index + 1);
     let mut words = words[last_exec..].iter().filter(|word| !word.contains('='));
     let program = words.next().map(base).unwrap_or_default();
     let is_interpreter =
-        INTERPRETERS.contains(&program.trim_end_matches(|it: char| !it.is_alphabetic()));
-    let script = words.find(|word| !word.starts_with('-')).filter(|it| !it.contains(' '));
-    script.filter(|_| is_interpreter).map_or(program, base)
+        INTERPRETERS.contains(&program.trim_end_matches(|letter: char| !letter.is_alphabetic()));
+    match words.find(|word| !word.starts_with('-')) {
+        // An argument with a space is inline code rather than a file.
+        Some(script) if is_interpreter && !script.contains(' ') => base(script),
+        Some(_) | None => program,
+    }
 }
 
 /// The program after `#!` or `#!/usr/bin/env`, if the file is a script.
 pub fn interpreter(path: &Path) -> Option<String> {
     let mut header = Vec::new();
-    File::open(path).ok()?.take(256).read_to_end(&mut header).ok()?;
+    File::open(path).ok()?.take(SHEBANG_BYTES).read_to_end(&mut header).ok()?;
     let header = String::from_utf8_lossy(header.strip_prefix(b"#!")?);
     let mut words = header.lines().next()?.split_whitespace();
     words
@@ -298,19 +338,23 @@ pub fn interpreter(path: &Path) -> Option<String> {
 /// Refuses a file that is neither a script nor an executable for Linux on this CPU.
 fn check_format(path: &Path) -> Result<(), Diagnostic> {
     let mut header = Vec::new();
-    if File::open(path).and_then(|file| file.take(20).read_to_end(&mut header)).is_err() {
+    if File::open(path)
+        .and_then(|file| file.take(ELF_PREFIX_BYTES).read_to_end(&mut header))
+        .is_err()
+    {
         return Ok(());
     }
-    let found = match header[..] {
-        [b'#', b'!', ..] => return Ok(()),
-        [0x7f, b'E', b'L', b'F', 2, .., machine, 0] if ELF_MACHINE == u16::from(machine) => {
-            return Ok(());
-        }
-        [0x7f, b'E', b'L', b'F', 2, .., 62, 0] => "is built for x86-64",
-        [0x7f, b'E', b'L', b'F', .., 183, 0] => "is built for ARM",
-        [0x7f, b'E', b'L', b'F', 1, ..] => "is a 32-bit program",
-        [0x7f, b'E', b'L', b'F', ..] => "is built for another processor",
-        _ => "is neither an ELF executable nor a script that starts with `#!`",
+    if header.starts_with(b"#!") {
+        return Ok(());
+    }
+
+    let found = match header.strip_prefix(b"\x7fELF") {
+        Some([ELFCLASS64, .., machine, 0]) if ELF_MACHINE == u16::from(*machine) => return Ok(()),
+        Some([ELFCLASS64, .., EM_X86_64, 0]) => "is built for x86-64",
+        Some([.., EM_AARCH64, 0]) => "is built for ARM",
+        Some([ELFCLASS32, ..]) => "is a 32-bit program",
+        Some(_) => "is built for another processor",
+        None => "is neither an ELF executable nor a script that starts with `#!`",
     };
     Err(Diagnostic::new(format!("{} {found}", path.display()))
         .hint(format!("use a build for Linux on {MACHINE}")))

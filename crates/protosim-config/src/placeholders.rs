@@ -12,27 +12,24 @@ pub type Values = BTreeMap<String, String>;
 /// A word starts with a lowercase letter. All other braces stay, and so does `${word}`, so most
 /// shell commands, patterns and JSON need no escapes.
 pub fn fill(text: &str, values: &Values) -> Result<String, Diagnostic> {
-    let (mut filled, mut rest) = (String::new(), text);
+    let mut filled = String::new();
+    let mut rest = text;
     while let Some((before, after)) = rest.split_once('{') {
         filled += before;
-        let escaped = after.strip_prefix('{').and_then(word);
-        rest = match (
-            escaped.and_then(|(word, rest)| Some((word, rest.strip_prefix('}')?))),
-            word(after),
-        ) {
-            (Some((word, rest)), _) => {
-                filled += &format!("{{{word}}}");
-                rest
-            }
-            (None, Some((word, rest))) if !before.ends_with('$') => {
-                filled += values.get(word).ok_or_else(|| unknown(word, values))?;
-                rest
-            }
-            (None, _) => {
-                filled.push('{');
-                after
-            }
-        };
+        if let Some((word, tail)) = after.strip_prefix('{').and_then(word)
+            && let Some(tail) = tail.strip_prefix('}')
+        {
+            filled += &format!("{{{word}}}");
+            rest = tail;
+        } else if let Some((word, tail)) = word(after)
+            && !before.ends_with('$')
+        {
+            filled += values.get(word).ok_or_else(|| unknown(word, values))?;
+            rest = tail;
+        } else {
+            filled.push('{');
+            rest = after;
+        }
     }
     Ok(filled + rest)
 }
@@ -40,9 +37,9 @@ pub fn fill(text: &str, values: &Values) -> Result<String, Diagnostic> {
 /// Splits `word}rest`.
 fn word(text: &str) -> Option<(&str, &str)> {
     let (word, rest) = text.split_once('}')?;
-    let is_inner = |it: char| it.is_ascii_alphanumeric() || "_-.".contains(it);
+    let is_inner = |letter: char| letter.is_ascii_alphanumeric() || "_-.".contains(letter);
     let is_word =
-        word.starts_with(|it: char| it.is_ascii_lowercase()) && word.chars().all(is_inner);
+        word.starts_with(|letter: char| letter.is_ascii_lowercase()) && word.chars().all(is_inner);
     is_word.then_some((word, rest))
 }
 

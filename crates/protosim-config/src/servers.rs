@@ -9,7 +9,7 @@ use protosim_diagnostic::Diagnostic;
 use protosim_engine::engine::{NodeIndex, NodeSet, Span};
 
 use crate::builder::{Builder, Identity};
-use crate::compose::kind_name;
+use crate::compose::group_name;
 use crate::container::Definition;
 use crate::file::Group;
 use crate::layout::{Server, check_host_name};
@@ -76,7 +76,7 @@ impl<'a> Builder<'a> {
             rolls_back: table.rollback.as_ref().is_some_and(|rollback| *rollback.get_ref()),
             leader: table.leader.as_ref().map(|text| text.pattern(&scope.values)).transpose()?,
             files: scope.files.clone(),
-            ..MachineConfig::server(&server.name, server.kind.get_ref())
+            ..MachineConfig::server(&server.name, server.group.get_ref())
         };
         if let Some(definition) = &table.container {
             self.contain(definition, &scope, &mut machine);
@@ -108,7 +108,7 @@ impl<'a> Builder<'a> {
         // A client waits for all servers in any case.
         if !machine.is_client() {
             for (service, condition) in &definition.service.dependencies {
-                for other in self.find(&kind_name(service)).into_iter().map(NodeIndex::new) {
+                for other in self.find(&group_name(service)).into_iter().map(NodeIndex::new) {
                     if *condition == Condition::Started && !machine.after.contains(&other) {
                         container.after_start.insert(other);
                     }
@@ -138,7 +138,7 @@ impl<'a> Builder<'a> {
         let server = &self.servers[stuck.index()];
         let error =
             Diagnostic::new("this machine would never start").hint("remove the cycle in `after`");
-        server.table.after.first().unwrap_or(server.kind).refuse(error)
+        server.table.after.first().unwrap_or(server.group).refuse(error)
     }
 
     fn refuse_duplicate_aliases(&self) -> Result<()> {
@@ -173,11 +173,11 @@ fn services(server: &Server<'_>, scope: &mut Scope) -> Result<Vec<Arc<Program>>>
         if table.container.is_some() {
             return mock.refuse("a container cannot be a mock");
         }
-        return Ok(vec![mock.get_ref().install(scope, server.kind.span())?]);
+        return Ok(vec![mock.get_ref().install(scope, server.group.span())?]);
     }
     if table.run.is_none() && table.setup.is_none() && table.container.is_none() {
         let hint = "add `run`, or `setup` for a step that runs once";
-        return server.kind.refuse(Diagnostic::new("this machine runs nothing").hint(hint));
+        return server.group.refuse(Diagnostic::new("this machine runs nothing").hint(hint));
     }
     scope.programs(table.run.as_ref())
 }
@@ -204,8 +204,8 @@ fn apply_service(
     let base = scope.base.as_ref().expect("it has an image");
     if server.table.run.is_none() {
         let Some(main) = definition.main(base, None) else {
-            let error = Diagnostic::new(format!("`{}` has no command", server.kind.get_ref()));
-            return server.kind.refuse(error.hint("give it one, or add `run`"));
+            let error = Diagnostic::new(format!("`{}` has no command", server.group.get_ref()));
+            return server.group.refuse(error.hint("give it one, or add `run`"));
         };
         machine.run = vec![Arc::new(main)];
     }

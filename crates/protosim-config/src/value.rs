@@ -32,18 +32,18 @@ pub type Several<T> = Option<Spanned<OneOrMany<T>>>;
 /// A table of strings.
 pub type Table = BTreeMap<Text, Text>;
 
-/// A value with its place in the file. That of `toml` has no schema.
+/// A value with its source span. This wraps the type of `toml`, which has no schema.
 #[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord, Deserialize)]
 #[serde(transparent)]
 pub struct Spanned<T>(toml::Spanned<T>);
 
 impl<T> Spanned<T> {
-    /// A value that the file only implies, with the place of its cause.
+    /// A value that the file only implies, with the span of its cause.
     pub fn new(span: std::ops::Range<usize>, value: T) -> Self {
         Self(toml::Spanned::new(span, value))
     }
 
-    /// Gives an error the place of this value.
+    /// Points an error at this value.
     pub fn locate<V>(&self, result: Result<V, impl Into<Diagnostic>>) -> Result<V, Diagnostic> {
         result.map_err(|error| error.into().at(self.span()))
     }
@@ -97,8 +97,8 @@ pub fn without_effect<T>(
     value: Option<&Spanned<T>>,
     reason: &str,
 ) -> Result<(), Diagnostic> {
-    let error = || Diagnostic::new(format!("`{key}` has no effect: {reason}")).hint("remove it");
-    value.map_or(Ok(()), |value| value.refuse(error()))
+    let Some(value) = value else { return Ok(()) };
+    value.refuse(Diagnostic::new(format!("`{key}` has no effect: {reason}")).hint("remove it"))
 }
 
 impl<T> Deref for Spanned<T> {

@@ -1,4 +1,7 @@
-//! The mounts of containers, and which of them are shared.
+//! The mounts of containers.
+//!
+//! [`add`] gives each machine its mounts. When all machines exist, [`connect`] decides which mounts
+//! are really shared. The others move to their machine's own disk.
 
 use std::collections::BTreeMap;
 use std::path::Path;
@@ -33,18 +36,20 @@ pub(crate) fn bound_paths(definition: &Definition) -> impl Iterator<Item = Strin
 /// Adds the mounts of a container. All that could be shared are, until [`connect`] decides.
 pub(crate) fn add(definition: &Definition, machine: &mut MachineConfig) {
     let mut all = definition.service.mounts.clone();
+    // Each `VOLUME` of the image is an anonymous volume, unless the service mounts something there.
     for target in definition.image.settings.volumes.iter().flat_map(BTreeMap::keys) {
         let source = MountSource::Volume { name: None, copies: true };
         all.entry(format!("/{}", target.trim_matches('/')))
             .or_insert(compose::Mount { source, is_read_only: false });
     }
+
     for (target, compose::Mount { source, is_read_only }) in all {
         match source {
             MountSource::Bind(path) => {
                 machine.mounts.push(Mount { is_read_only, ..bind(&path, &target) });
             }
             MountSource::Volume { name, copies } => {
-                let source = directory_of_image(definition, &target).filter(|_| copies);
+                let source = if copies { directory_of_image(definition, &target) } else { None };
                 let storage = name.map_or(Storage::Disk, Storage::Shared);
                 machine.mounts.push(Mount { target, source, storage, is_read_only });
             }
@@ -59,6 +64,7 @@ pub(crate) fn add(definition: &Definition, machine: &mut MachineConfig) {
     }
 }
 
+/// The files of the image with which a new volume at this path starts.
 fn directory_of_image(definition: &Definition, path: &str) -> Option<Source> {
     let path = definition.image.locate(path).filter(|path| Path::new(path).is_dir())?;
     let attributes = Arc::clone(&definition.settings.image.attributes);
@@ -77,18 +83,22 @@ fn shared_path(mount: &Mount) -> Option<&Path> {
 /// Gives all replicas of a volume the same first files, and puts it on the disk if it has no other.
 pub(crate) fn connect(machines: &mut [MachineConfig]) {
     let before: Vec<_> = machines.iter().map(|machine| machine.mounts.clone()).collect();
-    let is_empty =
-        |source: &Source| std::fs::read_dir(&*source.path).is_ok_and(|mut it| it.next().is_none());
+    let is_empty = |source: &Source| {
+        std::fs::read_dir(&*source.path).is_ok_and(|mut entries| entries.next().is_none())
+    };
     for (position, MachineConfig { mounts, directories, .. }) in machines.iter_mut().enumerate() {
         for mount in mounts {
             let Some(own) = shared_path(mount).map(Path::to_owned) else { continue };
+            // An image that has files for the volume wins over one with an empty directory.
             let equal = before.iter().flatten().filter(|other| other.storage == mount.storage);
             mount.source = equal.filter_map(|other| other.source.clone()).min_by_key(is_empty);
+
             let mut is_shared = false;
             for other in before[..position].iter().chain(&before[position + 1..]).flatten() {
                 let Some(path) = shared_path(other) else { continue };
                 let overlaps = path.starts_with(&own) || own.starts_with(path);
                 is_shared |= overlaps && !(mount.is_read_only && other.is_read_only);
+                // Docker creates the missing source of a bind mount, so an enclosing mount shows it.
                 if let (Ok(inner), None) = (path.strip_prefix(&own), &other.source) {
                     directories.push(format!("{}/{}", mount.target, inner.display()));
                 }

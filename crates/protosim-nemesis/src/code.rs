@@ -1,7 +1,7 @@
-//! Faults at places in the code: stalls where threads meet, and stops within the focus.
+//! Faults at code locations: stalls that provoke race conditions, and stops within the focus.
 //!
-//! The places come from a survey, which runs programs. So these faults are added to a finished
-//! scenario, and only a seed that gets some asks for the survey.
+//! The locations, called *sites*, come from a survey, which has to run the programs. So these faults
+//! are added to a finished scenario, and only a seed that gets some asks for the survey.
 
 use protosim_cluster::config::{Config, FaultKind};
 use protosim_cluster::scenario::{Scenario, Section};
@@ -14,21 +14,22 @@ use protosim_linux::{Sharing, Site};
 use crate::patterns::event;
 use crate::plan::{EVEN_PPM, Plan, small};
 
-/// Of the seeds that have stalls and no other fault, the share that has them at places instead.
+/// Of the seeds that have stalls and no other fault, the share that has them at sites instead.
 const INSTEAD_PPM: u32 = 750_000;
 
-/// Of the seeds that have stalls among other faults, the share that has them at places too.
+/// Of the seeds that have stalls among other faults, the share that has them at sites too.
 const BESIDES_PPM: u32 = 200_000;
 
-/// The numbers of places at which a run has stalls.
-const PLACES: [usize; 4] = [6, 12, 18, 36];
+/// The numbers of sites at which a run has stalls.
+const SITE_COUNTS: [usize; 4] = [6, 12, 18, 36];
 
 /// How many threads each of them holds.
 const TIMES: u32 = 24;
 
-/// Within these numbers of visits, a place is drawn the more often the rarer it is. Common code
+/// Between these numbers of visits, a site is drawn the more often the rarer it is. Common code
 /// meets other threads all the time in production, so its races were found long ago.
-const VISITS: (u32, u32) = (32, 512);
+const RARE_VISITS: u32 = 32;
+const COMMON_VISITS: u32 = 512;
 
 /// Neighbors, such as the loads that copy one structure, share a weight, up to this many. The first
 /// stall on the way of a thread shields the later ones, so a crowd would get all holds.
@@ -74,16 +75,20 @@ pub(crate) fn add<'a>(config: &Config, scenario: &mut Scenario, survey: impl Fn(
     if change == Change::Races && plan.steps.is_empty() && !config.faults.focus.is_empty() {
         plan.stops_at(survey());
     }
-    if !plan.steps.is_empty() && change != Change::MoreStalls {
+    if plan.steps.is_empty() {
+        return;
+    }
+
+    if change != Change::MoreStalls {
         scenario.steps.clear();
     }
-    if !plan.steps.is_empty() && change == Change::Races {
+    if change == Change::Races {
         plan.load_for_races(&mut scenario.cluster);
     }
     scenario.steps.extend(plan.steps.into_iter().map(|step| step.map(Action::Fault)));
 }
 
-/// How likely a stall at a place is to show a race.
+/// How likely a stall at a site is to show a race condition.
 fn weight(site: &Site) -> u32 {
     let evidence = match site.sharing {
         Sharing::Private => 0,
@@ -91,10 +96,10 @@ fn weight(site: &Site) -> u32 {
         Sharing::Intended => 3,
         Sharing::Observed => 8,
     };
-    evidence
-        * if site.is_own { 4 } else { 1 }
-        * (VISITS.1 / site.visits.clamp(VISITS.0, VISITS.1))
-        * (CROWD / site.crowd.min(CROWD))
+    let ownership = if site.is_own { 4 } else { 1 };
+    let rarity = COMMON_VISITS / site.visits.clamp(RARE_VISITS, COMMON_VISITS);
+    let solitude = CROWD / site.crowd.min(CROWD);
+    evidence * ownership * rarity * solitude
 }
 
 impl Plan<'_> {
@@ -106,14 +111,18 @@ impl Plan<'_> {
             let changes = [(7, Change::Races), (2, Change::Failpoints), (1, Change::None)];
             return *self.stream.pick_weighted(&changes);
         }
+
         let may_stall =
-            self.config.servers().iter().any(|it| it.faults.contains(&FaultKind::Stall));
-        match (&*stalls, &*others) {
-            _ if !may_stall => Change::None,
-            ([_, ..], []) if self.stream.chance_ppm(INSTEAD_PPM) => Change::Races,
-            ([_, ..], [_, ..]) if self.stream.chance_ppm(BESIDES_PPM) => Change::MoreStalls,
-            _ => Change::None,
+            self.config.servers().iter().any(|server| server.faults.contains(&FaultKind::Stall));
+        if !may_stall || stalls.is_empty() {
+            return Change::None;
         }
+        let (ppm, change) = if others.is_empty() {
+            (INSTEAD_PPM, Change::Races)
+        } else {
+            (BESIDES_PPM, Change::MoreStalls)
+        };
+        if self.stream.chance_ppm(ppm) { change } else { Change::None }
     }
 
     /// Large values cost time, and add no interleavings.
@@ -125,7 +134,7 @@ impl Plan<'_> {
         }
     }
 
-    /// A server that may have one of these faults, and the sites of its kind of machine.
+    /// A server that may have one of these faults, and the sites of its machine group.
     fn server_with<'a>(
         &mut self,
         faults: &[FaultKind],
@@ -139,7 +148,7 @@ impl Plan<'_> {
             let is_alike =
                 |other: &u8| servers[usize::from(*other)].group == servers[node.index()].group;
             let own: Vec<_> =
-                sites.iter().copied().filter(|it| it.machines.iter().any(is_alike)).collect();
+                sites.iter().copied().filter(|site| site.machines.iter().any(is_alike)).collect();
             (!own.is_empty()).then(|| (self.names.name(node), own))
         })
     }
@@ -150,17 +159,20 @@ impl Plan<'_> {
         let Some((node, sites)) = self.server_with(&[FaultKind::Stall], &sites) else { return };
         let mut left: Vec<_> = sites.into_iter().map(|site| (weight(site), site)).collect();
         let timeout = self.config.timeout.as_ns();
-        for _ in 0..left.len().min(*self.stream.pick(&PLACES)) {
+        for _ in 0..left.len().min(*self.stream.pick(&SITE_COUNTS)) {
             let site = *self.stream.pick_weighted(&left);
             left.retain(|(_, other)| !std::ptr::eq(*other, site));
+
             let least =
                 if site.sharing == Sharing::Interpreter { INTERPRETER_SPAN } else { Span::ZERO };
             let until_overtaken =
                 self.stream.chance_ppm(OVERTAKEN_PPM) && site.sharing == Sharing::Observed;
             let shortest = if until_overtaken { timeout / 20 } else { timeout / 200 };
             let span = Span::from_ns(self.stream.magnitude(shortest, timeout / 3)).max(least);
-            let is_eager = self.stream.chance_ppm(EVEN_PPM) || site.visits <= 2 * VISITS.0;
+            // A rare site may never be reached again, so none of its visits is skipped.
+            let is_eager = self.stream.chance_ppm(EVEN_PPM) || site.visits <= 2 * RARE_VISITS;
             let after = if is_eager { 0 } else { small(self.stream.magnitude(1, 31)) };
+
             let at = Some(site.location.to_string());
             let fault = Fault::Stall {
                 node: node.clone(),

@@ -22,16 +22,20 @@ impl Plan<'_> {
         duration: Span,
         is_calm: bool,
     ) -> (LinkRates, Span) {
-        let (faults, stream) = (&self.config.faults.kinds, &mut seed.stream("delays"));
+        let faults = &self.config.faults.kinds;
+        let stream = &mut seed.stream("delays");
         let is_self_paced = self.config.load.is_self_paced;
         if is_self_paced {
-            (links.latency, links.jitter) = (Span::from_us(BRIDGE_US), Span::ZERO);
+            links.latency = Span::from_us(BRIDGE_US);
+            links.jitter = Span::ZERO;
         }
         let share = self.config.faults.delay_ppm;
+        // If delays are the only kind of fault, every seed has them.
         let is_drawn = faults.len() == 1 || share > 0 && stream.chance_ppm(share);
         if is_calm || !is_drawn || !faults.contains(&FaultKind::Delay) {
             return (links, duration);
         }
+
         self.steps.clear();
         for node in NodeIndex::first(self.names.servers + self.names.clients) {
             for _ in 0..stream.below(3) {
@@ -44,6 +48,7 @@ impl Plan<'_> {
                 });
             }
         }
+
         let links = LinkRates {
             latency: Span::from_us(stream.magnitude(BRIDGE_US, BRIDGE_US * 2)),
             jitter: Span::from_us(stream.magnitude(1, BRIDGE_US * 2)),

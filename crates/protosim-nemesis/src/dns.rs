@@ -18,11 +18,14 @@ impl Plan<'_> {
     /// Adds faults to half of the runs, or to all that have none. Returns how long they take.
     pub(crate) fn dns(&mut self) -> Span {
         let config = self.config;
-        let dns = config.dns.as_ref().filter(|_| config.faults.kinds.contains(&FaultKind::Dns));
-        let Some(dns) = dns.filter(|_| self.steps.is_empty() || self.stream.chance_ppm(EVEN_PPM))
-        else {
+        let Some(dns) = &config.dns else { return Span::ZERO };
+        if !config.faults.kinds.contains(&FaultKind::Dns) {
             return Span::ZERO;
-        };
+        }
+        if !self.steps.is_empty() && !self.stream.chance_ppm(EVEN_PPM) {
+            return Span::ZERO;
+        }
+
         let at = Time::from_ns(self.stream.below(self.duration.as_ns() / 2 + 1));
         let mut end = at;
         let moves = !dns.names.is_empty() && self.stream.chance_ppm(EVEN_PPM);
@@ -38,6 +41,7 @@ impl Plan<'_> {
     /// A name moves. When its old address has expired, the old machine drops its connections.
     fn move_name(&mut self, dns: &Dns, at: Time) -> Time {
         let (name, machines) = *self.stream.pick(&Vec::from_iter(&dns.names));
+        // The first machine has the name at the start.
         let others = &machines[usize::from(machines.len() > 1)..];
         let to = self.names.name(*self.stream.pick(others));
         let step = Step::at(at, Fault::MoveName { name: name.clone(), to });
@@ -58,21 +62,25 @@ impl Plan<'_> {
 
         // A trusted machine need not cope.
         let askers = Vec::from_iter(machines.clone().filter(|(_, machine)| !machine.is_trusted));
-        let node = match askers.len() {
-            0 => return at,
-            count if count == machines.count() && !self.stream.chance_ppm(NARROW_PPM) => {
-                Selector::all()
-            }
-            _ => self.names.name(self.stream.pick(&askers).0),
+        if askers.is_empty() {
+            return at;
+        }
+        let node = if askers.len() == machines.count() && !self.stream.chance_ppm(NARROW_PPM) {
+            Selector::all()
+        } else {
+            let (asker, _) = *self.stream.pick(&askers);
+            self.names.name(asker)
         };
-        let [span, by] =
-            [LENGTHS, DELAYS].map(|it| Span::from_ms(self.stream.magnitude(it.0, it.1)));
+
+        let [span, by] = [LENGTHS, DELAYS]
+            .map(|(least, most)| Span::from_ms(self.stream.magnitude(least, most)));
         let ways = [None, Some(DnsFailure::Servfail), Some(DnsFailure::Timeout)];
         let (fault, why) = match *self.stream.pick(&ways) {
             None => (Fault::SlowDns { node, name, by }, "lookups are slow"),
             Some(how) => (Fault::FailDns { node, name, how }, "lookups fail"),
         };
-        let (lasts, why) = (StepDuration::For(span), why.to_owned());
+        let lasts = StepDuration::For(span);
+        let why = why.to_owned();
         self.steps.push(Step { lasts, why, ..Step::at(at, fault) });
         self.reconnect(server, Span::ZERO);
         at.plus(span)

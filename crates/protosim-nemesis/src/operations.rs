@@ -1,4 +1,4 @@
-//! The faults of operations, which applications meet: deploys, outages, failovers and pauses.
+//! The operational faults of the `application` mix: deploys, outages, failovers and pauses.
 //!
 //! An application has timers of seconds, minutes and hours at once. So the lengths of these faults
 //! do not scale with the timeout.
@@ -12,6 +12,7 @@ use crate::plan::{Plan, small};
 
 type Pattern = fn(&mut Plan<'_>);
 
+/// Each pattern with its weight. One that the test does not allow adds no step.
 const PATTERNS: [(u32, Pattern); 9] = [
     (6, |plan| plan.outage(false)),
     (3, |plan| plan.outage(true)),
@@ -48,6 +49,7 @@ impl Plan<'_> {
             self.steps = usual;
             return self.duration;
         }
+
         let length = |step: &Step| match step.gate {
             Gate::After(gap) => gap.plus(step.lasts.span().unwrap_or_default()),
             Gate::Start | Gate::At(_) | Gate::Settled(_) => step.lasts.span().unwrap_or_default(),
@@ -55,7 +57,7 @@ impl Plan<'_> {
         self.steps.iter().map(length).fold(self.duration, Span::plus)
     }
 
-    /// A machine is gone for a while, with or without a word. Sometimes it comes and goes.
+    /// A machine is gone for a while, and may flap. If it is `silent`, its peers get no resets.
     fn outage(&mut self, silent: bool) {
         let Some(node) = self.victim(FaultKind::Outage, true) else { return };
         let fault = Fault::Outage { node: self.names.name(node), silent };
@@ -69,20 +71,22 @@ impl Plan<'_> {
         }
     }
 
-    /// The machines of one kind get `SIGTERM`, all at once or one after the other.
+    /// The machines of one group get `SIGTERM`, all at once or one after the other.
     fn deploy(&mut self) {
         let Some(first) = self.victim(FaultKind::Terminate, false) else { return };
-        let (config, names) = (self.config, self.names);
+        let config = self.config;
+        let names = self.names;
         let own = &config.machines[first.index()];
         let upgrades = !own.upgrade.is_empty() && own.faults.contains(&FaultKind::Upgrade);
-        let fault = |node| match names.name(node) {
-            node if upgrades => Fault::Upgrade { node },
-            node => Fault::Terminate { node },
+        let fault = |node| {
+            let node = names.name(node);
+            if upgrades { Fault::Upgrade { node } } else { Fault::Terminate { node } }
         };
         if own.is_trusted {
             let span = self.length();
             return self.strike(first, fault(first), span, "a dependency shuts down");
         }
+
         let span = Span::from_ms(self.stream.magnitude(10, 5_000));
         self.strike(first, fault(first), span, "a deploy");
         let gap = Span::from_ms(self.stream.below(2) * self.stream.magnitude(100, 8_000));
@@ -93,11 +97,12 @@ impl Plan<'_> {
         }
     }
 
-    /// A process is killed, as for its memory, or its machine is lost.
+    /// A process is killed, as by the OOM killer, or its machine loses power.
     fn death(&mut self) {
         let kind = *self.stream.pick(&[FaultKind::Kill, FaultKind::Kill, FaultKind::PowerLoss]);
         let Some(victim) = self.victim(kind, false) else { return };
-        let (node, span) = (self.names.name(victim), self.length());
+        let node = self.names.name(victim);
+        let span = self.length();
         let fault = if kind == FaultKind::Kill {
             Fault::Kill { node }
         } else {
@@ -112,7 +117,8 @@ impl Plan<'_> {
         if !self.config.faults.kinds.contains(&FaultKind::Partition) {
             return;
         }
-        let (node, span) = (self.names.name(victim), Span::from_ms(self.stream.magnitude(2, 200)));
+        let node = self.names.name(victim);
+        let span = Span::from_ms(self.stream.magnitude(2, 200));
         let cut = Fault::Cut { from: node.clone(), to: Selector::all() };
         let step = self.at_work(victim, WorldEventName::Delivered, cut);
         self.add(step, span.times(2), "an answer is lost");
@@ -133,7 +139,7 @@ impl Plan<'_> {
         );
     }
 
-    /// A machine stands still at its work while another one of its kind starts. A program often
+    /// A machine is paused at its work while another one of its group starts. A program often
     /// begins by cleaning up after those that it believes to be dead.
     fn straggler(&mut self) {
         let Some(slow) = self.victim(FaultKind::Pause, false) else { return };
@@ -144,6 +150,7 @@ impl Plan<'_> {
                 && machine(node).faults.contains(&FaultKind::Terminate)
         };
         let Some(peer) = NodeIndex::first(self.names.servers).find(is_peer) else { return };
+
         let span = Span::from_ms(self.stream.magnitude(2_000, 20_000));
         let pause = Fault::Pause { node: self.names.name(slow) };
         let step = self.at_work(slow, WorldEventName::Delivered, pause);
@@ -154,7 +161,9 @@ impl Plan<'_> {
 
     fn broken_link(&mut self) {
         let Some((one, other)) = self.link(FaultKind::Partition) else { return };
-        let (from, to, span) = (self.names.name(one), self.names.name(other), self.length());
+        let from = self.names.name(one);
+        let to = self.names.name(other);
+        let span = self.length();
         let fault = match self.stream.below(4) {
             0 => Fault::Cut { from, to },
             1 => Fault::Cut { from: to, to: from },
@@ -167,36 +176,40 @@ impl Plan<'_> {
         let Some((one, other)) = self.link(FaultKind::Packets) else { return };
         let loss_ppm = Some(small(self.stream.magnitude(20_000, 500_000)));
         let change = RateChange { loss_ppm, ..RateChange::default() };
-        let (from, to, span) = (self.names.name(other), self.names.name(one), self.length());
+        let from = self.names.name(other);
+        let to = self.names.name(one);
+        let span = self.length();
         self.strike(one, Fault::Rates { from, to, change }, span, "a link loses packets");
     }
 
     /// Two machines, of which the second is rather a dependency.
     fn link(&mut self, kind: FaultKind) -> Option<(NodeIndex, NodeIndex)> {
         let is_allowed = self.config.faults.kinds.contains(&kind);
-        let ends = (self.victim(kind, false)?, self.victim(kind, true)?);
-        (is_allowed && ends.0 != ends.1).then_some(ends)
+        let one = self.victim(kind, false)?;
+        let other = self.victim(kind, true)?;
+        (is_allowed && one != other).then_some((one, other))
     }
 
-    /// A server that may have this fault. Most often it is a dependency, or most often not.
+    /// A server that may have this fault. `is_dependency` says whether trusted ones are preferred.
     fn victim(&mut self, kind: FaultKind, is_dependency: bool) -> Option<NodeIndex> {
         let is_network = matches!(kind, FaultKind::Partition | FaultKind::Packets);
-        let all = NodeIndex::first(self.names.servers).zip(self.config.servers());
-        let allowed =
-            all.filter(
-                |(_, it)| {
-                    if is_network { !it.faults.is_empty() } else { it.faults.contains(&kind) }
-                },
-            );
         let background = self.config.load.background;
         let is_worker = |node| background.is_some_and(|work| work.workers.contains(node));
-        let weighted = allowed.map(|(node, machine)| match (is_dependency, machine.is_trusted) {
-            (true, true) => (10, node),
-            (false, false) if is_worker(node) => (4, node),
-            (false, false) => (2, node),
-            (true, false) | (false, true) => (1, node),
-        });
-        let weighted: Vec<_> = weighted.collect();
+        let mut weighted = Vec::new();
+        for (node, server) in NodeIndex::first(self.names.servers).zip(self.config.servers()) {
+            let is_allowed =
+                if is_network { !server.faults.is_empty() } else { server.faults.contains(&kind) };
+            if !is_allowed {
+                continue;
+            }
+            let weight = match (is_dependency, server.is_trusted) {
+                (true, true) => 10,
+                (false, false) if is_worker(node) => 4,
+                (false, false) => 2,
+                (true, false) | (false, true) => 1,
+            };
+            weighted.push((weight, node));
+        }
         (!weighted.is_empty()).then(|| *self.stream.pick_weighted(&weighted))
     }
 
@@ -209,7 +222,8 @@ impl Plan<'_> {
 
     /// A step that begins when `node` gets some work, or at one of its next packets of this kind.
     fn at_work(&mut self, node: NodeIndex, moment: WorldEventName, fault: Fault) -> Step {
-        let (load, node) = (&self.config.load, Some(self.names.name(node)));
+        let load = &self.config.load;
+        let node = Some(self.names.name(node));
         let nth = small(self.stream.magnitude(1, self.requests.max(1).into()));
         let event = |kind| Trigger { nth, ..Trigger::first(WorldEventName::Event, kind) };
         let data = |nth| Trigger { nth, node: node.clone(), ..Trigger::first(moment, "Data") };

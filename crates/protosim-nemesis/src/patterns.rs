@@ -1,5 +1,8 @@
-//! Patterns of faults that meet work: they wait for a reply, a change of a file, an election or the
-//! command of an operator.
+//! Fault patterns that are timed to hit work in progress: they wait for a reply, a file change, an
+//! election or an administrative command.
+//!
+//! Each seed draws a [`Theme`], which decides how many patterns it gets. The two numbers in each call
+//! of [`Plan::push_for`] bound the length of a fault, in percent of the cluster's timeout.
 
 use protosim_cluster::config::{Config, FaultKind, FaultMix};
 use protosim_engine::engine::{Span, Stream, Time};
@@ -17,7 +20,7 @@ pub(crate) enum Theme {
     Races,
     /// One or two patterns.
     Focus,
-    /// A server stops after one command of an operator after the other.
+    /// Servers stop repeatedly, each time after an administrative command.
     Operators,
     /// The swarm, and two patterns.
     Storm,
@@ -26,7 +29,7 @@ pub(crate) enum Theme {
 impl Theme {
     /// One of those that the faults of the file and the operators of the run allow.
     pub(crate) fn draw(config: &Config, stream: &mut Stream, duty: Duty) -> Self {
-        let has = |kind| config.servers().iter().any(|plan| plan.faults.contains(&kind));
+        let has = |kind| config.servers().iter().any(|server| server.faults.contains(&kind));
         let has_stops = FaultKind::STOPS.into_iter().any(has);
         let has_operators = config.load.has_admin && duty.is_frequent();
         // A single server has no other interleavings than those of its threads.
@@ -42,11 +45,12 @@ impl Theme {
 
 type Pattern = fn(&mut Plan<'_>);
 
+/// Each pattern with its weight.
 const PATTERNS: [(u32, Pattern); 9] = [
     (9, |plan| plan.cut_off()),
     (6, |plan| plan.handovers()),
     (1, |plan| plan.stall()),
-    (2, |plan| plan.rare_places()),
+    (2, |plan| plan.brief_stalls()),
     (2, |plan| plan.lost_reply()),
     (2, |plan| plan.after_reply()),
     (2, |plan| plan.at_crash_points()),
@@ -61,8 +65,8 @@ const ATTEMPTS: usize = 16;
 const RENAMES_PPM: u32 = 300_000;
 
 /// The share of runs with a wrong clock, and its greatest error.
-const WRONG_CLOCK_PPM: u32 = 100_000;
-const WRONG_CLOCK_MAX: Span = Span::from_secs(86_400);
+const CLOCK_JUMP_PPM: u32 = 100_000;
+const CLOCK_JUMP_MAX: Span = Span::from_secs(86_400);
 
 /// A trigger for the `nth` event of this kind, on `node` or on any machine.
 pub fn event(kind: &str, nth: u64, node: Option<Selector>) -> Trigger {
@@ -75,6 +79,7 @@ pub fn apart(node: Selector) -> Fault {
 }
 
 impl Plan<'_> {
+    /// Adds the patterns of a theme. With `boot`, the run begins before the servers' first start.
     pub(crate) fn patterns(&mut self, theme: Theme, boot: bool) {
         if theme != Theme::Storm {
             self.steps.clear();
@@ -83,25 +88,30 @@ impl Plan<'_> {
             self.lost_initial_member();
         } else if boot {
             let latest = self.config.timeout.min(self.duration).as_ns();
-            let (at, node) = (self.stream.magnitude(100_000, latest), self.server());
+            let at = self.stream.magnitude(100_000, latest);
+            let node = self.server();
             let step = Step::at(Time::from_ns(at), self.stop(node));
             self.push_for(step, 2, 200, "a server stops during its first start");
         }
+
         match theme {
-            Theme::Races => return self.rare_places(),
+            Theme::Races => return self.brief_stalls(),
             Theme::Operators => return self.after_commands(),
             Theme::Focus | Theme::Storm => {}
         }
-        for _ in 0..if theme == Theme::Storm { 2 } else { *self.stream.pick(&[1, 1, 2]) } {
+        let count = if theme == Theme::Storm { 2 } else { *self.stream.pick(&[1, 1, 2]) };
+        for _ in 0..count {
             let before = self.steps.len();
             for _ in 0..ATTEMPTS {
                 self.stream.pick_weighted(&PATTERNS)(self);
-                if self.steps[before..].iter().any(|it| FaultKind::of(&it.action).is_some()) {
+                if self.steps[before..].iter().any(|step| FaultKind::of(&step.action).is_some()) {
                     break;
                 }
+                // The test does not allow this pattern, which may have left steps that only wait.
                 self.steps.truncate(before);
             }
         }
+
         if self.stream.chance_ppm(EVEN_PPM) {
             self.upgrade();
         }
@@ -109,11 +119,12 @@ impl Plan<'_> {
 
     /// Whether the others can replace a leader, and log that.
     fn has_elections(&self) -> bool {
-        self.names.servers >= 3 && self.config.servers().iter().any(|plan| plan.leader.is_some())
+        self.names.servers >= 3
+            && self.config.servers().iter().any(|server| server.leader.is_some())
     }
 
-    /// The first leader of a new cluster is gone before the others have heard of it. They may found
-    /// the cluster again.
+    /// The first leader of a new cluster is gone before the others have heard of it. They may
+    /// bootstrap the cluster again.
     fn lost_initial_member(&mut self) {
         let leader = Selector::new("leader");
         let mut step = Step::on(event("Leads", 1, None), apart(leader.clone()));
@@ -127,13 +138,14 @@ impl Plan<'_> {
 
     /// The wall clock of one server is wrong by more than any timeout. The jumps of
     /// the swarm are mostly too short to end a lease.
-    pub(crate) fn wrong_clock(&mut self) {
-        if !self.config.faults.clock_jumps || !self.stream.chance_ppm(WRONG_CLOCK_PPM) {
+    pub(crate) fn clock_jump(&mut self) {
+        if !self.config.faults.clock_jumps || !self.stream.chance_ppm(CLOCK_JUMP_PPM) {
             return;
         }
-        let least = self.config.timeout.times(2).min(WRONG_CLOCK_MAX);
-        let by = Span::from_ns(self.stream.magnitude(least.as_ns(), WRONG_CLOCK_MAX.as_ns()));
-        let (node, at) = (self.leader_or_any(), self.stream.below(self.duration.as_ns()));
+        let least = self.config.timeout.times(2).min(CLOCK_JUMP_MAX);
+        let by = Span::from_ns(self.stream.magnitude(least.as_ns(), CLOCK_JUMP_MAX.as_ns()));
+        let node = self.leader_or_any();
+        let at = self.stream.below(self.duration.as_ns());
         let is_ahead = self.stream.chance_ppm(EVEN_PPM);
         let fault =
             if is_ahead { Fault::WallAhead { node, by } } else { Fault::WallBack { node, by } };
@@ -141,8 +153,8 @@ impl Plan<'_> {
         self.push(Step { why, ..Step::at(Time::from_ns(at), fault) });
     }
 
-    /// A test in Rust with several servers mostly has a young protocol. Replication hides its basic
-    /// mistakes from most faults. Clients begin their bursts at multiples of `round`.
+    /// The extra faults of the `protocol` mix. Replication hides the basic mistakes of a new protocol
+    /// from most others. Clients begin their bursts at multiples of `round`.
     pub(crate) fn basic_faults(&mut self, round: Span) {
         let duration = self.duration.as_ns();
         match self.stream.below(10) {
@@ -158,7 +170,8 @@ impl Plan<'_> {
 
     /// The leader restarts before anyone has missed it, and gets requests in its first moments.
     fn before_bursts(&mut self, round: Span) {
-        let (timeout, round) = (self.config.timeout.as_ns(), round.as_ns());
+        let timeout = self.config.timeout.as_ns();
+        let round = round.as_ns();
         let rounds = self.duration.as_ns().checked_div(round).unwrap_or(0).min(8);
         for burst in (1..rounds).map(|number| number * round) {
             let lead = self.stream.magnitude(200_000, 4_000_000);
@@ -176,15 +189,19 @@ impl Plan<'_> {
         if self.names.servers == 1 {
             return;
         }
-        let (node, duration) = (self.leader_or_any(), self.duration.as_ns());
+        let node = self.leader_or_any();
+        let duration = self.duration.as_ns();
         let at = Time::from_ns(self.stream.within(duration / 50, duration / 6));
         let percent = self.stream.within(200, 700);
         let why = "a server loses its peers, but not its clients";
         self.push_for(Step::at(at, apart(node.clone())), percent, percent, why);
         if self.stream.chance_ppm(EVEN_PPM) {
             // A system with leases may rely on its monotonic clock, which stops in a sleep.
-            let has_clocks =
-                self.config.servers().iter().all(|it| it.faults.contains(&FaultKind::Clock));
+            let has_clocks = self
+                .config
+                .servers()
+                .iter()
+                .all(|server| server.faults.contains(&FaultKind::Clock));
             let is_asleep = self.stream.chance_ppm(EVEN_PPM) && has_clocks;
             let fault = if is_asleep { Fault::Sleep { node } } else { Fault::Pause { node } };
             let most = percent.min(400);
@@ -200,12 +217,15 @@ impl Plan<'_> {
             return;
         }
         let config = self.config;
-        let (leader, elected) = (Selector::new("leader"), event("Leads", 1, None));
+        let leader = Selector::new("leader");
+        let elected = event("Leads", 1, None);
         let lasts = StepDuration::UntilOrFor(elected.clone(), config.timeout.times(7));
         let at = Time::from_ns(self.stream.below(self.duration.as_ns() / 8));
-        let (from, to) = (leader.clone(), Selector::new("replicas"));
+        let from = leader.clone();
+        let to = Selector::new("replicas");
         let hears = self.stream.below(3) > 0;
         let fault = if hears { Fault::Cut { from, to } } else { apart(leader.clone()) };
+
         let mut step = Step::at(at, fault.clone());
         for round in (0..*self.stream.pick(&[2, 3, 3, 3, 4, 5])).rev() {
             let why = "the leader loses its peers".to_owned();
@@ -214,7 +234,8 @@ impl Plan<'_> {
             step.on = Some(elected.clone());
             if round > 0 && self.stream.chance_ppm(EVEN_PPM) {
                 self.wait_for(Gate::After(Span::ZERO), elected.clone());
-                let (nth, node) = (small(self.stream.magnitude(1, 15)), Some(leader.clone()));
+                let nth = small(self.stream.magnitude(1, 15));
+                let node = Some(leader.clone());
                 let sent = Trigger::first(WorldEventName::Sent, "Data");
                 step.on = Some(Trigger { nth, node, ..sent });
             }
@@ -223,12 +244,12 @@ impl Plan<'_> {
 
     /// One thread stands still while a server works on a request. The server may stop meanwhile.
     fn stall(&mut self) {
-        let (timeout, Some((node, on))) = (self.config.timeout.as_ns(), self.request()) else {
-            return;
-        };
+        let Some((node, on)) = self.request() else { return };
+        let timeout = self.config.timeout.as_ns();
         let after = small(self.stream.magnitude(1, 20) - 1);
         let span = Span::from_ns(self.stream.magnitude(timeout / 100, timeout * 3));
-        let (why, before) = ("a thread stands still".to_owned(), self.steps.len());
+        let why = "a thread stands still".to_owned();
+        let before = self.steps.len();
         let fault = Fault::stall(node.clone(), after, span, None);
         self.push(Step { why, ..Step::on(on, fault) });
         if self.steps.len() > before && self.stream.chance_ppm(EVEN_PPM) {
@@ -238,9 +259,10 @@ impl Plan<'_> {
         }
     }
 
-    /// Threads stand still at some groups of places, for too short a time to be suspected.
-    pub fn rare_places(&mut self) {
-        let (node, timeout) = (self.leader_or_any(), self.config.timeout.as_ns());
+    /// Threads stall at some groups of code locations, too briefly for a failure detector.
+    pub fn brief_stalls(&mut self) {
+        let node = self.leader_or_any();
+        let timeout = self.config.timeout.as_ns();
         let at = Time::from_ns(self.stream.below(self.duration.as_ns() / 8));
         let mut groups: Vec<u8> = (0..16).collect();
         self.stream.shuffle(&mut groups);
@@ -255,7 +277,8 @@ impl Plan<'_> {
 
     /// A server gets a request, but its reply is lost. So the sender cannot know what has happened.
     fn lost_reply(&mut self) {
-        let (before, Some((node, on))) = (self.steps.len(), self.request()) else { return };
+        let Some((node, on)) = self.request() else { return };
+        let before = self.steps.len();
         let step = Step::on(on, Fault::Cut { from: node.clone(), to: Selector::all() });
         if self.stream.chance_ppm(EVEN_PPM) {
             return self.push_for(step, 100, 500, "a reply is lost");
@@ -280,10 +303,12 @@ impl Plan<'_> {
     /// A server stops after commands of operators, whose work may go on in the background: at one
     /// of its next changes of files, soon, or when it has been idle.
     fn after_commands(&mut self) {
-        let (timeout, duration) = (self.config.timeout.as_ns(), self.duration.as_ns());
+        let timeout = self.config.timeout.as_ns();
+        let duration = self.duration.as_ns();
         let mut gate = Gate::Start;
         for _ in 0..self.stream.within(2, 6) {
-            let (nth, node) = (self.stream.within(1, 2), self.leader_or_any());
+            let nth = self.stream.within(1, 2);
+            let node = self.leader_or_any();
             self.wait_for(gate, event("Commanded", nth, None));
             let mut step = Step::after(Span::ZERO, self.stop(node.clone()));
             let gap = match self.stream.below(5) {
@@ -303,7 +328,8 @@ impl Plan<'_> {
     /// Servers stop right after a write or a rename, or in the middle of a sync.
     fn at_crash_points(&mut self) {
         for _ in 0..self.stream.within(1, 3) {
-            let (node, at) = (self.server(), self.stream.below(self.duration.as_ns() * 3 / 4));
+            let node = self.server();
+            let at = self.stream.below(self.duration.as_ns() * 3 / 4);
             let on = event(CRASH_POINT, self.stream.magnitude(1, 63), Some(node.clone()));
             let step = Step { on: Some(on), ..Step::at(Time::from_ns(at), self.stop(node)) };
             self.push_for(step, 2, 100, "a server stops while it changes a file");
@@ -312,7 +338,8 @@ impl Plan<'_> {
 
     /// A server stops, and stops again at one of the first changes of each next start.
     fn interrupted_recovery(&mut self) {
-        let (node, duration) = (self.server(), self.duration.as_ns());
+        let node = self.server();
+        let duration = self.duration.as_ns();
         let at = Time::from_ns(self.stream.within(duration / 8, duration * 3 / 4));
         let step = Step::at(at, self.stop(node.clone()));
         self.push_for(step, 2, 50, "a server stops");
@@ -336,7 +363,8 @@ impl Plan<'_> {
         if !self.stream.chance_ppm(ppm) {
             return;
         }
-        let (node, nth) = (self.server(), *self.stream.pick(&[1, 1, 1, 2, 3]));
+        let node = self.server();
+        let nth = *self.stream.pick(&[1, 1, 1, 2, 3]);
         let mut gate = Gate::Start;
         for _ in 0..self.stream.within(least, most) {
             let step = Step::on(event("Renamed", nth, Some(node.clone())), self.stop(node.clone()));
@@ -367,9 +395,12 @@ impl Plan<'_> {
     /// A server, and the moment at which it gets one of the first requests of a client or a peer.
     fn request(&mut self) -> Option<(Selector, Trigger)> {
         let node = self.server();
-        let place = self.names.node(&node).filter(|_| self.names.clients > 0)?.number();
+        if self.names.clients == 0 {
+            return None;
+        }
+        let number = self.names.node(&node)?.number();
         let servers = &self.config.load.servers;
-        let peer = servers.contains(&place).then(|| Selector::new("clients"));
+        let peer = servers.contains(&number).then(|| Selector::new("clients"));
         let share = self.requests.div_ceil(small(servers.len().max(1) as u64));
         let nth = small(self.stream.within(1, share.max(1).into()));
         let on = Trigger::first(WorldEventName::Delivered, "Data");

@@ -1,4 +1,7 @@
 //! The fault steps of one run while they are drawn, and the building blocks of all patterns.
+//!
+//! The *swarm* is the engine's generic fault generator. It is made for protocols, so its steps are
+//! adapted to programs here. [`Plan::push`] drops or redirects what the test does not allow.
 
 use protosim_cluster::config::{Config, FaultKind};
 use protosim_engine::engine::{LinkRates, NodeIndex, Seed, Span, Stream, Time};
@@ -12,8 +15,8 @@ use protosim_engine::names::NodeNames;
 pub const FRESH_PPM: u32 = 250_000;
 pub(crate) const EVEN_PPM: u32 = 500_000;
 
-/// The share of runs with a harsh disk in which a sector decays. They check fewer properties.
-const DECAY_PPM: u32 = 200_000;
+/// The share of runs with a harsh disk that have bit rot. They check fewer properties.
+const BIT_ROT_PPM: u32 = 200_000;
 
 /// The slowest disk. Its longest syncs take four seconds.
 const SLOW_DISK_PERCENT: u32 = 20_000;
@@ -67,6 +70,7 @@ impl Plan<'_> {
                 zones: &[],
             },
         );
+
         let victim = self.server();
         for mut step in swarm.plan.steps {
             // No real clock shows centuries, and no program promises to survive that.
@@ -75,6 +79,7 @@ impl Plan<'_> {
                 self.push(step);
             }
         }
+
         // Each round trip costs steps of real programs, and their timeouts assume a local network.
         let most = config.timeout.percent(1);
         let LinkRates { latency, jitter, .. } = swarm.links;
@@ -93,10 +98,14 @@ impl Plan<'_> {
         if let Fault::SlowDisk { percent, .. } = &mut step.action {
             *percent = SLOW_DISK_PERCENT.min(*percent);
         }
+
         let is_link = step.action.selectors().len() > 1;
         for word in step.action.selectors_mut() {
-            if let Some(node) = word.fixed(NodeIndex::COUNT_MAX).filter(|it| it.count() == 1) {
-                node.iter().for_each(|node| *word = self.names.name(node));
+            if let Some(nodes) = word.fixed(NodeIndex::COUNT_MAX)
+                && nodes.count() == 1
+                && let Some(node) = nodes.iter().next()
+            {
+                *word = self.names.name(node);
             } else if is_link && word.word() == "leader" {
                 victim.clone_into(word);
             } else if is_link && word.word() == "replica" {
@@ -112,10 +121,12 @@ impl Plan<'_> {
     fn aim(&mut self, trigger: &mut Trigger) {
         trigger.node = Some(Selector::new("replicas"));
         if trigger.moment == WorldEventName::WriteStarted {
-            (trigger.moment, trigger.kind) = (WorldEventName::Delivered, Some("Data".to_owned()));
+            trigger.moment = WorldEventName::Delivered;
+            trigger.kind = Some("Data".to_owned());
         }
         if trigger.moment == WorldEventName::Booted {
-            (trigger.moment, trigger.kind) = (WorldEventName::Event, Some("Started".to_owned()));
+            trigger.moment = WorldEventName::Event;
+            trigger.kind = Some("Started".to_owned());
         } else if self.names.clients > 0
             && (self.names.servers == 1 || self.stream.chance_ppm(EVEN_PPM))
         {
@@ -128,7 +139,8 @@ impl Plan<'_> {
     /// Disks fail for a while. A power loss often follows, and shows what the errors have cost.
     pub(crate) fn disk_errors(&mut self) {
         for _ in 0..self.stream.within(1, 3) {
-            let (node, at) = (self.server(), self.stream.below(self.duration.as_ns()));
+            let node = self.server();
+            let at = self.stream.below(self.duration.as_ns());
             let fault = match self.stream.below(5) {
                 0 => Fault::ReadError { node: node.clone() },
                 1 => Fault::WriteError { node: node.clone() },
@@ -149,13 +161,14 @@ impl Plan<'_> {
     }
 
     /// One sector of one server becomes corrupt. A restart makes its programs read their files.
-    pub(crate) fn decay(&mut self) {
-        if !self.stream.chance_ppm(DECAY_PPM) {
+    pub(crate) fn bit_rot(&mut self) {
+        if !self.stream.chance_ppm(BIT_ROT_PPM) {
             return;
         }
-        let (node, duration) = (self.server(), self.duration.as_ns());
-        let (at, seed) =
-            (self.stream.within(duration / 8, duration * 3 / 4), self.stream.below(1000));
+        let node = self.server();
+        let duration = self.duration.as_ns();
+        let at = self.stream.within(duration / 8, duration * 3 / 4);
+        let seed = self.stream.below(1000);
         let fault = Fault::BitRot { node: node.clone(), seed: small(seed) };
         if self.allowed(&fault).contains(&node) {
             self.push(Step {
@@ -169,11 +182,11 @@ impl Plan<'_> {
 
     /// The servers that have another version restart with it, one after the other. Some return.
     pub(crate) fn upgrade(&mut self) {
-        let plans = NodeIndex::first(self.names.servers).zip(self.config.servers());
-        let mut nodes: Vec<_> =
-            plans.filter(|(_, it)| !it.upgrade.is_empty()).map(|it| it.0).collect();
+        let mut nodes: Vec<_> = NodeIndex::first(self.names.servers).collect();
+        nodes.retain(|node| !self.config.machines[node.index()].upgrade.is_empty());
         self.stream.shuffle(&mut nodes);
-        let (slot, mut at) = (self.duration.as_ns() / (nodes.len() as u64 + 1), 0);
+        let slot = self.duration.as_ns() / (nodes.len() as u64 + 1);
+        let mut at = 0;
         for node in nodes {
             at += self.stream.within(slot / 2, slot);
             let step = Step::at(Time::from_ns(at), Fault::Upgrade { node: self.names.name(node) });
@@ -186,9 +199,10 @@ impl Plan<'_> {
         }
     }
 
+    /// Draws any server.
     pub(crate) fn server(&mut self) -> Selector {
-        self.names
-            .name(NodeIndex::new(self.stream.below(self.names.servers.into()).to_le_bytes()[0]))
+        let number = self.stream.below(self.names.servers.into());
+        self.names.name(NodeIndex::new(number.try_into().expect("it is below a `u8`")))
     }
 
     /// One of the ways in which a server stops, if possible one that the file allows.
@@ -208,15 +222,16 @@ impl Plan<'_> {
 
     /// The servers that may have this kind of fault.
     pub fn allowed(&self, fault: &Fault) -> Vec<Selector> {
-        let (config, Some(kind)) = (self.config, FaultKind::of(fault)) else { return Vec::new() };
+        let Some(kind) = FaultKind::of(fault) else { return Vec::new() };
         let is_network = matches!(kind, FaultKind::Partition | FaultKind::Packets);
-        let plans = NodeIndex::first(self.names.servers).zip(config.servers());
-        plans
-            .filter(|(_, plan)| {
-                if is_network { &config.faults.kinds } else { &plan.faults }.contains(&kind)
-            })
-            .map(|(node, _)| self.names.name(node))
-            .collect()
+        let mut allowed = Vec::new();
+        for (node, server) in NodeIndex::first(self.names.servers).zip(self.config.servers()) {
+            let kinds = if is_network { &self.config.faults.kinds } else { &server.faults };
+            if kinds.contains(&kind) {
+                allowed.push(self.names.name(node));
+            }
+        }
+        allowed
     }
 
     /// Adds a step that lasts between two percentages of the timeout.
@@ -231,20 +246,25 @@ impl Plan<'_> {
         if allowed.len() == usize::from(self.names.servers) {
             return self.steps.push(step);
         }
-        // What is left strikes single servers.
+
+        // Only some servers may have this fault, so it is aimed at single ones.
         let Some(word) = step.action.selectors().first().map(|word| (*word).clone()) else {
             return;
         };
         if allowed.contains(&word) {
             allowed = vec![word];
         } else if word.word() != "replicas" {
+            // Another server takes the fault, unless it is an upgrade.
             self.stream.shuffle(&mut allowed);
-            allowed.truncate(usize::from(!matches!(step.action, Fault::Upgrade { .. })));
+            let substitutes = if let Fault::Upgrade { .. } = step.action { 0 } else { 1 };
+            allowed.truncate(substitutes);
         }
         for node in allowed {
             *step.action.selectors_mut()[0] = node;
             self.steps.push(step.clone());
-            (step.gate, step.on) = (Gate::After(Span::ZERO), None);
+            // The other servers follow at once.
+            step.gate = Gate::After(Span::ZERO);
+            step.on = None;
         }
     }
 }

@@ -1,9 +1,11 @@
 //! The nemesis of all workloads that have none of their own.
+//!
+//! It draws the size of the run first, then the faults, and last the settings of the machines.
 
 use protosim_cluster::Nemesis;
 use protosim_cluster::config::{Config, FaultKind, FaultMix};
 use protosim_cluster::scenario::{Scenario, Section};
-use protosim_engine::engine::{NodeIndex, Seed, Span};
+use protosim_engine::engine::{NodeIndex, Seed, Span, Stream};
 use protosim_engine::names::NodeNames;
 use protosim_engine::scenario::{Action, Overrides, Profile};
 use protosim_harness::scenario::Workload;
@@ -13,13 +15,14 @@ use crate::pacing::{Duty, burst};
 use crate::patterns::Theme;
 use crate::plan::{EVEN_PPM, FRESH_PPM, Plan, small};
 
+/// The share of runs that split TCP segments, if the test allows that.
 const SPLIT_PPM: u32 = 100_000;
 
-/// The share of an application's runs with the faults of operations. The others have those of stores.
+/// The share of an application's runs with operational faults. The others have those of databases.
 const OPERATIONS_PPM: u32 = 850_000;
 
 /// The share of further runs with lossy links, for [basic faults](Plan::basic_faults).
-const YOUNG_LOSSY_PPM: u32 = 600_000;
+const PROTOCOL_LOSSY_PPM: u32 = 600_000;
 
 /// A failover and the requests after it take about this many timeouts.
 const FAILOVER_TIMEOUTS: u64 = 5;
@@ -48,23 +51,21 @@ fn scenario(config: &Config, seed: Seed, overrides: &Overrides) -> Scenario {
     let most = config.load.requests;
     let requests = small(stream.within(most.div_ceil(3).into(), most.into()));
     let requests = overrides.requests.unwrap_or(requests);
-    let longest = config.load.duration;
-    let least = config.timeout.times(if config.names.servers > 1 { FAILOVER_TIMEOUTS } else { 0 });
-    let duration = longest.percent(stream.within(50, 100)).max(least.min(longest));
+    let duration = fault_phase(config, stream);
     let clients = overrides.clients.unwrap_or(u8::MAX).min(config.names.clients);
+
     let is_calm = overrides.profile == Profile::Calm;
     let strict = overrides.profile == Profile::HarshDisk;
-    let operates = config.faults.mix == FaultMix::Application
+    let is_operational = config.faults.mix == FaultMix::Application
         && !strict
         && seed.stream("operations").chance_ppm(OPERATIONS_PPM);
-    let boot =
-        stream.chance_ppm(config.faults.boot_ppm) && has_boot(config) && !is_calm && !operates;
+    let boot = stream.chance_ppm(config.faults.boot_ppm)
+        && has_boot(config)
+        && !is_calm
+        && !is_operational;
     let names = NodeNames { clients, ..config.names };
-    // Clients need two rounds to be idle in between.
-    let burst = if config.load.background.is_some() { 1 } else { burst(seed, config) };
-    let senders = clients.min(config.load.requesting_clients).max(1);
-    let rounds = requests.div_ceil(u32::from(senders) * burst).max(2);
-    let think_max = Span::from_us(duration.as_ns() / u64::from(rounds) / 1_000);
+    let think_max = round(config, seed, clients, requests, duration);
+
     let mut plan = Plan {
         config,
         stream: seed.stream("programs"),
@@ -78,47 +79,71 @@ fn scenario(config: &Config, seed: Seed, overrides: &Overrides) -> Scenario {
     plan.patterns(theme, boot);
     if strict {
         plan.disk_errors();
-        plan.decay();
+        plan.bit_rot();
     }
-    plan.wrong_clock();
-    let is_young = config.faults.mix == FaultMix::Protocol && config.names.servers > 1;
+    plan.clock_jump();
+
+    let is_new_protocol = config.faults.mix == FaultMix::Protocol && config.names.servers > 1;
     let is_lossy = theme == Theme::Storm && stream.chance_ppm(EVEN_PPM)
-        || is_young && stream.chance_ppm(YOUNG_LOSSY_PPM);
-    if is_young {
+        || is_new_protocol && stream.chance_ppm(PROTOCOL_LOSSY_PPM);
+    if is_new_protocol {
         plan.basic_faults(think_max);
     }
     if theme == Theme::Focus {
         plan.interrupted_compactions();
     }
-    let duration = if operates { plan.operations() } else { duration };
+
+    let duration = if is_operational { plan.operations() } else { duration };
     let duration = if is_calm { duration } else { duration.max(plan.dns()) };
-    if is_calm || !config.faults.kinds.contains(&FaultKind::Packets) || !is_lossy || operates {
+    if is_calm || !config.faults.kinds.contains(&FaultKind::Packets) || !is_lossy || is_operational
+    {
         network = network.without_faults();
     }
     let (network, duration) = plan.delays(seed, network, duration, is_calm);
-    let fresh = stream.chance_ppm(FRESH_PPM) && !is_calm && !boot && !spares_entrypoints(config);
-    let size = if config.load.sizes.is_empty() { 0 } else { *stream.pick(&config.load.sizes) };
-    let may_split = config.faults.split_segments
-        && config.faults.kinds.contains(&FaultKind::Packets)
-        && !is_calm;
-    let split = may_split && stream.chance_ppm(SPLIT_PPM);
-    let requests = if config.load.has_requests() { requests } else { 0 };
-    let steps = plan.steps.into_iter().filter(|_| !is_calm);
+
     let mut section = Section::of(config);
     section.clients = Some(clients);
     section.boot = boot;
-    section.fresh = fresh;
-    section.size = size;
     section.strict = strict;
-    section.split = split;
+    draw_settings(&mut section, config, stream, is_calm);
+
+    let requests = if config.load.has_requests() { requests } else { 0 };
+    let steps = if is_calm { Vec::new() } else { plan.steps };
     Scenario {
         cluster: section,
         network,
         workload: (clients > 0).then_some(Workload { requests, think_max }),
         duration,
-        steps: steps.map(|step| step.map(Action::Fault)).collect(),
+        steps: steps.into_iter().map(|step| step.map(Action::Fault)).collect(),
         ..Scenario::empty(seed)
     }
+}
+
+/// Draws the length of the fault phase. With several servers, it leaves time for a failover.
+fn fault_phase(config: &Config, stream: &mut Stream) -> Span {
+    let longest = config.load.duration;
+    let least = config.timeout.times(if config.names.servers > 1 { FAILOVER_TIMEOUTS } else { 0 });
+    longest.percent(stream.within(50, 100)).max(least.min(longest))
+}
+
+/// The time between two bursts of a client that spreads the requests over `duration`.
+fn round(config: &Config, seed: Seed, clients: u8, requests: u32, duration: Span) -> Span {
+    let burst = if config.load.background.is_some() { 1 } else { burst(seed, config) };
+    let senders = clients.min(config.load.requesting_clients).max(1);
+    // Clients need two rounds to be idle in between.
+    let rounds = requests.div_ceil(u32::from(senders) * burst).max(2);
+    Span::from_us(duration.as_ns() / u64::from(rounds) / 1_000)
+}
+
+/// Draws whether the boot's files are unsynced, the size of values, and whether segments are split.
+fn draw_settings(section: &mut Section, config: &Config, stream: &mut Stream, is_calm: bool) {
+    section.fresh =
+        stream.chance_ppm(FRESH_PPM) && !is_calm && !section.boot && !spares_entrypoints(config);
+    section.size = if config.load.sizes.is_empty() { 0 } else { *stream.pick(&config.load.sizes) };
+    let may_split = config.faults.split_segments
+        && config.faults.kinds.contains(&FaultKind::Packets)
+        && !is_calm;
+    section.split = may_split && stream.chance_ppm(SPLIT_PPM);
 }
 
 /// Entrypoints do not sync what they set up, so only a test of the boot may lose it.
@@ -131,5 +156,5 @@ fn has_boot(config: &Config) -> bool {
     let may_stop = |node: NodeIndex| {
         FaultKind::STOPS.iter().any(|kind| config.machines[node.index()].faults.contains(kind))
     };
-    NodeIndex::first(config.names.servers).any(|it| may_stop(it) && !config.serves_setup(it))
+    NodeIndex::first(config.names.servers).any(|node| may_stop(node) && !config.serves_setup(node))
 }

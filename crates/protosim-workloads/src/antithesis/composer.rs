@@ -1,4 +1,7 @@
-//! Schedules the commands of a test template of Antithesis. [`TestRole`] has the rules.
+//! Schedules the commands of an Antithesis test template. [`TestRole`] has the rules.
+//!
+//! [`prepare`] runs `first_` during the boot. [`Composer::drive`] starts random drivers during the
+//! faults, and [`Composer::conclude`] ends the run with `eventually_` or `finally_`.
 
 use std::sync::Arc;
 
@@ -27,11 +30,31 @@ struct Command {
     program: Arc<Program>,
 }
 
+/// A command that has been started.
+#[derive(Clone, Copy, Debug)]
+struct Running {
+    node: NodeIndex,
+    role: TestRole,
+    number: u32,
+    /// The boot of its machine. A power loss ends the command.
+    incarnation: Incarnation,
+}
+
+impl Running {
+    fn is_alive(&self, world: &World) -> bool {
+        let Some(machine) = world.process(self.node) else { return false };
+        if world.incarnation(self.node) != self.incarnation {
+            return false;
+        }
+        let is_undelivered = runner(world, self.node).last_number < self.number;
+        is_undelivered || machine.supervisor().job(Purpose::Attached(self.number)).is_some()
+    }
+}
+
 #[derive(Clone, Debug)]
 pub(super) struct Composer {
     stream: Stream,
-    /// The commands that have not ended, each with its number and the boot of its machine.
-    running: Vec<(Command, u32, Incarnation)>,
+    running: Vec<Running>,
     /// The roles of all commands so far.
     started: Vec<TestRole>,
     /// When the next commands start.
@@ -98,6 +121,7 @@ pub(super) fn prepare(world: &mut World, config: &Config) -> Option<Finding> {
             at: world.now(),
         });
     }
+
     let Command { node, program, .. } = available(world, &[TestRole::First]).into_iter().next()?;
     let runner = runner(world, node);
     if runner.passed > 0 {
@@ -128,15 +152,11 @@ impl Composer {
         if commands.is_empty() {
             return;
         }
-        let command = self.stream.pick(&commands).clone();
-        self.started.push(command.role);
-        let (number, incarnation) = (FIRST + self.count(), world.incarnation(command.node));
-        instruct(
-            world,
-            command.node,
-            Instruction::Start { number, program: Arc::clone(&command.program) },
-        );
-        self.running.push((command, number, incarnation));
+        let Command { node, role, program } = self.stream.pick(&commands).clone();
+        self.started.push(role);
+        let number = FIRST + self.count();
+        self.running.push(Running { node, role, number, incarnation: world.incarnation(node) });
+        instruct(world, node, Instruction::Start { number, program });
     }
 
     fn count(&self) -> u32 {
@@ -144,37 +164,40 @@ impl Composer {
     }
 
     fn reap(&mut self, world: &World) {
-        self.running.retain(|(Command { node, .. }, number, incarnation)| {
-            let process = world.process(*node).filter(|_| world.incarnation(*node) == *incarnation);
-            process.map(|it| it.supervisor()).is_some_and(|it| {
-                runner(world, *node).last_number < *number
-                    || it.job(Purpose::Attached(*number)).is_some()
-            })
-        });
+        self.running.retain(|command| command.is_alive(world));
+    }
+
+    /// The roles that may start beside the running commands.
+    fn allowed_roles(&self, world: &World) -> &'static [TestRole] {
+        use TestRole::{Anytime, Parallel, Serial, Singleton};
+
+        // A run begins with a driver, and only that one can be a singleton.
+        let drivers = &[Parallel, Serial, Singleton];
+        if self.started.is_empty() && !available(world, drivers).is_empty() {
+            return drivers;
+        }
+
+        let runs = |role| self.running.iter().any(|command| command.role == role);
+        if self.started.contains(&Singleton) || runs(Serial) {
+            &[Anytime]
+        } else if runs(Parallel) {
+            &[Anytime, Parallel]
+        } else {
+            &[Anytime, Parallel, Serial]
+        }
     }
 
     /// Starts the drivers and checks that are due. Returns when the next ones are.
     pub(super) fn drive(&mut self, world: &mut World, config: &Config) -> Time {
-        use TestRole::{Anytime, Parallel, Serial, Singleton};
         if world.now() < self.due {
             return self.due;
         }
         self.reap(world);
-        for _ in self.running.len()..=self.stream.place(PARALLEL_MAX) {
-            let runs = |role| self.running.iter().any(|(command, ..)| command.role == role);
-            let roles: &[_] = if self.started.is_empty()
-                && !available(world, &[Parallel, Serial, Singleton]).is_empty()
-            {
-                &[Parallel, Serial, Singleton]
-            } else if self.started.contains(&Singleton) || runs(Serial) {
-                &[Anytime]
-            } else if runs(Parallel) {
-                &[Anytime, Parallel]
-            } else {
-                &[Anytime, Parallel, Serial]
-            };
-            self.start(world, roles);
+        let wanted = 1 + self.stream.place(PARALLEL_MAX);
+        for _ in self.running.len()..wanted {
+            self.start(world, self.allowed_roles(world));
         }
+
         // A long outage is mostly idle, so the distance grows.
         let span = config.load.duration.max(world.now().since(Time::ZERO));
         self.due =
@@ -188,6 +211,7 @@ impl Composer {
         self.reap(world);
         let has = |role| !available(world, &[role]).is_empty();
         let passed: u32 = world.nodes().map(|node| runner(world, node).passed).sum();
+        // `finally_` may assume that no fault has killed a command.
         let is_complete = passed == self.count() + u32::from(has(First));
         match self.started.last() {
             Some(Eventually | Finally) | None => {}
@@ -202,6 +226,6 @@ impl Composer {
             }
             Some(_) => {}
         }
-        self.running.last().map(|(command, ..)| unfinished(world, command.node, config))
+        self.running.last().map(|command| unfinished(world, command.node, config))
     }
 }

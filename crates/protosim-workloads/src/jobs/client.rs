@@ -1,4 +1,7 @@
-//! Runs the commands that submit and list jobs.
+//! The agent that runs the user's commands to submit and list jobs, one at a time.
+//!
+//! During the faults, each client only submits jobs. Afterwards the first client goes through the
+//! [`Stage`]s of the ending. There it submits *probes*: new jobs, one *round* for each worker.
 
 use std::any::Any;
 use std::collections::VecDeque;
@@ -27,7 +30,7 @@ const BURST_PPM: u32 = 350_000;
 /// when a lease ends.
 const LINGER_PPM: u32 = 250_000;
 
-/// A probe is not done after this many timeouts, so another one follows. It may have been lost.
+/// If a probe is not done after this many timeouts, it may be lost, so another one follows.
 const PROBE_TIMEOUTS: u64 = 8;
 
 impl Workload for Jobs {
@@ -74,8 +77,10 @@ impl Workload for Jobs {
 
     fn parse(&self, text: &str) -> Result<Operation, String> {
         let job = JobId::find(text.as_bytes()).find(|job| job.round().is_none());
-        let operation = job.map(|job| ledger::about(SUBMIT, job)).filter(|it| it.text == text);
-        let (first, last) = (JobId::of(0, 0), JobId::of(0, JobId::COUNT_MAX - 1));
+        let operation =
+            job.map(|job| ledger::about(SUBMIT, job)).filter(|operation| operation.text == text);
+        let first = JobId::of(0, 0);
+        let last = JobId::of(0, JobId::COUNT_MAX - 1);
         operation
             .ok_or_else(|| format!("expected `{SUBMIT} ID`, with an ID from {first} to {last}"))
     }
@@ -107,6 +112,7 @@ struct Client {
     ending: Option<Ending>,
 }
 
+/// The command that is running.
 #[derive(Clone, Debug)]
 struct Open {
     operation: Operation,
@@ -143,7 +149,7 @@ enum Stage {
 impl Agent for Client {
     fn poll(&mut self, machine: &mut Machine) -> bool {
         if !machine.supervisor.is_ready()
-            || self.deadline.take_if(|it| *it <= machine.now).is_none()
+            || self.deadline.take_if(|deadline| *deadline <= machine.now).is_none()
         {
             return false;
         }
@@ -188,11 +194,13 @@ impl Agent for Client {
     }
 
     fn on_line(&mut self, machine: &mut Machine, job: Job, stream: Stream, line: &str) -> bool {
-        let is_own = machine.supervisor.job(Purpose::Request) == Some(job);
-        match self.open.as_mut().filter(|_| is_own) {
-            Some(open) if stream == Stream::Stdout => open.output.push(line.to_owned()),
-            Some(open) => line.clone_into(&mut open.error),
-            None => return false,
+        let Some(open) = &mut self.open else { return false };
+        if machine.supervisor.job(Purpose::Request) != Some(job) {
+            return false;
+        }
+        match stream {
+            Stream::Stdout => open.output.push(line.to_owned()),
+            Stream::Stderr | Stream::Assertions => line.clone_into(&mut open.error),
         }
         true
     }
@@ -209,14 +217,16 @@ impl Agent for Client {
     }
 
     fn lose_power(&mut self) {
-        (self.open, self.deadline) = (None, None);
+        self.open = None;
+        self.deadline = None;
     }
 }
 
 impl Client {
+    /// Sets the time of the next submission. Removing another job does not change its pause.
     fn plan_submission(&mut self, now: u64) {
-        let place = u64::from(self.index) << 32 | u64::from(self.work.next);
-        let stream = &mut self.settings.seed.derive("job", place).stream("pause");
+        let key = u64::from(self.index) << 32 | u64::from(self.work.next);
+        let stream = &mut self.settings.seed.derive("job", key).stream("pause");
         let is_prompt = self.work.listed().is_some() || stream.chance_ppm(BURST_PPM);
         let pause = if is_prompt { 0 } else { stream.within(0, 2 * self.settings.round.as_ns()) };
         self.deadline = (!self.work.is_done()).then_some(now + pause);
@@ -231,12 +241,14 @@ impl Client {
             let drawn = || ledger::about(SUBMIT, JobId::of(self.index, self.work.next));
             (self.work.listed().cloned().unwrap_or_else(drawn), self.work.take())
         };
-        let Program { name, command } = &*scripts[operation.function()];
-        let mut program = Program { name: name.clone(), command: command.clone() };
+
+        let mut program = Program::clone(&scripts[operation.function()]);
         if let Some(job) = ledger::job_of(&operation) {
-            let arguments = program.command.arguments.iter_mut();
-            arguments.for_each(|word| *word = word.replace(JOB_ID, &job.to_string()));
+            for word in &mut program.command.arguments {
+                *word = word.replace(JOB_ID, &job.to_string());
+            }
         }
+
         machine.invoke(number, operation.clone(), None);
         self.deadline = Some(machine.now + self.jobs.config.load.request_timeout.as_ns());
         self.open = Some(Open { operation, output: Vec::new(), error: String::new() });
@@ -246,10 +258,15 @@ impl Client {
     /// Ends the open command. One that fails may still have had an effect.
     fn end(&mut self, machine: &mut Machine, outcome: Result<Output, String>) {
         let Some(Open { operation, .. }) = self.open.take() else { return };
-        machine.emit(outcome.clone().map(Answer::from).map_or_else(Event::GaveUp, Event::Returned));
+        machine.emit(match outcome.clone() {
+            Ok(output) => Event::Returned(Answer::from(output)),
+            Err(reason) => Event::GaveUp(reason),
+        });
+
         let Some(ending) = &mut self.ending else { return self.plan_submission(machine.now) };
         ending.ledger.record(&operation, outcome.as_ref().ok());
         let pause = match outcome {
+            // `state` only adds to a report, so it may fail.
             Err(error) if operation.function() != STATE => {
                 ending.retry(&self.jobs, machine, &error)
             }
@@ -270,7 +287,9 @@ impl Ending {
             self.is_overdue = now - self.began >= jobs.within.as_ns();
             let fields = [("f", DONE.into()), (OVERDUE, self.is_overdue.then_some(true).into())];
             self.queue.push_back(Operation::new(DONE.to_owned(), fields));
-            self.queue.extend(lists_failed.then(|| Operation::of(FAILED)));
+            if lists_failed {
+                self.queue.push_back(Operation::of(FAILED));
+            }
         }
         self.queue[0].clone()
     }
@@ -278,14 +297,19 @@ impl Ending {
     /// A command has failed. Returns the pause before the next attempt, unless the run fails.
     fn retry(&mut self, jobs: &Jobs, machine: &mut Machine, error: &str) -> Option<Span> {
         let since = *self.failing.get_or_insert(machine.now);
-        let (config, failing) = (&jobs.config, Span::from_ns(machine.now - since));
+        let config = &jobs.config;
+        let failing = Span::from_ns(machine.now - since);
         if failing >= jobs.within {
-            let (command, within) = (self.queue[0].function(), jobs.within);
+            let command = self.queue[0].function();
+            let within = jobs.within;
             let message = format!("`{command}` fails for {within} without faults:\n\n    {error}");
-            let (kind, place) = (FindingKind::NoProgress, format!("`{command}` fails"));
+            let kind = FindingKind::NoProgress;
+            let place = format!("`{command}` fails");
             machine.emit(Event::violated(kind, "requests-answered", place, message));
             return None;
         }
+
+        // A failed submission may still have had an effect, so the retry gets a new ID.
         if let (Stage::Probing { round, attempt }, SUBMIT) = (self.stage, self.queue[0].function())
         {
             self.queue.clear();
@@ -297,49 +321,77 @@ impl Ending {
 
     /// A command has succeeded. Returns the pause before the next one, if there is one.
     fn advance(&mut self, jobs: &Jobs, machine: &mut Machine, lingers: bool) -> Option<Span> {
-        let (config, now) = (&jobs.config, machine.now);
-        let has_submitted = self.queue.pop_front().is_some_and(|it| it.function() == SUBMIT);
+        let now = machine.now;
+        let has_submitted =
+            self.queue.pop_front().is_some_and(|operation| operation.function() == SUBMIT);
         self.failing = None;
-        let waited = Span::from_ns(now - self.began);
-        let left = Span::from_ns(jobs.within.as_ns().saturating_sub(waited.as_ns()));
-        let pause = Some(waited.max(config.timeout).min(left));
+        if !self.queue.is_empty() {
+            return Some(Span::ZERO);
+        }
+
         match self.stage {
-            _ if !self.queue.is_empty() => Some(Span::ZERO),
             Stage::Draining if self.is_overdue || self.ledger.is_drained() && !lingers => {
                 self.began = now;
                 self.probe(0, 0);
                 Some(Span::ZERO)
             }
             Stage::Probing { round, attempt } if !has_submitted => {
-                let (served, problems) =
-                    (self.ledger.served(round), self.ledger.problems(jobs.delivery));
-                let is_last = !problems.is_empty() || round + 1 >= jobs.workers.count();
-                if let Some(job) = served.filter(|_| !is_last) {
-                    // The run stops the worker of this job meanwhile.
-                    machine.emit(Event::Reported {
-                        text: format!("sees that job {job} is done"),
-                        data: Arc::new(ProbeDone(job)),
-                    });
-                    self.began = now + config.timeout.as_ns();
-                    self.probe(round + 1, 0);
-                    return Some(config.timeout);
-                } else if served.is_some() || self.is_overdue {
-                    if machine.supervisor.config.commands.contains_key(STATE) {
-                        self.queue.extend(problems.iter().map(|it| ledger::about(STATE, it.1[0])));
-                    }
-                    self.stage = Stage::Explaining;
-                    return (!self.queue.is_empty()).then_some(Span::ZERO);
-                } else if self.ledger.has_failed(JobId::probe(round, attempt))
-                    || waited >= config.timeout.times(PROBE_TIMEOUTS << attempt.min(20))
-                {
-                    self.probe(round, attempt + 1);
-                    return Some(Span::ZERO);
-                }
-                pause
+                self.check_probe(jobs, machine, round, attempt)
             }
-            Stage::Draining | Stage::Probing { .. } => pause,
+            Stage::Draining | Stage::Probing { .. } => Some(self.backoff(jobs, now)),
             Stage::Explaining => None,
         }
+    }
+
+    /// Acts on a listing that follows a probe. Returns the pause before the next command, if any.
+    fn check_probe(
+        &mut self,
+        jobs: &Jobs,
+        machine: &mut Machine,
+        round: u32,
+        attempt: u32,
+    ) -> Option<Span> {
+        let timeout = jobs.config.timeout;
+        let served = self.ledger.served(round);
+        let problems = self.ledger.problems(jobs.delivery);
+        let is_last_round = !problems.is_empty() || round + 1 >= jobs.workers.count();
+        if let Some(job) = served
+            && !is_last_round
+        {
+            // The coordinator stops the worker of this job during the pause.
+            machine.emit(Event::Reported {
+                text: format!("sees that job {job} is done"),
+                data: Arc::new(ProbeDone(job)),
+            });
+            self.began = machine.now + timeout.as_ns();
+            self.probe(round + 1, 0);
+            return Some(timeout);
+        }
+
+        if served.is_some() || self.is_overdue {
+            if machine.supervisor.config.commands.contains_key(STATE) {
+                for (_, affected) in &problems {
+                    self.queue.push_back(ledger::about(STATE, affected[0]));
+                }
+            }
+            self.stage = Stage::Explaining;
+            return if self.queue.is_empty() { None } else { Some(Span::ZERO) };
+        }
+
+        let waited = Span::from_ns(machine.now - self.began);
+        let seems_lost = waited >= timeout.times(PROBE_TIMEOUTS << attempt.min(20));
+        if seems_lost || self.ledger.has_failed(JobId::probe(round, attempt)) {
+            self.probe(round, attempt + 1);
+            return Some(Span::ZERO);
+        }
+        Some(self.backoff(jobs, machine.now))
+    }
+
+    /// The pause before the next listing. It doubles, but ends when the time of the stage is up.
+    fn backoff(&self, jobs: &Jobs, now: u64) -> Span {
+        let waited = now - self.began;
+        let left = jobs.within.as_ns().saturating_sub(waited);
+        Span::from_ns(waited.max(jobs.config.timeout.as_ns()).min(left))
     }
 
     fn probe(&mut self, round: u32, attempt: u32) {

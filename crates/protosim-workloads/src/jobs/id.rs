@@ -1,6 +1,11 @@
 //! The ID of a job, which is easy to recognize in packets, logs and lists.
+//!
+//! An ordinary ID is `77CCNNN`: job `NNN` of client `CC`. A probe, which tests the workers after the
+//! faults, is `779RRAA`: attempt `AA` of round `RR`.
 
 use std::fmt;
+
+use super::scan::long_runs;
 
 /// All IDs have seven digits and this beginning, so they fit in any column and match little else.
 const FIRST: u32 = 7_700_000;
@@ -32,7 +37,7 @@ impl JobId {
 
     /// Each occurrence of an ID, whatever surrounds it.
     pub(crate) fn find(bytes: &[u8]) -> impl Iterator<Item = Self> {
-        let numbers = bytes.split(|byte| !byte.is_ascii_digit());
+        let numbers = long_runs(bytes, DIGITS, u8::is_ascii_digit).into_iter();
         let ids = numbers.filter(|digits| digits.len() == DIGITS && digits.starts_with(b"77"));
         ids.filter_map(|digits| str::from_utf8(digits).ok()?.parse().ok().map(Self))
     }

@@ -1,4 +1,7 @@
-//! What the operations of clients say about each job.
+//! Keeps account of the jobs that were submitted and listed, and finds the discrepancies.
+//!
+//! The first client uses a ledger to decide when it is done, and the verdict builds another one from
+//! the history. A *probe* is a job that tests a worker after the faults, in one *round* per worker.
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -43,6 +46,7 @@ pub(super) enum Problem {
 pub(super) struct Ledger {
     /// How often each job was submitted.
     submitted: BTreeMap<JobId, u32>,
+    /// The jobs whose `submit` has succeeded. The others may or may not be done.
     accepted: BTreeSet<JobId>,
     latest: Lists,
     /// The lists before the first probe. Stopping a worker after that is not a fair fault.
@@ -79,7 +83,9 @@ pub(super) fn listing(lines: &[String]) -> Output {
 impl Ledger {
     pub(super) fn of(entries: &[Entry]) -> Self {
         let mut ledger = Self::default();
-        entries.iter().for_each(|entry| ledger.record(&entry.input, output(entry)));
+        for entry in entries {
+            ledger.record(&entry.input, output(entry));
+        }
         ledger
     }
 
@@ -90,16 +96,21 @@ impl Ledger {
         match (operation.function(), job_of(operation), output) {
             (SUBMIT, Some(job), _) => {
                 *self.submitted.entry(job).or_default() += 1;
-                self.accepted.extend(output.map(|_| job));
+                if output.is_some() {
+                    self.accepted.insert(job);
+                }
                 if let Some(round) = job.round() {
                     self.drained.get_or_insert_with(|| self.latest.clone());
-                    (self.round, self.is_overdue) = (round, false);
+                    self.round = round;
+                    self.is_overdue = false;
                 }
             }
             (DONE, _, Some(_)) => {
                 self.is_overdue = operation.field(OVERDUE) == true;
                 self.latest.done.clear();
-                listed.for_each(|job| *self.latest.done.entry(job).or_default() += 1);
+                for job in listed {
+                    *self.latest.done.entry(job).or_default() += 1;
+                }
             }
             (FAILED, _, Some(_)) => self.latest.failed = listed.collect(),
             _ => {}
@@ -109,7 +120,11 @@ impl Ledger {
     /// The accepted jobs that are on neither list, apart from probes.
     fn open(&self, lists: &Lists) -> Vec<JobId> {
         let is_listed = |job: &JobId| lists.done.contains_key(job) || lists.failed.contains(job);
-        self.accepted.iter().copied().filter(|it| it.round().is_none() && !is_listed(it)).collect()
+        self.accepted
+            .iter()
+            .copied()
+            .filter(|job| job.round().is_none() && !is_listed(job))
+            .collect()
     }
 
     pub(super) fn is_drained(&self) -> bool {
@@ -135,20 +150,26 @@ impl Ledger {
         let Some(drained) = &self.drained else { return Vec::new() };
         let mut problems = Vec::new();
         if self.is_overdue && self.served(self.round).is_none() {
-            let open = self.open(&self.latest).into_iter().filter(|_| self.round == 0);
-            let probes = self.accepted.iter().filter(|job| job.round() == Some(self.round));
-            problems.push((Problem::Untaken(self.round), open.chain(probes.copied()).collect()));
+            // If not even the first probe is done, the open jobs are stuck for the same reason.
+            let mut stuck = if self.round == 0 { self.open(&self.latest) } else { Vec::new() };
+            stuck.extend(self.accepted.iter().filter(|job| job.round() == Some(self.round)));
+            problems.push((Problem::Untaken(self.round), stuck));
         }
+
+        // A job only counts as lost once a probe has shown that the workers are alive.
         if delivery != Delivery::AtMostOnce && self.served(0).is_some() {
-            let (lost, mut late) = (self.open(&self.latest), self.open(drained));
+            let lost = self.open(&self.latest);
+            let mut late = self.open(drained);
             late.retain(|job| !lost.contains(job));
             problems.extend([(Problem::Lost, lost), (Problem::Late, late)]);
         }
+
         if delivery != Delivery::AtLeastOnce {
             let is_extra = |job, count| self.submitted.get(job).is_some_and(|most| count > most);
             let extra = drained.done.iter().filter(|(job, count)| is_extra(*job, *count));
             problems.push((Problem::Duplicated, extra.map(|(job, _)| *job).collect()));
         }
+
         let both = drained.failed.iter().filter(|job| drained.done.contains_key(job));
         problems.push((Problem::Misreported, both.copied().collect()));
         problems.retain(|(_, jobs)| !jobs.is_empty());

@@ -12,6 +12,7 @@ mod id;
 mod ledger;
 mod promise;
 mod recorder;
+mod scan;
 mod table;
 mod trail;
 mod verdict;

@@ -14,12 +14,17 @@ use protosim_kernel::Packet;
 use super::excerpt::excerpt;
 use super::id::JobId;
 use super::promise::Jobs;
+use super::scan::long_runs;
 
 /// The most sightings of a job. Its first and its last ones are kept.
 const KEPT: usize = 24;
 
-/// An equal sighting within this time is no news.
+/// An equal sighting within this time is dropped.
 const REPETITION: Span = Span::from_secs(1);
+
+/// The length of a UUID without hyphens, and the offsets of the hyphens in its usual form.
+const UUID_DIGITS: usize = 32;
+const UUID_HYPHENS: [usize; 4] = [8, 13, 18, 23];
 
 /// A packet or a log line that names a job.
 #[derive(Clone, Debug)]
@@ -70,29 +75,41 @@ impl Trail {
         if packet.data().is_empty() {
             return false;
         }
-        packet.stream_position().is_none_or(|(stream, end)| {
-            let sent = self.streams.entry((from, stream)).or_default();
-            end > std::mem::replace(sent, end.max(*sent))
-        })
+        let Some((stream, end)) = packet.stream_position() else { return true };
+        let sent = self.streams.entry((from, stream)).or_default();
+        if end <= *sent {
+            return false;
+        }
+        *sent = end;
+        true
     }
 
     /// Reads the data of a packet, or a log line if there is no receiver.
     pub(crate) fn read(&mut self, at: Time, from: NodeIndex, to: Option<NodeIndex>, data: &[u8]) {
-        let ids: BTreeSet<_> =
-            JobId::find(data).filter(|it| self.sightings.contains_key(it)).collect();
-        let only = ids.first().copied().filter(|_| ids.len() == 1);
-        let mut names: BTreeMap<_, _> = ids.iter().map(|id| (*id, vec![id.to_string()])).collect();
+        let mut names = BTreeMap::new();
+        for job in JobId::find(data) {
+            if self.sightings.contains_key(&job) {
+                names.insert(job, vec![job.to_string()]);
+            }
+        }
+
+        let only = if names.len() == 1 { names.keys().next().copied() } else { None };
         for uuid in uuids(data) {
             let owner = self.uuids.entry(uuid.to_vec()).or_insert(only);
-            owner.take_if(|owner| only.is_some_and(|only| only != *owner));
+            // A UUID beside different jobs names something else, such as a worker.
+            if only.is_some() && *owner != only {
+                *owner = None;
+            }
             if let Some(job) = owner {
                 names.entry(*job).or_default().push(String::from_utf8_lossy(uuid).into_owned());
             }
         }
+
         for (job, names) in names {
-            let (text, all) = (excerpt(data, &names), self.sightings.entry(job).or_default());
-            let mut recent = all.iter().rev().take_while(|it| at.since(it.at) < REPETITION);
-            if recent.all(|it| (it.from, it.to, &it.text) != (from, to, &text)) {
+            let text = excerpt(data, &names);
+            let all = self.sightings.entry(job).or_default();
+            let mut recent = all.iter().rev().take_while(|seen| at.since(seen.at) < REPETITION);
+            if recent.all(|seen| (seen.from, seen.to, &seen.text) != (from, to, &text)) {
                 if all.len() == KEPT {
                     all.remove(KEPT / 2);
                 }
@@ -114,8 +131,11 @@ impl Trail {
 
     /// Ends the fault with this `id`, or else all.
     pub(crate) fn faults_end(&mut self, now: Time, id: Option<FaultId>) {
-        let ended = self.incidents.iter_mut().filter(|it| id.is_none() || it.id == id);
-        ended.for_each(|incident| incident.end = incident.end.min(now));
+        for incident in &mut self.incidents {
+            if id.is_none() || incident.id == id {
+                incident.end = incident.end.min(now);
+            }
+        }
     }
 
     fn of(&self, job: JobId) -> &[Sighting] {
@@ -124,30 +144,35 @@ impl Trail {
 
     /// The one of `workers` that has had most to do with a job.
     pub(crate) fn taker(&self, job: JobId, workers: NodeSet) -> Option<NodeIndex> {
-        let count = |node| self.of(job).iter().filter(|it| it.nodes().contains(node)).count();
+        let count = |node| self.of(job).iter().filter(|seen| seen.nodes().contains(node)).count();
         // All workers may hear of a job, but only its taker speaks of it.
-        let spoken = |node| self.of(job).iter().filter(|it| it.from == node).count();
+        let spoken = |node| self.of(job).iter().filter(|seen| seen.from == node).count();
         let seen = workers.iter().filter(|node| count(*node) > 0);
         seen.max_by_key(|node| (spoken(*node), count(*node)))
     }
 
-    /// The fault that has probably met a job, in words that do not vary with the seed: the one on
-    /// its machines that is nearest to the start of its longest silence. That of a job which is
-    /// not `done` is the last one.
+    /// Names the fault that has probably hit a job, in words that do not vary with the seed.
+    ///
+    /// This is the fault on the job's machines that is nearest to the moment when the job got stuck:
+    /// the start of its longest silence if it is done, and otherwise its last sighting.
     pub(crate) fn fault_of_job(&self, job: JobId, is_done: bool, config: &Config) -> String {
         let all = self.of(job);
         let longest = all.windows(2).max_by_key(|pair| pair[1].at.since(pair[0].at));
-        let silence = longest.filter(|_| is_done).map(|pair| &pair[0]).or_else(|| all.last());
-        let nodes = all.iter().fold(NodeSet::EMPTY, |nodes, it| nodes.union(it.nodes()));
-        self.nearest(silence.map_or(Time::ZERO, |it| it.at), nodes, config)
+        let silence = match longest {
+            Some(pair) if is_done => pair.first(),
+            Some(_) | None => all.last(),
+        };
+        let nodes = all.iter().fold(NodeSet::EMPTY, |nodes, seen| nodes.union(seen.nodes()));
+        self.nearest(silence.map_or(Time::ZERO, |seen| seen.at), nodes, config)
     }
 
     /// The same for workers that take no job: it is nearest to the last one that they have seen.
     pub(crate) fn fault_of_workers(&self, workers: NodeSet, jobs: &Jobs) -> String {
         let config = &jobs.config;
         let all = self.sightings.iter().filter(|(job, _)| job.round().is_none());
-        let own =
-            all.flat_map(|(_, all)| all).filter(|it| !it.nodes().intersection(workers).is_empty());
+        let own = all
+            .flat_map(|(_, all)| all)
+            .filter(|seen| !seen.nodes().intersection(workers).is_empty());
         let last = own.map(|sighting| sighting.at).max().unwrap_or(Time::ZERO);
         let others = jobs.workers.difference(workers);
         self.nearest(last, NodeSet::first(config.names.servers).difference(others), config)
@@ -155,16 +180,21 @@ impl Trail {
 
     /// A fault that is active at `time`, or else the next one, or else the last one before it.
     fn nearest(&self, time: Time, nodes: NodeSet, config: &Config) -> String {
-        let struck =
-            |it: &Incident| if nodes.is_empty() { it.nodes } else { it.nodes.intersection(nodes) };
-        let all = self.incidents.iter().filter(|it| !struck(it).is_empty());
-        let distance =
-            |it: &&Incident| (time.since(it.end), it.begin.since(time), time.since(it.begin));
+        let struck = |incident: &Incident| {
+            if nodes.is_empty() { incident.nodes } else { incident.nodes.intersection(nodes) }
+        };
+        let all = self.incidents.iter().filter(|incident| !struck(incident).is_empty());
+        let distance = |incident: &&Incident| {
+            (time.since(incident.end), incident.begin.since(time), time.since(incident.begin))
+        };
         let Some(incident) = all.min_by_key(distance) else { return "without a fault".to_owned() };
+
         let nodes = struck(incident);
-        let kinds = nodes.iter().map(|node| &config.machines[node.index()]);
-        let kinds: BTreeSet<_> = kinds.filter(|it| !it.is_client()).map(|it| &*it.group).collect();
-        let kinds = Vec::from_iter(kinds).join(" and ");
+        let machines = nodes.iter().map(|node| &config.machines[node.index()]);
+        let servers = machines.filter(|machine| !machine.is_client());
+        let groups: BTreeSet<_> = servers.map(|server| &*server.group).collect();
+        let groups = Vec::from_iter(groups).join(" and ");
+
         if matches!(&incident.fault, Fault::Cut { to, .. } if *to == Selector::all()) {
             "after a lost reply".to_owned()
         } else if let Fault::Cut { .. }
@@ -174,27 +204,29 @@ impl Trail {
         {
             "after a fault of the network".to_owned()
         } else if let Fault::Outage { silent: true, .. } = incident.fault {
-            format!("after a silent outage of {kinds}")
+            format!("after a silent outage of {groups}")
         } else if let Fault::SlowDns { .. } | Fault::FailDns { .. } = incident.fault {
             "after a fault of DNS".to_owned()
         } else {
-            format!("after `{}` of {kinds}", incident.fault.name())
+            format!("after `{}` of {groups}", incident.fault.name())
         }
     }
 
-    /// A paragraph with the way of a job, and all faults.
-    pub(crate) fn story(&self, job: JobId, config: &Config) -> String {
+    /// A paragraph with the sightings of a job and all faults, in order.
+    pub(crate) fn timeline(&self, job: JobId, config: &Config) -> String {
         let name = |node: NodeIndex| config.name(node.number());
         let seen = self.of(job).iter().map(|Sighting { at, from, to, text }| match to {
             Some(to) => (*at, format!("{} → {}  {text}", name(*from), name(*to))),
             None => (*at, format!("{} logs  {text}", name(*from))),
         });
         let faults = self.incidents.iter().map(|Incident { fault, nodes, begin, end, .. }| {
-            let span = Some(end.since(*begin)).filter(|it| *it > Span::ZERO && *end < Time::MAX);
-            let span = span.map(|span| format!(", for {}", format::seconds(span)));
-            let fault = format::fault(fault, *nodes, config.names);
-            (*begin, format!("FAULT  {fault}{}", span.unwrap_or_default()))
+            let mut line = format!("FAULT  {}", format::fault(fault, *nodes, config.names));
+            if begin < end && *end < Time::MAX {
+                line += &format!(", for {}", format::seconds(end.since(*begin)));
+            }
+            (*begin, line)
         });
+
         let mut lines: Vec<_> = seen.chain(faults).collect();
         lines.sort_by_key(|(at, _)| *at);
         let mut text = format!("\n\nThe way of job {job}");
@@ -210,10 +242,12 @@ impl Trail {
 
 /// The UUIDs in some data, with or without their hyphens.
 fn uuids(data: &[u8]) -> impl Iterator<Item = &[u8]> {
-    let runs = data.split(|byte| !byte.is_ascii_hexdigit() && *byte != b'-');
+    let runs = long_runs(data, UUID_DIGITS, |byte| byte.is_ascii_hexdigit() || *byte == b'-');
     // A prefix such as `task-meta-` ends with letters that are digits too.
-    runs.filter_map(|run| match run.last_chunk::<36>() {
-        Some(end) if [8, 13, 18, 23].iter().all(|place| end[*place] == b'-') => Some(&end[..]),
-        _ => run.rsplit(|byte| *byte == b'-').next().filter(|end| end.len() == 32),
+    runs.into_iter().filter_map(|run| {
+        match run.last_chunk::<{ UUID_DIGITS + UUID_HYPHENS.len() }>() {
+            Some(end) if UUID_HYPHENS.iter().all(|offset| end[*offset] == b'-') => Some(&end[..]),
+            _ => run.rsplit(|byte| *byte == b'-').next().filter(|end| end.len() == UUID_DIGITS),
+        }
     })
 }

@@ -1,4 +1,4 @@
-//! Judges the jobs of a run, and tells the story of one that has gone wrong.
+//! Turns the problems in the ledger into findings, each with the timeline of one affected job.
 
 use protosim_cluster::history::{Entry, History, output};
 use protosim_cluster::oracle::{Checked, Property};
@@ -7,7 +7,7 @@ use protosim_engine::format;
 use protosim_engine::run::{Finding, FindingKind};
 
 use super::id::JobId;
-use super::ledger::{Ledger, Problem, STATE, SUBMIT, about};
+use super::ledger::{FAILED, Ledger, Problem, STATE, SUBMIT, about};
 use super::promise::{Delivery, Jobs};
 use super::trail::Trail;
 
@@ -22,7 +22,8 @@ const COMPLETION: &str = "jobs-complete";
 impl Jobs {
     /// The properties that the promised delivery implies.
     pub(super) fn properties(&self) -> Vec<Property> {
-        let lists_failed = self.config.machines.iter().any(|it| it.commands.contains_key("failed"));
+        let lists_failed =
+            self.config.machines.iter().any(|machine| machine.commands.contains_key(FAILED));
         let all = [
             (self.delivery != Delivery::AtMostOnce, NO_LOSS, "No accepted job is lost"),
             (self.delivery != Delivery::AtLeastOnce, NO_DUPLICATE, "No job is done twice"),
@@ -36,45 +37,42 @@ impl Jobs {
     /// One finding for each kind of problem, with the trace of its first job.
     pub(super) fn findings(&self, history: &History, trail: &Trail) -> Vec<Finding> {
         let ledger = Ledger::of(&history.entries);
-        let last = history.entries.last().map_or(0, |entry| entry.call);
-        let finding = |(problem, jobs): (Problem, Vec<JobId>)| {
-            let (kind, property, place, mut message) =
-                self.describe(problem, jobs[0], history, trail);
+        let mut findings = Vec::new();
+        for (problem, jobs) in ledger.problems(self.delivery) {
+            let mut finding = self.describe(problem, jobs[0], history, trail);
             if jobs.len() > 1 {
                 let others: Vec<_> = jobs[1..].iter().take(LISTED).map(JobId::to_string).collect();
                 let more = if jobs.len() > LISTED + 1 { " and more" } else { "" };
-                message += &format!(" The same goes for {}{more}.", others.join(", "));
+                finding.message += &format!(" The same goes for {}{more}.", others.join(", "));
             }
             if !ledger.has_results() {
-                message += "\n\n`done` lists no job at all. It must print the ID of each finished \
-                            job, as `submit` got it in `{id}`.";
+                finding.message += "\n\n`done` lists no job at all. It must print the ID of each \
+                                    finished job, as `submit` got it in `{id}`.";
             }
-            message += &trail.story(jobs[0], &self.config);
-            message.extend(state(history, jobs[0]));
-            Finding { kind, property, place, message, at: Time::from_ns(last.unsigned_abs()) }
-        };
-        ledger.problems(self.delivery).into_iter().map(finding).collect()
+            finding.message += &trail.timeline(jobs[0], &self.config);
+            finding.message.extend(state(history, jobs[0]));
+            findings.push(finding);
+        }
+        findings
     }
 
-    /// The kind, the property, the place and the first sentence of a finding.
-    fn describe(
-        &self,
-        problem: Problem,
-        job: JobId,
-        history: &History,
-        trail: &Trail,
-    ) -> (FindingKind, &'static str, String, String) {
+    /// A finding with only the opening of its message.
+    fn describe(&self, problem: Problem, job: JobId, history: &History, trail: &Trail) -> Finding {
         use FindingKind::{NoProgress, Safety};
-        let (config, within) = (&*self.config, self.within);
+        let config = &*self.config;
+        let within = self.within;
         let is_done = matches!(problem, Problem::Duplicated | Problem::Misreported | Problem::Late);
         let fault = trail.fault_of_job(job, is_done, config);
-        let is_accepted = |it: &&Entry| it.input == about(SUBMIT, job) && output(it).is_some();
+        let is_accepted =
+            |entry: &&Entry| entry.input == about(SUBMIT, job) && output(entry).is_some();
         let accepted = history.entries.iter().find(is_accepted);
-        let when = accepted.map(|it| format::time(Time::from_ns(it.returned().unsigned_abs())));
+        let when =
+            accepted.map(|entry| format::time(Time::from_ns(entry.returned().unsigned_abs())));
         let when = when.map(|time| format!(" at {time}")).unwrap_or_default();
         let undone =
             format!("Job {job} was accepted{when}, but is not done after {within} without faults");
-        match problem {
+
+        let (kind, property, place, message) = match problem {
             Problem::Lost => {
                 (Safety, NO_LOSS, fault, format!("{undone}, although later jobs are."))
             }
@@ -92,8 +90,11 @@ impl Jobs {
                 (NoProgress, COMPLETION, format!("one job, {fault}"), message)
             }
             Problem::Untaken(0) => {
-                let all = Some(self.workers).filter(|workers| !workers.is_empty());
-                let all = all.unwrap_or_else(|| NodeSet::first(config.names.servers));
+                let all = if self.workers.is_empty() {
+                    NodeSet::first(config.names.servers)
+                } else {
+                    self.workers
+                };
                 let place = format!("all jobs, {}", trail.fault_of_workers(all, self));
                 (NoProgress, COMPLETION, place, format!("No new job is done any more. {undone}."))
             }
@@ -101,22 +102,25 @@ impl Jobs {
                 let left = self.workers.difference(trail.retired);
                 let place = format!("a worker, {}", trail.fault_of_workers(left, self));
                 let [left, retired] =
-                    [left, trail.retired].map(|it| format::nodes(it, config.names));
+                    [left, trail.retired].map(|workers| format::nodes(workers, config.names));
                 let message = format!(
                     "No new job is done by {left}. To show this, the test has stopped {retired} \
                      after a new job there. {undone}."
                 );
                 (NoProgress, COMPLETION, place, message)
             }
-        }
+        };
+        let last_call = history.entries.last().map_or(0, |entry| entry.call);
+        Finding { kind, property, place, message, at: Time::from_ns(last_call.unsigned_abs()) }
     }
 }
 
 /// A paragraph with the output of the user's query about a job.
 fn state(history: &History, job: JobId) -> Option<String> {
     let entry = history.entries.iter().find(|entry| entry.input == about(STATE, job))?;
-    let text =
-        output(entry).and_then(|it| it.value().as_str()).unwrap_or("(the command has failed)");
+    let text = output(entry)
+        .and_then(|output| output.value().as_str())
+        .unwrap_or("(the command has failed)");
     let text = if text.trim().is_empty() { "(no output)" } else { text };
     Some(text.lines().fold("\n\nIts state\n".to_owned(), |all, line| all + "\n    " + line))
 }

@@ -1,4 +1,7 @@
-//! The requests of all workloads, and the replies that each may get.
+//! The requests of Maelstrom's workloads, and the validation of their replies.
+//!
+//! A request has three forms: the body of a message, a line in a scenario such as
+//! `write {"key":0,"value":7}`, and an operation in the history. This module converts between them.
 
 use std::collections::BTreeMap;
 use std::fmt;
@@ -14,9 +17,11 @@ use super::options::WorkloadName;
 
 /// The codes of errors that promise that nothing has happened.
 const DEFINITE: [u64; 9] = [1, 10, 11, 12, 14, 20, 21, 22, 30];
-const KEY_DOES_NOT_EXIST: u64 = 20;
-const PRECONDITION_FAILED: u64 = 22;
+pub(super) const NOT_SUPPORTED: u64 = 10;
+pub(super) const KEY_DOES_NOT_EXIST: u64 = 20;
+pub(super) const PRECONDITION_FAILED: u64 = 22;
 
+/// An offset for each log of `kafka`.
 pub(super) type Offsets = BTreeMap<String, i64>;
 
 /// The entries of each log, with their offsets.
@@ -87,11 +92,22 @@ pub(super) enum Verb {
     Append,
 }
 
+/// The field of a reply that carries its result.
+#[derive(Clone, Copy)]
+struct ResultField {
+    name: &'static str,
+    is_valid: bool,
+    /// What it must be, such as "an integer".
+    rule: &'static str,
+}
+
 impl WorkloadName {
     /// How its transactions write, if it has any.
     pub(super) fn verb(self) -> Option<Verb> {
-        let append = (self == Self::TxnListAppend).then_some(Verb::Append);
-        append.or_else(|| (self == Self::TxnRwRegister).then_some(Verb::Write))
+        if self == Self::TxnListAppend {
+            return Some(Verb::Append);
+        }
+        (self == Self::TxnRwRegister).then_some(Verb::Write)
     }
 
     /// Its plainest request that is no read.
@@ -153,18 +169,16 @@ impl Body {
         }
     }
 
-    /// The field of the reply that has the result, whether `reply` has a valid one, and what is.
-    fn result_field(
-        &self,
-        workload: WorkloadName,
-        reply: &Value,
-    ) -> Option<(&'static str, bool, &'static str)> {
+    /// Validates the result in `reply`. `None` if this request has no result.
+    fn result_field(&self, workload: WorkloadName, reply: &Value) -> Option<ResultField> {
         type List = Option<Vec<i64>>;
         let field = |name, is_valid: &dyn Fn(&Value) -> bool, rule| {
-            Some((name, reply.get(name).is_some_and(is_valid), rule))
+            Some(ResultField { name, is_valid: reply.get(name).is_some_and(is_valid), rule })
         };
         match (self, workload) {
-            (Self::Echo { echo }, _) => field("echo", &|it| it == echo, "that of the request"),
+            (Self::Echo { echo }, _) => {
+                field("echo", &|value| value == echo, "that of the request")
+            }
             (Self::Generate {}, _) => field("id", &|_| true, "present"),
             (Self::Read { key: Some(_) }, _) => field("value", &is::<Option<i64>>, "an integer"),
             (Self::Read { .. }, WorkloadName::Broadcast) => {
@@ -176,7 +190,7 @@ impl Body {
             (Self::Read { .. }, _) => field("value", &is::<i64>, "an integer"),
             (Self::Txn { txn }, _) => field(
                 "txn",
-                &|it| completes(workload, txn, it),
+                &|done| completes(workload, txn, done),
                 "that of the request, with what it has read",
             ),
             (Self::Send { .. }, _) => field("offset", &is::<i64>, "an integer"),
@@ -203,9 +217,11 @@ impl Body {
         let ok = |value: Value| {
             Ok(Ok(Output::new(message::shorten(value.to_string()), [(field, value)]).into()))
         };
+
         if reply["type"] == "error" {
-            let text = reply["text"].as_str().map(|it| format!(": {it}")).unwrap_or_default();
+            let text = reply["text"].as_str().map(|text| format!(": {text}")).unwrap_or_default();
             let reason = format!("error {}{text}", reply["code"]);
+            // Some errors say something about the register, so the history has them as results.
             return match (self, reply["code"].as_u64()) {
                 (Self::Read { key: Some(_) }, Some(KEY_DOES_NOT_EXIST)) => ok(Value::Null),
                 (Self::Cas { .. }, Some(KEY_DOES_NOT_EXIST | PRECONDITION_FAILED)) => {
@@ -215,25 +231,35 @@ impl Body {
                 _ => Ok(Err(reason)),
             };
         }
+
         let expected = format!("{}_ok", self.fields()["type"].as_str().unwrap_or_default());
         if reply["type"] != expected {
             return Err(format!("its `type` must be `{expected}` or `error`"));
         }
+
         let result = self.result_field(workload, &reply);
-        let known = ["type", "msg_id", "in_reply_to", result.map_or("type", |it| it.0)];
+        if let Some(ResultField { name, is_valid: false, rule }) = result {
+            return Err(format!("its `{name}` must be {rule}"));
+        }
+        let result_name = result.map(|field| field.name);
+        let is_known = |name: &str| {
+            ["type", "msg_id", "in_reply_to"].contains(&name) || result_name == Some(name)
+        };
         let mut names = reply.as_object().into_iter().flat_map(Map::keys);
-        match (result, names.find(|name| !known.contains(&name.as_str()))) {
-            (Some((name, false, rule)), _) => Err(format!("its `{name}` must be {rule}")),
-            (_, Some(name)) => Err(format!("`{expected}` has no field `{name}`")),
+        if let Some(name) = names.find(|name| !is_known(name)) {
+            return Err(format!("`{expected}` has no field `{name}`"));
+        }
+
+        match result_name {
             // Integers beyond 64 bits would be rounded, and different ones would become equal.
-            (Some(("id", ..)), _) if reply["id"].is_f64() => {
+            Some("id") if reply["id"].is_f64() => {
                 let fields =
                     serde_json::from_str::<BTreeMap<String, &RawValue>>(message.body.get());
                 ok(fields.map_err(|error| error.to_string())?["id"].get().into())
             }
-            (Some((name, ..)), _) => ok(reply[name].take()),
-            _ if matches!(self, Self::Cas { .. }) => ok(true.into()),
-            _ => Ok(Ok(Output::done().into())),
+            Some(name) => ok(reply[name].take()),
+            None if matches!(self, Self::Cas { .. }) => ok(true.into()),
+            None => Ok(Ok(Output::done().into())),
         }
     }
 }
@@ -244,9 +270,9 @@ fn completes(workload: WorkloadName, txn: &[(Verb, u64, Option<u64>)], done: &Va
     let has_lists = workload == WorkloadName::TxnListAppend;
     let is_result = if has_lists { is::<Option<Vec<u64>>> } else { is::<Option<u64>> };
     done.len() == txn.len()
-        && txn.iter().zip(&done).all(|(&(verb, key, value), done)| {
-            (verb, key) == (done.0, done.1)
-                && value.map_or_else(|| is_result(&done.2), |value| done.2 == value)
+        && txn.iter().zip(done).all(|(&(verb, key, written), (done_verb, done_key, value))| {
+            let has_value = written.map_or_else(|| is_result(&value), |written| value == written);
+            verb == done_verb && key == done_key && has_value
         })
 }
 
@@ -254,7 +280,7 @@ impl Body {
     /// The opposite of [`Call::source`].
     fn parse(text: &str) -> serde_json::Result<Self> {
         let (name, fields) = text.split_once(' ').unwrap_or((text, "{}"));
-        let mut fields: Map<String, Value> = serde_json::from_str(fields)?;
+        let mut fields: Map<String, Value> = fields.parse()?;
         fields.insert("type".to_owned(), name.into());
         Self::deserialize(Value::Object(fields))
     }
@@ -284,7 +310,8 @@ impl Call {
     /// The call with the fields that `linearizability` reads in a history.
     pub(super) fn operation(&self) -> Operation {
         let mut fields = self.body.fields();
-        let (function, key) = (fields.remove("type"), fields.remove("key"));
+        let function = fields.remove("type");
+        let key = fields.remove("key");
         let mut value = fields.into_values().next();
         if let Body::Cas { from, to, .. } = self.body {
             value = Some(json!([from, to]));

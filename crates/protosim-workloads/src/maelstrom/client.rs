@@ -1,4 +1,7 @@
 //! A client that sends one request at a time to its node, as those of Maelstrom do.
+//!
+//! It runs no program: the agent itself sends and receives the datagrams. After the faults, the first
+//! client also makes the *final* requests, which must succeed.
 
 use std::any::Any;
 use std::collections::BTreeMap;
@@ -12,7 +15,7 @@ use protosim_kernel::Packet;
 use serde_json::Value;
 
 use super::call::{Body, Call};
-use super::finals::Finals;
+use super::finals::{Finals, Request};
 use super::generator::Generator;
 use super::message::{self, Message};
 use super::options::Test;
@@ -25,6 +28,7 @@ const BACKOFF: Span = Span::from_ms(200);
 /// the usual rates, requests would rarely meet by chance.
 const TOGETHER_PPMS: [u32; 3] = [0, 300_000, 900_000];
 
+/// The request in flight.
 #[derive(Clone, Debug)]
 struct Open {
     call: Call,
@@ -64,8 +68,8 @@ impl Agent for Client {
             return false;
         }
         if self.open.is_some() {
-            let event =
-                self.end(machine.now, Err(format!("no reply within {}", self.test.give_up())));
+            let event = self
+                .end(machine.now, Err(format!("no reply within {}", self.test.request_timeout())));
             machine.emit(event);
         } else {
             self.begin(machine);
@@ -90,10 +94,14 @@ impl Agent for Client {
     }
 
     fn problem(&self) -> Option<String> {
-        let open = self.open.as_ref().map(|open| (open.call.body.clone(), Some(open.node)));
-        let (body, node) = self.next_final().or(open)?;
+        let open = self
+            .open
+            .as_ref()
+            .map(|open| Request { body: open.call.body.clone(), node: Some(open.node) });
+        let Request { body, node } = self.next_final().or(open)?;
         let node = node.map_or("any node", |node| &self.test.nodes[usize::from(node)]);
-        let (call, reason) = (Call::from(body), self.problem.as_deref().unwrap_or("no reply"));
+        let call = Call::from(body);
+        let reason = self.problem.as_deref().unwrap_or("no reply");
         Some(format!("c{} has no result of `{call}` from {node}: {reason}", self.index))
     }
 
@@ -123,17 +131,17 @@ impl Client {
         }
     }
 
-    fn next_final(&self) -> Option<(Body, Option<u8>)> {
+    fn next_final(&self) -> Option<Request> {
         self.finals.next(self.test.options.workload)
     }
 
-    /// The place of the next request among those of all clients.
-    fn place(&self) -> u64 {
+    /// The position of the next request among those of all clients.
+    fn position(&self) -> u64 {
         u64::from(self.work.next) * u64::from(self.test.clients) + u64::from(self.index)
     }
 
     fn seed(&self) -> Seed {
-        self.settings.seed.derive("operation", self.place())
+        self.settings.seed.derive("operation", self.position())
     }
 
     /// Decides when the next request begins. Each round has one, and a late client catches up.
@@ -147,7 +155,8 @@ impl Client {
         } else if self.work.listed().is_some() {
             Some(now)
         } else {
-            let (stream, round) = (&mut self.seed().stream("pause"), self.settings.round.as_ns());
+            let stream = &mut self.seed().stream("pause");
+            let round = self.settings.round.as_ns();
             let close = self.test.latency().plus(Span::from_us(300)).as_ns().min(round);
             let width = if stream.chance_ppm(self.together_ppm) { close } else { round };
             Some(now.max(u64::from(self.work.next) * round + stream.within(0, width)))
@@ -155,46 +164,55 @@ impl Client {
     }
 
     fn begin(&mut self, machine: &mut Machine) {
-        let next = match self.work.listed() {
-            _ if self.work.is_done() => self.next_final(),
-            Some(operation) => Some((Body::of(operation), operation.server)),
-            None => {
-                let (mut stream, place) = (self.seed().stream("operation"), self.place());
-                Some((self.generator.draw(&self.test.options, &mut stream, place), None))
-            }
+        let request = if self.work.is_done() {
+            let Some(request) = self.next_final() else { return };
+            request
+        } else if let Some(operation) = self.work.listed() {
+            Request { body: Body::of(operation), node: operation.server }
+        } else {
+            let stream = &mut self.seed().stream("operation");
+            let position = self.position();
+            Request::to_any_node(self.generator.draw(&self.test.options, stream, position))
         };
-        let Some((body, node)) = next else { return };
-        let (number, node) = (self.work.take(), node.unwrap_or(self.node));
+
+        let Request { body, node } = request;
+        let number = self.work.take();
+        let node = node.unwrap_or(self.node);
         let call = Call { body, is_final: number.is_none() };
         let operation = Operation { server: Some(node), ..call.operation() };
         machine.invoke(number, operation, Some(&self.test.nodes[usize::from(node)]));
         let repeats = self.settings.mutation == Some(Mutation::ExecutedTwice);
         self.send(machine, Open { call, node, repeats });
-        self.deadline = Some(machine.now + self.test.give_up().as_ns());
+        self.deadline = Some(machine.now + self.test.request_timeout().as_ns());
     }
 
     fn send(&mut self, machine: &mut Machine, open: Open) {
         self.msg_id += 1;
         let mut fields = open.call.body.fields();
         fields.insert("msg_id".to_owned(), self.msg_id.into());
-        let ends = (&*format!("c{}", self.index), &*self.test.nodes[usize::from(open.node)]);
-        message::send(machine, &self.test, ends, &Value::Object(fields)).expect("both ends exist");
+        let src = format!("c{}", self.index);
+        let dest = &self.test.nodes[usize::from(open.node)];
+        message::send(machine, &self.test, &src, dest, &Value::Object(fields))
+            .expect("both ends exist");
         self.open = Some(open);
     }
 
     /// Only the first reply to the open request counts.
     fn receive(&mut self, machine: &mut Machine, message: &Message<'_>) {
         let reply = Value::Object(message.fields());
-        let Some(open) = self.open.as_ref().filter(|_| reply["in_reply_to"] == self.msg_id) else {
+        let Some(open) = &self.open else { return };
+        if reply["in_reply_to"] != self.msg_id {
             return;
-        };
+        }
         if open.repeats {
             return self.send(machine, Open { repeats: false, ..open.clone() });
         }
+
         let event = match open.call.body.answer(self.test.options.workload, message, reply) {
             Ok(outcome) => self.end(machine.now, outcome),
             Err(rule) => {
-                let (node, body) = (&message.src, message::shorten(message.body.to_string()));
+                let node = &message.src;
+                let body = message::shorten(message.body.to_string());
                 let message = format!(
                     "{node} sends an invalid reply to `{}`: {rule}.\n\n    {body}",
                     open.call
@@ -208,18 +226,21 @@ impl Client {
     /// Ends the open request with an answer, or with the reason why there is none.
     fn end(&mut self, now: u64, mut outcome: Result<Answer, String>) -> Event {
         let Open { call, .. } = self.open.take().expect("a request is open");
-        if let (Ok(answer @ Answer::Ok(_)), Some(Mutation::EarlierAnswer)) =
-            (&mut outcome, self.settings.mutation)
+        if self.settings.mutation == Some(Mutation::EarlierAnswer)
+            && let Ok(answer @ Answer::Ok(_)) = &mut outcome
             && !matches!(call.body, Body::Echo { .. })
             && let Some(earlier) = self.earlier.insert(call.source(), answer.clone())
         {
             *answer = earlier;
         }
+
         let success = match &outcome {
             Ok(Answer::Failed(reason)) | Err(reason) => Err(reason.clone()),
             Ok(answer) => Ok(answer),
         };
-        success.iter().for_each(|answer| self.generator.learn(&call.body, answer));
+        if let Ok(answer) = success {
+            self.generator.learn(&call.body, answer);
+        }
         self.problem =
             if call.is_final { self.finals.advance(success).err() } else { success.err() };
         if call.is_final && self.problem.is_some() {

@@ -63,6 +63,7 @@ impl Maelstrom {
         let clients = (0..test.clients)
             .map(|index| MachineConfig::client(NAME, index, test.node_count() + 1));
         let machines = test.nodes.iter().map(node).chain([services]).chain(clients).collect();
+
         let mut config = Config::new(REMEDIES, machines, Span::from_secs(1));
         config.load = Load {
             servers: (0..test.node_count()).collect(),
@@ -71,13 +72,14 @@ impl Maelstrom {
             latency_percent: nemesis::client_latency_percent(&test),
             duration: test.options.time_limit,
             settle: test.settle(),
-            request_timeout: test.give_up(),
+            request_timeout: test.request_timeout(),
             ..Load::default()
         };
         // The final requests follow each other, and each may take many round trips.
         config.recovery = Span::from_secs(30).plus(test.latency().times(600));
         config.host.shared = lookup.visible();
         config.sources.push(("the options".to_owned(), words.join(" ")));
+
         let program = directory.join(&test.options.bin);
         let config = config.finish(flags, program.parent().unwrap_or(&program))?;
         Ok(Arc::new(Self { test: Arc::new(test), config, statistics: Statistics::default() }))
@@ -153,6 +155,7 @@ fn program(test: &Test, lookup: &mut Lookup) -> Result<Program, Diagnostic> {
         let missing = |_| Diagnostic::new(message).hint("install it");
         lookup.command(&interpreter, |_| false).map_err(missing)?;
     }
+
     let paths = options.arguments.iter().map(Path::new);
     for path in paths.filter(|path| path.is_absolute() && path.is_file()).flat_map(Path::parent) {
         lookup.show(&path.to_string_lossy())?;
@@ -160,6 +163,7 @@ fn program(test: &Test, lookup: &mut Lookup) -> Result<Program, Diagnostic> {
     for directory in &options.visible {
         lookup.show(directory).map_err(|error| error.of_option("--visible"))?;
     }
+
     let program = program.to_string_lossy();
     let words = std::iter::once(&*program).chain(options.arguments.iter().map(String::as_str));
     let text = shlex::try_join(words).map_err(|error| error.to_string())?;

@@ -17,12 +17,33 @@ const KEYS: usize = 10;
 /// No drawn request has this value or a higher one.
 const VALUE: u64 = 1_000_000_000;
 
+/// A request and its destination.
+#[derive(Clone, Debug)]
+pub(super) struct Request {
+    pub(super) body: Body,
+    /// `None` if any node will do.
+    pub(super) node: Option<u8>,
+}
+
+impl Request {
+    pub(super) const fn to_any_node(body: Body) -> Self {
+        Self { body, node: None }
+    }
+}
+
+/// The offsets of a log that polls must still return.
+#[derive(Clone, Copy, Debug)]
+struct Unread {
+    next: i64,
+    /// The highest acknowledged offset.
+    last: i64,
+}
+
+/// The final requests that are left: first reads, then polls, then changes.
 #[derive(Clone, Debug, Default)]
 pub(super) struct Finals {
-    /// Each with its node, unless any node will do.
-    reads: VecDeque<(Body, Option<u8>)>,
-    /// For each log that was not read to its end: the next offset, and the last acknowledged one.
-    logs: BTreeMap<String, (i64, i64)>,
+    reads: VecDeque<Request>,
+    logs: BTreeMap<String, Unread>,
     /// The number of changes that are left. `lin-kv` has a `write`, and then a `cas`.
     changes: u8,
     attempts: u64,
@@ -30,7 +51,8 @@ pub(super) struct Finals {
 
 impl Finals {
     pub(super) fn after(test: &Test, entries: &[Entry]) -> Self {
-        let (workload, mut keys) = (test.options.workload, Vec::new());
+        let workload = test.options.workload;
+        let mut keys = Vec::new();
         let mut finals = Self { changes: 1, ..Self::default() };
         for entry in entries.iter().rev() {
             let body = &Body::of(&entry.input);
@@ -39,8 +61,9 @@ impl Finals {
             } else if let Body::Txn { txn } = body {
                 keys.extend(txn.iter().filter_map(|(_, key, value)| value.and(Some(*key))));
             } else if let (Body::Send { key, .. }, Some(offset)) = (body, result(entry.output())) {
-                let (_, last) = finals.logs.entry(key.clone()).or_insert((0, offset));
-                *last = offset.max(*last);
+                let log =
+                    finals.logs.entry(key.clone()).or_insert(Unread { next: 0, last: offset });
+                log.last = log.last.max(offset);
             }
         }
         let mut latest = Vec::new();
@@ -49,34 +72,43 @@ impl Finals {
                 latest.push(key);
             }
         }
+
         if workload.converges() {
-            let read = |node| (Body::Read { key: None }, Some(node));
+            let read = |node| Request { body: Body::Read { key: None }, node: Some(node) };
             finals.reads = (0..test.node_count()).map(read).collect();
         } else if workload == WorkloadName::LinKv {
             finals.changes = 2;
-            finals.reads =
-                latest.iter().map(|key| (Body::Read { key: Some(*key) }, None)).collect();
+            finals.reads = latest
+                .iter()
+                .map(|key| Request::to_any_node(Body::Read { key: Some(*key) }))
+                .collect();
         } else {
-            let read = |key: &u64| (Body::Txn { txn: vec![(Verb::Read, *key, None)] }, None);
+            let read =
+                |key: &u64| Request::to_any_node(Body::Txn { txn: vec![(Verb::Read, *key, None)] });
             finals.reads = latest.iter().map(read).collect();
         }
         finals
     }
 
-    /// The next request, and its node.
-    pub(super) fn next(&self, workload: WorkloadName) -> Option<(Body, Option<u8>)> {
+    pub(super) fn next(&self, workload: WorkloadName) -> Option<Request> {
+        if let Some(read) = self.reads.front() {
+            return Some(read.clone());
+        }
+        if !self.logs.is_empty() {
+            let offsets = self.logs.iter().take(KEYS).map(|(key, log)| (key.clone(), log.next));
+            return Some(Request::to_any_node(Body::Poll { offsets: offsets.collect() }));
+        }
+
+        // A failed attempt may still take effect, so each has its own value.
         let value = VALUE + self.attempts;
-        let offsets = self.logs.iter().take(KEYS).map(|(key, (next, _))| (key.clone(), *next));
         let body = match self.changes {
-            _ if !self.reads.is_empty() => return self.reads.front().cloned(),
-            _ if !self.logs.is_empty() => Body::Poll { offsets: offsets.collect() },
             0 => return None,
             1 if workload == WorkloadName::LinKv => {
                 Body::Cas { key: 0, from: value - 1, to: value }
             }
             _ => workload.change(value),
         };
-        Some((body, None))
+        Some(Request::to_any_node(body))
     }
 
     /// Takes the outcome of the next request: an answer that is `ok`, or the reason why there is
@@ -87,17 +119,20 @@ impl Finals {
         if self.reads.pop_front().is_some() {
             return Ok(());
         }
-        let Some((key, (_, last))) = self.logs.first_key_value() else {
+        let Some((key, Unread { last, .. })) = self.logs.first_key_value() else {
             self.changes -= 1;
             return Ok(());
         };
         let mut progress = Err(format!("no poll has the acknowledged offset {last} of key {key}"));
         for (key, offset) in last_offsets(answer) {
-            if let Some((next, _)) = self.logs.get_mut(&key).filter(|(next, _)| *next <= offset) {
-                (*next, progress) = (offset.saturating_add(1), Ok(()));
+            if let Some(log) = self.logs.get_mut(&key)
+                && log.next <= offset
+            {
+                log.next = offset.saturating_add(1);
+                progress = Ok(());
             }
         }
-        self.logs.retain(|_, (next, last)| next <= last);
+        self.logs.retain(|_, log| log.next <= log.last);
         progress
     }
 }

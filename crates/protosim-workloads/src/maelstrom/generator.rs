@@ -1,6 +1,6 @@
 //! Draws the requests of a client.
 //!
-//! Each request has a place among those of all clients, which decides its keys and values. Unlike
+//! Each request has a position among those of all clients, which decides its keys and values. Unlike
 //! in Maelstrom, no two writes of `lin-kv` have the same value, so each read names its cause.
 
 use std::collections::BTreeMap;
@@ -13,6 +13,9 @@ use super::options::{Options, WorkloadName};
 
 /// The number of requests for which `lin-kv` uses a key.
 const REGISTER_LIFE: u64 = 100;
+
+/// How many keys transactions and logs use at a time, without `--key-count`.
+const DEFAULT_KEYS: u64 = 4;
 
 const EVEN_PPM: u32 = 500_000;
 
@@ -28,62 +31,76 @@ pub(super) struct Generator {
 }
 
 /// One of the keys in use. Each gets about `life` requests, and they retire one after the other.
-fn key(options: &Options, stream: &mut Stream, place: u64, (usual, life): (u64, u64)) -> u64 {
-    let count = options.key_count.unwrap_or(usual);
+fn key(stream: &mut Stream, position: u64, count: u64, life: u64) -> u64 {
     let slot = stream.below(count);
-    slot + count * ((place + (count - 1 - slot) * life) / (count * life))
+    slot + count * ((position + (count - 1 - slot) * life) / (count * life))
+}
+
+fn transaction(options: &Options, stream: &mut Stream, position: u64) -> Body {
+    // A transaction of average length writes (1 + max_length) / 4 times.
+    let max_length = options.max_txn_length;
+    let life = (4 * options.max_writes_per_key).div_ceil(1 + max_length);
+    let write = options.workload.verb().expect("the workload has transactions");
+
+    let mut txn = Vec::new();
+    for number in 1..=stream.within(1, max_length) {
+        let key = key(stream, position, options.key_count.unwrap_or(DEFAULT_KEYS), life);
+        if stream.chance_ppm(EVEN_PPM) {
+            txn.push((write, key, Some(position * max_length + number)));
+        } else {
+            txn.push((Verb::Read, key, None));
+        }
+    }
+    Body::Txn { txn }
 }
 
 impl Generator {
-    pub(super) fn draw(&mut self, options: &Options, stream: &mut Stream, place: u64) -> Body {
+    pub(super) fn draw(&mut self, options: &Options, stream: &mut Stream, position: u64) -> Body {
         let is_read = stream.chance_ppm(EVEN_PPM);
-        let (workload, writes) = (options.workload, options.max_writes_per_key);
+        let workload = options.workload;
+        let writes = options.max_writes_per_key;
         match workload {
             _ if is_read && workload.converges() => Body::Read { key: None },
             WorkloadName::Echo
             | WorkloadName::UniqueIds
             | WorkloadName::Broadcast
-            | WorkloadName::GSet => workload.change(place),
+            | WorkloadName::GSet => workload.change(position),
             WorkloadName::GCounter => {
                 Body::Add { element: None, delta: Some(*stream.pick(&[0, 1, 2, 3, 4])) }
             }
             WorkloadName::PnCounter => Body::Add {
                 element: None,
-                delta: i32::try_from(stream.below(10)).ok().map(|it| it - 5),
+                delta: i32::try_from(stream.below(10)).ok().map(|drawn| drawn - 5),
             },
             WorkloadName::LinKv => {
-                let (key, value) = (key(options, stream, place, (1, REGISTER_LIFE)), place + 1);
-                match stream.chance_ppm(EVEN_PPM) {
-                    _ if is_read => Body::Read { key: Some(key) },
-                    true => Body::Write { key, value },
-                    false => {
-                        Body::Cas { key, from: *self.values.get(&key).unwrap_or(&0), to: value }
-                    }
+                let key = key(stream, position, options.key_count.unwrap_or(1), REGISTER_LIFE);
+                let value = position + 1;
+                let is_blind = stream.chance_ppm(EVEN_PPM);
+                if is_read {
+                    Body::Read { key: Some(key) }
+                } else if is_blind {
+                    Body::Write { key, value }
+                } else {
+                    Body::Cas { key, from: *self.values.get(&key).unwrap_or(&0), to: value }
                 }
             }
             WorkloadName::TxnListAppend | WorkloadName::TxnRwRegister => {
-                // A transaction of average length writes (1 + most) / 4 times.
-                let most = options.max_txn_length;
-                let life = (4 * writes).div_ceil(1 + most);
-                let values = place * most + 1..=place * most + stream.within(1, most);
-                let access = |value| {
-                    let key = key(options, stream, place, (4, life));
-                    let verb = workload.verb().filter(|_| stream.chance_ppm(EVEN_PPM));
-                    verb.map_or((Verb::Read, key, None), |verb| (verb, key, Some(value)))
-                };
-                Body::Txn { txn: values.map(access).collect() }
+                transaction(options, stream, position)
             }
             WorkloadName::Kafka if !self.polled.is_empty() => {
                 Body::CommitOffsets { offsets: std::mem::take(&mut self.polled) }
             }
             WorkloadName::Kafka => {
-                let (count, lists) = (stream.within(1, 3), stream.below(16) == 0);
-                let mut key = || key(options, stream, place, (4, 3 * writes)).to_string();
+                let count = stream.within(1, 3);
+                let lists = stream.below(16) == 0;
+                let key_count = options.key_count.unwrap_or(DEFAULT_KEYS);
+                let mut key = || key(stream, position, key_count, 3 * writes).to_string();
                 if !is_read {
-                    return Body::Send { key: key(), msg: place + 1 };
+                    return Body::Send { key: key(), msg: position + 1 };
                 }
-                let position = |key: String| (key.clone(), *self.positions.get(&key).unwrap_or(&0));
-                let offsets: Offsets = (0..count).map(|_| position(key())).collect();
+                let with_offset =
+                    |key: String| (key.clone(), *self.positions.get(&key).unwrap_or(&0));
+                let offsets: Offsets = (0..count).map(|_| with_offset(key())).collect();
                 if lists {
                     return Body::ListCommittedOffsets { keys: offsets.into_keys().collect() };
                 }
@@ -95,9 +112,14 @@ impl Generator {
     /// Takes an answer that is `ok`.
     pub(super) fn learn(&mut self, body: &Body, answer: &Answer) {
         if let Body::Read { key: Some(key) } = body {
-            self.values.extend(result(Some(answer)).map(|value| (*key, value)));
+            if let Some(value) = result(Some(answer)) {
+                self.values.insert(*key, value);
+            }
         } else if let Body::Write { key, value } | Body::Cas { key, to: value, .. } = body {
-            self.values.extend(result(Some(answer)).unwrap_or(true).then_some((*key, *value)));
+            // Only a `cas` has a result, which says whether it has swapped.
+            if result(Some(answer)).unwrap_or(true) {
+                self.values.insert(*key, *value);
+            }
         } else if let Body::Poll { .. } = body {
             self.polled = last_offsets(answer);
             let next = self.polled.iter().map(|(key, last)| (key.clone(), last.saturating_add(1)));
@@ -109,5 +131,6 @@ impl Generator {
 /// The highest offset of each log in the answer to a poll.
 pub(super) fn last_offsets(answer: &Answer) -> Offsets {
     let logs = result::<Entries>(Some(answer)).into_iter().flatten();
-    logs.filter_map(|(key, entries)| Some((key, entries?.iter().map(|it| it.0).max()?))).collect()
+    logs.filter_map(|(key, entries)| Some((key, entries?.iter().map(|(offset, _)| *offset).max()?)))
+        .collect()
 }

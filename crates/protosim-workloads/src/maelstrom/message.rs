@@ -1,4 +1,4 @@
-//! A message as a line of JSON, and as a packet.
+//! A Maelstrom message: a line of JSON for nodes, a datagram on the network, and a text in reports.
 
 use std::net::Ipv4Addr;
 
@@ -33,17 +33,22 @@ pub(super) struct Message<'a> {
 impl<'a> Message<'a> {
     pub(super) fn parse(line: &'a str) -> Result<Self, String> {
         let message: Self = serde_json::from_str(line).map_err(|error| error.to_string())?;
-        let is_object = message.body.get().starts_with('{');
-        is_object.then_some(message).ok_or_else(|| "`body` must be an object".to_owned())
+        if !message.body.get().starts_with('{') {
+            return Err("`body` must be an object".to_owned());
+        }
+        Ok(message)
     }
 
     /// The message in a packet that an agent has sent.
     pub(super) fn of(packet: &'a Packet) -> Option<Self> {
-        is_message(packet).then(|| serde_json::from_slice(packet.data()).ok())?
+        if !is_message(packet) {
+            return None;
+        }
+        serde_json::from_slice(packet.data()).ok()
     }
 
     pub(super) fn fields(&self) -> Map<String, Value> {
-        serde_json::from_str(self.body.get()).unwrap_or_default()
+        self.body.get().parse().unwrap_or_default()
     }
 }
 
@@ -54,25 +59,27 @@ pub(super) fn line(src: &str, dest: &str, body: &dyn std::fmt::Display) -> Strin
 
 /// The machine of a node, a service or a client.
 fn address(test: &Test, name: &str) -> Option<Ipv4Addr> {
-    let machine = if SERVICE_NAMES.contains(&name) { SERVICES } else { name };
-    test.address(machine).filter(|_| name != SERVICES)
+    // Messages must name a service, and not the machine that has all of them.
+    if name == SERVICES {
+        return None;
+    }
+    test.address(if SERVICE_NAMES.contains(&name) { SERVICES } else { name })
 }
 
-/// Sends a message, unless it names someone who does not exist. The error is that name.
+/// Sends a message, unless its source or destination does not exist. The error is that name.
 pub(super) fn send<'a>(
     machine: &mut Machine,
     test: &Test,
-    (src, dest): (&'a str, &'a str),
+    src: &'a str,
+    dest: &'a str,
     body: &dyn std::fmt::Display,
 ) -> Result<(), &'a str> {
     address(test, src).ok_or(src)?;
     let to = address(test, dest).ok_or(dest)?;
     let from = test.address(&machine.supervisor.config.name).expect("it belongs to the test");
     let has_client = src.starts_with('c') || dest.starts_with('c');
-    *machine
-        .counters
-        .entry(if has_client { WITH_CLIENTS } else { BETWEEN_SERVERS })
-        .or_default() += 1;
+    let counter = if has_client { WITH_CLIENTS } else { BETWEEN_SERVERS };
+    *machine.counters.entry(counter).or_default() += 1;
     machine.outbox.push(Packet::datagram(from, to, line(src, dest, body).into_bytes()));
     Ok(())
 }

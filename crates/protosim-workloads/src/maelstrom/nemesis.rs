@@ -33,15 +33,17 @@ pub(super) fn scenario(
     let rounds = u64::from(requests.div_ceil(clients.into())).max(1);
     let think_max = Span::from_us(duration.as_ns() / rounds / 1_000);
     let boot = seed.stream("cluster").chance_ppm(BOOT_PPM);
+
     let mut steps = Vec::new();
-    for &nemesis in test.options.nemesis.iter().filter(|_| !is_calm) {
-        steps.extend(faults(
-            test,
-            nemesis,
-            &mut seed.derive("nemesis", nemesis as u64).stream("faults"),
-        ));
+    if !is_calm {
+        for &nemesis in &test.options.nemesis {
+            // Each kind has its own stream, so that adding one leaves the others unchanged.
+            let stream = &mut seed.derive("nemesis", nemesis as u64).stream("faults");
+            steps.extend(faults(test, nemesis, stream));
+        }
     }
     steps.sort_by_key(|(at, _)| *at);
+
     let strict = overrides.profile == Profile::HarshDisk;
     let mut section = Section::of(config);
     section.clients = Some(clients);
@@ -58,7 +60,8 @@ pub(super) fn scenario(
 }
 
 fn links(test: &Test) -> LinkRates {
-    let (mean, rates) = (test.latency(), LinkRates::default());
+    let mean = test.latency();
+    let rates = LinkRates::default();
     let rates = LinkRates { latency: NEAR, jitter: Span::ZERO, ..rates };
     match test.options.latency_dist {
         Distribution::Constant => LinkRates { latency: mean.max(NEAR), ..rates },
@@ -79,9 +82,12 @@ pub(super) fn client_latency_percent(test: &Test) -> Option<u32> {
 fn faults(test: &Test, nemesis: Nemesis, stream: &mut Stream) -> Vec<(u64, Step)> {
     let options = &test.options;
     let percent = if stream.chance_ppm(EVEN_PPM) { 100 } else { stream.magnitude(10, 100) };
-    let (interval, end) = (options.nemesis_interval.percent(percent), options.time_limit.as_ns());
+    let interval = options.nemesis_interval.percent(percent);
+    let end = options.time_limit.as_ns();
     let longest = 2 * interval.as_ns();
-    let (mut at, mut steps) = (stream.below(longest.min(end * 3 / 4)), Vec::new());
+
+    let mut at = stream.below(longest.min(end * 3 / 4));
+    let mut steps = Vec::new();
     while at < end {
         let span = Span::from_us(stream.within(1, longest / 1_000));
         let (faults, on) = strike(test, nemesis, stream);
@@ -101,14 +107,16 @@ fn faults(test: &Test, nemesis: Nemesis, stream: &mut Stream) -> Vec<(u64, Step)
 /// Faults that begin together, and the event that they wait for.
 fn strike(test: &Test, nemesis: Nemesis, stream: &mut Stream) -> (Vec<Fault>, Option<Trigger>) {
     let mut nodes: Vec<_> =
-        (0..test.node_count()).map(|it| Selector::new(format!("r{it}"))).collect();
+        (0..test.node_count()).map(|number| Selector::new(format!("r{number}"))).collect();
     stream.shuffle(&mut nodes);
-    let (node, all) = (nodes[0].clone(), Selector::new(NODES));
+    let node = nodes[0].clone();
+    let all = Selector::new(NODES);
     // A node that has just sent a message may have promised more than it can keep.
     let on =
         Trigger { node: Some(node.clone()), ..Trigger::first(WorldEventName::Sent, "Datagram") };
     let on = stream.chance_ppm(EVEN_PPM).then_some(on);
     let by = Span::from_ms(stream.magnitude(1, 100_000));
+
     let fault = match (nemesis, stream.below(3)) {
         (Nemesis::Partition | Nemesis::Cut | Nemesis::Packets, _) if nodes.len() == 1 => {
             return (Vec::new(), None);
@@ -119,7 +127,8 @@ fn strike(test: &Test, nemesis: Nemesis, stream: &mut Stream) -> (Vec<Fault>, Op
         (Nemesis::Cut, _) => Fault::Cut { from: all, to: node },
         (Nemesis::Packets, _) => {
             let mut rate = || u32::try_from(stream.magnitude(1_000, 300_000)).ok();
-            let (loss_ppm, duplicate_ppm) = (rate(), rate());
+            let loss_ppm = rate();
+            let duplicate_ppm = rate();
             let latency_percent = Some(*stream.pick(&[100, 300, 1_000]));
             let change = RateChange { loss_ppm, duplicate_ppm, latency_percent, tail_ppm: None };
             Fault::Rates { from: all.clone(), to: all, change }
@@ -143,10 +152,11 @@ fn partition(nodes: &[Selector], stream: &mut Stream) -> Vec<Fault> {
     };
     let size = match stream.below(4) {
         0 if count > 3 => {
+            // Each node keeps this many neighbors on either side, and loses all others.
             let reach = (count / 2).div_ceil(2);
             let far = |node: usize| nodes.get(node + reach + 1..count.min(node + count - reach));
-            let cuts =
-                (0..count).filter_map(|node| Some((node, far(node).filter(|it| !it.is_empty())?)));
+            let cuts = (0..count)
+                .filter_map(|node| Some((node, far(node).filter(|far| !far.is_empty())?)));
             return cuts.map(|(node, far)| split(&nodes[node..=node], far)).collect();
         }
         1 => ((count - 1) / 3).max(1),

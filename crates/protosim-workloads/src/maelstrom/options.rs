@@ -1,4 +1,7 @@
 //! The command line of `maelstrom test`, with the defaults of Maelstrom 0.2.4.
+//!
+//! [`Invocation::parse`] separates these options from a `protosim` command on the same line, and
+//! validates them into a [`Test`].
 
 use std::collections::BTreeSet;
 use std::fmt;
@@ -198,8 +201,11 @@ impl Invocation {
             let effect = "so it is an argument of the node. An option begins with `--`";
             writeln!(io::stderr(), "warning: `{word}` has a long dash, {effect}").ok();
         }
+
         let has = |command: &[String], flags: &[&str]| {
-            command.iter().any(|word| word.split('=').next().is_some_and(|it| flags.contains(&it)))
+            command
+                .iter()
+                .any(|word| word.split('=').next().is_some_and(|flag| flags.contains(&flag)))
         };
         if !command.iter().any(|word| commands.find_subcommand(word).is_some()) {
             let name = if has(&command, &["--seed"]) { "run" } else { "sweep" };
@@ -217,7 +223,8 @@ impl Invocation {
 fn divide(all: Vec<String>, commands: &clap::Command) -> (Vec<String>, Vec<String>) {
     let mut options = Options::command();
     options.build();
-    let (mut own, mut command) = (Vec::new(), Vec::new());
+    let mut own = Vec::new();
+    let mut command = Vec::new();
     let mut words = all.into_iter().peekable();
     words.next_if_eq("test");
     while let Some(word) = words.next() {
@@ -225,17 +232,21 @@ fn divide(all: Vec<String>, commands: &clap::Command) -> (Vec<String>, Vec<Strin
         let option = options.get_arguments().find(|option| match name.strip_prefix("--") {
             Some(long) => {
                 option.get_long() == Some(long)
-                    || option.get_all_aliases().is_some_and(|it| it.contains(&long))
+                    || option.get_all_aliases().is_some_and(|aliases| aliases.contains(&long))
             }
-            None => option.get_short().is_some_and(|it| name.starts_with(&format!("-{it}"))),
+            None => option.get_short().is_some_and(|short| name.starts_with(&format!("-{short}"))),
         });
-        match option.filter(|it| it.get_id() != "help" || command.is_empty()) {
+        // After a command, `--help` asks about that command.
+        match option.filter(|option| option.get_id() != "help" || command.is_empty()) {
             Some(option) => {
+                // Unlike `--rate=5` and `-wecho`, a bare option has its value in the next word.
                 let is_bare = word == name && (word.len() == 2 || word.starts_with("--"));
                 own.push(word);
-                own.extend(words.next_if(|_| is_bare && option.get_action().takes_values()));
+                if is_bare && option.get_action().takes_values() {
+                    own.extend(words.next());
+                }
             }
-            None if word == "--" => own.extend(words.by_ref().map(|it| format!("--arg={it}"))),
+            None if word == "--" => own.extend(words.by_ref().map(|word| format!("--arg={word}"))),
             None if command.is_empty()
                 && !word.starts_with('-')
                 && commands.find_subcommand(&word).is_none() =>
@@ -250,26 +261,36 @@ fn divide(all: Vec<String>, commands: &clap::Command) -> (Vec<String>, Vec<Strin
 
 impl Test {
     fn new(options: Options) -> Result<Self, String> {
-        let numbered = |numbers: std::ops::Range<u8>| numbers.map(|it| format!("n{it}")).collect();
+        let numbered =
+            |numbers: std::ops::Range<u8>| numbers.map(|number| format!("n{number}")).collect();
         let nodes: Vec<String> = match options.node_count {
             Some(count) => numbered(0..count),
             None if options.nodes.is_empty() => numbered(1..6),
             None => options.nodes.clone(),
         };
         check_names(&nodes)?;
-        let (digits, factor) = (options.concurrency.strip_suffix('n'))
-            .map_or((&*options.concurrency, 1), |digits| (digits, nodes.len()));
+
+        let (digits, factor) = match options.concurrency.strip_suffix('n') {
+            Some(digits) => (digits, nodes.len()),
+            None => (&*options.concurrency, 1),
+        };
+        let clients = digits
+            .parse::<u8>()
+            .ok()
+            .and_then(|count| (usize::from(count) * factor).try_into().ok());
         let clients =
-            digits.parse::<u8>().ok().and_then(|it| (usize::from(it) * factor).try_into().ok());
-        let clients = clients.filter(|it| (1..=CLIENTS_MAX).contains(it)).ok_or_else(|| {
-            format!("--concurrency: expected 1 to {CLIENTS_MAX} clients, as in `4` or `2n`")
-        })?;
+            clients.filter(|count| (1..=CLIENTS_MAX).contains(count)).ok_or_else(|| {
+                format!("--concurrency: expected 1 to {CLIENTS_MAX} clients, as in `4` or `2n`")
+            })?;
+
         let milliseconds = options.time_limit.as_ns() / MILLION;
         let requests = options.rate.saturating_mul(milliseconds).div_ceil(1_000 * MILLION);
-        let requests = u32::try_from(requests).ok().filter(|_| requests <= REQUESTS_MAX);
-        let requests = requests.ok_or_else(|| {
-            format!("a run has at most {REQUESTS_MAX} requests: lower --rate or --time-limit")
-        })?;
+        if requests > REQUESTS_MAX {
+            return Err(format!(
+                "a run has at most {REQUESTS_MAX} requests: lower --rate or --time-limit"
+            ));
+        }
+        let requests = u32::try_from(requests).expect("it is below the maximum");
         Ok(Self { options, nodes, clients, requests })
     }
 
@@ -280,10 +301,13 @@ impl Test {
     /// The address of the machine with this name.
     pub(super) fn address(&self, machine: &str) -> Option<Ipv4Addr> {
         let nodes = self.node_count();
-        let position = match machine.strip_prefix('c') {
-            _ if machine == SERVICES => nodes,
-            Some(index) => nodes + 1 + (0..self.clients).find(|it| it.to_string() == index)?,
-            None => (0..).zip(&self.nodes).find(|(_, node)| *node == machine)?.0,
+        // The nodes come first, then the services, and then the clients.
+        let position = if machine == SERVICES {
+            nodes
+        } else if let Some(digits) = machine.strip_prefix('c') {
+            nodes + 1 + (0..self.clients).find(|index| index.to_string() == digits)?
+        } else {
+            (0..nodes).find(|index| self.nodes[usize::from(*index)] == machine)?
         };
         Some(address(position))
     }
@@ -293,7 +317,7 @@ impl Test {
     }
 
     /// How long a client waits for a reply.
-    pub(super) fn give_up(&self) -> Span {
+    pub(super) fn request_timeout(&self) -> Span {
         let short = self.latency().times(10).max(Span::from_secs(1));
         if self.options.workload == WorkloadName::LinKv { short } else { Span::from_secs(5) }
     }
@@ -301,18 +325,16 @@ impl Test {
     /// How long the nodes get to converge before the final reads.
     pub(super) fn settle(&self) -> Span {
         let workload = self.options.workload;
-        Span::from_secs(if workload.converges() || workload == WorkloadName::Kafka {
-            10
-        } else {
-            0
-        })
+        let may_lag = workload.converges() || workload == WorkloadName::Kafka;
+        if may_lag { Span::from_secs(10) } else { Span::ZERO }
     }
 
     /// How many of a million requests must succeed. Maelstrom demands every echo, which a node that
     /// is stopped cannot give.
     pub(super) fn availability_ppm(&self) -> u64 {
-        let stops =
-            |it: &Nemesis| matches!(it, Nemesis::Pause | Nemesis::Kill | Nemesis::PowerLoss);
+        let stops = |nemesis: &Nemesis| {
+            matches!(nemesis, Nemesis::Pause | Nemesis::Kill | Nemesis::PowerLoss)
+        };
         let Options { workload, nemesis, availability, .. } = &self.options;
         let is_total = *workload == WorkloadName::Echo && !nemesis.iter().any(stops);
         availability.unwrap_or(if is_total { MILLION } else { 0 })
@@ -338,7 +360,8 @@ fn check_names(nodes: &[String]) -> Result<(), String> {
     }
     let mut taken: BTreeSet<&str> = SERVICE_NAMES.into_iter().chain([SERVICES]).collect();
     for name in nodes {
-        let is_plain = name.chars().all(|it| it.is_ascii_alphanumeric() || "-_.".contains(it));
+        let is_plain =
+            name.chars().all(|letter| letter.is_ascii_alphanumeric() || "-_.".contains(letter));
         if name.is_empty() || !is_plain || name.starts_with('c') {
             let rule = "use letters and digits; only names of clients start with `c`";
             return Err(format!("--nodes: `{name}` is not a valid node name: {rule}"));
@@ -353,24 +376,29 @@ fn check_names(nodes: &[String]) -> Result<(), String> {
 /// Reads a decimal number, in millionths.
 fn millionths(text: &str) -> Result<u64, String> {
     let (whole, fraction) = text.split_once('.').unwrap_or((text, ""));
-    let number = format!("{whole}{fraction:0<6}").parse().ok();
-    let is_valid = fraction.len() <= 6 && text.contains(|it: char| it.is_ascii_digit());
-    number.filter(|_| is_valid).ok_or_else(|| "expected a number such as 5 or 0.25".to_owned())
+    let is_valid = fraction.len() <= 6 && text.bytes().any(|byte| byte.is_ascii_digit());
+    match format!("{whole}{fraction:0<6}").parse() {
+        Ok(number) if is_valid => Ok(number),
+        Ok(_) | Err(_) => Err("expected a number such as 5 or 0.25".to_owned()),
+    }
 }
 
 fn seconds(text: &str) -> Result<Span, String> {
-    let micros = Some(millionths(text)?).filter(|it| (10_000..=3_600 * MILLION).contains(it));
-    micros.map(Span::from_us).ok_or_else(|| "expected 0.01 to 3600 seconds".to_owned())
+    let micros = millionths(text)?;
+    if !(10_000..=3_600 * MILLION).contains(&micros) {
+        return Err("expected 0.01 to 3600 seconds".to_owned());
+    }
+    Ok(Span::from_us(micros))
 }
 
 fn share(text: &str) -> Result<u64, String> {
     let share = if text == "total" { Some(MILLION) } else { millionths(text).ok() };
-    share.filter(|it| *it <= MILLION).ok_or_else(|| "expected 0 to 1, or `total`".to_owned())
+    share.filter(|share| *share <= MILLION).ok_or_else(|| "expected 0 to 1, or `total`".to_owned())
 }
 
 fn model(text: &str) -> Result<Level, String> {
     let known = MODELS.iter().find(|(name, _)| *name == text.trim()).map(|(_, level)| *level);
-    known.ok_or_else(|| format!("protosim checks {}", MODELS.map(|it| it.0).join(", ")))
+    known.ok_or_else(|| format!("protosim checks {}", MODELS.map(|(name, _)| name).join(", ")))
 }
 
 #[cfg(test)]

@@ -28,7 +28,7 @@ pub(super) fn all(test: &Arc<Test>) -> Vec<Arc<dyn Oracle>> {
 /// What a history that passes is, in words.
 pub(super) fn guarantee(Test { options, .. }: &Test) -> String {
     use WorkloadName as Name;
-    let levels: Vec<&str> = options.consistency_models.iter().map(|it| it.name()).collect();
+    let levels: Vec<&str> = options.consistency_models.iter().map(|level| level.name()).collect();
     let words = match options.workload {
         Name::Echo => "each echo is right",
         Name::UniqueIds => "unique",
@@ -89,11 +89,12 @@ fn convergence(history: &History, model: ModelName) -> Vec<HistoryVerdict> {
     verdicts
 }
 
+/// Converts a transaction for the checker. An error holds the accesses of one that has aborted.
 fn accesses(operation: &Operation, answer: Option<&Answer>, has_lists: bool) -> Accesses {
     let Body::Txn { txn } = Body::of(operation) else { return Ok(Vec::new()) };
     let done: Vec<(Verb, u64, Value)> = result(answer).unwrap_or_default();
     let accesses = txn.iter().enumerate().filter_map(|(position, &(_, key, value))| {
-        let access = match (value, done.get(position).map(|it| &it.2)) {
+        let access = match (value, done.get(position).map(|(_, _, read)| read)) {
             (Some(value), _) if has_lists => Access::Append(value),
             (Some(value), _) => Access::Write(value),
             (None, read) if has_lists => Access::List(
@@ -111,7 +112,11 @@ fn accesses(operation: &Operation, answer: Option<&Answer>, has_lists: bool) -> 
 fn lines(entry: &Entry, mut line: Value) -> Vec<Value> {
     match entry.input.function() {
         "poll" => {
-            let poll = |(key, entries): (String, _)| json!({"f": "poll", "key": key, "value": line["value"][&key], "output": entries});
+            // The checker takes one log at a time.
+            let poll = |(key, entries): (String, _)| {
+                let offset = &line["value"][&key];
+                json!({"f": "poll", "key": key, "value": offset, "output": entries})
+            };
             return result::<Entries>(entry.output()).into_iter().flatten().map(poll).collect();
         }
         "commit_offsets" | "list_committed_offsets" => return Vec::new(),
@@ -126,9 +131,13 @@ fn lines(entry: &Entry, mut line: Value) -> Vec<Value> {
 /// client. And each poll says where it begins, so a lost entry is a skipped one too.
 fn is_forbidden(breach: &Breach, entries: &[Entry]) -> bool {
     let members: Vec<&Entry> = breach.members.iter().map(|position| &entries[*position]).collect();
-    let are_sends = members.iter().all(|it| it.input.function() == "send");
-    let have_one_client = members.iter().all(|it| it.process == members[0].process);
-    breach.name != "lost" && (breach.name != "out-of-order" || !are_sends || have_one_client)
+    let are_sends = members.iter().all(|entry| entry.input.function() == "send");
+    let have_one_client = members.iter().all(|entry| entry.process == members[0].process);
+    match breach.name {
+        "lost" => false,
+        "out-of-order" if are_sends => have_one_client,
+        _ => true,
+    }
 }
 
 impl Oracle for Availability {
@@ -145,8 +154,9 @@ impl Oracle for Availability {
         };
         let counted = (0..entries.len()).filter(|position| counts(&entries[*position]));
         let (ok, mut other): (Vec<_>, Vec<_>) =
-            counted.partition(|it| output(&entries[*it]).is_some());
-        let (ok, all) = (ok.len() as u64, (ok.len() + other.len()) as u64);
+            counted.partition(|position| output(&entries[*position]).is_some());
+        let ok = ok.len() as u64;
+        let all = ok + other.len() as u64;
         let needed = (all * self.0).div_ceil(1_000_000);
         if ok >= needed {
             return Vec::new();

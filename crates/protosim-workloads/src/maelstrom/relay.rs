@@ -1,4 +1,7 @@
-//! Connects the standard streams of a node to the network, and introduces it after each start.
+//! The agent that connects the standard streams of a node to the network.
+//!
+//! After each start, the node first gets its *introduction*: `init`, and for `broadcast` also
+//! `topology`. Other messages wait until it has replied.
 
 use std::collections::BTreeMap;
 use std::sync::Arc;
@@ -14,6 +17,13 @@ use super::options::{Test, WorkloadName};
 /// The client that sends `init` and `topology`. No other one has so high a number.
 const INTRODUCER: &str = "c100";
 
+/// A message that the node has not received yet.
+#[derive(Clone, Debug)]
+struct Waiting {
+    line: String,
+    is_from_client: bool,
+}
+
 /// The state of one start of the program.
 #[derive(Clone, Debug)]
 pub(super) struct Relay {
@@ -21,11 +31,12 @@ pub(super) struct Relay {
     job: Option<Job>,
     /// The requests of the introduction that have no reply yet, from the last to the first.
     introduction: Vec<Value>,
+    /// Whether the next of those requests has been written.
     is_asked: bool,
     /// Whether the node has sent a message of its own. It may need the reply to finish its `init`.
     has_spoken: bool,
-    /// The lines that the node has not got yet. Each says whether it is from a client.
-    waiting: Vec<(String, bool)>,
+    waiting: Vec<Waiting>,
+    /// The number of lines written so far, which is the `id` of the next one.
     lines: u64,
 }
 
@@ -35,42 +46,54 @@ impl Agent for Relay {
             return false;
         }
         let line = String::from_utf8_lossy(packet.data()).into_owned();
-        let is_request = line.starts_with(r#"{"src":"c"#);
-        self.waiting.extend(self.job.map(|_| (line, is_request)));
+        // A node that is down loses its messages.
+        if self.job.is_some() {
+            let is_from_client = line.starts_with(r#"{"src":"c"#);
+            self.waiting.push(Waiting { line, is_from_client });
+        }
         true
     }
 
     /// Writes the lines that the node is ready for.
     fn poll(&mut self, Machine { kernel, supervisor, .. }: &mut Machine) -> bool {
-        let (job, name) = (supervisor.job(Purpose::Service(0)), &supervisor.config.name);
+        let job = supervisor.job(Purpose::Service(0));
+        let name = &supervisor.config.name;
         if job != self.job {
             *self =
                 Self { job, introduction: introduction(&self.test, name), ..Self::new(&self.test) };
         }
         let Some(job) = job else { return false };
-        let (is_ready, has_spoken) = (self.introduction.is_empty(), self.has_spoken);
-        let request = self.introduction.last().filter(|_| !self.is_asked);
-        let request = request.map(|body| message::line(INTRODUCER, name, body));
+
+        let mut due = Vec::new();
+        if !self.is_asked
+            && let Some(body) = self.introduction.last()
+        {
+            due.push(message::line(INTRODUCER, name, body));
+        }
         self.is_asked = true;
-        let due =
-            self.waiting.extract_if(.., |(_, is_request)| is_ready || has_spoken && !*is_request);
-        let before = self.lines;
-        for line in request.into_iter().chain(due.map(|(line, _)| line)) {
+        let is_due = |message: &mut Waiting| {
+            self.introduction.is_empty() || self.has_spoken && !message.is_from_client
+        };
+        due.extend(self.waiting.extract_if(.., is_due).map(|message| message.line));
+
+        for line in &due {
+            // Inserts the `id` after the opening brace.
             let line = format!("{{\"id\":{},{}\n", self.lines, &line[1..]);
             kernel.write_input(job, line.as_bytes());
             self.lines += 1;
         }
-        self.lines > before
+        !due.is_empty()
     }
 
     fn on_line(&mut self, machine: &mut Machine, job: Job, stream: Stream, line: &str) -> bool {
         if stream != Stream::Stdout || self.job != Some(job) {
             return false;
         }
-        if let Err((place, rule)) = self.send(machine, line) {
-            let (name, line) = (&machine.supervisor.config.name, message::shorten(line.to_owned()));
-            let message = format!("{name} writes {place}: {rule}.\n\n    {line}");
-            machine.emit(Event::violated(FindingKind::Panic, "protocol", place.into(), message));
+        if let Err((mistake, rule)) = self.send(machine, line) {
+            let name = &machine.supervisor.config.name;
+            let line = message::shorten(line.to_owned());
+            let message = format!("{name} writes {mistake}: {rule}.\n\n    {line}");
+            machine.emit(Event::violated(FindingKind::Panic, "protocol", mistake.into(), message));
         }
         true
     }
@@ -96,19 +119,25 @@ impl Relay {
         if message.dest != INTRODUCER {
             self.has_spoken = true;
             let sent =
-                message::send(machine, &self.test, (&message.src, &message.dest), &message.body);
+                message::send(machine, &self.test, &message.src, &message.dest, &message.body);
             return sent.map_err(|name| ("an unknown name", format!("no node is named `{name}`")));
         }
+
         let reply = Value::Object(message.fields());
-        let Some(request) = self.introduction.pop_if(|it| it["msg_id"] == reply["in_reply_to"])
+        let Some(request) =
+            self.introduction.pop_if(|request| request["msg_id"] == reply["in_reply_to"])
         else {
-            let rule = "its `in_reply_to` is missing".to_owned();
-            return reply.get("in_reply_to").map(drop).ok_or(("an invalid reply", rule));
+            if reply.get("in_reply_to").is_none() {
+                return Err(("an invalid reply", "its `in_reply_to` is missing".to_owned()));
+            }
+            // A repeated reply is harmless.
+            return Ok(());
         };
         let expected = format!("{}_ok", request["type"].as_str().unwrap_or_default());
         if reply["type"] != expected {
             return Err(("an invalid reply", format!("its `type` must be `{expected}`")));
         }
+
         self.is_asked = false;
         if self.introduction.is_empty() {
             machine.supervisor.on_handshake();
@@ -121,7 +150,8 @@ fn introduction(test: &Test, name: &str) -> Vec<Value> {
     let Test { nodes, options, .. } = test;
     let topology = (options.workload == WorkloadName::Broadcast).then(|| {
         let neighbors = |node| options.topology.neighbors(node, nodes.len());
-        let names = |node| neighbors(node).into_iter().map(|it| &nodes[it]).collect::<Vec<_>>();
+        let names =
+            |node| neighbors(node).into_iter().map(|index| &nodes[index]).collect::<Vec<_>>();
         let topology: BTreeMap<_, _> = nodes.iter().zip((0..nodes.len()).map(names)).collect();
         json!({"type": "topology", "msg_id": 2, "topology": topology})
     });

@@ -1,4 +1,5 @@
-//! The services that nodes can build on. Each is as weak as the code of Maelstrom makes it.
+//! The services that nodes can build on: `lin-kv`, `seq-kv`, `lww-kv` and `lin-tso`. Each is as
+//! weakly consistent as Maelstrom's own implementation.
 
 use std::collections::BTreeMap;
 use std::sync::Arc;
@@ -8,6 +9,7 @@ use protosim_engine::engine::Seed;
 use protosim_kernel::Packet;
 use serde_json::{Value, json};
 
+use super::call::{KEY_DOES_NOT_EXIST, NOT_SUPPORTED, PRECONDITION_FAILED};
 use super::message::{self, Message};
 use super::options::Test;
 
@@ -58,7 +60,7 @@ impl Agent for Services {
         let request = Value::Object(message.fields());
         let mut reply = self.state.answer(&message.dest, &message.src, &request);
         reply["in_reply_to"] = request["msg_id"].clone();
-        let sent = message::send(machine, &self.test, (&message.dest, &message.src), &reply);
+        let sent = message::send(machine, &self.test, &message.dest, &message.src, &reply);
         sent.expect("the sender has checked the names");
         true
     }
@@ -74,8 +76,8 @@ impl State {
             "lww-kv" => self.replicas[usize::from(dice % 2 == 1)].apply(request, false),
             "seq-kv" => {
                 // A request that would change nothing may take place in the past.
-                let (store, seen) =
-                    (&mut self.sequential, self.seen.entry(node.into()).or_default());
+                let store = &mut self.sequential;
+                let seen = self.seen.entry(node.into()).or_default();
                 let oldest = store.latest.saturating_sub(STATES - 1).max(*seen);
                 *seen = oldest + dice % (store.latest - oldest + 1);
                 if let (reply, None) = store.attempt(request, creates, *seen) {
@@ -89,7 +91,7 @@ impl State {
                 self.timestamp += 1;
                 json!({"type": "ts_ok", "ts": self.timestamp - 1})
             }
-            _ => error(10, "this service has only `ts`"),
+            _ => error(NOT_SUPPORTED, "this service has only `ts`"),
         }
     }
 }
@@ -105,18 +107,19 @@ impl Store {
         let versions = self.versions.get(&request["key"].to_string()).into_iter().flatten();
         let value = versions.rev().find(|(since, _)| *since <= state).map(|(_, value)| value);
         let change =
-            |reply: &str, new| (json!({"type": reply}), Some(new).filter(|_| value != Some(new)));
+            |reply: &str, new| (json!({"type": reply}), (value != Some(new)).then_some(new));
         let reply = match (request["type"].as_str(), value) {
             (Some("read"), Some(value)) => json!({"type": "read_ok", "value": value}),
             (Some("write"), _) => return change("write_ok", &request["value"]),
             (Some("cas"), _) if value.map_or(creates, |value| *value == request["from"]) => {
                 return change("cas_ok", &request["to"]);
             }
-            (Some("cas"), Some(value)) => {
-                error(22, &format!("current value {value} is not {}", request["from"]))
-            }
-            (Some("read" | "cas"), None) => error(20, "key does not exist"),
-            _ => error(10, "this service has only `read`, `write` and `cas`"),
+            (Some("cas"), Some(value)) => error(
+                PRECONDITION_FAILED,
+                &format!("current value {value} is not {}", request["from"]),
+            ),
+            (Some("read" | "cas"), None) => error(KEY_DOES_NOT_EXIST, "key does not exist"),
+            _ => error(NOT_SUPPORTED, "this service has only `read`, `write` and `cas`"),
         };
         (reply, None)
     }
@@ -127,6 +130,7 @@ impl Store {
         if let Some(new) = new {
             self.latest += 1;
             let versions = self.versions.entry(request["key"].to_string()).or_default();
+            // The last of the old versions is still the value in the oldest visible state.
             let old = versions.partition_point(|(since, _)| since + STATES <= self.latest);
             versions.drain(..old.saturating_sub(1));
             versions.push((self.latest, new.clone()));
@@ -135,7 +139,7 @@ impl Store {
     }
 }
 
-fn error(code: u8, text: &str) -> Value {
+fn error(code: u64, text: &str) -> Value {
     json!({"type": "error", "code": code, "text": text})
 }
 
@@ -160,7 +164,14 @@ mod tests {
         assert_eq!(reads("lin-kv", 0), [50; 40]);
         let sequential: Vec<_> = (0..300).map(|seed| reads("seq-kv", seed)).collect();
         assert!(sequential.iter().all(|reads| reads.is_sorted() && reads[39] == 50));
-        assert!(sequential.iter().map(|it| it[0]).collect::<BTreeSet<_>>().into_iter().eq(19..=50));
+        assert!(
+            sequential
+                .iter()
+                .map(|reads| reads[0])
+                .collect::<BTreeSet<_>>()
+                .into_iter()
+                .eq(19..=50)
+        );
         assert!(!reads("lww-kv", 0).is_sorted());
     }
 

@@ -1,4 +1,4 @@
-//! What runs have cost, in the measures of Maelstrom.
+//! Maelstrom's statistics for the summary of a sweep: messages per operation, and latencies.
 
 #![expect(clippy::disallowed_types, reason = "all workers add to one total")]
 
@@ -45,7 +45,8 @@ impl Histogram {
 
     fn text(&self) -> Option<String> {
         let quantile = |percent: u64| {
-            let (rank, mut below) = ((self.count() * percent).div_ceil(100), 0);
+            let rank = (self.count() * percent).div_ceil(100);
+            let mut below = 0;
             let (tenths, _) = self.0.iter().find(|(_, count)| {
                 below += **count;
                 below >= rank
@@ -70,7 +71,9 @@ impl Statistics {
         for entry in entries.iter().filter(|entry| output(entry).is_some()) {
             total.latencies.add(entry.returned() - entry.call);
         }
-        stable_latencies.into_iter().for_each(|ns| total.stable_latencies.add(ns));
+        for ns in stable_latencies {
+            total.stable_latencies.add(ns);
+        }
     }
 
     /// The total so far, as labels and values.
@@ -83,7 +86,8 @@ impl Statistics {
             let hundredths = number * 100 / total.requests;
             format!("{}.{:02}", count(hundredths / 100), hundredths % 100)
         };
-        let (ok, servers) = (total.latencies.count(), total.between_servers);
+        let ok = total.latencies.count();
+        let servers = total.between_servers;
         let success =
             format!("{} of {} ok ({}%)", count(ok), count(total.requests), ratio(100 * ok));
         let all = ratio(servers + total.with_clients);
@@ -97,23 +101,29 @@ impl Statistics {
     }
 }
 
+/// For each element, the nanoseconds from its acknowledgement to the last read that lacks it.
 fn stable_latencies(entries: &[Entry]) -> Vec<i64> {
     let mut unstable = BTreeMap::new();
-    for entry in entries.iter().filter(|it| output(it).is_some() && !call::is_final(&it.input)) {
+    for entry in
+        entries.iter().filter(|entry| output(entry).is_some() && !call::is_final(&entry.input))
+    {
         if let Body::Broadcast { message: element } | Body::Add { element: Some(element), .. } =
             Body::of(&entry.input)
         {
             unstable.insert(element, entry.returned());
         }
     }
+
+    // Going backwards, the first read that lacks an element is the last one in time.
     let mut latencies = Vec::new();
     for entry in entries
         .iter()
         .rev()
-        .filter(|it| it.input.function() == "read" && it.input.field("key").is_null())
+        .filter(|entry| entry.input.function() == "read" && entry.input.field("key").is_null())
     {
         let Some(elements) = result::<Option<BTreeSet<u64>>>(entry.output()) else { continue };
-        let is_missing = |element: &u64| elements.as_ref().is_none_or(|it| !it.contains(element));
+        let is_missing =
+            |element: &u64| elements.as_ref().is_none_or(|read| !read.contains(element));
         let missing = unstable.extract_if(.., |element, _| is_missing(element));
         latencies.extend(missing.map(|(_, known)| entry.call - known));
     }

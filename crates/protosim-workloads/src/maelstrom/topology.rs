@@ -17,7 +17,7 @@ impl Topology {
     /// The neighbors of one of `count` nodes, in Maelstrom's order.
     pub(super) fn neighbors(self, node: usize, count: usize) -> Vec<usize> {
         let tree = |width: usize| {
-            let parent = node.checked_sub(1).map(|it| it / width);
+            let parent = node.checked_sub(1).map(|index| index / width);
             parent.into_iter().chain(node * width + 1..=node * width + width).collect()
         };
         let mut neighbors: Vec<usize> = match self {
@@ -45,7 +45,9 @@ mod tests {
 
     #[test]
     fn five_nodes_have_the_neighbors_of_each_shape() {
-        let all = |it: Topology| format!("{:?}", [0, 1, 2, 3, 4].map(|node| it.neighbors(node, 5)));
+        let all = |topology: Topology| {
+            format!("{:?}", [0, 1, 2, 3, 4].map(|node| topology.neighbors(node, 5)))
+        };
         assert_eq!(all(Topology::Grid), "[[3, 1], [4, 2, 0], [1], [0, 4], [1, 3]]");
         assert_eq!(all(Topology::Line), "[[1], [0, 2], [1, 3], [2, 4], [3]]");
         assert_eq!(all(Topology::Tree3), "[[1, 2, 3], [0, 4], [0], [0], [1]]");

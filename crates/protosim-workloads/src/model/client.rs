@@ -1,4 +1,7 @@
-//! Feeds operations to a client program, one at a time, and reads their outcomes.
+//! The agent that feeds operations to a client program, one at a time, and reads their outcomes.
+//!
+//! After the faults, the first client also makes the *final* requests, which must succeed. A model
+//! is *opaque* if the simulator cannot tell its reads from its changes, as in tests written in Rust.
 
 use std::any::Any;
 use std::collections::{BTreeMap, VecDeque};
@@ -34,6 +37,9 @@ const DRAWN_FINALS: u32 = 8;
 /// The number of the first of them, unless the workload is longer. So they stay the same while the
 /// shrinker removes requests.
 const FIRST_FINAL: u32 = 1_000;
+
+/// The value of the first final change. Unique values of drawn operations never end in 5.
+const FINAL_VALUE: i64 = 1_000_005;
 
 /// The most final reads that go to each single server.
 const READS_PER_SERVER: usize = 8;
@@ -72,10 +78,9 @@ impl Workload for Mix {
     }
 
     fn summary(&self, outcome: &Outcome) -> Vec<(&'static str, String)> {
-        let (requests, clients) = (
-            count(outcome.requests),
-            counted(outcome.clients.min(self.config.load.requesting_clients).into(), "client"),
-        );
+        let requests = count(outcome.requests);
+        let clients =
+            counted(outcome.clients.min(self.config.load.requesting_clients).into(), "client");
         vec![("workload", format!("{requests} requests of {clients} ok, {}", self.guarantee))]
     }
 
@@ -93,6 +98,7 @@ impl Workload for Mix {
     }
 }
 
+/// The request in flight.
 #[derive(Clone, Debug)]
 struct Open {
     operation: Operation,
@@ -132,6 +138,7 @@ struct Client {
     /// The number of requests in a row that were not `ok`, and the reason of the last such one.
     failures: usize,
     error: String,
+    /// The number of lines that the program was sent.
     lines: u64,
     /// The last value that it has seen of each key.
     known: BTreeMap<String, i64>,
@@ -173,12 +180,16 @@ impl Agent for Client {
     /// recovered. In between, it asks each server once, because replicas may have diverged.
     fn on_message(&mut self, machine: &mut Machine, message: &dyn Any) {
         let Some(Conclude { entries }) = message.downcast_ref() else { return };
-        let (reads, servers) = (self.mix.model.final_reads(entries), &self.mix.config.load.servers);
+        let reads = self.mix.model.final_reads(entries);
+        let servers = &self.mix.config.load.servers;
         self.finals = reads.iter().cloned().collect();
         self.failures = 0;
-        for server in servers.iter().filter(|_| servers.len() > 1) {
-            let directed = |read: &Operation| Operation { server: Some(*server), ..read.clone() };
-            self.finals.extend(reads.iter().take(READS_PER_SERVER).map(directed));
+        if servers.len() > 1 {
+            for server in servers {
+                let directed =
+                    |read: &Operation| Operation { server: Some(*server), ..read.clone() };
+                self.finals.extend(reads.iter().take(READS_PER_SERVER).map(directed));
+            }
         }
         self.finals.extend(self.final_change(0));
         if self.mix.is_opaque() {
@@ -216,7 +227,7 @@ impl Agent for Client {
         if stream != Stream::Stdout || machine.supervisor.job(Purpose::Service(0)) != Some(job) {
             return false;
         }
-        let Ok(reply) = serde_json::from_str::<Reply>(line) else { return false };
+        let Some(reply) = Reply::parse(line) else { return false };
         let commands = reply.commands();
         if !commands.is_empty() {
             machine.emit(Event::Sent(commands));
@@ -248,20 +259,20 @@ impl Client {
         let first = self.work.until.max(FIRST_FINAL) + self.drawn_finals;
         let stream = &mut self.seed().stream("finals");
         let draw =
-            |number| self.shape.operation(&self.mix, stream, (self.index, number), &self.known);
+            |number| self.shape.operation(&self.mix, stream, self.index, number, &self.known);
         self.finals = (first..first + DRAWN_FINALS).map(draw).collect();
     }
 
     /// No drawn operation and no other `attempt` has its value.
     fn final_change(&self, attempt: usize) -> Option<Operation> {
-        let value = 1_000_005 + 10 * i64::try_from(attempt).ok()?;
+        let value = FINAL_VALUE + 10 * i64::try_from(attempt).ok()?;
         self.mix.functions.iter().find_map(|function| self.mix.model.final_change(function, value))
     }
 
     /// The randomness of the next operation. Removing another one does not change it.
     fn seed(&self) -> Seed {
-        let place = u64::from(self.index) << 32 | u64::from(self.work.next);
-        self.settings.seed.derive("operation", place)
+        let key = u64::from(self.index) << 32 | u64::from(self.work.next);
+        self.settings.seed.derive("operation", key)
     }
 
     /// Decides when the next request begins.
@@ -277,33 +288,45 @@ impl Client {
             Some(now)
         } else {
             let stream = &mut self.seed().stream("pause");
-            Some(self.shape.begin(stream, (self.index, self.work.next), now, earliest))
+            Some(self.shape.begin(stream, self.index, self.work.next, now, earliest))
         };
     }
 
     /// Begins the next request. Returns whether it has started a script.
     fn begin(&mut self, machine: &mut Machine) -> bool {
-        let mut operation = match (self.work.is_done(), self.finals.front(), self.work.listed()) {
-            (true, None, _) => return false,
-            (true, Some(operation), _) | (false, _, Some(operation)) => operation.clone(),
-            (false, _, None) => self.draw(),
+        let mut operation = if self.work.is_done() {
+            let Some(next) = self.finals.front() else { return false };
+            next.clone()
+        } else if let Some(listed) = self.work.listed() {
+            listed.clone()
+        } else {
+            self.draw()
         };
+
         let config = Arc::clone(&self.mix.config);
         let servers = &config.load.servers;
         let usual = self.server.checked_rem(servers.len()).map(|position| servers[position]);
         operation.server = operation.server.or(usual);
         let number = self.work.take();
-        machine.invoke(number, operation.clone(), operation.server.map(|it| config.name(it)));
+        machine.invoke(
+            number,
+            operation.clone(),
+            operation.server.map(|server| config.name(server)),
+        );
         self.deadline = Some(machine.now + config.load.request_timeout.as_ns());
-        let script = operation.value().as_str().filter(|_| operation.function() == "script");
-        let script = script.and_then(|name| machine.supervisor.config.commands.get(name)).cloned();
+
+        let script = match (operation.function(), operation.value().as_str()) {
+            ("script", Some(name)) => machine.supervisor.config.commands.get(name).cloned(),
+            _ => None,
+        };
         if script.is_none() {
             self.send(&operation);
         }
         let repeats = self.settings.mutation == Some(Mutation::ExecutedTwice);
         let is_final = number.is_none();
         self.open = Some(Open { operation, is_final, repeats, traffic: Traffic::None });
-        script.is_some_and(|it| machine.supervisor.start(&mut machine.kernel, Purpose::Script, it))
+        let Some(script) = script else { return false };
+        machine.supervisor.start(&mut machine.kernel, Purpose::Script, script)
     }
 
     /// The open request is overdue, so the program starts again.
@@ -321,14 +344,16 @@ impl Client {
         if stream.chance_ppm(OTHER_SERVER_PPM) {
             self.server = stream.place(self.mix.config.load.servers.len().max(1));
         }
-        self.shape.operation(&self.mix, stream, (self.index, self.work.next), &self.known)
+        self.shape.operation(&self.mix, stream, self.index, self.work.next, &self.known)
     }
 
+    /// Queues the line of JSON for an operation. The next poll writes it.
     fn send(&mut self, operation: &Operation) {
         self.lines += 1;
         let mut line = Value::Object(operation.fields.clone());
         line["server"] = operation.server.map(|server| self.mix.config.name(server)).into();
         line["id"] = (self.lines * 100 + u64::from(self.index)).into();
+        // The client's own choices depend only on the operation, so they survive shrinking.
         let seed = self.settings.seed.derive("client", identity_of_text(&operation.text));
         line["seed"] = (seed.number() >> 40).into();
         if self.settings.size > 0 {
@@ -346,7 +371,9 @@ impl Client {
             self.send(&operation);
             return Ok(());
         }
+
         let mut outcome = reply.read(&*self.mix.model, &open.operation)?;
+        // An opaque client cannot report a definite failure, but its packets can prove one.
         if let Traffic::Refused(at) = open.traffic
             && self.mix.is_opaque()
             && machine.now - at <= REFUSAL_REPORTED.as_ns()
@@ -369,7 +396,9 @@ impl Client {
                 if !is_drawn_final {
                     self.failures = 0;
                 }
-                self.finals.drain(..usize::from(is_final));
+                if is_final {
+                    self.finals.pop_front();
+                }
                 self.learn(&operation, output);
             }
             Ok(Answer::Failed(error)) | Err(error) => {
@@ -377,6 +406,7 @@ impl Client {
                 self.on_failure(&operation, is_final);
             }
         }
+
         self.plan(machine.now);
         if is_drawn_final && is_ok {
             self.deadline = self.deadline.map(|_| machine.now);
@@ -388,11 +418,13 @@ impl Client {
     }
 
     fn on_failure(&mut self, operation: &Operation, is_final: bool) {
+        // A single server need not answer, so its remaining reads are dropped.
         if is_final && self.finals.front().is_some_and(|next| next.server.is_some()) {
             return self.finals.retain(|next| next.server != operation.server);
         }
+
         let was_change =
-            self.final_change(self.failures).is_some_and(|it| it.text == operation.text);
+            self.final_change(self.failures).is_some_and(|change| change.text == operation.text);
         self.failures += 1;
         self.server += 1;
         if is_final && self.mix.is_opaque() {
@@ -402,6 +434,7 @@ impl Client {
         }
     }
 
+    /// Remembers the value of the operation's key. A mutation may replace the result first.
     fn learn(&mut self, operation: &Operation, output: &mut Arc<Output>) {
         let is_query = self.mix.is_opaque() || operation.value().is_null();
         if is_query
@@ -410,7 +443,10 @@ impl Client {
         {
             *output = earlier;
         }
-        let key = operation.key().map(str::to_owned);
-        self.known.extend(key.zip(self.mix.model.learn(operation, output)));
+        if let Some(key) = operation.key()
+            && let Some(value) = self.mix.model.learn(operation, output)
+        {
+            self.known.insert(key.to_owned(), value);
+        }
     }
 }

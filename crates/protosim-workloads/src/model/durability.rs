@@ -16,12 +16,22 @@ use crate::shared::durability::Durability;
 
 /// An acknowledged element.
 struct Added {
+    /// The index of its `add` in the history.
     index: usize,
     element: i64,
     call: i64,
     returned: i64,
     /// The first stop after its call.
     stop: i64,
+}
+
+/// What is wrong with a read.
+struct Violation {
+    /// It is a part of the signature.
+    name: &'static str,
+    reason: String,
+    /// The indices of the operations that the read contradicts.
+    evidence: Vec<usize>,
 }
 
 const fn nanos(time: Time) -> i64 {
@@ -35,58 +45,88 @@ impl Oracle for Durability {
 
     fn judge(&self, history: &History, _: u64) -> Vec<HistoryVerdict> {
         let History { entries, outages: Some(outages), .. } = history else { return Vec::new() };
-        let added = |(index, entry): (usize, &Entry)| {
-            let element = set::added(&entry.input).filter(|_| output(entry).is_some())?;
-            let (call, returned) = (entry.call, entry.returned());
-            let stop = outages.stops.iter().map(|stop| nanos(*stop)).find(|stop| *stop > call);
-            Some(Added { index, element, call, returned, stop: stop.unwrap_or(i64::MAX) })
-        };
-        let adds: Vec<Added> = entries.iter().enumerate().filter_map(added).collect();
-        let (mut verdicts, mut places) = (Vec::new(), Vec::new());
+        let adds = acknowledged(entries, outages);
+
+        let mut verdicts = Vec::new();
+        let mut reported = Vec::new();
         for (index, read) in entries.iter().enumerate() {
-            let Some(elements) = output(read).and_then(set::elements) else { continue };
-            let mut report = |place, reason, other: &[usize]| {
-                if !places.contains(&place) {
-                    places.push(place);
-                    verdicts.push(history.violation(
-                        "durable",
-                        place,
-                        reason,
-                        [other, &[index]].concat(),
-                    ));
+            let violations = [
+                impossible_element(entries, read),
+                forbidden_loss(self, entries, outages, &adds, read),
+            ];
+            for Violation { name, reason, mut evidence } in violations.into_iter().flatten() {
+                if !reported.contains(&name) {
+                    reported.push(name);
+                    evidence.push(index);
+                    verdicts.push(history.violation("durable", name, reason, evidence));
                 }
-            };
-            if let Some((element, place)) = set::impossible(entries, read) {
-                let add = entries.iter().position(|it| set::added(&it.input) == Some(element));
-                report(place, format!("a read has {element}, which is {place}"), add.as_slice());
-            }
-            let has = |add: &Added| elements.binary_search(&add.element).is_ok();
-            // One stop loses many elements. The first loss that is forbidden stands for all.
-            for add in adds.iter().filter(|add| add.returned < read.call && !has(add)) {
-                let lacks = format!("a read lacks {}", add.element);
-                let is_later = |it: &&Added| it.call > add.returned && it.returned <= add.stop;
-                if add.stop > read.returned() {
-                    let reason = format!("{lacks}, although no server has stopped since its add");
-                    report("a loss without a stop", reason, &[add.index]);
-                } else if let Some(sync) = entries.iter().position(|it| is_sync(self, it, add)) {
-                    let reason = format!("{lacks}, although `{}` succeeded", entries[sync].input);
-                    report("a loss after a command", reason, &[add.index, sync]);
-                } else if is_old(self, outages, add) {
-                    let age = Span::from_ns((add.stop - add.returned).max(0).cast_unsigned());
-                    let reason =
-                        format!("{lacks}, which was {} old at the stop", format::seconds(age));
-                    report("a loss of an old change", reason, &[add.index]);
-                } else if let Some(later) = adds.iter().filter(is_later).find(|it| has(it)) {
-                    let reason = format!("{lacks}, but has {}, which came later", later.element);
-                    report("a hole", reason, &[add.index, later.index]);
-                } else {
-                    continue;
-                }
-                break;
             }
         }
         verdicts
     }
+}
+
+fn acknowledged(entries: &[Entry], outages: &Outages) -> Vec<Added> {
+    let mut adds = Vec::new();
+    for (index, entry) in entries.iter().enumerate() {
+        if let Some(element) = set::added(&entry.input)
+            && output(entry).is_some()
+        {
+            let mut stops = outages.stops.iter().copied().map(nanos);
+            let stop = stops.find(|stop| *stop > entry.call).unwrap_or(i64::MAX);
+            adds.push(Added { index, element, call: entry.call, returned: entry.returned(), stop });
+        }
+    }
+    adds
+}
+
+fn impossible_element(entries: &[Entry], read: &Entry) -> Option<Violation> {
+    let (element, name) = set::impossible(entries, read)?;
+    let add = entries.iter().position(|entry| set::added(&entry.input) == Some(element));
+    Some(Violation {
+        name,
+        reason: format!("a read has {element}, which is {name}"),
+        evidence: Vec::from_iter(add),
+    })
+}
+
+/// One stop loses many elements, so the first loss that breaks the promise stands for all.
+fn forbidden_loss(
+    promise: &Durability,
+    entries: &[Entry],
+    outages: &Outages,
+    adds: &[Added],
+    read: &Entry,
+) -> Option<Violation> {
+    let elements = set::elements(output(read)?)?;
+    let has = |add: &Added| elements.binary_search(&add.element).is_ok();
+    for add in adds.iter().filter(|add| add.returned < read.call && !has(add)) {
+        let loss = |name, clause: &str, other: Option<usize>| Violation {
+            name,
+            reason: format!("a read lacks {}, {clause}", add.element),
+            evidence: std::iter::once(add.index).chain(other).collect(),
+        };
+
+        if add.stop > read.returned() {
+            let clause = "although no server has stopped since its add";
+            return Some(loss("a loss without a stop", clause, None));
+        }
+        if let Some(sync) = entries.iter().position(|entry| is_sync(promise, entry, add)) {
+            let clause = format!("although `{}` succeeded", entries[sync].input);
+            return Some(loss("a loss after a command", &clause, Some(sync)));
+        }
+        if is_old(promise, outages, add) {
+            let age = Span::from_ns((add.stop - add.returned).max(0).cast_unsigned());
+            let clause = format!("which was {} old at the stop", format::seconds(age));
+            return Some(loss("a loss of an old change", &clause, None));
+        }
+        let is_later = |other: &Added| other.call > add.returned && other.returned <= add.stop;
+        if let Some(later) = adds.iter().find(|other| is_later(other) && has(other)) {
+            let clause = format!("but has {}, which came later", later.element);
+            return Some(loss("a hole", &clause, Some(later.index)));
+        }
+    }
+    None
 }
 
 /// Whether `entry` is a command that has made the element durable.
@@ -98,9 +138,14 @@ fn is_sync(promise: &Durability, entry: &Entry, add: &Added) -> bool {
         && entry.returned() <= add.stop
 }
 
+/// Whether the element had reached the promised age when its server stopped.
 fn is_old(promise: &Durability, outages: &Outages, add: &Added) -> bool {
-    promise.age.is_some_and(|age| {
-        let due = add.returned + age.as_ns().cast_signed();
-        age == Span::ZERO || due <= add.stop && outages.delayed.is_none_or(|it| due <= nanos(it))
-    })
+    let Some(age) = promise.age else { return false };
+    // The sync then precedes the reply, so no fault excuses a loss.
+    if age == Span::ZERO {
+        return true;
+    }
+    let due = add.returned + age.as_ns().cast_signed();
+    let may_be_delayed = outages.delayed.is_some_and(|since| nanos(since) < due);
+    due <= add.stop && !may_be_delayed
 }

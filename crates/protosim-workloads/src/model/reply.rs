@@ -1,36 +1,41 @@
 //! The line of JSON with which a client program ends an operation.
 
 use protosim_cluster::history::{Answer, Operation, Output};
-use serde::Deserialize;
-use serde_json::{Map, Value};
+use serde::Deserialize as _;
+use serde_json::Value;
 
 use super::specification::Model;
-use crate::shared::json::text;
+use crate::shared::json::{take_field, text};
 
 /// Names that clients give to a result by mistake.
 const WRONG_NAMES: [&str; 6] = ["val", "values", "result", "data", "output", "elements"];
 
-/// Go capitalizes the names of untagged fields.
-#[derive(Debug, Deserialize)]
+#[derive(Debug)]
 pub(super) struct Reply {
-    #[serde(alias = "Outcome")]
     outcome: String,
     /// `None` if the field is missing, rather than `null`.
-    #[serde(default, alias = "Value", deserialize_with = "present")]
     value: Option<Value>,
-    #[serde(default, alias = "Error")]
     error: Value,
-    #[serde(default, alias = "Commands")]
     commands: Value,
-    #[serde(flatten)]
-    others: Map<String, Value>,
-}
-
-fn present<'de, D: serde::Deserializer<'de>>(field: D) -> Result<Option<Value>, D::Error> {
-    Value::deserialize(field).map(Some)
+    /// A field that probably should be `value`.
+    wrong_name: Option<String>,
 }
 
 impl Reply {
+    /// `None` if the line is ordinary output.
+    pub(super) fn parse(line: &str) -> Option<Self> {
+        let mut object: Value = line.parse().ok()?;
+        let is_wrong =
+            |name: &&String| WRONG_NAMES.iter().any(|wrong| name.eq_ignore_ascii_case(wrong));
+        Some(Self {
+            outcome: take_field(&mut object, "outcome", "Outcome")?.as_str()?.to_owned(),
+            value: take_field(&mut object, "value", "Value"),
+            error: take_field(&mut object, "error", "Error").unwrap_or_default(),
+            commands: take_field(&mut object, "commands", "Commands").unwrap_or_default(),
+            wrong_name: object.as_object()?.keys().find(is_wrong).cloned(),
+        })
+    }
+
     /// What the client has sent, in the language of the system, and how many microseconds ago.
     pub(super) fn commands(&self) -> Vec<(u32, String)> {
         let untimed = || text(&self.commands).into_iter().map(|text| (0, text)).collect();
@@ -60,8 +65,7 @@ impl Reply {
     /// Many encoders omit an empty value. But if the result has a wrong name, an empty read would
     /// look like a loss of data.
     fn value(&self, operation: &Operation) -> Result<&Value, String> {
-        let wrong = self.others.keys().find(|name| WRONG_NAMES.contains(&&*name.to_lowercase()));
-        match (&self.value, wrong) {
+        match (&self.value, &self.wrong_name) {
             (None, Some(name)) if operation.function() == "read" => {
                 Err(format!("the result of `{operation}` belongs in `value`, not in `{name}`"))
             }

@@ -21,12 +21,14 @@ const READER_PPM: u32 = 600_000;
 /// The share of runs in which transactions meet on a few keys that soon retire, as in Jepsen.
 const FEW_NEW_KEYS_PPM: u32 = 600_000;
 
+/// The administrative load of runs that look for race conditions.
 const MAINTENANCE: Duty = Duty::AmongRequests(400_000);
 
 /// What all clients of a run agree on.
 #[derive(Clone, Debug)]
 pub(super) struct Shape {
     seed: Seed,
+    /// Each function with its weight in this run.
     functions: Vec<(u32, &'static str)>,
     /// The administrative operations of this run.
     admin: Vec<Operation>,
@@ -40,9 +42,11 @@ pub(super) struct Shape {
     hot: u64,
     stride: u64,
     leap: u64,
+    /// The number of requests that a client sends in a row.
     burst: u32,
     /// Clients begin their bursts at multiples of this, so that their requests meet.
     round: u64,
+    /// The longest pause within a burst, in nanoseconds.
     gap: u64,
 }
 
@@ -54,12 +58,15 @@ impl Shape {
         let stream = &mut seed.stream("load");
         let weigh = |function: &&'static str| (*stream.pick(&[1, 1, 3]), *function);
         let functions = mix.functions.iter().map(weigh).collect();
+
         let commands = mix.commands.iter().map(|command| Operation::admin("command", command));
         let scripts = mix.scripts.iter().map(|name| Operation::admin("script", name));
         let mut admin: Vec<_> = commands.chain(scripts).collect();
         stream.shuffle(&mut admin);
         admin.truncate(1 + stream.place(admin.len().max(1)));
-        let (keys, round) = (u64::from(mix.keys), round.as_ns());
+
+        let keys = u64::from(mix.keys);
+        let round = round.as_ns();
         // A cycle of transactions needs two keys, and new keys take other paths than old ones.
         let has_transactions = mix.functions.contains(&"txn");
         let (hot, stride, leap) = if has_transactions && stream.chance_ppm(FEW_NEW_KEYS_PPM) {
@@ -92,7 +99,8 @@ impl Shape {
     pub(super) fn begin(
         &self,
         stream: &mut Stream,
-        (client, number): (u8, u32),
+        client: u8,
+        number: u32,
         now: u64,
         earliest: u64,
     ) -> u64 {
@@ -115,7 +123,8 @@ impl Shape {
         &self,
         mix: &Mix,
         stream: &mut Stream,
-        (client, number): (u8, u32),
+        client: u8,
+        number: u32,
         known: &BTreeMap<String, i64>,
     ) -> Operation {
         let is_admin = match self.duty {
@@ -125,6 +134,7 @@ impl Shape {
         if is_admin {
             return stream.pick(&self.admin).clone();
         }
+
         let position = number * u32::from(self.clients) + u32::from(client);
         let first = u64::from(position) / self.stride * self.leap;
         let keys = HotKeys { first, count: self.hot, all: self.keys };
@@ -133,7 +143,8 @@ impl Shape {
         let is_reader = self.has_reader && client + 1 == self.clients;
         mix.model.draw(&mut Turn {
             seed: self.seed,
-            place: (client, number),
+            client,
+            number,
             stream,
             function: if is_reader { "read" } else { drawn },
             functions: &mix.functions,

@@ -87,8 +87,10 @@ pub trait Model: Oracle + Debug {
 pub struct Turn<'a> {
     /// The seed of the run.
     pub seed: Seed,
-    /// The client, and the number of its earlier operations.
-    pub place: (u8, u32),
+    /// The index of the client.
+    pub client: u8,
+    /// The number of its earlier operations.
+    pub number: u32,
     /// The randomness of this operation.
     pub stream: &'a mut Stream,
     /// The function to draw.

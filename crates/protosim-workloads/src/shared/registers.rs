@@ -24,7 +24,9 @@ fn written(operation: &Operation) -> Option<&Value> {
 pub(crate) fn value_after<'a>(operation: &'a Operation, output: &'a Output) -> Option<&'a Value> {
     match operation.function() {
         "read" => Some(output.value()),
-        _ => written(operation).filter(|_| output.value() != false),
+        // A `cas` that has not swapped.
+        _ if output.value() == false => None,
+        _ => written(operation),
     }
 }
 
@@ -38,7 +40,8 @@ pub(crate) fn check(history: &History, steps: u64) -> Vec<HistoryVerdict> {
         let Some(operation) = operation else {
             return (KeyValueInput { key: symbol(&Value::Null), call: KeyValueCall::Get }, None);
         };
-        let (value, result) = (operation.value(), output.map_or(&Value::Null, Output::value));
+        let value = operation.value();
+        let result = output.map_or(&Value::Null, Output::value);
         let (call, result) = match operation.function() {
             "read" if result.is_null() => (KeyValueCall::Get, KeyValueOutput::Absent),
             "read" => (KeyValueCall::Get, KeyValueOutput::Value(symbol(result))),
@@ -54,34 +57,39 @@ pub(crate) fn check(history: &History, steps: u64) -> Vec<HistoryVerdict> {
     history.check_linearizable(steps, convert, model, diagnose)
 }
 
-type Condition<'a> = dyn Fn(&Entry) -> bool + 'a;
+/// Why no order of the operations lets `culprit` read this value, if that is so.
+fn impossible_read(entries: &[Entry], culprit: &Entry, value: &Value) -> Option<&'static str> {
+    let is_source =
+        |entry: &&Entry| entry.call < culprit.returned() && written(&entry.input) == Some(value);
+    let mut writes: Vec<_> = entries.iter().filter(is_source).collect();
+    if writes.is_empty() {
+        return Some("a value that was never written");
+    }
+
+    writes.retain(|write| write.input.field("key") == culprit.input.field("key"));
+    if writes.is_empty() {
+        return Some("a value of another key");
+    }
+
+    let has_failed = |write: &Entry| {
+        matches!(write.output(), Some(Answer::Failed(_)))
+            || output(write).is_some_and(|output| output.value() == false)
+    };
+    writes.into_iter().all(has_failed).then_some("the value of a failed write")
+}
 
 fn diagnose(anomaly: Anomaly<'_>) -> Diagnosis {
     let Anomaly { entries, culprit, witness } = anomaly;
-    let has_key = |entry: &Entry| entry.input.field("key") == culprit.input.field("key");
-    let read = output(culprit).filter(|_| culprit.input.function() == "read").map(Output::value);
-    if let Some(read) = read.filter(|read| !read.is_null()) {
-        let has_failed = |entry: &Entry| {
-            matches!(entry.output(), Some(Answer::Failed(_)))
-                || output(entry).is_some_and(|output| output.value() == false)
-        };
-        let is_early = |entry: &Entry| entry.call < culprit.returned();
-        let mut writes: Vec<_> = entries.iter().collect();
-        let conditions: [(&Condition<'_>, _); 3] = [
-            (
-                &|it| is_early(it) && written(&it.input) == Some(read),
-                "a value that was never written",
-            ),
-            (&has_key, "a value of another key"),
-            (&|it| !has_failed(it), "the value of a failed write"),
-        ];
-        for (condition, anomaly) in conditions {
-            writes.retain(|entry| condition(entry));
-            if writes.is_empty() {
-                return Diagnosis::Plain(anomaly);
-            }
-        }
+    if culprit.input.function() == "read"
+        && let Some(value) = output(culprit).map(Output::value)
+        && !value.is_null()
+        && let Some(name) = impossible_read(entries, culprit, value)
+    {
+        return Diagnosis::Plain(name);
     }
+
+    // The culprit has missed a value. It was stale if another operation still sees that value.
+    let has_key = |entry: &Entry| entry.input.field("key") == culprit.input.field("key");
     let missed = witness.and_then(|witness| value_after(&witness.input, output(witness)?));
     anomaly.outdated(|entry, output| {
         has_key(entry) && missed.is_some() && value_after(&entry.input, output) == missed

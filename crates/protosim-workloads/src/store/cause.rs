@@ -1,18 +1,20 @@
-//! Why two dumps of a store are compared.
+//! Why two dumps of a store are compared. The cause names the property that a difference violates.
 
 use protosim_cluster::config::FaultKind;
 use protosim_engine::faults::Fault;
 
-/// What should not have changed the state. A later one of the first four allows more.
+/// An event that should not have changed the state.
+///
+/// The first four are ordered by how much they may lose. After several stops, the greatest counts.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
 pub(crate) enum Cause {
     Restart,
     Upgrade,
     Kill,
     PowerLoss,
-    /// The restore of a backup that has begun at the point with this position.
+    /// The restore of a backup that began at the journal's point with this index.
     Restore(usize),
-    /// The way to the server at this position.
+    /// Replication to the server with this number.
     Replica(u8),
 }
 
@@ -29,12 +31,13 @@ impl Cause {
 
     /// `None` unless the fault stops a server.
     pub(crate) fn of(fault: &Fault) -> Option<Self> {
+        let kind = FaultKind::of(fault)?;
         let causes = [
             (FaultKind::Terminate, Self::Restart),
             (FaultKind::Upgrade, Self::Upgrade),
             (FaultKind::Kill, Self::Kill),
             (FaultKind::PowerLoss, Self::PowerLoss),
         ];
-        causes.into_iter().find(|(kind, _)| FaultKind::of(fault) == Some(*kind)).map(|it| it.1)
+        causes.into_iter().find(|(stop, _)| *stop == kind).map(|(_, cause)| cause)
     }
 }

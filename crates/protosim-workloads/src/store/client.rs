@@ -1,4 +1,7 @@
-//! The clients of a store with templates. The run tells them what to send, and when.
+//! The agent on each client of a store.
+//!
+//! The coordinator sends it a list of commands. It hands them to the client's program, which is a
+//! driver, the user's own client or a shell, and reports all outcomes together.
 
 use std::any::Any;
 use std::sync::Arc;
@@ -9,13 +12,12 @@ use protosim_cluster::machine::{Agent, Event, Exited, Machine, Purpose};
 use protosim_engine::engine::Time;
 use protosim_engine::format::counted;
 use protosim_kernel::{Job, Stream};
-use serde::Deserialize;
 use serde_json::{Value, json};
 
 use super::dump::{Reply, Response};
 use super::recorder::Responded;
 use super::settings::{SERVER, SHELL, Transport};
-use crate::shared::json::text;
+use crate::shared::json::{take_field, text};
 
 /// A report shows the commands of a batch up to this number, and otherwise only counts them.
 const SHOWN: usize = 2;
@@ -38,33 +40,44 @@ pub(super) struct Client {
     deadline: Option<u64>,
 }
 
+/// A list of commands whose outcomes have not all arrived.
 #[derive(Clone, Debug)]
 struct Open {
     list: CommandList,
-    /// How many commands the program has got, and when it has got the last one.
-    handed: (usize, Time),
+    /// How many commands the program has received, and when it received the last one.
+    handed: usize,
+    handed_at: Time,
     responses: Vec<Response>,
-    /// The standard output of the shell, and the last line of its standard error.
-    output: (Vec<String>, String),
+    /// The output of the running shell command.
+    stdout: Vec<String>,
+    last_stderr_line: String,
 }
 
 impl Agent for Client {
     fn on_message(&mut self, machine: &mut Machine, message: &dyn Any) {
         let Some(list) = message.downcast_ref::<CommandList>().cloned() else { return };
-        let (responses, output) = Default::default();
-        self.open = Some(Open { list, handed: (0, Time::ZERO), responses, output });
+        self.open = Some(Open {
+            list,
+            handed: 0,
+            handed_at: Time::ZERO,
+            responses: Vec::new(),
+            stdout: Vec::new(),
+            last_stderr_line: String::new(),
+        });
         self.deadline = Some(machine.now);
     }
 
     fn poll(&mut self, machine: &mut Machine) -> bool {
         if !machine.supervisor.is_ready()
-            || self.deadline.take_if(|it| *it <= machine.now).is_none()
+            || self.deadline.take_if(|deadline| *deadline <= machine.now).is_none()
         {
             return false;
         }
-        if self.open.as_ref().is_some_and(|open| open.handed.0 == open.responses.len()) {
+        if self.open.as_ref().is_some_and(|open| open.handed == open.responses.len()) {
             return self.hand_over(machine);
         }
+
+        // The program is overdue. Its late reply would be mistaken for that to the next command.
         machine.supervisor.kill_services(&mut machine.kernel, machine.uptime);
         let limit = self.config.load.request_timeout;
         self.take(machine, Reply::Unknown(format!("no outcome within {limit}")));
@@ -76,29 +89,39 @@ impl Agent for Client {
     }
 
     fn on_line(&mut self, machine: &mut Machine, job: Job, stream: Stream, line: &str) -> bool {
-        let Some(Open { output, .. }) = &mut self.open else { return false };
-        if machine.supervisor.job(Purpose::Request) == Some(job) {
+        let Some(open) = &mut self.open else { return false };
+        let is_from_shell = machine.supervisor.job(Purpose::Request) == Some(job);
+        if is_from_shell {
             match stream {
-                Stream::Stdout => output.0.push(line.to_owned()),
-                Stream::Stderr | Stream::Assertions => line.clone_into(&mut output.1),
+                Stream::Stdout => open.stdout.push(line.to_owned()),
+                Stream::Stderr | Stream::Assertions => line.clone_into(&mut open.last_stderr_line),
             }
             return true;
         }
-        let reply = parse_reply(line).filter(|_| stream == Stream::Stdout);
-        reply.map(|reply| self.take(machine, reply)).is_some()
+
+        if stream != Stream::Stdout {
+            return false;
+        }
+        let Some(reply) = parse_reply(line) else { return false };
+        self.take(machine, reply);
+        true
     }
 
     fn on_exit(&mut self, machine: &mut Machine, exited: &Exited) {
         let Some(open) = &mut self.open else { return };
-        let (lines, error) = std::mem::take(&mut open.output);
-        let value = || serde_json::from_str(&lines.join("\n")).unwrap_or_else(|_| json!(lines));
-        self.take(
-            machine,
-            if exited.is_success() { Reply::Ok(value()) } else { Reply::Error(error) },
-        );
+        let lines = std::mem::take(&mut open.stdout);
+        let error = std::mem::take(&mut open.last_stderr_line);
+        let reply = if exited.is_success() {
+            // JSON is compared as a tree, and any other output line by line.
+            Reply::Ok(lines.join("\n").parse().unwrap_or_else(|_| json!(lines)))
+        } else {
+            Reply::Error(error)
+        };
+        self.take(machine, reply);
     }
 
     fn lose_power(&mut self) {
+        // The coordinator still waits for the open commands, so they time out right after the boot.
         self.deadline = self.open.as_ref().map(|_| 0);
     }
 }
@@ -111,22 +134,27 @@ impl Client {
     /// Gives the program its next commands. Returns whether it has them.
     fn hand_over(&mut self, machine: &mut Machine) -> bool {
         let config = &self.config;
-        let Some(Open { list, handed, .. }) = &mut self.open else { return false };
+        let Some(Open { list, handed, handed_at, .. }) = &mut self.open else { return false };
         let server = config.name(list.server);
-        if let (Some(at), 0) = (list.batch, handed.0) {
+        if let Some(at) = list.batch
+            && *handed == 0
+        {
             let text = summary(list.commands.iter().cloned(), "command");
             let fields = [("f", "batch".into()), ("value", list.commands.clone().into())];
             machine.invoke(None, Operation::new(text, fields), Some(server));
             // Its packets keep their delays while the shrinker changes the commands.
             machine.cause = at.as_ns();
         }
+
         let end =
-            if self.transport == Transport::Driver { list.commands.len() } else { handed.0 + 1 };
+            if self.transport == Transport::Driver { list.commands.len() } else { *handed + 1 };
         let wall = machine.kernel.clocks().realtime;
-        let commands = list.commands[handed.0..end].iter();
-        let mut commands = commands.map(|it| filled(it, wall, server));
-        *handed = (end, Time::from_ns(machine.now));
+        let mut commands =
+            list.commands[*handed..end].iter().map(|command| filled(command, wall, server));
+        *handed = end;
+        *handed_at = Time::from_ns(machine.now);
         self.deadline = Some(machine.now + config.load.request_timeout.as_ns());
+
         let line = match self.transport {
             Transport::Driver => {
                 json!({"f": "batch", "server": server, "value": Value::from_iter(commands)})
@@ -135,35 +163,43 @@ impl Client {
                 json!({"f": "command", "server": server, "value": commands.next()})
             }
             Transport::Shell => {
-                let Program { name, command } = &*machine.supervisor.config.commands[SHELL];
-                let mut program = Program { name: name.clone(), command: command.clone() };
+                let mut program = Program::clone(&machine.supervisor.config.commands[SHELL]);
                 program.command.arguments.extend(commands);
                 let Machine { supervisor, kernel, .. } = machine;
                 return supervisor.start(kernel, Purpose::Request, Arc::new(program));
             }
         };
-        let job = machine.supervisor.job(Purpose::Service(0));
-        job.map(|job| machine.kernel.write_input(job, format!("{line}\n").as_bytes())).is_some()
+        let Some(job) = machine.supervisor.job(Purpose::Service(0)) else { return false };
+        machine.kernel.write_input(job, format!("{line}\n").as_bytes());
+        true
     }
 
     /// Takes the outcome of the oldest open command. After an unknown one, no further one is sent.
     fn take(&mut self, machine: &mut Machine, outcome: Reply) {
-        let Some(Open { list, handed, responses, .. }) = &mut self.open else { return };
-        let is_unknown = matches!(outcome, Reply::Unknown(_));
-        let length = if is_unknown { list.commands.len() } else { responses.len() + 1 };
-        responses
-            .resize(length, Response { sent: handed.1, at: Time::from_ns(machine.now), outcome });
+        let Some(Open { list, handed, handed_at, responses, .. }) = &mut self.open else { return };
+        let response = Response { sent: *handed_at, at: Time::from_ns(machine.now), outcome };
+        if let Reply::Unknown(_) = response.outcome {
+            responses.resize(list.commands.len(), response);
+        } else {
+            responses.push(response);
+        }
+
+        let length = responses.len();
         if length < list.commands.len() {
-            let limit = self.config.load.request_timeout.as_ns();
-            self.deadline = Some(machine.now + if length < handed.0 { limit } else { 0 });
+            // The program either works on further commands, or gets the next one at once.
+            let delay = if length < *handed { self.config.load.request_timeout.as_ns() } else { 0 };
+            self.deadline = Some(machine.now + delay);
             return;
         }
+
         if list.batch.is_some() {
             machine.emit(match &responses[length - 1].outcome {
                 Reply::Unknown(reason) => Event::GaveUp(reason.clone()),
                 Reply::Ok(_) | Reply::Error(_) => {
-                    let text =
-                        summary(responses.iter().map(|it| it.outcome.to_string()), "outcome");
+                    let text = summary(
+                        responses.iter().map(|response| response.outcome.to_string()),
+                        "outcome",
+                    );
                     Event::Returned(Answer::from(Output::new(text, [])))
                 }
             });
@@ -172,28 +208,23 @@ impl Client {
             text: format!("has {}", counted(responses.len() as u64, "outcome")),
             data: Arc::new(Responded(std::mem::take(responses).into())),
         });
-        (self.open, self.deadline) = (None, None);
+        self.open = None;
+        self.deadline = None;
     }
 }
 
 /// The outcome of a command from a template, unless the line is something else.
 fn parse_reply(line: &str) -> Option<Reply> {
-    // A run has thousands of these lines, and a flattened field would copy each.
-    #[derive(Deserialize)]
-    struct Line {
-        #[serde(alias = "Outcome")]
-        outcome: String,
-        #[serde(default, alias = "Value")]
-        value: Value,
-        #[serde(default, alias = "Error")]
-        error: Value,
-    }
-    let Line { outcome, value, error } = serde_json::from_str(line).ok()?;
-    let error = text(&error).unwrap_or_default();
-    Some(match &*outcome {
-        "ok" => Reply::Ok(value),
-        "fail" => Reply::Error(error),
-        "unknown" => Reply::Unknown(error),
+    // A run has thousands of these lines. A derived parser would be compiled in this crate, which
+    // is not optimized.
+    let mut reply: Value = line.parse().ok()?;
+    let outcome = take_field(&mut reply, "outcome", "Outcome")?;
+    let error =
+        |reply| take_field(reply, "error", "Error").as_ref().and_then(text).unwrap_or_default();
+    Some(match outcome.as_str()? {
+        "ok" => Reply::Ok(take_field(&mut reply, "value", "Value").unwrap_or_default()),
+        "fail" => Reply::Error(error(&mut reply)),
+        "unknown" => Reply::Unknown(error(&mut reply)),
         _ => Reply::Unknown("`outcome` must be `ok`, `fail` or `unknown`".to_owned()),
     })
 }
@@ -205,21 +236,29 @@ fn summary(texts: impl ExactSizeIterator<Item = String>, noun: &str) -> String {
     }
 }
 
-/// Replaces `{server}`, and `{now+2s}` or `{now+150ms}` by that time since 1970 in that unit. `wall`
-/// has nanoseconds.
-fn filled(command: &str, wall: u64, server: &str) -> String {
-    let time = |rest: &str| {
-        let (span, rest) = rest.split_once("s}")?;
-        let (span, unit) = span.strip_suffix('m').map_or((span, 1_000), |span| (span, 1));
-        Some(format!("{}{rest}", (wall / 1_000_000 / unit).checked_add(span.parse().ok()?)?))
-    };
+/// Replaces `{server}`, and turns `{now+2s}` or `{now+150ms}` into a Unix time in that unit.
+fn filled(command: &str, wall_ns: u64, server: &str) -> String {
     if !command.contains('{') {
         return command.to_owned();
     }
     let command = command.replace(SERVER, server);
     let mut parts = command.split("{now+");
-    let first = parts.next().unwrap_or_default().to_owned();
-    parts.fold(first, |all, rest| all + &time(rest).unwrap_or_else(|| format!("{{now+{rest}")))
+    let mut filled = parts.next().unwrap_or_default().to_owned();
+    for part in parts {
+        filled += &with_unix_time(part, wall_ns).unwrap_or_else(|| format!("{{now+{part}"));
+    }
+    filled
+}
+
+/// Replaces the `2s}` or `150ms}` at the start of a text.
+fn with_unix_time(text: &str, wall_ns: u64) -> Option<String> {
+    let (offset, rest) = text.split_once("s}")?;
+    let (offset, ns_per_unit) = match offset.strip_suffix('m') {
+        Some(milliseconds) => (milliseconds, 1_000_000),
+        None => (offset, 1_000_000_000),
+    };
+    let time = (wall_ns / ns_per_unit).checked_add(offset.parse().ok()?)?;
+    Some(format!("{time}{rest}"))
 }
 
 #[cfg(test)]

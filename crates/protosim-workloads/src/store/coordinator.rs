@@ -1,4 +1,8 @@
 //! Sends the batches of a scenario, and dumps the store whenever there is something to compare.
+//!
+//! The coordinator works through a queue of [`Task`]s, one at a time. At first the queue holds the
+//! batches. A stop of the store puts a recovery and a dump at its front, and the end of the faults
+//! appends the final dumps. All results go into the [`Journal`], which is judged after the run.
 
 use std::collections::VecDeque;
 use std::rc::Rc;
@@ -17,14 +21,17 @@ use serde_json::{Value, json};
 use super::cause::Cause;
 use super::client::CommandList;
 use super::dump::{Dump, Reply, Response};
-use super::journal::{self, Comparison, Journal, Point, Twin};
-use super::recorder::StoreRecorder;
+use super::journal::{self, Comparison, Journal, Point, Settled, Twin};
+use super::recorder::{Stop, StoreRecorder};
 use super::script::Script;
 use super::settings::{BACKUP, RESTORE, Store};
-use super::templates::{self, Owner, SequenceId};
+use super::templates::{self, Owner};
 
 /// The most words of an error in the name of its mark. Later ones often quote the command.
 const ERROR_WORDS: usize = 7;
+
+/// How many of the last lines of a failed backup or restore a report shows.
+const OUTPUT_LINES: usize = 8;
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 enum Task {
@@ -52,8 +59,40 @@ enum Task {
     Join,
 }
 
+/// A task whose commands the clients are sending.
+#[derive(Clone, Copy, Debug)]
+struct OpenTask {
+    task: Task,
+    began: Time,
+}
+
+/// The backup or restore command, while it runs on the primary.
+#[derive(Clone, Copy, Debug)]
+struct RunningCommand {
+    key: &'static str,
+    /// The machine's count of executions before this one. It grows when the command starts.
+    earlier_executions: u32,
+}
+
+/// The range of the journal's points whose state a backup may contain.
+#[derive(Clone, Copy, Debug)]
+struct Backup {
+    first: usize,
+    /// `None` while it runs.
+    last: Option<usize>,
+}
+
+/// A command that reads one part of a dump.
+#[derive(Debug)]
+struct DumpCommand {
+    owner: Owner,
+    /// Its key in `[workload.store.dump]`.
+    name: String,
+    text: String,
+}
+
 #[derive(Clone, Debug)]
-pub(crate) struct Loader {
+pub(crate) struct StoreCoordinator {
     pub(super) config: Arc<Config>,
     pub(super) store: Arc<Store>,
     pub(super) script: Rc<Script>,
@@ -61,28 +100,28 @@ pub(crate) struct Loader {
     pub(super) clients: u8,
     pub(crate) journal: Journal,
     tasks: VecDeque<Task>,
-    /// The task whose commands the clients have, and since when.
-    open: Option<(Task, Time)>,
-    /// When the last task has ended, and when the store has last been busy.
-    since: Time,
-    busy: Time,
-    /// No task begins before this time.
+    open: Option<OpenTask>,
+    /// The commands of a whole dump.
+    dump_commands: Rc<[DumpCommand]>,
+    /// When the last task ended.
+    waiting_since: Time,
+    /// When the store last finished a batch or a recovery.
+    idle_since: Time,
+    /// No dump begins before this time.
     retry: Time,
     /// How much later than planned the batches are.
     shift: Span,
-    /// The number of stops that it has seen.
+    /// How many of the recorder's stops have been handled.
     stops: usize,
-    /// The key of the command that runs on the store, and the number of those before it.
-    command: Option<(&'static str, u32)>,
-    /// The first and the last point of the backup. It has no last one while it runs.
-    backup: Option<(usize, Option<usize>)>,
+    command: Option<RunningCommand>,
+    backup: Option<Backup>,
     /// The parts of a replica's dump that have converged. They are not read again.
     converged: Dump,
     /// When the faults have stopped.
     healed: Option<Time>,
 }
 
-impl Loader {
+impl StoreCoordinator {
     pub(crate) fn new(config: &Arc<Config>, store: &Arc<Store>, scenario: &Scenario) -> Self {
         let script = Script::of(scenario);
         let mut tasks: VecDeque<_> = (0..script.batches.len()).map(Task::Send).collect();
@@ -92,14 +131,15 @@ impl Loader {
         }
         Self {
             store: Arc::clone(store),
+            dump_commands: dump_commands(store, &script).into(),
             script: Rc::new(script),
             clients: scenario.names().clients,
             config: Arc::clone(config),
             journal: Journal::default(),
             tasks,
             open: None,
-            since: Time::ZERO,
-            busy: Time::ZERO,
+            waiting_since: Time::ZERO,
+            idle_since: Time::ZERO,
             retry: Time::ZERO,
             shift: Span::ZERO,
             stops: 0,
@@ -123,10 +163,19 @@ impl Loader {
 
     /// Drops all plans, and does what the twin must do. Its dump is the settled one.
     pub(crate) fn become_twin(&mut self, now: Time, twin: Twin) {
-        let restart = [Task::Restart, Task::Recover].into_iter().filter(|_| twin.restarts);
-        self.tasks = restart.chain([Task::Wait(twin.dumps_at), Task::Dump]).collect();
-        self.open = self.open.map(|(_, at)| (Task::Wait(at), at));
-        (self.healed, self.retry, self.journal.settled) = (Some(now), now, None);
+        self.tasks.clear();
+        if twin.restarts {
+            self.tasks.extend([Task::Restart, Task::Recover]);
+        }
+        self.tasks.extend([Task::Wait(twin.dumps_at), Task::Dump]);
+
+        // The clients finish their open commands, but the outcomes are discarded.
+        if let Some(open) = &mut self.open {
+            open.task = Task::Wait(open.began);
+        }
+        self.healed = Some(now);
+        self.retry = now;
+        self.journal.settled = None;
         self.converged.clear();
     }
 
@@ -134,7 +183,7 @@ impl Loader {
     pub(crate) fn step(&mut self, run: &mut Run<'_>) -> Due {
         let now = run.world.now();
         let soon = now.plus(self.config.timeout.percent(1));
-        if let Some((task, began)) = self.open {
+        if let Some(OpenTask { task, began }) = self.open {
             let Some(responses) = self.collect(run, task) else { return Ok(Some(soon)) };
             self.open = None;
             if let Task::Send(_) = task {
@@ -143,13 +192,15 @@ impl Loader {
                 self.end_dump(run, task, began, &responses)?;
             }
         }
+
         self.notice_stops(run);
         self.watch_command(run)?;
+
         while let Some(&task) = self.tasks.front() {
             let due = match task {
                 Task::Send(batch) => self.script.batches[batch].at.plus(self.shift),
                 Task::BackUp(at) => at.plus(self.shift),
-                Task::Settle => self.busy.plus(self.store.settle),
+                Task::Settle => self.idle_since.plus(self.store.settle),
                 Task::Wait(time) => time,
                 Task::Dump | Task::Compare(..) => self.retry,
                 Task::Recover | Task::Join if !self.has_waited(run, task)? => soon,
@@ -169,38 +220,44 @@ impl Loader {
             if self.begin(run, task) {
                 return Ok(Some(soon));
             }
-            self.since = now;
+            self.waiting_since = now;
         }
         Ok(None)
     }
 
     /// Whether the task has used up its time.
     fn is_overdue(&self, now: Time) -> bool {
-        self.healed
-            .is_some_and(|at| now.since(at.max(self.since)) >= self.config.recovery_timeout())
+        self.healed.is_some_and(|at| {
+            now.since(at.max(self.waiting_since)) >= self.config.recovery_timeout()
+        })
     }
 
+    /// Whether the wait of a `Recover` or a `Join` is over. Fails if it takes too long.
     fn has_waited(&self, run: &Run<'_>, task: Task) -> Result<bool, Box<Finding>> {
-        let (node, patience) = (self.store.primary, self.config.recovery_timeout());
-        let is_ready = run.world.process(node).is_some_and(|it| it.supervisor().is_ready());
+        let node = self.store.primary;
+        let limit = self.config.recovery_timeout();
+        let is_ready =
+            run.world.process(node).is_some_and(|primary| primary.supervisor().is_ready());
         match (task, self.command) {
             (Task::Join, None) => Ok(true),
             (Task::Recover, _) if is_ready => Ok(true),
             _ if !self.is_overdue(run.world.now()) => Ok(false),
-            (Task::Join, Some((key, _))) => {
-                Err(self.command_fails(run, key, &format!("does not end within {patience}")))
+            (Task::Join, Some(RunningCommand { key, .. })) => {
+                Err(self.command_fails(run, key, &format!("does not end within {limit}")))
             }
-            _ => Err(not_ready(run.world, node, &format!("{patience} after its stop")).into()),
+            _ => Err(not_ready(run.world, node, &format!("{limit} after its stop")).into()),
         }
     }
 
     /// Returns whether the machines must act before the next task.
     fn begin(&mut self, run: &mut Run<'_>, task: Task) -> bool {
-        let (now, node) = (run.world.now(), self.store.primary);
+        let now = run.world.now();
+        let node = self.store.primary;
         let machine = Arc::clone(&run.world.view().latest(node).supervisor().config);
         let announce = |run: &mut Run<'_>, what: &str| {
             run.notify(Notice::PhaseBegins(&format!("{} {what}", machine.name)));
         };
+
         match task {
             Task::Send(batch) => {
                 self.journal.points.push(Point { at: now, batch: Some(batch) });
@@ -208,7 +265,7 @@ impl Loader {
             }
             Task::Dump | Task::Compare(..) => self.send(run, task),
             Task::BackUp(_) => {
-                self.backup = Some((self.journal.points.len(), None));
+                self.backup = Some(Backup { first: self.journal.points.len(), last: None });
                 self.journal.points.push(Point { at: now, batch: None });
                 self.execute(run, BACKUP, &machine.commands[BACKUP]);
                 return false;
@@ -239,7 +296,7 @@ impl Loader {
             Task::Restore => self.execute(run, RESTORE, &machine.commands[RESTORE]),
             Task::Start => _ = run.world.intervene(node, Intervention::Start),
             Task::Recover => {
-                self.busy = now;
+                self.idle_since = now;
                 return false;
             }
             Task::Settle | Task::Wait(_) | Task::Join => return false,
@@ -247,13 +304,17 @@ impl Loader {
         true
     }
 
+    /// Queues the final dumps: of each replica, and of the primary after a restore or a restart.
     fn plan_comparisons(&mut self, faults: &[FaultKind]) {
         let last = self.journal.points.len() - 1;
         let replicas = self.config.load.servers[1..].iter();
         self.tasks.extend(replicas.map(|server| Task::Compare(Cause::Replica(*server), last)));
+
         // A restart might sync the backup, and so hide that it was not durable.
-        if let Some((first, Some(last))) = self.backup {
-            self.tasks.extend(faults.contains(&FaultKind::PowerLoss).then_some(Task::LosePower));
+        if let Some(Backup { first, last: Some(last) }) = self.backup {
+            if faults.contains(&FaultKind::PowerLoss) {
+                self.tasks.push_back(Task::LosePower);
+            }
             self.tasks.extend([Task::Stop, Task::Restore, Task::Join, Task::Start, Task::Recover]);
             self.tasks.extend([Task::Settle, Task::Compare(Cause::Restore(first), last)]);
         } else if faults.contains(&FaultKind::Terminate) {
@@ -264,19 +325,26 @@ impl Loader {
     /// After a stop of the store, no batch is sent until its state has been dumped.
     fn notice_stops(&mut self, run: &Run<'_>) {
         let stops = &run.world.monitor().recorder::<StoreRecorder>().stops;
-        for &(at, mut cause) in &stops[std::mem::replace(&mut self.stops, stops.len())..] {
+        let new_stops = &stops[self.stops..];
+        self.stops = stops.len();
+        for &Stop { at, mut cause } in new_stops {
+            // An interrupted backup promises nothing.
             if self.command.take().is_some() {
                 self.backup = None;
             }
+
+            // If the previous stop has not been dumped yet, both share one comparison.
             self.tasks.pop_front_if(|task| *task == Task::Recover);
             self.tasks.pop_front_if(|task| *task == Task::Settle);
             let mut last = self.journal.points.len();
             if let Some(&Task::Compare(earlier, point)) = self.tasks.front() {
-                (cause, last) = (cause.max(earlier), point);
+                cause = cause.max(earlier);
+                last = point;
                 self.tasks.pop_front();
             } else {
                 self.journal.points.push(Point { at, batch: None });
             }
+
             if !self.store.dump.is_empty() {
                 self.tasks.push_front(Task::Compare(cause, last));
                 self.tasks.push_front(Task::Settle);
@@ -287,18 +355,22 @@ impl Loader {
 
     fn execute(&mut self, run: &mut Run<'_>, key: &'static str, program: &Arc<Program>) {
         let node = self.store.primary;
-        self.command = Some((key, run.world.view().latest(node).executions));
+        let earlier_executions = run.world.view().latest(node).executions;
+        self.command = Some(RunningCommand { key, earlier_executions });
         run.world.command(node, NodeCommand::Exec(Arc::clone(program)));
     }
 
+    /// Notices the end of the backup or the restore, which must succeed.
     fn watch_command(&mut self, run: &Run<'_>) -> Result<(), Box<Finding>> {
         let node = run.world.view().latest(self.store.primary);
-        let Some((key, _)) = self.command.filter(|(_, earlier)| node.executions > *earlier) else {
+        let Some(RunningCommand { key, earlier_executions }) = self.command else { return Ok(()) };
+        if node.executions <= earlier_executions {
+            // It has not started, so the exit code is that of an earlier command.
             return Ok(());
-        };
+        }
         match (node.execution.exit, &mut self.backup) {
             (None, _) => return Ok(()),
-            (Some(Exit::Code(0)), Some((_, last))) => {
+            (Some(Exit::Code(0)), Some(Backup { last, .. })) => {
                 last.get_or_insert(self.journal.points.len());
             }
             (Some(_), _) => return Err(self.command_fails(run, key, "fails")),
@@ -312,54 +384,59 @@ impl Loader {
         let Execution { stdout, stderr, .. } = &node.execution;
         let lines = if stderr.is_empty() { stdout } else { stderr };
         let mut message = format!("`{key}` {how} on {}.\n", node.supervisor().config.name);
-        message
-            .extend(lines[lines.len().saturating_sub(8)..].iter().map(|it| format!("\n    {it}")));
-        let (kind, place) = (FindingKind::NoProgress, format!("`{key}` fails"));
-        Box::new(Finding { kind, property: "backup", place, message, at: run.world.now() })
-    }
-
-    /// The commands of a dump, with their owners and names.
-    fn dump_commands(&self) -> Vec<(Owner, &str, String)> {
-        let (ids, mut commands) = (templates::sequences(&self.script.batches), Vec::new());
-        let owners = std::iter::once(None).chain(ids.into_iter().map(Some));
-        for owner in owners.filter(|owner| !self.converged.contains_key(owner)) {
-            let id = owner.map(|id| id.to_string()).unwrap_or_default();
-            let parts = self.store.dump.iter().filter(|it| it.1.has_id() == owner.is_some());
-            commands.extend(parts.map(|(name, template)| (owner, &**name, template.plain(&id))));
+        for line in &lines[lines.len().saturating_sub(OUTPUT_LINES)..] {
+            message += &format!("\n    {line}");
         }
-        commands
+        Box::new(Finding {
+            kind: FindingKind::NoProgress,
+            property: "backup",
+            place: format!("`{key}` fails"),
+            message,
+            at: run.world.now(),
+        })
     }
 
+    /// The commands of the next dump.
+    fn unconverged_commands(&self) -> impl Iterator<Item = &DumpCommand> {
+        self.dump_commands.iter().filter(|command| !self.converged.contains_key(&command.owner))
+    }
+
+    /// Gives each client its share of a batch or a dump.
     fn send(&mut self, run: &mut Run<'_>, task: Task) {
-        let script = &self.script;
-        let mut server = self.store.primary.number();
-        if let Task::Compare(Cause::Replica(replica), _) = task {
-            server = replica;
-        }
         let clients: Vec<_> = run.clients().collect();
-        for (client, node) in clients.iter().copied() {
-            let (batch, commands) = if let Task::Send(batch) = task {
-                let batch = &script.batches[batch];
-                let is_own = |it: &&String| {
-                    client_of(SequenceId::of(it), clients.len()) == usize::from(client)
-                };
-                (Some(batch.at), batch.commands.iter().filter(is_own).cloned().collect())
-            } else if client == 0 {
-                (None, self.dump_commands().into_iter().map(|it| it.2).collect())
-            } else {
-                (None, Vec::new())
-            };
-            if commands.is_empty() {
+        for &(client, node) in &clients {
+            let list = self.share(task, client.into(), clients.len());
+            if list.commands.is_empty() {
+                // `collect` waits for a report from every client.
                 let recorder = run.world.monitor_mut().recorder_mut::<StoreRecorder>();
                 recorder.responses.insert(node, Arc::default());
             } else {
-                run.world.command(
-                    node,
-                    NodeCommand::Message(Arc::new(CommandList { server, batch, commands })),
-                );
+                run.world.command(node, NodeCommand::Message(Arc::new(list)));
             }
         }
-        self.open = Some((task, run.world.now()));
+        self.open = Some(OpenTask { task, began: run.world.now() });
+    }
+
+    /// The commands of one client. The first one sends all those of a dump.
+    fn share(&self, task: Task, client: usize, client_count: usize) -> CommandList {
+        let mut list =
+            CommandList { server: self.store.primary.number(), batch: None, commands: Vec::new() };
+        if let Task::Compare(Cause::Replica(replica), _) = task {
+            list.server = replica;
+        }
+
+        if let Task::Send(index) = task {
+            let batch = &self.script.batches[index];
+            list.batch = Some(batch.at);
+            for command in &batch.commands {
+                if client_of(command.owner, client_count) == client {
+                    list.commands.push(command.text.clone());
+                }
+            }
+        } else if client == 0 {
+            list.commands.extend(self.unconverged_commands().map(|command| command.text.clone()));
+        }
+        list
     }
 
     /// The outcomes in the order of the commands, if all clients have reported theirs.
@@ -370,12 +447,18 @@ impl Loader {
             return None;
         }
         let mut lists: Vec<_> = std::mem::take(responses).into_values().collect();
-        let (Task::Send(batch), 2..) = (task, count) else { return Some(lists.swap_remove(0)) };
-        let mut lists: Vec<_> = lists.iter().map(|list| list.iter().cloned()).collect();
-        let owners = self.script.batches[batch].owners();
-        owners.map(|owner| lists[client_of(owner, count)].next()).collect()
+        if let Task::Send(batch) = task
+            && count > 1
+        {
+            // Undoes the split that `share` has made.
+            let mut lists: Vec<_> = lists.iter().map(|list| list.iter().cloned()).collect();
+            let commands = self.script.batches[batch].commands.iter();
+            return commands.map(|command| lists[client_of(command.owner, count)].next()).collect();
+        }
+        Some(lists.swap_remove(0))
     }
 
+    /// Records a dump. One that is incomplete, or from a lagging replica, is retried for a while.
     fn end_dump(
         &mut self,
         run: &mut Run<'_>,
@@ -384,15 +467,17 @@ impl Loader {
         responses: &[Response],
     ) -> Result<(), Box<Finding>> {
         let now = run.world.now();
-        let cause = if let Task::Compare(cause, last) = task { Some((cause, last)) } else { None };
-        if cause.is_none() && responses.iter().all(|it| matches!(it.outcome, Reply::Error(_))) {
+        if task == Task::Dump
+            && responses.iter().all(|response| matches!(response.outcome, Reply::Error(_)))
+        {
             run.waive("the state: no command of the dump has succeeded");
         }
-        let patience = self.config.recovery_timeout();
+        let limit = self.config.recovery_timeout();
         let mut dump = self.read_dump(responses);
         let mut is_done = dump.is_ok();
-        if let (Some((Cause::Replica(_), _)), Some((_, settled)), Ok(dump)) =
-            (cause, &self.journal.settled, &mut dump)
+        if let Task::Compare(Cause::Replica(_), _) = task
+            && let Some(Settled { dump: settled, .. }) = &self.journal.settled
+            && let Ok(dump) = &mut dump
         {
             let commands = journal::commands(&self.script.batches);
             let agrees = |owner: &Owner, tree: &mut Value| {
@@ -401,29 +486,39 @@ impl Loader {
             self.converged.extend(dump.extract_if(.., agrees));
             is_done = dump.is_empty();
         }
+
         if !is_done && !self.is_overdue(now) {
-            let waited = now.since(self.since);
+            // Exponential backoff, with a last attempt at about the deadline.
+            let waited = now.since(self.waiting_since);
             let pause = waited.times(2).max(self.config.timeout.percent(20));
-            let left = Span::from_ns(patience.as_ns().saturating_sub(waited.as_ns()));
+            let left = Span::from_ns(limit.as_ns().saturating_sub(waited.as_ns()));
             self.retry = now.plus(pause.min(left.max(self.config.timeout)));
             self.tasks.push_front(task);
             return Ok(());
         }
+
         let mut dump = dump.map_err(|reason| {
-            let message = format!("The dump fails for {patience} without faults:\n\n    {reason}");
-            let (kind, place) = (FindingKind::NoProgress, "the dump fails".to_owned());
-            Finding { kind, property: "requests-answered", place, message, at: now }
+            let message = format!("The dump fails for {limit} without faults:\n\n    {reason}");
+            Finding {
+                kind: FindingKind::NoProgress,
+                property: "requests-answered",
+                place: "the dump fails".to_owned(),
+                message,
+                at: now,
+            }
         })?;
         dump.append(&mut self.converged);
         let dump = Rc::new(dump);
-        self.since = now;
-        let Some((cause, last)) = cause else {
-            self.journal.settled = Some((self.journal.points.len(), dump));
+        self.waiting_since = now;
+        let Task::Compare(cause, last) = task else {
+            self.journal.settled = Some(Settled { point: self.journal.points.len(), dump });
             self.journal.points.push(Point { at: began, batch: None });
             return Ok(());
         };
+
         run.world.monitor_mut().mark(Store::COMPARISON);
-        let (pause, stopped) = (self.store.pause, self.journal.points[last].at);
+        let pause = self.store.pause;
+        let stopped = self.journal.points[last].at;
         let starts = &run.world.monitor().recorder::<StoreRecorder>().starts;
         let restarted = starts.iter().copied().find(|start| *start > stopped);
         self.journal.comparisons.push(Comparison { cause, last, restarted, at: began, dump });
@@ -433,6 +528,7 @@ impl Loader {
         Ok(())
     }
 
+    /// Records the outcomes of a batch. Each distinct error becomes a coverage mark.
     fn end_batch(&mut self, run: &mut Run<'_>, responses: Arc<[Response]>) {
         let monitor = run.world.monitor_mut();
         for response in &*responses {
@@ -443,11 +539,14 @@ impl Loader {
                 monitor.mark(intern(&format!("{ERROR}{gist}")));
             }
         }
+
         self.journal.responses.push(responses);
-        (self.since, self.busy) = (run.world.now(), run.world.now());
+        self.waiting_since = run.world.now();
+        self.idle_since = run.world.now();
+
         let mut all = self.journal.responses.iter().flat_map(|responses| responses.iter());
         if self.journal.responses.len() == self.script.batches.len()
-            && !all.any(|it| matches!(it.outcome, Reply::Ok(_)))
+            && !all.any(|response| matches!(response.outcome, Reply::Ok(_)))
         {
             run.waive("the store: no command has succeeded");
         }
@@ -456,18 +555,35 @@ impl Loader {
     /// The error is the reason of an unknown outcome.
     fn read_dump(&self, responses: &[Response]) -> Result<Dump, String> {
         let mut dump = Dump::new();
-        for ((owner, name, command), response) in self.dump_commands().iter().zip(responses) {
-            dump.entry(*owner).or_insert(Value::Null)[*name] = match &response.outcome {
+        for (DumpCommand { owner, name, text }, response) in
+            self.unconverged_commands().zip(responses)
+        {
+            dump.entry(*owner).or_insert(Value::Null)[name] = match &response.outcome {
                 Reply::Ok(value) => value.clone(),
                 Reply::Error(error) => json!({"error": error}),
-                Reply::Unknown(reason) => return Err(format!("{command}: {reason}")),
+                Reply::Unknown(reason) => return Err(format!("{text}: {reason}")),
             };
         }
         Ok(dump)
     }
 }
 
-/// The position of the client that sends the commands of `owner`.
+/// The commands that read the shared state, followed by those for each sequence.
+fn dump_commands(store: &Store, script: &Script) -> Vec<DumpCommand> {
+    let sequences = templates::sequences(&script.batches);
+    let mut commands = Vec::new();
+    for owner in std::iter::once(None).chain(sequences.into_iter().map(Some)) {
+        let id = owner.map(|id| id.to_string()).unwrap_or_default();
+        for (name, template) in &store.dump {
+            if template.has_id() == owner.is_some() {
+                commands.push(DumpCommand { owner, name: name.clone(), text: template.plain(&id) });
+            }
+        }
+    }
+    commands
+}
+
+/// The index of the client that sends the commands of `owner`.
 fn client_of(owner: Owner, clients: usize) -> usize {
     owner.map_or(0, |id| usize::from(id.0) % clients)
 }

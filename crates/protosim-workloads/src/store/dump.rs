@@ -1,4 +1,6 @@
-//! The state of a store as a tree, and the differences between two of them.
+//! The state of a store as JSON trees, and the differences between two of them.
+//!
+//! A dump has one tree for each *owner*: each sequence of commands, and the state that all share.
 
 use std::collections::BTreeMap;
 use std::fmt;
@@ -41,13 +43,15 @@ impl fmt::Display for Reply {
     }
 }
 
-/// The first `letters` of a text.
-pub(crate) fn shortened(text: &str, letters: usize) -> String {
-    let end = text.char_indices().nth(letters);
-    end.map_or_else(|| text.to_owned(), |(end, _)| format!("{}…", &text[..end]))
+/// Cuts a text off after `max_chars` characters.
+pub(crate) fn shortened(text: &str, max_chars: usize) -> String {
+    match text.char_indices().nth(max_chars) {
+        Some((end, _)) => format!("{}…", &text[..end]),
+        None => text.to_owned(),
+    }
 }
 
-/// A place at which two trees differ.
+/// A path at which two trees differ.
 #[derive(Debug, PartialEq, Eq)]
 pub(crate) struct Difference<'a> {
     pub(crate) path: String,
@@ -68,15 +72,17 @@ pub(crate) struct Differ<'a> {
 impl Differ<'_> {
     /// The differences that no mask covers.
     pub(crate) fn differences<'a>(&self, trees: [&'a Value; 2]) -> Vec<Difference<'a>> {
-        let (mut found, root) = (Vec::new(), String::new());
-        let root = Difference { path: root.clone(), pattern: root, values: trees.map(Some) };
+        let mut found = Vec::new();
+        let root =
+            Difference { path: String::new(), pattern: String::new(), values: trees.map(Some) };
         if trees[0] != trees[1] {
             self.descend(root, false, &mut found);
         }
         found
     }
 
-    /// An array in an array is a row, so its positions are names.
+    /// Collects the differences at or below `here`. An array in an array is a row: its indices name
+    /// columns, so patterns keep them.
     fn descend<'a>(&self, here: Difference<'a>, is_row: bool, found: &mut Vec<Difference<'a>>) {
         if self.masks.iter().any(|mask| mask.is_match(&here.pattern)) {
             return;
@@ -90,6 +96,7 @@ impl Differ<'_> {
             [Some(Value::Object(one)), Some(Value::Object(other))] => {
                 let keys = one.keys().chain(other.keys().filter(|key| !one.contains_key(*key)));
                 for key in keys.filter(|key| one.get(*key) != other.get(*key)) {
+                    // The keys of the root are the user's names for the parts of a dump.
                     let is_data = !here.path.is_empty() && self.is_data(key);
                     self.descend(below(key, is_data, [one.get(key), other.get(key)]), false, found);
                 }
@@ -106,9 +113,10 @@ impl Differ<'_> {
         }
     }
 
+    /// Whether a key varies with the seed, unlike the name of a field.
     fn is_data(&self, key: &str) -> bool {
         SequenceId::of(key).is_some()
-            || key.starts_with(|it: char| it.is_ascii_digit())
+            || key.starts_with(|first: char| first.is_ascii_digit())
             || self.commands.iter().any(|command| command.split(' ').any(|word| word == key))
     }
 }
@@ -125,11 +133,13 @@ mod tests {
             json!({"keys": {"seq001:K": {"a": field, "rows": [[1, cell]], "idle": {"ms": idle}}},
                    "a": list})
         };
-        let (one, other) = (tree(1, 2, 3, &[1]), tree(4, 5, 6, &[1, 2]));
+        let one = tree(1, 2, 3, &[1]);
+        let other = tree(4, 5, 6, &[1, 2]);
         let masks = [Regex::new("idle$").unwrap()];
         let differ = Differ { masks: &masks, commands: &["HSET seq001:K a 1"] };
         let found = differ.differences([&one, &other]);
-        let paths: Vec<_> = found.iter().map(|it| (&*it.path, &*it.pattern)).collect();
+        let paths: Vec<_> =
+            found.iter().map(|difference| (&*difference.path, &*difference.pattern)).collect();
         assert_eq!(
             paths,
             [

@@ -1,4 +1,6 @@
 //! What a run has sent to its store, and what it has read back.
+//!
+//! The coordinator writes the journal during the run, and the verdict reads it afterwards.
 
 use std::collections::BTreeMap;
 use std::rc::Rc;
@@ -18,16 +20,23 @@ pub(crate) struct Journal {
     pub(super) points: Vec<Point>,
     /// For each batch that has ended, the outcomes of its commands.
     pub(super) responses: Vec<Arc<[Response]>>,
-    /// The dump after the last batch, and the position of its point.
-    pub(crate) settled: Option<(usize, Rc<Dump>)>,
+    pub(crate) settled: Option<Settled>,
     pub(crate) comparisons: Vec<Comparison>,
+}
+
+/// The dump after the last batch.
+#[derive(Clone, Debug)]
+pub(crate) struct Settled {
+    /// Its index in [`Journal::points`].
+    pub(super) point: usize,
+    pub(super) dump: Rc<Dump>,
 }
 
 /// A moment just before a batch, a stop or a backup.
 #[derive(Clone, Copy, Debug)]
 pub(super) struct Point {
     pub(super) at: Time,
-    /// The position of the batch that is sent between this point and the next one.
+    /// The index of the batch that is sent between this point and the next one.
     pub(super) batch: Option<usize>,
 }
 
@@ -35,7 +44,7 @@ pub(super) struct Point {
 #[derive(Clone, Debug)]
 pub(crate) struct Comparison {
     pub(crate) cause: Cause,
-    /// The position of the latest point that it may equal.
+    /// The index of the latest point that it may equal.
     pub(super) last: usize,
     /// When the store has started again after that point, if it has.
     pub(super) restarted: Option<Time>,
@@ -48,7 +57,7 @@ pub(crate) struct Comparison {
 #[derive(Clone, Copy, Debug)]
 pub(crate) struct Twin {
     /// Nothing that begins at this time or later happens in the twin.
-    pub(crate) parts_at: Time,
+    pub(crate) diverges_at: Time,
     /// Whether its store then restarts gracefully.
     pub(crate) restarts: bool,
     pub(crate) dumps_at: Time,
@@ -59,8 +68,8 @@ pub(super) type Commands<'a> = BTreeMap<Owner, Vec<&'a str>>;
 
 pub(super) fn commands(batches: &[Batch]) -> Commands<'_> {
     let mut commands = Commands::new();
-    for (owner, command) in batches.iter().flat_map(|batch| batch.owners().zip(&batch.commands)) {
-        commands.entry(owner).or_default().push(command);
+    for command in batches.iter().flat_map(|batch| &batch.commands) {
+        commands.entry(command.owner).or_default().push(&command.text);
     }
     commands
 }

@@ -1,4 +1,4 @@
-//! The commands and the faults of a store that is its own model.
+//! Draws the scenario of a store: its batches of commands, a backup, and stops aimed at batches.
 
 use protosim_cluster::Nemesis;
 use protosim_cluster::config::Config;
@@ -19,6 +19,7 @@ use super::templates::Batch;
 const SMALL_PPM: u32 = 250_000;
 const SMALL_MAX: u16 = 10;
 
+/// The shares of runs with a backup, with a lagging replica, and with stalled threads.
 const BACKUP_PPM: u32 = 250_000;
 const LAG_PPM: u32 = 400_000;
 const STALL_PPM: u32 = 150_000;
@@ -42,7 +43,8 @@ impl Nemesis for Store {
 }
 
 fn scenario(config: &Config, store: &Store, seed: Seed, overrides: &Overrides) -> Scenario {
-    let (stream, is_calm) = (&mut seed.stream("commands"), overrides.profile == Profile::Calm);
+    let stream = &mut seed.stream("commands");
+    let is_calm = overrides.profile == Profile::Calm;
     let few = 1 + stream.below(SMALL_MAX.min(store.sequences).into());
     let count =
         if stream.chance_ppm(SMALL_PPM) && !is_calm { small(few) } else { store.sequences.into() };
@@ -50,8 +52,11 @@ fn scenario(config: &Config, store: &Store, seed: Seed, overrides: &Overrides) -
     let pace = config.timeout.percent(10);
     let batches = store.templates.draw(count.min(store.sequences), pace, stream);
     let end = batches.last().map_or(Time::ZERO, |batch| batch.at).plus(pace);
+
+    // About half of the backups begin during the load, and the others after it.
     let during = batches.get(stream.place(2 * batches.len() + 1)).map(|batch| batch.at);
     let backup = (stream.chance_ppm(BACKUP_PPM) && store.has_backup).then(|| during.unwrap_or(end));
+
     let mut plan = Plan {
         config,
         stream: seed.stream("programs"),
@@ -64,16 +69,19 @@ fn scenario(config: &Config, store: &Store, seed: Seed, overrides: &Overrides) -
     // A thread that stands still may be the one that syncs in time.
     let has_age = store.durability.as_ref().is_some_and(|promise| promise.age.is_some());
     if stops > 0 && plan.stream.chance_ppm(STALL_PPM) && !has_age {
-        plan.rare_places();
+        plan.brief_stalls();
     }
     if !is_calm && plan.stream.chance_ppm(LAG_PPM) {
         lagging_replica(&mut plan);
     }
+
     let mut rest = &*batches;
+    // Each stop aims at the same batch as the one before, or at a later one.
     for earlier in 0..stops {
         rest = &rest[plan.stream.place(rest.len())..];
         stop_at(&mut plan, store, &rest[0], store.pause.times(earlier));
     }
+
     let lengths = plan.steps.iter().filter_map(|step| step.lasts.span());
     let duration = plan.duration.plus(store.pause.times(stops));
     let mut section = Section::of(config);
@@ -90,8 +98,10 @@ fn scenario(config: &Config, store: &Store, seed: Seed, overrides: &Overrides) -
 
 /// The store stops during or after a batch, which earlier stops have delayed by `shift`.
 fn stop_at(plan: &mut Plan<'_>, store: &Store, batch: &Batch, shift: Span) {
-    let (node, mut at) = (plan.names.name(store.primary), batch.at.plus(shift));
-    let (own, crash) = (Some(node.clone()), Fault::PowerLoss { nodes: node.clone() });
+    let node = plan.names.name(store.primary);
+    let mut at = batch.at.plus(shift);
+    let own = Some(node.clone());
+    let crash = Fault::PowerLoss { nodes: node.clone() };
     let nth = *plan.stream.pick(&[1, 1, 1, 1, 2, 3, 5]);
     let abrupt = abrupt_stop(plan, &node);
     let (on, fault, why) = match plan.stream.below(16) {
@@ -120,6 +130,8 @@ fn stop_at(plan: &mut Plan<'_>, store: &Store, batch: &Batch, shift: Span) {
             (None, abrupt, "the store stops")
         }
     };
+
+    // The step is dropped if the test does not allow its fault.
     let before = plan.steps.len();
     plan.push_for(Step { on, ..Step::at(at, fault) }, 2, 20, why);
     if plan.steps.len() > before && plan.stream.below(8) == 0 {
@@ -130,11 +142,13 @@ fn stop_at(plan: &mut Plan<'_>, store: &Store, batch: &Batch, shift: Span) {
     }
 }
 
+/// A power loss or, half as often, a kill, as far as the test allows them.
 fn abrupt_stop(plan: &mut Plan<'_>, node: &Selector) -> Fault {
-    let (crash, kill) =
-        (Fault::PowerLoss { nodes: node.clone() }, Fault::Kill { node: node.clone() });
+    let crash = Fault::PowerLoss { nodes: node.clone() };
+    let kill = Fault::Kill { node: node.clone() };
     let is_allowed = |fault| plan.allowed(fault).contains(node);
-    let (may_crash, may_kill) = (is_allowed(&crash), is_allowed(&kill));
+    let may_crash = is_allowed(&crash);
+    let may_kill = is_allowed(&kill);
     if may_crash && (plan.stream.below(3) > 0 || !may_kill) { crash } else { kill }
 }
 

@@ -15,12 +15,19 @@ use super::dump::Response;
 #[derive(Debug)]
 pub(super) struct Responded(pub(super) Arc<[Response]>);
 
+/// A fault that has stopped the primary.
+#[derive(Clone, Copy, Debug)]
+pub(super) struct Stop {
+    pub(super) at: Time,
+    pub(super) cause: Cause,
+}
+
 #[derive(Clone, Debug)]
 pub(super) struct StoreRecorder {
     /// The server that gets the commands.
     primary: NodeIndex,
     /// The faults that have stopped it, in order.
-    pub(super) stops: Vec<(Time, Cause)>,
+    pub(super) stops: Vec<Stop>,
     /// When it has started a program.
     pub(super) starts: Vec<Time>,
     /// The reports of clients, until the coordinator takes them.
@@ -49,7 +56,7 @@ impl Recorder for StoreRecorder {
         if nodes.contains(self.primary)
             && let Some(cause) = Cause::of(fault)
         {
-            self.stops.push((now, cause));
+            self.stops.push(Stop { at: now, cause });
         }
     }
 }

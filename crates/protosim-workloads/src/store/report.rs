@@ -1,4 +1,7 @@
-//! Tells what differs in a dump, and which few commands have led there.
+//! Words the findings of one comparison: what differs in the dump, and which commands led there.
+//!
+//! An *owner* is a sequence of commands, or the state that all share. One bug usually affects many
+//! owners, so a finding shows only the one with the fewest commands.
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -18,9 +21,9 @@ use super::templates::Owner;
 const COMMANDS: usize = 20;
 const DIFFERENCES: usize = 3;
 
-/// The most letters of a value or a reply.
-const VALUE_LETTERS: usize = 300;
-const REPLY_LETTERS: usize = 70;
+/// The maximum lengths of a value and of a reply.
+const VALUE_CHARS: usize = 300;
+const REPLY_CHARS: usize = 70;
 
 #[derive(Clone, Copy, Debug)]
 pub(super) struct Report<'a> {
@@ -50,8 +53,9 @@ impl Report<'_> {
         }
         let property = self.comparison.cause.property();
         let mut shown = BTreeSet::new();
-        let finding = |(pattern, owners): (String, BTreeSet<Owner>)| {
-            let owner = self.shortest(owners.iter().copied())?;
+        let mut findings = Vec::new();
+        for (pattern, owners) in patterns {
+            let Some(owner) = self.shortest(owners.iter().copied()) else { continue };
             let mut differences = self.compare(owner, expected);
             differences.retain(|difference| difference.pattern == pattern);
             let message = format!(
@@ -61,9 +65,9 @@ impl Report<'_> {
                 if shown.insert(owner) { self.commands(&[owner]) } else { String::new() },
                 self.values(&differences),
             );
-            Some(self.finding(property, pattern, message))
-        };
-        patterns.into_iter().filter_map(finding).collect()
+            findings.push(self.finding(property, pattern, message));
+        }
+        findings
     }
 
     /// The pattern of the first path at which `owner` differs from `expected`.
@@ -92,6 +96,7 @@ impl Report<'_> {
         self.finding("durable", self.stop().to_owned() + &place, message)
     }
 
+    /// The surviving commands are not a prefix: `behind` has lost one, and `ahead` has a later one.
     pub(super) fn hole(&self, behind: Owner, ahead: Owner) -> Finding {
         let name =
             |owner: Owner| owner.map_or_else(|| "the shared state".to_owned(), |id| id.to_string());
@@ -125,15 +130,18 @@ impl Report<'_> {
         }
     }
 
+    /// The opening of a message, such as "On db, after a kill".
     fn occasion(&self) -> String {
         let name = self.config.name(self.store.primary.number());
         let Cause::Replica(replica) = self.comparison.cause else {
             return format!("On {name}, {}", self.stop());
         };
-        let (replica, patience) = (self.config.name(replica), self.config.recovery_timeout());
-        format!("Between {name} and {replica}, even after {patience} {}", self.stop())
+        let replica = self.config.name(replica);
+        let limit = self.config.recovery_timeout();
+        format!("Between {name} and {replica}, even after {limit} {}", self.stop())
     }
 
+    /// A clause such as ", in 3 of 100 sequences".
     fn extent(&self, count: usize) -> String {
         let all = self.comparison.dump.keys().flatten().count() as u64;
         if all > 1 {
@@ -153,23 +161,27 @@ impl Report<'_> {
             }
             let Some(index) = point.batch else { continue };
             let batch = &self.script.batches[index];
-            let all = batch.owners().zip(&batch.commands).zip(&*self.journal.responses[index]);
-            for ((_, command), response) in
-                all.filter(|it| it.0.0.is_none() || owners.contains(&it.0.0))
-            {
-                let reply = shortened(&response.outcome.to_string(), REPLY_LETTERS);
-                lines.push((response.sent, format!("{command}  -> {reply}")));
+            for (command, response) in batch.commands.iter().zip(&*self.journal.responses[index]) {
+                if command.owner.is_some() && !owners.contains(&command.owner) {
+                    continue;
+                }
+                let reply = shortened(&response.outcome.to_string(), REPLY_CHARS);
+                lines.push((response.sent, format!("{}  -> {reply}", command.text)));
             }
         }
         if matches!(cause, Cause::Kill | Cause::PowerLoss) {
             let stop = self.stop().trim_start_matches("after ");
             lines.push((self.journal.points[last].at, format!("({stop})")));
         }
-        let shown = &lines[lines.len().saturating_sub(COMMANDS)..];
-        let line = |(at, text): &(_, String)| format!("\n{:>12}  {text}", format::time(*at));
-        shown.iter().map(line).fold("\n".to_owned(), |all, line| all + &line).trim_end().to_owned()
+
+        let mut paragraph = "\n".to_owned();
+        for (at, text) in &lines[lines.len().saturating_sub(COMMANDS)..] {
+            paragraph += &format!("\n{:>12}  {text}", format::time(*at));
+        }
+        paragraph.trim_end().to_owned()
     }
 
+    /// A paragraph for each of the first differences, with both of its values.
     fn values(&self, differences: &[Difference<'_>]) -> String {
         let labels = match self.comparison.cause {
             Cause::Replica(replica) => {
@@ -178,12 +190,13 @@ impl Report<'_> {
             Cause::Restart | Cause::Upgrade => ["before", "after"],
             Cause::Kill | Cause::PowerLoss | Cause::Restore(_) => ["expected", "found"],
         };
-        let (mut text, width) = (String::new(), labels[0].len().max(labels[1].len()));
+        let mut text = String::new();
+        let width = labels[0].len().max(labels[1].len());
         for Difference { path, values, .. } in differences.iter().take(DIFFERENCES) {
             text += &format!("\n\n{path}");
             for (label, value) in labels.iter().zip(values) {
                 let value = value.map_or_else(|| "(nothing)".to_owned(), Value::to_string);
-                text += &format!("\n    {label:width$}  {}", shortened(&value, VALUE_LETTERS));
+                text += &format!("\n    {label:width$}  {}", shortened(&value, VALUE_CHARS));
             }
         }
         text

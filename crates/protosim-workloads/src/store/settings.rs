@@ -1,4 +1,4 @@
-//! A test in which a store is its own model.
+//! The validated contents of `[workload.store]`, which all runs share.
 
 use protosim_engine::engine::{NodeIndex, Span};
 use regex::Regex;

@@ -275,8 +275,10 @@ impl StoreTable {
         Ok(())
     }
 
+    /// Parses all groups. A line that starts with `> ` creates the objects of its sequence.
     fn templates(&self, values: &Values) -> Result<Templates> {
-        let (mut templates, mut any) = (Templates::default(), Group::default());
+        let mut templates = Templates::default();
+        let mut any = Group::default();
         for (name, text) in &self.templates {
             let mut group = Group::default();
             let lines = text.get_ref().lines().map(str::trim);
@@ -300,6 +302,8 @@ impl StoreTable {
                 templates.groups.push(group);
             }
         }
+
+        // Every group inherits the templates of `any`, which may also be the only one.
         if templates.groups.is_empty() && any != Group::default() {
             templates.groups.push(Group::default());
         }
@@ -307,10 +311,13 @@ impl StoreTable {
             group.first.splice(0..0, any.first.iter().cloned());
             group.others.extend(any.others.iter().cloned());
         }
-        match self.templates.values().next().filter(|_| templates.all().next().is_none()) {
-            Some(text) => text.refuse("expected a command on each line"),
-            None => Ok(templates),
+
+        if templates.all().next().is_none()
+            && let Some(text) = self.templates.values().next()
+        {
+            return text.refuse("expected a command on each line");
         }
+        Ok(templates)
     }
 
     /// Reads one line of `text`.
@@ -324,12 +331,7 @@ impl StoreTable {
     }
 
     /// The meaning of `{word}` in a template.
-    fn word(
-        &self,
-        values: &Values,
-        word: &str,
-        depth: u8,
-    ) -> std::result::Result<Template, String> {
+    fn word(&self, values: &Values, word: &str, depth: u8) -> Result<Template, String> {
         let domain = self.domains.iter().find(|(name, _)| name.get_ref() == word);
         match (domain, values.get(word)) {
             (Some(_), _) if depth == DEPTH_MAX => Err(format!("`{{{word}}}` refers to itself")),

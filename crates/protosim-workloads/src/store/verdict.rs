@@ -1,9 +1,12 @@
 //! Decides whether a dump is a state that the store may have.
 //!
+//! A *point* is a moment between two batches. A *twin* repeats the run up to a point, and so shows
+//! the correct state there. Each *owner*, a sequence or the shared state, is judged separately.
+//!
 //! A sequence has at most one command in a batch. So wherever a stop cuts the commands off, each
-//! sequence is as at the point before a batch, or as at the one after it.
+//! sequence must match the twin of some point. The durability promise decides how early that point
+//! may be: see [`Floor`].
 
-use std::collections::btree_map::Entry;
 use std::collections::{BTreeMap, BTreeSet};
 use std::rc::Rc;
 
@@ -11,30 +14,38 @@ use protosim_cluster::config::FaultKind;
 use protosim_engine::run::Finding;
 
 use super::cause::Cause;
-use super::coordinator::Loader;
+use super::coordinator::StoreCoordinator;
 use super::dump::{Dump, Reply, Response};
 use super::journal::{self, Comparison, Twin};
 use super::report::Report;
-use super::templates::Owner;
+use super::templates::{Command, Owner};
 
 /// Runs a twin, and returns its dump, or the reason why it has none.
 type Twins<'a> = &'a mut dyn FnMut(Twin) -> Result<Rc<Dump>, String>;
 
-/// The findings of all comparisons, and whether one of them has had to leave out a sequence.
+/// The result of all comparisons of a run.
+pub(crate) struct Verdict {
+    pub(crate) findings: Vec<Finding>,
+    /// Whether a sequence was left out, because the time of one of its effects is unknown.
+    pub(crate) has_skipped: bool,
+}
+
+/// Judges each dump in the journal.
 ///
 /// # Errors
 ///
 /// The reason why a twin has no dump.
-pub(crate) fn judge(loader: &Loader, twins: Twins<'_>) -> Result<(Vec<Finding>, bool), String> {
-    let Loader { config, store, script, journal, .. } = loader;
-    let (mut findings, mut has_skipped) = (Vec::<Finding>::new(), false);
+pub(crate) fn judge(coordinator: &StoreCoordinator, twins: Twins<'_>) -> Result<Verdict, String> {
+    let StoreCoordinator { config, store, script, journal, .. } = coordinator;
+    let mut findings = Vec::<Finding>::new();
+    let mut has_skipped = false;
     let owned = &journal::commands(&script.batches);
     for comparison in &journal.comparisons {
         let report = Report {
             config,
             store,
             script,
-            is_ordered: loader.clients == 1,
+            is_ordered: coordinator.clients == 1,
             owned,
             journal,
             comparison,
@@ -53,9 +64,10 @@ pub(crate) fn judge(loader: &Loader, twins: Twins<'_>) -> Result<(Vec<Finding>, 
             }
         }
     }
-    Ok((findings, has_skipped))
+    Ok(Verdict { findings, has_skipped })
 }
 
+/// Judges one comparison.
 struct Judge<'a> {
     report: Report<'a>,
     twins: Twins<'a>,
@@ -79,46 +91,38 @@ impl Floor {
 impl<'a> Judge<'a> {
     fn findings(&mut self) -> Result<Vec<Finding>, String> {
         let Comparison { cause, last, ref dump, .. } = *self.report.comparison;
-        let (floor, uncertain) = (self.floor(), self.uncertain());
+        let floor = self.floor();
+        let uncertain = self.uncertain();
         let mut judged: BTreeSet<_> = dump.keys().copied().collect();
         judged.retain(|owner| !uncertain.contains(owner));
         // No twin has the shared state from the middle of a batch.
         if (floor.of(None)..last).any(|point| self.commands(point).count() > 1) {
             judged.remove(&None);
         }
+
+        let is_allowed = |owner, point| point >= floor.of(owner);
         let mut open = judged.clone();
-        let allowed = self.explain(&mut open, false, |owner, point| point >= floor.of(owner))?;
+        let allowed = self.explain(&mut open, false, is_allowed)?;
         if open.is_empty() {
+            // Each owner is fine by itself, but they must also fit together.
             return self.hole(&judged, &floor, &allowed).map(Vec::from_iter);
         }
-        let (mut findings, mut differing) = (Vec::new(), open.clone());
+
+        // The dump is wrong. What remains is to tell lost commands from other differences.
+        let mut findings = Vec::new();
+        let mut differing = open.clone();
         let mut at_restart = BTreeMap::new();
         if matches!(cause, Cause::Kill | Cause::PowerLoss | Cause::Restore(_)) {
-            // What an orderly restart changes too is not a matter of durability.
-            if self.report.config.machines[self.report.store.primary.index()]
-                .faults
-                .contains(&FaultKind::Terminate)
-            {
-                at_restart =
-                    self.explain(&mut open, true, |owner, point| point >= floor.of(owner))?;
+            // A change that an orderly restart makes too is not a matter of durability.
+            let primary = &self.report.config.machines[self.report.store.primary.index()];
+            if primary.faults.contains(&FaultKind::Terminate) {
+                at_restart = self.explain(&mut open, true, is_allowed)?;
             }
-            let lost = self.explain(&mut open, false, |owner, point| point < floor.of(owner))?;
+            let lost = self.explain(&mut open, false, |owner, point| !is_allowed(owner, point))?;
             differing.retain(|owner| !lost.contains_key(owner));
-            // A lost end of the commands says nothing about them. A single lost one is named by
-            // its path, so that it hides no other cause.
-            let mut places = BTreeMap::<Option<String>, BTreeSet<Owner>>::new();
-            for (owner, point) in lost {
-                let expected = self.twin(floor.of(owner), false)?;
-                let is_single = self.keeps_later(owner, point, &allowed)?;
-                let path = self.report.pattern(owner, &expected).filter(|_| is_single);
-                places.entry(path).or_default().insert(owner);
-            }
-            for (path, owners) in places {
-                let Some(owner) = self.report.shortest(owners.iter().copied()) else { continue };
-                let expected = self.twin(floor.of(owner), false)?;
-                findings.push(self.report.lost(owner, &expected, path, owners.len()));
-            }
+            findings = self.losses(lost, &floor, &allowed)?;
         }
+
         // A command that the stop was allowed to take is no part of a difference.
         let mut expected = Dump::clone(&*self.twin(last, false)?);
         for (owner, point) in at_restart {
@@ -128,8 +132,34 @@ impl<'a> Judge<'a> {
         Ok(findings)
     }
 
-    /// Takes the owners out of `open` that are as at a point that counts for them. Returns the
-    /// latest such point of each.
+    /// The findings about the `lost` owners, each of which matches a point that is too early.
+    fn losses(
+        &mut self,
+        lost: BTreeMap<Owner, usize>,
+        floor: &Floor,
+        allowed: &BTreeMap<Owner, usize>,
+    ) -> Result<Vec<Finding>, String> {
+        // If all of the latest commands are lost, it does not matter which they were. A single lost
+        // one is named by its path, so that it hides no other cause.
+        let mut by_path = BTreeMap::<Option<String>, BTreeSet<Owner>>::new();
+        for (owner, point) in lost {
+            let expected = self.twin(floor.of(owner), false)?;
+            let is_single = self.keeps_later(owner, point, allowed)?;
+            let path = if is_single { self.report.pattern(owner, &expected) } else { None };
+            by_path.entry(path).or_default().insert(owner);
+        }
+
+        let mut findings = Vec::new();
+        for (path, owners) in by_path {
+            let Some(owner) = self.report.shortest(owners.iter().copied()) else { continue };
+            let expected = self.twin(floor.of(owner), false)?;
+            findings.push(self.report.lost(owner, &expected, path, owners.len()));
+        }
+        Ok(findings)
+    }
+
+    /// Removes the owners from `open` that match the twin of a point that `counts` for them. Returns
+    /// the latest such point of each.
     fn explain(
         &mut self,
         open: &mut BTreeSet<Owner>,
@@ -138,10 +168,11 @@ impl<'a> Judge<'a> {
     ) -> Result<BTreeMap<Owner, usize>, String> {
         let mut explained = BTreeMap::new();
         for point in (0..=self.report.comparison.last).rev() {
+            // A twin costs a whole run, so it is only made if some owner needs it.
             if open.iter().any(|owner| counts(*owner, point)) {
                 let twin = self.twin(point, restarts)?;
-                let is_so = |owner: &Owner| counts(*owner, point) && self.agrees(*owner, &twin);
-                explained.extend(open.extract_if(.., is_so).map(|owner| (owner, point)));
+                let matches = |owner: &Owner| counts(*owner, point) && self.agrees(*owner, &twin);
+                explained.extend(open.extract_if(.., matches).map(|owner| (owner, point)));
             }
         }
         Ok(explained)
@@ -154,10 +185,14 @@ impl<'a> Judge<'a> {
         point: usize,
         others: &BTreeMap<Owner, usize>,
     ) -> Result<bool, String> {
-        let (before, after) = (self.twin(point, false)?, self.twin(point + 1, false)?);
-        let is_ordered = self.report.is_ordered;
-        let batch = self.commands(point).map(|(other, ..)| other);
-        let later: BTreeSet<_> = batch.skip_while(|other| *other != owner || !is_ordered).collect();
+        let before = self.twin(point, false)?;
+        let after = self.twin(point + 1, false)?;
+        // With several clients, no command of the same batch is known to be later.
+        let mut later = BTreeSet::new();
+        if self.report.is_ordered {
+            let batch = self.commands(point).map(|(command, _)| command.owner);
+            later.extend(batch.skip_while(|other| *other != owner));
+        }
         Ok(others.keys().any(|other| {
             !self.agrees(*other, &before) && (later.contains(other) || !self.agrees(*other, &after))
         }))
@@ -168,59 +203,68 @@ impl<'a> Judge<'a> {
         journal::agree(store, owned, owner, [&twin[&owner], &comparison.dump[&owner]])
     }
 
+    /// The correct dump at a point, after an orderly restart if `restarts` is set.
     fn twin(&mut self, point: usize, restarts: bool) -> Result<Rc<Dump>, String> {
         let Report { journal, comparison, .. } = self.report;
-        match (&journal.settled, self.dumps.entry((point, restarts))) {
-            (Some((own, dump)), _) if *own == point && !restarts => Ok(Rc::clone(dump)),
-            (_, Entry::Occupied(known)) => Ok(Rc::clone(known.get())),
-            (_, Entry::Vacant(new)) => {
-                let (parts_at, dumps_at) = (journal.points[point].at, comparison.at);
-                Ok(Rc::clone(new.insert((self.twins)(Twin { parts_at, restarts, dumps_at })?)))
-            }
+        if let Some(settled) = &journal.settled
+            && settled.point == point
+            && !restarts
+        {
+            return Ok(Rc::clone(&settled.dump));
         }
+        if let Some(known) = self.dumps.get(&(point, restarts)) {
+            return Ok(Rc::clone(known));
+        }
+
+        let diverges_at = journal.points[point].at;
+        let dump = (self.twins)(Twin { diverges_at, restarts, dumps_at: comparison.at })?;
+        self.dumps.insert((point, restarts), Rc::clone(&dump));
+        Ok(dump)
     }
 
     /// The commands between a point and the next one.
     fn commands(
         &self,
         point: usize,
-    ) -> impl Iterator<Item = (Owner, &'a str, &'a Response)> + use<'a> {
+    ) -> impl Iterator<Item = (&'a Command, &'a Response)> + use<'a> {
         let Report { script, journal, .. } = self.report;
-        journal.points[point].batch.into_iter().flat_map(|index| {
-            let (batch, responses) = (&script.batches[index], &*journal.responses[index]);
-            let commands = batch.owners().zip(&batch.commands).zip(responses);
-            commands.map(|((owner, command), response)| (owner, &**command, response))
-        })
+        journal.points[point]
+            .batch
+            .into_iter()
+            .flat_map(|index| script.batches[index].commands.iter().zip(&*journal.responses[index]))
     }
 
+    /// Finds the last batch with a command that had to survive. All earlier batches must survive too.
     fn floor(&self) -> Floor {
         let Comparison { cause, last, .. } = *self.report.comparison;
-        let (stop, lagging) = (self.report.journal.points[last].at, BTreeSet::new());
+        let stop = self.report.journal.points[last].at;
+        let lagging = BTreeSet::new();
         let promise = match cause {
             Cause::Restore(point) => return Floor { point, lagging },
             Cause::Replica(_) => return Floor { point: last, lagging },
             Cause::Restart | Cause::Upgrade => None,
             Cause::Kill | Cause::PowerLoss => self.report.store.durability.as_ref(),
         };
-        let is_required = |command: &str, response: &Response| {
+
+        let is_required = |(command, response): (&Command, &Response)| {
             let is_ok = matches!(response.outcome, Reply::Ok(_));
             let is_done =
                 is_ok || matches!(response.outcome, Reply::Error(_)) && response.at < stop;
-            promise.map_or(is_done, |promise| {
-                is_done && promise.age.is_some_and(|age| response.at.plus(age) <= stop)
-                    || is_ok && promise.commands.iter().any(|barrier| barrier == command)
-            })
+            let Some(promise) = promise else { return is_done };
+            let is_old = promise.age.is_some_and(|age| response.at.plus(age) <= stop);
+            is_done && is_old || is_ok && promise.commands.contains(&command.text)
         };
-        let has_required = |point: &usize| {
-            promise.is_none() || self.commands(*point).any(|(_, it, reply)| is_required(it, reply))
-        };
+
+        let has_required =
+            |point: &usize| promise.is_none() || self.commands(*point).any(is_required);
         let Some(point) = (0..last).rfind(has_required) else { return Floor { point: 0, lagging } };
-        let optional = self.commands(point).filter(|(_, it, reply)| !is_required(it, reply));
-        let mut lagging: BTreeSet<_> = optional.map(|(owner, ..)| owner).collect();
+        let optional = self.commands(point).filter(|sent| !is_required(*sent));
+        let mut lagging: BTreeSet<_> = optional.map(|(command, _)| command.owner).collect();
         // A command without an ID may change anything, and any command may change what is shared.
         if lagging.contains(&None) {
             return Floor { point, lagging: BTreeSet::new() };
-        } else if !lagging.is_empty() {
+        }
+        if !lagging.is_empty() {
             lagging.insert(None);
         }
         Floor { point: point + 1, lagging }
@@ -230,23 +274,30 @@ impl<'a> Judge<'a> {
     fn uncertain(&self) -> BTreeSet<Owner> {
         let Report { journal, comparison, .. } = self.report;
         let Comparison { cause, last, restarted, .. } = *comparison;
-        let is_settled = journal.settled.as_ref().is_some_and(|(point, _)| *point == last);
         let mut owners = BTreeSet::new();
-        for point in (0..last).filter(|_| !is_settled || matches!(cause, Cause::Restore(_))) {
+        // A comparison with the run's own settled dump needs no twin.
+        let is_settled = journal.settled.as_ref().is_some_and(|settled| settled.point == last);
+        if is_settled && !matches!(cause, Cause::Restore(_)) {
+            return owners;
+        }
+
+        for point in 0..last {
             let next = journal.points[point + 1].at;
-            for (owner, _, Response { sent, at, outcome }) in self.commands(point) {
+            let is_last = point + 1 == last;
+            let is_orderly = is_last && cause <= Cause::Upgrade;
+            for (command, Response { sent, at, outcome }) in self.commands(point) {
                 let is_interrupted = *at >= next;
-                let is_orderly = point + 1 == last && cause <= Cause::Upgrade;
-                if match outcome {
+                let is_uncertain = match outcome {
                     _ if is_interrupted && is_orderly => true,
                     // A client that was still connecting gets through to the restarted store.
                     Reply::Ok(_) => {
-                        point + 1 == last && (*sent > next || restarted.is_some_and(|it| *at > it))
+                        is_last && (*sent > next || restarted.is_some_and(|start| *at > start))
                     }
                     Reply::Error(_) => false,
                     Reply::Unknown(_) => !is_interrupted,
-                } {
-                    owners.extend([owner, None]);
+                };
+                if is_uncertain {
+                    owners.extend([command.owner, None]);
                 }
             }
         }
@@ -269,11 +320,14 @@ impl<'a> Judge<'a> {
         if !self.report.is_ordered {
             return Ok(None);
         }
+
+        // Looks for a batch that can be cut so that all owners match. Without one, there is a hole.
         let mut ahead = None;
         for point in (floor.of(None)..=lowest).rev() {
-            let (before, after) = (self.twin(point, false)?, self.twin(point + 1, false)?);
+            let before = self.twin(point, false)?;
+            let after = self.twin(point + 1, false)?;
             let is_kept = |owner: &Owner| !judged.contains(owner) || self.agrees(*owner, &after);
-            let kept = self.commands(point).map(|(owner, ..)| owner).take_while(is_kept);
+            let kept = self.commands(point).map(|(command, _)| command.owner).take_while(is_kept);
             let kept: BTreeSet<_> = kept.collect();
             let is_ahead = |owner: &&Owner| !kept.contains(owner) && !self.agrees(**owner, &before);
             let Some(owner) = judged.iter().find(is_ahead) else { return Ok(None) };

@@ -19,7 +19,7 @@ use serde_json::Value;
 
 use super::cause::Cause;
 use super::client::Client;
-use super::coordinator::Loader;
+use super::coordinator::StoreCoordinator;
 use super::dump::Dump;
 use super::journal::Twin;
 use super::recorder::StoreRecorder;
@@ -51,7 +51,7 @@ impl Workload for StoreWorkload {
     }
 
     fn coordinator(self: Arc<Self>, scenario: &Scenario) -> Box<dyn Coordinator> {
-        Box::new(Loader::new(&self.config, &self.store, scenario))
+        Box::new(StoreCoordinator::new(&self.config, &self.store, scenario))
     }
 
     fn recorder(self: Arc<Self>) -> Option<Box<dyn Recorder>> {
@@ -90,7 +90,7 @@ impl Workload for StoreWorkload {
     }
 }
 
-impl Coordinator for Loader {
+impl Coordinator for StoreCoordinator {
     fn during_faults(&mut self, run: &mut Run<'_>) -> Due {
         self.step(run)
     }
@@ -114,7 +114,7 @@ impl Coordinator for Loader {
         }
 
         match verdict::judge(self, &mut |twin| dump_of(simulation, twin)) {
-            Ok((findings, has_skipped)) => {
+            Ok(verdict::Verdict { findings, has_skipped }) => {
                 judgement.findings = findings;
                 if has_skipped {
                     simulation.waive("sequences with a command whose outcome is unknown");
@@ -128,13 +128,13 @@ impl Coordinator for Loader {
 
 /// Runs a twin. Returns its dump, or the reason why it has none.
 fn dump_of(simulation: &Simulation, plan: Twin) -> Result<Rc<Dump>, String> {
-    let mut twin = simulation.twin(plan.parts_at);
+    let mut twin = simulation.twin(plan.diverges_at);
     let now = twin.now();
-    twin.coordinator::<Loader>().become_twin(now, plan);
+    twin.coordinator::<StoreCoordinator>().become_twin(now, plan);
     twin.run_until(Time::MAX);
 
-    if let Some((_, dump)) = &twin.coordinator::<Loader>().journal.settled {
-        return Ok(Rc::clone(dump));
+    if let Some(settled) = &twin.coordinator::<StoreCoordinator>().journal.settled {
+        return Ok(Rc::clone(&settled.dump));
     }
     let reason = twin.interruption().lines().next().unwrap_or_default();
     Err(format!("a twin of the run has no dump: {reason}"))

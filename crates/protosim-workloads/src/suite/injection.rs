@@ -1,4 +1,6 @@
-//! Injects the faults that a test suite orders.
+//! Injects the faults that a test suite requests over HTTP, such as `/kill/db?for=2s`.
+//!
+//! The response waits until the request has taken effect, so the test can go on without polling.
 
 use std::sync::Arc;
 
@@ -11,7 +13,7 @@ use protosim_engine::run::{Driver, Monitor as _, Notice};
 
 use super::client::{Respond, SuiteRunner};
 
-/// How often an order in progress is looked at.
+/// How often a request in progress is polled.
 const INTERVAL: Span = Span::from_ms(5);
 
 const USAGE: &str = "expected /heal, /partition/NAME/NAME or /FAULT/NAME, where FAULT is kill, \
@@ -27,14 +29,40 @@ enum Awaited {
     Recovered,
 }
 
+impl Awaited {
+    fn holds(self, run: &Driver<'_, Programs>, config: &Config) -> bool {
+        let mut servers = NodeIndex::first(config.names.servers)
+            .map(|node| run.world.process(node).map(Node::supervisor));
+        match self {
+            Self::Nothing => true,
+            Self::Stopped => {
+                servers.flatten().all(|server| server.job(Purpose::Stopping).is_none())
+            }
+            Self::Recovered => servers.all(|server| server.is_some_and(|server| server.is_ready())),
+        }
+    }
+}
+
+#[derive(Clone, Debug)]
+struct ActiveFault {
+    id: FaultId,
+    fault: Fault,
+    end: Time,
+}
+
+/// A request that has been carried out or refused, but not answered.
+#[derive(Clone, Debug)]
+struct Pending {
+    result: Result<Awaited, String>,
+    since: Time,
+}
+
 /// Carries out the control requests of one client, one at a time.
 #[derive(Clone, Debug)]
 pub(super) struct Injector {
     client: NodeIndex,
-    /// The faults that last, each with its end.
-    active: Vec<(FaultId, Fault, Time)>,
-    /// The result of the latest request and its time, until the suite has it.
-    current: Option<(Result<Awaited, String>, Time)>,
+    active: Vec<ActiveFault>,
+    current: Option<Pending>,
     /// The number of requests that were taken.
     taken: u32,
 }
@@ -44,7 +72,7 @@ impl Injector {
         Self { client, active: Vec::new(), current: None, taken: 0 }
     }
 
-    /// When it must be stepped again, if an order is in progress.
+    /// When it must be stepped again, if a request or a fault is in progress.
     pub(super) fn due(&self, now: Time) -> Option<Time> {
         (self.current.is_some() || !self.active.is_empty()).then(|| now.plus(INTERVAL))
     }
@@ -52,35 +80,31 @@ impl Injector {
     pub(super) fn step(&mut self, run: &mut Driver<'_, Programs>, config: &Config) {
         let now = run.world.now();
         let Some(client) = run.world.process(self.client).filter(|client| client.is_busy()) else {
+            // The suite has exited, and its faults end with it.
             self.current = None;
             return self.end(run, Time::MAX);
         };
         let control = &client.agent::<SuiteRunner>().expect("it runs the suite").control;
         let request = if control.answered == self.taken { control.request() } else { None };
-        let mut servers = NodeIndex::first(config.names.servers)
-            .map(|node| run.world.process(node).map(Node::supervisor));
-        let is_done = match self.current {
-            Some((Ok(Awaited::Stopped), _)) => {
-                servers.flatten().all(|it| it.job(Purpose::Stopping).is_none())
-            }
-            Some((Ok(Awaited::Recovered), _)) => {
-                servers.all(|it| it.is_some_and(|it| it.is_ready()))
-            }
-            Some((Ok(Awaited::Nothing) | Err(_), _)) | None => true,
+
+        // Time must pass first, so that the machines have taken the fault.
+        let is_done = |Pending { result, since }: &mut Pending| {
+            *since < now && result.as_ref().map_or(true, |awaited| awaited.holds(run, config))
         };
-        if let Some((result, _)) = self.current.take_if(|(_, since)| is_done && *since < now) {
+        if let Some(Pending { result, .. }) = self.current.take_if(is_done) {
             run.world
                 .command(self.client, NodeCommand::Message(Arc::new(Respond(result.map(drop)))));
         } else if let Some(path) = request.map(str::to_owned) {
             self.taken += 1;
-            self.current = Some((self.execute(run, config, &path), now));
+            self.current = Some(Pending { result: self.execute(run, config, &path), since: now });
         }
         self.end(run, now);
     }
 
     /// Ends the faults that last until `time` at most.
     fn end(&mut self, run: &mut Driver<'_, Programs>, time: Time) {
-        for (id, fault, _) in self.active.extract_if(.., |(.., end)| *end <= time) {
+        for ActiveFault { id, fault, .. } in self.active.extract_if(.., |active| active.end <= time)
+        {
             run.progress.injector.end(run.world, id);
             let now = run.world.now();
             run.world.monitor_mut().fault_ends(now, id);
@@ -88,6 +112,7 @@ impl Injector {
         }
     }
 
+    /// Carries out a request. An error becomes the body of a 400 response.
     fn execute(
         &mut self,
         run: &mut Driver<'_, Programs>,
@@ -115,10 +140,12 @@ impl Injector {
                 .ok_or(USAGE)?,
             _ => return Err(USAGE.to_owned()),
         };
+
         for fault in faults {
             // A drawn fault may have had the same effect already.
-            let id = run.inject(&fault, &TriggerContext::at(now), None).ok().flatten();
-            self.active.extend(id.map(|id| (id, fault, end)));
+            if let Ok(Some(id)) = run.inject(&fault, &TriggerContext::at(now), None) {
+                self.active.push(ActiveFault { id, fault, end });
+            }
         }
         Ok(if words[0] == "terminate" && end == Time::MAX {
             Awaited::Stopped
@@ -140,12 +167,17 @@ fn fault(kind: &str, node: Selector) -> Option<Fault> {
     })
 }
 
-/// The servers with this name or kind.
+/// The servers with this name, alias or group.
 fn select(config: &Config, name: &str) -> Result<Vec<Selector>, String> {
-    let servers = NodeIndex::first(config.names.servers).zip(config.servers());
-    let meant = servers
-        .filter(|(_, it)| it.aliases.iter().chain([&it.name, &it.group]).any(|it| it == name));
-    let meant: Vec<_> = meant.map(|(node, _)| config.names.name(node)).collect();
+    let mut meant = Vec::new();
+    for (node, server) in NodeIndex::first(config.names.servers).zip(config.servers()) {
+        if server.name == name
+            || server.group == name
+            || server.aliases.iter().any(|alias| alias == name)
+        {
+            meant.push(config.names.name(node));
+        }
+    }
     if meant.is_empty() {
         let names: Vec<_> = config.servers().iter().map(|server| &*server.name).collect();
         return Err(format!("there is no machine `{name}`: use one of {}", names.join(", ")));

@@ -32,7 +32,9 @@ impl Test {
         }
         let count = |status| all.iter().filter(|test| test.status == status).count();
         let [passed, skipped] = [TestStatus::Passed, TestStatus::Skipped].map(count);
-        let (name, text, failed) = (&self.name, lines.join("\n    "), all.len() - passed - skipped);
+        let name = &self.name;
+        let text = lines.join("\n    ");
+        let failed = all.len() - passed - skipped;
         let message = format!(
             "The test `{name}` fails.\n\n    {text}\n\n\
              Tests: {failed} failed, {passed} passed, {skipped} skipped."
@@ -55,6 +57,7 @@ pub(super) fn collect(kernel: &mut protosim_kernel::Machine) -> Option<Vec<Test>
     tests
 }
 
+/// The text of an attribute or an element, without its escapes or its CDATA wrapper.
 fn decode(bytes: &[u8]) -> String {
     let text = String::from_utf8_lossy(bytes);
     match text.trim().strip_prefix("<![CDATA[") {
@@ -64,16 +67,27 @@ fn decode(bytes: &[u8]) -> String {
 }
 
 fn attribute(element: &BytesStart<'_>, name: &str) -> String {
-    element.try_get_attribute(name).ok().flatten().map(|it| decode(&it.value)).unwrap_or_default()
+    match element.try_get_attribute(name) {
+        Ok(Some(attribute)) => decode(&attribute.value),
+        Ok(None) | Err(_) => String::new(),
+    }
 }
 
+/// The tests in a file, up to its first syntax error.
 fn parse(text: &str) -> Vec<Test> {
-    let (mut reader, mut tests) = (Reader::from_str(text), Vec::<Test>::new());
+    let mut reader = Reader::from_str(text);
+    let mut tests = Vec::<Test>::new();
     reader.config_mut().expand_empty_elements = true;
     let mut is_in_test = false;
     while let Some(event) = reader.read_event().ok().filter(|event| *event != Xml::Eof) {
-        is_in_test &= !matches!(&event, Xml::End(end) if end.name().as_ref() == b"testcase");
+        if let Xml::End(end) = &event
+            && end.name().as_ref() == b"testcase"
+        {
+            is_in_test = false;
+        }
         let Xml::Start(element) = event else { continue };
+
+        // A failure of the suite itself gets a test of its own, which the match then marks as failed.
         if !is_in_test && matches!(element.name().as_ref(), b"failure" | b"error") {
             tests.push(Test { name: "(outside all tests)".to_owned(), status: TestStatus::Passed });
         }
@@ -81,6 +95,7 @@ fn parse(text: &str) -> Vec<Test> {
             (b"testcase", _) => {
                 is_in_test = true;
                 let [class, name] = ["classname", "name"].map(|key| attribute(&element, key));
+                // Some frameworks repeat the class in the name.
                 let name = if name.starts_with(&class) || name.ends_with(&class) {
                     name
                 } else {

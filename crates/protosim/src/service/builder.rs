@@ -34,13 +34,13 @@ where
     O: Debug + 'static,
     A: Debug + Eq + Serialize + DeserializeOwned,
 {
-    let client = move |operation: DrawOperation<O>, servers, give_up| {
+    let client = move |operation: DrawOperation<O>, servers, request_timeout| {
         let call = |server, mut draw, text: &str| {
             let operation = operation(&mut draw);
             assert_eq!(format!("{operation:?}"), text, "{}", guest::OTHER_TEST);
             call(server, operation)
         };
-        guest::client(call, servers, give_up)
+        guest::client(call, servers, request_timeout)
     };
     Untested { versions: vec![S::version(server)], client: Box::new(client), answer: PhantomData }
 }
@@ -91,7 +91,8 @@ impl<O, A> Untested<O, A> {
             let model: NewModel = Box::new(move |servers, clients| {
                 Arc::new(Typed { draw: own, judge, servers, clients })
             });
-            let client = Box::new(move |servers, give_up| client(draw, servers, give_up));
+            let client =
+                Box::new(move |servers, request_timeout| client(draw, servers, request_timeout));
             Test::new(versions, Some((client, model)))
         })
     }

@@ -1,4 +1,5 @@
-//! The cluster that a test in Rust describes.
+//! Builds the cluster of a test in Rust from its settings and executables, as `protosim-config` does
+//! from a file.
 
 use std::path::{Path, PathBuf};
 use std::sync::Arc;
@@ -72,7 +73,7 @@ impl Executable {
         let mut environment = Lookup::environment();
         environment.extend(self.environment.clone());
         let program =
-            lookup.program(&text.map_err(|it| it.to_string())?, environment, |_| false)?;
+            lookup.program(&text.map_err(|error| error.to_string())?, environment, |_| false)?;
         Ok(Arc::new(Program { name: self.name.map_or(program.name, str::to_owned), ..program }))
     }
 }
@@ -141,10 +142,11 @@ impl Service {
                  {MACHINES_MAX} together"
             )));
         }
+
         let mut machines = Vec::new();
         for (number, versions) in programs.servers.iter().enumerate() {
             let mut run: Vec<_> =
-                versions.iter().map(|it| it.resolve(lookup)).collect::<Result<_, _>>()?;
+                versions.iter().map(|version| version.resolve(lookup)).collect::<Result<_, _>>()?;
             let upgrade = run.split_off(1);
             machines.push(MachineConfig {
                 run,
@@ -173,11 +175,14 @@ impl Service {
     ) -> Result<Arc<Cluster>, Diagnostic> {
         let package = std::env::current_dir().map_err(|error| error.to_string())?;
         let mut lookup = Lookup::new(&package);
-        self.visible.iter().try_for_each(|path| lookup.show(&path.to_string_lossy()))?;
+        for path in &self.visible {
+            lookup.show(&path.to_string_lossy())?;
+        }
         let machines = self.machines(programs, &mut lookup)?;
         if self.requests == 0 || self.timeout < Span::from_ms(1) {
             return Err("invalid settings: `requests` must be at least 1, `timeout` 1 ms".into());
         }
+
         let mut config = Config::new(REMEDIES, machines, self.timeout);
         config.load.requesting_clients = config.names.clients;
         config.load.requests = self.requests;
@@ -189,6 +194,7 @@ impl Service {
         config.faults.mix = self.mix;
         config.faults.profile = self.profile;
         config.host.shared = lookup.visible();
+
         let config = config.finish(flags, &package)?;
         let mut cluster = Cluster::new(Arc::clone(&config), Arc::new(StandardNemesis));
         if let Some(model) = self.model {

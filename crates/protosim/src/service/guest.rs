@@ -1,4 +1,7 @@
 //! The executable of a test on a simulated machine: how it is started, and what it does there.
+//!
+//! A closure cannot be sent to another process. So each machine runs the test function again, and an
+//! environment variable tells it at which simulation, its [`Turn`], to take which [`Role`].
 
 #![expect(
     clippy::disallowed_methods,
@@ -25,6 +28,11 @@ use super::program::Requester;
 use super::{Executable, Reply, Server};
 
 const VARIABLE: &str = "PROTOSIM_ROLE";
+
+/// The exit code of a Rust program that panics.
+const PANIC_EXIT_CODE: u8 = 101;
+
+const MAIN_STACK_BYTES: usize = 8 << 20;
 
 pub(super) const OTHER_TEST: &str =
     "the test function builds another test on this machine. Does it need `inherit_env`?";
@@ -86,14 +94,16 @@ pub(super) fn role() -> Option<(Turn, Role)> {
 
 /// Ends the process as if this were its `main`, so that the harness says nothing more.
 fn run(main: impl FnOnce() -> ExitCode) -> ! {
-    let code = catch_unwind(AssertUnwindSafe(main)).unwrap_or_else(|_| ExitCode::from(101));
-    process::exit((0..=u8::MAX).find(|it| ExitCode::from(*it) == code).map_or(1, i32::from))
+    let code =
+        catch_unwind(AssertUnwindSafe(main)).unwrap_or_else(|_| ExitCode::from(PANIC_EXIT_CODE));
+    // `ExitCode` does not reveal its number.
+    process::exit((0..=u8::MAX).find(|number| ExitCode::from(*number) == code).map_or(1, i32::from))
 }
 
 /// The same on a stack as large as that of `main`. The threads of the harness have a quarter.
 pub(super) fn server(main: impl FnOnce() -> ExitCode + Send) -> ! {
     thread::scope(|scope| {
-        let thread = thread::Builder::new().name("main".to_owned()).stack_size(8 << 20);
+        let thread = thread::Builder::new().name("main".to_owned()).stack_size(MAIN_STACK_BYTES);
         thread.spawn_scoped(scope, || -> () { run(main) }).expect("a machine has threads");
     });
     unreachable!("the thread ends the process")
@@ -103,12 +113,12 @@ pub(super) fn server(main: impl FnOnce() -> ExitCode + Send) -> ! {
 pub(super) fn client<A, R: Reply<A, M>, M>(
     call: impl Fn(Server, Draw, &str) -> R,
     servers: u8,
-    give_up: Duration,
+    request_timeout: Duration,
 ) -> !
 where
     A: Debug + Eq + Serialize + DeserializeOwned,
 {
-    run(|| R::serve(&mut Client { call, servers }, give_up))
+    run(|| R::serve(&mut Client { call, servers }, request_timeout))
 }
 
 /// Speaks the protocol of clients in `docs/programs-guide.md`.

@@ -78,7 +78,7 @@ impl<O: Debug, A: Debug + DeserializeOwned> Model for Typed<O, A> {
         &[]
     }
 
-    fn draw(&self, Turn { seed, place: (client, number), .. }: &mut Turn<'_>) -> Operation {
+    fn draw(&self, Turn { seed, client, number, .. }: &mut Turn<'_>) -> Operation {
         self.operation(Draw::new(*seed, *client, *number).id())
     }
 
@@ -92,7 +92,8 @@ impl<O: Debug, A: Debug + DeserializeOwned> Model for Typed<O, A> {
         if let Some(id) = text.rsplit_once(" = ").and_then(|(_, id)| DrawId::parse(id)) {
             return Some(self.operation(id));
         }
-        let draws = |number| (0..self.clients).map(move |it| Draw::new(Seed::new(0), it, number));
+        let draws =
+            |number| (0..self.clients).map(move |client| Draw::new(Seed::new(0), client, number));
         let mut all = (0..SEARCH).flat_map(draws).map(|draw| self.operation(draw.id()));
         all.find(|operation| operation.text == text)
     }

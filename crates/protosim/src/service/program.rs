@@ -88,7 +88,7 @@ pub trait Requester<R, A> {
 )]
 pub trait Reply<A, Marker>: Sized + 'static {
     #[doc(hidden)]
-    fn serve(requester: &mut dyn Requester<Self, A>, give_up: Duration) -> !;
+    fn serve(requester: &mut dyn Requester<Self, A>, request_timeout: Duration) -> !;
 }
 
 impl<A: 'static, E: Display + 'static> Reply<A, Blocking> for Result<A, E> {
@@ -104,7 +104,7 @@ impl<A: 'static, E: Display + 'static> Reply<A, Blocking> for Result<A, E> {
 #[cfg(all(unix, feature = "tokio"))]
 impl<A, E: Display, F: Future<Output = Result<A, E>> + 'static> Reply<A, Async> for F {
     /// The tasks of a client go on between its requests, and notice a connection that has ended.
-    fn serve(requester: &mut dyn Requester<Self, A>, give_up: Duration) -> ! {
+    fn serve(requester: &mut dyn Requester<Self, A>, request_timeout: Duration) -> ! {
         use std::io::{self, ErrorKind};
         use std::os::fd::AsFd as _;
 
@@ -119,9 +119,9 @@ impl<A, E: Display, F: Future<Output = Result<A, E>> + 'static> Reply<A, Async> 
                 input.readable().await.expect("the runtime runs");
                 // One whole line arrives at a time, so nothing is left when `next` has read it.
                 input.try_io(|| Err::<(), _>(ErrorKind::WouldBlock.into())).ok();
-                let outcome = match tokio::time::timeout(give_up, requester.next()).await {
+                let outcome = match tokio::time::timeout(request_timeout, requester.next()).await {
                     Ok(outcome) => outcome.map_err(|error| format!("{error:#}")),
-                    Err(_) => Err(format!("no answer within {give_up:?}")),
+                    Err(_) => Err(format!("no answer within {request_timeout:?}")),
                 };
                 requester.end(outcome);
             }

@@ -1,4 +1,4 @@
-//! The properties of a test as oracles.
+//! The closures of `Test::always` and `Test::eventually`, as oracles of the cluster.
 
 use std::fmt::Display;
 use std::marker::PhantomData;
@@ -35,8 +35,13 @@ where
     fn watch(&self, memory: &mut Memory, servers: Servers<'_>) -> Option<Finding> {
         let memory = memory.get_or_insert_with(|| Box::new(T::default())).downcast_mut();
         let message = violation(|| (self.check)(memory.expect("each has its own"), servers))?;
-        let (kind, place) = (FindingKind::Safety, String::new());
-        Some(Finding { kind, property: self.name, place, message, at: servers.now() })
+        Some(Finding {
+            kind: FindingKind::Safety,
+            property: self.name,
+            place: String::new(),
+            message,
+            at: servers.now(),
+        })
     }
 }
 
@@ -52,8 +57,13 @@ impl<E: Display, F: Fn(Servers<'_>) -> Result<(), E> + Send + Sync> Oracle for E
     fn converged(&self, servers: Servers<'_>) -> Option<Finding> {
         let error = violation(|| (self.check)(servers))?;
         let message = format!("{} after the faults stopped: {error}", self.within);
-        let (kind, place) = (FindingKind::NoProgress, String::new());
-        Some(Finding { kind, property: self.name, place, message, at: servers.now() })
+        Some(Finding {
+            kind: FindingKind::NoProgress,
+            property: self.name,
+            place: String::new(),
+            message,
+            at: servers.now(),
+        })
     }
 }
 

@@ -171,6 +171,7 @@ impl Test {
     #[track_caller]
     pub fn run(self) {
         let turn = Turn::next(false);
+        // A simulated machine skips the simulations before its own.
         if guest::role().is_none_or(|(wanted, _)| wanted.number == turn.number) {
             let sweep = self.sweep(turn);
             sweep.unwrap_or_else(|failed| panic!("{failed}")).run();
@@ -229,7 +230,8 @@ impl Test {
         let flags = Flags { jobs: options.jobs.max(1), ..Flags::default() };
         let refuse = |text| Failed { text, shrunk: None };
         let (service, executables) = self.into_cluster(turn).map_err(refuse)?;
-        let cluster = service.cluster(&executables, flags).map_err(|it| refuse(it.to_string()))?;
+        let cluster =
+            service.cluster(&executables, flags).map_err(|error| refuse(error.to_string()))?;
         Ok(Sweep::with_options(System::new::<Programs>(cluster), options))
     }
 
@@ -247,9 +249,12 @@ impl Test {
             }
             (Some(_) | None, _) => {}
         }
+        // A role never returns, so a machine that gets here has not found its own.
         assert!(guest::role().is_none(), "{}", guest::OTHER_TEST);
+
         let inherit = |executable: Executable| {
-            let set = self.variables.iter().filter_map(|it| Some((it, std::env::var(it).ok()?)));
+            let set =
+                self.variables.iter().filter_map(|name| Some((name, std::env::var(name).ok()?)));
             set.fold(executable, |executable, (name, value)| executable.env(name, value))
         };
         let names: &[_] =
@@ -264,8 +269,10 @@ impl Test {
             executable.name = names.get(version).copied().or(own);
             Ok(inherit(executable))
         };
-        let versions = |number| (0..self.versions.len()).map(|it| server(number, it)).collect();
+        let versions =
+            |number| (0..self.versions.len()).map(|version| server(number, version)).collect();
         let servers = (0..servers).map(versions).collect::<Result<_, String>>()?;
+
         let mut client = inherit(turn.executable(Role::Client)?);
         client.name = Some("the client");
         Ok((self.service, Executables { servers, client }))

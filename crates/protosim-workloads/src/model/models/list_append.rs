@@ -1,4 +1,6 @@
 //! Transactions that read lists and append to them, as in Elle.
+//!
+//! In JSON, a transaction is a list of accesses: `["append", KEY, VALUE]` or `["r", KEY, LIST]`.
 
 use std::sync::Arc;
 
@@ -61,7 +63,7 @@ impl Model for ListAppend {
     fn draw(&self, turn: &mut Turn<'_>) -> Operation {
         let values = turn.unique..turn.unique + *turn.stream.pick(&LENGTHS);
         transaction(
-            values.map(|it| (turn.next_key(), turn.stream.chance_ppm(500_000).then_some(it))),
+            values.map(|value| (turn.next_key(), turn.stream.chance_ppm(500_000).then_some(value))),
         )
     }
 
@@ -76,9 +78,10 @@ impl Model for ListAppend {
 
     fn output(&self, operation: &Operation, value: &Value) -> Result<Output, &'static str> {
         const EXPECTED: &str = "the transaction, with a list in each read";
-        let (mut done, mut lists) = (accesses_in(operation.value()).to_vec(), Vec::new());
-        let replied = value.as_array().filter(|it| it.len() == done.len()).ok_or(EXPECTED)?;
-        for (access, replied) in done.iter_mut().zip(replied).filter(|(it, _)| it[0] == "r") {
+        let mut done = accesses_in(operation.value()).to_vec();
+        let mut lists = Vec::new();
+        let replied = value.as_array().filter(|list| list.len() == done.len()).ok_or(EXPECTED)?;
+        for (access, replied) in done.iter_mut().zip(replied).filter(|(access, _)| access[0] == "r") {
             let list = replied.get(2).and_then(reply::numbers).ok_or(EXPECTED)?;
             access[2] = json!(list);
             lists.push(list);
@@ -118,6 +121,7 @@ impl Names for ListAppend {
     }
 }
 
+/// Converts a transaction for the checker. An error holds the accesses of one that has aborted.
 fn accesses(operation: &Operation, answer: Option<&Answer>) -> Accesses {
     let done = answer.and_then(Answer::output).map_or_else(|| operation.value(), Output::value);
     let element = |value: &Value| value.as_i64().map(i64::cast_unsigned);

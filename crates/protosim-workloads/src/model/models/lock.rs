@@ -17,7 +17,7 @@ impl Model for Lock {
     }
 
     fn draw(&self, turn: &mut Turn<'_>) -> Operation {
-        Operation::of(format!("{} {}", turn.function, turn.place.0))
+        Operation::of(format!("{} {}", turn.function, turn.client))
     }
 
     fn output(&self, _: &Operation, value: &Value) -> Result<Output, &'static str> {
@@ -37,8 +37,8 @@ impl Oracle for Lock {
     fn judge(&self, history: &History, steps: u64) -> Vec<HistoryVerdict> {
         let convert = |operation: Option<&Operation>, output: Option<&Output>| {
             // A release for a holder that does not exist has no effect.
-            let holder = operation.and_then(|it| it.value().as_i64()).unwrap_or(-1);
-            let acquires = operation.is_some_and(|it| it.function() == "acquire");
+            let holder = operation.and_then(|operation| operation.value().as_i64()).unwrap_or(-1);
+            let acquires = operation.is_some_and(|operation| operation.function() == "acquire");
             let input =
                 if acquires { LockInput::Acquire(holder) } else { LockInput::Release(holder) };
             (input, output.map(|output| Some(output.value() != false)))

@@ -58,7 +58,7 @@ impl Oracle for Set {
 
 /// The element of an `add`.
 pub(in crate::model) fn added(operation: &Operation) -> Option<i64> {
-    operation.value().as_i64().filter(|_| operation.function() == "add")
+    if operation.function() == "add" { operation.value().as_i64() } else { None }
 }
 
 /// The sorted elements of a `read`.
@@ -72,6 +72,7 @@ pub(in crate::model) fn impossible(entries: &[Entry], read: &Entry) -> Option<(i
     if let Some(pair) = elements.windows(2).find(|pair| pair[0] == pair[1]) {
         return Some((pair[0], "a duplicated element"));
     }
+
     let earlier = entries.iter().filter(|entry| entry.call <= read.returned());
     let adds: Vec<_> = earlier.filter_map(|entry| Some((added(&entry.input)?, entry))).collect();
     elements.into_iter().find_map(|element| {
@@ -88,12 +89,14 @@ fn diagnose(anomaly: Anomaly<'_>) -> Diagnosis {
     if let Some((_, kind)) = impossible(anomaly.entries, anomaly.culprit) {
         return Diagnosis::Plain(kind);
     }
+
+    // The culprit has missed an element that the witness has added or read.
     let read = output(anomaly.culprit).and_then(elements).unwrap_or_default();
     let shown = anomaly.witness.and_then(|witness| {
         added(&witness.input).map(|element| vec![element]).or_else(|| elements(output(witness)?))
     });
     let missed = shown.into_iter().flatten().find(|element| !read.contains(element));
     anomaly.outdated(|_, output| {
-        elements(output).zip(missed).is_some_and(|(all, it)| all.contains(&it))
+        elements(output).zip(missed).is_some_and(|(all, missed)| all.contains(&missed))
     })
 }

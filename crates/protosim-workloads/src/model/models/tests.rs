@@ -19,7 +19,9 @@ use crate::shared::durability::Durability;
 /// Steps such as `write k0 7 -> null` follow each other, and step `n` lasts from `10 * n` to
 /// `10 * n + 5`. An answer may be `fail` or `unknown`, and a step `kill` or `power loss`.
 fn history(model: &str, steps: &str) -> History {
-    let (model, mut seen, mut outages) = (named(model).unwrap(), Vec::new(), Outages::default());
+    let model = named(model).unwrap();
+    let mut seen = Vec::new();
+    let mut outages = Outages::default();
     for (process, step) in (0..).zip(steps.split("; ")) {
         let at = Time::from_ns(10 * process);
         let Some((text, answer)) = step.split_once(" -> ") else {
@@ -68,7 +70,8 @@ fn effect_is_required_if_ok_forbidden_if_failed_and_optional_if_unknown() {
         ("list-append", "append k0 7", "[[]]", "read k0", ["[[0, 0, []]]", "[[0, 0, [7]]]"]),
     ] {
         let level = linearizability::transactions::Level::StrictSerializable;
-        let oracle = named(model).map(|it| it.with_isolation(level).unwrap_or(it)).unwrap();
+        let oracle =
+            named(model).map(|model| model.with_isolation(level).unwrap_or(model)).unwrap();
         for (answer, expected) in
             [(ok, [false, true]), ("fail", [true, false]), ("unknown", [true, true])]
         {
@@ -128,7 +131,8 @@ fn only_the_end_may_be_lost_and_only_while_it_is_young() {
     let verdict = |stop: u64, (age, delayed): (u64, Option<u64>), read: &[i64]| {
         let adds = "add 1 -> ok; SAVE -> ok; add 2 -> ok; add 3 -> ok; add 4 -> unknown";
         let mut history = history("set", &format!("{adds}; read -> {read:?}"));
-        let (stops, delayed) = (vec![Time::from_ns(stop)], delayed.map(Time::from_ns));
+        let stops = vec![Time::from_ns(stop)];
+        let delayed = delayed.map(Time::from_ns);
         history.outages = Some(Outages { stops, delayed, ..Outages::default() });
         let commands = vec!["SAVE".to_owned()];
         anomalies(&Durability { age: Some(Span::from_ns(age)), commands }, &history)
@@ -164,13 +168,15 @@ fn drawn_operations_are_read_back_from_their_text() {
     config.load.requesting_clients = 3;
     let config = config.into();
     for model in NAMES.iter().filter_map(|name| named(name)) {
-        let (commands, scripts) = (vec!["VACUUM a, b".to_owned()], vec!["backup".to_owned()]);
+        let commands = vec!["VACUUM a, b".to_owned()];
+        let scripts = vec!["backup".to_owned()];
         let functions = model.functions();
         let mix = Mix { functions, keys: 3, commands, scripts, ..Mix::new(&config, model) };
         for number in 0..200 {
-            let (seed, known) = (Seed::new(number.into()), BTreeMap::from([("k0".to_owned(), 5)]));
+            let seed = Seed::new(number.into());
+            let known = BTreeMap::from([("k0".to_owned(), 5)]);
             let shape = Shape::draw(seed, &mix, Span::ZERO, false);
-            let operation = shape.operation(&mix, &mut seed.stream("a"), (0, number), &known);
+            let operation = shape.operation(&mix, &mut seed.stream("a"), 0, number, &known);
             assert_eq!(mix.parse(&operation.text), Ok(operation));
         }
     }

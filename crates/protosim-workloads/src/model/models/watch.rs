@@ -50,7 +50,8 @@ impl Model for Watch {
 /// The first revision of a watch, and the revision, the key and the value of each event.
 fn changes(value: &Value) -> Option<Output> {
     let event = |event: &Value| {
-        let (revision, key) = (number(&event[0])?, text(&event[1])?);
+        let revision = number(&event[0])?;
+        let key = text(&event[1])?;
         let value = text(&event[2]).unwrap_or_else(|| "null".to_owned());
         Some((format!("{revision}: {key} = {value}"), json!([revision, key, stored(&event[2])])))
     };

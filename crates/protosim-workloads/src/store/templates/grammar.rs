@@ -1,4 +1,7 @@
-//! A command with choices in it, such as `SET {id} {1|2} {NX|XX|}`.
+//! A template: a command with choices in it, such as `SET {id} {1|2} {NX|XX|}`.
+//!
+//! Seeds draw commands from templates. The shrinker goes the other way: it matches a command against
+//! a template to recover its choices, and then tries simpler ones.
 
 use std::collections::BTreeMap;
 use std::ops::Range;
@@ -13,7 +16,9 @@ const OMITTED_PPM: u32 = 700_000;
 type Lookup<'a> = &'a dyn Fn(&str) -> Result<Template, String>;
 
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
-pub(crate) struct Template(Vec<Part>);
+pub(crate) struct Template {
+    parts: Vec<Part>,
+}
 
 #[derive(Clone, Debug, PartialEq, Eq)]
 enum Part {
@@ -23,20 +28,28 @@ enum Part {
     Choice(Vec<Template>),
 }
 
-/// The alternatives of a choice, the one that a command has taken, and its place in the command.
-type Taken<'a> = (&'a [Template], usize, Range<usize>);
+/// A choice as one command has made it.
+#[derive(Clone)]
+struct Taken<'a> {
+    alternatives: &'a [Template],
+    chosen: usize,
+    /// The bytes of the command that the chosen alternative has produced.
+    span: Range<usize>,
+}
 
 impl Template {
     pub(crate) fn literal(text: &str) -> Self {
-        Self(vec![Part::Text(text.to_owned())])
+        Self { parts: vec![Part::Text(text.to_owned())] }
     }
 
     /// Braces hold a choice if they have a `|`, and a name if they have one word. All other braces
     /// stay, so JSON needs no escapes. A backslash escapes `{`, `|` and `}`.
     pub(crate) fn parse(text: &str, lookup: Lookup<'_>) -> Result<Self, String> {
-        let (mut template, mut rest) = (Self::default(), text);
+        let mut template = Self::default();
+        let mut rest = text;
         while let Some(start) = rest.find(['{', '\\']) {
-            let (before, after) = (&rest[..start], &rest[start + 1..]);
+            let before = &rest[..start];
+            let after = &rest[start + 1..];
             template.push(before);
             if rest[start..].starts_with('\\') {
                 let is_escape = after.starts_with(['{', '|', '}']);
@@ -44,19 +57,21 @@ impl Template {
                 rest = &after[usize::from(is_escape)..];
                 continue;
             }
+
             let alternatives;
             (alternatives, rest) = split(after).ok_or("a `{` is never closed")?;
             match alternatives[..] {
-                ["id"] => template.0.push(Part::Id),
+                ["id"] => template.parts.push(Part::Id),
+                // `${word}` is a shell variable.
                 [word] if is_word(word) && !before.ends_with('$') => {
-                    template.0.extend(lookup(word)?.0);
+                    template.parts.extend(lookup(word)?.parts);
                 }
                 [inner] => {
                     template.push("{");
-                    template.0.extend(Self::parse(inner, lookup)?.0);
+                    template.parts.extend(Self::parse(inner, lookup)?.parts);
                     template.push("}");
                 }
-                _ => template.0.extend(Self::choice(&alternatives, lookup)?.0),
+                _ => template.parts.extend(Self::choice(&alternatives, lookup)?.parts),
             }
         }
         template.push(rest);
@@ -73,20 +88,24 @@ impl Template {
 
     fn choice(alternatives: &[&str], lookup: Lookup<'_>) -> Result<Self, String> {
         let alternatives = alternatives.iter().map(|text| Self::parse(text, lookup));
-        Ok(Self(vec![Part::Choice(alternatives.collect::<Result<_, _>>()?)]))
+        Ok(Self { parts: vec![Part::Choice(alternatives.collect::<Result<_, _>>()?)] })
+    }
+
+    fn is_empty(&self) -> bool {
+        self.parts.is_empty()
     }
 
     fn push(&mut self, text: &str) {
-        match self.0.last_mut() {
+        match self.parts.last_mut() {
             Some(Part::Text(last)) => last.push_str(text),
             _ if text.is_empty() => {}
-            _ => self.0.push(Part::Text(text.to_owned())),
+            _ => self.parts.push(Part::Text(text.to_owned())),
         }
     }
 
     /// Whether some of its commands have the ID of their sequence.
     pub(crate) fn has_id(&self) -> bool {
-        self.0.iter().any(|part| match part {
+        self.parts.iter().any(|part| match part {
             Part::Text(_) => false,
             Part::Id => true,
             Part::Choice(alternatives) => alternatives.iter().any(Self::has_id),
@@ -95,9 +114,10 @@ impl Template {
 
     pub(crate) fn draw(&self, id: &str, stream: &mut Stream) -> String {
         self.expand(id, &mut |alternatives| {
-            let empty = alternatives.iter().position(|it| it.0.is_empty());
+            let empty = alternatives.iter().position(Self::is_empty);
             match empty {
                 Some(empty) if alternatives.len() == 1 || stream.chance_ppm(OMITTED_PPM) => empty,
+                // Any alternative but the empty one.
                 Some(empty) => {
                     (empty + 1 + stream.place(alternatives.len() - 1)) % alternatives.len()
                 }
@@ -108,7 +128,7 @@ impl Template {
 
     /// The command without options, and with the first alternative of each other choice.
     pub(crate) fn plain(&self, id: &str) -> String {
-        self.expand(id, &mut |all| all.iter().position(|it| it.0.is_empty()).unwrap_or(0))
+        self.expand(id, &mut |all| all.iter().position(Self::is_empty).unwrap_or(0))
     }
 
     fn expand(&self, id: &str, choose: &mut dyn FnMut(&[Self]) -> usize) -> String {
@@ -119,7 +139,7 @@ impl Template {
     }
 
     fn write(&self, id: &str, choose: &mut dyn FnMut(&[Self]) -> usize, command: &mut String) {
-        for part in &self.0 {
+        for part in &self.parts {
             match part {
                 Part::Text(text) => command.push_str(joined(command, text)),
                 Part::Id => command.push_str(id),
@@ -133,26 +153,35 @@ impl Template {
         self.derivation("", command).is_some()
     }
 
+    /// The choices that produce `command`, if there are any.
     fn derivation(&self, id: &str, command: &str) -> Option<Vec<Taken<'_>>> {
-        self.matches(id, &format!("{command} "), 0).split_off(&command.len()).into_values().next()
+        // `expand` trims the space before an omitted last option, so a match may need it back.
+        let mut by_end = self.matches(id, &format!("{command} "), 0);
+        by_end.split_off(&command.len()).into_values().next()
     }
 
     /// The commands that differ from `command` in one choice, for which they have nothing or an
     /// earlier alternative. There are none unless this template can produce it.
     pub(crate) fn simpler(&self, id: &str, command: &str) -> Vec<String> {
-        let (text, mut simpler) = (format!("{command} "), Vec::new());
-        for (alternatives, chosen, place) in self.derivation(id, command).unwrap_or_default() {
-            let is_simpler = |(index, it): &(usize, &Self)| *index < chosen || it.0.is_empty();
-            for (_, alternative) in alternatives.iter().enumerate().filter(is_simpler) {
-                let (mut other, plain) = (text[..place.start].to_owned(), alternative.plain(id));
-                if text[place.clone()].starts_with(' ') && !plain.is_empty() {
+        let text = format!("{command} ");
+        let mut simpler = Vec::new();
+        for Taken { alternatives, chosen, span } in self.derivation(id, command).unwrap_or_default()
+        {
+            for (index, alternative) in alternatives.iter().enumerate() {
+                if index >= chosen && !alternative.is_empty() {
+                    continue;
+                }
+                let plain = alternative.plain(id);
+                let mut other = text[..span.start].to_owned();
+                if text[span.clone()].starts_with(' ') && !plain.is_empty() {
                     other.push(' ');
                 }
                 other += joined(&other, &plain);
-                other += joined(&other, &text[place.end..]);
+                other += joined(&other, &text[span.end..]);
                 simpler.push(other.trim_end().to_owned());
             }
         }
+
         simpler.retain(|other| other.len() <= command.len() && other != command);
         simpler.sort_by_key(String::len);
         simpler
@@ -161,7 +190,7 @@ impl Template {
     /// For each position at which a match from `start` on can end, the choices of one such match.
     fn matches(&self, id: &str, text: &str, start: usize) -> BTreeMap<usize, Vec<Taken<'_>>> {
         let mut ends = BTreeMap::from([(start, Vec::new())]);
-        for part in &self.0 {
+        for part in &self.parts {
             for (at, taken) in std::mem::take(&mut ends) {
                 let literal = match part {
                     Part::Text(literal) => joined(&text[..at], literal),
@@ -169,7 +198,7 @@ impl Template {
                     Part::Choice(all) => {
                         for (chosen, alternative) in all.iter().enumerate() {
                             for (end, inner) in alternative.matches(id, text, at) {
-                                let own = [(&all[..], chosen, at..end)];
+                                let own = [Taken { alternatives: all, chosen, span: at..end }];
                                 ends.entry(end).or_insert_with(|| [&*taken, &own, &inner].concat());
                             }
                         }
@@ -188,17 +217,19 @@ impl Template {
 /// `text` as it follows `before`. An option that is left out leaves no second space.
 fn joined<'a>(before: &str, text: &'a str) -> &'a str {
     let has_gap = before.is_empty() || before.ends_with(' ');
-    text.strip_prefix(' ').filter(|_| has_gap).unwrap_or(text)
+    if has_gap { text.strip_prefix(' ').unwrap_or(text) } else { text }
 }
 
 fn is_word(text: &str) -> bool {
-    text.starts_with(|it: char| it.is_ascii_lowercase())
-        && text.chars().all(|it| it.is_ascii_alphanumeric() || "_-.".contains(it))
+    text.starts_with(|first: char| first.is_ascii_lowercase())
+        && text.chars().all(|letter| letter.is_ascii_alphanumeric() || "_-.".contains(letter))
 }
 
 /// Splits `a|b}rest` into the alternatives and the rest.
 fn split(text: &str) -> Option<(Vec<&str>, &str)> {
-    let (mut alternatives, mut start, mut depth) = (Vec::new(), 0, 0);
+    let mut alternatives = Vec::new();
+    let mut start = 0;
+    let mut depth = 0;
     let mut bytes = text.bytes().enumerate();
     while let Some((at, byte)) = bytes.next() {
         match (byte, depth) {
@@ -235,7 +266,8 @@ mod tests {
     }
 
     fn all(text: &str) -> Vec<String> {
-        let (template, stream) = (parse(text).unwrap(), &mut Seed::new(1).stream("test"));
+        let template = parse(text).unwrap();
+        let stream = &mut Seed::new(1).stream("test");
         let commands: BTreeSet<_> = (0..200).map(|_| template.draw("s", stream)).collect();
         commands.into_iter().collect()
     }

@@ -8,7 +8,7 @@ mod grammar;
 mod groups;
 mod shrink;
 
-pub(crate) use self::batch::{Batch, Owner, SequenceId, sequences};
+pub(crate) use self::batch::{Batch, Command, Owner, SequenceId, sequences};
 pub(crate) use self::grammar::Template;
 pub(crate) use self::groups::{Group, Templates};
 pub(crate) use self::shrink::fewer;

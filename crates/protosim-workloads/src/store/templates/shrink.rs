@@ -5,7 +5,7 @@
 
 use std::rc::Rc;
 
-use super::batch::{Batch, SequenceId, sequences};
+use super::batch::{Batch, Command, SequenceId, sequences};
 use super::groups::Templates;
 
 /// Smaller lists: first without whole sequences, then without one command, and then with simpler
@@ -30,8 +30,7 @@ fn without_sequences(batches: Rc<[Batch]>) -> impl Iterator<Item = Vec<Batch>> {
         parts.extend(ids.chunks(size).map(<[SequenceId]>::to_vec));
     }
     parts.into_iter().map(move |removed| {
-        let is_kept =
-            |command: &String| SequenceId::of(command).is_none_or(|id| !removed.contains(&id));
+        let is_kept = |command: &Command| command.owner.is_none_or(|id| !removed.contains(&id));
         edited(&batches, |all| {
             for batch in all {
                 batch.commands.retain(is_kept);
@@ -52,10 +51,10 @@ fn with_simpler_command(
 ) -> impl Iterator<Item = Vec<Batch>> {
     positions(&batches).into_iter().flat_map(move |(batch, index)| {
         let command = &batches[batch].commands[index];
-        let id = SequenceId::of(command).map(|id| id.to_string()).unwrap_or_default();
-        let variants = templates.all().flat_map(|template| template.simpler(&id, command));
+        let id = command.owner.map(|id| id.to_string()).unwrap_or_default();
+        let variants = templates.all().flat_map(|template| template.simpler(&id, &command.text));
         variants
-            .map(|variant| edited(&batches, |all| all[batch].commands[index] = variant))
+            .map(|variant| edited(&batches, |all| all[batch].commands[index] = variant.into()))
             .collect::<Vec<_>>()
     })
 }
