@@ -134,6 +134,11 @@ impl<'a> Builder<'a> {
         let mut config = Config::new(REMEDIES, std::mem::take(&mut self.machines), self.timeout);
         config.load = self.load.clone();
         config.recovery = duration(self.manifest.recovery.as_ref(), default_recovery(&config))?;
+        // All clients share one deadline. A short `within` of one workload must not cut off the open
+        // requests of another.
+        if config.load.has_requests() {
+            config.load.drain_timeout = Some(config.drain_timeout().max(config.recovery_timeout()));
+        }
         config.faults = self.faults(&config)?;
         config.dns = self.dns(&config)?;
 

@@ -19,7 +19,7 @@ use crate::builder::{Resolved, build};
 use crate::file::Manifest;
 use crate::parse::{parse, parse_workload};
 use crate::value::{OneOrMany, Result, Spanned, Word, within};
-use crate::workload::{Registration, Role};
+use crate::workload::{Parameter, Registration, Role};
 
 const DEFAULT_SEEDS_PER_BOOT: u32 = 16;
 
@@ -140,17 +140,30 @@ impl Manifest {
     fn discover(&mut self, registry: &[Registration]) -> Result<()> {
         let containers: Vec<_> =
             self.machines.values().flat_map(|group| &group.container).collect();
-        if self.workloads.is_empty() {
-            for registration in registry.iter().filter(|known| known.role == Role::Discovered) {
-                let entry = parse_workload(registration, 0..0, DeTable::new())?;
-                if entry.table.parameter(&containers).is_some() {
-                    self.workloads.push(entry);
-                }
+        let has_workload = !self.workloads.is_empty();
+        for registration in registry.iter().filter(|known| known.role == Role::Discovered) {
+            if self.workloads.iter().any(|entry| entry.clients.workload == registration.name) {
+                continue;
+            }
+            let entry = parse_workload(registration, 0..0, DeTable::new())?;
+            let Some(Parameter { name, values }) = entry.table.parameter(&containers) else {
+                continue;
+            };
+            if !has_workload && !values.is_empty() {
+                self.workloads.push(entry);
+            } else if let Some(choice) = self.parameters.get(name) {
+                // The test would pass without running what the user has chosen.
+                let hint = format!("add `[workload.{}]`, or remove it", registration.name);
+                return choice
+                    .refuse(Diagnostic::new(format!("`{name}` has no effect")).hint(hint));
             }
         }
 
         for entry in &self.workloads {
             let Some(parameter) = entry.table.parameter(&containers) else { continue };
+            if parameter.values.is_empty() {
+                continue;
+            }
             let values = OneOrMany(parameter.values.into_iter().map(Word).collect());
             self.parameters
                 .entry(parameter.name.to_owned())

@@ -71,7 +71,7 @@ pub struct ServiceUse<'a> {
 pub struct Parameter {
     /// The name of its placeholder.
     pub name: &'static str,
-    /// Its possible values.
+    /// Its possible values. There are none if the containers offer nothing.
     pub values: Vec<String>,
 }
 
@@ -85,7 +85,7 @@ pub enum Role {
     /// Its clients work on their own.
     Independent,
     /// It runs the commands that it finds on the servers, and has no clients. A file without any
-    /// workload gets it if it finds a [parameter](WorkloadTable::parameter).
+    /// workload gets it if it finds values for its [parameter](WorkloadTable::parameter).
     Discovered,
 }
 

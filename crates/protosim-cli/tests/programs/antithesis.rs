@@ -68,6 +68,22 @@ fn unknown_template_is_refused() {
     assert_snapshot!(output.exits(exit::BAD_INPUT).redacted());
 }
 
+#[test]
+fn choice_of_a_template_that_would_not_run_is_refused() {
+    let config = "parameters.test_template = 'main'\nworkload.suite.command = 'true'";
+    run_singleton("true", config).has(exit::BAD_INPUT, &["add `[workload.antithesis]`"]);
+}
+
+#[test]
+fn last_command_waits_for_a_server_that_a_suite_has_stopped() {
+    let config = "workload.antithesis = {}
+        workload.suite.command = 'sleep 30; curl -f protosim/power-loss/client'";
+    let project = Project::compose(&SERVICES.replace("scale: 2", "scale: 1"), config);
+    project.write_executable("main/singleton_driver_a", "#!/bin/sh\ntrue");
+    project.write_executable("main/eventually_a", "#!/bin/sh\nfalse");
+    project.run(CALM).has(exit::SAFETY, &["eventually_a on client"]);
+}
+
 /// Runs a template whose only command is this script.
 fn run_singleton(script: &str, config: &str) -> Output {
     let project = Project::compose(&SERVICES.replace("scale: 2", "scale: 1"), config);

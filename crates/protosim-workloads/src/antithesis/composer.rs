@@ -83,6 +83,14 @@ fn available(world: &World, roles: &[TestRole]) -> Vec<Command> {
     commands
 }
 
+/// A server that has commands, but cannot run them now.
+pub(super) fn unready_server(world: &World, config: &Config) -> Option<NodeIndex> {
+    NodeIndex::first(config.names.servers).find(|node| {
+        let has_commands = !world.view().latest(*node).supervisor().config.commands.is_empty();
+        has_commands && world.process(*node).is_none_or(|server| !server.supervisor().is_ready())
+    })
+}
+
 /// The state of the agent on a machine. Clients have none, and count as idle.
 fn runner(world: &World, node: NodeIndex) -> CommandRunner {
     world.view().latest(node).agent().copied().unwrap_or_default()

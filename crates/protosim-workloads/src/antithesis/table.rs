@@ -56,9 +56,6 @@ impl WorkloadTable for AntithesisTable {
                 }
             }
         }
-        if first_commands.is_empty() {
-            return None;
-        }
 
         let mut values = Vec::new();
         for (template, firsts) in first_commands {

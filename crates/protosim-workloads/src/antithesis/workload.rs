@@ -7,7 +7,7 @@ use protosim_cluster::machine::Agent;
 use protosim_cluster::oracle::{Checked, Property};
 use protosim_cluster::scenario::Scenario;
 use protosim_cluster::workload::{Coordinator, Due, Judgement, Workload};
-use protosim_cluster::{Run, Simulation, Wait, World};
+use protosim_cluster::{Run, Simulation, Wait, World, not_ready};
 use protosim_engine::engine::NodeIndex;
 use protosim_engine::run::{Finding, Outcome};
 
@@ -44,6 +44,7 @@ impl Workload for TestTemplates {
             config: Arc::clone(&self.config),
             composer: Composer::new(scenario.seed),
             drain: None,
+            is_concluding: false,
         })
     }
 }
@@ -54,6 +55,8 @@ struct TemplateRun {
     composer: Composer,
     /// The wait for the last commands, once it has begun.
     drain: Option<Wait>,
+    /// Whether the composer has begun to end the run.
+    is_concluding: bool,
 }
 
 impl Coordinator for TemplateRun {
@@ -69,6 +72,16 @@ impl Coordinator for TemplateRun {
         }
         let wait =
             self.drain.get_or_insert_with(|| Wait::at_most(run, self.config.drain_timeout()));
+
+        // Those clients may have stopped a server themselves. The composer would skip its commands.
+        if !self.is_concluding
+            && self.config.names.clients > 0
+            && let Some(node) = composer::unready_server(run.world, &self.config)
+        {
+            let missing = not_ready(run.world, node, "for the last commands of the test template");
+            return wait.poll(run, Some(missing));
+        }
+        self.is_concluding = true;
         let missing = self.composer.conclude(run.world, &self.config);
         wait.poll(run, missing)
     }

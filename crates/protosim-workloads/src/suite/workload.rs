@@ -68,6 +68,7 @@ impl Workload for Suite {
             clients,
             injectors: clients.iter().map(Injector::new).collect(),
             calm_time: Span::ZERO,
+            has_exited: false,
         })
     }
 }
@@ -80,6 +81,8 @@ struct SuiteRun {
     injectors: Vec<Injector>,
     /// How long the clients have gone on after the faults.
     calm_time: Span,
+    /// Whether all of them were idle at the last poll.
+    has_exited: bool,
 }
 
 impl SuiteRun {
@@ -101,13 +104,22 @@ impl Coordinator for SuiteRun {
 
     /// The simulation itself waits for the clients.
     fn drain(&mut self, run: &mut Run<'_>) -> Due {
-        if let Some(healed_at) = run.world.monitor().healed_at() {
+        // Other workloads may keep this phase going long after the suite has exited.
+        if !self.has_exited
+            && let Some(healed_at) = run.world.monitor().healed_at()
+        {
             self.calm_time = run.world.now().since(healed_at);
+            let mut clients = self.clients.iter().filter_map(|node| run.world.process(node));
+            self.has_exited = clients.all(|client| !client.is_busy());
         }
         Ok(None)
     }
 
     fn verify(&mut self, run: &mut Run<'_>) -> Due {
+        if self.clients.is_empty() {
+            run.waive("the suite: the scenario has too few clients");
+            return Ok(None);
+        }
         if self.calm_time > self.config.load.duration.times(MOSTLY_CALM_FACTOR)
             && !run.scenario.steps.is_empty()
         {
