@@ -77,9 +77,13 @@ fn choice_of_a_template_that_would_not_run_is_refused() {
 #[test]
 fn last_command_waits_for_a_server_that_a_suite_has_stopped() {
     let config = "workload.antithesis = {}
-        workload.suite.command = 'sleep 30; curl -f protosim/power-loss/client'";
+        workload.suite.command = 'sleep 30; python3 stop.py'";
     let project = Project::compose(&SERVICES.replace("scale: 2", "scale: 1"), config);
     project.write_executable("main/singleton_driver_a", "#!/bin/sh\ntrue");
+    project.write(
+        "stop.py",
+        "from urllib.request import urlopen\nurlopen('http://protosim/power-loss/client')",
+    );
     project.write_executable("main/eventually_a", "#!/bin/sh\nfalse");
     project.run(CALM).has(exit::SAFETY, &["eventually_a on client"]);
 }
