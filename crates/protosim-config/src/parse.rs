@@ -121,13 +121,16 @@ fn tables<'a>(registrations: impl Iterator<Item = &'a Registration>) -> String {
 
 /// Rewords an error of serde. `removed_keys` are valid too, but were taken out of its input.
 fn explain(error: &toml::de::Error, removed_keys: &[String]) -> Diagnostic {
-    let message = error.message().replace(" field ", " key ");
-    let diagnostic = suggestion(&message, removed_keys).unwrap_or_else(|| message.into());
+    let mut message = error.message().replace(" field ", " key ");
+    if message.starts_with("unknown key") {
+        message.extend(removed_keys.iter().map(|key| format!(", `{key}`")));
+    }
+    let diagnostic = suggestion(&message).unwrap_or_else(|| message.into());
     diagnostic.at(error.span().unwrap_or_default())
 }
 
 /// Shortens serde's list of the expected names to the one that is probably meant.
-fn suggestion(message: &str, removed_keys: &[String]) -> Option<Diagnostic> {
+fn suggestion(message: &str) -> Option<Diagnostic> {
     if !message.starts_with("unknown") {
         return None;
     }
@@ -135,9 +138,8 @@ fn suggestion(message: &str, removed_keys: &[String]) -> Option<Diagnostic> {
     // The message quotes the written name, and then all valid ones.
     let mut quoted = message.split('`').skip(1).step_by(2);
     let written = quoted.next()?;
-    let valid = quoted.chain(removed_keys.iter().map(String::as_str));
     let (distance, nearest) =
-        valid.map(|name| (strsim::damerau_levenshtein(written, name), name)).min()?;
+        quoted.map(|name| (strsim::damerau_levenshtein(written, name), name)).min()?;
     if !(1..=TYPO_DISTANCE).contains(&distance) {
         return None;
     }

@@ -1,4 +1,4 @@
-//! The checked form of the table `[dns]`.
+//! The checked form of the table `[faults.dns]`.
 
 use std::collections::BTreeMap;
 

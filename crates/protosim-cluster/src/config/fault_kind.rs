@@ -39,7 +39,7 @@ pub enum FaultKind {
     Packets,
     /// A machine loses its connections and takes no new ones, but keeps its data.
     Outage,
-    /// Lookups are slow or fail, and names move. Only a cluster with `[dns]` has it.
+    /// Lookups are slow or fail, and names move. Only a cluster with `[faults.dns]` has it.
     Dns,
     /// Packets and threads are a little late, as on a busy computer. Nothing breaks.
     Delay,
@@ -154,9 +154,13 @@ impl FromStr for FaultKind {
             return Ok(kind);
         }
         let remedy = match name {
-            "decay" => "it was renamed to `bit-rot`".to_owned(),
-            "crash" => "use `power-loss` for a machine, or `kill` for its programs".to_owned(),
-            _ => format!("use one of {}", Self::ALL.map(|kind| format!("`{kind}`")).join(", ")),
+            "decay" => "it was renamed to `bit-rot`",
+            "crash" => "use `power-loss` for a machine, or `kill` for its programs",
+            _ => {
+                // This is serde's wording, which the loader of the file turns into "did you mean".
+                let kinds = Self::ALL.map(|kind| format!("`{kind}`")).join(", ");
+                return Err(format!("unknown fault kind `{name}`, expected one of {kinds}"));
+            }
         };
         Err(format!("unknown fault kind `{name}`: {remedy}"))
     }

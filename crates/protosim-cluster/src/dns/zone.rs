@@ -1,7 +1,8 @@
 //! The records of the name server, and its active faults.
 //!
-//! Host names are fixed. A name from `dns.names` can *move* to another machine, as in a failover.
-//! Each move gives it a new address, a [`Lease`], and the old one expires some time later.
+//! Host names are fixed. A name from `faults.dns.names` can *move* to another machine, as in a
+//! failover. Each move gives it a new address, a [`Lease`], and the old one expires some time
+//! later.
 
 use std::net::Ipv4Addr;
 use std::ops::Range;
@@ -165,7 +166,10 @@ pub(crate) fn invalid_fault(config: &Config, fault: &Fault) -> Option<String> {
         return None;
     };
     let Some(dns) = &config.dns else {
-        return Some(format!("`{}` has no effect: add `[dns]` to protosim.toml", fault.name()));
+        return Some(format!(
+            "`{}` has no effect: add `[faults.dns]` to protosim.toml",
+            fault.name()
+        ));
     };
     if matches!(fault, Fault::SlowDns { by, .. } if *by > DELAY_MAX) {
         return Some(format!("`by` exceeds the maximum of {DELAY_MAX}"));
@@ -181,7 +185,9 @@ pub(crate) fn invalid_fault(config: &Config, fault: &Fault) -> Option<String> {
             .then(|| format!("unknown name `{name}`. The cluster has: {}", known.join(", ")));
     };
     let Some(machines) = dns.names.get(name) else {
-        return Some(format!("`{name}` cannot move: add it to `dns.names` in protosim.toml"));
+        return Some(format!(
+            "`{name}` cannot move: add it to `faults.dns.names` in protosim.toml"
+        ));
     };
     let labels = Vec::from_iter(machines.iter().map(|machine| config.name(machine.number())));
     let is_allowed = config.names.node(to).is_some_and(|to| machines.contains(&to));

@@ -28,7 +28,7 @@ pub(super) fn config(cluster: &Config, node: NodeIndex, own: &MachineConfig) -> 
         config.hosts.extend(container.hosts.clone());
         config.forwards.push(EMBEDDED_DNS);
     } else {
-        // With `[dns]`, other machines must be looked up, so that DNS faults have an effect.
+        // With `[faults.dns]`, other machines must be looked up, so that DNS faults have an effect.
         let hosts = cluster
             .hosts()
             .filter(|(_, address)| cluster.dns.is_none() || *address == config.address);
