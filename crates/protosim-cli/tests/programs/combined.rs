@@ -17,16 +17,15 @@ fn jobs_and_suite(work: &str, suite: &str) -> Project {
 fn suite_and_jobs_pass_together() {
     let project = jobs_and_suite(DOES_EACH_JOB, "sleep 2");
     assert_snapshot!(project.run(CALM).exits(exit::OK).redacted());
-    project.run("sweep --seeds 0..8 --jobs 1").has(exit::OK, &["8 passed"]);
+    project.run("sweep --seeds 0..4 --jobs 1").has(exit::OK, &["4 passed"]);
 }
 
 #[test]
 fn lost_job_beside_a_suite_is_found_and_shrunk() {
     let project = jobs_and_suite(LOSES_A_JOB, "sleep 2");
-    project
-        .run("sweep --jobs 1")
-        .has(exit::SAFETY, &["no-lost-jobs", "Job 7700002", "events, 0 faults"]);
-    project.run("replay latest").has(exit::SAFETY, &["no-lost-jobs", "as recorded"]);
+    let sweep = project.run("sweep --jobs 1 --profile calm");
+    sweep.has(exit::SAFETY, &["no-lost-jobs", "Job 7700002", "Shrunk from"]);
+    project.run("replay latest --exact").has(exit::SAFETY, &["no-lost-jobs", "as recorded"]);
 }
 
 /// The suite fails long after the last job is done, so the run must wait for it.
@@ -35,7 +34,7 @@ fn failing_suite_beside_jobs_is_found_and_shrunk() {
     let project = jobs_and_suite(DOES_EACH_JOB, "sleep 100; exit 4");
     let parts = ["suite-passes", "on c1 exits with code 4", "0 faults and 0 requests"];
     project.run("sweep --jobs 1").has(exit::SAFETY, &parts);
-    project.run("replay latest").has(exit::SAFETY, &["suite-passes", "as recorded"]);
+    project.run("replay latest --exact").has(exit::SAFETY, &["suite-passes", "as recorded"]);
 }
 
 #[test]

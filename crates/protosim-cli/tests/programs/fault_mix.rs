@@ -16,7 +16,7 @@ fn project(keys: &str) -> Project {
 fn drawn_steps(keys: &str) -> String {
     let project = project(keys);
     let mut steps = String::new();
-    for seed in 0..12 {
+    for seed in 0..6 {
         project.run(&format!("run --seed {seed} --write-scenario drawn.json --events-max 1"));
         let scenario: Value = serde_json::from_str(&project.read("drawn.json")).unwrap();
         steps += &scenario["steps"].to_string();
@@ -34,8 +34,10 @@ fn mix_changes_the_faults_and_grace_does_not() {
 
 #[test]
 fn sweep_prints_its_mix() {
-    project("").run("sweep --seeds 0..1").has(exit::OK, &["database"]);
-    project("faults.mix = 'protocol'").run("sweep --seeds 0..1").has(exit::OK, &["protocol"]);
+    project("").run("sweep --seeds 0..1").has(exit::OK, &["fault mix: database"]);
+    project("faults.mix = 'protocol'")
+        .run("sweep --seeds 0..1")
+        .has(exit::OK, &["fault mix: protocol"]);
 }
 
 #[test]

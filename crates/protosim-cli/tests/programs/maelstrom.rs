@@ -293,24 +293,26 @@ fn bad_options_are_refused() {
     assert_snapshot!(errors);
 }
 
-/// Sends one request to a node that replies with these fields.
-fn generate_one_id(reply: &str) -> Output {
+/// Tests a node that counts its requests, and whose replies have this type.
+fn generate_ids(reply: &str) -> Output {
     let script = format!(
         r#"read line; echo '{{"src":"n0","dest":"c100","body":{{"in_reply_to":1,"type":"init_ok"}}}}'
-        read line; echo '{{"src":"n0","dest":"c0","body":{{"in_reply_to":1,{reply}}}}}'
-        while read line; do :; done"#
+        while read line; do
+            n=$((n + 1))
+            echo '{{"src":"n0","dest":"c0","body":{{"in_reply_to":'$n',"id":'$n',"type":"{reply}"}}}}'
+        done"#
     );
-    with_script("one-id", &script)
+    with_script("ids", &script)
         .run("maelstrom -w unique-ids --bin node --node-count 1 --time-limit 1 --rate 1 --seed 1")
 }
 
 #[test]
 fn report_of_a_pass() {
-    let output = generate_one_id(r#""type":"generate_ok","id":7"#);
+    let output = generate_ids("generate_ok");
     assert_snapshot!(output.exits(exit::OK).redacted());
 }
 
 #[test]
 fn report_of_a_wrong_reply() {
-    assert_snapshot!(generate_one_id(r#""type":"ok""#).exits(exit::CRASH).redacted());
+    assert_snapshot!(generate_ids("ok").exits(exit::CRASH).redacted());
 }

@@ -113,7 +113,7 @@ fn suite_is_never_swallowed_by_an_entrypoint() {
 
 #[test]
 fn suite_that_tests_nothing_is_no_plain_pass() {
-    Project::compose(IDLE, "").run_calm_with_logs().has(exit::OK, &["there is no `[workload]`"]);
+    Project::compose(IDLE, "").run_calm_with_logs().has(exit::OK, &["there is no workload"]);
     let project = Project::compose(IDLE, &suite("command = 'sh test'"));
     let run = |tests: &str, then: &str| {
         project.write("test", format!("echo '<testsuite>{tests}</testsuite>' >junit.xml; {then}"));

@@ -6,6 +6,7 @@
 //! is `lazy` about syncing, or `splits` its log into several files. With `follow`, it is a replica.
 
 use insta::assert_snapshot;
+use regex::Regex;
 use serde_json::{Value, json};
 
 use crate::support::{Output, Project, exit};
@@ -219,7 +220,11 @@ fn report_of_a_pass() {
 #[test]
 fn report_of_a_difference() {
     let output = run(&store("wrong", "miscounts", "", ""), &[&["add seq000 2"]], &[], None);
-    assert_snapshot!(output.exits(exit::SAFETY).redacted());
+    let report = output.exits(exit::SAFETY).redacted();
+
+    // The build of Python decides how its work is divided into events.
+    let events = Regex::new(r"(What led here\n)(.+\n)+").unwrap();
+    assert_snapshot!(events.replace(&report, "$1    [EVENTS]\n"));
 }
 
 #[test]

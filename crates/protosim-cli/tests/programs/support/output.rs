@@ -12,7 +12,10 @@ use super::exit;
 /// Another build of `sh` or Python makes other system calls, which changes the hashes, the times
 /// and the number of events.
 const REDACTIONS: &[(&str, &str)] = &[
-    (r"\b[0-9a-f]{16}\b", "[HASH]"),
+    (r"\b([0-9a-f]{16}){1,2}\b", "[HASH]"),
+    (r"/runs/[^/]+/", "/runs/[RUN]/"),
+    (r"\b(x86_64|aarch64)\b", "[ARCH]"),
+    (r"events, in [^,\n]+", "events, in [TIME]"),
     (r"(?m)^ +\d+\.\d{6}s", "    [TIME]"),
     (r"\b\d+\.\d+ ?(s|ms|µs)\b", "[TIME]"),
     (r"\b[\d,]+ (events|sent)\b", "[N] $1"),
