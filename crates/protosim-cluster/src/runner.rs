@@ -3,6 +3,8 @@
 //! A *spin loop* waits for another thread without a system call. A real timer detects it, so the
 //! run that first meets one is not reproducible. That run starts again from a new boot, with a
 //! breakpoint in the loop, and all workers learn about it.
+//!
+//! A *survey* watches a few runs to find the instructions at which threads share memory.
 
 use std::env::consts::ARCH;
 use std::io::{self, Write as _};

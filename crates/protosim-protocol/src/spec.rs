@@ -1,6 +1,9 @@
 //! The definition of a test: operations, the sequential model, invariants and coverage marks.
 //!
 //! The builder in `test.rs` fills in [`Rules`]. All runs and threads then share them as a [`Spec`].
+//!
+//! The *memory* of an invariant is the state that it keeps between its checks in one run.
+//! [`Simple`] presents a protocol to the engine as a system under test.
 
 use std::any::Any;
 use std::fmt;
@@ -42,16 +45,18 @@ pub(crate) struct Eventual<P: Protocol> {
 
 type EventualCheck<P> = dyn Fn(&Servers<'_, P>) -> Result<(), String> + Send + Sync;
 
-/// Starts a server: see [`Protocol::boot`].
+/// Starts a server, given its number and the number of servers: see [`Protocol::boot`].
 pub(crate) type BootServer<P> = dyn Fn(u8, u8, &Boot) -> P + Send + Sync;
 
 /// Everything that a run needs besides the scenario.
 pub(crate) struct Rules<P: Protocol> {
     pub(crate) boot: Box<BootServer<P>>,
     pub(crate) draw: Box<DrawOperation<P>>,
+    /// Checks the answers that clients have received.
     pub(crate) judge: Judge<P::Operation, P::Answer>,
     pub(crate) always: Vec<Invariant<P>>,
     pub(crate) eventually: Vec<Eventual<P>>,
+    /// The coverage marks, with their names.
     pub(crate) sometimes: Vec<(&'static str, Box<Mark<P>>)>,
     /// Whether all servers are healed when the faults stop, instead of a random majority.
     pub(crate) heals_all: bool,
@@ -104,6 +109,7 @@ impl<P: Protocol> Spec<P> {
         })
     }
 
+    /// Draws an operation for a client, and keeps the ID of the draw that repeats it.
     pub(crate) fn drawn(&self, mut draw: Draw) -> Drawn<P> {
         let operation = (self.rules().draw)(&mut draw);
         Drawn { id: draw.id(), operation, server: None }

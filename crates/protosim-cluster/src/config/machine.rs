@@ -1,5 +1,7 @@
 //! The configuration of one machine: its programs, its files, its readiness conditions and its
 //! checks.
+//!
+//! A *signature* identifies a failure by the violated property and its cause.
 
 use std::collections::BTreeMap;
 use std::net::Ipv4Addr;

@@ -2,6 +2,8 @@
 //!
 //! A client can print a violation as a line of JSON. Any program can use an assertion SDK of
 //! Antithesis, which writes JSON lines to the file that `ANTITHESIS_SDK_LOCAL_OUTPUT` names.
+//!
+//! A *signature* identifies a failure by the violated property and its cause.
 
 use protosim_engine::run::{FindingKind, intern};
 use serde_json::Value;

@@ -1,4 +1,6 @@
 //! The methods of a [`Simulation`] that shells and debuggers use.
+//!
+//! The *tap* is the observer through which the debugging tools watch a run.
 
 use std::collections::BTreeMap;
 use std::sync::Arc;

@@ -2,6 +2,10 @@
 //!
 //! A run fails if it has a finding. Otherwise its verdict is unknown if anything could not be
 //! judged. A failure of the simulator itself always makes it unknown.
+//!
+//! The *tap* is the observer through which the debugging tools watch a run.
+//!
+//! A *finding* is a violation of a property. The first one becomes the verdict.
 
 use std::fs::File;
 
@@ -85,6 +89,8 @@ impl Simulation {
                 warn_incomplete(&error);
             }
         }
+        // A run would not repeat if it has found a new spin loop, or booted from a stale cache. It
+        // must then start again, so its tap goes back to the caller unfinished.
         let is_reproducible = monitor.run_context.is_reproducible();
         let mut tap = world.monitor_mut().tap.take();
         if is_reproducible && let Some(tap) = tap.take() {

@@ -2,6 +2,8 @@
 //!
 //! A recording covers the boot and then the run, whose time starts at zero again. Text files use
 //! those two times, as reports do. Packet captures and Perfetto traces need one continuous clock.
+//!
+//! The *tap* is the observer through which the debugging tools watch a run.
 
 mod pcap;
 mod perfetto;

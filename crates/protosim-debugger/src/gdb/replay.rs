@@ -3,6 +3,9 @@
 //!
 //! The position is a turn (what a thread executes between two entries into the kernel) and a cursor
 //! within it. A move first tries the current turn, and then searches the timeline for another one.
+//!
+//! The *timeline* lists the turns of the recording. Nothing executes backwards: to enter a turn,
+//! the timeline forks the run at an earlier point and replays it up to that turn.
 
 use std::ops::Range;
 
@@ -48,7 +51,7 @@ pub(super) struct Replay {
 }
 
 impl Replay {
-    /// Stops the process of a turn before it, or after it if it is not later than `moment`.
+    /// Begins at the start of `turn`, or at its end if the turn is not later than `moment`.
     pub(super) fn new(
         mut timeline: Timeline,
         turn: usize,
@@ -170,6 +173,7 @@ impl Replay {
                     is_enough,
                 );
                 let Some(turn) = search.hits.first() else {
+                    // Without a hit, turns are left only if the user has interrupted the search.
                     let Some(next) = self.own_turns(search.next..end, None).next() else {
                         return self.end();
                     };

@@ -1,4 +1,6 @@
 //! The outcome of a run: the verdict, and what reports need.
+//!
+//! A *signature* identifies a failure by the violated property and its cause.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::ops::Deref;

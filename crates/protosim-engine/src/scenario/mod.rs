@@ -4,6 +4,8 @@
 //! Most fields are the same for all systems. Each system defines the types of the others, which are
 //! called its *sections*: `cluster`, `workload`, `budget` and the expectations. Doc comments of
 //! fields become the descriptions in the JSON Schema.
+//!
+//! A *signature* identifies a failure by the violated property and its cause.
 
 pub mod action;
 pub mod around;

@@ -1,4 +1,6 @@
 //! The result of a sweep as `JUnit` XML, which most CI systems show.
+//!
+//! A *signature* identifies a failure by the violated property and its cause.
 
 use std::io;
 use std::time::Duration;

@@ -2,6 +2,8 @@
 //!
 //! Each input directory holds *shards*: the results of one build for one range of seeds. The
 //! command joins them, copies the files of their failures, and then ends like a sweep.
+//!
+//! A *signature* identifies a failure by the violated property and its cause.
 
 use std::fs;
 use std::io;

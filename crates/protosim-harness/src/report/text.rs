@@ -3,6 +3,8 @@
 //!
 //! Commands and tests print [`run`] for a single run, [`unmet`] for a regression, and [`sweep`] for
 //! a summary. A *mark* is a named situation whose occurrences are counted as coverage.
+//!
+//! A *signature* identifies a failure by the violated property and its cause.
 
 use std::collections::BTreeMap;
 

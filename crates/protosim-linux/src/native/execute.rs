@@ -13,6 +13,8 @@
 //!
 //! A *tripwire* ends the turn at a given visit of a code location. A *position* identifies an
 //! instruction of a file, wherever that is mapped.
+//!
+//! A *survey* watches a few runs to find the instructions at which threads share memory.
 
 mod probe;
 

@@ -7,6 +7,8 @@
 //! - *Breakpoints* come and go. A table with one byte for each offset records their purposes.
 //!
 //! [`Module::refresh`] rebuilds any part of the copy from the file and these three.
+//!
+//! A *survey* watches a few runs to find the instructions at which threads share memory.
 
 use std::fs::File;
 use std::io;

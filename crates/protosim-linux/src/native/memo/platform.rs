@@ -5,6 +5,8 @@
 //! first unknown one, the processes *catch up*: they execute the backlog from their latest
 //! checkpoint on. During the *playback* of a cached boot, there are neither processes nor a
 //! backlog.
+//!
+//! A *survey* watches a few runs to find the instructions at which threads share memory.
 
 use std::cell::RefCell;
 use std::hash::Hash;

@@ -3,6 +3,8 @@
 //!
 //! The lists below are separated by spaces. Those of sources hold substrings, and most others
 //! prefixes.
+//!
+//! A *survey* watches a few runs to find the instructions at which threads share memory.
 
 use super::function::Function;
 use crate::native::elf::Elf;
