@@ -63,7 +63,8 @@ impl Oracle for Counter {
 fn diagnose(Anomaly { entries, culprit, .. }: Anomaly<'_>) -> Diagnosis {
     let total = |entry: &Entry| output(entry)?.value().as_i64();
     let is_over = |entry: &&Entry| output(entry).is_some() && entry.returned() < culprit.call;
-    let acknowledged: i64 = entries.iter().filter(is_over).filter_map(|entry| added(&entry.input)).sum();
+    let acknowledged: i64 =
+        entries.iter().filter(is_over).filter_map(|entry| added(&entry.input)).sum();
     let last_read = entries.iter().filter(is_over).rfind(|entry| total(entry).is_some());
     let least = last_read.and_then(total).unwrap_or(0).max(acknowledged);
     if total(culprit) < Some(least) {
@@ -74,6 +75,8 @@ fn diagnose(Anomaly { entries, culprit, .. }: Anomaly<'_>) -> Diagnosis {
         entry.call < culprit.returned() && !matches!(entry.output(), Some(Answer::Failed(_)))
     };
     let most: i64 = entries.iter().filter(may_count).filter_map(|entry| added(&entry.input)).sum();
-    if total(culprit) > Some(most) { return Diagnosis::Plain(Diagnosis::TOO_HIGH); }
+    if total(culprit) > Some(most) {
+        return Diagnosis::Plain(Diagnosis::TOO_HIGH);
+    }
     Diagnosis::Plain("a total that no order gives")
 }

@@ -81,7 +81,8 @@ impl Model for ListAppend {
         let mut done = accesses_in(operation.value()).to_vec();
         let mut lists = Vec::new();
         let replied = value.as_array().filter(|list| list.len() == done.len()).ok_or(EXPECTED)?;
-        for (access, replied) in done.iter_mut().zip(replied).filter(|(access, _)| access[0] == "r") {
+        for (access, replied) in done.iter_mut().zip(replied).filter(|(access, _)| access[0] == "r")
+        {
             let list = replied.get(2).and_then(reply::numbers).ok_or(EXPECTED)?;
             access[2] = json!(list);
             lists.push(list);
