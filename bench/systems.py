@@ -42,7 +42,7 @@ SYSTEMS = {
     "postgres": System("postgresql-15 python3-psycopg2"),
     "pysyncobj": System("pysyncobj==0.3.12"),
     "rabbitmq": System("rabbitmq-server=4.2.5 python3-pika"),
-    "redis": System("redis-server python3-redis"),
+    "redis": System("redis-server"),
     "rocksdb": System("rocksdb-tools libjemalloc2 libtcmalloc-minimal4 libmimalloc2.0"),
     "seaweedfs": System("seaweedfs=4.18 curl"),
     "sqlite": System("libsqlite3-0 python3"),

@@ -1,4 +1,4 @@
-"""A stand-in for an HTTP API. Its arguments are its port, its reply and a header for idempotency.
+"""A mock of an HTTP API. Its arguments are its port, its reply and a header for idempotency.
 
 It acts on each request other than GET and HEAD, and `GET /protosim/calls` lists those. After
 SIGTERM it answers with 503.
@@ -11,7 +11,10 @@ import sys
 import threading
 
 port, reply, idempotency = sys.argv[1:]
-lock, is_stopping = threading.Lock(), threading.Event()
+lock = threading.Lock()
+is_stopping = threading.Event()
+
+# Each call is its idempotency key and its text. The file keeps them across restarts.
 log = open("calls", "a+", buffering=1)
 log.seek(0)
 calls = [json.loads(line) for line in log]
@@ -24,7 +27,8 @@ def answer(method, path, headers, body):
         return "503 Service Unavailable", ""
     key = headers.get(idempotency.lower())
     with lock:
-        if method not in ("GET", "HEAD") and (key is None or all(key != it for it, _ in calls)):
+        is_repeated = key is not None and any(key == earlier for earlier, _ in calls)
+        if method not in ("GET", "HEAD") and not is_repeated:
             calls.append([key, " ".join([method, path, *body.decode(errors="replace").split()])])
             print(json.dumps(calls[-1]), file=log)
     return "200 OK", reply

@@ -11,7 +11,7 @@ use crate::scope::Scope;
 use crate::value::{Result, Text};
 
 /// Where the machine has the program.
-const PATH: &str = "/run/protosim/stand_in.py";
+const PATH: &str = "/run/protosim/mock.py";
 
 const HTTP_PORT: u16 = 80;
 

@@ -1,11 +1,15 @@
-"""What all built-in clients share: their options, and the loop of operations and outcomes."""
+"""The base of the clients for `[workload.model]`.
 
-import argparse
+A client reads one operation as a line of JSON, performs it, and writes its outcome: `ok`, `fail` if
+it certainly had no effect, and otherwise `unknown`.
+"""
+
 import json
 import random
-import socket
 import sys
 import time
+
+import common
 
 
 class Refused(Exception):
@@ -20,7 +24,10 @@ class Client:
 
     def __init__(self, options):
         self.options = options
-        self.server, self.size, self.seed = None, 0, 0
+        # These describe the current operation.
+        self.server = None
+        self.size = 0
+        self.seed = 0
         self.said = []
 
     def say(self, command):
@@ -35,42 +42,35 @@ class Client:
         return random.Random(self.seed)
 
     def outcome(self, operation):
-        self.server, self.seed = operation["server"], operation["seed"]
-        self.size, self.said = operation.get("size", 0), []
+        self.server = operation["server"]
+        self.seed = operation["seed"]
+        self.size = operation.get("size", 0)
+        self.said = []
+
         name = operation["f"]
         method = getattr(self, name if name == "command" else f"{self.options.model}_{name}")
         arguments = [operation[field] for field in ("key", "value") if field in operation]
         try:
             reply = {"outcome": "ok", "value": method(*arguments)}
         except Refused as error:
-            reply = {"outcome": "fail", "error": first_line(error)}
+            reply = {"outcome": "fail", "error": common.first_line(error)}
         except self.errors as error:
-            reply = {"outcome": "unknown", "error": first_line(error)}
+            reply = {"outcome": "unknown", "error": common.first_line(error)}
+
+        # Each command has its age in microseconds.
         now = time.monotonic_ns()
         return {**reply, "commands": [((now - then) // 1000, text) for then, text in self.said]}
 
     def serve(self, lines=sys.stdin, output=sys.stdout):
-        # The first look-up of a name loads modules. Here, that happens once for all runs.
-        socket.getaddrinfo(socket.gethostname(), 0)
+        common.load_resolver()
         for line in lines:
             output.write(json.dumps(self.outcome(json.loads(line))) + "\n")
             output.flush()
 
 
-def first_line(error):
-    return str(error).partition("\n")[0] or type(error).__name__
-
-
-def names(text):
-    return text.split(",") if text else []
-
-
-def parser(port):
-    """The options that protosim passes. The key `driver` may replace them."""
-    options = argparse.ArgumentParser()
+def parser(default_port):
+    options = common.parser(default_port)
     options.add_argument("--model", type=lambda name: name.replace("-", "_"))
     options.add_argument("--isolation")
-    options.add_argument("--servers", type=names, default=[])
-    options.add_argument("--timeout", type=float, help="for each request, in seconds")
-    options.add_argument("--port", type=int, default=port)
+    options.add_argument("--servers", type=common.names, default=[])
     return options

@@ -1,27 +1,22 @@
 """A client for etcd. It uses the JSON gateway that each member has."""
 
-import base64
+import contextlib
 import json
 import socket
-from http.client import HTTPException, HTTPResponse
+from http.client import HTTPException
 
 import driver
-
-
-def encode(text):
-    return base64.b64encode(str(text).encode()).decode()
+import etcd_connection
+from etcd_connection import encode, revision
 
 
 def decode(text):
-    return base64.b64decode(text).decode(errors="replace").rstrip(" ")
+    """A key, or a value without its padding."""
+    return etcd_connection.decode(text).rstrip(" ")
 
 
 def prefix(text):
     return {"key": encode(text), "range_end": encode(text + "~")}
-
-
-def revision(answer):
-    return int(answer["header"]["revision"])
 
 
 class Etcd(driver.Client):
@@ -29,26 +24,21 @@ class Etcd(driver.Client):
     connections = {}
 
     def tell(self, command):
-        endpoint = f" --endpoints {self.server}:{self.options.port}"
-        self.say(f"etcdctl{endpoint * (len(self.options.servers) > 1)} {command}")
+        if len(self.options.servers) > 1:
+            command = f"--endpoints {self.server}:{self.options.port} {command}"
+        self.say(f"etcdctl {command}")
 
     def connect(self):
         try:
-            return socket.create_connection((self.server, self.options.port), self.options.timeout)
+            return etcd_connection.Connection(self.server, self.options)
         except OSError as error:
             raise driver.Refused(error) from error
 
-    def begin(self, connection, path, body):
-        body = json.dumps(body, separators=(",", ":"))
-        head = f"POST /v3/{path} HTTP/1.1\r\nHost: {self.server}\r\nContent-Length: {len(body)}"
-        connection.sendall(f"{head}\r\n\r\n{body}".encode())
-        response = HTTPResponse(connection)
-        response.begin()
-        return response
-
     def post(self, path, **body):
+        # The connection is only put back after a complete answer.
         connection = self.connections.pop(self.server, None) or self.connect()
-        answer = json.load(self.begin(connection, path, body))
+        _, data = connection.post(path, body)
+        answer = json.loads(data)
         self.connections[self.server] = connection
         if "header" not in answer and "message" in answer:
             raise OSError(answer["message"])
@@ -67,22 +57,28 @@ class Etcd(driver.Client):
         try:
             answers = self.post("kv/txn", success=reads)["responses"]
         except self.errors as error:
+            # Nothing has been written yet.
             raise driver.Refused(error) from error
+
         found = [answer["response_range"].get("kvs", [{}])[0] for answer in answers]
         old = {key: decode(pair.get("value", "")) for key, pair in zip(keys, found)}
         new = dict(old)
         result = change(new)
-        puts = [{"request_put": self.put(key, new[key])} for key in keys if new[key] != old[key]]
+        changed = [key for key in keys if new[key] != old[key]]
+        if not changed:
+            return result
+
+        puts = [{"request_put": self.put(key, new[key])} for key in changed]
         same = [{"key": encode(key), "target": "MOD", "mod_revision": pair.get("mod_revision", 0)}
                 for key, pair in zip(keys, found)]
-        if puts:
-            changes = ", ".join(f"put {key} '{new[key]}'" for key in keys if new[key] != old[key])
-            self.tell(f"txn  # unless they have changed: {changes}")
-        if puts and not self.post("kv/txn", compare=same, success=puts).get("succeeded"):
+        changes = ", ".join(f"put {key} '{new[key]}'" for key in changed)
+        self.tell(f"txn  # unless they have changed: {changes}")
+        if not self.post("kv/txn", compare=same, success=puts).get("succeeded"):
             raise driver.Refused("another transaction came first")
         return result
 
     def provided(self, words, comparison, **request):
+        """Makes a request if a comparison holds, and returns whether it did."""
         self.tell(f"txn  # {words}")
         return self.post("kv/txn", compare=[comparison], success=[request]).get("succeeded", False)
 
@@ -127,7 +123,10 @@ class Etcd(driver.Client):
         return self.register_read("counter") or 0
 
     def counter_add(self, value):
-        self.update(["counter"], lambda it: it.update(counter=int(it["counter"] or 0) + value))
+        def change(values):
+            values["counter"] = int(values["counter"] or 0) + value
+
+        self.update(["counter"], change)
 
     def lock_acquire(self, holder):
         is_free = {"key": encode("lock"), "target": "CREATE", "create_revision": 0}
@@ -141,12 +140,14 @@ class Etcd(driver.Client):
 
     def list_append_txn(self, accesses):
         def change(lists):
+            results = []
             for f, key, value in accesses:
                 if f == "append":
                     lists[key] += f" {value}"
-                yield [f, key, lists[key].split() if f == "r" else value]
+                results.append([f, key, lists[key].split() if f == "r" else value])
+            return results
 
-        return self.update(sorted({key for _, key, _ in accesses}), lambda it: list(change(it)))
+        return self.update(sorted({key for _, key, _ in accesses}), change)
 
     watch_write = register_write
 
@@ -157,10 +158,12 @@ class Etcd(driver.Client):
 
     def watch_watch(self, count):
         latest = revision(self.range(key=encode("k0")))
-        first, events = max(1, latest - count + 1), []
+        first = max(1, latest - count + 1)
+        events = []
         self.tell(f"watch --prefix k --rev {first}")
-        request = {"create_request": {"start_revision": first, **prefix("k")}}
-        with self.connect() as connection, self.begin(connection, "watch", request) as response:
+        connection = self.connect()
+        with contextlib.closing(connection), connection.watch(prefix("k"), first) as response:
+            # Revision 1 is the empty store, and has no event.
             while latest > (events[-1][0] if events else 1):
                 try:
                     result = json.loads(response.readline()).get("result", {})
@@ -174,6 +177,6 @@ class Etcd(driver.Client):
         return {"from": first, "events": events}
 
 
-parser = driver.parser(2379)
+parser = driver.parser(etcd_connection.PORT)
 parser.add_argument("--reads", choices=["linearizable", "serializable"], default="linearizable")
 Etcd(parser.parse_args()).serve()

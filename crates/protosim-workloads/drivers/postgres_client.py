@@ -1,13 +1,16 @@
 """A client for PostgreSQL, and for each server that speaks its protocol."""
 
 import contextlib
-import select
 
 import psycopg2
-from psycopg2 import extensions
 
+import common
 import driver
+import postgres_connection
 import sql
+
+SERIALIZATION_FAILURE = "40001"
+DEADLOCK_DETECTED = "40P01"
 
 LEVELS = {
     None: "READ COMMITTED",
@@ -20,23 +23,13 @@ LEVELS = {
 
 class Postgres(sql.Sql):
     errors = (OSError, psycopg2.Error)
-    cursors = {}
-
-    def wait(self, connection):
-        """libpq itself has no timeout for a statement."""
-        while (state := connection.poll()) != extensions.POLL_OK:
-            lists = ([connection], []) if state == extensions.POLL_READ else ([], [connection])
-            if not any(select.select(*lists, [], self.options.timeout)):
-                raise TimeoutError("timed out")
+    connections = {}
 
     def run(self, statement):
-        if self.server not in self.cursors:
-            connection = psycopg2.connect(self.options.connect, host=self.server,
-                                          port=self.options.port)
-            connection.autocommit = True
-            self.cursors[self.server] = connection.cursor()
-        self.cursors[self.server].execute(statement)
-        return self.cursors[self.server]
+        if self.server not in self.connections:
+            connection = postgres_connection.Connection(self.server, self.options)
+            self.connections[self.server] = connection
+        return self.connections[self.server].execute(statement)
 
     def create_table(self):
         """Any of the servers may have been elected as the primary."""
@@ -45,7 +38,7 @@ class Postgres(sql.Sql):
             try:
                 return self.run(sql.SCHEMA)
             except psycopg2.Error as error:
-                refusals.append(f"{self.server}: {driver.first_line(error)}")
+                refusals.append(f"{self.server}: {common.first_line(error)}")
         raise SystemExit("\n".join(refusals))
 
     def begin(self):
@@ -55,28 +48,32 @@ class Postgres(sql.Sql):
         return f"repeat('x', {self.size})"
 
     def abandon(self, error):
+        connection = self.connections.get(self.server)
+        if not connection:
+            return
+        # An error with a code comes from the server, so the connection may still work.
         if getattr(error, "pgcode", None):
             with contextlib.suppress(*self.errors):
-                self.run("ROLLBACK")
+                connection.roll_back()
                 return
-        if cursor := self.cursors.pop(self.server, None):
-            cursor.connection.close()
+        self.connections.pop(self.server).close()
 
     def has_aborted(self, error):
-        return getattr(error, "pgcode", None) in ("40001", "40P01")
+        return getattr(error, "pgcode", None) in (SERIALIZATION_FAILURE, DEADLOCK_DETECTED)
 
     def command(self, statement):
+        """Drops the cursor, which has no JSON form."""
         super().command(statement)
 
 
-parser = driver.parser(5432)
-parser.add_argument("--connect", default="dbname=postgres", help="a connection string of libpq")
+parser = driver.parser(postgres_connection.PORT)
+postgres_connection.add_options(parser)
 parser.add_argument("--setup", action="store_true", help="only create the table")
 client = Postgres(parser.parse_args())
 if client.options.setup:
     client.create_table()
 else:
-    extensions.set_wait_callback(client.wait)
+    postgres_connection.set_timeout(client.options.timeout)
     # A new backend costs more than many transactions, so the snapshot has one for each client.
     for client.server in client.options.servers:
         with contextlib.suppress(driver.Refused, *client.errors):

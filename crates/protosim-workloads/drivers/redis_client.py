@@ -1,52 +1,69 @@
 """A client for Redis, and for each server that speaks its protocol."""
 
-import functools
 import shlex
 
-import redis
-from redis.exceptions import BusyLoadingError, ReadOnlyError, ResponseError
-
+import common
 import driver
+import redis_connection
 
+SENTINEL_PORT = 26379
+
+# A server gives these errors before it has changed anything.
+NOT_EXECUTED = ("LOADING", "READONLY")
+
+# Lua scripts that change a key only if it has an expected value.
 IF_EQUAL = "if redis.call('GET', KEYS[1]) ~= ARGV[1] then return 0 end redis.call({}) return 1"
 SWAP = IF_EQUAL.format("'SET', KEYS[1], ARGV[2]")
 DELETE = IF_EQUAL.format("'DEL', KEYS[1]")
 
 
+class ReplyError(Exception):
+    """The server has answered, but not with success."""
+
+
+def checked(reply):
+    if type(reply) is common.ErrorReply:
+        raise ReplyError(reply)
+    return reply
+
+
 class Redis(driver.Client):
-    errors = (OSError, redis.RedisError)
+    errors = (OSError, ReplyError)
+    connections = {}
+    # With Sentinels, the address to which writes go.
     primary = None
 
-    @functools.cache
-    def connection(self, host, port):
-        """A plain connection. The class `redis.Redis` would repeat commands after an error."""
-        timeout = self.options.timeout
-        return redis.Connection(host, port, socket_timeout=timeout, socket_connect_timeout=timeout,
-                                decode_responses=True, encoding_errors="replace")
+    def connection(self, address):
+        if address not in self.connections:
+            try:
+                connection = redis_connection.Connection(*address, self.options.timeout)
+            except OSError as error:
+                raise driver.Refused(error) from error
+            self.connections[address] = connection
+        return self.connections[address]
 
     def send(self, address, commands):
-        connection = self.connection(*address)
+        """Sends a pipeline, and returns its replies."""
+        connection = self.connection(address)
         try:
-            connection.connect()
-        except redis.RedisError as error:
-            raise driver.Refused(error) from error
-        try:
-            connection.send_packed_command(connection.pack_commands(commands), check_health=False)
-            return [connection.read_response() for _ in commands]
-        except redis.RedisError as error:
-            if len(commands) > 1:
-                connection.disconnect()
-            if isinstance(error, (BusyLoadingError, ReadOnlyError)) and len(commands) == 1:
+            connection.send(commands)
+            return [checked(connection.reply()) for _ in commands]
+        except self.errors as error:
+            # The next operation must not get the remaining replies of this one.
+            if len(commands) > 1 or isinstance(error, OSError):
+                self.connections.pop(address).close()
+            if len(commands) == 1 and str(error).startswith(NOT_EXECUTED):
                 raise driver.Refused(error) from error
             raise
 
     def agreed_primary(self):
         """The primary that most Sentinels name."""
-        question, votes = ("SENTINEL", "GET-MASTER-ADDR-BY-NAME", self.options.name), []
+        question = ("SENTINEL", "GET-MASTER-ADDR-BY-NAME", self.options.name)
+        votes = []
         for sentinel in self.options.sentinels:
             try:
-                [(host, port)] = self.send((sentinel, 26379), [question])
-            except (driver.Refused, redis.RedisError):
+                [(host, port)] = self.send((sentinel, SENTINEL_PORT), [question])
+            except (driver.Refused, *self.errors):
                 continue
             votes.append((host, int(port)))
             if 2 * votes.count(votes[-1]) > len(self.options.sentinels):
@@ -65,7 +82,9 @@ class Redis(driver.Client):
             return self.send((self.server, self.options.port), commands)
         address = self.primary if self.primary and not is_read else self.agreed_primary()
         self.tell(commands, f"  # to {address[0]}")
-        kept, self.primary = self.primary or address, None
+        # An exception leaves the primary forgotten.
+        kept = self.primary or address
+        self.primary = None
         replies = self.send(address, commands)
         self.primary = kept
         return replies
@@ -76,14 +95,13 @@ class Redis(driver.Client):
             return self.ask(commands, is_read)
         # `WAIT` covers only writes, so each transaction has one.
         fence = [("INCR", "fence")] if replicas else []
-        wait = [("WAIT", replicas, int(self.options.timeout * 500))] if replicas else []
+        half_timeout_ms = int(self.options.timeout * 500)
+        wait = [("WAIT", replicas, half_timeout_ms)] if replicas else []
         replies = self.ask([("MULTI",), *commands, *fence, ("EXEC",), *wait], is_read)
         if replicas and replies.pop() < replicas:
-            raise ResponseError(f"fewer than {replicas} replicas have it")
-        for reply in replies[-1]:
-            if isinstance(reply, Exception):
-                raise reply
-        return replies[-1]
+            raise ReplyError(f"fewer than {replicas} replicas have it")
+        # `EXEC` returns the replies of all commands.
+        return [checked(reply) for reply in replies[-1]]
 
     def read(self, *command):
         return self.atomically([command], is_read=True)[0]
@@ -130,8 +148,8 @@ class Redis(driver.Client):
                 for (f, key, value), reply in zip(accesses, replies)]
 
 
-parser = driver.parser(6379)
-parser.add_argument("--sentinels", type=driver.names, default=[], help="they name the primary")
+parser = driver.parser(redis_connection.PORT)
+parser.add_argument("--sentinels", type=common.names, default=[], help="they name the primary")
 parser.add_argument("--name", default="main", help="of the primary, for the Sentinels")
 parser.add_argument("--wait", type=int, default=0, help="for this many replicas")
 Redis(parser.parse_args()).serve()

@@ -24,6 +24,7 @@ class Sql(driver.Client):
             return result
         except self.errors as error:
             self.abandon(error)
+            # Only a commit can have taken effect despite an error.
             if is_committing and not self.has_aborted(error):
                 raise
             raise driver.Refused(error) from error
@@ -47,6 +48,7 @@ class Sql(driver.Client):
         self.insert(key, value, f" ON CONFLICT (key) DO UPDATE SET value = {changed}")
 
     def append(self, key, value, dice):
+        """Both ways to append take different locks, so the seed picks one."""
         longer = f"kv.value || ' {value}'"
         if dice.random() < 0.7:
             self.upsert(key, value, longer)

@@ -4,10 +4,11 @@ import contextlib
 import json
 import socket
 
+import common
 import driver
 
 
-class Relay(driver.Client):
+class Forwarder(driver.Client):
     streams = {}
 
     def connect(self, server):
@@ -16,21 +17,23 @@ class Relay(driver.Client):
         return connection, connection.makefile("rb")
 
     def outcome(self, operation):
-        server, outcome = operation["server"], "fail"
+        server = operation["server"]
+        # The operation can have no effect until there is a connection.
+        outcome = "fail"
         try:
             connection, lines = self.streams.pop(server, None) or self.connect(server)
             outcome = "unknown"
             connection.sendall(json.dumps(operation).encode() + b"\n")
             reply = json.loads(lines.readline())
         except OSError as error:
-            return {"outcome": outcome, "error": driver.first_line(error)}
+            return {"outcome": outcome, "error": common.first_line(error)}
         except ValueError:
             return {"outcome": outcome, "error": "the process has ended"}
         self.streams[server] = connection, lines
         return reply
 
 
-client = Relay(driver.parser(7000).parse_args())
+client = Forwarder(driver.parser(7000).parse_args())
 for name in client.options.servers:
     with contextlib.suppress(OSError):
         client.streams[name] = client.connect(name)

@@ -18,7 +18,7 @@ fn mistakes_in_the_file_have_a_location_and_a_remedy() {
         "run = 'sh'\n[faults]\nmachines.db = ['kil']",
         "run = 'sh'\n[workload.model]\nclient = 'sh'",
         "run = 'sh'\n[workload.model]\ndriver = 'mysql'",
-        "run = 'sh'\n[workload.model]\ndriver = 'redis'\nenvironment = { PYTHONHOME = '/none' }",
+        "run = 'sh'\n[workload.model]\ndriver = 'postgres'\nenvironment = { PYTHONHOME = '/none' }",
         "run = 'sh'\nrollback = true",
         "run = 'sh'\n[workload.suite]\ncommand = 'sh'\nkeys = 3",
         "run = 'sh'\n[workload.model]\nclient = 'sh'\ntype = 'set'\nkeys = 3",

@@ -5,25 +5,34 @@ use crate::shared::driver::{Driver, Module, driver_files};
 pub(super) const DRIVERS: [Driver; 4] = [
     Driver {
         name: "etcd",
-        files: driver_files!["etcd_client.py", "driver.py"],
+        files: driver_files!["etcd_client.py", "etcd_connection.py", "driver.py", "common.py"],
         module: Module::STANDARD,
     },
     Driver {
         name: "postgres",
-        files: driver_files!["postgres_client.py", "driver.py", "sql.py"],
+        files: driver_files![
+            "postgres_client.py",
+            "postgres_connection.py",
+            "driver.py",
+            "common.py",
+            "sql.py"
+        ],
         module: Module::PSYCOPG,
     },
     Driver {
         name: "redis",
-        files: driver_files!["redis_client.py", "driver.py"],
-        module: Module {
-            name: "redis",
-            installation: "`apt-get install python3-redis` or `pip install redis`",
-        },
+        files: driver_files!["redis_client.py", "redis_connection.py", "driver.py", "common.py"],
+        module: Module::STANDARD,
     },
     Driver {
         name: "sqlite",
-        files: driver_files!["sqlite_client.py", "sqlite_server.py", "driver.py", "sql.py"],
+        files: driver_files![
+            "sqlite_client.py",
+            "sqlite_server.py",
+            "driver.py",
+            "common.py",
+            "sql.py"
+        ],
         module: Module { name: "_sqlite3", ..Module::STANDARD },
     },
 ];

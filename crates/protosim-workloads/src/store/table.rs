@@ -33,27 +33,32 @@ pub(crate) const REGISTRATION: Registration =
 const DRIVERS: [Driver; 5] = [
     Driver {
         name: "etcd",
-        files: driver_files!["relays/etcd.py", "relays/rest.py", "relays/relay.py"],
+        files: driver_files!["etcd_relay.py", "etcd_connection.py", "relay.py", "common.py"],
         module: Module::STANDARD,
     },
     Driver {
         name: "http",
-        files: driver_files!["relays/rest.py", "relays/relay.py"],
+        files: driver_files!["http_relay.py", "relay.py", "common.py"],
         module: Module::STANDARD,
     },
     Driver {
         name: "lines",
-        files: driver_files!["relays/lines.py", "relays/relay.py"],
+        files: driver_files!["lines_relay.py", "relay.py", "common.py"],
         module: Module::STANDARD,
     },
     Driver {
         name: "postgres",
-        files: driver_files!["relays/postgres.py", "relays/relay.py"],
+        files: driver_files![
+            "postgres_relay.py",
+            "postgres_connection.py",
+            "relay.py",
+            "common.py"
+        ],
         module: Module::PSYCOPG,
     },
     Driver {
         name: "redis",
-        files: driver_files!["relays/resp.py", "relays/relay.py"],
+        files: driver_files!["redis_relay.py", "redis_connection.py", "relay.py", "common.py"],
         module: Module::STANDARD,
     },
 ];

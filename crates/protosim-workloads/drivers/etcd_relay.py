@@ -5,65 +5,75 @@ the latest one. `watch {}` compares the data with what a watch has seen. That wa
 between two of these commands, whatever happens to its member.
 """
 
-import base64
+import contextlib
 import json
 import zlib
-from http.client import HTTPConnection, HTTPException
+from http.client import HTTPException
 
+import common
+import etcd_connection
 import relay
-import rest
+from etcd_connection import Connection
 
-BYTES, LEASES = ("key", "value", "range_end"), ("ID", "lease")
+# The fields that hold Base64, and those that hold the number of a lease.
+BYTES = ("key", "value", "range_end")
+LEASES = ("ID", "lease")
+
+# The range of all keys.
 ALL = {"key": "\0", "range_end": "\0"}
 
 
 def encoded(tree, name=None):
+    """A request as the gateway expects it. `name` is the field that holds `tree`."""
     if type(tree) is dict:
-        return {name: encoded(it, name) for name, it in tree.items()}
+        return {name: encoded(item, name) for name, item in tree.items()}
     if type(tree) is list:
-        return [encoded(it, name) for it in tree]
+        return [encoded(item, name) for item in tree]
     if name in LEASES and type(tree) is str:
         return zlib.crc32(tree.encode())
-    return base64.b64encode(tree.encode()).decode() if name in BYTES else tree
+    return etcd_connection.encode(tree) if name in BYTES else tree
 
 
 def decoded(tree, name=None):
     """Without the headers, which describe the member."""
     if type(tree) is dict:
-        return {name: decoded(it, name) for name, it in tree.items() if name != "header"}
+        return {name: decoded(item, name) for name, item in tree.items() if name != "header"}
     if type(tree) is list:
-        items = [decoded(it, name) for it in tree]
+        items = [decoded(item, name) for item in tree]
         return sorted(items, key=str) if name in ("keys", "leases") else items
-    return base64.b64decode(tree).decode("latin1") if name in (*BYTES, "keys") else tree
+    return etcd_connection.decode(tree) if name in (*BYTES, "keys") else tree
 
 
 def post(connection, path, body):
-    reply = rest.request(connection, "POST", f"/v3/{path}", json.dumps(encoded(body)))
-    if type(reply) is relay.Error and reply.startswith("5"):
-        raise OSError(reply)
-    return reply
+    status, data = connection.post(path, encoded(body))
+    answer = relay.decoded(data)
+    if status < 400:
+        return answer
+    error = f"{status} {answer if type(answer) is str else json.dumps(answer)}"
+    # After a server error such as a timeout, the request may still be committed.
+    if status >= 500:
+        raise OSError(error)
+    return common.ErrorReply(common.first_line(error))
 
 
 def listing(connection):
+    """The latest revision, and all pairs by their keys."""
     answer = post(connection, "kv/range", ALL)
-    if type(answer) is relay.Error:
+    if type(answer) is common.ErrorReply:
         raise OSError(answer)
-    return int(answer["header"]["revision"]), {it["key"]: it for it in answer.get("kvs", [])}
+    return etcd_connection.revision(answer), {pair["key"]: pair for pair in answer.get("kvs", [])}
 
 
 class Mirror:
     """The data of a member, as the events of a watch describe it."""
 
     def __init__(self, server, connection):
-        self.server, self.events = server, None
+        self.server = server
         self.revision, self.pairs = listing(connection)
         self.subscribe()
 
     def subscribe(self):
-        connection = HTTPConnection(self.server, options.port, timeout=options.timeout)
-        request = {"create_request": encoded({**ALL, "start_revision": self.revision + 1})}
-        connection.request("POST", "/v3/watch", json.dumps(request))
-        self.events = connection.getresponse()
+        self.events = Connection(self.server, options).watch(encoded(ALL), self.revision + 1)
 
     def follow(self, revision):
         """Returns false if a compaction has overtaken it."""
@@ -89,7 +99,8 @@ class Mirror:
             is_alive = self.follow(revision)
         wrong = [key for key in {**pairs, **self.pairs} if pairs.get(key) != self.pairs.get(key)]
         if is_alive and self.revision == revision and wrong:
-            seen, held = (decoded(it.get(wrong[0])) for it in (self.pairs, pairs))
+            seen = decoded(self.pairs.get(wrong[0]))
+            held = decoded(pairs.get(wrong[0]))
             message = f"at revision {revision}, a watch of {self.server} has {seen}, not {held}"
             print(json.dumps({"violation": "watch-sees-all", "message": message}), flush=True)
         return is_alive
@@ -99,10 +110,10 @@ mirrors = {}
 
 
 def send(server, commands):
-    with rest.connect(server, options) as connection:
+    with contextlib.closing(Connection(server, options)) as connection:
         for name in options.watch:
             if name not in mirrors:
-                with rest.connect(name, options) as own:
+                with contextlib.closing(Connection(name, options)) as own:
                     mirrors[name] = Mirror(name, own)
         for command in commands:
             path, _, body = command.partition(" ")
@@ -116,11 +127,11 @@ def send(server, commands):
                 latest = post(connection, "kv/range", {"key": "-"})["header"]["revision"]
                 body["revision"] = max(1, int(latest) + 1 + body["revision"])
             reply = post(connection, path, body)
-            yield reply if type(reply) is relay.Error else decoded(reply)
+            yield reply if type(reply) is common.ErrorReply else decoded(reply)
 
 
-parser = relay.parser(2379)
-parser.add_argument("--watch", type=lambda names: names.split(","), default=[],
+parser = common.parser(etcd_connection.PORT)
+parser.add_argument("--watch", type=common.names, default=[],
                     help="the members on which a watch begins before the first command")
 options = parser.parse_args()
 relay.serve(send, [HTTPException, json.JSONDecodeError, KeyError])

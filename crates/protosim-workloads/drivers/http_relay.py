@@ -8,11 +8,8 @@ import contextlib
 import json
 from http.client import HTTPConnection, HTTPException
 
+import common
 import relay
-
-
-def connect(server, options):
-    return contextlib.closing(HTTPConnection(server, options.port, timeout=options.timeout))
 
 
 def request(connection, method, path, body="", headers=()):
@@ -25,17 +22,17 @@ def request(connection, method, path, body="", headers=()):
     error = f"{response.status} {value if type(value) is str else json.dumps(value)}"
     if response.status >= (500 if method == "GET" else 502):
         raise OSError(error)
-    return relay.Error(error.partition("\n")[0])
+    return common.ErrorReply(error.partition("\n")[0])
 
 
 def send(server, commands):
-    with connect(server, options) as connection:
+    connection = HTTPConnection(server, options.port, timeout=options.timeout)
+    with contextlib.closing(connection):
         for command in commands:
             yield request(connection, *command.split(" ", 2), headers=options.header)
 
 
-if __name__ == "__main__":
-    parser = relay.parser(80)
-    parser.add_argument("--header", type=lambda it: it.split(": ", 1), action="append", default=[])
-    options = parser.parse_args()
-    relay.serve(send, [HTTPException])
+parser = common.parser(80)
+parser.add_argument("--header", type=lambda line: line.split(": ", 1), action="append", default=[])
+options = parser.parse_args()
+relay.serve(send, [HTTPException])

@@ -2,7 +2,10 @@
 
 import socket
 
+import common
 import relay
+
+ERROR_PREFIX = b"error: "
 
 
 def send(server, commands):
@@ -13,9 +16,11 @@ def send(server, commands):
                 line = lines.readline()
                 if not line.endswith(b"\n"):
                     raise OSError("the connection is closed")
-                is_error = line.startswith(b"error: ")
-                yield relay.Error(relay.decoded(line[7:])) if is_error else relay.decoded(line)
+                if line.startswith(ERROR_PREFIX):
+                    yield common.ErrorReply(relay.decoded(line[len(ERROR_PREFIX):]))
+                else:
+                    yield relay.decoded(line)
 
 
-options = relay.parser(None).parse_args()
+options = common.parser(None).parse_args()
 relay.serve(send)

@@ -1,0 +1,87 @@
+"""Sends commands to Redis, or to a server with its protocol. A whole batch is one pipeline.
+
+` ; ` separates the commands of a transaction. `READ KEY...` returns keys of any type as a tree.
+"""
+
+import contextlib
+
+import common
+import redis_connection
+import relay
+
+SEPARATOR = " ; "
+
+# For each type of key, the parts of its tree and the commands that read them.
+READS = {
+    "string": {"value": "GET {}"},
+    "list": {"items": "LRANGE {} 0 -1"},
+    "set": {"members": "SMEMBERS {}"},
+    "zset": {"members": "ZRANGE {} 0 -1 WITHSCORES"},
+    "hash": {"fields": "HGETALL {}"},
+    "stream": {"info": "XINFO STREAM {} FULL COUNT 0"},
+    "array": {"items": "ARSCAN {} 0 1000000", "next": "ARNEXT {}", "length": "ARLEN {}"},
+}
+
+UNKNOWN_TYPE_READS = {"dump": "DUMP {}"}
+
+
+def pipeline(connection, commands):
+    """Yields the reply to each command. For a transaction, that is its last one."""
+    connection.send_inline([command.replace(SEPARATOR, "\r\n") for command in commands])
+    for command in commands:
+        for _ in range(command.count(SEPARATOR)):
+            connection.reply()
+        yield connection.reply()
+
+
+def fill(connection, questions):
+    """Each question is a dictionary, one of its keys, and the command for its value."""
+    replies = pipeline(connection, [command for _, _, command in questions])
+    for (tree, name, _), reply in zip(questions, replies):
+        tree[name] = reply
+
+
+def read(connection, commands):
+    """The tree of each `READ`: its keys by their type. All of them share three round trips."""
+    trees = [{} for _ in commands]
+    keys = [(tree, key) for tree, command in zip(trees, commands) for key in command.split()[1:]]
+    kinds = pipeline(connection, [f"TYPE {key}" for _, key in keys])
+
+    questions = []
+    hashes = []
+    for (tree, key), kind in zip(keys, kinds):
+        if kind == "none":
+            continue
+        parts = tree.setdefault(kind, {}).setdefault(key, {})
+        for name, template in READS.get(kind, UNKNOWN_TYPE_READS).items():
+            questions.append((parts, name, template.format(key)))
+        questions.append((parts, "expires", f"PEXPIRETIME {key}"))
+        if kind == "hash":
+            hashes.append((parts, key))
+    fill(connection, questions)
+
+    # Each field of a hash may have its own deadline.
+    questions = []
+    for parts, key in hashes:
+        for field in parts["fields"]:
+            deadlines = parts.setdefault("deadlines", {})
+            questions.append((deadlines, field, f'HPEXPIRETIME {key} FIELDS 1 "{field}"'))
+    fill(connection, questions)
+    return trees
+
+
+def send(server, commands):
+    connection = redis_connection.Connection(server, options.port, options.timeout)
+    with contextlib.closing(connection):
+        # RESP3 marks maps and sets, whose order must not count as a difference.
+        next(pipeline(connection, ["HELLO 3"]))
+        reads = [command for command in commands if command.startswith("READ ")]
+        others = [command for command in commands if not command.startswith("READ ")]
+        trees = iter(read(connection, reads))
+        replies = pipeline(connection, others)
+        for command in commands:
+            yield next(trees if command.startswith("READ ") else replies)
+
+
+options = common.parser(redis_connection.PORT).parse_args()
+relay.serve(send, is_pipelined=True)
