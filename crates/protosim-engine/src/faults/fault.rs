@@ -326,7 +326,7 @@ pub enum Fault {
     /// A name gets a new address. After twice its time to live, the old address takes no new
     /// connections. Instant.
     MoveName {
-        /// One of `dns.names` in `protosim.toml`.
+        /// One of `faults.dns.names` in `protosim.toml`.
         name: String,
         /// The machine that has the new address.
         to: Selector,
