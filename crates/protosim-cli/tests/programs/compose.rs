@@ -111,6 +111,22 @@ volumes: {data: }";
 }
 
 #[test]
+fn shared_file_stays_shared_when_its_newest_hard_link_is_removed() {
+    let services = "
+  reader:
+    <<: *sh
+    command: ['sleep 1; echo found $(cat /seed/a)']
+    volumes: ['data:/seed']
+  writer:
+    <<: *sh
+    command: ['cd /seed; ln a b && rm b && echo news >a']
+    volumes: ['data:/seed']
+volumes: {data: }";
+    let step = r#"{"at": "3s", "do": {"heal": {}}}"#;
+    Project::compose(services, "").run_steps(step, "--logs -").has_in_order(&["found news\n"]);
+}
+
+#[test]
 fn init_names_the_line_and_the_remedy_of_a_mistake() {
     let mut errors = String::new();
     for line in [

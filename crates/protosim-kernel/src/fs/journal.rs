@@ -82,6 +82,10 @@ impl Tree {
             if self[ino].links == 0 && self[ino].entries().is_some() {
                 removed = Some(ino);
             }
+            // Other machines learn of its changes under its path, so that must stay valid.
+            if self[ino].links > 0 && self[ino].is_shared() {
+                self.refresh_name(ino);
+            }
             self.free_if_unused(ino);
         }
 

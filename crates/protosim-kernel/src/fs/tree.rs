@@ -304,6 +304,22 @@ impl Tree {
             .take_while(|ino| *ino != ROOT && self.nodes.contains_key(ino))
     }
 
+    /// If the latest name of a node has been removed, one of its other hard links takes over.
+    pub(super) fn refresh_name(&mut self, ino: Ino) {
+        let siblings = self.get(self[ino].parent).and_then(Inode::entries);
+        if siblings.is_some_and(|entries| entries.cache.get(&self[ino].name) == Some(&ino)) {
+            return;
+        }
+        let other = self.nodes.iter().find_map(|(directory, inode)| {
+            let (name, _) = inode.entries()?.cache.iter().find(|(_, child)| **child == ino)?;
+            Some((*directory, Arc::clone(name)))
+        });
+        if let Some((directory, name)) = other {
+            self[ino].parent = directory;
+            self[ino].name = name;
+        }
+    }
+
     /// The absolute path of the latest name of a node.
     pub(super) fn path(&self, ino: Ino) -> Vec<u8> {
         let names: Vec<_> = self.ancestry(ino).map(|ino| &*self[ino].name).collect();

@@ -41,7 +41,7 @@ impl Project {
         // Compose would otherwise interpolate the scripts' variables.
         project.write("compose.yaml", [start, &services.replace('$', "$$")].concat());
         project.build_image(
-            "programs sh sleep cat mv rm mkdir getent flock; mkdir files/seed; touch files/seed/a
+            "programs sh sleep cat ln mv rm mkdir getent flock; mkdir files/seed; touch files/seed/a
             layer; commit",
         );
         project
