@@ -1,6 +1,6 @@
 //! The parts of every run: a verdict, coverage, and listeners that watch it.
 //!
-//! A system's runner builds a world with [`setup`] and [`prepare`], takes a [`Driver`] through its
+//! A system's runner builds a world with [`setup`] and [`prepare()`], takes a [`Driver`] through its
 //! phases, and returns an [`Outcome`]. The system's [`Monitor`] checks every run. A [`Listener`]
 //! joins only when a report needs the details.
 
