@@ -61,7 +61,7 @@ impl Mutant {
         let is_reproduced = fails_again(&replay)?;
         let shrunk =
             self.planted.record(&["shrink", "latest", "--shrink-limit", budget, "--out", &file])?;
-        let scenario = ["run", &file];
+        let scenario = ["replay", &file];
         Ok(FailureCheck {
             first_difference: self.first_difference(first)?,
             is_reproduced,

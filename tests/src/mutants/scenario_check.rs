@@ -223,7 +223,7 @@ pub fn check_scenarios(mutants: &Mutants, patch: &Patch) -> Result<Vec<ScenarioC
 /// The property that a scenario violates, if it fails.
 fn violated(simulator: &Simulator, scenario: &str) -> Result<Option<String>, String> {
     let file = workspace().join("scenarios").join(scenario).with_extension("json");
-    let record = simulator.record(&["run", &file.display().to_string()])?;
+    let record = simulator.record(&["replay", &file.display().to_string()])?;
     match record["verdict"].as_str() {
         Some("pass") => Ok(None),
         Some("fail") => Ok(Some(text(&record, "property"))),

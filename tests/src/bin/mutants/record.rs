@@ -123,7 +123,7 @@ fn failing_scenario(mutants: &Mutants, patch: &Patch) -> Result<Option<(String, 
     let (mutant, directory) = (mutants.with(patch), workspace().join("scenarios"));
     for path in mutant.failing_scenarios(&directory)? {
         // Only a violation counts: not a pass where a failure is expected, nor a skipped step.
-        let record = mutant.record(&["run", &path]).unwrap_or_default();
+        let record = mutant.record(&["replay", &path]).unwrap_or_default();
         if let Some(property) = record["property"].as_str() {
             let path = Path::new(&path).with_extension("");
             let scenario = path.strip_prefix(&directory).unwrap_or(&path).display().to_string();
