@@ -1,5 +1,9 @@
 //! Runs the real handover of a migrating worker under `loom`. See `docs/in-process.md`.
 //!
+//! A *worker* is a coroutine that runs simulations. To save context switches, it moves between the
+//! thread that started it, its *owner*, and the *stubs*: the real processes of simulated programs.
+//! Only the winner of its *resume token* may run it. A *ticket* matches a reply with its request.
+//!
 //! The state machine and the semaphore are the production files. Threads stand for the owner thread
 //! and the stubs, condition variables for futexes, and a list of steps for the worker. Its progress
 //! is in a cell that `loom` watches, so a test fails if two threads could run the worker without
@@ -97,7 +101,9 @@ struct World {
     handover: Handover,
     mailboxes: [Mailbox; 2],
     owner_futex: Futex,
+    /// How many more waits of the owner time out at once.
     timeouts_left: Cell<u32>,
+    /// The index of the stub that was killed while it ran the worker.
     dead_stub: Cell<Option<usize>>,
 }
 

@@ -21,6 +21,10 @@
 //! println!("{:?}", machine.run());
 //! # Ok::<(), Box<dyn std::error::Error>>(())
 //! ```
+//!
+//! This file is the portable interface. `native` implements it, and `unsupported.rs` takes its
+//! place on other systems. `pattern` and `location` parse the names that users give to code, and
+//! `coverage` has the results of code coverage. The stub is a separate executable, in `stub/`.
 
 #![cfg_attr(
     native,

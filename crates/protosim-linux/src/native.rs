@@ -3,6 +3,19 @@
 //! A host owns what all its machines share: the view of the host's [`files`], the patched [`code`],
 //! and the [`memo`] of earlier executions. Each machine gets a [`platform`], which runs each of its
 //! processes in a [`stub`].
+//!
+//! A *stub* is a real process into which a program is loaded, and which passes its system calls to
+//! the simulator. The other modules, by purpose:
+//!
+//! - Processes: `pool` tracks them, `mailbox` carries requests to them, and `mapping` and
+//!   `shared_memory` manage their memory.
+//! - Execution: `execute` runs a thread, `spin` detects busy waiting, and `arch` knows the CPU.
+//! - Code: `elf` and `program` read an executable, `module` patches it, `code_map` records where a
+//!   process has mapped it, and `unwind` walks stacks.
+//! - Breakpoints: `locations` sets those of faults, `visits` those of coverage, and `survey` those
+//!   that find memory which threads share.
+//! - Speed: `affinity` pins threads, `counter` and `huge_pages` make switches and starts cheaper,
+//!   and `key` hashes values for caches.
 
 mod affinity;
 mod arch;

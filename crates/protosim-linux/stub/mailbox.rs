@@ -1,5 +1,9 @@
 //! The memory through which the simulator and one stub communicate. Both sides compile this file.
 //!
+//! A *stub* is the simulator's code in the process of a simulated program, the *guest*. A *worker*
+//! is a coroutine of the simulator, which a stub may resume in its own process to save a context
+//! switch.
+//!
 //! The two take turns. The simulator fills in requests and posts the stub's semaphore. The stub
 //! executes them, lets the guest run if it was asked to, and posts the simulator's semaphore.
 //!
@@ -140,9 +144,10 @@ pub(crate) fn store(words: &[Word], values: &[u64]) {
 #[derive(Debug)]
 #[repr(C)]
 pub(crate) struct Clock {
-    /// The readings when no reads are left.
+    /// The readings in nanoseconds when no reads are left.
     pub(crate) last_monotonic: Word,
     pub(crate) last_realtime: Word,
+    /// How often the guest may still read a clock before it must enter the simulated kernel.
     pub(crate) reads_left: Word,
 }
 

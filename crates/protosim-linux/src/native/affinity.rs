@@ -1,7 +1,10 @@
-//! Keeps a thread and its stubs on one CPU.
+//! Pins a simulator thread to one CPU while it has machines. The real processes of these machines
+//! inherit the restriction.
 //!
-//! They never run at the same time, and waking a process on an idle CPU costs several times
-//! as much as a switch on the same one.
+//! The thread and its processes never run at the same time, and waking a process on an idle CPU
+//! costs several times as much as a switch on the same one. To spread out, all simulators on the
+//! host claim numbered places on CPUs, called *ranks*: rank 1 is tried only when rank 0 is taken on
+//! every CPU.
 
 use std::io;
 use std::os::linux::net::SocketAddrExt as _;

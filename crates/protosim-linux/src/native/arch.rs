@@ -1,4 +1,8 @@
 //! What depends on the CPU: instructions, flags and stack frames. Both modules have the same items.
+//!
+//! This file re-exports the module of the target CPU, so that the code which runs, steps and
+//! patches programs needs no `cfg`. It also has the types and helpers that are the same for both
+//! CPUs.
 
 cfg_select! {
     target_arch = "aarch64" => {
@@ -32,8 +36,10 @@ impl CpuFeatures {
     }
 }
 
-/// What an instruction does. Offsets outside the code assume that the file is laid out as in
-/// memory.
+/// How an instruction may interact with other threads, for the search for race conditions.
+///
+/// Offsets count from the start of the executable. Those outside the code assume that the file is
+/// laid out as in memory.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) enum Effect {
     /// It uses memory that may be outside its stack.

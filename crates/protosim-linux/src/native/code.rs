@@ -6,6 +6,10 @@
 //! A *module* is the copy of one program. All modules are in one sparse file, [`STRIDE`] bytes
 //! apart, and a *position* is an offset in that file. Unlike an address, it is the same in all
 //! processes.
+//!
+//! A *turn* is what a thread executes between two entries into the simulated kernel. `Code::arm`
+//! sets its breakpoints beforehand, and `Code::visit` handles those that it must not notice. A
+//! *tripwire* is a breakpoint that ends the turn, so that a fault can strike at that instruction.
 
 use std::collections::BTreeMap;
 use std::fs::File;
@@ -39,10 +43,12 @@ pub(super) struct Code {
     pub(super) spin_loops: Vec<SpinLoop>,
     /// How many of the spin loops [`Self::arm`] has handled.
     armed: usize,
+    /// The named code locations of tripwires.
     pub(super) locations: Locations,
+    /// Present while runs are sampled for instructions at which threads share memory.
     pub(super) surveyor: Option<Surveyor>,
     coverage: Option<Arc<Coverage>>,
-    /// The shrinker meets the same few stacks again and again.
+    /// Caches the results of `describe`, because the shrinker meets the same few stacks repeatedly.
     stacks: BTreeMap<Vec<Location>, Vec<String>>,
     pub(super) warnings: Vec<DeterminismWarning>,
 }

@@ -24,6 +24,7 @@ pub(super) struct CodeMap {
     copies: RangeMap<u64, u64>,
     /// The memory that is not really executable yet, with the protection that the program wants.
     guarded: RangeMap<u64, u32>,
+    /// The number of generated instructions that this process has executed in single steps.
     inspected: u32,
 }
 

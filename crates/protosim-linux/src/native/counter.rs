@@ -3,6 +3,10 @@
 //! On x86-64, Linux writes to a control register at each switch between a thread that may use
 //! `rdtsc` and one that may not. A hypervisor traps that write, which makes up a quarter of the
 //! cost of a guest's system call.
+//!
+//! *Guests*, the simulated programs, may never use `rdtsc`, because it would show them the real
+//! time. Within `without`, the simulator's thread gives it up too, so both sides of a switch agree.
+//! If the thread reads the counter after all, a signal handler turns it back on.
 
 use std::cell::Cell;
 use std::sync::OnceLock;
@@ -104,6 +108,8 @@ pub(super) fn switch_off() {
     }
 }
 
+/// The host's monotonic time, without `rdtsc`. While the simulator runs inside a guest's process,
+/// this is the last reading of its own thread.
 pub(crate) fn coarse_time() -> Duration {
     migration::time().unwrap_or_else(host_time)
 }

@@ -15,6 +15,10 @@
 //! instruction of a file, wherever that is mapped.
 //!
 //! A *survey* watches a few runs to find the instructions at which threads share memory.
+//!
+//! The *guest* is the simulated program, and the *stub* is the simulator's code in its process.
+//! They are reached through a *mailbox* in shared memory. A *detour* is a system call that has been
+//! patched to jump to the stub.
 
 mod probe;
 
@@ -43,7 +47,7 @@ pub(super) struct Stop {
     pub(super) signal: i32,
     pub(super) code: i32,
     pub(super) address: u64,
-    /// The details of the exception.
+    /// The error code and the trap number on x86-64. The syndrome and zero on ARM64.
     pub(super) exception: [u64; 2],
     /// The start of the next instruction, unless the signal is `SIGSYS`.
     pub(super) instruction: [u8; CODE_SIZE],
@@ -183,7 +187,8 @@ impl<'a> Thread<'a> {
         Ok(Self { stub, registers, turn, code, watchdog: Watchdog::default(), probe: None })
     }
 
-    /// Runs to the end of the turn, unless a probe stops it. Adds new spin loops to the code.
+    /// Runs to the end of the turn, and adds new spin loops to the code. Returns `None` if a probe
+    /// has stopped the thread earlier.
     pub(super) fn run(&mut self) -> Result<Option<Trap>, Failure> {
         let mut hits = BreakpointHits::default();
         let mut stepping = Stepping::No;

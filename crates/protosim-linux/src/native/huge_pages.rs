@@ -1,4 +1,7 @@
 //! Huge pages for memory that every process maps, which saves each new one hundreds of faults.
+//!
+//! The callers are the patched copies of large executables, and the simulator's shared heap. Both
+//! are memory files. A refusal only costs speed, so the callers carry on after an error.
 
 use std::fs::File;
 use std::io;

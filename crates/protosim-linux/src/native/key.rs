@@ -1,4 +1,8 @@
 //! Hashes that stand for long values in caches. They never influence a run.
+//!
+//! A key may name a path, a version of a file, or the whole history of requests to a machine's
+//! processes. The caches of host files, of executions and of boots store only the key, and never
+//! compare the values.
 
 #![expect(clippy::disallowed_types, reason = "the order of a table never matters")]
 

@@ -5,6 +5,9 @@
 //!
 //! A thread's turn sets the breakpoints that it needs. They stay until a turn that does not want
 //! them hits them. So machines and forks with different locations can take turns on the same code.
+//!
+//! A *stall* suspends a thread at a location, and a *failpoint* triggers a fault there. A *turn* is
+//! what a thread executes between two entries into the simulated kernel.
 
 use std::collections::BTreeMap;
 
@@ -25,6 +28,7 @@ struct Entry {
     armed: usize,
 }
 
+/// All locations that have been named on this host. A `PlaceId` is an index in `entries`.
 #[derive(Debug, Default)]
 pub(super) struct Locations {
     ids: BTreeMap<String, PlaceId>,

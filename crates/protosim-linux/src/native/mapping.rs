@@ -3,6 +3,10 @@
 //! The kernel has chosen all addresses already, and the calls are only queued in the stub. An
 //! executable mapping of a file gets the patched copy of that file instead. A *position* is an
 //! offset in the file that holds these copies.
+//!
+//! The *stub* is the simulator's code in that process. Executable memory without a patched copy
+//! counts as *generated* code. It is *guarded*: mapped without `PROT_EXEC` at first, so that the
+//! simulator can inspect it for instructions such as `cpuid`.
 
 use std::io;
 use std::ops::Range;
@@ -107,6 +111,7 @@ pub(super) fn mprotect(
     stub.push(libc::SYS_mprotect as u64, [range.start, range.end - range.start, protection.into()])
 }
 
+/// Queues the real calls for one change, and updates the record of where the process has code.
 pub(super) fn apply(
     stub: &mut Stub,
     mut sources: Sources<'_>,

@@ -9,6 +9,10 @@
 //!
 //! The backlog of a whole boot would be too large. So a boot that leaves its [`Archive`] starts
 //! again.
+//!
+//! The shrinker gains most, because its runs differ little. This file is the storage. `platform`
+//! intercepts the kernel's requests, `request` turns them into values, and `archive` keeps the
+//! replies of a boot in a file for later commands.
 
 mod archive;
 mod platform;
@@ -27,7 +31,8 @@ const GENERATION: usize = 24 << 20;
 /// What a table needs for an entry, apart from its reply.
 const OVERHEAD: usize = 64;
 
-/// Each keeps the pages that its machine has changed since the one before.
+/// The most checkpoints to keep. Each holds the pages that its machine has changed since the one
+/// before.
 const CHECKPOINTS: usize = 16;
 
 /// All that one host remembers.
@@ -41,6 +46,7 @@ pub(super) struct Memo {
     /// recent one again.
     recent_replies: Table<Vec<u8>>,
     old_replies: Table<Vec<u8>>,
+    /// The bytes of `recent_replies`, including their overhead.
     recent_size: usize,
     /// Stopped processes with their states. The most recently used ones come last.
     checkpoints: VecDeque<(Key, Processes)>,

@@ -9,6 +9,9 @@
 //! [`Module::refresh`] rebuilds any part of the copy from the file and these three.
 //!
 //! A *survey* watches a few runs to find the instructions at which threads share memory.
+//!
+//! The *stub* is the simulator's code inside each process, which otherwise learns of a system call
+//! through a signal.
 
 use std::fs::File;
 use std::io;
@@ -32,6 +35,7 @@ const CHECKS_ITSELF: [&str; 3] = ["FIPS", "integrity", "test"];
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 #[repr(u8)]
 pub(super) enum Purpose {
+    /// The head of a loop that waits for another thread without a system call.
     SpinLoop = 1,
     Debugger = 2,
     /// A stall or a failpoint.
@@ -39,6 +43,7 @@ pub(super) enum Purpose {
     Coverage = 8,
     /// Each byte of a function has one until a survey sees that function run.
     Discovery = 16,
+    /// A survey records which memory this instruction uses.
     Sample = 32,
 }
 
@@ -142,6 +147,8 @@ impl Module {
         })
     }
 
+    /// Whose code this is. A program that checks itself counts as a runtime, to spare it
+    /// breakpoints.
     pub(super) fn origin(&self) -> Origin {
         if self.checks_itself { Origin::Runtime } else { self.program.origin() }
     }

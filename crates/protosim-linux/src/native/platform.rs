@@ -4,6 +4,10 @@
 //! Each address space, or *space*, lives in a [`Stub`]. Changes are queued until a reply is needed,
 //! so most methods cannot fail. The first failure is kept instead, and ends the next turn of a
 //! thread.
+//!
+//! A *stub* is a real process that executes the simulator's requests. A *turn* is what a thread
+//! executes between two entries into the kernel. The submodule `image` saves all processes in the
+//! boot cache, and restores them.
 
 mod image;
 
@@ -43,7 +47,7 @@ pub(super) struct Processes {
     pool: Rc<Pool>,
     files: Rc<RefCell<HostFiles>>,
     pub(super) code: Rc<RefCell<Code>>,
-    /// A process without a program.
+    /// A process without a program. Each new space starts as a fork of it.
     empty: Rc<RefCell<Stub>>,
     /// Equal address spaces share one process. It forks when one of them is used, so a run pays
     /// nothing for the processes of its snapshot that never wake up.
@@ -54,6 +58,7 @@ pub(super) struct Processes {
     current: Option<Space>,
     /// Whether the current space has not changed since its stub prefetched memory.
     is_prefetch_valid: bool,
+    /// The bytes that a thread's saved vector registers take.
     vector_size: u64,
     shared: SharedMemory,
     failure: Option<Failure>,
@@ -178,7 +183,8 @@ impl Processes {
         }
     }
 
-    /// Lets a thread of a space run.
+    /// Lets a thread of a space run. `None` if a debugger has stopped it before the end of its
+    /// turn.
     fn execute(
         &mut self,
         space: Space,

@@ -1,6 +1,10 @@
 //! An executable or a library, with its functions and their source lines.
 //!
 //! Code is identified by its offset in the file. The tables are read when they are first needed.
+//!
+//! Faults and coverage use this to turn names into offsets, and stack traces for the reverse. `go`
+//! and `dwarf` read the two kinds of debug information, `lines` holds the resulting line table,
+//! `function` demangles names, and `origin` distinguishes a user's code from that of libraries.
 
 mod dwarf;
 mod function;
@@ -39,7 +43,9 @@ impl Contents for Mmap {
 }
 
 pub(super) struct Program {
+    /// Its path on the host. A file of a simulated disk is named after its hash instead.
     pub(super) name: String,
+    /// The hash of the whole file.
     pub(super) hash: u64,
     bytes: Box<dyn Contents>,
     functions: OnceLock<Vec<Function>>,

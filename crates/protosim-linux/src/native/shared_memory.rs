@@ -3,6 +3,10 @@
 //! A real process keeps its mappings when it forks, so a machine and all its forks map the same
 //! sparse file. They never run at the same time. The file holds the memory of the one that has run
 //! last, and that of the others is swapped out.
+//!
+//! The simulated kernel assigns ranges of the file to shared mappings and to mapped files. A *fork*
+//! of a machine is a copy that runs on independently, such as each run that starts from a booted
+//! cluster. Callers must `swap_in` before they access the file or let a process run.
 
 use std::cell::RefCell;
 use std::fs::File;

@@ -3,6 +3,10 @@
 //! The *stub* is the small executable into which a guest program is loaded. The simulator writes a
 //! batch of requests to their shared *mailbox*, and waits for the reply. Each batch has a *ticket*,
 //! which the reply must repeat, because a wild pointer of the guest can reach the mailbox too.
+//!
+//! Normally the simulator's thread sleeps on a futex until the reply. A *migrating worker* is a
+//! coroutine that the stub resumes in its own process instead. Its memory, the *arena*, is mapped
+//! there too.
 
 use std::fs::File;
 use std::io::{self, Seek as _};
@@ -48,11 +52,14 @@ type OnTick<'a> = &'a mut dyn FnMut(&Stub) -> Result<(), Failure>;
 pub(super) struct Stub {
     pub(super) pool: Rc<Pool>,
     pid: Pid,
+    /// Keeps this process's mailbox mapped.
     slot: Rc<Slot>,
     /// The queued requests. The guest can overwrite the mailbox, so this is the simulator's copy.
+    /// Each has an operation and six arguments.
     requests: Vec<[u64; 7]>,
     /// The end of their bytes in the mailbox's data.
     data_end: usize,
+    /// The ticket of the latest batch.
     ticket: u32,
     /// Counts the times that the guest has run.
     pub(super) turns: u64,

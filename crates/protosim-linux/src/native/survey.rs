@@ -58,6 +58,7 @@ struct Candidate {
     visits: u8,
     /// The number of switches at which it has lost its breakpoint for good.
     retired: Option<u32>,
+    /// The machines that have executed it, by their numbers in the survey.
     machines: Vec<u8>,
     sharing: Sharing,
 }
@@ -68,6 +69,7 @@ struct Word {
     machine: u8,
     /// `None` for memory that processes share.
     process: Option<u32>,
+    /// Its address, or its offset in shared memory, divided by `WORD`.
     index: u64,
 }
 
@@ -83,6 +85,7 @@ struct Use {
 #[derive(Debug)]
 struct SurveyedModule {
     origin: Origin,
+    /// Whether its functions have got their initial breakpoints.
     is_covered: bool,
     slots: CallSlots,
     /// Whether the code at each offset that it calls synchronizes.
@@ -91,10 +94,13 @@ struct SurveyedModule {
 
 #[derive(Debug, Default)]
 pub(super) struct Surveyor {
+    /// The code to which the user has restricted the survey. Empty for no restriction.
     focus: Vec<Pattern>,
+    /// The patterns of the focus that no program has matched so far.
     unmatched: Vec<Pattern>,
     /// By their first positions.
     modules: BTreeMap<u64, SurveyedModule>,
+    /// By position.
     candidates: BTreeMap<u64, Candidate>,
     uses: BTreeMap<Word, Vec<Use>>,
     visits: usize,

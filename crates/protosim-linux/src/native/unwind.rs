@@ -25,7 +25,8 @@ struct Frame {
     link: u64,
 }
 
-/// The frames, innermost first. `read` reads a word of the stack.
+/// The frames, innermost first. `read` reads a word of the stack. `map` and `modules` lead from an
+/// address to its executable, and to the offset in that file.
 pub(super) fn walk(
     registers: &Registers,
     map: &CodeMap,

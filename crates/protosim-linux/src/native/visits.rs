@@ -80,6 +80,7 @@ struct Source {
     starts: BTreeSet<u32>,
     /// Whether it has a function of a runtime. Only its inlined copies have breakpoints then.
     is_runtime: bool,
+    /// Whether one of its functions is in the report.
     is_wanted: bool,
 }
 

@@ -1,4 +1,7 @@
 //! Short forms of the calls on files, for probes.
+//!
+//! A *probe* is a test function that prints what it observes, so that its output on Linux can be
+//! compared with that on the simulated kernel. Probes of files import this whole module.
 
 use std::ffi::CStr;
 pub(crate) use std::fs::{self, File};

@@ -1,4 +1,5 @@
-//! Linux AIO.
+//! Asynchronous I/O with `io_submit` must behave as on Linux: transfers, syncs, polls and refusals.
+//! Each function in `probes!` runs on both kernels, and must print the same.
 
 use crate::files::*;
 

@@ -1,4 +1,6 @@
 //! Invalid arguments, and limits.
+//!
+//! Each function in `probes!` runs on Linux and on the simulated kernel, and must print the same.
 
 use crate::files::*;
 use crate::sockets::{pipe, unix_pair};

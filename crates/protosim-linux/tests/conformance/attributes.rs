@@ -1,4 +1,6 @@
 //! The modes, owners and times of files.
+//!
+//! Each function in `probes!` runs on Linux and on the simulated kernel, and must print the same.
 
 use std::time::{Duration, SystemTime};
 

@@ -1,4 +1,6 @@
 //! The bytes of files: reading, writing, sizes, copies, syncs and mappings.
+//!
+//! Each function in `probes!` runs on Linux and on the simulated kernel, and must print the same.
 
 use std::net::{TcpListener, TcpStream};
 

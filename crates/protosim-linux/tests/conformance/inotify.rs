@@ -1,4 +1,6 @@
 //! Events about files.
+//!
+//! Each function in `probes!` runs on Linux and on the simulated kernel, and must print the same.
 
 use std::ffi::CStr;
 

@@ -1,4 +1,6 @@
 //! Paths, directories, links and renames.
+//!
+//! Each function in `probes!` runs on Linux and on the simulated kernel, and must print the same.
 
 use std::ffi::{CStr, CString};
 

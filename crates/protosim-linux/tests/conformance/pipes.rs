@@ -1,4 +1,6 @@
 //! Pipes, with and without a name.
+//!
+//! Each function in `probes!` runs on Linux and on the simulated kernel, and must print the same.
 
 use crate::sockets::*;
 

@@ -1,4 +1,6 @@
 //! `poll`, `select`, epoll, eventfd and timerfd.
+//!
+//! Each function in `probes!` runs on Linux and on the simulated kernel, and must print the same.
 
 use crate::sockets::*;
 

@@ -1,4 +1,6 @@
 //! Probes of processes: `fork`, `execve`, `wait`, groups and limits.
+//!
+//! Each function in `probes!` runs on Linux and on the simulated kernel, and must print the same.
 
 use std::os::unix::fs::PermissionsExt as _;
 use std::os::unix::process::CommandExt as _;

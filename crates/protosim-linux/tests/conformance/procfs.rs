@@ -1,4 +1,6 @@
 //! Probes of `/proc`.
+//!
+//! Each function in `probes!` runs on Linux and on the simulated kernel, and must print the same.
 
 use std::os::fd::AsRawFd as _;
 

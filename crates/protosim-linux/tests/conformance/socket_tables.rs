@@ -1,4 +1,6 @@
 //! The tables of sockets in `/proc/net`.
+//!
+//! Each function in `probes!` runs on Linux and on the simulated kernel, and must print the same.
 
 use std::os::unix::fs::MetadataExt as _;
 

@@ -1,4 +1,6 @@
 //! `splice`, `tee` and `vmsplice`.
+//!
+//! Each function in `probes!` runs on Linux and on the simulated kernel, and must print the same.
 
 use crate::files::*;
 use crate::sockets::{pipe, tcp_pair, while_blocked};

@@ -1,4 +1,6 @@
 //! The life of a TCP connection over the loopback interface: data, ends and resets.
+//!
+//! Each function in `probes!` runs on Linux and on the simulated kernel, and must print the same.
 
 use std::time::Duration;
 

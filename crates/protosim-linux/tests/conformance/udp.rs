@@ -1,4 +1,6 @@
 //! UDP over the loopback interface.
+//!
+//! Each function in `probes!` runs on Linux and on the simulated kernel, and must print the same.
 
 use crate::sockets::*;
 

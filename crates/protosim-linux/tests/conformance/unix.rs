@@ -1,4 +1,6 @@
 //! Unix sockets.
+//!
+//! Each function in `probes!` runs on Linux and on the simulated kernel, and must print the same.
 
 use crate::sockets::*;
 

@@ -1,4 +1,6 @@
 //! Users, groups and capabilities. These probes start as root, so they run only if the test does.
+//!
+//! Each function in `probes!` runs on Linux and on the simulated kernel, and must print the same.
 
 use std::os::unix::net::UnixStream;
 use std::process::Command;

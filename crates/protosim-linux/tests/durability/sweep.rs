@@ -1,4 +1,7 @@
 //! Runs the program under kills, power losses and failures of the disk, and checks its promise.
+//!
+//! The program is a small log, which promises to keep each entry that it has acknowledged. Its
+//! correct version must pass all seeds, and each version with a deliberate mistake must fail one.
 
 use protosim_kernel::{Clocks, Command, Config, DiskFault, Event, Job, Machine};
 use protosim_linux::{Host, Options};

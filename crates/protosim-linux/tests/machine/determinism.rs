@@ -1,4 +1,7 @@
 //! A run is a function of its seed, from a snapshot too, and its failures explain themselves.
+//!
+//! `TESTS` drive simulated machines, and `GUESTS` are the programs that they start there, as this
+//! same executable. A *cold* run is one that does not begin at a snapshot.
 
 use std::collections::{BTreeSet, HashSet};
 use std::hint::black_box;

@@ -1,4 +1,8 @@
 //! What a host remembers saves real work, and changes no run.
+//!
+//! The simulator can skip executing a program whose inputs it has seen before: in another copy of
+//! the machine, or in a boot that it has cached in a file. These tests check that it does so, and
+//! that it notices a changed input.
 
 use std::os::fd::AsRawFd as _;
 use std::os::unix::fs::{FileExt as _, PermissionsExt as _};

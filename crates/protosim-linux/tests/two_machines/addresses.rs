@@ -1,4 +1,7 @@
-//! Addresses, ports and interfaces.
+//! Addresses, ports and interfaces, as a program sees them on a network with a second machine.
+//!
+//! Each `probe!` names the program under test and its peer. The former must print what it printed
+//! on Linux, which `linux.txt` records.
 
 use std::ffi::CStr;
 use std::net::ToSocketAddrs as _;

@@ -1,4 +1,7 @@
-//! Full buffers and queues, and small segments.
+//! Flow control between two machines: full buffers and queues, and small segments.
+//!
+//! Each `probe!` names the program under test and its peer. The former must print what it printed
+//! on Linux, which `linux.txt` records.
 
 use crate::probe::*;
 use crate::sockets::*;

@@ -1,4 +1,8 @@
-//! Cuts, dead hosts and killed peers.
+//! How and when TCP notices a cut link, a dead host or a killed peer.
+//!
+//! Each `probe!` names the program under test and its peer. The fault begins after one second, and
+//! the program must print what it printed on Linux, which `linux.txt` records. `at` waits until
+//! that many milliseconds after the start.
 
 use std::time::Duration;
 

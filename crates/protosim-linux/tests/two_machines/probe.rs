@@ -1,4 +1,8 @@
 //! What a probe is, and the steps that many of them share.
+//!
+//! A *probe* is a pair of functions, which run as programs on the machines `OWN` and `PEER`, with
+//! at most one fault. What `OWN` prints in the simulator must equal a recording from Linux. The two
+//! sides coordinate only by the clock, with `at`.
 
 use std::fmt::Debug;
 use std::ops::RangeInclusive;

@@ -1,5 +1,10 @@
 //! The simulator's knowledge of ARM64: breakpoints, single steps, stack frames, and the meaning of
 //! the signal that has stopped a guest. `x86_64.rs` has the same items.
+//!
+//! A *guest* is a simulated program. `instruction` decodes its jumps, `accesses` its loads and
+//! stores, and `sites` lists where it may race with another thread. `sensitive` patches and
+//! emulates the instructions that would reveal the host. `migration` is a placeholder for a feature
+//! of x86-64.
 
 mod accesses;
 #[path = "../../../stub/arch/aarch64/instruction.rs"]
@@ -24,6 +29,7 @@ use crate::native::stub::Stub;
 
 /// The CPU stops before it.
 pub(crate) const BREAKPOINT: [u8; 4] = Instruction::BREAKPOINT.0.to_le_bytes();
+/// The bytes by which the program counter has passed a breakpoint when the thread stops.
 pub(super) const BREAKPOINT_ADVANCE: u64 = 0;
 
 /// No hypervisor traps the register that hides the counter.
@@ -57,6 +63,7 @@ impl Instruction {
     }
 }
 
+/// An entry of the simulator's own auxiliary vector, or zero if there is none.
 fn auxiliary(key: u64) -> u64 {
     // SAFETY: the function only reads the auxiliary vector.
     unsafe { libc::getauxval(key) }

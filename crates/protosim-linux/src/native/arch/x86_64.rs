@@ -1,5 +1,13 @@
 //! The simulator's knowledge of x86-64: breakpoints, single steps, stack frames, and the meaning of
 //! the signal that has stopped a guest. `aarch64.rs` has the same items.
+//!
+//! A *guest* is a simulated program, and the *stub* is the simulator's code in its process.
+//!
+//! - `sensitive` patches and emulates the instructions that would reveal the host, and `cpuid`
+//!   describes the CPU that guests see instead.
+//! - `accesses` decodes loads and stores, and `sites` lists where a function may race with another
+//!   thread.
+//! - `detours` saves the signal of a system call, and `migration` its context switches.
 
 mod accesses;
 mod cpuid;
@@ -23,9 +31,10 @@ use crate::native::stub::Stub;
 
 /// `int3`. The CPU stops after it.
 pub(crate) const BREAKPOINT: [u8; 1] = [0xcc];
+/// The bytes by which the program counter has passed a breakpoint when the thread stops.
 pub(super) const BREAKPOINT_ADVANCE: u64 = 1;
 
-/// See [`counter`](crate::native::counter).
+/// Whether context switches are slower between a thread that may use `rdtsc` and one that may not.
 pub(crate) const HAS_COSTLY_COUNTER_TRAP: bool = true;
 
 /// The size of the vector registers with AVX-512, rounded up. Smaller ones are padded, so that

@@ -1,5 +1,9 @@
 //! One file of the boot cache: the platform's replies during a boot, and the final processes.
 //!
+//! The simulated kernel makes *requests* of the real processes, such as running a thread or reading
+//! memory. The first boot of a cluster *records* the replies. A later command *plays* them back
+//! instead of executing the programs, and restores the processes at the end.
+//!
 //! The file has the replies in the order of their requests. Each begins with a hash of its request
 //! and of itself, so one comparison finds both a change of the boot and damage to the file. Either
 //! one only costs time.
@@ -34,7 +38,7 @@ const BLOB: u128 = 0;
 #[derive(Debug)]
 pub(in crate::native) struct Archive {
     path: PathBuf,
-    /// The first state of the last machine.
+    /// The key with which the newest machine's chain of request hashes begins.
     machine: Key,
     state: State,
 }
@@ -52,10 +56,11 @@ enum State {
 #[derive(Debug)]
 struct Recording {
     file: BufWriter<File>,
+    /// The bytes written so far.
     size: u64,
     /// From when on the boot counts as slow.
     slow_at: Duration,
-    /// Forks of a process share most of their memory.
+    /// The blobs by the hashes of their contents, because forks share most of their memory.
     blobs: Table<Blob>,
 }
 

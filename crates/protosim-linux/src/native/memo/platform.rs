@@ -7,6 +7,9 @@
 //! backlog.
 //!
 //! A *survey* watches a few runs to find the instructions at which threads share memory.
+//!
+//! A *turn* is what a thread executes between two entries into the kernel. A *checkpoint* is a
+//! stopped copy of the processes after a turn, and the *archive* is the file of a cached boot.
 
 use std::cell::RefCell;
 use std::hash::Hash;
@@ -62,9 +65,11 @@ pub(in crate::native) struct Memoized {
     processes: Processes,
     /// What the processes have not done yet.
     backlog: Vec<Deferred>,
+    /// An estimate in bytes.
     backlog_size: usize,
     /// Their state after the backlog.
     state: Key,
+    /// The newest address space, including those that exist only in the backlog.
     last_space: Space,
 }
 

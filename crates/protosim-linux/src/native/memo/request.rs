@@ -2,6 +2,10 @@
 //!
 //! As a value, a request can be hashed, and can wait in a backlog until real processes are needed.
 //! The kernel's own types do not implement `serde`, so the `Stored` types mirror them.
+//!
+//! The *platform* executes programs for the simulated kernel. A *turn* is what a thread executes
+//! between two entries into that kernel. If a turn has run before from the same state, its stored
+//! `Effects` are applied instead. Should it have to run after all, its `Ending` must be the same.
 
 use std::ops::Range;
 
@@ -11,7 +15,8 @@ use serde::{Deserialize, Serialize};
 
 use crate::native::platform::Processes;
 
-/// A call of a method of the platform that changes its processes.
+/// A call of a method of the platform that changes its processes. A number is an address in the
+/// given address space, or else an offset in the machine's shared memory.
 #[derive(Debug, Hash)]
 pub(super) enum Request {
     Create,
@@ -66,6 +71,7 @@ impl Request {
 pub(super) struct Ending {
     address: u64,
     stack_pointer: u64,
+    /// The monotonic clock, in nanoseconds.
     time: u64,
 }
 
@@ -82,13 +88,16 @@ pub(super) const fn ending(Registers(registers): &Registers, turn: &Turn) -> End
 pub(super) struct Effects {
     #[serde(with = "StoredTrap")]
     trap: Trap,
-    /// The bits that have changed, which are few.
+    /// The XOR of each register's old and new value. Most are zero, and encode in one byte.
     registers: Vec<u64>,
+    /// The clocks at the end of the turn, in nanoseconds.
     monotonic: u64,
     realtime: u64,
+    /// How many more times the thread could have read a clock.
     clock_reads: u32,
     may_spin: bool,
     is_resuming: bool,
+    /// For each breakpoint that can end the turn, the visits that remain until it does.
     visits: Vec<u64>,
     /// The path and the offset of the spin loop that it has found.
     pub(super) spin_loop: Option<(String, u64)>,

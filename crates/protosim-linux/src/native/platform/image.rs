@@ -3,6 +3,9 @@
 //! This is what CRIU does, but a stub has no state other than its memory and its vector registers.
 //! An [`Image`] describes the mappings. The pages that a process has changed are *blobs* in the
 //! cache file, the [`Archive`]. Patched programs, or *modules*, are built again from their files.
+//!
+//! A *stub* is the real process that holds one simulated address space. Descriptors, threads and
+//! signals belong to the simulated kernel, which rebuilds them by running the boot again.
 
 use std::collections::BTreeSet;
 use std::fs::{self, File};
@@ -69,6 +72,7 @@ struct Mapping {
     protection: u32,
     is_shared: bool,
     source: Source,
+    /// The offset in the file of `source`, in bytes.
     offset: u64,
     /// The pages that the process has changed.
     private: Vec<Chunk>,
@@ -77,8 +81,11 @@ struct Mapping {
 #[derive(Debug, PartialEq, Serialize, Deserialize)]
 enum Source {
     Zeros,
+    /// The file that holds all modules, `STRIDE` bytes apart. An offset in it is a *position*.
     Code,
+    /// The file that holds the machine's shared memory.
     Shared,
+    /// The host's file with this path.
     Host(String),
 }
 

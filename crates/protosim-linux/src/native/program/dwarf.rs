@@ -1,5 +1,9 @@
 //! Source lines and inlined calls from DWARF. Sections that are compressed, or in another file,
 //! count as missing.
+//!
+//! `add_lines` builds a program's line table, for coverage and for locations such as `log.rs:120`.
+//! That table has offsets in the file. `Inlined` serves stack traces, and takes the linker's
+//! addresses. Malformed units are skipped, because a program runs just as well without its lines.
 
 use std::collections::BTreeMap;
 use std::path::PathBuf;

@@ -1,6 +1,9 @@
 //! Go's table of functions and lines, `pclntab`, which even a stripped executable has.
 //!
 //! The format is described in <https://go.dev/s/go12symtab>. It has changed in Go 1.16 and 1.18.
+//!
+//! It gives stack traces, coverage and faults at code locations their names for Go programs. All
+//! reads are checked, so a malformed table only yields fewer functions.
 
 use std::ffi::CStr;
 
@@ -39,6 +42,7 @@ enum Version {
 #[derive(Clone, Copy, Debug)]
 pub(super) struct Table<'a> {
     version: Version,
+    /// The number of functions.
     count: usize,
     /// The address and the record of each function.
     index: &'a [u8],
@@ -47,6 +51,7 @@ pub(super) struct Table<'a> {
     /// The positions in `paths`, by compilation unit and file number.
     files: &'a [u8],
     paths: &'a [u8],
+    /// The encoded tables that give the frame size, the file and the line of each instruction.
     values: &'a [u8],
     /// The distance from an address in `index` to its offset in the executable.
     base: u64,

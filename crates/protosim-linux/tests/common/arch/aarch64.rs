@@ -1,4 +1,5 @@
-//! ARM64.
+//! The ARM64 code of the test programs: raw system calls, faulting instructions and spin loops.
+//! `x86_64.rs` has the same functions.
 
 #![expect(non_upper_case_globals, reason = "the names of libc")]
 

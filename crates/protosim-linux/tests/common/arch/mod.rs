@@ -1,4 +1,5 @@
-//! What guests need that depends on the CPU.
+//! Selects the CPU-specific helpers of the programs that tests run on simulated machines: raw
+//! system calls, faulting instructions and spin loops.
 
 #![expect(dead_code, reason = "each test uses a part")]
 

@@ -1,4 +1,6 @@
-//! x86-64.
+//! The x86-64 code of the test programs: raw system calls, faulting instructions and spin loops.
+//!
+//! Most are in assembly, because the tests depend on the exact instructions and registers.
 
 use std::arch::asm;
 

@@ -1,4 +1,5 @@
-//! The guests for ARM64, and what they must print.
+//! The programs with which the tests examine the simulated ARM64 CPU, and what they must print on
+//! every host.
 
 use std::arch::{asm, global_asm, naked_asm};
 

@@ -1,4 +1,5 @@
-//! The guests for x86-64, and what they must print.
+//! The programs with which the tests examine the simulated x86-64 CPU, and what they must print on
+//! every host.
 
 use std::arch::x86_64::{__cpuid_count, CpuidResult};
 use std::arch::{asm, naked_asm};

@@ -10,8 +10,9 @@ use super::Instruction;
 /// The use of memory, relative to the base register.
 #[derive(Clone, Copy, Debug)]
 pub(super) struct Operand {
-    /// `None` stands for the index register.
+    /// In bytes. `None` if the offset is in an index register.
     pub(super) offset: Option<i64>,
+    /// The number of bytes that it accesses.
     size: u64,
     reads: bool,
     writes: bool,

@@ -2,6 +2,11 @@
 //!
 //! A patch clears the last byte of such an `mrs`. That makes it undefined, and leaves its operands
 //! to be emulated, even if the program has moved its code.
+//!
+//! `find` runs once for each executable, when it is first mapped. `emulate` runs when a thread
+//! faults. It takes time and randomness from the thread's *turn*: its execution up to the next
+//! entry into the simulated kernel, during which it may read the clock only a limited number of
+//! times.
 
 use memchr::memchr_iter;
 use protosim_kernel::platform::{Registers, Turn};
@@ -10,6 +15,7 @@ use super::Instruction;
 use crate::native::elf::Elf;
 use crate::native::mailbox::CODE_SIZE;
 
+/// The most significant byte of an `mrs`, which comes last in memory.
 const MRS: u8 = 0xd5;
 pub(crate) const PATCH: u8 = 0;
 
@@ -73,7 +79,8 @@ pub(crate) fn find(elf: &Elf<'_>) -> Vec<u64> {
 }
 
 /// Executes the next instruction if it is sensitive, with or without a patch. The counter also
-/// needs one of the turn's clock reads.
+/// needs one of the turn's clock reads. Returns false, and changes nothing, if it has not executed
+/// it.
 pub(crate) fn emulate(code: [u8; CODE_SIZE], registers: &mut Registers, turn: &mut Turn) -> bool {
     let instruction = Instruction::at(&code, 0);
     let result = match value(instruction) {

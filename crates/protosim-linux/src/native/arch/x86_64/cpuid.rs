@@ -2,6 +2,9 @@
 //!
 //! Programs choose their code by `cpuid`, so a run repeats elsewhere only if the answers are equal.
 //! The model does not offer `rdrand`, or features that the host lacks.
+//!
+//! Each `cpuid` in a program is patched to fault, and its emulation calls `answer`. `features` lets
+//! the simulator warn about a host that lacks a part of the model.
 
 use std::arch::x86_64::{__cpuid_count, CpuidResult};
 use std::sync::LazyLock;

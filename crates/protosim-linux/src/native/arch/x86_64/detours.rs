@@ -1,5 +1,9 @@
 //! Lets the most common system calls jump to the stub, which is much cheaper than a signal.
 //!
+//! The *stub* is the simulator's code inside a program's process. It normally learns of a system
+//! call through the `SIGSYS` of a seccomp filter. This file computes the patches when an executable
+//! is first mapped, and the caller applies them to its copy of the code.
+//!
 //! Most of them are `mov eax, NUMBER; syscall`. A jump replaces the first of these instructions, so
 //! no other jump can lead into its middle. Its trampoline lies in the rest of the last page of
 //! code, and so no address of the program changes. A call that finds no room there gets its signal.
@@ -64,6 +68,7 @@ fn jump(from: u64, to: u64) -> [u8; Jump::SIZE] {
 struct CallSite {
     /// The index of its number in [`CALLS`].
     rank: usize,
+    /// The offset of the `mov` in the file.
     offset: u64,
 }
 

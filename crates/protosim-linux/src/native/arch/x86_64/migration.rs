@@ -1,5 +1,8 @@
 //! In-process system calls: the simulated kernel runs inside the process whose guest has called it.
 //!
+//! A *guest* is a simulated program. Its real process is a *stub*, which takes the simulator's
+//! requests from a *mailbox* in shared memory.
+//!
 //! A system call otherwise costs two context switches, with cold caches after each. Read the design
 //! page, `docs/in-process.md`, before you change anything here.
 //!
@@ -13,6 +16,9 @@
 //! A stub has a copy of the simulator's [`text`], but no libc, no static variables and no
 //! thread-local ones. Any use of these is a fault, after which the worker repeats the instruction
 //! on its owner thread. So the rest of the simulator need not know where it runs.
+//!
+//! Of the other submodules, `context` switches stacks, `heap` allocates in the arena, `builtins`
+//! replaces `memcpy` and its relatives, and `fork` lets a worker start programs on the host.
 
 mod arena;
 mod builtins;
@@ -79,6 +85,7 @@ impl Unavailable {
 struct Worker {
     handover: Handover,
     has_ended: AtomicBool,
+    /// Set before a stack overflow ends the hosting process, so that the owner can name the cause.
     has_overflowed: AtomicBool,
     /// The host's time in nanoseconds. The owner thread updates it, because a stub has no clock.
     time: AtomicU64,
@@ -92,6 +99,7 @@ struct Worker {
     stub_stack_end: Cell<u64>,
     /// The stub for which the worker has parked. Null if it returns to its owner thread.
     next_mailbox: Cell<*const Mailbox>,
+    /// The token, process and request that belong to `next_mailbox`.
     next: Cell<Destination>,
     /// Makes each resume token differ from the previous ones.
     sequence: Cell<u32>,

@@ -7,6 +7,9 @@
 //! The instructions for protection keys are patched too, because `wrpkru` would unlock the
 //! simulator's memory. The simulated CPU lacks them, so they raise `SIGILL`. `xrstor` can also load
 //! key rights, but stays as it is: the dynamic linker executes it for each lazily bound symbol.
+//!
+//! `find` runs once for each executable, when it is first mapped. `emulate` runs when a thread
+//! faults, and gives it an answer that depends only on the simulation.
 
 use iced_x86::{Decoder, DecoderOptions, Instruction, Mnemonic, OpKind, Register};
 use memchr::memmem;
@@ -24,6 +27,7 @@ const CORE_SELECTOR: u16 = 0x7b;
 
 const CARRY_FLAG: u64 = 0x1;
 const ZERO_FLAG: u64 = 0x40;
+/// The carry, parity, auxiliary carry, zero, sign and overflow flags.
 const STATUS_FLAGS: u64 = 0x8d5;
 
 /// Without the start of a function, decoding begins this many bytes before a match. It finds the
@@ -155,7 +159,8 @@ fn is_plausible(instruction: &Instruction) -> bool {
         || is_bare_string)
 }
 
-/// Executes the next instruction if it is sensitive, with or without a patch.
+/// Executes the next instruction if it is sensitive, with or without a patch. Returns whether it
+/// was. Random values come from `turn`, and so from the seed.
 pub(crate) fn emulate(
     mut code: [u8; CODE_SIZE],
     registers: &mut Registers,

@@ -1,8 +1,12 @@
 //! Replacements for the functions of libc that the compiler calls everywhere.
 //!
-//! A stub has no libc, so each such call would send a worker back to its owner thread. They are in
-//! assembly because the compiler would turn a loop in Rust into a call of the same function.
-//! Arguments arrive in `rdi`, `rsi` and `rdx`.
+//! To save context switches, the simulator's code also runs inside the processes of simulated
+//! programs. Its libc is not mapped there, so each such call would fault, and execution would have
+//! to move back to the simulator's own thread. The copy of the executable that those processes map
+//! therefore calls these functions, through its global offset table.
+//!
+//! They are in assembly because the compiler would turn a loop in Rust into a call of the same
+//! function. Arguments arrive in `rdi`, `rsi` and `rdx`.
 
 #![expect(clippy::too_many_lines, reason = "each instruction has its own line")]
 

@@ -1,6 +1,11 @@
 //! The global allocator that keeps a worker's objects in its region of the arena, where stubs can
 //! reach them.
 //!
+//! A *worker* is a coroutine that runs simulations. It moves between the thread that started it,
+//! its *owner*, and the real processes of simulated programs, the *stubs*. They all map the
+//! *arena*, which has one *region* for each worker and a common one, but stubs do not map libc's
+//! heap.
+//!
 //! The thread that has enabled migration allocates in the common region, and all other threads use
 //! libc. Any thread may use or free any object. A worker that touches one of libc's merely returns
 //! to its owner thread first.
@@ -120,6 +125,7 @@ pub(super) fn allocate_from(region: &'static Region) {
     THREAD_REGION.set(Some(region));
 }
 
+/// The heap for a new object of the caller. `None` leaves the object to libc.
 fn heap_for(layout: Layout) -> Option<&'static Heap> {
     if layout.size() > OBJECT_MAX {
         return None;
