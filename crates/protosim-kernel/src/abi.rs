@@ -2,6 +2,10 @@
 //!
 //! The constants of `linux-raw-sys` are those of the host's CPU. [`crate::arch`] overrides the ones
 //! that differ between CPUs.
+//!
+//! Handlers import all of it from here. `bytes` converts values to and from a program's memory,
+//! `layouts` declares the C structures, `constants` and `process` add further definitions, and
+//! `vdso` builds the library through which programs read clocks without a system call.
 
 mod bytes;
 mod constants;

@@ -107,9 +107,11 @@ impl Attempt {
 #[derive(Debug)]
 pub(crate) struct Call<'a> {
     pub(crate) kernel: &'a mut Kernel,
+    /// Executes the programs, and holds their memory.
     pub(crate) platform: &'a mut dyn Platform,
     pub(crate) pid: Pid,
     pub(crate) tid: Pid,
+    /// The caller's address space.
     pub(crate) space: Space,
     pub(crate) number: Sysno,
     pub(crate) args: [u64; 6],

@@ -64,7 +64,7 @@ pub struct Command {
     pub terminal: Option<[u16; 2]>,
     /// The user that the program runs as.
     pub user: User,
-    /// The resource limits that differ from the default: the resource, the soft and the hard limit.
+    /// The limits that differ from the default: the `RLIMIT_` number, and the soft and hard limit.
     pub limits: Vec<(usize, [u64; 2])>,
 }
 
@@ -88,7 +88,8 @@ impl Default for Owner {
     }
 }
 
-/// The identity of a new job. The default is the user 1000, who cannot gain any privilege.
+/// The identity of a *job*: a started command with all its descendants. The default is the user
+/// 1000, who cannot gain any privilege.
 #[derive(Clone, Debug, Default)]
 pub struct User {
     /// Its user and its primary group.

@@ -2,6 +2,9 @@
 //!
 //! The kernel queues [`Event`]s while it runs, and [`Machine::run`](crate::Machine::run) returns
 //! them. One call of that method is a *step*.
+//!
+//! A *failpoint* is a code location at which a step ends, so that the simulator can inject a fault
+//! there. A *hold* is a fault that pauses one thread while the others run.
 
 use std::fmt;
 
@@ -126,7 +129,7 @@ pub struct TracedCall {
     pub thread: (u32, Option<String>),
     /// The name of the call.
     pub name: &'static str,
-    /// When it began and returned, on the monotonic clock.
+    /// When it began and returned, in nanoseconds of the monotonic clock.
     pub time: std::ops::Range<u64>,
     /// The call in the notation of `strace`.
     pub line: String,

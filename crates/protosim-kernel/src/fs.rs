@@ -4,6 +4,17 @@
 //! a log of the changes between the two. Programs see the cache. `sync` moves changes to the
 //! disk, and [`power`] decides about those that are left. `docs/linux.md` has the rules and their
 //! sources.
+//!
+//! This file has the state and the shared types. The other submodules, by purpose:
+//!
+//! - Storage: `tree` has the inodes, `image` the pages of a file, `extents` its reserved space, and
+//!   `disk` the latency and the faults.
+//! - Where files come from: `layout` builds the first tree, `host` reads the real computer,
+//!   `overlay` copies container images lazily, `mount` and `sharing` add volumes, and `proc`
+//!   generates files.
+//! - Syscalls on names and metadata: `path`, `open`, `names`, `status`, `permissions`, `xattr` and
+//!   `inotify`.
+//! - Syscalls on contents: `data`, `mapping`, `aio`, `locks` and `seals`.
 
 pub(crate) mod aio;
 mod data;
@@ -90,7 +101,8 @@ pub(crate) struct FileSystem {
     shares: sharing::Shares,
     /// The number of mounts that have been added.
     mounts: u8,
-    /// Whether the host's system fills the gaps of the image.
+    /// Whether a system file that the container image lacks is taken from the host, for a debugging
+    /// shell.
     pub(crate) has_host_tools: bool,
     /// The last of the nodes that every machine has from the start.
     last_built_in: Ino,

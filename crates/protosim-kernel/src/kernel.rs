@@ -26,18 +26,23 @@ pub(crate) struct Kernel {
     pub(crate) config: Arc<Config>,
     pub(crate) seed: Seed,
     pub(crate) clocks: Clocks,
+    /// The processes, threads and address spaces.
     pub(crate) tasks: Tasks,
     pub(crate) scheduler: Scheduler,
     pub(crate) files: OpenFiles,
     pub(crate) fs: FileSystem,
     pub(crate) net: Network,
+    /// The expiry times of timerfds.
     pub(crate) alarms: crate::poll::timerfd::Alarms,
+    /// The standard streams of the commands that the simulator has started.
     pub(crate) consoles: Consoles,
     pub(crate) terminals: Terminals,
     /// The events that the simulator has not collected yet.
     pub(crate) events: Vec<Event>,
-    /// Counts what may end the wait of a blocked call. See [`Stop::Blocked`](crate::call::Stop).
+    /// Counts what may end the wait of a blocked call. There are no wait queues: the scheduler
+    /// retries blocked calls whenever this has grown.
     pub(crate) changes: u64,
+    /// The allocator of the memory that processes can share.
     pub(crate) regions: Regions,
     /// The unsupported features that the user has already been told about.
     reported: BTreeSet<String>,
@@ -73,6 +78,7 @@ impl Kernel {
         self.files = OpenFiles::default();
         self.consoles = Consoles::default();
         self.alarms.clear();
+        // Holds are the faults that pause single threads.
         self.scheduler.holds = Holds::default();
 
         // Recorded holds stay for the report. They must not look active now that the clock is at

@@ -8,6 +8,16 @@
 //! `syscalls/table.rs` then names the handler, and `call.rs` explains how handlers block.
 //!
 //! This crate makes no promise of stability. Users run the command `protosim`.
+//!
+//! # Modules
+//!
+//! - The interface: `machine` takes a `config`, and returns each `event` or `error`. `platform` is
+//!   what it needs of the real computer.
+//! - The subsystems: `process`, `fs`, `net`, `poll`, `terminal`, and `console` for standard
+//!   streams. `kernel` holds the state of all of them.
+//! - What they share: `descriptors` and `io` for open files of any kind, `regions` for shared
+//!   memory, `clock`, and `random`.
+//! - Linux's constants and structures: `abi`, and `arch` where they depend on the CPU.
 
 #![expect(
     clippy::cast_possible_truncation,

@@ -2,6 +2,10 @@
 //!
 //! [`Machine`] is the crate's public interface. It pairs the kernel's state with the platform that
 //! executes the programs, and delegates to the subsystems. The submodules add methods by topic.
+//!
+//! `container` has mounts and volumes, `disk` the disk faults, `stalls` the faults that pause
+//! threads, and `debugging` the hooks of gdb and the shell. A *job* is a started command with all
+//! its descendants.
 
 mod container;
 mod debugging;
@@ -75,6 +79,10 @@ impl Machine {
 
     /// Runs threads until none can go on, until a crash point or a failpoint, or for 230 µs.
     /// Returns all events since the last call.
+    ///
+    /// A *crash point* follows each change on the disk, and precedes the end of each sync. A
+    /// *failpoint* is a code location that the caller has chosen. Both let it inject a fault
+    /// exactly there.
     pub fn run(&mut self) -> Vec<Event> {
         scheduler::run(&mut self.kernel, &mut *self.platform);
         std::mem::take(&mut self.kernel.events)

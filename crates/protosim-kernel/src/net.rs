@@ -5,6 +5,16 @@
 //!
 //! This file has the state of all protocols, and routes the generic file operations to the right
 //! one. Packets for other machines leave as events, and the simulator's network carries them.
+//!
+//! The other submodules, by purpose:
+//!
+//! - Protocols: `tcp` with its state machine `connection`, `udp`, `unix`, `netlink`, and `pipe`
+//!   with `splice`.
+//! - Below them: `ip` routes and delivers, `forward` translates published ports, `packet` is what
+//!   travels, and `header` shows it as on a real network.
+//! - Shared parts: `socket` has the common state, `table` stores sockets, and `address`, `options`
+//!   and `ancillary` decode addresses, socket options and control messages.
+//! - Queries: `interfaces` describes `lo` and `eth0`, and `procfs` generates `/proc/net`.
 
 mod address;
 mod ancillary;

@@ -4,6 +4,9 @@
 //! The kernel does no I/O, and calls a [`Platform`] for all of this. `protosim-linux` implements
 //! the trait with real processes. The kernel runs a thread for one [`Turn`] at a time, which ends
 //! with a [`Trap`].
+//!
+//! The submodule `places` has the types for code locations at which faults stop a thread, and
+//! `probe` those for a debugger's breakpoints.
 
 mod places;
 mod probe;

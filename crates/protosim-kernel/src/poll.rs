@@ -2,6 +2,9 @@
 //!
 //! There are no wait queues. Every kind of file computes its [`Readiness`] on demand, and a blocked
 //! call asks again whenever the machine's state has changed.
+//!
+//! `select` and `epoll` have the waiting syscalls, and `eventfd` and `timerfd` the two kinds of
+//! files. This file has what they share, and routes reads and writes to the right `Notifier`.
 
 pub(crate) mod epoll;
 pub(crate) mod eventfd;
@@ -104,7 +107,8 @@ pub(crate) fn milliseconds(argument: u64) -> Option<Nanos> {
     u64::try_from(argument as i32).ok().map(|count| count * MILLISECOND)
 }
 
-/// Blocks a call that has found nothing, until its timeout has passed.
+/// Blocks a call that has found nothing, until its timeout has passed. `Ok` means that it has
+/// passed. Without a timeout, the call always blocks.
 pub(crate) fn wait(call: &Call<'_>, timeout: Option<Nanos>) -> Outcome<()> {
     let until = timeout.map(|timeout| call.attempt.started + timeout);
     if until.is_some_and(|until| until <= call.kernel.now()) {

@@ -3,6 +3,22 @@
 //! This file has the data, and the submodules have the syscalls and the scheduler. A thread is only
 //! a set of registers here. The memory of a process lives in the platform, and is identified by a
 //! [`Space`]. A *job* is a command that the simulator has started, with all its descendants.
+//!
+//! The submodules, by purpose:
+//!
+//! - Running: `scheduler` is the main loop. `futex` and `time` put threads to sleep.
+//! - Life cycle: `fork`, `exec` with the loader `elf`, `exit`, `groups` and `pidfd`.
+//! - Memory: `memory` has the syscalls, `address_space` the table of mappings, and `segments`
+//!   System V shared memory.
+//! - Signals: `signal` queues them, `delivery` acts on them, and `signal_calls` has the syscalls.
+//! - Attributes: `credentials`, `capabilities`, `identity`, `limits`, `prctl` and `priority`.
+//!   `procfs` shows them, and `system` describes the machine.
+//! - Faults that pause a thread: `holds` at syscalls, and `preemption` at code locations.
+//!   `operand`, `overtaking` and `python` observe such a pause.
+//! - Debugging: `tracing` hooks into the scheduler, `tracee` copies a process, and `core_dump`
+//!   saves one.
+//!
+//! A *turn* is what a thread executes between two entries into the kernel.
 
 pub(crate) mod address_space;
 pub(crate) mod capabilities;
@@ -107,6 +123,7 @@ pub(crate) struct Process {
     is_stopped: bool,
     /// A stop or a continuation that `wait` has not reported yet, as its status.
     unreported_status: Option<u32>,
+    /// The POSIX timers by their IDs, and that of `alarm` under -1.
     timers: BTreeMap<i32, Timer>,
     started: Nanos,
     cpu_time: Nanos,
@@ -145,7 +162,7 @@ pub(crate) struct Thread {
     repeats: Repeats,
     /// The platform's hint that it may be in a spin loop, kept from one turn to the next.
     may_spin: bool,
-    /// Repeated stalls do not hold it before this time.
+    /// Faults that pause threads repeatedly leave it alone until this time.
     spared_until: Nanos,
     cpu_time: Nanos,
 }
@@ -180,9 +197,10 @@ enum State {
 struct Blocked {
     number: Sysno,
     attempt: Attempt,
+    /// When it is tried again even if nothing has changed, on the monotonic clock.
     until: Option<Nanos>,
     on_signal: OnSignal,
-    /// [`Kernel::changes`](crate::kernel::Kernel::changes) at the last attempt.
+    /// The machine's count of changes at the last attempt. Any further one may end the wait.
     changes: u64,
 }
 

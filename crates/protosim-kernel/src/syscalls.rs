@@ -1,6 +1,10 @@
 //! Declarations of syscalls. Dispatch, the trace, prefetching and the documentation come from them.
 //!
 //! No syscall reaches the host: one that is not in [`table`] gets `ENOSYS`.
+//!
+//! This file has the vocabulary of those declarations, and the questions that the scheduler asks
+//! about a call. `table` has the entries, and `trace` prints a call as `strace` does. *Prefetching*
+//! means that a process sends the memory behind a call's pointers along with its registers.
 
 use crate::abi::*;
 

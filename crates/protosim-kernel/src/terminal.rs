@@ -2,6 +2,9 @@
 //!
 //! This file opens, reads, writes and polls both ends, as `pty(7)` describes. Between them sits the
 //! line [`Discipline`], which buffers, edits and echoes the characters.
+//!
+//! The submodule `control` has sessions and job control, `requests` the `ioctl` calls, and `user`
+//! the terminal of the simulator's interactive shell.
 
 mod control;
 mod discipline;

@@ -2,6 +2,9 @@
 //!
 //! Each is named after its counterpart in Linux: `PollFd` is `struct pollfd`. Padding is explicit.
 //! Fields called `pad`, `end`, `unused` or `rest` are padding, or members that are not simulated.
+//!
+//! `layout!` declares each structure with its `SIZE`, a `ZERO` value, and conversions to and from
+//! little-endian bytes. Syscall handlers use those to read and write a program's memory.
 
 use super::Layout as _;
 use super::{Errno, layout};

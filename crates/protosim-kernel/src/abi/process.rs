@@ -1,4 +1,8 @@
 //! The constants and structures of processes and terminals that `linux-raw-sys` lacks.
+//!
+//! `layout!` gives each structure the byte layout of its C counterpart: the two arguments of
+//! `capget(2)`, and `termios`, `termios2` and `winsize` of `ioctl_tty(2)`. A device number is its
+//! major number times 256, plus its minor one.
 
 use super::layout;
 

@@ -2,6 +2,9 @@
 //!
 //! It has a symbol table but no code. The symbols point outside its page, to functions that the
 //! platform provides. The platform maps the page into every address space. See `vdso(7)`.
+//!
+//! The *platform* is the layer that executes programs for this kernel. Its clock functions return
+//! simulated time, whereas those in the host's own vDSO would reveal the real one.
 
 use super::*;
 use crate::platform::{VDSO, VDSO_FUNCTIONS};

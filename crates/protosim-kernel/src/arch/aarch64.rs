@@ -1,6 +1,9 @@
 //! The registers, constants and layouts of Linux on ARM64.
 //!
 //! `x86_64.rs` exports the same names. Some items and parameters exist here only for that reason.
+//!
+//! The scheduler reads syscalls from `Registers`, and signal delivery writes a `SignalFrame` to the
+//! program's stack. Runtimes and unwinders inspect that frame, so its fields have Linux's offsets.
 
 use std::sync::LazyLock;
 

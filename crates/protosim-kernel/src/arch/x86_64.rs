@@ -1,6 +1,9 @@
 //! The registers, constants and layouts of Linux on x86-64.
 //!
 //! `aarch64.rs` exports the same names. Functions that do nothing here have work to do there.
+//!
+//! The scheduler reads syscalls from `Registers`, and signal delivery writes a `SignalFrame` to the
+//! program's stack. Runtimes and unwinders inspect that frame, so its fields have Linux's offsets.
 
 use super::{Handler, Interruption, Sysno};
 use crate::abi::{Errno, Layout as _, SigInfo, SigStack, Timespec, layout};

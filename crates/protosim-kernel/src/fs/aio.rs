@@ -2,6 +2,9 @@
 //!
 //! A request reads or writes the cache when it is submitted. One that promises durability completes
 //! only after its sync, which has the same latency and faults as that of a blocking call.
+//!
+//! Requests that must wait stay in a pending list. The scheduler calls `expire` at the `deadline`,
+//! which turns the finished ones into events for the program to collect.
 
 use std::collections::{BTreeMap, VecDeque};
 

@@ -3,6 +3,10 @@
 //!
 //! They work on the page cache. Each modification is an [`Edit`] that passes through [`change`],
 //! which logs it as unsynced, so that a power loss can undo it.
+//!
+//! A change on the disk is also a *crash point*: the machine returns to the simulator, which may
+//! cut the power there. A `Node` is one of the machine's own inodes, a file of the host, a file of
+//! `/proc`, or an open file without a name, such as a pipe.
 
 use super::file::{Change, Edit, SIZE_MAX};
 use super::image::{SECTOR, pages};

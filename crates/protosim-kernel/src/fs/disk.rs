@@ -49,6 +49,7 @@ pub enum DiskFault {
 pub(crate) struct Disk {
     /// Whether a power loss may do all that POSIX allows.
     pub(crate) is_strict: bool,
+    /// Which unsynced changes survive a power loss.
     pub(crate) persistence: Persistence,
     /// The time that a sync takes, in percent of the usual one.
     pub(crate) latency: u32,
@@ -125,7 +126,7 @@ pub(super) fn crash_point(kernel: &mut Kernel, syscall: Sysno, phase: Phase, ino
     kernel.events.push(Event::CrashPoint(point));
 }
 
-/// The key of the next random decision about a node.
+/// The key of the next random decision about a node: the hash of its first path, and a counter.
 fn next_draw(kernel: &mut Kernel, ino: Ino) -> [u64; 2] {
     let inode = &mut kernel.fs.tree[ino];
     inode.draws += 1;
@@ -176,6 +177,7 @@ pub(super) fn write_back(kernel: &mut Kernel, ino: Ino, sequence: u64) {
 }
 
 /// Bit rot: corrupts a nonzero sector of a file below `directory` that a program has written.
+/// Returns a phrase for the report, or `None` if there is no such sector.
 pub(crate) fn decay(kernel: &mut Kernel, directory: &str, seed: Seed) -> Option<String> {
     let tree = &mut kernel.fs.tree;
     let prefix = format!("{}/", directory.trim_end_matches('/'));

@@ -2,6 +2,9 @@
 //!
 //! All that a program learns about them follows from their paths and contents. Real timestamps
 //! would make a run differ between hosts.
+//!
+//! The *host* is the real computer. The kernel does no I/O itself, so `read`, `stat` and path
+//! lookups come here, and these functions ask the `Platform`.
 
 use std::sync::Arc;
 
@@ -17,6 +20,7 @@ pub(super) fn join(directory: &str, name: &[u8]) -> Option<Arc<str>> {
     Some([directory, "/", str::from_utf8(name).ok()?].concat().into())
 }
 
+/// The size in bytes that programs see. Directories and inaccessible files count as one page.
 pub(super) fn size(platform: &mut dyn Platform, path: &str) -> u64 {
     match platform.host_file(path) {
         Some(HostFile::Regular { size, .. }) => size,

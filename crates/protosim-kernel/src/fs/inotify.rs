@@ -151,7 +151,8 @@ impl FileSystem {
         }
     }
 
-    /// Reports a change of names, just before it is made.
+    /// Reports a change of names, just before it is made. Each link points a name to a node, or
+    /// removes it. A rename has two, with the old name first.
     pub(super) fn notify_links(&mut self, ino: Ino, links: &[Link]) {
         let kind = self.kind_flag(ino);
         let named =

@@ -4,6 +4,10 @@
 //! *committed*. POSIX promises a commit only for a sync of the directory. Real file systems also
 //! save a name when its file is synced. Such an operation is *implied*: it stays in the journal,
 //! but only the strict setting can lose it.
+//!
+//! The *strict* setting lets a power loss do all that POSIX allows, and not only what ext4, xfs or
+//! btrfs do. Syscalls append through `relink`. Syncs and the periodic write-back commit or imply
+//! operations, and a power loss decides about the rest.
 
 use std::collections::BTreeSet;
 

@@ -2,6 +2,11 @@
 //!
 //! The kernel does not see a write to a mapping. It compares the mirror with the cache before
 //! anything depends on the difference, and treats that as a write of this moment.
+//!
+//! That region, the *mirror*, is what the real processes map. The *cache* is the kernel's own copy
+//! of the file's contents, whose changes are logged so that a power loss can undo them. Ordinary
+//! writes go to both. *Absorbing* copies the stores of programs from the mirror to the cache and
+//! its log.
 
 use std::collections::BTreeSet;
 use std::ops::Range;

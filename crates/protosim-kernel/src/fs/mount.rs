@@ -78,7 +78,8 @@ pub(crate) fn mount(
     Ok(())
 }
 
-/// Removes all names from the file systems in memory.
+/// Empties each `tmpfs`, after a power loss or the restart of a container. Other mounts within them
+/// stay, with the directories that lead there.
 pub(crate) fn clear_memory(kernel: &mut Kernel) {
     let tree = &mut kernel.fs.tree;
     let mut removals = Vec::new();

@@ -13,7 +13,8 @@ use crate::abi::*;
 use crate::call::{Call, Outcome};
 use crate::descriptors::Object;
 
-/// Changes the names of `subject` in the cache, from where they reach the disk later.
+/// Changes the names of the inode `subject`. Programs see that at once, but it reaches the disk
+/// later, so the simulator gets a chance to cut the power first.
 fn relink(call: &mut Call<'_>, subject: Ino, links: Vec<Link>) {
     // The observers come first, because they need the old names.
     if call.kernel.fs.tree[links[0].directory].is_on_disk() {

@@ -67,7 +67,8 @@ impl Vfs<'_> {
         Some(ino)
     }
 
-    /// Takes a name from the source of a directory, as if it had always been on the disk.
+    /// Takes a name from the source of a directory, as if it had always been on the disk. `None` if
+    /// the source lacks it, or if the directory has or once had it.
     pub(super) fn adopt(&mut self, directory: Ino, name: &[u8]) -> Option<Ino> {
         let entries = self.kernel.fs.tree[directory].entries()?;
         // A name is adopted only once. Otherwise a deleted file would come back.

@@ -1,5 +1,9 @@
 //! File permissions: the checks of `path_resolution(7)`, and `access(2)`, `chmod(2)` and
 //! `chown(2)`.
+//!
+//! Path lookups and the syscalls that open, create or remove files call these checks. `wanted` is
+//! always a sum of `READ`, `WRITE` and `EXECUTE`. An operation without a caller comes from the
+//! simulator itself, which may access all of the machine's own files.
 
 use super::path::{At, EXECUTE, READ, WRITE};
 use super::tree::{Ino, Kind};
@@ -117,7 +121,8 @@ pub(crate) fn access(call: &mut Call<'_>, at: At, wanted: u32) -> Outcome {
     Ok(0)
 }
 
-/// The node whose attributes a call changes. Those of pipes and sockets are not kept.
+/// The inode whose attributes a call changes. `None` for a pipe or a socket, whose attributes are
+/// not kept.
 pub(super) fn subject(call: &mut Call<'_>, at: At) -> Result<Option<Ino>, Errno> {
     let node = at.node(call)?;
     if let Node::Unnamed(_) = node { Ok(None) } else { Vfs::of(call).changeable(&node).map(Some) }

@@ -69,7 +69,7 @@ impl Persistence {
 }
 
 /// Draws how many of `count` changes have landed: none, all, or a uniform number, with equal
-/// chances.
+/// chances. `purpose` and `subject` key the draw, so it does not depend on any other one.
 fn cut(seed: Seed, count: usize, purpose: &str, subject: &[u64]) -> usize {
     let draw = seed.draw(purpose, subject);
     match draw % 3 {
@@ -290,6 +290,7 @@ fn describe_loss(
     phrase
 }
 
+/// The report's phrase for a lost change of names.
 fn describe_undone(tree: &Tree, operation: &Operation) -> String {
     let paths = operation.links.iter().map(|link| {
         let directory =

@@ -3,6 +3,9 @@
 //! These have no inodes, and are identified by their paths. [`FILES`] lists the machine-wide ones,
 //! and the directories follow from it. The formats are those of `proc(5)`. No value comes from the
 //! host.
+//!
+//! Path lookups call `proc_entry`, listings `proc_names`, and reads `proc_text`. The submodule
+//! `task` serves `/proc/PID`, and `missing` tells the user about paths that are not simulated.
 
 pub(super) mod missing;
 mod task;

@@ -1,5 +1,8 @@
 //! File seals, which permanently forbid kinds of changes to a file from `memfd_create`. See "File
 //! Sealing" in `fcntl(2)`.
+//!
+//! `fcntl` calls `get` and `add`. Writes, truncations, `mmap` and `chmod` call the checks before
+//! they change a file, and fail with `EPERM` if a seal forbids it.
 
 use super::file::{Edit, File};
 use super::tree::{Ino, Volume};
@@ -34,6 +37,7 @@ impl File {
     }
 }
 
+/// The inode of an open file. Only regular files in memory support the two commands.
 fn in_memory(kernel: &Kernel, id: FileId) -> Result<Ino, Errno> {
     let ino = kernel.fs.tree.regular(&node_of(kernel, id));
     ino.filter(|ino| kernel.fs.tree[*ino].volume == Volume::Memory).ok_or(Errno::EINVAL)

@@ -58,6 +58,7 @@ pub(super) struct Flush {
     syscall: Sysno,
     scope: Scope,
     ino: Ino,
+    /// When the disk finishes, on the monotonic clock.
     until: Nanos,
     /// The last change that it covers. What others write in the meantime stays at risk.
     sequence: u64,
@@ -92,12 +93,13 @@ impl Flush {
         Some(Self { syscall, scope, ino, until, sequence, is_ending: false })
     }
 
-    /// When [`Self::advance`] has work.
+    /// When [`Self::advance`] has work. `None` while the disk hangs.
     pub(super) fn deadline(&self, kernel: &Kernel) -> Option<Nanos> {
         if kernel.fs.disk.has(DiskFault::Hang) { None } else { Some(self.until) }
     }
 
-    /// Returns the result once the disk has finished. A crash point comes just before that.
+    /// Returns the result once the disk has finished. Just before that comes a *crash point*, at
+    /// which the machine returns to the simulator.
     pub(super) fn advance(&mut self, vfs: &mut Vfs<'_>) -> Option<Result<(), Errno>> {
         if vfs.kernel.now() < self.deadline(vfs.kernel)? {
             return None;

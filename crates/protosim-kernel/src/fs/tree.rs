@@ -73,11 +73,12 @@ pub(super) struct Entries {
 pub(super) enum Kind {
     File(File),
     Directory(Entries),
+    /// A symbolic link, with its target.
     Link(Name),
     Fifo,
     Socket,
     Device(Device),
-    /// Stands for the top of another tree.
+    /// Leads to a tree without inodes: a directory of the host, or a generated one such as `/proc`.
     Mount(Node),
 }
 
@@ -92,6 +93,7 @@ pub(super) struct Inode {
     /// Programs can set these two times, also to one before 1970.
     pub(super) accessed: Timespec,
     pub(super) modified: Timespec,
+    /// The times of the last status change and of the creation, since 1970.
     pub(super) changed: Nanos,
     pub(super) born: Nanos,
     /// The directory of the latest name.

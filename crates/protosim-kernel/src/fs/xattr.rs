@@ -2,6 +2,10 @@
 //!
 //! Only the `user.` namespace is stored, and only for regular files and directories. The other
 //! namespaces look as they do to an unprivileged user.
+//!
+//! `get`, `list`, `set` and `remove` each serve three syscalls, which differ only in how they name
+//! the file (`At`). `name` and `address` are pointers into the caller's memory. Attributes live in
+//! the inode, and a power loss does not undo their changes.
 
 use super::path::{At, READ, WRITE};
 use super::tree::Ino;
@@ -12,7 +16,8 @@ use crate::call::{Call, Outcome};
 /// On ext4, the attributes of a file share one block, and each has a header of this size.
 const HEADER_SIZE: usize = 16;
 
-/// Reads a name, and checks that the user may access it in the wanted way.
+/// Reads an attribute's name, and checks the `wanted` access, `READ` or `WRITE`. Returns the file's
+/// inode and that name.
 fn find(call: &mut Call<'_>, at: At, name: u64, wanted: u32) -> Result<(Ino, Vec<u8>), Errno> {
     let name = match call.read_string(name, XATTR_NAME_MAX as usize + 1) {
         Err(Errno::ENAMETOOLONG) => return Err(Errno::ERANGE),

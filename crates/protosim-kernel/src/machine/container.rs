@@ -51,7 +51,8 @@ impl Machine {
     }
 
     /// Whether the first process of a job handles, blocks or waits for a signal. As the first
-    /// process of a container, it would ignore any other.
+    /// process of a container, it would ignore any other. A *job* is a started command with all its
+    /// descendants.
     #[must_use]
     pub fn expects(&self, job: Job, signal: Signal) -> bool {
         let tasks = &self.kernel.tasks;

@@ -1,4 +1,7 @@
 //! The methods that inject disk faults, and that control how much a power loss destroys.
+//!
+//! The simulator calls them between two runs of a machine. All settings belong to the disk, so they
+//! survive a power loss. A *phrase* is a piece of English text for the failure report.
 
 use super::Machine;
 use crate::fs::{self, DiskFault, Persistence};

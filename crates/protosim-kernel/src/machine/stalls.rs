@@ -81,7 +81,8 @@ impl Machine {
         self.platform.describe(stack)
     }
 
-    /// Lets the platform sample the memory that this machine's threads use, under this number.
+    /// Lets the platform sample the memory that this machine's threads use, under this number. Such
+    /// a *survey* finds the places at which a stall may expose a race.
     pub const fn join_survey(&mut self, number: u8) {
         self.kernel.scheduler.survey = Some(number);
     }

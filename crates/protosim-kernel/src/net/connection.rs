@@ -7,6 +7,10 @@
 //!
 //! Instead of wrapping sequence numbers, each direction counts *offsets* from zero, and its FIN
 //! takes one more. The initial sequence numbers (*tags*) serve only to tell connections apart.
+//!
+//! All times are nanoseconds of the monotonic clock, and the submodule `timers` handles the
+//! timeouts. A segment's *urgency* has no counterpart in real TCP: it says whether the sender would
+//! suffer from a late acknowledgement, so that the others can be delayed to save events.
 
 mod timers;
 

@@ -1,4 +1,8 @@
 //! The header fields that a packet would have on a real network, for packet captures and traces.
+//!
+//! Simulated segments have no sequence numbers. They carry the initial numbers of both sides,
+//! called *tags*, and 64-bit offsets that count from the first byte of each stream. This file
+//! derives the wrapping 32-bit numbers that tools such as Wireshark expect.
 
 use std::net::SocketAddrV4;
 

@@ -45,8 +45,10 @@ pub(super) struct Layer {
     looped: VecDeque<Looped>,
     /// Whether [`deliver_looped`] is running.
     is_delivering: bool,
+    /// The address translations of forwarded ports.
     flows: Flows,
-    /// The number of ports that were drawn for each destination.
+    /// The number of ports that were drawn for each destination. `None` counts those without one,
+    /// as for `bind`.
     ports_drawn: BTreeMap<Option<SocketAddr>, u64>,
     /// The second of the first draw. It gives each boot other ports.
     epoch: Option<u64>,

@@ -37,6 +37,7 @@ pub(super) struct Socket {
     pub(super) common: Common,
     /// Its netlink address, which defaults to the process ID. Zero until it is bound.
     pub(super) port: u32,
+    /// The datagrams that the program has not received yet.
     answers: VecDeque<Vec<u8>>,
 }
 
@@ -111,7 +112,8 @@ pub(super) fn receive(kernel: &mut Kernel, key: Key, peeks: bool) -> Result<Inco
     Ok(Incoming { bytes: bytes.ok_or(Errno::EAGAIN)?, from: encode(0), ..Incoming::default() })
 }
 
-/// The entries that a request of this kind asks for. The family `AF_UNSPEC` selects all.
+/// The entries that a request of this kind asks for. The family `AF_UNSPEC` selects all. `None` if
+/// the kind is not simulated.
 fn dump(config: &Config, kind: u16, family: u8) -> Option<Vec<Record>> {
     let [loopback, ethernet] = interfaces::all(config);
     let entries = match kind {

@@ -15,6 +15,7 @@ pub struct Packet {
     pub from: Ipv4Addr,
     /// The receiver. A multicast or broadcast address stands for all other machines.
     pub to: Ipv4Addr,
+    /// Those of the sender and of the receiver.
     pub(super) ports: (u16, u16),
     pub(super) body: Body,
 }
@@ -35,6 +36,7 @@ pub(super) enum Body {
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Hash)]
 pub(super) struct Marks {
     pub(super) hop_limit: u8,
+    /// The type of service (TOS), or the traffic class of IPv6.
     pub(super) class: u8,
 }
 
@@ -48,7 +50,9 @@ pub(super) struct Segment {
     pub(super) control: Control,
     /// The initial sequence numbers of the sender and the receiver. They identify the connection.
     pub(super) tags: (u32, u32),
+    /// The offset of the first byte of `data`.
     pub(super) offset: u64,
+    /// The next offset that the sender expects from the other side.
     pub(super) acknowledged: u64,
     /// How many bytes after `acknowledged` the sender has room for.
     pub(super) window: u32,

@@ -3,6 +3,9 @@
 //! A connection is a state machine without I/O. Every change of one goes through [`drive`], which
 //! sends its segments and keeps the indexes of [`Layer`] up to date. Nothing here blocks: functions
 //! return `EAGAIN` or `EALREADY`, and the syscall layer decides whether to wait.
+//!
+//! A *name* is the bytes of a `sockaddr`. A socket's *scope* is the set of local addresses on which
+//! it receives. Its *edges* count the wakeups of readers and writers, for edge-triggered epoll.
 
 use std::collections::{BTreeMap, BTreeSet, VecDeque};
 use std::net::SocketAddr;

@@ -39,6 +39,7 @@ struct Datagram {
     from: SocketAddr,
     to: IpAddr,
     bytes: Vec<u8>,
+    /// The TTL and the TOS of its IP header.
     marks: Marks,
 }
 
@@ -70,6 +71,7 @@ impl Socket {
         }
     }
 
+    /// The bytes of the next datagram, as `FIONREAD` reports them. Zero if there is none.
     pub(super) fn next_size(&self) -> usize {
         self.queue.front().map_or(0, |datagram| datagram.bytes.len())
     }
@@ -93,6 +95,7 @@ impl Socket {
         Ok(())
     }
 
+    /// The local addresses on which it receives.
     fn scope(&self) -> Scope {
         Scope::new(&self.common, self.local.ip())
     }

@@ -70,6 +70,7 @@ pub(super) struct Peer {
 #[derive(Clone, Debug)]
 struct Listener {
     backlog: usize,
+    /// The process that has called `listen`, which clients see in `SO_PEERCRED`.
     pid: Pid,
     /// The accept queue.
     waiting: VecDeque<Key>,
@@ -136,6 +137,7 @@ impl Socket {
 }
 
 impl Layer {
+    /// The bytes that are charged to a socket, overhead included, as `TIOCOUTQ` reports them.
     pub(super) fn in_flight(&self, key: Key) -> usize {
         self.sockets[key].charged
     }

@@ -3,6 +3,9 @@
 //! A *place* is a named code location, such as a function or a source line, at which a fault can
 //! stop a thread. A *survey* samples memory accesses, to find the places at which threads share
 //! data.
+//!
+//! The *platform* executes programs for the kernel, and it alone knows their symbols. It runs a
+//! thread for one *turn* at a time: up to its next entry into the kernel.
 
 use std::ops::Range;
 

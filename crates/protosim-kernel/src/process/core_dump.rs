@@ -23,6 +23,7 @@ const NT_FILE: u32 = 0x4649_4c45;
 
 /// Larger mappings are left out. They are mostly reserved address space, and take too long to read.
 const AREA_MAX: u64 = 4 << 30;
+/// The bytes of memory that are read and written at a time.
 const CHUNK: usize = 1 << 16;
 
 layout! {
@@ -40,6 +41,7 @@ layout! {
 #[derive(Clone, Debug)]
 pub struct Core {
     pub(super) signal: Signal,
+    /// A stopped copy of the process, which belongs to no machine.
     pub(super) tracee: Rc<RefCell<Tracee>>,
 }
 

@@ -2,6 +2,10 @@
 //!
 //! Linux keeps them for each thread, and libc changes those of all threads together. Here, they
 //! belong to the process.
+//!
+//! The first half of this file has the rules, which the file system, `kill` and `execve` consult.
+//! The second has the syscalls that change IDs. One function serves both the user and the group
+//! form of each, selected by `Class`.
 
 use super::{Pid, Tasks};
 use crate::abi::*;

@@ -22,6 +22,7 @@ struct Segment {
     address: u64,
     file_size: u64,
     memory_size: u64,
+    /// Where the real process finds the page that contains `offset`.
     backing: Backing,
 }
 
@@ -29,6 +30,7 @@ struct Segment {
 #[derive(Debug)]
 pub(super) struct Elf {
     file: FileId,
+    /// Whether it is position-independent, so that the loader chooses its base address.
     pub(super) is_relocatable: bool,
     pub(super) entry: u64,
     /// The address of the program headers, for the auxiliary vector.

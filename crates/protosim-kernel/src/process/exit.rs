@@ -3,6 +3,9 @@
 //! [`end_process`] serves `exit_group`, fatal signals and kills by the simulator. It leaves a
 //! zombie until the parent collects its *wait status*: the integer that the macros of `wait(2)`
 //! decode.
+//!
+//! The simulator gets an exit event only for a process that it has started itself, which *leads a
+//! job*. Process 1 never runs, so its children leave no zombies.
 
 use super::signal::{self, Info, SIG_IGN};
 use super::{INIT, Pid, Process, Signal, Zombie, futex, groups, memory, pidfd};

@@ -61,7 +61,7 @@ impl Holds {
     }
 }
 
-/// How long a fault holds the call that the thread has just made.
+/// How long a fault holds the call that the thread has just made. Zero if none does.
 pub(super) fn span(call: &mut Call<'_>, number: Sysno) -> Nanos {
     let span = call.kernel.scheduler.holds.count_down(number).or_else(|| visit(call, number));
     let Some(span) = span else { return 0 };

@@ -3,6 +3,9 @@
 //! A *hold* is a fault that pauses one thread, and a thread that runs during the pause *overtakes*
 //! it. Failure reports use these records to explain a race condition. Recording is off unless the
 //! simulator asks for it, because unwinding stacks is slow.
+//!
+//! The scheduler calls `note_turn` after each *turn*: what a thread executes between two entries
+//! into the kernel.
 
 use super::operand::Operand;
 use super::{Pid, python};
@@ -16,7 +19,7 @@ use crate::syscalls as table;
 /// The most holds that are kept. Holds with equal stacks count once.
 const KEPT: usize = 3;
 
-/// A thread that a stall has held.
+/// The record of one hold.
 #[derive(Clone, Debug)]
 pub struct HeldThread {
     /// Such as ``thread 101 (`worker`)``.

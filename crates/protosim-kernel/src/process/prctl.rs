@@ -1,4 +1,8 @@
 //! `prctl(2)`, and the per-process settings that it reads and writes.
+//!
+//! `value` is the call's second argument: a number for most options, and an address for some.
+//! `fork` and `execve` each reset a few settings. An unknown option fails with `EINVAL`, and is
+//! reported to the user as unsupported.
 
 use super::time::TIMER_SLACK;
 use super::{Signal, Thread, capabilities};
@@ -17,11 +21,14 @@ pub(super) struct Settings {
     pub(super) death_signal: Option<Signal>,
     /// Whether it adopts the orphans among its descendants.
     pub(super) is_subreaper: bool,
+    /// Whether `execve` ignores the set-user-ID and set-group-ID bits.
     pub(super) no_new_privileges: bool,
+    /// Whether the permitted capabilities stay when the process stops being root.
     pub(super) keeps_capabilities: bool,
     pub(super) oom_score_adj: i16,
     no_dumps: bool,
     no_huge_pages: bool,
+    /// `None` stands for the default.
     timer_slack: Option<Nanos>,
     /// The parent's slack at the time of the fork. Setting a slack of zero restores it.
     inherited_slack: Option<Nanos>,

@@ -6,6 +6,8 @@
 //! and passes them to [`end_turn`] afterwards.
 //!
 //! A held thread is *overtaken* when another one changes the memory that it was about to use.
+//!
+//! A *turn* is one such run of a thread, up to its next entry into the kernel.
 
 use super::operand::Operand;
 use super::{Pid, State, overtaking};
@@ -52,6 +54,7 @@ impl ActiveStall {
 pub(crate) struct Preemption {
     stalls: Vec<ActiveStall>,
     waiters: Vec<Waiter>,
+    /// The name of each location, for events, and the number by which the platform knows it.
     pub(crate) failpoints: Vec<(&'static str, PlaceId)>,
     /// Whether a thread has just reached a failpoint, which ends the step of the machine.
     pub(super) is_at_failpoint: bool,

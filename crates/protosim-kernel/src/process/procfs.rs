@@ -2,6 +2,9 @@
 //!
 //! The file system resolves the paths, and calls [`read`] to generate a file's contents. The
 //! formats are those of `proc(5)`. Process 1 is listed too, although it never runs.
+//!
+//! The submodule `memory` generates the files about mappings, and `status` generates `stat` and
+//! `status`.
 
 mod memory;
 mod status;
@@ -70,6 +73,7 @@ const LIMITS: [(&str, &str); RLIM_NLIMITS as usize] = [
 #[derive(Debug)]
 struct Task<'a> {
     kernel: &'a Kernel,
+    /// The number of its directory, which may be that of a thread of `pid`.
     id: Pid,
     pid: Pid,
     /// Whether times are those of one thread, as they are below `/proc/PID/task`.

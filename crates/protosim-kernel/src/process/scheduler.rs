@@ -6,6 +6,10 @@
 //! [`run`] is the machine's main loop. It draws a ready thread from the seed, and gives it a
 //! [`Slice`] of steps. A *step* is either a *turn*, in which the thread executes instructions until
 //! it traps ([`execute`]), or one attempt at a syscall ([`serve`]).
+//!
+//! A *local* syscall, such as `getpid`, changes nothing that blocked calls poll for. After any
+//! other one that makes progress, `kernel.changes` grows, which makes them try again. A *hold* is a
+//! fault that pauses one thread.
 
 use std::cell::RefCell;
 use std::collections::VecDeque;
@@ -95,7 +99,8 @@ enum Activity {
     Other(&'static str),
 }
 
-/// See [`Machine::last_activity`](crate::Machine::last_activity).
+/// Two phrases for a report: which thread has run last, and what it was doing. `None` if it has
+/// ended.
 pub(crate) fn last_activity(kernel: &Kernel) -> Option<(String, String)> {
     let (tid, activity) = kernel.scheduler.last?;
     let thread = kernel.tasks.threads.get(&tid)?;
@@ -244,7 +249,8 @@ fn can_continue(kernel: &Kernel, slice: Slice) -> bool {
 }
 
 /// Runs threads until none can go on, until the quantum is over, or until a crash point or a
-/// failpoint.
+/// failpoint. These are a change or a sync on the disk, and a code location that the simulator has
+/// chosen.
 pub(crate) fn run(kernel: &mut Kernel, platform: &mut dyn Platform) {
     let end = kernel.now() + QUANTUM;
     kernel.scheduler.cores.clear();
@@ -437,7 +443,8 @@ fn serve(call: &mut Call<'_>) {
     }
 }
 
-/// Puts the thread to sleep, unless a signal ends its call with a result.
+/// Puts the thread to sleep, unless a signal ends its call with a result. Also returns `None` if
+/// the call will be restarted, or if a signal has ended the process.
 fn block(
     call: &mut Call<'_>,
     until: Option<Nanos>,

@@ -1,6 +1,10 @@
 //! System V shared memory: `shmget(2)`, `shmat(2)`, `shmdt(2)` and `shmctl(2)`.
 //!
 //! PostgreSQL uses a segment's attach count to detect processes left over from an earlier start.
+//!
+//! Each segment gets a *region*: a slice of the memory that all processes of the machine can map.
+//! Attaching is an ordinary shared mapping of it, so the count is computed from the mappings. The
+//! owner and the mode are reported, but not enforced.
 
 use std::collections::BTreeMap;
 

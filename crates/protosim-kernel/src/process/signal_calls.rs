@@ -2,6 +2,9 @@
 //!
 //! Arguments called `new` and `old` are addresses in the caller's memory: a setting to apply, and a
 //! buffer for the previous one. Either may be null.
+//!
+//! Sending only makes a signal pending: the scheduler delivers it before the target runs again. A
+//! call that blocks is run again from the top, and each such run is an *attempt*.
 
 use super::delivery::{self, AlternateStack};
 use super::signal::{self, Action, Effect, Info};

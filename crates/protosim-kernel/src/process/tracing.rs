@@ -20,7 +20,7 @@ pub struct Tracer {
     pub breakpoints: Option<(Space, Breakpoints)>,
     /// The turn at whose start [`Self::tracee`] is taken.
     pub capture: Option<u64>,
-    /// The copy of that turn.
+    /// The copy of the process at the start of that turn.
     pub tracee: Option<Tracee>,
     /// All turns so far.
     pub turns: Vec<TurnRecord>,

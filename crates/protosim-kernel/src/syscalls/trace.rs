@@ -1,5 +1,8 @@
 //! Formats finished syscalls in the notation of `strace`. The scheduler calls this while tracing is
 //! on.
+//!
+//! The syscall table declares the kind of each argument. Input buffers and paths come from the
+//! copies that the handler has made, which `call.attempt` keeps. Anything else appears as a number.
 
 use super::Argument;
 use crate::abi::*;

@@ -1,5 +1,9 @@
 //! The `ioctl` requests of terminals, as `ioctl_tty(2)` lists them. libc builds `tcgetattr`,
 //! `unlockpt` and their relatives on these.
+//!
+//! All terminals here are pseudoterminals, and an `End` is the master or the slave of one. Its
+//! *discipline* holds the settings, and the buffers of both directions. `is_own` means that it is
+//! the caller's controlling terminal. Raising `edges` lets edge-triggered epoll report it again.
 
 use super::{Device, End, control};
 use crate::abi::*;

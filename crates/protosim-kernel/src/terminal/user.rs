@@ -27,6 +27,8 @@ fn master(kernel: &Kernel) -> Option<End> {
     Some(End { index: *index, is_master: true })
 }
 
+/// Feeds keystrokes to the terminal, with echo and line editing. Keys such as Ctrl-C signal the
+/// foreground group.
 pub(crate) fn type_keys(kernel: &mut Kernel, keys: &[u8]) {
     let Some(end) = master(kernel) else { return };
     let now = kernel.now();

@@ -1,4 +1,5 @@
-//! The durability of asynchronous requests.
+//! A write through `io_submit` survives a power loss only with a sync, and disk faults reach such
+//! requests. The tests make the calls of a `Guest`, a process without a real program.
 
 use protosim_kernel::{DiskFault, Persistence};
 use syscalls::Errno;

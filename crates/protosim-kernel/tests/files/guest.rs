@@ -1,4 +1,7 @@
 //! A machine with one process, whose calls a test makes one by one.
+//!
+//! No instruction is executed. A fake `Platform` keeps the process's memory, and answers the
+//! kernel's request to run a thread with the test's next system call.
 
 use std::cell::RefCell;
 use std::collections::BTreeMap;

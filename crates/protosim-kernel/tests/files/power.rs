@@ -1,4 +1,8 @@
 //! The states after a power loss.
+//!
+//! `states.txt` lists sequences of file operations, each with exactly the states that a power loss
+//! may leave. Further tests cover torn sectors, the reports of losses, and the moments at which the
+//! power can be cut. They make the calls of a `Guest`, a process without a real program.
 
 use std::collections::{BTreeMap, BTreeSet};
 

@@ -1,4 +1,5 @@
-//! The data volume, and files that are larger than it.
+//! `/data` is a device of its own, and a mapped file may be larger than the disk, because only its
+//! used pages count. The tests make the calls of a `Guest`, a process without a real program.
 
 use syscalls::Errno;
 use syscalls::x86_64::Sysno;

@@ -137,6 +137,7 @@ impl Connection {
     }
 }
 
+/// `TCP_USER_TIMEOUT` in nanoseconds, if the program has set it.
 fn user_timeout(options: &Options) -> Option<Nanos> {
     match options.get(TCP_USER_TIMEOUT) {
         0 => None,

@@ -1,6 +1,9 @@
 //! `/proc/PID/maps`, `smaps`, `smaps_rollup` and `statm`, in the formats of `proc(5)`.
 //!
 //! Addresses and sizes come from the kernel's table of mappings. Resident sizes are made up.
+//!
+//! Each file has one function, which runs when a program reads it. A `Task` is the process or
+//! thread of the directory, and an `Area` is one of its mappings. A zombie has none.
 
 use super::Task;
 use crate::abi::*;

@@ -2,6 +2,9 @@
 //!
 //! `proc(5)` defines the fields and their order. Tools such as `ps` and the metrics of many
 //! runtimes parse these files.
+//!
+//! A `Task` is the process or thread of the directory. A zombie has no `thread`, and process 1 has
+//! no `process` either, so `Task::field` gives default values for it.
 
 use super::memory::Usage;
 use super::{Task, tids};
