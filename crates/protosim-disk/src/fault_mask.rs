@@ -2,6 +2,10 @@
 //!
 //! The engine doesn't know the content of a sector. The builder of a world marks the sectors whose
 //! loss the other nodes can repair. Unmarked sectors stay healthy.
+//!
+//! These marks are the *fault budget*: the damage that a correct cluster must survive. A disk with
+//! a budget asks `allows` before it corrupts a sector, and otherwise withholds the fault. A *zone*
+//! is a separately addressed area of a disk, such as a log.
 
 use std::ops::Range;
 

@@ -14,6 +14,11 @@
 //! A *zone id* identifies one zone of one node in the tables of [`Disk`]. A *slot* is the key of a
 //! pending request. Each random decision about a request reads its own *lane* of the request's
 //! dice, so that decisions do not affect each other.
+//!
+//! *Dice* are a hash of the seed and the request's identity. This file has the normal path of a
+//! request, and crashes. `model` connects it to the engine, `request` has the pending requests, and
+//! `pages` the bytes. `faults` injects damage, `corruption` stores it, and `fault_mask` limits it.
+//! `swarm` draws the disk faults of a seed.
 
 mod corruption;
 mod fault_mask;
@@ -66,10 +71,13 @@ pub struct Disk {
     wipeable: NodeSet,
     /// The latency in percent of the usual one, by node and zone.
     slowness: Vec<u64>,
+    /// By node: the kinds of requests that all go wrong at the moment.
     failing: Vec<DiskFailureMode>,
     /// The nodes without random disk faults.
     healthy: NodeSet,
+    /// Derives the dice of requests from the seed.
     keyed: Keyed,
+    /// Counts the requests at each address, so that each gets its own dice.
     occurrences: OccurrenceCounter,
     writes: Slab<PendingWrite>,
     reads: Slab<PendingRead>,
@@ -344,7 +352,8 @@ impl Disk {
         delay.plus(Span::from_ns(dice.up_to(lane::TAIL_LENGTH, rates.tail.as_ns())))
     }
 
-    /// When to poll a request again whose disk has not carried it out at `now`.
+    /// When to poll a request again whose disk has not carried it out at `now`. `None` if it
+    /// completes now.
     fn next_poll(&self, now: Time, zone_id: usize, due: Time) -> Option<Time> {
         match self.slowness[zone_id] {
             ORDINARY => None,
@@ -445,7 +454,7 @@ impl Disk {
     }
 
     /// Resolves the oldest write under way of a crashed node. Its slot stays in use until the
-    /// scheduled completion.
+    /// scheduled completion. Returns that slot and the outcome, or `None` if no write is left.
     fn resolve_next(&mut self, now: Time, node: NodeIndex) -> Option<(usize, Resolution)> {
         if self.under_way[node.index()].is_empty() {
             return None;

@@ -2,6 +2,12 @@
 //! and applies the mutations that concern durability.
 //!
 //! A *slot* is the key of a pending read or write.
+//!
+//! The engine, here the *host*, calls `submit` for a new request, and `poll` when its event is due.
+//! If that returns a node, the result is ready for its process, and `complete` hands it over. An
+//! *incarnation* is one start of that process, so results for an earlier one are dropped. A
+//! *mutation* is a deliberate mistake, such as confirming a write too early, which a good test must
+//! detect.
 
 use protosim_engine::engine::disk::{
     Completion, DiskContent, DiskEvent, DiskFailureMode, DiskFault, DiskHost, DiskRates,
@@ -251,6 +257,7 @@ impl Disk {
         }
     }
 
+    /// Returns false, without an effect, unless the node is down and may lose its disk.
     fn wipe_if_down(&mut self, host: &mut Host<'_>, node: NodeIndex) -> bool {
         let is_wiped = host.state(node) == NodeState::Down && self.wipe(node);
         self.report_incidents(host);

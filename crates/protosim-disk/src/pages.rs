@@ -1,5 +1,9 @@
 //! Sparse storage for the healthy content of one zone, and arithmetic on sectors. A *page* holds
 //! the bytes of one sector.
+//!
+//! A *zone* is a separately addressed area of a simulated disk, such as a log. *Healthy* means what
+//! was written: the disk keeps corruption elsewhere, and lays it over these bytes after a read.
+//! Offsets and sizes are in bytes.
 
 /// The size of a sector, which a crash never tears.
 pub const SECTOR_SIZE: usize = 4096;
@@ -27,6 +31,7 @@ pub(crate) const fn sector_count(offset: u64, length: usize) -> u64 {
     if length == 0 { 0 } else { (in_sector(offset) + length).div_ceil(SECTOR_SIZE) as u64 }
 }
 
+/// The distance of a byte from the start of its sector.
 #[expect(clippy::cast_possible_truncation, reason = "a remainder of the sector size is small")]
 pub(crate) const fn in_sector(offset: u64) -> usize {
     (offset % SECTOR_SIZE as u64) as usize

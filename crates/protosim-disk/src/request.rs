@@ -1,4 +1,8 @@
 //! The disk's records of reads and writes that have not completed yet.
+//!
+//! The disk creates one when a node submits a request, and looks at it again when it is due. A
+//! write can outlive its process, because a crash may keep it, lose it, tear it, or let it land
+//! late.
 
 use protosim_engine::engine::disk::{
     DiskIncident, DiskIncidentKind, Read, Resolution, Write, WriteFault,
@@ -12,6 +16,7 @@ pub(crate) struct PendingWrite {
     pub(crate) request: Write,
     /// When the disk completes it, unless the disk hangs.
     pub(crate) due: Time,
+    /// The source of all random decisions about it: a hash of the seed and the write's identity.
     pub(crate) dice: Dice,
     pub(crate) state: WriteState,
     /// The fault that was set for this write alone.
@@ -19,7 +24,7 @@ pub(crate) struct PendingWrite {
 }
 
 impl PendingWrite {
-    /// An incident that affects all of the write.
+    /// The record, for traces and checkers, of a fault that affects all of the write.
     pub(crate) const fn incident(&self, kind: DiskIncidentKind) -> DiskIncident {
         let Write { node, zone, offset, ref bytes, .. } = self.request;
         DiskIncident { node, zone, offset, size: bytes.len() as u64, kind }

@@ -2,6 +2,11 @@
 //!
 //! They have random streams of their own, so the rest of a run is the same with or without them.
 //! Most patterns end with a crash, because disk faults show only when the disk is read.
+//!
+//! `draw_rates` gives the chances of random faults, in parts per million (ppm). `draw_disk_plan`
+//! gives *steps*: faults that each start at a *trigger*, such as the third write to a *zone* of a
+//! disk, or some time after the previous step. The *subject* is the node at which the trigger has
+//! fired. The submodule `failing_reads` draws transient read errors separately.
 
 mod failing_reads;
 
@@ -71,7 +76,9 @@ const CRASH_PATTERNS: [(u32, FaultPattern); 4] = [
 
 const EVEN_PPM: u32 = 500_000;
 const LIKELY_PPM: u32 = 700_000;
+/// The share of runs in which a crash tears nearly all writes under way.
 const TORN_PPM: u32 = 350_000;
+/// The bounds of the number of patterns in one plan.
 const PATTERNS_MIN: u64 = 1;
 const PATTERNS_MAX: u64 = 12;
 
@@ -403,6 +410,7 @@ impl<'a> PlanGenerator<'a> {
         Selector::new(*self.stream.pick_weighted(self.config.servers))
     }
 
+    /// Draws which occurrence a trigger waits for, of an event that happens about `times` in a run.
     fn nth(&mut self, times: u32) -> u32 {
         to_u32(self.stream.within(1, times.max(1).into()))
     }

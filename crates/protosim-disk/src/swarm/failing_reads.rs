@@ -2,6 +2,11 @@
 //! for a moment during the start. No byte is damaged, so a correct cluster loses nothing.
 //!
 //! The steps come from a random stream of their own, so that all other steps stay the same.
+//!
+//! A *step* is a fault with its start and its duration, and the caller appends these to a scenario.
+//! The power fails just after a server has acknowledged a write. The first errors then wait for a
+//! server that is starting, so that they hit its recovery. Durations are drawn in nanoseconds, and
+//! scale with the protocol's timeout.
 
 use protosim_engine::engine::{Seed, Span};
 use protosim_engine::faults::fault::Fault;
