@@ -4,6 +4,9 @@
 //! those two times, as reports do. Packet captures and Perfetto traces need one continuous clock.
 //!
 //! The *tap* is the observer through which the debugging tools watch a run.
+//!
+//! The cluster calls it for each log line, system call, packet and fault. `pcap` and `perfetto`
+//! encode these for the two tools, and `sink` is where each output goes.
 
 mod pcap;
 mod perfetto;
@@ -46,6 +49,7 @@ impl Outputs {
 pub(crate) struct Recording {
     outputs: Outputs,
     perfetto: Perfetto,
+    /// The tool of `--exec` or `--gdb`, until it has run.
     inspection: Option<Arc<Inspection>>,
     /// `None` during the boot.
     boot_duration: Option<Span>,

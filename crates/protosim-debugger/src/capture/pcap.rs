@@ -1,4 +1,7 @@
 //! Encodes simulated packets as IPv4, in the pcap file format of tcpdump and Wireshark.
+//!
+//! For `--pcap`, the recording writes `file_header` once, and then a `record` for each packet.
+//! Simulated packets are structured values, so their wire format and checksums are made only here.
 
 use std::net::Ipv4Addr;
 

@@ -2,6 +2,10 @@
 //!
 //! The format knows only one machine. So each boot of a machine gets its own range of IDs, whose
 //! last digits are the IDs that its programs see.
+//!
+//! For `--perfetto`, the recording passes each call, log line and fault here, and appends the
+//! returned text to the file. A call becomes a *slice*, which has a duration, and the others become
+//! *instants*.
 
 use std::collections::BTreeMap;
 
@@ -21,6 +25,7 @@ const IDS_PER_BOOT: u64 = 1_000_000;
 /// Turns events into the text between [`HEADER`] and [`FOOTER`]. Times are in nanoseconds.
 #[derive(Debug, Default)]
 pub(crate) struct Perfetto {
+    /// The number of ID ranges given out so far.
     boots: u64,
     /// The first ID of each machine that has power.
     machines: BTreeMap<String, u64>,

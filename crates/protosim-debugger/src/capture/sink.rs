@@ -1,4 +1,8 @@
 //! The destination of one capture. A write error closes it with a warning, and the run goes on.
+//!
+//! A *capture* is the output of an option such as `--logs` or `--pcap`. A closed sink ignores
+//! writes, so callers need not check. If the simulator has to repeat the boot, it truncates all
+//! sinks first.
 
 use std::fs::File;
 use std::io::{self, BufWriter, Seek as _, Write as _};

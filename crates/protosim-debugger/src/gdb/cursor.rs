@@ -29,6 +29,7 @@ impl Move {
         }
     }
 
+    /// Whether this move would stop where the tracee is now.
     fn ends_at(&self, tracee: &mut Tracee) -> bool {
         let Self::Run(breakpoints) = self else { return true };
         tracee.has_ended() || hits(tracee, breakpoints)
@@ -42,7 +43,9 @@ pub(super) fn hits(tracee: &mut Tracee, breakpoints: &Breakpoints) -> bool {
 }
 
 pub(super) struct Cursor {
+    /// The process at the current position.
     pub(super) tracee: Tracee,
+    /// The process at the start of the turn. It never runs, and is only copied.
     start: Tracee,
     moves: Vec<Move>,
 }

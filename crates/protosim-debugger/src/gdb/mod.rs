@@ -3,6 +3,9 @@
 //! A *turn* is what a thread executes between two entries into the kernel. `timeline` records the
 //! turns of a machine, `cursor` moves within one turn, `replay` moves across turns, and `remote`
 //! speaks gdb's protocol. This file chooses the process, and waits for gdb to connect.
+//!
+//! `arch` encodes registers for gdb. A *moment* is the simulated time that the user has chosen with
+//! `--at`.
 
 mod arch;
 mod cursor;

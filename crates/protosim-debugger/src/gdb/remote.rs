@@ -2,6 +2,10 @@
 //!
 //! The past cannot be changed, so the target is read-only. The handlers for resuming only note the
 //! request. `wait_for_stop_reason` then carries it out.
+//!
+//! The replay moves through one process of a recorded run, and its *tracee* is a copy of that
+//! process at the current position. It moves by running the simulation again, and `Diverged` ends
+//! the session if that differs from the recording.
 
 use std::net::TcpStream;
 
@@ -31,6 +35,7 @@ type Reason = MultiThreadStopReason<u64>;
 #[derive(Clone, Copy)]
 enum Request {
     Continue,
+    /// One instruction of the thread with this ID.
     Step(u32),
     ReverseContinue,
     ReverseStep,

@@ -1,4 +1,7 @@
 //! The registers of the CPU, in the order that gdb expects on Linux.
+//!
+//! This adapts the simulated kernel's registers to the `gdbstub` library. `cpu` is the file for the
+//! architecture of this build, with its description for gdb and the order of its bytes.
 
 #[cfg_attr(target_arch = "aarch64", path = "aarch64.rs")]
 #[cfg_attr(not(target_arch = "aarch64"), path = "x86_64.rs")]
@@ -23,6 +26,7 @@ impl Arch for Cpu {
 /// The reply to gdb's request `g`, which reads all registers. A missing byte is unavailable.
 #[derive(Clone, Debug, Default, PartialEq)]
 pub(super) struct Packet {
+    /// The program counter.
     address: u64,
     bytes: Vec<Option<u8>>,
 }

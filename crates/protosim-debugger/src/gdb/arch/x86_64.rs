@@ -1,4 +1,7 @@
 //! The x86-64 registers in gdb's order.
+//!
+//! The gdb server names the CPU with `DESCRIPTION`. That lists no registers, so gdb assumes its
+//! default layout for Linux, which `encode` produces when gdb reads the registers of a thread.
 
 use protosim_kernel::platform::Registers as R;
 
