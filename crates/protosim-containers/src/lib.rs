@@ -1,5 +1,8 @@
 //! Reads what a container engine would run: [Compose files](compose) and [images](image).
 //!
+//! `compose` turns a project into a list of services, and `image` turns the name of an image into
+//! an unpacked directory. `protosim-config` builds simulated machines from the two.
+//!
 //! This crate knows nothing about simulation, and makes no promise of stability.
 
 pub mod compose;

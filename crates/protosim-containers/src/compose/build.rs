@@ -1,4 +1,7 @@
 //! Converts the `build` section of a Compose service to the options of `docker build`.
+//!
+//! Nothing is built here: the image store later passes the result to Docker, Podman or Buildah. A
+//! `Node` is a YAML value that knows its file, so relative paths and errors refer to that file.
 
 use std::path::PathBuf;
 
@@ -7,7 +10,8 @@ use super::{keys, volumes};
 use crate::Result;
 use crate::image::Build;
 
-/// Caches, labels and further tags do not change what an image does, so they are ignored.
+/// The valid keys, separated by spaces. Those for caches, labels and further tags do not change
+/// what an image does, so they are ignored.
 const ACCEPTED_KEYS: &str = "additional_contexts args cache_from cache_to context dockerfile \
     dockerfile_inline extra_hosts labels network no_cache no_cache_filter platforms provenance pull \
     sbom secrets shm_size ssh tags target";

@@ -58,7 +58,8 @@ pub(super) fn parent(file: &Path) -> &Path {
     file.parent().unwrap_or(file)
 }
 
-/// Adds the variables of `files`, or else of `.env`, to those of the environment.
+/// Adds the variables of `files`, or else of `.env`, to those of the environment. That is `outer`,
+/// which takes precedence.
 pub(super) fn with_files(
     outer: &Variables,
     files: &[PathBuf],

@@ -3,6 +3,10 @@
 //! [`Project::load`] works in three stages. `yaml` parses each file into a tree, and `variables`
 //! interpolates it. `merge` joins the trees into one *document*. Finally, `service` and its helpers
 //! convert each service of that document to a [`Service`].
+//!
+//! Those helpers are `build`, `network` and `volumes`, and `keys` rejects what is unknown or not
+//! simulated. `project` drives the stages and orders the services, and `model` has the resulting
+//! types.
 
 mod build;
 mod keys;

@@ -1,4 +1,8 @@
 //! Reads the network settings of a Compose service: host names, networks and ports.
+//!
+//! This runs once for each service, after all files have been merged. The simulator gives each
+//! container a machine with an address of its own choice, so fixed addresses and modes such as
+//! `host` are refused. All further names of a service become its `aliases`.
 
 use std::ops::RangeInclusive;
 

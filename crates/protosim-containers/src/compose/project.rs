@@ -1,5 +1,8 @@
 //! Loads a Compose project: merges its files, selects the services of the active profiles, and
 //! sorts them so that each follows its dependencies.
+//!
+//! The reader of `protosim.toml` calls `Project::load`, and turns each service into a group of
+//! machines. *Profiles* are Compose's own: a service that lists some starts only if one is active.
 
 use std::collections::BTreeMap;
 use std::path::{Path, PathBuf};

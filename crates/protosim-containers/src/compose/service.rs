@@ -1,5 +1,9 @@
 //! Converts the merged YAML of one service to a [`Service`]. Keys that refer to other services,
 //! such as `depends_on`, are left to the caller in `project`.
+//!
+//! Variables, overrides and `extends` have been applied by now. The image has not been read yet, so
+//! settings that it may supply stay unset. `Node::read` converts the value of a key if there is
+//! one, and its errors point at the line in the Compose file.
 
 use std::collections::BTreeMap;
 
@@ -79,6 +83,8 @@ fn command(node: &Node) -> Result<Vec<String>> {
 
 /// Splits a command as Compose does. Unlike a shell, it knows no comments, takes each backslash
 /// outside single quotes for an escape, and drops all from the first operator on.
+///
+/// `None` if a quote or an escape is left open.
 fn split(text: &str) -> Option<Vec<String>> {
     let mut words = Vec::new();
     let mut word = None::<String>;

@@ -2,6 +2,10 @@
 //!
 //! An archive can hold several images. Docker lists them in `manifest.json`, and an OCI layout in
 //! `index.json`. A tar file is never extracted: its members are read at their offsets.
+//!
+//! The image store opens one for a name such as `oci:DIRECTORY`, or after an export from a local
+//! engine. `select` finds an image's configuration and the list of its layers, which the cache then
+//! reads through `Source`.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::fs::File;

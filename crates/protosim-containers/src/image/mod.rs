@@ -2,6 +2,9 @@
 //!
 //! [`Store::image`] is the entry point. It takes an image from an `archive`, a local `engine` or a
 //! `registry`. The `cache` unpacks each `layer` once, and `root` stacks the layers in a directory.
+//!
+//! `manifest` parses the JSON documents of an image, `digest` verifies its parts, and `http`
+//! downloads them. `unpacked` is the result, with the image's users and file owners.
 
 mod archive;
 mod cache;

@@ -2,6 +2,9 @@
 //!
 //! The layers are merged in memory, where a symbolic link has no children. So nothing is ever
 //! written through a link, and no layer can reach a file outside the cache.
+//!
+//! When the cache imports an image, it adds each unpacked layer to a `Tree`, lowest first, and then
+//! writes that. Files become hard links into the layers, so images share their space.
 
 use std::collections::BTreeMap;
 use std::path::{Path, PathBuf};

@@ -1,5 +1,9 @@
 //! Finds an image by its name: in an archive if the name has a prefix such as `oci:`, otherwise in
 //! a local container engine, and finally in a registry.
+//!
+//! The reader of `protosim.toml` asks for each image once, before any run, and gets a directory in
+//! the cache that machines use as their root. A name that has been pulled stays cached, so the
+//! registry is not asked again even if the tag moves.
 
 use std::cell::OnceCell;
 use std::io::{self, Write as _};
