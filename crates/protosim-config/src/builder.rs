@@ -2,6 +2,11 @@
 //!
 //! The servers come first (`servers.rs`). Each workload then adds its clients (`clients.rs`) and
 //! describes its load. The settings that depend on all machines come last.
+//!
+//! The file is `protosim.toml`, and the `Manifest` is its parsed form. A *parameter* is a
+//! placeholder such as `{name}` whose value seeds may choose. A *workload* says what clients do. A
+//! machine's *position* is its index in the cluster, and its *scope* has the placeholders,
+//! variables and files with which its commands are resolved.
 
 use std::cell::RefCell;
 use std::path::Path;
@@ -27,6 +32,7 @@ const DEFAULT_TIMEOUT: Span = Span::from_secs(1);
 /// How long a container may need to start, on top of what its health check allows.
 const CONTAINER_START: Span = Span::from_secs(90);
 
+/// The keys that errors recommend when an option asks for other numbers of machines.
 const REMEDIES: Remedies = Remedies {
     server_count: "`count` in protosim.toml",
     client_count: "`clients` in protosim.toml",
@@ -52,6 +58,7 @@ pub struct Builder<'a> {
     pub needs_full_boot: bool,
     pub(crate) manifest: &'a Manifest,
     pub(crate) servers: Vec<Server<'a>>,
+    /// Finds programs on the host, and collects the directories that machines must see.
     lookup: Rc<RefCell<Lookup>>,
 }
 

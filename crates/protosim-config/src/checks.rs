@@ -1,4 +1,8 @@
 //! The tables `[checks.NAME]`: invariants as commands.
+//!
+//! While it builds each machine of `protosim.toml`, the builder asks here for the checks that run
+//! on it. Their commands are resolved in the machine's `Scope`, which has its placeholders and its
+//! environment. A *position* is an index among all machines, with the servers first.
 
 use std::sync::Arc;
 
@@ -39,6 +43,7 @@ enum When {
 impl Builder<'_> {
     /// The checks that run on the machine at this position.
     pub(crate) fn checks(&self, position: u8, scope: &Scope) -> Result<Vec<Arc<Check>>> {
+        // A discovered workload runs on the servers. Without clients, the first server takes over.
         let has_clients =
             self.manifest.workloads.iter().any(|entry| entry.role != Role::Discovered);
         let default_position = if has_clients { self.server_count() } else { 0 };

@@ -2,6 +2,10 @@
 //!
 //! This happens once, between parsing `protosim.toml` and building its machines. A `[machines.NAME]`
 //! table with the name of a service adds to that service.
+//!
+//! The `Manifest` is the parsed `protosim.toml`, and a *machine group* is one of those tables. Each
+//! gets a `Definition`: its service merged with its image. A workload, such as a test suite, can
+//! claim a service for its clients instead.
 
 use std::collections::BTreeMap;
 use std::path::Path;

@@ -52,6 +52,7 @@ pub struct Definition {
     command: Command,
     /// With the number of a replica, this is a further name of its container.
     pub(crate) prefix: Option<String>,
+    /// The program and its arguments, unless there is no health check or it is disabled.
     pub(crate) health_check: Option<Vec<String>>,
 }
 

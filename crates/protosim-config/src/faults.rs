@@ -1,4 +1,9 @@
 //! The table `[faults]`, which decides what seeds inject.
+//!
+//! This file only checks the table of `protosim.toml`, and converts it to the settings from which
+//! each seed later draws its faults. It also works out the faults of each server. A *trusted*
+//! server is a dependency that is not under test, a *mock* stands in for an outside HTTP API, and a
+//! *one-shot* machine runs once and exits. Shares are stored in parts per million (ppm).
 
 use std::collections::BTreeMap;
 

@@ -1,4 +1,8 @@
 //! `protosim.toml` as it is written. `docs/programs-guide.md` describes each key.
+//!
+//! Serde fills these types, and the builder checks them and turns them into machines. Their doc
+//! comments become the JSON Schema that editors show. `Spanned` keeps a value's place in the file
+//! for errors, `Text` is such a string, `Several` is one value or a list, and `Span` is a duration.
 
 use std::collections::BTreeMap;
 

@@ -1,4 +1,8 @@
-//! Expands the machine groups of the file into servers, and finds them by name.
+//! Expands the tables `[machines.NAME]` of `protosim.toml` into servers, and checks their names.
+//!
+//! The builder does this first, because the order of the servers decides their addresses, and any
+//! command may refer to those. `common_values` provides them as the placeholders
+//! `{address.SERVER}`, `{addresses.GROUP}` and `{names.GROUP}`. The `Manifest` is the parsed file.
 
 use std::path::Path;
 

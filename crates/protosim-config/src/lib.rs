@@ -6,6 +6,17 @@
 //!
 //! This crate knows no workload by name. The caller passes a [`Registration`] for each table that
 //! `[workload]` may contain.
+//!
+//! A *workload* says what clients do, and a *parameter* is a placeholder whose value seeds choose.
+//! The other modules, by purpose:
+//!
+//! - Syntax: `value` keeps source positions, `placeholders` fills in `{name}`, `renamed` recognizes
+//!   old keys, and `schema` describes the file to editors.
+//! - Machines: `layout` names them, `servers`, `clients` and `mock` build them, and `container` and
+//!   `volumes` apply Docker's rules.
+//! - Commands: `scope` resolves them for one machine, and `lookup` finds their programs on the
+//!   host.
+//! - The remaining tables: `checks`, `faults` and `workload`.
 
 mod builder;
 mod checks;

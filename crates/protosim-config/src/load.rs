@@ -2,6 +2,10 @@
 //!
 //! Seeds may choose among several values of a parameter, which changes the commands of machines. So
 //! the cluster keeps the parsed file, and builds its machines again for each choice.
+//!
+//! A *parameter* is a placeholder from `[parameters]`, and `Settings` are one such choice. Loading
+//! builds the machines once with each value, so that a mistake shows before any seed runs. A
+//! *discovered* workload needs no table: it finds its commands in the images of the servers.
 
 use std::collections::BTreeSet;
 use std::path::{Path, PathBuf};
@@ -21,6 +25,7 @@ use crate::parse::{parse, parse_workload};
 use crate::value::{OneOrMany, Result, Spanned, Word, within};
 use crate::workload::{Parameter, Registration, Role};
 
+/// How many consecutive seeds share one choice of parameters, and so one booted cluster.
 const DEFAULT_SEEDS_PER_BOOT: u32 = 16;
 
 /// The parsed file, with its text for error messages.

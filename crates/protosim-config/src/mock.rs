@@ -1,4 +1,8 @@
 //! The key `mock`: a machine that imitates an HTTP API. Its program is `mock.py`.
+//!
+//! It stands in for an outside service, such as a payment provider. The builder calls `install` in
+//! place of reading `run`, and the machine is ready once `port` listens. The script is embedded in
+//! this executable, and runs with the host's Python.
 
 use std::ops::Range;
 use std::sync::Arc;

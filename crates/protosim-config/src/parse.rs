@@ -2,6 +2,10 @@
 //!
 //! The tables in `[workload]` are taken out of the TOML tree first, because only their registrations
 //! know their types. Serde reads the rest.
+//!
+//! A *registration* comes from the caller, and gives a workload's name, its parser and its *role*,
+//! which decides what it can run beside. The result is the `Manifest`: the file as it is written.
+//! Errors carry a span, and the caller adds the file.
 
 use std::ops::Range;
 

@@ -1,4 +1,8 @@
 //! Placeholders such as `{address}` in the strings of the file.
+//!
+//! Commands, variables, files and patterns in `protosim.toml` pass through `fill` once for each
+//! machine, with that machine's values. An unknown name is an error, so that a typo does not reach
+//! a program.
 
 use std::collections::BTreeMap;
 

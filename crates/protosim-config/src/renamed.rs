@@ -1,4 +1,7 @@
 //! Recognizes the keys of earlier versions, and names their replacements.
+//!
+//! The parser calls `refuse` on the raw TOML of `protosim.toml`, before serde could reject such a
+//! key as merely unknown. An old key is never accepted or translated.
 
 use protosim_diagnostic::Diagnostic;
 use toml::de::{DeTable, DeValue};

@@ -1,4 +1,8 @@
 //! The JSON Schema of `protosim.toml`, for editors. Error messages take their lists of keys from it.
+//!
+//! It is derived from the types that parse the file. Only the caller knows the workloads, so their
+//! tables are added here from the `registry`. The parser also uses `client_keys`, to split the keys
+//! that all workloads share from a workload's own.
 
 use schemars::generate::SchemaSettings;
 use schemars::{JsonSchema as _, SchemaGenerator};

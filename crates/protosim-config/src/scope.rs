@@ -1,4 +1,8 @@
 //! Turns the command lines of the file into programs for one machine.
+//!
+//! The builder of `protosim.toml` makes a `Scope` for each machine. Resolving a line fills in its
+//! placeholders and splits it into words. Without a container image, the program is also looked up
+//! on the host, and its directory becomes visible to the machines.
 
 use std::cell::RefCell;
 use std::ops::Range;

@@ -1,4 +1,9 @@
 //! Turns each `[machines.NAME]` table, and the Compose service behind it, into servers.
+//!
+//! The builder of `protosim.toml` calls `add_servers` before any client exists. A *position* is a
+//! machine's index in the cluster, and its *scope* has the placeholders and variables for its
+//! commands. A `Definition` is a Compose service merged with its image, and a *mock* is a built-in
+//! stand-in for an HTTP API.
 
 use std::collections::BTreeSet;
 use std::sync::Arc;

@@ -2,6 +2,10 @@
 //!
 //! [`add`] gives each machine its mounts. When all machines exist, [`connect`] decides which mounts
 //! are really shared. The others move to their machine's own disk.
+//!
+//! That matters because only a machine's own disk has faults, and loses unsynced writes. Mounts
+//! share files if their `Storage::Shared` paths overlap: the name of a volume, or the host's path
+//! of a bind mount. Writes never reach the host.
 
 use std::collections::BTreeMap;
 use std::path::Path;

@@ -1,5 +1,8 @@
 //! How a workload adds its table to `protosim.toml`.
 //!
+//! A *workload* is what clients do during a run, and how their results are judged. Other crates
+//! implement these traits, and pass a `Registration` for each workload to the loader.
+//!
 //! The table is parsed once, into a [`WorkloadTable`]. For each choice of the file's parameters, that
 //! adds its machines and commands to a [`Builder`], and returns [`WorkloadSettings`]. Those of the
 //! first choice put the workload into the cluster.
@@ -53,7 +56,8 @@ pub trait WorkloadSettings: Any {
         true
     }
 
-    /// Adds the workload to a cluster, with its oracles, and with its nemesis if it has one.
+    /// Adds the workload to a cluster, with the oracles that judge a run, and with its own fault
+    /// generator (*nemesis*) if it has one.
     fn install(self: Box<Self>, cluster: &mut Cluster);
 }
 
