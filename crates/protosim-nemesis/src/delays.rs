@@ -1,4 +1,9 @@
 //! The timing of a busy computer. Nothing breaks, so a test that fails under it is flaky.
+//!
+//! This comes last when a seed's faults are drawn. For the share of seeds in `delay_percent`, it
+//! discards them, and instead adds network latency, and *stalls*: short pauses of threads at one of
+//! 16 groups of system call sites. A *calm* run has no faults at all. A *self-paced* load, such as
+//! a test suite, has an unknown length, so the delays last as long as it may.
 
 use protosim_cluster::config::FaultKind;
 use protosim_engine::engine::{LinkRates, NodeIndex, Seed, Span, Time};

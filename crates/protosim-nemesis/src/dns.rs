@@ -1,4 +1,8 @@
 //! The faults of DNS. Seeds never draw `NXDOMAIN`, which a program may rightly take as final.
+//!
+//! If the test has a table `[faults.dns]`, these are added to the other faults of a seed: a name
+//! moves to another machine, or lookups are slow or fail. A connected program has no reason to
+//! resolve a name again, so the server's connections are then broken, if the test allows that.
 
 use protosim_cluster::config::{Dns, FaultKind, FaultMix};
 use protosim_engine::engine::{NodeIndex, Span, Time};
@@ -15,7 +19,8 @@ const DELAYS: (u64, u64) = (200, 8_000);
 const NARROW_PPM: u32 = 250_000;
 
 impl Plan<'_> {
-    /// Adds faults to half of the runs, or to all that have none. Returns how long they take.
+    /// Adds faults to half of the runs, or to all that have none. Returns how long the run must
+    /// last to cover them, which is zero without any.
     pub(crate) fn dns(&mut self) -> Span {
         let config = self.config;
         let Some(dns) = &config.dns else { return Span::ZERO };
@@ -39,6 +44,7 @@ impl Plan<'_> {
     }
 
     /// A name moves. When its old address has expired, the old machine drops its connections.
+    /// Returns that time.
     fn move_name(&mut self, dns: &Dns, at: Time) -> Time {
         let (name, machines) = *self.stream.pick(&Vec::from_iter(&dns.names));
         // The first machine has the name at the start.
@@ -50,7 +56,8 @@ impl Plan<'_> {
         at.plus(dns.grace())
     }
 
-    /// Lookups are slow or fail. Programs make most of them when they connect again.
+    /// Lookups are slow or fail. Programs make most of them when they connect again. Returns when
+    /// the fault ends.
     fn bad_lookups(&mut self, dns: &Dns, at: Time) -> Time {
         let nodes = (0..self.names.servers + self.names.clients).map(NodeIndex::new);
         let machines = nodes.zip(&self.config.machines);

@@ -1,11 +1,18 @@
 //! Draws the faults of each seed for a cluster of programs.
 //!
+//! *Nemesis* is Jepsen's word for the part of a test that injects faults. The *swarm* is the
+//! engine's generic generator, which enables a random subset of all faults for each seed.
+//!
 //! Real programs are slow to simulate, so runs are short, with few requests and few faults. The
 //! faults are patterns that are timed to meet work, and those of the engine's swarm, as far as the
 //! test allows them. [`StandardNemesis`] combines them. A workload with a nemesis of its own builds
 //! on [`Plan`].
 //!
 //! The order of all draws is an input of every seed: a refactoring must keep it.
+//!
+//! `standard` draws a whole scenario, with the building blocks of `plan` and the request rhythm of
+//! `pacing`. The faults come from `patterns` for databases, `operations` for applications, `code`
+//! at code locations, `dns`, and `delays` for flaky tests.
 
 mod code;
 mod delays;

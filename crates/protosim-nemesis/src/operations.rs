@@ -2,6 +2,11 @@
 //!
 //! An application has timers of seconds, minutes and hours at once. So the lengths of these faults
 //! do not scale with the timeout.
+//!
+//! The *mix* is the family of faults that `protosim.toml` selects. Most of its seeds call
+//! `operations`, which draws one to three patterns. Each appends *steps*: faults that start at a
+//! time, at an event, or after the previous step. A *trusted* server is a dependency, such as a
+//! database, that is not under test.
 
 use protosim_cluster::config::FaultKind;
 use protosim_cluster::machine::WORK_ARRIVED;
@@ -191,6 +196,7 @@ impl Plan<'_> {
     }
 
     /// A server that may have this fault. `is_dependency` says whether trusted ones are preferred.
+    /// `None` if no server may.
     fn victim(&mut self, kind: FaultKind, is_dependency: bool) -> Option<NodeIndex> {
         let is_network = matches!(kind, FaultKind::Partition | FaultKind::Packets);
         let background = self.config.load.background;

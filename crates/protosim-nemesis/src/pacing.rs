@@ -1,5 +1,8 @@
 //! The rhythm of the requests in a run. Clients follow it, and faults are timed to meet it, so both
 //! derive it from the seed with these functions.
+//!
+//! Clients send their requests in *bursts*, with idle time in between. The work of *operators* is
+//! the workload's administrative commands, such as a compaction, which clients send among them.
 
 use protosim_cluster::config::Config;
 use protosim_engine::engine::Seed;

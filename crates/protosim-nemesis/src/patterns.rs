@@ -3,6 +3,12 @@
 //!
 //! Each seed draws a [`Theme`], which decides how many patterns it gets. The two numbers in each call
 //! of [`Plan::push_for`] bound the length of a fault, in percent of the cluster's timeout.
+//!
+//! A pattern appends *steps* to the scenario. Each is a fault that waits for its *gate*, a time or
+//! the previous step, and then for its trigger `on`. A server *stops* by a kill, a `SIGTERM` or a
+//! power loss. A *crash point* is a change or a sync on its disk, and a *stall* pauses one of its
+//! threads. *Operators* send the administrative commands. The *swarm* is the engine's generic fault
+//! generator, whose steps the plan already has.
 
 use protosim_cluster::config::{Config, FaultKind, FaultMix};
 use protosim_engine::engine::{Span, Stream, Time};

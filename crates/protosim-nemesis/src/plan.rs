@@ -2,6 +2,10 @@
 //!
 //! The *swarm* is the engine's generic fault generator. It is made for protocols, so its steps are
 //! adapted to programs here. [`Plan::push`] drops or redirects what the test does not allow.
+//!
+//! A *step* is a fault that waits for its *gate*, a time or the previous step, and then for its
+//! trigger `on`. A *selector* names its machines: a single one, `leader`, `replica` for any server,
+//! or `replicas` for all. "The file" is `protosim.toml`. Shares are in parts per million (ppm).
 
 use protosim_cluster::config::{Config, FaultKind};
 use protosim_engine::engine::{LinkRates, NodeIndex, Seed, Span, Stream, Time};
@@ -44,7 +48,8 @@ pub struct Plan<'a> {
 }
 
 impl Plan<'_> {
-    /// Adds the steps of the swarm, and returns its links.
+    /// Adds the steps of the swarm, and returns the latencies and loss rates that it has drawn for
+    /// links.
     pub(crate) fn swarm(&mut self, seed: Seed) -> LinkRates {
         let config = self.config;
         let data =

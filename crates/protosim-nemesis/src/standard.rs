@@ -1,6 +1,12 @@
 //! The nemesis of all workloads that have none of their own.
 //!
 //! It draws the size of the run first, then the faults, and last the settings of the machines.
+//!
+//! A *nemesis* turns a seed into a *scenario*: all that a run is a function of. The faults begin as
+//! those of the *swarm*, the engine's generic generator. A *theme* then keeps them or replaces them
+//! by timed patterns, and each later stage may add or replace again. The *mix* is the family of
+//! faults that the user has selected, and a *calm* run has none. Shares are in parts per million
+//! (ppm).
 
 use protosim_cluster::Nemesis;
 use protosim_cluster::config::{Config, FaultKind, FaultMix};
@@ -55,10 +61,12 @@ fn scenario(config: &Config, seed: Seed, overrides: &Overrides) -> Scenario {
     let clients = overrides.clients.unwrap_or(u8::MAX).min(config.names.clients);
 
     let is_calm = overrides.profile == Profile::Calm;
+    // Disks also fail and decay, and a power loss may do all that POSIX allows.
     let strict = overrides.profile == Profile::HarshDisk;
     let is_operational = config.faults.mix == FaultMix::Application
         && !strict
         && seed.stream("operations").chance_ppm(OPERATIONS_PPM);
+    // Whether the run begins before the servers' first start, instead of with a ready cluster.
     let boot = stream.chance_ppm(config.faults.boot_ppm)
         && has_boot(config)
         && !is_calm
