@@ -1,4 +1,8 @@
 //! Builds the command lines that reports print, so that a user can paste them to repeat a run.
+//!
+//! A system declares a fixed command, such as `cargo run --`. That alone could start another build
+//! than the one that failed, so the Cargo profile and the example's name are inferred from the path
+//! of the running executable.
 
 use std::path::Path;
 

@@ -1,4 +1,8 @@
 //! The inspected state of a server: named, typed values.
+//!
+//! The simulator does not know the types of a protocol, so a server lists what matters, such as
+//! `term=3`. Traces and reports show these fields, and the `expect` steps of a scenario compare
+//! them.
 
 use std::fmt;
 

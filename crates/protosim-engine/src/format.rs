@@ -204,7 +204,7 @@ pub fn wall(ns: u64) -> String {
     }
 }
 
-/// The name of a signature.
+/// A failure's signature, the hash by which failures are grouped, as 16 hexadecimal digits.
 #[must_use]
 pub fn signature(signature: u64) -> String {
     format!("{signature:016x}")

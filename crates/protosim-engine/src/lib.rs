@@ -1,6 +1,19 @@
 //! The engine of `protosim`: it runs a scenario with its faults, and returns a verdict.
 //!
 //! This crate makes no promise of stability. Tests import the crate `protosim` instead.
+//!
+//! A *scenario* is everything that a run is a function of. A *system under test* is the code that
+//! runs in it: a protocol, or real programs. The main modules, from the bottom up:
+//!
+//! - `engine`: the event loop, with nodes, clocks, the network and all randomness.
+//! - `faults`: what can go wrong, when it strikes, and how a seed draws it.
+//! - `scenario`: the format of scenarios, and their validation.
+//! - `run`: drives the engine through a scenario, and produces the outcome.
+//! - `sut`: the traits that a system under test implements.
+//! - `system`: hides the types of such a system from sweeps, the shrinker and reports.
+//!
+//! `model` checks what clients have seen against a sequential specification, and `fields` holds the
+//! state that a server shows. `names`, `format` and `command` word nodes, values and command lines.
 
 #![expect(
     clippy::disallowed_macros,

@@ -1,4 +1,9 @@
 //! The names of nodes in scenarios, traces and reports.
+//!
+//! The engine knows only indices, with the servers first. A scenario names its targets with words,
+//! or *selectors*. This file says which words exist and which nodes each could mean, without a
+//! running cluster. `subject` is the node at which a step's trigger occurs, and `peer` the other
+//! end of that packet's link.
 
 use crate::engine::{NodeIndex, NodeSet};
 use crate::faults::Selector;

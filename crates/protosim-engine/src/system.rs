@@ -2,6 +2,10 @@
 //!
 //! Sweeps, the shrinker, reports and the command line know nothing else of a system. So they are
 //! compiled once, and a system adds little more than its own code and the event loop.
+//!
+//! The *service* is the value that defines a test, such as a cluster's configuration. `System::new`
+//! copies the constants and plain functions of the system `G` into fields. What needs the service
+//! or a typed scenario goes through `Interface`.
 
 use std::collections::BTreeSet;
 use std::fmt::Debug;
@@ -42,7 +46,9 @@ pub struct Names {
 #[derive(Clone, Debug)]
 pub struct System {
     interface: Arc<dyn Interface>,
+    /// The deliberate bug that each new runner gets.
     mutation: Option<Mutation>,
+    /// Whether runners may skip work that an earlier run has done with the same inputs.
     may_reuse: bool,
     names: Names,
     /// The options before the subcommand, which commands in reports repeat.

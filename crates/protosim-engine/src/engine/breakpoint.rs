@@ -4,6 +4,10 @@
 //!
 //! The fault scheduler uses breakpoints to implement triggers, such as "the third `Prepare` that is
 //! sent".
+//!
+//! The event loop reports each observation here, and returns to its caller while a hit is waiting.
+//! The *subject* of a message or an event is a number for what it is about, such as an operation or
+//! a view. A *zone* is a named region of a disk.
 
 use super::network::PacketName;
 use super::node::{NodeIndex, NodeSet};
@@ -128,7 +132,7 @@ struct Breakpoint {
 
 #[derive(Clone, Debug, Default)]
 pub(crate) struct Breakpoints {
-    /// By kind of event: the kinds that some breakpoint waits for.
+    /// Indexed by `WorldEvent`. Bit `n` is set while some breakpoint waits for kind `n`.
     masks: [u64; WORLD_EVENT_COUNT],
     breakpoints: Vec<Breakpoint>,
     next_id: u32,

@@ -3,6 +3,18 @@
 //! A [`World`] has nodes, each of which runs a [`Process`], and a queue of events in virtual time.
 //! The *driver* is the code that owns a world: it runs it up to some time, injects faults, and runs
 //! it again. An [`Observer`] sees everything that happens.
+//!
+//! Start with `process`, the interface of the simulated code, and `world`, the state.
+//!
+//! - `event_loop`, `queue`: what each event does, and the order of events.
+//! - `control`, `breakpoint`: how the driver changes a world, and stops it at an event.
+//! - `network`, `packet_overrides`, `disk`: links, faults of single packets, and disks.
+//! - `time`, `clock`: the types of time, and the clocks of a node.
+//! - `random`, `occurrence_counter`: random draws that do not depend on unrelated events.
+//! - `node`, `nodes`, `observer`: node indices, a read-only view of all nodes, and its users.
+//! - `trace`: the hash by which two runs are compared.
+//! - `mutation`: deliberate bugs that measure a test.
+//! - `pulse`: lets another thread notice a step that never returns.
 
 pub mod breakpoint;
 pub mod clock;

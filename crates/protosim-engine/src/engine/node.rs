@@ -1,4 +1,7 @@
 //! Node indices and sets of nodes.
+//!
+//! A *node* is a simulated machine, which keeps its index across crashes. Each boot starts a new
+//! *process* on it. The layers above the engine number the servers first, and then the clients.
 
 use core::fmt;
 

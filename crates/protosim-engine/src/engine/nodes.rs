@@ -1,4 +1,7 @@
-//! All nodes at one moment, for observers.
+//! A read-only view of all nodes at one moment.
+//!
+//! The world owns its observer, so it cannot pass itself to it. After each step it passes this view
+//! instead, with which checkers compare the states of processes and ask who can reach whom.
 
 use super::network::Network;
 use super::node::{NodeIndex, NodeSet};

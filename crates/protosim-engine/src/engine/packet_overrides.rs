@@ -2,6 +2,9 @@
 //!
 //! A run records its random losses, copies and delays. With these as decided faults and all rates
 //! at zero, the run repeats event by event.
+//!
+//! The shrinker can then remove them one by one, which it could not do with a rate. The network
+//! looks up each packet that it routes.
 
 use std::collections::BTreeSet;
 
@@ -44,6 +47,7 @@ pub(super) struct PacketOverrides {
 pub(super) struct PacketOverride {
     pub(super) is_lost: bool,
     pub(super) late: Span,
+    /// The additional delay of the duplicate. `None` if there is no duplicate.
     pub(super) copy_late: Option<Span>,
 }
 

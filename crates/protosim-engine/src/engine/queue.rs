@@ -1,4 +1,8 @@
 //! The event queue: ordered by time, and by insertion at equal times.
+//!
+//! Virtual time does not tick. To advance it, the event loop pops an entry and jumps
+//! to its time. The sequence number keeps ties independent of the heap's layout and of the events'
+//! contents.
 
 use std::cmp::Reverse;
 use std::collections::BinaryHeap;
@@ -13,6 +17,7 @@ pub struct Queue<T> {
     /// Each event with its time, and the number of earlier insertions.
     heap: BinaryHeap<Reverse<(Time, u64, T)>>,
     sequence: u64,
+    /// The time of the last entry that was removed.
     now: Time,
 }
 

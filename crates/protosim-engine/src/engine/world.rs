@@ -3,6 +3,10 @@
 //!
 //! Events run one at a time, in exact order. Between events the driver may change the world: see
 //! [`super::control`].
+//!
+//! The *driver* is the code that owns the world and calls `run_until`. A *step* gives one input to
+//! the process of a node, which answers with *effects* such as packets. The *blueprint* is the data
+//! from which processes are booted.
 
 use std::any::Any;
 use std::collections::VecDeque;
@@ -238,6 +242,7 @@ pub struct World<P: Process, O: Observer<P> = ()> {
     /// The node whose process is running. It distinguishes a panic of the process from one of the
     /// engine.
     pub(super) stepping: Option<NodeIndex>,
+    /// Shows the current step to the watchdog's thread, which reports endless loops.
     pub(super) pulse: Arc<Pulse>,
     pub(super) breakpoints: Breakpoints,
     pub(super) trace: Trace,

@@ -3,6 +3,10 @@
 //! A [`Plan`] is a list of [`Step`]s: a [`Fault`] with its trigger and duration. A [`Scheduler`]
 //! determines when a step is due, and an [`Injector`] starts and ends its fault. [`draw`] generates
 //! plans from seeds.
+//!
+//! `selector` resolves the targets of a fault, such as `primary`, when it is due. `random_key`
+//! keeps those choices stable while the shrinker removes other steps. `swarm` is named after swarm
+//! testing: each seed enables a random subset of all faults.
 
 pub mod fault;
 pub mod injector;

@@ -8,6 +8,9 @@
 //! Probabilities are in parts per million (ppm), and plain durations in nanoseconds. `within` draws
 //! uniformly, and `magnitude` makes each order of magnitude about equally likely. The order and
 //! number of draws define what each seed means, so a refactoring must keep both.
+//!
+//! Three submodules append rarer steps: `extremes` (such as hung disks), `maintenance` (announced
+//! restarts) and `clocks` (leaders that outlive their lease).
 
 mod clocks;
 mod extremes;

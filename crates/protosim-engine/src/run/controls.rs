@@ -1,4 +1,8 @@
 //! The settings of a runner that no scenario contains.
+//!
+//! A *runner* executes the scenarios of one system. Commands and the shrinker set these fields
+//! before a run, to bound it or to learn more from it. Two fields carry results back: `recorded`
+//! and `needs_new_listener`. A *listener* watches a run for a trace or a report.
 
 use crate::engine::{Mutation, PacketFault, PacketName, Time};
 

@@ -1,4 +1,8 @@
 //! A violation with its evidence, whichever checker reports it.
+//!
+//! It becomes the verdict of a run. Its *signature* leaves out the message and the time, so a sweep
+//! can group the seeds that hit one bug, and the shrinker can tell whether a smaller run still
+//! does.
 
 use serde::{Deserialize, Serialize};
 use xxhash_rust::xxh3::xxh3_64;

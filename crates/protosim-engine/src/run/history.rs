@@ -1,4 +1,7 @@
 //! The clients' history of a run, one operation per line, in the format that `check` reads.
+//!
+//! It is recorded only when a run is repeated for a report. The verdict comes from the system's own
+//! record. `ClientHistory` hides the types of the system `G` from that report.
 
 use std::collections::BTreeMap;
 use std::fmt::Debug;
@@ -16,6 +19,7 @@ use crate::sut::{ClientEvent, Operations, Seen};
 #[derive(Debug)]
 pub struct History<G: Operations> {
     pub(super) service: G::Service,
+    /// How many process numbers have been handed out.
     processes: u64,
     clients: BTreeMap<NodeIndex, Client>,
     operations: Vec<Entry<G>>,

@@ -1,5 +1,9 @@
 //! Listeners watch a run for reports. They know none of the system's types, so they are compiled
 //! once for all systems.
+//!
+//! The caller hands a `Listener` to a run, and gets it back afterwards. Meanwhile it receives a
+//! `Notice` for everything that happens. Messages, events and nodes come as *views*, which build
+//! their text only if the listener asks for it.
 
 use std::any::Any;
 

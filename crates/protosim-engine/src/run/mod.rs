@@ -3,6 +3,15 @@
 //! A system's runner builds a world with [`setup`] and [`prepare()`], takes a [`Driver`] through its
 //! phases, and returns an [`Outcome`]. The system's [`Monitor`] checks every run. A [`Listener`]
 //! joins only when a report needs the details.
+//!
+//! The modules, in the order in which a run uses them:
+//!
+//! - `controls`, `prepare`: the settings outside a scenario, and a new world for it.
+//! - `driver`, `driven`: the execution of the scenario's steps, and what that needs of a system.
+//! - `watch`, `listener`, `event`, `history`: pass what happens on to reports.
+//! - `panics`, `flood`, `watchdog`: catch code that panics, multiplies its work, or never returns.
+//! - `outcome`, `finding`, `coverage`, `programs`: the result, with its violations, the situations
+//!   that it reached, and the details of real programs. `name` interns their names.
 
 mod controls;
 mod coverage;

@@ -1,4 +1,7 @@
 //! Names of properties and coverage marks. Most are constants, and the others are interned.
+//!
+//! Outcomes hold them as `&'static str`, so that a run need not allocate them. A name that comes
+//! from a program's output or from a file of results is leaked once to get that type.
 
 #![expect(clippy::disallowed_types, reason = "all threads share the names")]
 

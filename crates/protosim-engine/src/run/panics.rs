@@ -1,5 +1,8 @@
 //! Finds out where the code under test panicked. The world catches the panic, but only the panic
 //! hook knows the location.
+//!
+//! A runner holds a `RunGuard` during each run. The hook then stores a panic of that thread instead
+//! of printing it, and `take` fetches the location, by which a sweep groups such failures.
 
 use std::backtrace::{Backtrace, BacktraceStatus};
 use std::panic::{self, AssertUnwindSafe, PanicHookInfo};

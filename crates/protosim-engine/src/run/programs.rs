@@ -1,4 +1,7 @@
 //! The parts of a report that only a run of real programs has.
+//!
+//! `protosim-cluster` fills them in, and the reports of `protosim-harness` show them. They are
+//! defined here because the harness does not depend on that crate.
 
 use serde::Serialize;
 

@@ -3,6 +3,10 @@
 //! The monitor belongs to the system, and sees its real types. A listener belongs to a report, and
 //! sees only [`Notice`]s. Their messages and events are wrapped in a [`View`], which produces text
 //! only on demand.
+//!
+//! A world has room for one observer, so `RunObserver` forwards each call to both. The monitor
+//! checks every run. The *service* is the definition of the test, which the system `G` needs to
+//! word its values.
 
 use std::any::Any;
 use std::fmt;

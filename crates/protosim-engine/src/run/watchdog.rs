@@ -2,6 +2,9 @@
 //!
 //! Nothing can stop such a step, so there is no verdict and no shrinking. The watchdog names the
 //! seed and the step, and ends the whole process.
+//!
+//! A *step* is one call of the code under test. Each world publishes its current step in a `Pulse`,
+//! and one background thread reads all of them every second.
 
 #![expect(
     clippy::disallowed_methods,

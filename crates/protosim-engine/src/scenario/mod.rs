@@ -6,6 +6,15 @@
 //! fields become the descriptions in the JSON Schema.
 //!
 //! A *signature* identifies a failure by the violated property and its cause.
+//!
+//! The submodules:
+//!
+//! - `action`, `packet_faults`: what a step does, and the faults of single packets.
+//! - `sections`, `untyped`, `typed`: the traits of sections, their type-erased form, and
+//!   conversions.
+//! - `check`, `validate`, `source_location`: find invalid values, collect them, and locate them.
+//! - `rename`: translates the names of nodes.
+//! - `around`: mixes a stored scenario with drawn faults.
 
 pub mod action;
 pub mod around;

@@ -1,4 +1,8 @@
 //! The sections of a scenario file that belong to a system.
+//!
+//! Each system under test brings its own types for them. Through these traits, the shared code
+//! counts nodes and requests, and validates a file. The shrinker asks a section for simpler
+//! variants, and keeps one if the run still fails.
 
 use std::fmt::Debug;
 

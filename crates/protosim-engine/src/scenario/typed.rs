@@ -1,4 +1,9 @@
 //! Converts between the scenarios of a system and those without types.
+//!
+//! A system `G` draws and runs `Scenario<G>`. Sweeps, the shrinker and reports use the plain
+//! `Scenario`, so that they are compiled only once. The two differ in four *sections* (cluster,
+//! workload, budget, expectation), which are wrapped in trait objects after a draw and downcast
+//! before each run.
 
 use std::sync::Arc;
 

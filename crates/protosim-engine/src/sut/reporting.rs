@@ -1,4 +1,8 @@
 //! The parts of a report that differ between systems. All of them have defaults.
+//!
+//! The harness writes the same reports for every system, and asks here for the wording. A *finding*
+//! is a violated property, and its *explanation* is the short list of steps that led to it. The
+//! *service* is the definition of the test.
 
 use std::collections::BTreeSet;
 

@@ -1,6 +1,9 @@
 //! Which scenarios make sense for a system. Validation, the JSON Schema and the shrinker use this.
 //!
 //! A `kind` is an index into the `MESSAGE_KINDS` or `EVENT_KINDS` of the system's nodes.
+//!
+//! The *identity* of a message or an event is a number for what it is about, such as operation 7.
+//! Triggers and packet faults refer to it. The *service* is the definition of the test.
 
 use super::SystemUnderTest;
 use crate::engine::Process as _;

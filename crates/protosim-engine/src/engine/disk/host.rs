@@ -1,4 +1,8 @@
 //! The part of a world that a disk model may use while the event loop calls it.
+//!
+//! The world owns the model, so it cannot lend itself to it. `disks_and_host` splits the borrow
+//! instead. Through the host, the model schedules its completions and reports what has happened. An
+//! *incarnation* numbers the boots of a node, which tells the requests of a crashed process apart.
 
 use super::{DiskContent, DiskEvent, DiskIncident, Read, Resolution, Write};
 use crate::engine::breakpoint::Breakpoints;

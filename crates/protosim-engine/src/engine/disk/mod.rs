@@ -7,6 +7,10 @@
 //! A request takes three steps. The model starts it and schedules a [`DiskEvent`]. When that is
 //! due, the engine calls [`Disks::poll`]. As soon as the process can take the result, which may be
 //! later if it is paused or busy, the engine calls [`Disks::complete`].
+//!
+//! `request` has the data of reads and writes, `rates` their latencies and random faults, and
+//! `fault` the injected ones. `host` is what a model may use of the world. A *zone* is a named
+//! region of a disk, with its own addresses.
 
 mod fault;
 mod host;

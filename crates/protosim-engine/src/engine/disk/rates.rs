@@ -1,4 +1,8 @@
 //! The latency and fault rates of disks.
+//!
+//! This is the section `disk` of a scenario, from which the sector disk of state machines draws the
+//! outcome of each request. Linux machines do not use it. The *tail* is a rare, long delay on top
+//! of the usual latency. A *torn* write leaves some of its sectors old.
 
 use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};

@@ -1,4 +1,8 @@
 //! Disk requests and what becomes of them, as observers and reports see them.
+//!
+//! The event loop builds a `Read` or a `Write` from the effect of a process, and submits it to the
+//! disk model. The *token* is the process's own ID for it, which comes back with the result. The
+//! *incarnation* counts the node's earlier boots, so that no result reaches a restarted process.
 
 use crate::engine::{Incarnation, NodeIndex, Time, Token, Zone};
 

@@ -2,6 +2,9 @@
 //! its clock is slow or stood still, while its peers cannot reach it but clients can.
 //!
 //! The steps come from a random stream of their own, so that all other steps stay the same.
+//!
+//! They are appended to the plan of a seed that has other faults. Durations are multiples of the
+//! protocol's failure detection timeout, so that the peers have time to elect another leader.
 
 use super::{EVEN_PPM, PlanGenerator};
 use crate::engine::{Seed, Span};

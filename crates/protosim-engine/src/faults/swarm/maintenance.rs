@@ -1,6 +1,10 @@
 //! Draws maintenance: servers restart after a notice, and mostly one after the other.
 //!
 //! The steps come from a random stream of their own, so that all other steps stay the same.
+//!
+//! The fault `Drain` tells a server that it will stop. The duration of its step is the notice,
+//! after which the server stays away for `down`. `triggered` draws the event or time at which a
+//! step begins.
 
 use super::{EVEN_PPM, MIN_DELAY_NS, PlanGenerator};
 use crate::engine::{Seed, Span};
