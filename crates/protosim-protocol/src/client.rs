@@ -2,6 +2,10 @@
 //!
 //! One deadline serves three purposes: it ends the pause before a request, triggers a retry, or
 //! makes the client give up.
+//!
+//! The run sends each client a range of operation numbers as `Work`. The operation behind a number
+//! follows from the seed, unless the scenario lists it. The events `Invoked`, `Returned` and
+//! `GaveUp` form the history that is checked.
 
 use std::sync::Arc;
 

@@ -2,6 +2,9 @@
 //!
 //! Values are drawn even if an override replaces them, so that the later draws stay the same.
 //! Tables of pairs hold a weight and a choice.
+//!
+//! The engine's `draw_swarm` picks the faults. This file tells it which nodes to target and which
+//! events to wait for. A *regression* is the stored scenario of an earlier failure.
 
 use protosim_engine::engine::{DiskRates, NodeIndex, Seed, Span};
 use protosim_engine::faults::{
@@ -15,7 +18,9 @@ use crate::{Cluster, Protocol, Simple, Spec, Workload};
 
 const LEADER: &str = "leader";
 const SERVERS: [(u32, &str); 3] = [(5, LEADER), (3, "replica"), (2, "follower")];
+/// The targets of faults in a protocol without a leader. `replica` is any one server.
 const EQUAL_SERVERS: [(u32, &str); 1] = [(1, "replica")];
+/// The event that shows that a new leader has taken over.
 const HANDOVERS: [TriggerTemplate<'_>; 1] = [trigger(1, WorldEventName::Event, "Leads", 2)];
 const CLIENTS: [(u32, &str); 1] = [(1, "client")];
 
@@ -164,6 +169,7 @@ fn limit_latency<P: Protocol>(scenario: &mut Scenario<Simple<P>>, latency_max: S
     }
 }
 
+/// An event that faults can wait for. `times` is roughly how often it occurs in a run.
 const fn trigger(
     weight: u32,
     moment: WorldEventName,

@@ -1,5 +1,8 @@
 //! Checks the `expect` steps of a scenario against a protocol's cluster: the fields that
 //! [`Protocol::inspect`] adds, and the progress of clients.
+//!
+//! The driver of the run calls `unmet` when such a step is due, and for the expected states at the
+//! end. A returned text fails the run.
 
 use protosim_engine::engine::{NodeIndex, NodeState};
 use protosim_engine::faults::TriggerContext;

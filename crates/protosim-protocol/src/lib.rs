@@ -5,6 +5,16 @@
 //! shrinking, replay and a command line.
 //!
 //! This crate makes no promise of stability. Tests import the crate `protosim` instead.
+//!
+//! This file has what a protocol sees. The private modules do the rest:
+//!
+//! - `test`, `spec`, `servers`: the builder of a test, its result, and what its properties see.
+//! - `draw`, `sections`, `expectation`: the scenario of a seed, and the protocol's parts of its
+//!   file.
+//! - `node`, `client`: servers and clients as processes of the engine.
+//! - `shell`, `connection`: a server's timers, blocking writes and connections.
+//! - `runner`, `monitor`, `step_kind`: the phases of a run, its checks, and the names of failures.
+//! - `sut`: implements the engine's traits with all of these.
 
 #![expect(
     unnameable_types,

@@ -2,6 +2,9 @@
 //!
 //! The engine calls the monitor for everything that happens. Its first finding stops the run. The
 //! history is checked only at the end, when the runner calls [`Monitor::judge`].
+//!
+//! A *finding* is a violated property. A *coverage mark* is a named situation that runs should
+//! reach. The *memory* of an invariant is what it keeps between its checks.
 
 use std::any::Any;
 use std::panic::{AssertUnwindSafe, catch_unwind};
@@ -50,6 +53,7 @@ pub struct Monitor<P: Protocol> {
     clients: Vec<ClientRecord<P::Answer>>,
     processes: u64,
     recorder: Recorder<P::Operation, P::Answer>,
+    /// Which kind of server step gave each answer. Failures with a wrong answer are grouped by it.
     steps: AnswerSteps,
     /// The memory of each invariant.
     memories: Vec<Box<dyn Any>>,

@@ -147,6 +147,7 @@ impl<P: Protocol> Clone for Drawn<P> {
 pub struct Config<P: Protocol> {
     pub(crate) servers: u8,
     pub(crate) seed: Seed,
+    /// The longest pause of a client between two requests.
     pub(crate) think_max: Span,
     pub(crate) mutation: Option<Mutation>,
     pub(crate) spec: Spec<P>,
@@ -165,6 +166,7 @@ pub enum Node<P: Protocol> {
 #[derive(Debug)]
 pub struct Server<P: Protocol> {
     pub(crate) protocol: P,
+    /// Its timers, its connections, and whatever waits for a blocking write.
     shell: Box<Shell<P>>,
     servers: u8,
     leads: bool,

@@ -1,4 +1,8 @@
 //! The `cluster` section of a protocol's scenario file.
+//!
+//! It has only the numbers of nodes, because all other settings are in the code of the test. A seed
+//! draws them, and the shrinker lowers them through the setters. `ROLES` are the further words with
+//! which a step may name its target.
 
 use protosim_engine::scenario::source_location::Path;
 use protosim_engine::scenario::validate::Validation;

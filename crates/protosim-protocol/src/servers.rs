@@ -1,4 +1,7 @@
 //! What a property sees: all servers at one moment.
+//!
+//! The closures that a test passes to `always`, `sometimes` and `eventually` get this view. It
+//! borrows the servers' real state, which no single server could see.
 
 use std::fmt;
 

@@ -2,6 +2,10 @@
 //! usually differ in it, like two crashes in their stack traces.
 //!
 //! The name becomes part of the failure's signature.
+//!
+//! A sweep groups failures by that signature. A wrong answer is found only after the run, so the
+//! step behind every answer is recorded until then. The checker's evidence calls the wrong one
+//! `unplaced`.
 
 use std::collections::BTreeMap;
 use std::fmt;

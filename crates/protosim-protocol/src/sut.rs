@@ -1,5 +1,9 @@
 //! Implements the engine's traits for every [`Protocol`], through the marker type [`Simple`]. Most
 //! texts are the `Debug` output of the protocol's own types.
+//!
+//! Sweeps, the shrinker and reports know a *system under test* only through these traits. They pass
+//! the `Spec`, the finished definition of the test, to most methods. Operations have no parser, so
+//! a `Drawn` keeps each one with the ID of the random draw that produces it again.
 
 use std::collections::BTreeSet;
 use std::fmt;

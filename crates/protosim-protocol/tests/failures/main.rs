@@ -1,4 +1,7 @@
 //! A shrunk failure is still the same one, and its report names the cause.
+//!
+//! The modules test small protocols, most with a planted bug, through the interface that users
+//! have. `redact` removes what varies from a report before it is compared with its snapshot.
 
 mod common_mistakes;
 mod connections;

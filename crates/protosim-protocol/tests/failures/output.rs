@@ -1,4 +1,7 @@
 //! The lines that a test prints besides its failures.
+//!
+//! `cargo test` captures output, so each test here runs itself again in a child process, and reads
+//! that.
 
 #![expect(clippy::disallowed_methods, reason = "the tests run themselves in another process")]
 

@@ -1,4 +1,5 @@
-//! A step of a scenario can wait for the words of a protocol.
+//! Handwritten scenarios as regressions of a protocol's test: they must have the result that they
+//! expect, and a step can wait for a text that a server reports with `Output::event`.
 
 #![expect(clippy::wildcard_enum_match_arm, reason = "the server only counts")]
 

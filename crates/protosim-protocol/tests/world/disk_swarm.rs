@@ -1,4 +1,6 @@
-//! Tests of drawn disk faults.
+//! Seeds draw every kind of disk fault, and none that corrupts data if a test allows only crashes.
+//!
+//! The last argument of `draw_disk_plan` and `draw_rates` asks for that. The plans are not run.
 
 use std::collections::BTreeSet;
 

@@ -1,4 +1,6 @@
-//! Tests of the world with a process that follows commands.
+//! Tests of the engine's event loop: panics, limits, deadlines, busy nodes and disk reads.
+//!
+//! Each test tells a `Puppet` process what to do, and compares the inputs that it reports.
 
 use protosim_engine::engine::*;
 

@@ -1,4 +1,7 @@
-//! Tests of faults in a broadcast.
+//! The steps of a fault plan begin and end at the right moments, also when they overlap.
+//!
+//! `PlanRun` joins the scheduler and the injector, as a real run does. The workload is a broadcast:
+//! node 0 sends values to four others, and a value is *settled* once enough have acknowledged it.
 
 use std::collections::BTreeMap;
 

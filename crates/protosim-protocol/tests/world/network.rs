@@ -1,4 +1,7 @@
 //! Tests of the network, crashes and determinism, with a broadcast as the workload.
+//!
+//! Node 0 sends values to the others, and a value is *settled* once enough have acknowledged it.
+//! The tests change the world directly, without a fault plan, and observe it through `Notes`.
 
 use std::collections::BTreeMap;
 
