@@ -40,6 +40,9 @@
 //! | `simulation` | [`Simulation`]: the boot, the phases of a run, and its verdict |
 //! | `runner` | runs scenarios from snapshots on several threads |
 //! | `system` | connects a cluster to the sweeps, the shrinker and the reports |
+//!
+//! The small modules: `dns` is the name server, `packet_text` describes payloads for reports, and
+//! `syscall_log` helps to find where two runs of one scenario diverge.
 
 mod cluster;
 pub mod config;

@@ -1,4 +1,8 @@
 //! The interface between a cluster and the code that turns seeds into scenarios.
+//!
+//! The cluster calls `draw` once for each seed, and then `aim_at_code` unless the profile is
+//! `calm`. The scenario lists the faults with their triggers, so a replay does not need the
+//! nemesis.
 
 use protosim_engine::engine::Seed;
 use protosim_engine::scenario::Overrides;

@@ -50,6 +50,7 @@ pub trait Oracle: Send + Sync {
 #[derive(Clone, Debug)]
 pub struct Property {
     pub(crate) name: String,
+    /// One sentence for reports, which says what holds.
     pub(crate) meaning: String,
     pub(crate) checked: Checked,
 }

@@ -14,6 +14,7 @@ use std::sync::mpsc::{Sender, channel};
 use std::sync::{Mutex, MutexGuard, PoisonError};
 use std::thread;
 
+/// Work for a worker. It gets that worker's state, whose type only `Pool::run` knows.
 type Task = Box<dyn FnOnce(&mut Option<Box<dyn Any>>) + Send>;
 
 /// The worker threads of a cluster. Dropping the pool ends them.

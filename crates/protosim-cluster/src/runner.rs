@@ -5,6 +5,9 @@
 //! breakpoint in the loop, and all workers learn about it.
 //!
 //! A *survey* watches a few runs to find the instructions at which threads share memory.
+//!
+//! A *watch* holds the listeners that write traces and reports. A *tap* records for the debugging
+//! tools.
 
 use std::env::consts::ARCH;
 use std::io::{self, Write as _};

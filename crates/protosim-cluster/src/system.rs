@@ -2,6 +2,9 @@
 //!
 //! Through these, the generic sweeps, shrinker and reports draw and validate scenarios, and
 //! describe packets, events and operations. The runs themselves are in `simulation`.
+//!
+//! The engine calls the shared context of all runs the *service*: here, the `Cluster`. Its
+//! associated type `Cluster` is the `Section` of that name in a scenario file.
 
 use std::collections::BTreeSet;
 use std::sync::Arc;

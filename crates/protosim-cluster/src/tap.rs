@@ -1,4 +1,8 @@
 //! The interface through which debugging tools observe a run. `protosim-debugger` implements it.
+//!
+//! A command hands a `Tap` to the cluster, and the next run calls it as things happen. A boot or a
+//! run may have to start again, for example after it has found a loop that spins without system
+//! calls. The tap is then restarted, so that the user sees only the attempt that repeats.
 
 use std::fmt::Debug;
 use std::io::{self, Write as _};

@@ -1,4 +1,7 @@
 //! The settings of a machine that runs a container image. They come from a Compose service.
+//!
+//! The image and the host names configure the machine's kernel. The rest tells its supervisor (its
+//! init system) when the container counts as started, how to stop it, and when to restart it.
 
 use std::collections::BTreeSet;
 use std::net::Ipv4Addr;

@@ -1,4 +1,8 @@
 //! The checked form of the table `[faults.dns]`.
+//!
+//! The table makes machines find each other through the simulated name server instead of
+//! `/etc/hosts`. Faults can then delay or fail lookups, or *move* a name to another machine with a
+//! new address, as a failover does.
 
 use std::collections::BTreeMap;
 

@@ -1,4 +1,8 @@
 //! What the workloads tell the simulation and the nemesis about their load.
+//!
+//! Neither knows any workload by name. So workloads fill in a `Load` while the configuration is
+//! built. The nemesis, which turns seeds into scenarios, draws requests and times its faults from
+//! it, and the phases of a run take their timeouts from it.
 
 use protosim_engine::engine::{NodeSet, Span};
 

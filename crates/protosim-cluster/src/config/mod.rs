@@ -1,4 +1,12 @@
 //! The machines of a cluster and the timeouts of its test, checked and complete.
+//!
+//! Each front end (`protosim.toml`, Maelstrom's options, a test in Rust) calls `Config::new`, sets
+//! its fields, and ends with `Config::finish`. All runs then share the result.
+//!
+//! - `machine`, `container`: the programs of one machine; its settings if it runs an image.
+//! - `faults`, `fault_kind`, `dns`: which faults seeds may draw, and how often.
+//! - `focus`: parses the *focus*, the code at which the user wants faults aimed.
+//! - `load`: how much work the clients do, and for how long.
 
 mod container;
 mod dns;

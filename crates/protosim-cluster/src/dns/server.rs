@@ -15,6 +15,8 @@ use simple_dns::{CLASS, Name, Packet as Message, PacketFlag, RCODE, ResourceReco
 
 use super::Zone;
 
+/// No machine has this address. The sender hands packets for it to its own `Queries`, so they never
+/// enter the simulated network.
 pub(crate) const NAME_SERVER: Ipv4Addr = Ipv4Addr::new(10, 0, 0, 253);
 pub(crate) const PORT: u16 = 53;
 const ROUND_TRIP: Span = Span::from_us(200);
@@ -61,6 +63,7 @@ impl Queries {
         text
     }
 
+    /// When the next answer is due, in nanoseconds on the machine's monotonic clock.
     pub(crate) fn deadline(&self) -> Option<u64> {
         self.pending.iter().map(|query| query.due).min()
     }
@@ -75,6 +78,7 @@ impl Queries {
 }
 
 impl Query {
+    /// The reply packet. `None` if a fault makes the lookup time out, or the query is malformed.
     fn answer(&self, zone: &Zone) -> Option<Packet> {
         let query = Message::parse(self.packet.data()).ok()?;
         let question = query.questions.first()?;

@@ -36,7 +36,8 @@ struct ActiveFault {
     nodes: NodeSet,
 }
 
-/// The state of the name server. The monitor keeps it up to date.
+/// The state of the name server, shared by all machines. The run's observer updates its faults and
+/// its time.
 #[derive(Clone, Debug)]
 pub(crate) struct Zone {
     config: Arc<Config>,

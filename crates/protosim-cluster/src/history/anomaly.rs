@@ -13,8 +13,9 @@ use protosim_engine::model::{self, HistoryVerdict};
 use super::operation::{Answer, Operation, Output};
 use super::record::{Entry, History, output};
 
-/// The most searches for further anomalies, and the most steps of each for a key.
+/// After the first anomaly, at most this many more searches look for other kinds.
 const FURTHER_SEARCHES: usize = 16;
+/// The checker's budget for each key in such a search.
 const FURTHER_STEPS: u64 = 20_000;
 
 /// An operation that no order explains.

@@ -1,4 +1,8 @@
 //! The operations of clients and their answers. They are data, so a workload can bring its own.
+//!
+//! A client reports both as events, which form the history of a run. Each has a text for people,
+//! and JSON fields for client programs, checkers and history files. An operation with an unknown
+//! outcome has no `Answer`.
 
 use std::fmt;
 use std::sync::Arc;

@@ -1,4 +1,10 @@
 //! The history of a run: the operations of its clients, and the outages of its servers.
+//!
+//! It is built from the clients' events whenever an oracle (the checker of a property) must judge
+//! the run. The outages let it tell a lost write from a stale read.
+//!
+//! A *process* is Jepsen's term for a sequential caller. A client that gives up on an operation
+//! continues as a new process, because that operation may still take effect.
 
 use std::collections::BTreeSet;
 

@@ -1,4 +1,9 @@
 //! The part of a workload that runs on one machine, and what it can do there.
+//!
+//! An *agent* is code of the simulator, not a simulated program. In each step, its machine shows it
+//! the packets, output lines and exits of the programs, and polls it until nothing has new work. It
+//! acts through `Machine`. The workload's *coordinator*, which sees the whole cluster, steers it
+//! with messages. A `Job` is the kernel's handle for a started program and its children.
 
 use std::any::Any;
 use std::collections::BTreeMap;

@@ -15,7 +15,8 @@ use crate::config::Container;
 /// web server.
 const PORTS_TIMEOUT: Span = Span::from_secs(20);
 
-/// Times are readings of the machine's monotonic clock.
+/// The state of one container across its restarts. Times are nanoseconds on the machine's monotonic
+/// clock.
 #[derive(Clone, Debug)]
 pub(crate) struct Lifecycle {
     pub(super) config: Arc<Container>,

@@ -1,4 +1,13 @@
 //! One machine: its kernel, the supervisor of its programs, and its share of the workload.
+//!
+//! - `node`: joins these parts, and takes the engine's inputs one step at a time. Start here.
+//! - `provision`: gives a new kernel its host names, ports and files.
+//! - `supervisor`: the init system, which starts programs and judges their exits.
+//! - `lifecycle`: Docker's rules, for a machine that runs a container.
+//! - `agent`: the trait through which a workload acts on this machine.
+//! - `event`: what the machine reports to the trace and the checkers.
+//! - `output`, `assertions`: find errors and reported violations in what programs print.
+//! - `outage`: the fault that cuts a running machine off the network.
 
 mod agent;
 mod assertions;

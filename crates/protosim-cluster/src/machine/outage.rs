@@ -1,6 +1,9 @@
 //! The fault `outage`: a machine keeps running, but the network cuts it off.
 //!
 //! Its peers get TCP resets, or no answer at all if the outage is *silent*.
+//!
+//! During an outage, the machine passes each incoming packet to `refuse` instead of its kernel.
+//! Every outgoing packet, including those resets, must get past `swallow`.
 
 use protosim_engine::engine::Span;
 use protosim_kernel::Packet;
@@ -35,7 +38,8 @@ impl Outages {
         !self.silent.is_empty()
     }
 
-    /// The answer to a packet that does not reach the machine.
+    /// The reset for a packet that does not reach the machine, if it has one and the rate limit
+    /// allows it. `now` is the machine's uptime in nanoseconds.
     pub(super) fn refuse(&mut self, packet: &Packet, now: u64) -> Option<Packet> {
         if self.refilled_at >= now + INTERVAL.times(BURST).as_ns() {
             return None;

@@ -1,4 +1,7 @@
 //! Prepares the kernel of a machine: its names, its forwarded ports, and its first files.
+//!
+//! This happens before the boot, and again if a machine loses its disk. An `agent_host` is a host
+//! name under which programs reach the simulator's workload code on their own machine.
 
 use std::net::{Ipv4Addr, SocketAddrV4};
 

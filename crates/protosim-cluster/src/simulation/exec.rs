@@ -1,4 +1,8 @@
 //! Runs an extra command on a machine during a run, for the user or for a check.
+//!
+//! The command goes to the machine like any other input. The whole cluster then advances in short
+//! slices until it has exited, so it can talk to other machines. While `is_executing` is set, a
+//! violation does not stop the run.
 
 use std::sync::Arc;
 

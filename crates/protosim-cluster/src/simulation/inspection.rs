@@ -1,6 +1,11 @@
 //! The methods of a [`Simulation`] that shells and debuggers use.
 //!
-//! The *tap* is the observer through which the debugging tools watch a run.
+//! `protosim-debugger` gets a run at time zero, advances it to the user's moment, and works in a
+//! fork so that the run stays unchanged. For a shell, it calls `open_terminal` once and then
+//! `use_terminal` in a loop.
+//!
+//! The *tap* is the observer through which these tools watch a run. A *spin loop* waits without a
+//! system call. A real timer detects it, so the run that first meets one must start again.
 
 use std::collections::BTreeMap;
 use std::sync::Arc;

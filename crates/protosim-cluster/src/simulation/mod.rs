@@ -2,6 +2,17 @@
 //!
 //! Start with `run`, which has the [`Simulation`]. It begins with a cluster from `boot`, goes
 //! through the `phases` while the `monitor` records what happens, and ends with a `verdict`.
+//!
+//! The other modules serve these four:
+//!
+//! - `roles`: resolves the targets of faults, such as `leader`.
+//! - `wait`: polls for progress after the faults have stopped.
+//! - `exec`, `checks`, `inspection`: run extra commands, the user's checks, and debugging tools.
+//! - `twins`: forks without the later faults, which show what should have happened.
+//! - `survey`: a few runs that find code locations for faults to aim at.
+//! - `caveats`, `properties`: say what a run has and has not checked.
+//! - `transcript`, `held`: add log lines and stalled threads to the message of a failure.
+//! - `profile`: finds the thread that makes a run slow.
 
 mod boot;
 mod caveats;

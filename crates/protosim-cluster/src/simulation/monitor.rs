@@ -48,6 +48,7 @@ pub(crate) struct Notes {
     pub(crate) leader: Option<NodeIndex>,
     /// Whether any server has logged that it leads.
     is_elected: bool,
+    /// How often each coverage mark, a named situation, was reached. Zero if it is only declared.
     marks: BTreeMap<&'static str, u64>,
     /// What the servers have shown, and since when. The last entry is what they show now.
     facts: Vec<(Time, Vec<Facts>)>,
@@ -87,7 +88,9 @@ pub(crate) struct ClientRecord {
     next: u32,
     /// The server that has last sent it data.
     last_sender: Option<NodeIndex>,
+    /// The number of its operations that have succeeded.
     pub(crate) answered: u64,
+    /// The result of the last of them.
     pub(crate) answer: Option<Answer>,
 }
 

@@ -1,5 +1,9 @@
 //! Measures where the real time of a boot or a run goes, so that a slow one can name its busiest
 //! thread.
+//!
+//! The run's observer calls `sample` after every step. All time since the previous sample is
+//! charged to the thread that ran last. The result goes into progress notes and the message of
+//! `--run-limit`.
 
 use std::collections::BTreeMap;
 use std::time::Duration;

@@ -1,4 +1,8 @@
 //! Resolves the selectors of a scenario, such as `db1`, `db` or `leader`, when their step begins.
+//!
+//! The engine asks for one word at a time, in its canonical spelling: `r0` for a server, `kind:db`
+//! for a group, and `replica` for any server. The *leader* is the server that has last logged that
+//! it leads, or else has last answered a client.
 
 use protosim_engine::engine::{NodeIndex, NodeSet, NodeState};
 use protosim_engine::faults::selector::any_of;

@@ -37,6 +37,7 @@ const EVENTS_MAX: u64 = 5_000_000;
 pub(crate) struct Observers {
     /// The engine's listeners, which write traces and reports.
     pub(crate) watch: Watch<Programs>,
+    /// Records logs, system calls or packets for the debugging tools.
     pub(crate) tap: Option<Box<dyn Tap>>,
 }
 
@@ -52,7 +53,8 @@ pub struct Simulation {
     /// `None` only while a driver has it.
     pub(super) progress: Option<Progress<Operation>>,
     pub(super) phases: Phases,
-    /// Earlier copies of the run, from which twins start.
+    /// Earlier copies of the run. *Twins* start from them: forks that repeat it up to some moment,
+    /// and go on without faults.
     pub(super) origins: Vec<Rc<RefCell<Self>>>,
     /// How the phases have ended, if they have.
     pub(super) ended: Option<Result<(), Ended>>,

@@ -1,5 +1,8 @@
 //! The commands that a simulation sends to a machine. Each arrives as the input of a step, so it is
 //! part of the trace.
+//!
+//! `on_command` only routes them: to the kernel, to the supervisor (the machine's init system), or
+//! to the agents (the workloads' code on this machine). The programs react later in the same step.
 
 use std::any::Any;
 use std::sync::Arc;
@@ -20,11 +23,11 @@ pub enum NodeCommand {
     Reach(Goal),
     /// Begin or end a fault.
     Intervene(Intervention),
-    /// The faults stop, so no further thread is held.
+    /// The faults stop, so stalls suspend no further thread.
     EndHolds,
-    /// See [`Agent::assign`](crate::machine::Agent::assign).
+    /// Tell a client's agents which operations to request.
     Work(Work),
-    /// See [`Agent::on_message`](crate::machine::Agent::on_message).
+    /// Pass a workload's own message to all agents. Each ignores types that it does not know.
     Message(Arc<dyn Any + Send + Sync>),
     /// The run ends: report unfinished lines, and panics that have begun.
     FlushOutput,

@@ -1,4 +1,8 @@
 //! The state that all machines of one boot or run share. A fork gets its own copy.
+//!
+//! The engine steps one machine at a time, and shows it no other. So whatever crosses machines
+//! without a packet is kept here, in cells. A *world* is the engine's state for one boot or run,
+//! and the *monitor* is its observer. A *spin loop* waits for another thread without a system call.
 
 use std::cell::{Cell, RefCell};
 use std::collections::BTreeMap;
@@ -17,6 +21,7 @@ use crate::machine::provision;
 /// What all nodes of one world share.
 #[derive(Clone, Debug)]
 pub(crate) struct RunContext {
+    /// Creates kernels, and runs their programs in real processes.
     pub(crate) host: Rc<Host>,
     pub(crate) config: Arc<Config>,
     /// The number of machines that take part.
@@ -27,6 +32,7 @@ pub(crate) struct RunContext {
     pub(crate) splits_segments: bool,
     /// Selects one of the random outcomes of each power loss.
     pub(crate) power_loss_draw: u32,
+    /// The bug that the command `mutate` plants, to see whether the test notices it.
     pub(crate) mutation: Option<Mutation>,
     /// The code locations for which the triggers of the scenario wait.
     pub(crate) failpoints: Vec<&'static str>,
@@ -36,6 +42,7 @@ pub(crate) struct RunContext {
     pub(crate) spin_loops: usize,
     /// The process whose crash is a violation, until the monitor takes it.
     pub(crate) core: RefCell<Option<Core>>,
+    /// The records and the active faults of the name server.
     pub(crate) zone: RefCell<Zone>,
     /// For each machine with a shared volume, the changes of the others that it has not seen yet.
     pub(crate) unseen: RefCell<BTreeMap<NodeIndex, Vec<SharedChange>>>,

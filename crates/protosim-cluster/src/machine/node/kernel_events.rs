@@ -1,5 +1,9 @@
 //! Dispatches what the simulated kernel reports during a step: to the supervisor, to the agents of
 //! workloads, or as an event to the trace.
+//!
+//! The supervisor is the machine's init system, and an agent is a workload's code on this machine.
+//! A *job* is a started program with its children. The output of `exec_job`, a check or a command
+//! of the user, is kept for its caller instead of being logged.
 
 use protosim_engine::run::NOT_SIMULATED;
 use protosim_kernel::{self as kernel, Packet, Stream};

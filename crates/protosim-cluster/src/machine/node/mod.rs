@@ -1,8 +1,13 @@
 //! A machine as a node of the simulation engine.
 //!
-//! A [`Node`] wraps the kernel, the supervisor and the agents of one machine, and translates
-//! between them and the engine's packets, events and clocks. This file has the state; `step` is the
-//! entry point.
+//! A [`Node`] wraps the kernel, the supervisor (init system) and the agents (workload code) of one
+//! machine, and translates between them and the engine's packets, events and clocks. This file has
+//! the state. Uptimes are nanoseconds on the machine's monotonic clock.
+//!
+//! - `step`: the entry point, which the engine calls with each input.
+//! - `command`, `network`: handle the simulation's commands, and packets in both directions.
+//! - `kernel_events`: dispatches what the programs have done.
+//! - `context`: the state that all machines of a run share.
 
 mod command;
 mod context;
@@ -47,7 +52,8 @@ pub struct Node {
     pub(crate) in_flight: Vec<(NodeIndex, Message)>,
     /// The system calls that no observer has taken yet.
     pub(crate) syscalls: RefCell<Vec<kernel::TracedCall>>,
-    /// Describes the crash point or the failpoint at which the last step has ended.
+    /// Set if the last step has ended early, so that a fault can strike at a file operation or a
+    /// code location. It describes that moment.
     pub(crate) crash_point: Option<String>,
     /// How often it has received [`NodeCommand::Exec`].
     pub executions: u32,
@@ -60,6 +66,7 @@ pub struct Node {
     /// The number of the latest change of a file that `Event::Unsynced` has reported.
     unsynced: u64,
     outages: Outages,
+    /// Its DNS lookups that wait for an answer.
     queries: Queries,
     /// Packets for its own kernel that bypass the network, each with the uptime at which it is due:
     /// ICMP errors, and the responses of agents.

@@ -2,6 +2,9 @@
 //!
 //! Some packets never enter that network: queries to the name server, requests to the machine's own
 //! agents, and those that an outage drops.
+//!
+//! An *agent* is a workload's code on this machine. It may take an incoming packet before the
+//! kernel sees it.
 
 use std::net::Ipv4Addr;
 
@@ -21,6 +24,7 @@ use crate::machine::provision;
 #[derive(Clone, Debug)]
 pub struct Message {
     pub(crate) packet: Packet,
+    /// A hash of the sender and that input. The network derives its random decisions from it.
     pub(super) identity: u64,
 }
 

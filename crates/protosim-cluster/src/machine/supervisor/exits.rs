@@ -1,6 +1,10 @@
 //! Decides what follows when a program exits or crashes: the next step, a restart, or a failed run.
 //!
 //! Times are readings of the machine's monotonic clock.
+//!
+//! The decision depends on why the program was started, its `Purpose`. A *service* should keep
+//! running, and a *probe* tests readiness. A program that an *agent* (workload code on this
+//! machine) has started is handed back to that agent.
 
 use std::sync::Arc;
 

@@ -1,5 +1,8 @@
 //! Applies faults to the programs and the disk of one machine: signals, power losses, stalled
 //! threads and disk errors. Times are readings of the machine's monotonic clock.
+//!
+//! The engine turns the start and the end of a fault into an `Intervention` for each target. Faults
+//! can overlap, so `stops` counts those that keep the *services*, the long-running programs, down.
 
 use protosim_engine::engine::disk::{HUNG, ORDINARY};
 use protosim_engine::engine::{DiskFailureMode, Intervention, Span, WriteFault};

@@ -1,8 +1,14 @@
 //! The init system of a machine: it starts and stops the programs, and judges how they end.
 //!
 //! A *service* is a long-running program from the key `run`. A *job* is the kernel's handle for a
-//! started program and its children, and a [`Task`] is what the supervisor knows about one. This
-//! file has the state, and each submodule has one group of transitions.
+//! started program and its children, and a [`Task`] is what the supervisor knows about one. An
+//! *agent* is a workload's code on this machine. This file has the state.
+//!
+//! - `startup`: runs the setup, starts the services, and tests readiness.
+//! - `exits`: decides whether an exit or a crash leads to a restart or fails the run.
+//! - `faults`: applies kills, power losses, stalls and disk errors.
+//! - `logs`: interprets what programs print.
+//! - `status`: explains why a machine is stuck.
 
 mod exits;
 mod faults;
@@ -78,6 +84,7 @@ impl Purpose {
 struct Task {
     purpose: Purpose,
     program: Arc<Program>,
+    /// Its last lines of output, for the report of a failure.
     tail: Tail,
     /// Whether the program may end by itself, and is then started again.
     may_exit: bool,
@@ -133,6 +140,7 @@ enum Stage {
 pub struct Supervisor {
     /// The machine's programs, with the parameters of this run.
     pub config: Arc<MachineConfig>,
+    /// The cluster's timeout. The delays of restarts and probes scale with it.
     timeout: Span,
     backoff: RestartBackoff,
     pub(crate) goal: Goal,
@@ -140,6 +148,7 @@ pub struct Supervisor {
     pub(crate) was_ready: bool,
     /// Whether a file has become corrupt. The programs may then complain, and refuse to work.
     pub(crate) has_corrupt_file: bool,
+    /// The named values that its programs have published for invariants.
     pub(crate) facts: Facts,
     /// `None` unless it is a server with an image.
     pub(crate) lifecycle: Option<Lifecycle>,
