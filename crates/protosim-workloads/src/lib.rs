@@ -2,6 +2,17 @@
 //!
 //! A workload implements the traits in [`protosim_cluster::workload`]. To appear in `protosim.toml`,
 //! it also implements [`protosim_config::WorkloadTable`], and has a line in [`REGISTRY`].
+//!
+//! A workload gives the programs something to do, and judges the result:
+//!
+//! - `model`: clients work on a register, a set or the like, and their history must fit it.
+//! - `jobs`: clients submit background jobs, none of which may be lost, repeated or stuck.
+//! - `store`: a database must hold the same data after a restart, on a replica and in a backup.
+//! - `suite`: an existing test command must pass.
+//! - `antithesis`, `maelstrom`: run tests that were written for those tools.
+//!
+//! `shared` has their common parts, and `starter` guesses a first configuration for
+//! `protosim init`.
 
 mod antithesis;
 mod jobs;

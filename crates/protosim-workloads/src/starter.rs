@@ -1,4 +1,8 @@
 //! Writes the first `protosim.toml` of a Compose project, for `protosim init`.
+//!
+//! It guesses the project's test suite from well-known files and service names, and marks services
+//! with stock images as trusted dependencies. It only returns the text, which the command then
+//! saves.
 
 use std::path::Path;
 

@@ -1,4 +1,8 @@
 //! Starts the commands of a test template on one server, and judges their exits.
+//!
+//! An Antithesis *test template* is a directory of commands in a server's image. The *composer*
+//! schedules them for the whole cluster, but cannot act inside a machine. So it sends an
+//! `Instruction` to this agent, and later reads its fields to see how far it has come.
 
 use std::any::Any;
 use std::sync::Arc;

@@ -2,6 +2,10 @@
 //!
 //! [`prepare`] runs `first_` during the boot. [`Composer::drive`] starts random drivers during the
 //! faults, and [`Composer::conclude`] ends the run with `eventually_` or `finally_`.
+//!
+//! A *template* is a directory of commands whose names begin with their role, and a *driver* is one
+//! that generates load. Each server has an agent, the `CommandRunner`, which starts what it is told
+//! to. The functions that wait are polled: their `Finding` fails the run only after a deadline.
 
 use std::sync::Arc;
 

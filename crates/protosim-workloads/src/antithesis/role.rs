@@ -1,4 +1,8 @@
 //! The kinds of commands in an Antithesis test template.
+//!
+//! A template is a directory of executables, and Antithesis takes the rule for each from the prefix
+//! of its name. A file without such a prefix never runs. A *driver* is a command that generates
+//! load.
 
 /// When a command may run.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]

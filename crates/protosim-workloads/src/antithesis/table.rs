@@ -1,4 +1,8 @@
 //! The table `[workload.antithesis]`. It finds test templates in images and in bind mounts.
+//!
+//! A *template* is a directory of commands below `DIRECTORY`. The loader of `protosim.toml` first
+//! calls `parameter`, which makes the template a setting that seeds draw. For a drawn value,
+//! `resolve` then gives each server the commands of that template.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::path::Path;

@@ -1,4 +1,9 @@
 //! Connects the composer, which schedules the commands of a test template, to the phases of a run.
+//!
+//! An Antithesis *test template* is a directory of commands in the servers' images, so this
+//! workload has no clients. Its setup runs in the boot (`prepare`), its load during the faults, and
+//! its final checks once all machines have recovered (`drain`). A phase method returns when it
+//! wants to be called again, or `None` when it is done.
 
 use std::sync::Arc;
 

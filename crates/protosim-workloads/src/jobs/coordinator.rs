@@ -2,6 +2,10 @@
 //!
 //! One healthy worker would hide that the others are stuck. So the first client submits new jobs, the
 //! *probes*, and the worker that has done one is stopped before the next.
+//!
+//! The simulation polls `verify` once the faults are over. The *trail* holds the packets and log
+//! lines that mention each job, and shows which worker took a probe. `waive` notes in the outcome
+//! that something was not checked.
 
 use std::sync::Arc;
 

@@ -2,6 +2,9 @@
 //!
 //! The first client uses a ledger to decide when it is done, and the verdict builds another one from
 //! the history. A *probe* is a job that tests a worker after the faults, in one *round* per worker.
+//!
+//! A *listing* is the output of the user's commands `done` and `failed`. The operations in the
+//! history are named after these commands.
 
 use std::collections::{BTreeMap, BTreeSet};
 

@@ -4,6 +4,14 @@
 //! After the faults, the first client waits until all accepted jobs are done. Then it submits new
 //! ones, the *probes*. The worker that does a probe is stopped, so that each other one must do the
 //! next.
+//!
+//! The modules:
+//!
+//! - `table`, `promise`: the keys in `protosim.toml`, and their checked form.
+//! - `client`, `coordinator`: run the user's commands, and stop one worker after the other.
+//! - `ledger`, `verdict`: compare submitted and finished jobs, and word the violations.
+//! - `id`, `scan`: the IDs of jobs, and a fast search for them.
+//! - `recorder`, `trail`, `excerpt`: follow those IDs through packets and logs, for the report.
 
 mod client;
 mod coordinator;

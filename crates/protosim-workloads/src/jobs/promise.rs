@@ -1,4 +1,8 @@
 //! What a test expects of its jobs.
+//!
+//! `Jobs` is the checked form of `[workload.jobs]`, and all runs share it. Its `delivery` decides
+//! whether a lost or a repeated job is a violation. A job counts as *accepted* once the user's
+//! `submit` command has exited with 0.
 
 use std::sync::Arc;
 

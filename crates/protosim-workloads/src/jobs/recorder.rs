@@ -1,4 +1,8 @@
 //! Feeds the packets, log lines and faults of a run into the [`Trail`] of its jobs.
+//!
+//! The trail notes where each job's ID was seen. It gives a failure its timeline, and shows which
+//! worker took a job. The simulation calls this recorder as things happen, and the workload reads
+//! it between steps.
 
 use protosim_cluster::machine::Event;
 use protosim_cluster::workload::Recorder;

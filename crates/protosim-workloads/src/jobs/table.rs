@@ -1,4 +1,10 @@
-//! The table `[workload.jobs]`.
+//! The table `[workload.jobs]`: a test of background jobs, through commands that submit and list
+//! them.
+//!
+//! The loader of `protosim.toml` finds it through `REGISTRATION`, which also has the advice for an
+//! outdated key. `resolve` checks the keys and adds the client machines. `install` adds the
+//! workload to the finished cluster. A `Scope` fills in placeholders and finds the programs of one
+//! machine.
 
 use std::sync::Arc;
 

@@ -2,6 +2,10 @@
 //!
 //! Most libraries give a job a UUID of their own, and use only that one later. A UUID stands for a
 //! job if it first appears beside its ID, and never beside that of another one alone.
+//!
+//! The trail does not decide whether a job is lost. It tells which worker took a job, and gives a
+//! failure its timeline and the fault by which it is grouped. A job with a `round` is one of those
+//! that test the workers after the faults.
 
 use std::collections::{BTreeMap, BTreeSet};
 

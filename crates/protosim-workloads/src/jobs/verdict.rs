@@ -1,4 +1,10 @@
 //! Turns the problems in the ledger into findings, each with the timeline of one affected job.
+//!
+//! This happens once, at the end of a run. The *ledger* compares the submitted jobs with those that
+//! the user's `done` command lists. The *trail* has the packets and log lines that mention each
+//! job. Failures are grouped by their `place`, so that names the likely fault and never a job.
+//!
+//! `Untaken(n)` means that no new job was done after the test had stopped `n` workers on purpose.
 
 use protosim_cluster::history::{Entry, History, output};
 use protosim_cluster::oracle::{Checked, Property};

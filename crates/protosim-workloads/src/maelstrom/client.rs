@@ -43,6 +43,7 @@ pub(super) struct Client {
     test: Arc<Test>,
     index: u8,
     settings: ClientSettings,
+    /// This run's choice from `TOGETHER_PPMS`, in parts per million.
     together_ppm: u32,
     work: Work,
     generator: Generator,
@@ -50,7 +51,7 @@ pub(super) struct Client {
     open: Option<Open>,
     /// When the next request begins, or when the open one is given up.
     deadline: Option<u64>,
-    /// It only changes when a final request fails.
+    /// The node that it asks. It only changes when a final request fails.
     node: u8,
     msg_id: u64,
     /// Why the last request had no success.

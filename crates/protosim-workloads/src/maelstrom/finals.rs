@@ -2,6 +2,9 @@
 //!
 //! They read what was written, and then make one more change. So a cluster that refuses all work
 //! does not pass.
+//!
+//! The first client builds the list from the history, sends whatever `next` returns, and passes the
+//! outcome to `advance`. Logs and polls belong to Maelstrom's workload `kafka`.
 
 use std::collections::{BTreeMap, VecDeque};
 

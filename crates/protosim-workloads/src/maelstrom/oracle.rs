@@ -1,4 +1,8 @@
 //! Judges what clients have seen, with the models of `linearizability`.
+//!
+//! Two checks run at the end of each run: the guarantee of the chosen Maelstrom workload, and the
+//! share of requests that succeeded. A *final* request is one that a client makes after the faults,
+//! when the nodes have had time to converge.
 
 use std::sync::Arc;
 

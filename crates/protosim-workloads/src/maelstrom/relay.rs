@@ -2,6 +2,10 @@
 //!
 //! After each start, the node first gets its *introduction*: `init`, and for `broadcast` also
 //! `topology`. Other messages wait until it has replied.
+//!
+//! A Maelstrom node reads and writes one JSON message per line. Its machine calls `on_line` for
+//! each line that it prints, `on_packet` for each datagram, and `poll` to let the relay write to
+//! its input.
 
 use std::collections::BTreeMap;
 use std::sync::Arc;
@@ -28,6 +32,7 @@ struct Waiting {
 #[derive(Clone, Debug)]
 pub(super) struct Relay {
     test: Arc<Test>,
+    /// The running program, or `None` while it is down. Any change resets the relay.
     job: Option<Job>,
     /// The requests of the introduction that have no reply yet, from the last to the first.
     introduction: Vec<Value>,

@@ -1,5 +1,9 @@
 //! The services that nodes can build on: `lin-kv`, `seq-kv`, `lww-kv` and `lin-tso`. Each is as
 //! weakly consistent as Maelstrom's own implementation.
+//!
+//! They are simulator code on one machine that never fails, and answer each message at once. The
+//! three key-value stores are linearizable, sequentially consistent and last-write-wins. `lin-tso`
+//! hands out increasing timestamps.
 
 use std::collections::BTreeMap;
 use std::sync::Arc;

@@ -1,4 +1,7 @@
 //! The neighbors that the workload `broadcast` suggests.
+//!
+//! `--topology` selects the shape. After `init`, each Maelstrom node gets the result in a
+//! `topology` message. It is only advice: the network still connects all nodes.
 
 use clap::ValueEnum;
 

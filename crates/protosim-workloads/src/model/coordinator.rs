@@ -1,4 +1,9 @@
 //! The end of a run with a model: the first client reads all data back, and then changes it.
+//!
+//! The reads expose writes that a fault has lost, and the change shows that the cluster works
+//! again. The simulation polls `verify` after the faults until it returns `None`. `FinalRequests`
+//! starts the client and waits for it. This file adds the time limit, and a caveat if some servers
+//! never answered.
 
 use std::collections::BTreeMap;
 use std::sync::Arc;

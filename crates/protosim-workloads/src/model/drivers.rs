@@ -1,4 +1,8 @@
 //! The built-in clients that translate the operations of a model into the commands of a database.
+//!
+//! The key `driver` of `[workload.model]` selects one. Each is a Python program whose files are
+//! embedded in this executable and installed on the machines. The first file is the entry point,
+//! and `module` is what the host's Python must be able to import.
 
 use crate::shared::driver::{Driver, Module, driver_files};
 

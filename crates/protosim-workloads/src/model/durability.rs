@@ -4,6 +4,10 @@
 //! durable. Even then, what is lost is the end of the history: no later element from before the
 //! same stop remains. An element that was at risk once stays so, because a server that was killed
 //! serves data that a later power loss takes back.
+//!
+//! With the key `durable_after`, this check replaces linearizability. The promise names an age, or
+//! commands after which earlier changes are durable. Times are nanoseconds since the start of the
+//! run.
 
 use protosim_cluster::history::{Entry, History, Outages, output};
 use protosim_cluster::oracle::{Oracle, Property};
@@ -27,7 +31,7 @@ struct Added {
 
 /// What is wrong with a read.
 struct Violation {
-    /// It is a part of the signature.
+    /// The kind of violation, by which failures are grouped.
     name: &'static str,
     reason: String,
     /// The indices of the operations that the read contradicts.

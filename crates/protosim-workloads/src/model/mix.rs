@@ -1,4 +1,8 @@
 //! The workload in which client programs perform the operations of a model.
+//!
+//! A *model* is an object such as a register, and a *function* one of its kinds of operation, such
+//! as `read`. A `Mix` holds the settings that all runs share, from `[workload.model]` or from a
+//! test in Rust. Each client draws its requests from it.
 
 use std::sync::Arc;
 
@@ -40,7 +44,7 @@ impl Mix {
         }
     }
 
-    /// See [`Model::functions`].
+    /// Whether the model names no functions, so that reads cannot be told from changes.
     pub(super) const fn is_opaque(&self) -> bool {
         self.functions.is_empty()
     }

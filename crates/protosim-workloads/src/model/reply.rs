@@ -1,4 +1,8 @@
 //! The line of JSON with which a client program ends an operation.
+//!
+//! An example is `{"outcome": "ok", "value": 7}`. `fail` promises that the operation had no effect,
+//! and `unknown` promises nothing. Each line of the program's standard output is tried here. Users
+//! write clients in any language, so the parser is lenient where that cannot hide a bug.
 
 use protosim_cluster::history::{Answer, Operation, Output};
 use serde::Deserialize as _;

@@ -2,6 +2,9 @@
 //!
 //! An even load finds little. So each seed has its own hot keys, bursts and shares of operations,
 //! as in swarm testing (Groce et al., 2012).
+//!
+//! Each client draws the same `Shape` from the seed, and asks it when to send its next request and
+//! which one. The `Mix` is the test's list of possible operations. Times are nanoseconds.
 
 use std::collections::BTreeMap;
 
@@ -32,6 +35,7 @@ pub(super) struct Shape {
     functions: Vec<(u32, &'static str)>,
     /// The administrative operations of this run.
     admin: Vec<Operation>,
+    /// When the administrative operations happen: among the requests, or after bursts.
     duty: Duty,
     clients: u8,
     /// Whether the last client only reads. Writes wait for a majority, and would keep it from

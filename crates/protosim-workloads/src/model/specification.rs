@@ -1,4 +1,8 @@
 //! The trait of models: what client programs request, and what they may get.
+//!
+//! For each request, the simulator calls `draw`, sends the operation to a client program, and
+//! passes the reply to `output`. After the faults it asks for `final_reads` and a `final_change`. A
+//! *function* is a kind of operation, such as `read`.
 
 use std::fmt::Debug;
 use std::sync::Arc;

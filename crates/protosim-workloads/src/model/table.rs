@@ -1,5 +1,9 @@
 //! The table `[workload.model]`: the clients, the operations that they request, and the promises that
 //! the results must keep.
+//!
+//! The loader of `protosim.toml` calls `prepare` to install a *driver*, a built-in client.
+//! `resolve` then checks the keys and adds the client machines, and `install` adds the workload and
+//! its checker to the finished cluster. `REGISTRATION` also has the advice for outdated keys.
 
 use std::any::Any;
 use std::sync::{Arc, OnceLock};

@@ -1,4 +1,7 @@
 //! The key `durable_after`, for servers that acknowledge a change before it is durable.
+//!
+//! Redis with `appendfsync everysec` is an example. Without the key, any lost change is a
+//! violation. This file only reads the promise, and the model and store workloads each enforce it.
 
 use protosim_config::{OneOrMany, Result, Spanned, Values, fill};
 use protosim_engine::engine::Span;

@@ -1,4 +1,7 @@
 //! The usual way to verify a cluster: the first client makes some last requests, which must succeed.
+//!
+//! The simulation polls this in its last phase, when the faults are over and all clients are idle.
+//! The client chooses the requests itself, from the history that it is sent.
 
 use std::sync::Arc;
 
@@ -31,6 +34,7 @@ impl FinalRequests {
         Self { client: NodeIndex::new(config.names.servers), limit, wait: None }
     }
 
+    /// Returns when to poll again, or `None` once the clients are idle. Fails after the limit.
     pub(crate) fn poll(&mut self, run: &mut Run<'_>) -> Due {
         if let Some(wait) = &mut self.wait {
             let missing = unfinished_clients(run);

@@ -1,4 +1,8 @@
 //! Checks that a history of `read`, `write` and `cas` is linearizable, and names its anomalies.
+//!
+//! The register model and Maelstrom's `lin-kv` share this. Failures are grouped by the name that
+//! `diagnose` gives them. The *culprit* is the operation that no order explains, and the *witness*
+//! the last earlier one that contradicts it.
 
 use std::cell::RefCell;
 

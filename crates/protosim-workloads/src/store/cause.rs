@@ -1,4 +1,7 @@
 //! Why two dumps of a store are compared. The cause names the property that a difference violates.
+//!
+//! A *dump* is the store's state, as the user's commands read it. Each dump that is taken for a
+//! comparison carries its cause, which also decides how many of the latest commands it may lack.
 
 use protosim_cluster::config::FaultKind;
 use protosim_engine::faults::Fault;
@@ -12,7 +15,7 @@ pub(crate) enum Cause {
     Upgrade,
     Kill,
     PowerLoss,
-    /// The restore of a backup that began at the journal's point with this index.
+    /// The restore of a backup. The number says at which of the run's recorded moments it began.
     Restore(usize),
     /// Replication to the server with this number.
     Replica(u8),

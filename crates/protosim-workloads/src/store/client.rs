@@ -2,6 +2,11 @@
 //!
 //! The coordinator sends it a list of commands. It hands them to the client's program, which is a
 //! driver, the user's own client or a shell, and reports all outcomes together.
+//!
+//! An *agent* is code of the simulator that its machine polls in each step, and the *coordinator*
+//! steers all clients of a run. A list is either this client's share of a *batch* of drawn
+//! commands, or a *dump*, which reads the state. Only batches enter the history. A *driver* is a
+//! built-in client.
 
 use std::any::Any;
 use std::sync::Arc;
@@ -36,7 +41,8 @@ pub(super) struct Client {
     config: Arc<Config>,
     transport: Transport,
     open: Option<Open>,
-    /// When it hands over the next command, or gives up those that the program has.
+    /// When it hands over the next command, or gives up those that the program has. In nanoseconds
+    /// since the start of the run.
     deadline: Option<u64>,
 }
 

@@ -1,6 +1,9 @@
 //! The state of a store as JSON trees, and the differences between two of them.
 //!
 //! A dump has one tree for each *owner*: each sequence of commands, and the state that all share.
+//!
+//! The verdict compares a tree with the expected one, and groups failures by the *pattern* of each
+//! difference. A *mask* is a regular expression of the user for patterns that may differ.
 
 use std::collections::BTreeMap;
 use std::fmt;

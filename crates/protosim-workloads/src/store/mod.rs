@@ -4,6 +4,16 @@
 //! records dumps. When it has ended, each one is compared with those of *twins*: forks that repeat
 //! the run up to some batch, have no further fault, and dump at the same simulated time. They have
 //! the same clock and the same random numbers, so even generated IDs and deadlines are equal.
+//!
+//! A *dump* is the output of the user's commands that read the state. A *batch* is a set of
+//! commands that are sent together.
+//!
+//! - `table`, `settings`: the keys in `protosim.toml`, and their checked form.
+//! - `templates`, `nemesis`, `script`: draw the commands and faults of a seed, and store the
+//!   commands.
+//! - `workload`, `coordinator`, `client`, `recorder`: send the batches and take the dumps.
+//! - `journal`, `cause`: what was sent and dumped, and why.
+//! - `verdict`, `dump`, `report`: compare the dumps, and word their differences.
 
 mod cause;
 mod client;

@@ -1,4 +1,8 @@
 //! Draws the scenario of a store: its batches of commands, a backup, and stops aimed at batches.
+//!
+//! It replaces the usual *nemesis*, the code that turns a seed into faults, because stops must be
+//! timed against the commands. A *sequence* is a few commands on objects of their own, and a
+//! *batch* sends at most one command of each. Shares are in parts per million.
 
 use protosim_cluster::Nemesis;
 use protosim_cluster::config::Config;

@@ -1,4 +1,8 @@
 //! Notes what happens between two steps of the store's coordinator: replies, stops and starts.
+//!
+//! The *coordinator* sends commands and reads the store's state, but it runs only now and then. The
+//! simulation calls this recorder at every event. From it, the coordinator learns that its clients
+//! have finished, or that a fault has stopped the store and its state must be compared.
 
 use std::collections::BTreeMap;
 use std::sync::Arc;

@@ -1,4 +1,8 @@
 //! The store's part of a scenario: `cluster.workloads.store`.
+//!
+//! A scenario lists every command, so that a replay needs no random draw and the shrinker can
+//! remove single ones. The cluster keeps this part as plain JSON, because it knows no workload's
+//! types. A *batch* is a set of commands that are sent together.
 
 use protosim_cluster::scenario::Scenario;
 use protosim_engine::engine::Time;

@@ -6,6 +6,10 @@
 //! A sequence has at most one command in a batch. So wherever a stop cuts the commands off, each
 //! sequence must match the twin of some point. The durability promise decides how early that point
 //! may be: see [`Floor`].
+//!
+//! This runs after the run has ended. A *dump* is the state that was read from the store, a
+//! *sequence* is a few commands on objects of their own, and a *batch* is the commands that were
+//! sent together.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::rc::Rc;

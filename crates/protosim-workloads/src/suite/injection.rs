@@ -1,6 +1,10 @@
 //! Injects the faults that a test suite requests over HTTP, such as `/kill/db?for=2s`.
 //!
 //! The response waits until the request has taken effect, so the test can go on without polling.
+//!
+//! The requests wait in a queue on the client's machine. The workload calls `Injector::step` in
+//! every phase of the run, which takes the oldest one, and later sends its result back as a
+//! message.
 
 use std::sync::Arc;
 

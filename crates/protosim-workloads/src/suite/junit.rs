@@ -1,4 +1,8 @@
 //! Reads the results of a test suite from the JUnit XML that it has written.
+//!
+//! When the suite exits, its machine's files are searched, so the user need not name a path. Each
+//! failed test becomes a violation with its own *signature*, the key by which a sweep groups
+//! failures.
 
 use protosim_cluster::machine::Event;
 use protosim_engine::run::FindingKind;

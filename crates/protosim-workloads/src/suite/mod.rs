@@ -2,6 +2,10 @@
 //!
 //! The command must exit with 0. If it writes JUnit XML, each failed test is a finding of its own.
 //! Tests can also inject faults themselves, through an HTTP server on their machine.
+//!
+//! `table` reads the keys in `protosim.toml`. `client` starts the command, and `junit` reads its
+//! results. `control` is the HTTP server, and `injection` carries out its requests. `workload`
+//! connects these to the phases of a run.
 
 mod client;
 mod control;

@@ -1,4 +1,9 @@
 //! A counter with `add` and `read`, which must be linearizable.
+//!
+//! As a `Model` it draws the clients' requests, including the final ones after the faults. As an
+//! `Oracle` it judges their history. `diagnose` then names what is wrong with the *culprit*, the
+//! read that no order explains, so that lost and repeated additions are reported as different
+//! failures.
 
 use linearizability::CounterInput;
 use protosim_cluster::history::{

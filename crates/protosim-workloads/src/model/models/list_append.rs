@@ -1,6 +1,11 @@
 //! Transactions that read lists and append to them, as in Elle.
 //!
 //! In JSON, a transaction is a list of accesses: `["append", KEY, VALUE]` or `["r", KEY, LIST]`.
+//!
+//! Each appended value is unique, so a read reveals the order of all earlier appends. From that,
+//! the checker derives the dependencies between transactions, and looks for those that the
+//! isolation level forbids. After the faults, one transaction reads every list that was appended
+//! to.
 
 use std::sync::Arc;
 

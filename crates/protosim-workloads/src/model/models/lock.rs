@@ -1,4 +1,8 @@
 //! A lock with `acquire` and `release`, which must be linearizable. The value names the holder.
+//!
+//! Each client uses its own number, and draws either call whether or not it holds the lock. The
+//! answer says whether the call succeeded. If no order explains the history, `diagnose` names the
+//! failure after the *culprit*, the call with the impossible answer.
 
 use linearizability::LockInput;
 use protosim_cluster::history::{Anomaly, Diagnosis, History, Operation, Output, output};

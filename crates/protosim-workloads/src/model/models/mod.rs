@@ -1,4 +1,7 @@
 //! The built-in models. A new one is a file in this directory, and a line in the list below.
+//!
+//! A model draws the operations on one kind of object, reads the clients' results, and judges the
+//! history. The macro declares each module and registers its name, so that the two cannot diverge.
 
 use std::sync::Arc;
 
@@ -8,7 +11,7 @@ macro_rules! models {
     ($($name:literal => $module:ident::$model:ident,)+) => {
         $(pub(super) mod $module;)+
 
-        /// The values of the key `model`.
+        /// The values of the key `type`.
         pub(crate) const NAMES: &[&str] = &[$($name),+];
 
         /// The model with this name.

@@ -1,4 +1,8 @@
 //! Registers with `read`, `write` and `cas`, which must be linearizable.
+//!
+//! Each write has a unique value, so a read shows which write it has seen. A `cas` (compare and
+//! swap) expects `known`, the last value that its client has seen, which `learn` supplies. After
+//! the faults, every changed key is read back, and one more write must succeed.
 
 use std::collections::BTreeSet;
 

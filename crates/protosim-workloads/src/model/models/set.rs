@@ -1,4 +1,8 @@
 //! A set that only grows, with `add` and `read`. It must be linearizable.
+//!
+//! Elements are unique and never overwritten, so one read after the faults reveals every lost
+//! `add`. `diagnose` names a violation from its *culprit*, the read that no order explains, and its
+//! *witness*, the last earlier operation that contradicts it.
 
 use linearizability::{SetInput, SetOutput};
 use protosim_cluster::history::{

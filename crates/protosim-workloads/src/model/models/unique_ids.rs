@@ -1,4 +1,7 @@
 //! A source of IDs with `generate`. No two requests may get the same one.
+//!
+//! IDs are compared as text, and need not increase. So the check is a search for duplicates in the
+//! history, and not for an order. After the faults, one more request must succeed.
 
 use linearizability::read::ModelName;
 use protosim_cluster::history::{History, Operation, Output};

@@ -1,5 +1,9 @@
 //! A store with revisions and watches. Each revision has one change, later changes have higher
 //! ones, and a watch gets all of them from its start on, in order.
+//!
+//! This is the model of etcd. A write answers with its revision, and `watch last 3` asks for the
+//! recent changes. The history goes to the checker for logs, with revisions as offsets, whose
+//! findings are then reworded.
 
 use linearizability::read::ModelName;
 use protosim_cluster::history::{Breach, History, Operation, Output};

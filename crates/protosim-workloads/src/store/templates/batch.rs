@@ -2,6 +2,10 @@
 //!
 //! A scenario file has only the text of each command. An ID in that text, such as `seq007`, says to
 //! which sequence the command belongs.
+//!
+//! A *sequence* is a short test on objects of its own. A batch has at most one of its commands. So
+//! if the store stops within a batch, each sequence must be in its state from before or after that
+//! batch.
 
 use std::fmt;
 

@@ -2,6 +2,10 @@
 //!
 //! A run has many short *sequences* of commands, each on objects of its own. They advance side by
 //! side, in *batches*. So hundreds of small tests share one restart of the store.
+//!
+//! `grammar` parses and expands one template, such as `SET {id} {1|2}`. `groups` draws the
+//! sequences of a run, `batch` holds the result, and `shrink` proposes smaller ones after a
+//! failure.
 
 mod batch;
 mod grammar;
