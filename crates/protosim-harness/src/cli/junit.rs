@@ -1,6 +1,9 @@
 //! The result of a sweep as `JUnit` XML, which most CI systems show.
 //!
-//! A *signature* identifies a failure by the violated property and its cause.
+//! `sweep` and `merge` write it to `junit.xml` when they end. A test for each seed would swamp the
+//! reader, so all seeds share one, and each *signature* (a group of failures with one cause) adds
+//! another. A known failure counts as skipped. A *regression* is a stored scenario with its
+//! expected result.
 
 use std::io;
 use std::time::Duration;

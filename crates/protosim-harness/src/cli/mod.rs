@@ -5,6 +5,13 @@
 //! test that needs nothing special calls [`main`].
 //!
 //! Each subcommand has its own file. Results go to stdout, and diagnostics to stderr.
+//!
+//! The other modules support them:
+//!
+//! - `parse`, `options`, `overrides`, `seeds`, `known`: the command line and its shared options.
+//! - `output`, `error`, `directory`, `interrupt`: printing, exit codes, output files and Ctrl-C.
+//! - `replay`, `questions`: the parts of `run` for scenario files, `--at` and `--without`.
+//! - `resume`, `conclusion`, `junit`, `github`: how a sweep continues, ends, and reports to CI.
 
 mod conclusion;
 mod directory;

@@ -1,4 +1,8 @@
 //! Options and arguments that several subcommands share.
+//!
+//! Subcommands flatten these structs into their own arguments. A *sweep* runs random seeds, and an
+//! *exploration* enumerates faults. Both save their state in an output directory, and can resume
+//! from it. `latest` is a link to the newest such directory.
 
 use std::path::{Path, PathBuf};
 

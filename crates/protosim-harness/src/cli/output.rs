@@ -1,4 +1,7 @@
 //! Prints results to stdout, as text or as JSON, and diagnostics to stderr.
+//!
+//! A command builds each result in both forms, and `--format` picks one. Progress and warnings go
+//! to stderr, so that they do not get between the JSON records that a script reads.
 
 use std::io::{self, Write as _};
 

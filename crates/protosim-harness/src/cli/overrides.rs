@@ -1,6 +1,10 @@
 //! The options that override what a seed decides: the size of the cluster, its load and its faults.
 //!
 //! They are built by hand rather than derived, because their help depends on the [`Frontend`].
+//!
+//! The frontend says which options an executable lists. The values become `Settings`, which
+//! commands apply whenever they draw the scenario of a seed. A *profile* selects the kinds of
+//! faults.
 
 use clap::{Arg, ArgMatches, ValueEnum, value_parser};
 use protosim_engine::scenario::{Overrides, Profile};

@@ -1,4 +1,8 @@
 //! `scenario`: shows, validates and formats scenario files.
+//!
+//! A scenario is the JSON file that fixes a run: its cluster, its faults and its requests. These
+//! commands help to write one by hand, and do not run it. Reading a file validates it against the
+//! `System` under test, which knows the names of nodes and messages.
 
 use std::path::PathBuf;
 

@@ -1,4 +1,7 @@
 //! `schema`: prints the JSON Schema of scenario files, or of the records of `--format json`.
+//!
+//! Both are generated from the Rust types and their doc comments, for editors and for tools that
+//! read the output. `Record` is never constructed: it only lists the types for the generator.
 
 use std::process::ExitCode;
 

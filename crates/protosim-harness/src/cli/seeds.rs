@@ -1,4 +1,8 @@
 //! Parses the options that say how much a sweep runs: `--seeds`, `--partition` and `--duration`.
+//!
+//! The `parse_` functions are value parsers for clap, which prints their errors. `--partition`
+//! spreads one range of seeds over several CI jobs. Each computes its own *slice*, so they need no
+//! coordination.
 
 use std::ops::Range;
 

@@ -2,6 +2,14 @@
 //! the failure became inevitable.
 //!
 //! Texts, records and pages show the same [`Explanation`].
+//!
+//! `Explanation::of` replays the scenario, and passes the result through these modules:
+//!
+//! - `causal_trace` records each step of a node with the step that triggered it.
+//! - `nearest` finds a fault without which the run passes.
+//! - `select` picks the steps worth showing, and `suspects` the likely cause for real programs.
+//! - `wording` turns them into the lines that `cause` defines.
+//! - `decision` is added on demand: it finds the moment after which most runs fail.
 
 mod causal_trace;
 mod cause;

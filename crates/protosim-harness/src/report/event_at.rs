@@ -2,6 +2,9 @@
 //!
 //! When two runs differ, their report shows the first event that does. This replays the scenario
 //! with a full trace, and discards all lines except those of that event.
+//!
+//! An *event* is one iteration of the engine's loop. Two listeners share a buffer: the `Grid`
+//! writes the trace into it, and `EventAt` empties it until the wanted event has passed.
 
 use std::io::{self, Write};
 use std::sync::{Arc, MutexGuard, PoisonError};

@@ -1,4 +1,8 @@
 //! The usual form of an `expect` step: the inspected state of servers, or the progress of clients.
+//!
+//! With such a step, a handwritten scenario asserts that it has reached the situation that it means
+//! to test. This file has the format and its validation. Each system compares it with its own nodes
+//! during the run, and a mismatch fails that run.
 
 use std::collections::BTreeMap;
 use std::fmt;
@@ -36,6 +40,8 @@ pub struct Expectation {
 }
 
 impl Expectation {
+    /// The kind of node that can meet these conditions. `None` if there are none, or if they mix
+    /// those of servers and clients.
     fn party(&self) -> Option<Party> {
         let is_of_server = self.leader.is_some() || !self.fields.is_empty();
         let is_of_client = self.answered.is_some() || self.answer.is_some();

@@ -1,4 +1,7 @@
 //! Writes a scenario for people: one step on a line, and no field that has its default value.
+//!
+//! The command `scenario format` rewrites files with this. It starts from the complete JSON, and
+//! drops each field without which the text still parses to the same scenario.
 
 use std::collections::BTreeMap;
 

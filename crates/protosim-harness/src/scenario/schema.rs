@@ -1,5 +1,9 @@
 //! The JSON Schema of scenario files. It is generated from the types and completed with the names
 //! that only the system knows.
+//!
+//! `schema scenario` prints it, so that editors can complete and check handwritten files. In the
+//! types, nodes, message kinds and disk zones are plain strings. This file patches their valid
+//! values into the derived schema. A *trigger* is the event for which a step waits.
 
 use protosim_engine::engine::{Kinds, Seed};
 use protosim_engine::names::NodeNames;

@@ -1,4 +1,8 @@
 //! The `workload` section for systems whose clients only need a number of requests and a pace.
+//!
+//! It is a part of the scenario file, for protocols and for real programs. The clients divide the
+//! requests among themselves, and draw each from the seed. The shrinker tries fewer requests
+//! through `with_requests`, and no pauses through `plainer`.
 
 use protosim_engine::engine::Span;
 use protosim_engine::scenario::source_location::Path;

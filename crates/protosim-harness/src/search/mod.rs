@@ -4,6 +4,11 @@
 //!   old failures, and [`mutate`] checks that a test notices deliberate mistakes.
 //! - [`shrink`] minimizes a failure, and [`report`] writes its files.
 //! - [`parallel`] spreads the runs over threads without changing any result.
+//!
+//! These support them: `settings` has what a sweep does not leave to its seeds, and `shards` its
+//! results on disk. `moments` finds where a fault can matter, and `recording` where two runs
+//! diverge. `review` words the result of `mutate`, `artefacts` names the output files, and `clock`
+//! measures wall time.
 
 pub mod artefacts;
 pub mod clock;

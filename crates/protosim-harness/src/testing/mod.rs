@@ -10,6 +10,10 @@
 //! | `..._SEED=random` | runs as many seeds as usual, from a random start, which is printed |
 //! | `..._SCENARIO=FILE` | runs this scenario alone, under its own seed or that of `..._SEED` |
 //! | `..._TRACE=grid` | with a single seed or scenario: prints the run, with a column for each replica |
+//!
+//! The builders of tests share `options`, `draw` (the randomness of one operation), `unmodelled`
+//! (the choice of a model) and `transactions` (the check of isolation levels). `environment` reads
+//! the variables above, and `failure` shrinks and reports.
 
 mod draw;
 mod environment;

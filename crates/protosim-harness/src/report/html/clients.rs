@@ -23,8 +23,8 @@ const NEVER_RETURNED: i64 = -1;
 /// The operations of clients and their verdict.
 #[derive(Debug, Default, Serialize)]
 pub(super) struct Clients {
-    /// Five numbers for each operation, by time of call: the lane, the call, the return or -1, and
-    /// the texts of operation and answer.
+    /// Five numbers for each operation, by time of call: its client's node, the call and the return
+    /// (or -1) in nanoseconds, and the indexes of the texts of operation and answer.
     operations: Vec<i64>,
     /// The order of the operations, or the longest one before the contradiction.
     order: Vec<usize>,

@@ -73,7 +73,8 @@ enum EventKind {
     Disk,
 }
 
-/// A fault with the nodes that it affects.
+/// A fault with the nodes that it affects, drawn as a band over its duration. `step` is its index
+/// in the scenario.
 #[derive(Debug, Serialize)]
 struct Band {
     #[serde(skip)]

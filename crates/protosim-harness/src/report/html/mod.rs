@@ -1,6 +1,10 @@
 //! Reports as a web page: one file that contains everything and opens without a network.
 //!
 //! The page is hand-written HTML, CSS and JavaScript in `page/`. Rust only adds the data.
+//!
+//! `run` and `sweep` each collect the data of one kind of page, and call `page` to embed it. For a
+//! run, `diagram` records messages, writes and faults, `states` the state of servers, `programs`
+//! their running programs, and `clients` the requests. `texts` stores each string once.
 
 mod clients;
 mod diagram;

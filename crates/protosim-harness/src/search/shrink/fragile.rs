@@ -4,6 +4,10 @@
 //! Such a failure depends on the moment of a request, which other seeds rarely hit again. So random
 //! choices are first replaced by explicit lists, and other seeds are tried last. Any change makes
 //! all earlier candidates new again, so most passes run only once.
+//!
+//! A `simplify` pass repeats while it succeeds, and a `thin` pass removes ever smaller ranges of a
+//! list. A step of a scenario waits for its *gate*, usually a time, and then for its *trigger*, an
+//! event. A *hold* is one suspension of a thread.
 
 use protosim_engine::engine::{Span, Time};
 use protosim_engine::faults::{Gate, Step, StepDuration};

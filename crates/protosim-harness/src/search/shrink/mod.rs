@@ -7,6 +7,15 @@
 //! A *pass* proposes *candidates*: simpler variants of the best scenario so far. `search` runs them,
 //! and keeps the first one that still fails. This file orders the passes for state machines,
 //! `fragile` orders them for real programs, and the other modules produce the candidates.
+//!
+//! Those modules:
+//!
+//! - `recorded`: replaces chance by lists.
+//! - `remove`, `renumber`: drop steps, packets or nodes, and adjust what refers to later ones.
+//! - `simplify`, `shortcuts`: make one value plainer, or change several things at once.
+//! - `stalls`, `crash_points`: narrow down race conditions and power losses.
+//!
+//! `size` measures the result, and `without` serves `replay --without`.
 
 mod crash_points;
 mod fragile;
