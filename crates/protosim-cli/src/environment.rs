@@ -1,6 +1,10 @@
 //! The environment variables for troubleshooting the simulator itself. Neither changes a run.
 //!
 //! Unlike options, they also reach the second process in which a sweep repeats its first seeds.
+//!
+//! `PROTOSIM_LOG` turns on the debug log. `PROTOSIM_IN_PROCESS=0` turns off an optimization:
+//! handling system calls inside the calling program's process, which saves two context switches for
+//! each.
 
 use protosim_harness::cli::CliError;
 use tracing::debug;

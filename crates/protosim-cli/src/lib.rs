@@ -2,6 +2,10 @@
 //!
 //! It is also a library, so that a test written with `protosim::service` gets the same commands.
 //! This interface is not stable.
+//!
+//! `command` parses the line and dispatches it. `run`, `sweep` and the other commands of
+//! `protosim-harness` go through `simulate`, with the further flags of `options` and `coverage`.
+//! `init` and `check` simulate nothing. `environment` reads the variables for troubleshooting.
 
 mod check;
 mod command;

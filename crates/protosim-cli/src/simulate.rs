@@ -2,6 +2,9 @@
 //!
 //! The harness knows nothing about programs. So this file loads the cluster, and sets up what only
 //! programs have: captures of logs and system calls, a focus, and code coverage.
+//!
+//! A *tap* is the observer that writes those captures. The *focus* is the code at which the user
+//! wants faults aimed, and the *fault mix* says how often seeds draw each kind of fault.
 
 use std::path::PathBuf;
 use std::process::ExitCode;
