@@ -76,13 +76,9 @@
 #[cfg(feature = "programs")]
 pub mod service;
 
-// The trait.
-// The results.
 pub use protosim_engine::engine::{Boot, DiskError, Incarnation, Mutation, NodeIndex, Token};
-// Time and randomness.
 pub use protosim_engine::engine::{LocalTime, Seed, Span, Stream, Time, WallTime};
 pub use protosim_engine::run::{Finding, FindingKind, Outcome, Verdict};
-// The builder.
 pub use protosim_engine::scenario::Profile;
 pub use protosim_harness::report::summary::Summary;
 pub use protosim_harness::search::review::{Detection, Review, Tried};

@@ -1,4 +1,11 @@
 //! The first steps of a test, which know the types of its operations and answers.
+//!
+//! The chain is `test(server, call).operations(..).model(..)`. It boxes the user's functions, so
+//! that the resulting `Test` has no type parameters. The simulator and the client's process each
+//! draw an operation from the same `Draw`, so operations need no serialization.
+//!
+//! `O` is an operation and `A` an answer. `SM`, `TM` and `RM` are inferred markers, which tell
+//! executables, functions and async functions apart.
 
 use std::fmt::{self, Debug};
 use std::hash::Hash;

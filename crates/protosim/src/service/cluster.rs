@@ -1,5 +1,10 @@
 //! Builds the cluster of a test in Rust from its settings and executables, as `protosim-config` does
 //! from a file.
+//!
+//! The setters of `Test` fill in a `Service`. When the test starts, `Service::cluster` validates
+//! it, and creates a machine for each server and client. The *model* both draws the clients'
+//! operations and judges their answers. A `Lookup` finds programs on the host, and notes which
+//! directories the machines must see.
 
 use std::path::{Path, PathBuf};
 use std::sync::Arc;
@@ -83,17 +88,22 @@ pub(super) struct Service {
     pub(super) servers: u8,
     pub(super) clients: u8,
     pub(super) requests: u32,
+    /// How long the service takes to notice a failure. Faults and default limits scale with it.
     pub(super) timeout: Span,
+    /// How long requests may keep failing after the faults have stopped.
     pub(super) recovery: Option<Span>,
     pub(super) request_timeout: Option<Span>,
     pub(super) faults: Vec<FaultKind>,
     pub(super) mix: FaultMix,
     pub(super) profile: Profile,
+    /// Whether a server may exit by itself, and is then started again.
     pub(super) restarts: bool,
+    /// Further directories of the host that machines can read.
     pub(super) visible: Vec<PathBuf>,
     /// `None` if there are no clients.
     pub(super) model: Option<NewModel>,
     pub(super) properties: Vec<Arc<dyn Oracle>>,
+    /// Named situations that some run must reach.
     pub(super) marks: Vec<(&'static str, Mark)>,
 }
 

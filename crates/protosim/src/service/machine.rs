@@ -1,4 +1,9 @@
 //! What the functions of a test know about their cluster.
+//!
+//! A server's function gets its `Machine`, and a client's function the `Server` to call. Both are
+//! only numbers, from which addresses follow, so they work inside a simulated process without
+//! asking the simulator. A *fact* is a named value that a server publishes for the test's
+//! invariants.
 
 use std::fmt::{self, Display};
 use std::io::{self, Write as _};

@@ -39,6 +39,9 @@
 //! code before `run` must build the same test there. It does not see the command line, and only the
 //! variables that [`Test::inherit_env`] names.
 
+// `builder` and `test` are the chain of calls above, and `machine` is what its functions are given.
+// `program` accepts their different forms, and `guest` runs them on a simulated machine. `cluster`
+// builds the machines, and `model` and `property` turn the test's closures into checks.
 mod builder;
 mod cluster;
 mod guest;

@@ -2,6 +2,10 @@
 //!
 //! Their types stay in the test. An operation travels as the name of its draw, from which the
 //! client draws it again, and an answer as JSON.
+//!
+//! A *draw* is the randomness from which the test's closure makes one operation of type `O`. To
+//! judge a run, `Typed` restores each operation and each answer `A`, and passes them to the test's
+//! own model.
 
 use std::fmt::{self, Debug};
 use std::sync::Arc;

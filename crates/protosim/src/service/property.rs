@@ -1,4 +1,8 @@
 //! The closures of `Test::always` and `Test::eventually`, as oracles of the cluster.
+//!
+//! An *oracle* is what a simulation asks for a verdict. It calls `watch` whenever a value that a
+//! server publishes has changed, and `converged` once, `within` after the faults have stopped. A
+//! returned `Finding` fails the run. Runs share the oracle, so each brings its own `Memory`.
 
 use std::fmt::Display;
 use std::marker::PhantomData;

@@ -1,4 +1,9 @@
 //! A test that is ready to run: its properties, its settings, and the ways to run it.
+//!
+//! This code runs in two places. In `cargo test`, it builds the cluster and sweeps seeds. A
+//! simulated machine whose program is a function starts the same executable, and becomes that
+//! server or client in `into_cluster`. A `Turn` says which simulation of the test function it
+//! belongs to.
 
 #![expect(clippy::disallowed_methods, reason = "tests pass on the variables that they name")]
 
@@ -31,9 +36,11 @@ type Client = Box<dyn FnOnce(u8, Duration)>;
 /// or ends, and if clients get no answers after the faults have stopped.
 #[must_use = "a test that does not run finds nothing"]
 pub struct Test {
+    /// The server, followed by its new version in a test of upgrades.
     versions: Vec<Version>,
     client: Option<Client>,
     service: Service,
+    /// The names of the environment variables that all programs inherit.
     variables: Vec<&'static str>,
     options: Options,
 }

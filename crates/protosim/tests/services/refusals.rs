@@ -1,4 +1,8 @@
 //! Requests whose connection is refused.
+//!
+//! The checker first assumes that they had no effect, since many unknown outcomes would exhaust its
+//! search. But a client may still send one later. The server listens on port 80, so port 81
+//! refuses.
 
 use std::io::{self, Read as _, Write as _};
 use std::net::{TcpListener, TcpStream};
