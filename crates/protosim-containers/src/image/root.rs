@@ -65,6 +65,7 @@ impl Tree {
                     tracing::debug!(path, "leaving a device or FIFO out of the image");
                     continue;
                 }
+                // An unpacked layer names each file by the index of its entry.
                 Kind::File => new_node(Contents::File(layer.join(index.to_string()))),
                 Kind::Directory => new_node(Contents::Directory),
                 Kind::Symlink(target) => new_node(Contents::Symlink(target)),

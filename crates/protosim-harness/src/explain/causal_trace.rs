@@ -398,6 +398,7 @@ impl Listener for CausalTrace {
                 self.nodes[node.index()].writes.clear();
             }
             Notice::Event(node, event) => self.event(now, node, event),
+            // A node has handled one event. This is not a step of the scenario.
             Notice::AfterStep(node, process) => self.note_state(node, process),
             Notice::Panicked(node, _) => {
                 if let Some(entry) = self.current(node) {

@@ -179,6 +179,7 @@ impl Listener for Grid {
             Notice::Event(node, event) if is_full || !event.is_minor() => {
                 self.note(now, node, Tone::of_event(event), &event.text());
             }
+            // A node has handled one event. This is not a step of the scenario.
             Notice::AfterStep(node, process) => {
                 if let Some(column) = self.columns.get_mut(node.index())
                     && let Some(state) = process.state_text()

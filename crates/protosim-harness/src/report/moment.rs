@@ -245,6 +245,7 @@ impl Listener for Moment {
                 self.nodes[node.index()].request =
                     is_open.then(|| Pending { since: now, what: event.text() });
             }
+            // A node has handled one event. This is not a step of the scenario.
             Notice::AfterStep(node, process) => self.nodes[node.index()].fields = state_of(process),
             Notice::FaultBegins(Fault::Heal {}, nodes) => self.lift(Effect::Network, nodes),
             Notice::FaultBegins(Fault::Restart { .. }, nodes) => self.lift(Effect::Down, nodes),

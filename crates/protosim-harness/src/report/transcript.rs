@@ -1,8 +1,12 @@
 //! The trace of a hand-written scenario: short enough to read, and kept beside the scenario as a
 //! snapshot.
 //!
-//! It skips the set-up and everything after the faults have stopped. A column appears only when it
-//! changes. Repeated events, such as lost heartbeats, appear once.
+//! A line has a time, an event, and a *column* for each server, which shows its state if that has
+//! changed. Repeated events, such as lost heartbeats, appear once. The trace begins with the
+//! scenario's first *step* (such as a fault or a request), and ends when the faults stop.
+//!
+//! The `note` methods turn the notices of a run into pending lines, and merge similar ones. The
+//! lines wait for `flush`, because a node's new state is known only after its events.
 
 use std::collections::BTreeSet;
 
@@ -151,6 +155,7 @@ impl Transcript {
     }
 
     fn note_event(&mut self, now: Time, node: NodeIndex, event: &dyn EventView) {
+        // The system gives a repeat key to a minor event that is worth showing once.
         let is_shown = match event.repeat_key() {
             Some(key) => self.repeated.insert((node, key)),
             None => !event.is_minor(),
@@ -245,6 +250,7 @@ impl Listener for Transcript {
     #[expect(clippy::wildcard_enum_match_arm, reason = "a transcript shows only a part")]
     fn notify(&mut self, now: Time, notice: Notice<'_>) {
         match notice {
+            // `Listed` is a packet that was chosen by name, and not at random.
             Notice::PacketDropped(packet, Dropped::Lost | Dropped::Listed) => {
                 self.note_packet(now, packet, "lost");
             }
@@ -262,6 +268,7 @@ impl Listener for Transcript {
                 self.note_node(now, node, Tone::Milestone, "restarts");
             }
             Notice::Event(node, event) => self.note_event(now, node, event),
+            // A node has handled one event. This is not a step of the scenario.
             Notice::AfterStep(node, process) => {
                 if let Some(state) = process.state_text() {
                     self.columns[node.index()] = state;
@@ -285,6 +292,8 @@ impl Listener for Transcript {
                 self.flush();
             }
             Notice::StepDone(text) => self.note_step(now, Tone::Normal, text),
+            // The first such notice says that the faults stop. A scenario without steps has not
+            // called `begin` yet.
             Notice::PhaseBegins(_) => {
                 self.begin(Time::ZERO);
                 self.flush();

@@ -194,6 +194,7 @@ impl Listener for Moments {
                 *nth += 1;
                 self.crash_points.push(CrashPoint { at: now, node, words, nth: *nth });
             }
+            // A node has handled one event. This is not a step of the scenario.
             Notice::AfterStep(node, process) if is_server(node) => {
                 self.after_step(now, node, process);
             }

@@ -213,6 +213,7 @@ pub(crate) fn add_watch(call: &mut Call<'_>, descriptor: u64, at: At, mask: u32)
     }
 
     Vfs::of(call).check_access(&node, READ)?;
+    // On a shared volume, tell the user that this works only within one machine.
     super::sharing::report_local(call.kernel, &node, "inotify");
 
     // An instance has at most one watch for each node, so a second call modifies it.

@@ -67,6 +67,7 @@ pub(crate) fn map(
         Mirror { region, is_writable: false }
     };
     if may_write {
+        // On a shared volume, tell the user that this works only within one machine.
         super::sharing::report_local(call.kernel, &node, "writable mappings");
     }
 

@@ -48,6 +48,7 @@ pub(super) fn create(
 ) -> Result<Ino, Errno> {
     let parent = parent_for_new_name(call, at, matches!(kind, Kind::Directory(_)))?;
     if matches!(kind, Kind::Socket | Kind::Fifo) {
+        // On a shared volume, tell the user that this works only within one machine.
         sharing::report_local(call.kernel, &at.directory, "sockets and FIFOs");
     }
 

@@ -96,6 +96,8 @@ impl<'a> Elf<'a> {
     }
 
     /// The offsets of the only executable segment, unless another one is mapped into its last page.
+    ///
+    /// It must not be writable. The rest of that page can hold trampolines for patched syscalls.
     #[cfg_attr(target_arch = "aarch64", expect(dead_code, reason = "only detours need it"))]
     pub(super) fn lone_code_segment(&self) -> Option<Range<u64>> {
         let mut code = self.code_segments();
@@ -120,7 +122,7 @@ impl<'a> Elf<'a> {
             .map(|symbol| (symbol.address(), symbol.size(), symbol.name().unwrap_or("")))
             .collect();
 
-        // Of several names, the public one has the fewest underscores.
+        // Of several names, prefer one without a leading underscore, which is the public one.
         all.sort_by_key(|(.., name)| name.starts_with('_'));
 
         // Even a stripped file has unwind tables, which show its functions without their names.

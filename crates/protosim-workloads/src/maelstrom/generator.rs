@@ -1,7 +1,8 @@
 //! Draws the requests of a client.
 //!
-//! Each request has a position among those of all clients, which decides its keys and values. Unlike
-//! in Maelstrom, no two writes of `lin-kv` have the same value, so each read names its cause.
+//! Request `n` of client `c` has the *position* `n * clients + c`. Values and the keys in use
+//! follow from it, so clients write distinct values and move on to new keys without sharing state.
+//! Unlike in Maelstrom, no two writes of `lin-kv` have the same value, so a read names its cause.
 
 use std::collections::BTreeMap;
 
@@ -24,13 +25,16 @@ const EVEN_PPM: u32 = 500_000;
 pub(super) struct Generator {
     /// The last value that it has seen of each register.
     values: BTreeMap<u64, u64>,
-    /// The offset at which it goes on in each log.
+    /// The offset at which it goes on in each log of `kafka`. Unrelated to a request's position.
     positions: Offsets,
     /// The offsets that it has polled, but not committed yet.
     polled: Offsets,
 }
 
 /// One of the keys in use. Each gets about `life` requests, and they retire one after the other.
+///
+/// Each of `count` slots holds the keys `slot`, `slot + count` and so on in turn. Every `life`
+/// positions, the next slot moves on to its next key.
 fn key(stream: &mut Stream, position: u64, count: u64, life: u64) -> u64 {
     let slot = stream.below(count);
     slot + count * ((position + (count - 1 - slot) * life) / (count * life))
@@ -60,7 +64,9 @@ impl Generator {
         let workload = options.workload;
         let writes = options.max_writes_per_key;
         match workload {
+            // Broadcasts, sets and counters converge. They have one object, which is read whole.
             _ if is_read && workload.converges() => Body::Read { key: None },
+            // Each has only one other request, whose value, if any, is the position.
             WorkloadName::Echo
             | WorkloadName::UniqueIds
             | WorkloadName::Broadcast
@@ -94,6 +100,7 @@ impl Generator {
                 let count = stream.within(1, 3);
                 let lists = stream.below(16) == 0;
                 let key_count = options.key_count.unwrap_or(DEFAULT_KEYS);
+                // About a third of the requests are sends, since a commit follows a fruitful poll.
                 let mut key = || key(stream, position, key_count, 3 * writes).to_string();
                 if !is_read {
                     return Body::Send { key: key(), msg: position + 1 };

@@ -138,6 +138,7 @@ fn dump_of(simulation: &Simulation, plan: Twin) -> Result<Rc<Dump>, String> {
     twin.coordinator::<StoreCoordinator>().become_twin(now, plan);
     twin.run_until(Time::MAX);
 
+    // `settled` is the dump after the last batch.
     if let Some(settled) = &twin.coordinator::<StoreCoordinator>().journal.settled {
         return Ok(Rc::clone(&settled.dump));
     }

@@ -251,6 +251,7 @@ impl Listener for Diagram {
                 self.push_event(now, node, "restarts", EventKind::Restart);
             }
             Notice::Event(node, event) => self.push_node_event(now, node, event),
+            // A node has handled one event. This is not a step of the scenario.
             Notice::AfterStep(node, process) => self.push_state(now, node, Some(process)),
             Notice::Panicked(node, message) => {
                 self.push_event(now, node, &format!("panics: {message}"), EventKind::Crash);
