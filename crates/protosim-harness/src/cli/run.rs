@@ -25,6 +25,7 @@ use crate::report::json::RunRecord;
 use crate::report::transcript::Transcript;
 use crate::scenario::file;
 use crate::search::artefacts::{SCENARIO, SUMMARY};
+use crate::search::artefacts::stored_signature;
 use crate::search::clock::Stopwatch;
 use crate::search::recording::Recorder;
 use crate::search::regressions::{SKIPPED_HINT, skipped_steps};
@@ -176,6 +177,9 @@ fn run_and_report(
         return Err(error.hint(SKIPPED_HINT));
     }
 
+    // A run with several findings is stored once for each. Its directory says which one is meant.
+    let stored = source.as_ref().and_then(|source| stored_signature(&source.path));
+    let outcome = outcome.led_by(|finding| Some(finding.signature()) == stored).unwrap_or(outcome);
     let replay =
         source.map(|source| source.compare(system, &outcome, recorder, args.until.is_some()));
     let overrides = settings.of(scenario.seed);

@@ -8,7 +8,7 @@ use std::path::PathBuf;
 use clap::Args;
 use protosim_engine::engine::Span;
 use protosim_engine::format::signature;
-use protosim_engine::run::{Finding, Verdict};
+use protosim_engine::run::{Finding, STEP, Verdict};
 use protosim_engine::scenario::Scenario;
 use protosim_engine::system::System;
 use schemars::JsonSchema;
@@ -21,7 +21,7 @@ use crate::explain::decision;
 use crate::report::color::Palette;
 use crate::report::json::{Explained, FORMAT};
 use crate::scenario::file;
-use crate::search::artefacts::{SCENARIO, SHRUNK};
+use crate::search::artefacts::{SCENARIO, SHRUNK, stored_signature};
 use crate::search::clock::Stopwatch;
 use crate::search::report::Report;
 use crate::search::shrink::{Budget, End, NotShrunk, Shrunk, shrink};
@@ -75,12 +75,23 @@ pub(super) fn run(args: &ShrinkArgs, system: &System) -> Result<u8, CliError> {
     let is_over = || stopwatch.ns() >= args.shrink_limit.as_ns();
     let runs_max = args.runs.unwrap_or(u64::MAX);
     let budget = Budget { runs_max, is_over: &is_over, ..Budget::default() };
-    let is_new = |finding: &Finding| !known.contains_key(&finding.signature());
+    // A run with several findings is stored once for each. Its directory says which one is meant.
+    let stored = stored_signature(&path).filter(|stored| !known.contains_key(stored));
+    let is_new = |finding: &Finding| {
+        // Earlier shrinking may have moved the violation of an invariant to another kind of step.
+        let may_have_moved = path.ends_with(SHRUNK) && finding.place.starts_with(STEP);
+        let is_meant = may_have_moved || stored.is_none_or(|stored| stored == finding.signature());
+        is_meant && !known.contains_key(&finding.signature())
+    };
     let shrunk = match shrink(&scenario, system, &is_new, args.jobs.count(), budget) {
         Ok(shrunk) => shrunk,
         Err(NotShrunk::Passes(outcome)) => {
             let reason = match outcome.verdict {
                 Verdict::Pass => "it passes",
+                Verdict::Fail(_) if stored.is_some() => {
+                    "it no longer fails with the signature of its directory\n\
+                     hint: to shrink its new failure, copy the file to another directory"
+                }
                 Verdict::Fail(_) => "its failure is known",
                 Verdict::Unknown(_) => "it has no verdict",
             };

@@ -102,6 +102,16 @@ pub fn failure_directory(seed: Seed, finding: &Finding, overrides: &Overrides) -
     format!("{FAILURES}/{:016x}-seed-{}{flags}", finding.signature(), seed.number())
 }
 
+/// The signature under which a scenario is stored, if it is in a [`failure_directory`].
+#[must_use]
+pub fn stored_signature(scenario: &Path) -> Option<u64> {
+    let scenario = fs::canonicalize(scenario).ok()?;
+    let directory = scenario.parent()?.file_name()?.to_str()?;
+    let (digits, _) = directory.split_once("-seed-")?;
+    let signature = u64::from_str_radix(digits, 16).ok()?;
+    (format!("{signature:016x}") == digits).then_some(signature)
+}
+
 /// The [`failure_directory`] of a failure of a sweep.
 #[must_use]
 pub fn directory_of(failure: &Failure) -> String {
