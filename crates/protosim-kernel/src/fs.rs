@@ -75,7 +75,7 @@ pub use overlay::{Attributes, Source};
 pub(crate) use path::{At, Directory, chdir, chroot, directory, getcwd, path_of};
 pub(crate) use permissions::{access, chmod, chown, granted_ids};
 pub(crate) use power::lose_power;
-pub use power::{Persistence, STRICT_ONLY};
+pub use power::{Loss, Persistence, STRICT_ONLY};
 pub use sharing::SharedChange;
 pub(crate) use sharing::{apply as apply_shared, take as take_shared};
 pub(crate) use status::{STAT_FLAGS, stat, statfs, statx, umask, utimes};

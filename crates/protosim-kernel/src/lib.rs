@@ -53,7 +53,8 @@ pub use config::{Command, Config, Forward, Owner, User};
 pub use error::Error;
 pub use event::{CrashPoint, Event, Exit, HeldAt, Job, Phase, RunError, Stream, TracedCall};
 pub use fs::{
-    Attributes, DiskFault, Image, Mount, Persistence, STRICT_ONLY, SharedChange, Source, Storage,
+    Attributes, DiskFault, Image, Loss, Mount, Persistence, STRICT_ONLY, SharedChange, Source,
+    Storage,
 };
 pub use machine::{Hold, Machine, Stall};
 pub use net::{Control, Header, Packet, Transport};

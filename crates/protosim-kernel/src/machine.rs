@@ -162,8 +162,8 @@ impl Machine {
 
     /// Cuts the power: all jobs and sockets vanish without an event or a packet, and `seed` decides
     /// which unsynced changes reach the disk. Afterwards the machine is on again, without programs
-    /// and with its monotonic clock at zero. Returns what was lost, in phrases for a report.
-    pub fn lose_power(&mut self, seed: u64) -> Vec<String> {
+    /// and with its monotonic clock at zero. Returns what was lost.
+    pub fn lose_power(&mut self, seed: u64) -> Vec<fs::Loss> {
         self.end_lines();
         for space in self.kernel.tasks.spaces() {
             self.platform.destroy(space);

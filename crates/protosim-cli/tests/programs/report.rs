@@ -12,7 +12,7 @@ use crate::support::{Project, exit};
 const READER: &str = include_str!("../../../../tests/tests/report/reader.js");
 
 #[test]
-fn lost_write_and_fatal_line_come_first() {
+fn fault_and_fatal_line_come_first_without_harmless_losses() {
     let file = r#"
         [machines.db]
         setup = "touch a b c d e f"
@@ -22,9 +22,34 @@ fn lost_write_and_fatal_line_come_first() {
     let crash = r#"{"at": "4s", "do": {"power-loss": {"node": "db"}}, "for": "1s"}"#;
     let output = Project::new("cause", file).run_steps(crash, "");
     let first = output.exits(exit::CRASH).text.split("\n\n").nth(1).unwrap();
-    for part in ["Likely cause", "db crashes", "was never synced", "db logs fatal: bad log"] {
+    for part in ["Likely cause", "db crashes", "db logs fatal: bad log"] {
         assert!(first.contains(part), "no `{part}` at the start of:\n{}", output.text);
     }
+    assert!(!first.contains("was never synced"), "{first}");
+}
+
+#[test]
+fn likely_cause_has_the_lost_writes_that_the_failure_needs() {
+    let blamed = |name, recovery: &str| {
+        let file = "[machines.db]\nsetup = 'touch a b c d e'\nrun = 'sh {dir}/db'";
+        let project = Project::new(name, file);
+        let work = ": >used; sync; sleep 3; for name in a b c d e new; do echo x >$name; done";
+        project.write(
+            "db",
+            format!("if test -e used; then {recovery} || exit 1; fi; {work}; sleep 99"),
+        );
+        let crash = json!({"at": "4s", "do": {"power-loss": {"node": "db"}}, "for": "1s"});
+        let scenario = json!({"format": 1, "cluster": {"keeps": "nothing"}, "steps": [crash]});
+        project.write("crash.json", scenario.to_string());
+        let output = project.run("run crash.json");
+        let cause = output.exits(exit::CRASH).text.split("\n\n").nth(1).unwrap();
+        let mut files = vec!["a", "b", "c", "d", "e", "new"];
+        files.retain(|file| cause.contains(&format!("/data/{file} ")));
+        files
+    };
+    assert_eq!(blamed("one", "test -s d"), ["d"]);
+    assert_eq!(blamed("both", "test -s b -a -s e"), ["b", "e"]);
+    assert_eq!(blamed("name", "test -s new"), ["new"]);
 }
 
 #[test]

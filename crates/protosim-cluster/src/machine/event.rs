@@ -94,7 +94,9 @@ pub enum Event {
     Unsynced(String),
     /// The facts of the server have changed. The fields describe the change, and list all facts.
     Shown(String, Facts),
-    /// The disk has lost, corrupted or refused data, as the text describes.
+    /// A power loss has taken unsynced changes.
+    Lost(protosim_kernel::Loss),
+    /// The disk has corrupted or refused data, as the text describes.
     Damaged(String),
     /// Any other change of the machine.
     Noted(String),
@@ -156,6 +158,7 @@ impl Event {
             Self::Reached(place) => format!("reaches `{place}`"),
             Self::WorkArrived(work) => format!("hears of {work}"),
             Self::Unsynced(path) => format!("replies before {path} is synced"),
+            Self::Lost(loss) => format!("finds that {}", loss.phrase),
             Self::Shown(text, _)
             | Self::Reported { text, .. }
             | Self::Damaged(text)
@@ -186,6 +189,7 @@ impl Event {
             }
             Self::Leads
             | Self::Started(_)
+            | Self::Lost(_)
             | Self::Damaged(_)
             | Self::Noted(_)
             | Self::Violated(_) => Relevance::Turn,
@@ -223,6 +227,7 @@ impl process::Event for Event {
             Self::Sent(_)
             | Self::Reported { .. }
             | Self::Shown(..)
+            | Self::Lost(_)
             | Self::Damaged(_)
             | Self::Noted(_)
             | Self::Mark { .. }

@@ -18,7 +18,7 @@ use protosim_engine::engine::{
 use protosim_engine::faults::{Fault, FaultId};
 use protosim_engine::format;
 use protosim_engine::model::process_of;
-use protosim_engine::run::{self, Coverage, Finding, Totals, intern};
+use protosim_engine::run::{self, Coverage, Finding, LostWrite, MachineFile, Totals, intern};
 use protosim_engine::sut::Seen;
 use protosim_kernel::Core;
 
@@ -105,6 +105,7 @@ pub(crate) struct Record {
     /// Why the simulation could not go on.
     pub(super) aborted: Option<String>,
     outages: Outages,
+    pub(super) lost_writes: Vec<LostWrite>,
     /// The recorders of the workloads. A boot has none.
     recorders: Vec<Box<dyn Recorder>>,
     /// The number of requests, if a workload counts them itself.
@@ -306,6 +307,14 @@ impl Monitor {
         self.record.seen.push(Seen { process, at: now, event: seen });
     }
 
+    fn record_loss(&mut self, at: Time, node: NodeIndex, paths: &[String], text: &str) {
+        let name = self.cluster.config.name(node.number());
+        for path in paths {
+            let file = MachineFile { node, path: path.clone() };
+            self.record.lost_writes.push(LostWrite { at, file, text: format!("{name} {text}") });
+        }
+    }
+
     fn tap_syscalls(&mut self, now: Time, node: &Node) {
         if let Some(tap) = &mut self.tap {
             tap.syscalls(now, &node.machine, &node.syscalls.take());
@@ -474,6 +483,7 @@ impl Observer<Node> for Monitor {
                 self.record.starting.insert(node);
                 self.notes.transcript.push(now, node, &event.text(), LineKind::Remark);
             }
+            Event::Lost(loss) => self.record_loss(now, node, &loss.paths, &event.text()),
             Event::Damaged(text) => self.notes.transcript.push(now, node, text, LineKind::Damage),
             Event::Ready => self.record.starting.remove(node),
             Event::Started(_) | Event::Commanded | Event::Noted(_) | Event::Reported { .. } => {}

@@ -139,6 +139,9 @@ impl Simulation {
         for (position, node) in (0..).zip(&mut nodes) {
             node.run_context = Rc::clone(&run_context);
             prepare(node, position, cluster, scenario);
+            for file in controls.spared.iter().filter(|file| file.node.number() == position) {
+                node.machine.kernel.spare(&file.path);
+            }
         }
 
         watch.run_begins(cluster);

@@ -40,7 +40,7 @@ pub(super) enum LineKind {
     Command,
     /// What the simulator says about a machine.
     Remark,
-    /// Data that a disk has lost, corrupted or refused.
+    /// Data that a disk has corrupted or refused.
     Damage,
 }
 

@@ -76,7 +76,9 @@ impl Simulation {
         let mut properties = properties::results(&cluster, &outcome, &extent);
         properties.extend(judgement.results);
         let boot = monitor.run_context.age;
-        outcome.programs = Some(Box::new(ProgramDetails { boot, properties, suspects }));
+        let lost_writes = monitor.record.lost_writes.clone();
+        outcome.programs =
+            Some(Box::new(ProgramDetails { boot, properties, suspects, lost_writes }));
         if outcome.verdict == Verdict::Pass {
             record_statistics(&world, &outcome);
         }

@@ -18,6 +18,8 @@ pub struct Controls {
     pub until: Option<Time>,
     /// The deliberate bug of the servers.
     pub mutation: Option<Mutation>,
+    /// The files that keep their unsynced changes at a power loss.
+    pub spared: Vec<super::MachineFile>,
     /// Set this to `Some` to receive the random packet faults of each run.
     pub recorded: Option<Vec<(PacketName, PacketFault)>>,
     /// The directory of a failure, to which the run may add files of its own.

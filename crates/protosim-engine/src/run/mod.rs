@@ -41,5 +41,7 @@ pub use listener::{EventView, Listener, MessageView, NodeView, Notice, PacketVie
 pub use name::{Name, intern};
 pub use outcome::{FaultCounts, Outcome, Unfired, Verdict};
 pub use prepare::{prepare, setup};
-pub use programs::{ProgramDetails, PropertyResult, PropertyStatus, RunningProgram};
+pub use programs::{
+    LostWrite, MachineFile, ProgramDetails, PropertyResult, PropertyStatus, RunningProgram,
+};
 pub use watch::{RunObserver, Watch};

@@ -14,9 +14,31 @@ pub struct ProgramDetails {
     pub boot: Span,
     /// Each property of the test.
     pub properties: Vec<PropertyResult>,
-    /// Events that often cause a failure, such as the loss of an unsynced write. Each text begins
+    /// Events that often cause a failure, such as an error of a disk. Each text begins
     /// with the name of its machine.
     pub suspects: Vec<(Time, NodeIndex, String)>,
+    /// What power losses have taken, in order. Most of it is harmless.
+    pub lost_writes: Vec<LostWrite>,
+}
+
+/// A file or a directory of one machine.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub struct MachineFile {
+    /// The machine.
+    pub node: NodeIndex,
+    /// The absolute path there.
+    pub path: String,
+}
+
+/// Unsynced changes of a file's name or contents that a power loss has taken.
+#[derive(Clone, Debug)]
+pub struct LostWrite {
+    /// When the machine has started again.
+    pub at: Time,
+    /// The file.
+    pub file: MachineFile,
+    /// Describes the loss. It begins with the name of the machine.
+    pub text: String,
 }
 
 /// A property, and its result in one run.

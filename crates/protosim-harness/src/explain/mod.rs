@@ -14,6 +14,7 @@
 mod causal_trace;
 mod cause;
 pub mod decision;
+mod lost_writes;
 mod nearest;
 mod select;
 mod suspects;
@@ -95,7 +96,9 @@ impl Explanation {
             effects: states,
         };
 
-        let suspects = |programs| suspects::suspects(&trace, &subject, nearest.as_ref(), programs);
+        let lost = lost_writes::causes(system, scenario, outcome);
+        let suspects =
+            |programs| suspects::suspects(&trace, &subject, nearest.as_ref(), programs, lost);
         Self {
             title,
             suspects: outcome.programs.as_deref().map(suspects).unwrap_or_default(),

@@ -32,13 +32,14 @@ pub(super) fn suspects(
     subject: &Subject<'_>,
     nearest: Option<&Nearest>,
     programs: &ProgramDetails,
+    lost_writes: Vec<Cause>,
 ) -> Vec<Cause> {
     let remarked = |index, remark: Option<String>| Cause {
         effects: remark.into_iter().collect(),
         ..wording::cause(trace, index, &BTreeSet::new())
     };
 
-    let mut causes = Vec::new();
+    let mut causes = lost_writes;
     for (at, node, what) in programs.suspects.iter().cloned() {
         if at <= trace.until {
             causes.push(Cause {

@@ -51,6 +51,8 @@ pub(crate) struct Disk {
     pub(crate) is_strict: bool,
     /// Which unsynced changes survive a power loss.
     pub(crate) persistence: Persistence,
+    /// The paths whose changes survive every power loss.
+    pub(crate) spared: BTreeSet<String>,
     /// The time that a sync takes, in percent of the usual one.
     pub(crate) latency: u32,
     faults: BTreeSet<DiskFault>,
@@ -69,6 +71,7 @@ impl Default for Disk {
         Self {
             is_strict: false,
             persistence: Persistence::Random,
+            spared: BTreeSet::new(),
             latency: 100,
             faults: BTreeSet::new(),
             limit: CAPACITY,

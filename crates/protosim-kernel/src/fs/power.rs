@@ -8,6 +8,7 @@
 //! adds what POSIX also allows: a torn sector, and names that land in any order. [`lose_power`] is
 //! the entry point.
 
+use std::collections::BTreeSet;
 use std::ops::Range;
 
 use xxhash_rust::xxh3::xxh3_64;
@@ -16,7 +17,7 @@ use super::Vfs;
 use super::file::{Change, Edit, File, SIZE_MAX};
 use super::image::{Image, SECTOR, pieces, within};
 use super::journal::Operation;
-use super::tree::{Ino, Kind, ROOT, Tree};
+use super::tree::{Kind, ROOT, Tree};
 use crate::abi::*;
 use crate::clock::Nanos;
 use crate::kernel::Kernel;
@@ -28,6 +29,15 @@ pub const STRICT_ONLY: &str = " (only with the strict setting)";
 
 /// The most losses that a report lists.
 const PHRASES_MAX: usize = 12;
+
+/// Unsynced changes that a power loss has taken.
+#[derive(Clone, Debug)]
+pub struct Loss {
+    /// Describes them for a report.
+    pub phrase: String,
+    /// The paths that [`Machine::spare`](crate::Machine::spare) needs to prevent this loss.
+    pub paths: Vec<String>,
+}
 
 /// Which unsynced changes survive a power loss. Real file systems can show each of these.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -290,15 +300,20 @@ fn describe_loss(
     phrase
 }
 
-/// The report's phrase for a lost change of names.
-fn describe_undone(tree: &Tree, operation: &Operation) -> String {
+/// The paths that an operation changes. The last one of a rename is the new name.
+fn changed_paths(tree: &Tree, operation: &Operation) -> Vec<String> {
     let paths = operation.links.iter().map(|link| {
         let directory =
             if link.directory == ROOT { String::new() } else { tree.display(link.directory) };
         format!("{directory}/{}", String::from_utf8_lossy(&link.name))
     });
+    paths.collect()
+}
+
+/// The report's phrase for a lost change of names.
+fn describe_undone(tree: &Tree, operation: &Operation) -> String {
     let call = operation.call.name();
-    let paths = paths.collect::<Vec<_>>().join(" to ");
+    let paths = changed_paths(tree, operation).join(" to ");
     let directory = tree.display(operation.links[operation.links.len() - 1].directory);
     format!("`{call}` of {paths} is undone: the directory {directory} was not synced afterwards")
 }
@@ -309,13 +324,17 @@ fn recover_names(
     seed: Seed,
     persistence: Persistence,
     is_strict: bool,
-) -> Vec<String> {
+    spared: &BTreeSet<String>,
+) -> Vec<Loss> {
     let point = match persistence.survivors() {
         Some(Survivors { names: true, .. }) => tree.journal.len(),
         Some(Survivors { names: false, .. }) => 0,
         None => cut(seed, tree.journal.len(), "cut of journal", &[]),
     };
     let kept = tree.with_dependencies(|index, operation| {
+        if changed_paths(tree, operation).last().is_some_and(|path| spared.contains(path)) {
+            return true;
+        }
         if !is_strict {
             // An implied operation is one that real file systems have saved along with a file's
             // sync.
@@ -332,16 +351,19 @@ fn recover_names(
     let needed = tree.with_dependencies(|_, operation| operation.is_implied);
     let last_in_order = (0..kept.len()).rfind(|index| kept[*index] && !needed[*index]);
     let lost = tree.journal.iter().enumerate().filter(|(index, _)| !kept[*index]);
-    let phrases = lost.map(|(index, operation)| {
+    let losses = lost.map(|(index, operation)| {
         let needs_strict = needed[index] || last_in_order.is_some_and(|last| index < last);
-        describe_undone(tree, operation) + if needs_strict { STRICT_ONLY } else { "" }
+        Loss {
+            phrase: describe_undone(tree, operation) + if needs_strict { STRICT_ONLY } else { "" },
+            paths: Vec::from_iter(changed_paths(tree, operation).pop()),
+        }
     });
 
-    let phrases = phrases.collect();
+    let losses = losses.collect();
 
     tree.commit(|index, _| kept[index]);
     tree.journal.clear();
-    phrases
+    losses
 }
 
 /// Fills the cache from the disk, and drops all nodes that have no name there.
@@ -379,8 +401,7 @@ fn remount(tree: &mut Tree) {
     }
 }
 
-/// Decides which unsynced changes have reached the disk. Returns the others, in phrases for a
-/// report.
+/// Decides which unsynced changes have reached the disk. Returns the others.
 ///
 /// All address spaces have just been destroyed, and no file was closed. Afterwards the caller
 /// forgets all open files and processes, and clears all shared memory.
@@ -388,7 +409,7 @@ pub(crate) fn lose_power(
     kernel: &mut Kernel,
     platform: &mut dyn Platform,
     seed: Seed,
-) -> Vec<String> {
+) -> Vec<Loss> {
     let dirty = Vfs::new(kernel, platform).dirty_files(Nanos::MAX);
     super::clear_memory(kernel);
     let tree = &mut kernel.fs.tree;
@@ -398,38 +419,53 @@ pub(crate) fn lose_power(
     let is_strict = disk.is_strict
         && disk.persistence == Persistence::Random
         && seed.below(2, "strict", &[]) == 0;
-    let mut losses: Vec<(Ino, String)> = Vec::new();
+    let mut damaged = Vec::new();
     for ino in dirty {
+        // This is the path before the loss. A report has the one after it, if a rename is undone.
+        let path = tree.display(ino);
+        if disk.spared.contains(&path) {
+            tree.update(ino, |file| file.disk = file.cache.clone());
+            continue;
+        }
+
         let file = tree.file(ino);
         let seed = Seed(seed.draw("file", &[tree[ino].key]));
         if !file.stale.is_empty() && file.errors > 0 {
-            losses.push((
-                ino,
-                "lost the bytes of a failed write-back, which no later `fsync` repeats".into(),
-            ));
+            let phrase = "lost the bytes of a failed write-back, which no later `fsync` repeats";
+            damaged.push((ino, path.clone(), phrase.to_owned()));
         }
 
         if !file.changes.is_empty() {
             let (image, phrase) =
                 recover(file, &Draws::new(seed, file, disk.persistence, is_strict));
             tree.update(ino, |file| file.disk = image);
-            losses.extend(phrase.map(|phrase| (ino, phrase)));
+            damaged.extend(phrase.map(|phrase| (ino, path, phrase)));
         }
     }
 
-    let mut phrases = recover_names(tree, seed, disk.persistence, is_strict);
+    let undone = recover_names(tree, seed, disk.persistence, is_strict, &disk.spared);
     remount(tree);
 
-    // Lost bytes do not matter in a file that is gone entirely.
-    losses.retain(|(ino, _)| tree.get(*ino).is_some());
-    phrases
-        .splice(..0, losses.iter().map(|(ino, phrase)| format!("{} {phrase}", tree.display(*ino))));
+    let mut losses = Vec::new();
+    for (ino, path, phrase) in damaged {
+        // Lost bytes do not matter in a file that is gone entirely.
+        if tree.get(ino).is_some() {
+            losses.push(Loss {
+                phrase: format!("{} {phrase}", tree.display(ino)),
+                paths: vec![path],
+            });
+        }
+    }
+    losses.extend(undone);
 
     // Losses that need the strict setting come first, so that shortening the list keeps them.
-    phrases.sort_by_key(|phrase| !phrase.ends_with(STRICT_ONLY));
-    if phrases.len() > PHRASES_MAX {
-        let more = phrases.drain(PHRASES_MAX - 1..).count();
-        phrases.push(format!("{more} more unsynced changes are lost"));
+    losses.sort_by_key(|loss| !loss.phrase.ends_with(STRICT_ONLY));
+    if losses.len() > PHRASES_MAX {
+        let more = losses.split_off(PHRASES_MAX - 1);
+        losses.push(Loss {
+            phrase: format!("{} more unsynced changes are lost", more.len()),
+            paths: more.into_iter().flat_map(|loss| loss.paths).collect(),
+        });
     }
 
     disk.boots += 1;
@@ -437,5 +473,5 @@ pub(crate) fn lose_power(
     kernel.fs.aio = super::aio::Aio::default();
     kernel.fs.watchers = super::inotify::Watchers::default();
     kernel.fs.locks.clear(None);
-    phrases
+    losses
 }

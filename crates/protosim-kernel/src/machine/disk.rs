@@ -20,6 +20,11 @@ impl Machine {
         self.kernel.fs.disk.persistence = persistence;
     }
 
+    /// Lets the name and the contents of a file survive power losses, as if they had been synced.
+    pub fn spare(&mut self, path: &str) {
+        self.kernel.fs.disk.spared.insert(path.to_owned());
+    }
+
     /// Starts or ends a fault of the disk.
     pub fn set_disk_fault(&mut self, fault: DiskFault, is_on: bool) {
         fs::set_fault(&mut self.kernel, fault, is_on);

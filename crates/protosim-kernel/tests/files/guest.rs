@@ -250,7 +250,7 @@ impl Guest {
     pub(crate) fn lose_power(&mut self, seed: u64) -> Vec<String> {
         let losses = self.machine.lose_power(seed);
         self.start();
-        losses
+        losses.into_iter().map(|loss| loss.phrase).collect()
     }
 
     /// Runs until the current call returns, or for `span` nanoseconds.

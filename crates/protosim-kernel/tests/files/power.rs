@@ -84,7 +84,8 @@ fn outcomes(old: &str, steps: &str, is_strict: bool) -> Vec<(String, Vec<String>
     let (before, mut snapshot, mut texts) = (files(&mut machine), machine, BTreeMap::new());
     let outcome = |seed| {
         let mut machine = snapshot.fork();
-        let (losses, after) = (machine.lose_power(seed), files(&mut machine));
+        let losses: Vec<_> = machine.lose_power(seed).into_iter().map(|loss| loss.phrase).collect();
+        let after = files(&mut machine);
         assert!(
             before == after || !losses.is_empty(),
             "{steps}: {} has no phrase",

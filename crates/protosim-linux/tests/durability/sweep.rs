@@ -115,7 +115,7 @@ impl Run {
         } else {
             self.report.push(format!("power loss {moment}"));
             let seed = self.below(u64::MAX);
-            self.report.extend(self.machine.lose_power(seed));
+            self.report.extend(self.machine.lose_power(seed).into_iter().map(|loss| loss.phrase));
         }
         self.crash_points = u64::MAX;
         Ok(())

@@ -95,7 +95,7 @@ impl Supervisor {
     pub(crate) fn lose_power(&mut self, kernel: &mut Machine, seed: u64) {
         // The most important loss comes first, but a report shows the last events of a step.
         let losses = kernel.lose_power(seed).into_iter().rev();
-        self.events.extend(losses.map(|loss| Event::Damaged(format!("finds that {loss}"))));
+        self.events.extend(losses.map(Event::Lost));
         set_disk(kernel, ORDINARY, DiskFailureMode::default());
         self.tasks.clear();
         self.facts.clear();
