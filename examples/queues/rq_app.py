@@ -27,7 +27,11 @@ def failed():
 
 def state(job):
     found = queue.fetch_job(job)
-    return [found.get_status(), found.exc_info] if found else []
+    if not found:
+        return []
+    # `exc_info` has only the latest result, so a success would hide an earlier failure.
+    errors = [result.exc_string for result in found.results() if result.exc_string]
+    return [found.get_status(), *errors]
 
 
 def clean():

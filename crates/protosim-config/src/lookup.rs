@@ -31,6 +31,9 @@ const SYSTEM: [&str; 7] = ["/usr", "/etc", "/bin", "/sbin", "/lib", "/lib32", "/
 /// A command with one of these characters outside of quotes needs a shell.
 const SHELL_SYNTAX: &str = "|&;<>()$`*?[~#\n";
 
+/// Shell builtins that only prepare for the next command.
+const PREPARATIONS: [&str; 7] = [".", "cd", "export", "set", "source", "ulimit", "umask"];
+
 /// Programs whose first argument says more than their own name.
 const INTERPRETERS: [&str; 7] = ["python", "node", "ruby", "perl", "bash", "sh", "java"];
 
@@ -178,7 +181,7 @@ impl Lookup {
             for word in &words {
                 self.find(word).ok();
             }
-            return Ok((name(&words), arguments));
+            return Ok((script_name(text), arguments));
         }
         if !is_own(program) {
             let path = self.find(program)?;
@@ -260,14 +263,11 @@ fn host_path() -> Vec<PathBuf> {
 /// A program of an image, with the user, the environment and the directory of `base`.
 pub fn program_in_image(base: &Command, arguments: Vec<String>) -> Program {
     // `sh -c SCRIPT` is named after the program in its script.
-    let words = match &arguments[..] {
-        [shell, flag, script, ..] if shell.ends_with("sh") && flag == "-c" => shlex::split(script),
-        _ => None,
+    let name = match &arguments[..] {
+        [shell, flag, script, ..] if shell.ends_with("sh") && flag == "-c" => script_name(script),
+        _ => name(&arguments),
     };
-    Program {
-        name: name(words.as_ref().unwrap_or(&arguments)),
-        command: Command { arguments, ..base.clone() },
-    }
+    Program { name, command: Command { arguments, ..base.clone() } }
 }
 
 /// The same for a command line. The image needs a shell only if the line does.
@@ -292,21 +292,51 @@ fn split(text: &str) -> Result<CommandLine, Diagnostic> {
 }
 
 fn needs_shell(text: &str) -> bool {
+    !shell_syntax(text).is_empty()
+}
+
+/// The characters of a line that a shell would interpret, with their offsets.
+fn shell_syntax(text: &str) -> Vec<(usize, char)> {
+    let mut found = Vec::new();
     let mut quote = None;
-    let mut letters = text.chars();
-    while let Some(letter) = letters.next() {
+    let mut letters = text.char_indices();
+    while let Some((offset, letter)) = letters.next() {
         match (quote, letter) {
             (Some(open), _) if letter == open => quote = None,
             // Single quotes protect everything. Double quotes still allow substitutions.
             (Some('\''), _) => {}
             (_, '\\') => drop(letters.next()),
-            (Some(_), '$' | '`') => return true,
+            (Some(_), '$' | '`') => found.push((offset, letter)),
             (None, '\'' | '"') => quote = Some(letter),
-            (None, _) if SHELL_SYNTAX.contains(letter) => return true,
+            (None, _) if SHELL_SYNTAX.contains(letter) => found.push((offset, letter)),
             _ => {}
         }
     }
-    false
+    found
+}
+
+/// The name of a shell line in reports. It is `sh` if any of several programs may be what fails.
+fn script_name(script: &str) -> String {
+    let mut commands = Vec::new();
+    let mut start = 0;
+    for (offset, letter) in shell_syntax(script) {
+        let is_redirection = script[..offset].ends_with(['<', '>']);
+        if ";&|\n".contains(letter) && !is_redirection {
+            commands.extend(shlex::split(&script[start..offset]));
+            start = offset + 1;
+        }
+    }
+    commands.extend(shlex::split(&script[start..]));
+
+    commands.retain(|words| {
+        let program = words.iter().find(|word| !word.contains('='));
+        program.is_some_and(|program| !PREPARATIONS.contains(&program.as_str()))
+    });
+    match &commands[..] {
+        [only] => name(only),
+        [.., last] if last.iter().any(|word| word == "exec") => name(last),
+        _ => "sh".to_owned(),
+    }
 }
 
 /// The name of a command in reports: that of its program or script.
@@ -380,8 +410,11 @@ mod tests {
             ("/usr/bin/etcd --name a", "etcd"),
             ("python3.11 -u /x/web.py", "web.py"),
             ("cd /data && A=1 exec redis-server x.conf", "redis-server"),
+            ("mkdir a; exec etcd", "etcd"),
+            ("cd /app && node web.js 'a;b' 2>&1", "web.js"),
+            ("sleep 1; exit 3", "sh"),
         ] {
-            assert_eq!(name(&shlex::split(command).unwrap()), expected);
+            assert_eq!(script_name(command), expected);
         }
     }
 }

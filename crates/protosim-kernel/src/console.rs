@@ -11,6 +11,7 @@ use crate::descriptors::FileId;
 use crate::event::{Event, Job, Stream};
 use crate::kernel::Kernel;
 use crate::poll::{self, Readiness};
+use crate::process::Pid;
 
 /// A longer line is split, so that output without line ends needs bounded memory.
 const LINE_MAX: usize = 1 << 20;
@@ -36,6 +37,8 @@ pub(crate) struct Consoles {
     inputs: BTreeMap<Job, Input>,
     /// The beginnings of lines whose end is still missing.
     lines: BTreeMap<(Job, Stream), Vec<u8>>,
+    /// The thread that has last written to the standard error of each job.
+    error_writers: BTreeMap<Job, Pid>,
 }
 
 impl Consoles {
@@ -74,9 +77,22 @@ pub(crate) fn available(kernel: &Kernel, console: Console) -> u32 {
     kernel.consoles.inputs.get(&job).map_or(0, |input| input.bytes.len() as u32)
 }
 
-/// Reports each line that `bytes` completes, and buffers the rest.
-pub(crate) fn write(kernel: &mut Kernel, console: Console, bytes: &[u8]) -> u64 {
+/// Takes the output of a thread.
+pub(crate) fn write(kernel: &mut Kernel, thread: Pid, console: Console, bytes: &[u8]) -> u64 {
     let Console::Output(job, stream) = console else { return 0 };
+    if stream == Stream::Stderr {
+        kernel.consoles.error_writers.insert(job, thread);
+    } else if stream == Stream::Stdout && kernel.consoles.error_writers.get(&job) == Some(&thread) {
+        // The thread has moved on. If its warning lacks a newline, that would otherwise appear at
+        // the exit, and pass for the reason.
+        end_line(kernel, job, Stream::Stderr);
+    }
+    append(kernel, job, stream, bytes);
+    bytes.len() as u64
+}
+
+/// Reports each line that `bytes` completes, and buffers the rest.
+fn append(kernel: &mut Kernel, job: Job, stream: Stream, bytes: &[u8]) {
     let line = kernel.consoles.lines.entry((job, stream)).or_default();
     for part in bytes.split_inclusive(|byte| *byte == b'\n') {
         line.extend_from_slice(part);
@@ -86,15 +102,18 @@ pub(crate) fn write(kernel: &mut Kernel, console: Console, bytes: &[u8]) -> u64 
             kernel.events.push(Event::Line { job, stream, text });
         }
     }
-    bytes.len() as u64
 }
 
 /// Reports the unfinished lines of a job.
 pub(crate) fn flush(kernel: &mut Kernel, job: Job) {
-    for stream in [Stream::Stdout, Stream::Stderr] {
-        if kernel.consoles.lines.get(&(job, stream)).is_some_and(|line| !line.is_empty()) {
-            write(kernel, Console::Output(job, stream), b"\n");
-        }
+    end_line(kernel, job, Stream::Stdout);
+    end_line(kernel, job, Stream::Stderr);
+    kernel.consoles.error_writers.remove(&job);
+}
+
+fn end_line(kernel: &mut Kernel, job: Job, stream: Stream) {
+    if kernel.consoles.lines.get(&(job, stream)).is_some_and(|line| !line.is_empty()) {
+        append(kernel, job, stream, b"\n");
     }
 }
 

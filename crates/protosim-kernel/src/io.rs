@@ -55,7 +55,7 @@ pub(crate) fn write_bytes(
         Object::Notifier(_) => poll::write(call, id, bytes),
         Object::Inotify | Object::Signals(_) => Err(Errno::EINVAL.into()),
         Object::Terminal(end) => terminal::write(call, id, end, bytes),
-        Object::Console(console) => Ok(console::write(call.kernel, console, bytes)),
+        Object::Console(console) => Ok(console::write(call.kernel, call.tid, console, bytes)),
     }
 }
 

@@ -7,6 +7,7 @@ use insta::assert_snapshot;
 use protosim_engine::engine::Span;
 use serde_json::{Value, json};
 
+use crate::signatures::places;
 use crate::support::{CALM, Project, exit, guest_command};
 
 /// A queue in the files of the client's machine. `work` is what happens to each job `$id`.
@@ -56,6 +57,39 @@ fn each_way_to_go_wrong_is_its_own_property() {
     queue("late", late, "")
         .run(CALM)
         .has(exit::NO_PROGRESS, &["jobs-complete", "only when a new job has come"]);
+}
+
+#[test]
+fn job_that_outlasts_the_new_job_that_woke_it_is_late_and_not_lost() {
+    let project = queue("slow", ":", "");
+    project.write("done", "test -e woken && cat queue; grep ^779 queue && : >woken; :");
+    project
+        .run(CALM)
+        .has(exit::NO_PROGRESS, &["only when a new job has come"])
+        .lacks("no-lost-jobs");
+}
+
+#[test]
+fn lost_jobs_are_named_after_their_last_steps_their_errors_and_their_states() {
+    let keys = format!(
+        "state = 'echo {{id}} running'\n[machines.db]\nrun = '{}'\nready.port = 7000\n\
+         environment.COUNTER = '1'\n[machines.app]\nrun = 'bash {{dir}}/work'\nafter = ['db']",
+        guest_command("jobs::counter")
+    );
+    let project = queue("steps", "[ $id -lt 7700003 ] || echo $id >>done", &keys);
+    project.write(
+        "work",
+        "exec 3<>/dev/tcp/db/7000; sleep 30
+        echo take 7700001 >&3; sleep 1; echo ConnectionError: reset by peer; sleep 1
+        echo ack 7700002 >&3; sleep 1; echo recovery 7 failed: Connection refused; sleep 9999",
+    );
+    assert_eq!(
+        places(&project),
+        [
+            "no-lost-jobs (last step app → db `ack`, error `recovery failed`, state `running`)",
+            "no-lost-jobs (last step app → db `take`, state `running`)",
+        ]
+    );
 }
 
 #[test]

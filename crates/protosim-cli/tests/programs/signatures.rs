@@ -4,6 +4,8 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
+use regex::Regex;
+
 use crate::store::store;
 use crate::support::{CALM, Output, Project, exit};
 
@@ -27,6 +29,88 @@ fn answer(value: &str) -> String {
 
 fn signature(output: &Output) -> String {
     output.record()["signature"].as_str().expect(&output.text).to_owned()
+}
+
+/// The failures in the summary of a calm seed, each as `property (place)`.
+pub(crate) fn places(project: &Project) -> Vec<String> {
+    let output = project.run("sweep --seeds 0..1 --jobs 1 --profile calm --count-failures");
+    let line = Regex::new(r"(\S+) [0-9a-f]{16}(.*): seed 0").unwrap();
+    let found = line.captures_iter(&output.text).map(|parts| format!("{}{}", &parts[1], &parts[2]));
+    found.collect::<BTreeSet<_>>().into_iter().collect()
+}
+
+/// The failures of a suite that prints `output`, and exits with `code`.
+fn places_of_suite(output: &str, code: u8) -> Vec<String> {
+    let file = format!(
+        "machines.idle.run = 'sleep 999'\nworkload.suite.command = 'cat output; exit {code}'"
+    );
+    let project = Project::new("suite", &file);
+    project.write("output", output);
+    places(&project)
+}
+
+#[test]
+fn http_status_stays_and_a_shell_line_is_not_named_after_its_first_word() {
+    assert_eq!(
+        places_of_suite("curl: (22) The requested URL returned error: 404", 22),
+        [
+            "suite-passes (sh on client exits with code 22: curl: The requested URL returned error, HTTP 404)"
+        ]
+    );
+}
+
+/// The samples are the output of the real runners.
+#[test]
+fn failed_tests_are_named_without_junit() {
+    let samples = include_str!("test_runners.txt").split("$ ").skip(1);
+    let mut text = String::new();
+    for (command, output) in samples.map(|sample| sample.split_once('\n').unwrap()) {
+        text += &format!("$ {command}\n{}\n\n", places_of_suite(output, 1).join("\n"));
+    }
+    insta::assert_snapshot!(text);
+    assert!(places_of_suite("--- FAIL: TestThatIsRetried (0.00s)", 0).is_empty());
+}
+
+#[test]
+fn failed_test_does_not_hide_the_crash_of_its_runner() {
+    let found = places_of_suite("--- FAIL: TestA (0.00s)\nfatal error: concurrent map writes", 2);
+    assert!(found[0].starts_with("suite-passes") && found[1].contains("TestA"), "{found:?}");
+}
+
+#[test]
+fn warnings_at_the_start_are_not_the_reason_for_an_exit() {
+    let project = Project::new("warnings", "machines.db.run = 'sh {dir}/db'");
+    project
+        .write("db", "printf 'slow clock' >&2; echo WARNING saves may fail; echo Bad log; exit 1");
+    assert_eq!(places(&project), ["no-crash (db on db exits with code 1: Bad log)"]);
+}
+
+#[test]
+fn forbidden_line_is_named_after_its_words() {
+    let file = "forbid = ['ERROR']\nmachines.db.run = 'echo ERROR no page 7; exec sleep 99'";
+    assert_eq!(
+        places(&Project::new("forbidden", file)),
+        ["no-forbidden-log (`ERROR` on db: ERROR no page)"]
+    );
+}
+
+#[test]
+fn stored_failure_is_shrunk_and_replayed_under_its_own_signature() {
+    let project = with_client("stored", "register", &format!("{}; echo corrupt >&2", answer("1")));
+    let read = r#"{"at": "1ms", "do": {"request": {"from": "c0", "operation": "read k0"}}}"#;
+    let record = project.run_steps(read, "--format json").record();
+    let second = record["further"][0]["signature"].as_str().unwrap();
+    project.write(&format!("{second}-seed-0/scenario.json"), project.read("steps.json"));
+    for command in ["replay", "shrink --runs 3 --jobs 1"] {
+        assert_eq!(
+            signature(&project.run(&format!("{command} {second}-seed-0 --format json"))),
+            second
+        );
+    }
+
+    project.edit_config("'corrupt'", "");
+    let fixed = project.run(&format!("shrink {second}-seed-0/scenario.json"));
+    assert!(fixed.text.contains("no longer fails with the signature"), "{}", fixed.text);
 }
 
 #[test]

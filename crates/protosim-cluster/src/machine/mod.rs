@@ -17,6 +17,7 @@ mod node;
 mod outage;
 pub mod output;
 mod provision;
+pub mod reason;
 mod supervisor;
 
 pub use self::agent::{Agent, ClientSettings, Counters, Machine, Work};

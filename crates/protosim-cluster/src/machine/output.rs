@@ -9,6 +9,8 @@ use std::collections::VecDeque;
 use protosim_engine::format::abridged;
 use serde_json::{Map, Value};
 
+use super::reason;
+
 /// The number of lines in the message of a failure.
 const MAX_LINES: usize = 12;
 
@@ -30,7 +32,7 @@ const FATAL_WORDS: [&str; 6] =
 const HARMLESS_LEVELS: [&str; 4] = [r#""level":"info""#, "level=info", "[info]", "[debug]"];
 
 /// Whether a log line looks like the report of an error.
-pub(crate) fn is_error(line: &str) -> bool {
+pub fn is_error(line: &str) -> bool {
     has_word(line, &ERROR_WORDS)
 }
 
@@ -57,7 +59,7 @@ pub(crate) fn message(line: &str) -> String {
 
 /// A line for a report that shows the time itself. It has no timestamp, and the error in a line of
 /// JSON follows the message.
-pub(crate) fn readable(line: &str) -> String {
+pub fn readable(line: &str) -> String {
     let Ok(mut fields) = serde_json::from_str::<Map<String, Value>>(line) else {
         return without_timestamp(line.trim_start()).to_owned();
     };
@@ -134,8 +136,9 @@ impl Tail {
         if !is_frame(line) {
             self.age += 1;
             // A last word such as "ERROR Exiting JVM with code 1" is no reason.
-            if is_error(line) && !(self.error.is_some() && line.to_lowercase().contains("exiting"))
-            {
+            let is_farewell = self.error.is_some() && line.to_lowercase().contains("exiting");
+            // Nor is advice at the start, such as "WARNING: a save may fail under low memory".
+            if is_error(line) && !is_farewell && !line.contains("WARNING") {
                 self.error = Some(line.to_owned());
                 self.age = 0;
             } else if self.age >= MAX_LINES {
@@ -211,13 +214,13 @@ impl Tail {
             return None;
         }
         let fatal = self.fatal.as_ref().map(|fatal| fatal.lines.join(" "));
-        fatal.or_else(|| self.error.clone()).map(|line| constant(&line))
+        fatal.or_else(|| self.error.clone()).map(|line| signature(&line))
     }
 
     /// The same for a program that exits by itself. Its last line may be a reason too.
     pub(super) fn cause(&self) -> Option<String> {
         let last = if self.is_silent { None } else { self.lines.back() };
-        self.error().or_else(|| self.error.as_ref().or(last).map(|line| constant(line)))
+        self.error().or_else(|| self.error.as_ref().or(last).map(|line| signature(line)))
     }
 }
 
@@ -286,7 +289,7 @@ fn is_frame(line: &str) -> bool {
 }
 
 /// Whether a line continues the one before it, as a frame of a stack does.
-pub(crate) fn is_indented(line: &str) -> bool {
+pub fn is_indented(line: &str) -> bool {
     line.starts_with("  ") || line.starts_with('\t')
 }
 
@@ -300,6 +303,11 @@ pub fn constant(line: &str) -> String {
     let words: Vec<&str> =
         words.filter(|word| !word.contains(|letter: char| letter.is_ascii_digit())).collect();
     words.join(" ").chars().take(MAX_SIGNATURE_CHARS).collect()
+}
+
+/// What a signature keeps of a program's last error.
+fn signature(line: &str) -> String {
+    reason::with_status(constant(line), line)
 }
 
 #[cfg(test)]

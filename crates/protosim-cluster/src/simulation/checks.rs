@@ -14,7 +14,7 @@ use super::run::Simulation;
 use super::wait::has_corrupt_file;
 use super::{boot, phases};
 use crate::config::{Check, HISTORY_FILE, Holds};
-use crate::machine::{Execution, Goal, NodeCommand, exit_text};
+use crate::machine::{Execution, Goal, NodeCommand, exit_text, reason};
 
 /// The maximum number of lines in a check's output in a message.
 const MAX_LINES: usize = 12;
@@ -162,11 +162,12 @@ fn finding(check: &Check, execution: &Execution, is_silent: bool, limit: Span) -
         message += "\n\nAll machines were ready. If the check may fail for a while, set `within`.";
     }
 
+    let place = if is_silent { format!("`{name}` {symptom}") } else { format!("`{name}`") };
     let is_timeout = !limit.is_zero() || is_silent && exit.is_none();
     Finding {
         kind: if is_timeout { FindingKind::NoProgress } else { FindingKind::Safety },
         property: "check",
-        place: if is_silent { format!("`{name}` {symptom}") } else { format!("`{name}`") },
+        place: reason::with_status(place, &lines.join("\n")),
         message,
         at: Time::ZERO,
     }

@@ -71,8 +71,8 @@ pub(super) fn results(
 /// The property of a finding. Named checks and assertions are properties of their own.
 fn name(Finding { property, place, .. }: &Finding) -> String {
     match (*property, place.strip_prefix('`').and_then(|rest| rest.split_once('`'))) {
-        ("check", Some((name, _))) => format!("check `{name}`"),
-        ("assertion" | "test", _) => format!("{property} `{place}`"),
+        ("check" | "test", Some((name, _))) => format!("{property} `{name}`"),
+        ("assertion", _) => format!("{property} `{place}`"),
         _ => (*property).to_owned(),
     }
 }

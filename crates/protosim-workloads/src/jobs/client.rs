@@ -13,7 +13,9 @@ use std::sync::Arc;
 
 use protosim_cluster::config::Program;
 use protosim_cluster::history::{Answer, Operation, Output};
-use protosim_cluster::machine::{Agent, ClientSettings, Event, Exited, Machine, Purpose, Work};
+use protosim_cluster::machine::{
+    Agent, ClientSettings, Event, Exited, Machine, Purpose, Work, reason,
+};
 use protosim_cluster::scenario::Scenario;
 use protosim_cluster::workload::{Coordinator, Recorder, Workload};
 use protosim_engine::engine::{NodeIndex, Span};
@@ -308,7 +310,7 @@ impl Ending {
             let within = jobs.within;
             let message = format!("`{command}` fails for {within} without faults:\n\n    {error}");
             let kind = FindingKind::NoProgress;
-            let place = format!("`{command}` fails");
+            let place = reason::with_status(format!("`{command}` fails"), error);
             machine.emit(Event::violated(kind, "requests-answered", place, message));
             return None;
         }
@@ -357,6 +359,12 @@ impl Ending {
     ) -> Option<Span> {
         let timeout = jobs.config.timeout;
         let served = self.ledger.served(round);
+        // The probe may have woken older jobs, which take longer than it. Those are late, not lost.
+        let misses_jobs = jobs.delivery != Delivery::AtMostOnce && !self.ledger.is_drained();
+        if served.is_some() && misses_jobs && !self.is_overdue {
+            return Some(self.backoff(jobs, machine.now));
+        }
+
         let problems = self.ledger.problems(jobs.delivery);
         let is_last_round = !problems.is_empty() || round + 1 >= jobs.workers.count();
         if let Some(job) = served
@@ -374,8 +382,9 @@ impl Ending {
 
         if served.is_some() || self.is_overdue {
             if machine.supervisor.config.commands.contains_key(STATE) {
-                for (_, affected) in &problems {
-                    self.queue.push_back(ledger::about(STATE, affected[0]));
+                for (problem, affected) in &problems {
+                    let examined = problem.examined(affected).iter();
+                    self.queue.extend(examined.map(|job| ledger::about(STATE, *job)));
                 }
             }
             self.stage = Stage::Explaining;

@@ -45,6 +45,13 @@ pub(super) enum Problem {
     Untaken(u32),
 }
 
+impl Problem {
+    /// Those of the affected jobs that may each have a cause of their own.
+    pub(super) fn examined(self, jobs: &[JobId]) -> &[JobId] {
+        if let Self::Untaken(_) = self { &jobs[..1] } else { jobs }
+    }
+}
+
 #[derive(Clone, Debug, Default)]
 pub(super) struct Ledger {
     /// How often each job was submitted.
@@ -164,7 +171,11 @@ impl Ledger {
             let lost = self.open(&self.latest);
             let mut late = self.open(drained);
             late.retain(|job| !lost.contains(job));
-            problems.extend([(Problem::Lost, lost), (Problem::Late, late)]);
+            // The probe may have woken a job that is still running.
+            if self.is_overdue {
+                problems.push((Problem::Lost, lost));
+            }
+            problems.push((Problem::Late, late));
         }
 
         if delivery != Delivery::AtLeastOnce {

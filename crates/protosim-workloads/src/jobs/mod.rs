@@ -21,6 +21,7 @@ mod ledger;
 mod promise;
 mod recorder;
 mod scan;
+mod signature;
 mod table;
 mod trail;
 mod verdict;

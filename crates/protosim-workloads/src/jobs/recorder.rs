@@ -12,6 +12,7 @@ use protosim_kernel::Packet;
 
 use super::id::JobId;
 use super::ledger::SUBMIT;
+use super::signature::LoggedError;
 use super::trail::Trail;
 
 /// A client's report that a probe, one of the jobs that test the workers at the end, is done.
@@ -48,6 +49,7 @@ impl Recorder for JobRecorder {
     fn event(&mut self, now: Time, node: NodeIndex, event: &Event) {
         if let Event::Logged(line) = event {
             self.follow(now, node, None, line.as_bytes());
+            self.trail.errors.extend(LoggedError::of(now, node, line));
         } else if let Event::Invoked { operation, .. } = event {
             self.is_listing = operation.function() != SUBMIT;
             if !self.is_listing {

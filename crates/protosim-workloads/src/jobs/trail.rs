@@ -7,18 +7,18 @@
 //! failure its timeline and the fault by which it is grouped. A job with a `round` is one of those
 //! that test the workers after the faults.
 
-use std::collections::{BTreeMap, BTreeSet};
+use std::collections::BTreeMap;
 
 use protosim_cluster::config::Config;
 use protosim_engine::engine::{NodeIndex, NodeSet, Span, Time};
-use protosim_engine::faults::{Fault, FaultId, Selector};
+use protosim_engine::faults::{Fault, FaultId};
 use protosim_engine::format;
 use protosim_kernel::Packet;
 
 use super::excerpt::excerpt;
 use super::id::JobId;
-use super::promise::Jobs;
 use super::scan::long_runs;
+use super::signature::LoggedError;
 
 /// The most sightings of a job. Its first and its last ones are kept.
 const KEPT: usize = 24;
@@ -32,12 +32,14 @@ const UUID_HYPHENS: [usize; 4] = [8, 13, 18, 23];
 
 /// A packet or a log line that names a job.
 #[derive(Clone, Debug)]
-struct Sighting {
-    at: Time,
-    from: NodeIndex,
+pub(super) struct Sighting {
+    pub(super) at: Time,
+    pub(super) from: NodeIndex,
     /// `None` for a log line.
-    to: Option<NodeIndex>,
-    text: String,
+    pub(super) to: Option<NodeIndex>,
+    pub(super) text: String,
+    /// Whether an equal one has followed too soon to be listed.
+    pub(super) is_repeated: bool,
 }
 
 /// A fault that has happened.
@@ -57,6 +59,7 @@ pub(crate) struct Trail {
     /// Each UUID so far, and its job if it has one.
     uuids: BTreeMap<Vec<u8>, Option<JobId>>,
     incidents: Vec<Incident>,
+    pub(super) errors: Vec<LoggedError>,
     /// How many bytes were sent in each direction of each connection.
     streams: BTreeMap<(NodeIndex, (u32, u32)), u64>,
     /// The workers that were stopped after the faults, since they had done a new job.
@@ -64,7 +67,7 @@ pub(crate) struct Trail {
 }
 
 impl Sighting {
-    fn nodes(&self) -> NodeSet {
+    pub(super) fn nodes(&self) -> NodeSet {
         self.to.into_iter().chain([self.from]).collect()
     }
 }
@@ -112,12 +115,16 @@ impl Trail {
         for (job, names) in names {
             let text = excerpt(data, &names);
             let all = self.sightings.entry(job).or_default();
-            let mut recent = all.iter().rev().take_while(|seen| at.since(seen.at) < REPETITION);
-            if recent.all(|seen| (seen.from, seen.to, &seen.text) != (from, to, &text)) {
+            let mut recent = all.iter_mut().rev().take_while(|seen| at.since(seen.at) < REPETITION);
+            if let Some(equal) =
+                recent.find(|seen| (seen.from, seen.to, &seen.text) == (from, to, &text))
+            {
+                equal.is_repeated = true;
+            } else {
                 if all.len() == KEPT {
                     all.remove(KEPT / 2);
                 }
-                all.push(Sighting { at, from, to, text });
+                all.push(Sighting { at, from, to, text, is_repeated: false });
             }
         }
     }
@@ -142,8 +149,13 @@ impl Trail {
         }
     }
 
-    fn of(&self, job: JobId) -> &[Sighting] {
+    pub(super) fn of(&self, job: JobId) -> &[Sighting] {
         self.sightings.get(&job).map_or(&[], Vec::as_slice)
+    }
+
+    /// The sightings of all jobs.
+    pub(super) fn all(&self) -> impl Iterator<Item = (JobId, &Sighting)> {
+        self.sightings.iter().flat_map(|(job, all)| all.iter().map(|seen| (*job, seen)))
     }
 
     /// The one of `workers` that has had most to do with a job.
@@ -155,71 +167,10 @@ impl Trail {
         seen.max_by_key(|node| (spoken(*node), count(*node)))
     }
 
-    /// Names the fault that has probably hit a job, in words that do not vary with the seed.
-    ///
-    /// This is the fault on the job's machines that is nearest to the moment when the job got stuck:
-    /// the start of its longest silence if it is done, and otherwise its last sighting.
-    pub(crate) fn fault_of_job(&self, job: JobId, is_done: bool, config: &Config) -> String {
-        let all = self.of(job);
-        let longest = all.windows(2).max_by_key(|pair| pair[1].at.since(pair[0].at));
-        let silence = match longest {
-            Some(pair) if is_done => pair.first(),
-            Some(_) | None => all.last(),
-        };
-        let nodes = all.iter().fold(NodeSet::EMPTY, |nodes, seen| nodes.union(seen.nodes()));
-        self.nearest(silence.map_or(Time::ZERO, |seen| seen.at), nodes, config)
-    }
-
-    /// The same for workers that take no job: it is nearest to the last one that they have seen.
-    pub(crate) fn fault_of_workers(&self, workers: NodeSet, jobs: &Jobs) -> String {
-        let config = &jobs.config;
-        let all = self.sightings.iter().filter(|(job, _)| job.round().is_none());
-        let own = all
-            .flat_map(|(_, all)| all)
-            .filter(|seen| !seen.nodes().intersection(workers).is_empty());
-        let last = own.map(|sighting| sighting.at).max().unwrap_or(Time::ZERO);
-        let others = jobs.workers.difference(workers);
-        self.nearest(last, NodeSet::first(config.names.servers).difference(others), config)
-    }
-
-    /// A fault that is active at `time`, or else the next one, or else the last one before it.
-    fn nearest(&self, time: Time, nodes: NodeSet, config: &Config) -> String {
-        let struck = |incident: &Incident| {
-            if nodes.is_empty() { incident.nodes } else { incident.nodes.intersection(nodes) }
-        };
-        let all = self.incidents.iter().filter(|incident| !struck(incident).is_empty());
-        let distance = |incident: &&Incident| {
-            (time.since(incident.end), incident.begin.since(time), time.since(incident.begin))
-        };
-        let Some(incident) = all.min_by_key(distance) else { return "without a fault".to_owned() };
-
-        let nodes = struck(incident);
-        let machines = nodes.iter().map(|node| &config.machines[node.index()]);
-        let servers = machines.filter(|machine| !machine.is_client());
-        let groups: BTreeSet<_> = servers.map(|server| &*server.group).collect();
-        let groups = Vec::from_iter(groups).join(" and ");
-
-        if matches!(&incident.fault, Fault::Cut { to, .. } if *to == Selector::all()) {
-            "after a lost reply".to_owned()
-        } else if let Fault::Cut { .. }
-        | Fault::Partition { .. }
-        | Fault::Isolate { .. }
-        | Fault::Rates { .. } = incident.fault
-        {
-            "after a fault of the network".to_owned()
-        } else if let Fault::Outage { silent: true, .. } = incident.fault {
-            format!("after a silent outage of {groups}")
-        } else if let Fault::SlowDns { .. } | Fault::FailDns { .. } = incident.fault {
-            "after a fault of DNS".to_owned()
-        } else {
-            format!("after `{}` of {groups}", incident.fault.name())
-        }
-    }
-
     /// A paragraph with the sightings of a job and all faults, in order.
     pub(crate) fn timeline(&self, job: JobId, config: &Config) -> String {
         let name = |node: NodeIndex| config.name(node.number());
-        let seen = self.of(job).iter().map(|Sighting { at, from, to, text }| match to {
+        let seen = self.of(job).iter().map(|Sighting { at, from, to, text, .. }| match to {
             Some(to) => (*at, format!("{} → {}  {text}", name(*from), name(*to))),
             None => (*at, format!("{} logs  {text}", name(*from))),
         });

@@ -7,6 +7,7 @@
 //! `Untaken(n)` means that no new job was done after the test had stopped `n` workers on purpose.
 
 use protosim_cluster::history::{Entry, History, output};
+use protosim_cluster::machine::reason;
 use protosim_cluster::oracle::{Checked, Property};
 use protosim_engine::engine::{NodeSet, Time};
 use protosim_engine::format;
@@ -15,6 +16,7 @@ use protosim_engine::run::{Finding, FindingKind};
 use super::id::JobId;
 use super::ledger::{FAILED, Ledger, Problem, STATE, SUBMIT, about};
 use super::promise::{Delivery, Jobs};
+use super::signature::Evidence;
 use super::trail::Trail;
 
 /// The most IDs that a message lists.
@@ -40,12 +42,11 @@ impl Jobs {
         checked.map(|(_, name, meaning)| Property::new(name, meaning, Checked::AtEnd)).collect()
     }
 
-    /// One finding for each kind of problem, with the trace of its first job.
+    /// One finding for each signature, with the trace of its first job.
     pub(super) fn findings(&self, history: &History, trail: &Trail) -> Vec<Finding> {
         let ledger = Ledger::of(&history.entries);
         let mut findings = Vec::new();
-        for (problem, jobs) in ledger.problems(self.delivery) {
-            let mut finding = self.describe(problem, jobs[0], history, trail);
+        for (mut finding, jobs) in self.by_signature(&ledger, history, trail) {
             if jobs.len() > 1 {
                 let others: Vec<_> = jobs[1..].iter().take(LISTED).map(JobId::to_string).collect();
                 let more = if jobs.len() > LISTED + 1 { " and more" } else { "" };
@@ -62,13 +63,63 @@ impl Jobs {
         findings
     }
 
+    /// The findings, each with its jobs. Two jobs of one run may be lost to different bugs.
+    fn by_signature(
+        &self,
+        ledger: &Ledger,
+        history: &History,
+        trail: &Trail,
+    ) -> Vec<(Finding, Vec<JobId>)> {
+        let mut groups = Vec::<(Finding, Vec<JobId>)>::new();
+        for (problem, jobs) in ledger.problems(self.delivery) {
+            for job in jobs {
+                let finding = self.describe(problem, job, history, trail);
+                match groups.iter_mut().find(|(other, _)| other.signature() == finding.signature())
+                {
+                    Some((_, affected)) => affected.push(job),
+                    None => groups.push((finding, vec![job])),
+                }
+            }
+        }
+        groups
+    }
+
+    /// The part of a signature that tells bugs with the same problem apart.
+    fn place(&self, problem: Problem, job: JobId, history: &History, trail: &Trail) -> String {
+        let evidence = Evidence { trail, config: &self.config };
+        let state = reason::words(state_output(history, job).unwrap_or_default());
+        let state = (!state.is_empty()).then(|| format!("state `{state}`"));
+        let mut parts = Vec::new();
+        match problem {
+            Problem::Lost => {
+                parts.extend(evidence.last_step(job));
+                parts.extend(state);
+            }
+            Problem::Duplicated => parts.extend(evidence.repeated_step(job)),
+            Problem::Misreported => parts.extend(state),
+            Problem::Late => {
+                parts.push("one job".to_owned());
+                parts.extend(evidence.last_step(job));
+            }
+            // Whether one worker stops or all do depends on how many the fault has hit.
+            Problem::Untaken(_) => {
+                let mut workers = self.workers.difference(trail.retired);
+                if workers.is_empty() {
+                    workers = NodeSet::first(self.config.names.servers);
+                }
+                parts.push("new jobs".to_owned());
+                parts.extend(evidence.last_words(workers));
+            }
+        }
+        parts.join(", ")
+    }
+
     /// A finding with only the opening of its message.
     fn describe(&self, problem: Problem, job: JobId, history: &History, trail: &Trail) -> Finding {
         use FindingKind::{NoProgress, Safety};
         let config = &*self.config;
         let within = self.within;
-        let is_done = matches!(problem, Problem::Duplicated | Problem::Misreported | Problem::Late);
-        let fault = trail.fault_of_job(job, is_done, config);
+        let place = self.place(problem, job, history, trail);
         let is_accepted =
             |entry: &&Entry| entry.input == about(SUBMIT, job) && output(entry).is_some();
         let accepted = history.entries.iter().find(is_accepted);
@@ -78,42 +129,33 @@ impl Jobs {
         let undone =
             format!("Job {job} was accepted{when}, but is not done after {within} without faults");
 
-        let (kind, property, place, message) = match problem {
-            Problem::Lost => {
-                (Safety, NO_LOSS, fault, format!("{undone}, although later jobs are."))
-            }
+        let (kind, property, message) = match problem {
+            Problem::Lost => (Safety, NO_LOSS, format!("{undone}, although later jobs are.")),
             Problem::Duplicated => {
-                (Safety, NO_DUPLICATE, fault, format!("Job {job} was done more than once."))
+                (Safety, NO_DUPLICATE, format!("Job {job} was done more than once."))
             }
-            Problem::Misreported => (
-                Safety,
-                ACCURATE_STATUS,
-                fault,
-                format!("Job {job} was done, but is listed as failed."),
-            ),
+            Problem::Misreported => {
+                (Safety, ACCURATE_STATUS, format!("Job {job} was done, but is listed as failed."))
+            }
             Problem::Late => {
-                let message = format!("{undone}. It is done only when a new job has come.");
-                (NoProgress, COMPLETION, format!("one job, {fault}"), message)
+                let message = format!(
+                    "{undone}. It is done only when a new job has come. \
+                     If it just needs more time, raise `within`."
+                );
+                (NoProgress, COMPLETION, message)
             }
             Problem::Untaken(0) => {
-                let all = if self.workers.is_empty() {
-                    NodeSet::first(config.names.servers)
-                } else {
-                    self.workers
-                };
-                let place = format!("all jobs, {}", trail.fault_of_workers(all, self));
-                (NoProgress, COMPLETION, place, format!("No new job is done any more. {undone}."))
+                (NoProgress, COMPLETION, format!("No new job is done any more. {undone}."))
             }
             Problem::Untaken(_) => {
                 let left = self.workers.difference(trail.retired);
-                let place = format!("a worker, {}", trail.fault_of_workers(left, self));
                 let [left, retired] =
                     [left, trail.retired].map(|workers| format::nodes(workers, config.names));
                 let message = format!(
                     "No new job is done by {left}. To show this, the test has stopped {retired} \
                      after a new job there. {undone}."
                 );
-                (NoProgress, COMPLETION, place, message)
+                (NoProgress, COMPLETION, message)
             }
         };
         let last_call = history.entries.last().map_or(0, |entry| entry.call);
@@ -121,12 +163,16 @@ impl Jobs {
     }
 }
 
-/// A paragraph with the output of the user's query about a job.
-fn state(history: &History, job: JobId) -> Option<String> {
+/// The output of the user's query about a job, if there is such a query.
+fn state_output(history: &History, job: JobId) -> Option<&str> {
     let entry = history.entries.iter().find(|entry| entry.input == about(STATE, job))?;
-    let text = output(entry)
-        .and_then(|output| output.value().as_str())
-        .unwrap_or("(the command has failed)");
+    let text = output(entry).and_then(|output| output.value().as_str());
+    Some(text.unwrap_or("(the command has failed)"))
+}
+
+/// A paragraph with that output.
+fn state(history: &History, job: JobId) -> Option<String> {
+    let text = state_output(history, job)?;
     let text = if text.trim().is_empty() { "(no output)" } else { text };
     Some(text.lines().fold("\n\nIts state\n".to_owned(), |all, line| all + "\n    " + line))
 }

@@ -8,9 +8,11 @@ use std::any::Any;
 use std::sync::Arc;
 
 use protosim_cluster::machine::{Agent, Exited, Machine, Purpose};
-use protosim_kernel::{Exit, Packet};
+use protosim_kernel::{Exit, Job, Packet, Stream};
 
+use super::console::Console;
 use super::control::Control;
+use super::failure::violation;
 use super::junit::{self, Test};
 
 /// The name of the suite among the commands of its machine.
@@ -30,6 +32,7 @@ pub(super) struct Respond(pub(super) Result<(), String>);
 pub(super) struct SuiteRunner {
     has_started: bool,
     has_exited: bool,
+    console: Console,
     pub(super) control: Control,
     /// The results of the suite, if it has written any.
     pub(super) tests: Option<Vec<Test>>,
@@ -69,18 +72,31 @@ impl Agent for SuiteRunner {
         }
     }
 
+    fn on_line(&mut self, machine: &mut Machine, job: Job, _: Stream, line: &str) -> bool {
+        if machine.supervisor.job(Purpose::Main) == Some(job) {
+            self.console.read(line);
+        }
+        false
+    }
+
     fn on_exit(&mut self, machine: &mut Machine, exited: &Exited) {
         self.has_exited = true;
         self.tests = junit::collect(&mut machine.kernel);
         let tests = self.tests.as_deref().unwrap_or_default();
-        let mut has_failed_test = false;
-        for violation in tests.iter().filter_map(|test| test.violation(tests)) {
-            machine.emit(violation);
-            has_failed_test = true;
+        let mut violations: Vec<_> =
+            tests.iter().filter_map(|test| violation(test, tests)).collect();
+        // The output only explains a bad exit code: a runner may have retried a test with success.
+        if violations.is_empty() && !exited.is_success() {
+            let failed = self.console.failed_tests();
+            violations.extend(failed.iter().filter_map(|test| violation(test, &[])));
         }
 
-        let is_explained =
-            has_failed_test && matches!(exited.exit, Exit::Code(..FIRST_SHELL_ERROR));
+        let is_explained = !violations.is_empty()
+            && !self.console.has_aborted
+            && matches!(exited.exit, Exit::Code(..FIRST_SHELL_ERROR));
+        for violation in violations {
+            machine.emit(violation);
+        }
         if !exited.is_success() && !is_explained {
             machine.supervisor.reject_exit(SUITE_PASSES, exited);
         }

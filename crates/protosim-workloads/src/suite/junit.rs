@@ -4,14 +4,9 @@
 //! failed test becomes a violation with its own *signature*, the key by which a sweep groups
 //! failures.
 
-use protosim_cluster::machine::Event;
-use protosim_engine::run::FindingKind;
 use quick_xml::Reader;
 use quick_xml::escape::unescape;
 use quick_xml::events::{BytesStart, Event as Xml};
-
-/// A long message keeps this many lines of its start, and as many of its end.
-const LINES: usize = 10;
 
 #[derive(Clone, Debug)]
 pub(crate) struct Test {
@@ -24,27 +19,6 @@ pub(crate) enum TestStatus {
     Passed,
     Skipped,
     Failed(String),
-}
-
-impl Test {
-    /// Each test that fails has a signature of its own.
-    pub(super) fn violation(&self, all: &[Self]) -> Option<Event> {
-        let TestStatus::Failed(text) = &self.status else { return None };
-        let mut lines: Vec<_> = text.lines().filter(|line| !line.trim().is_empty()).collect();
-        if lines.len() > 2 * LINES {
-            lines.splice(LINES..lines.len() - LINES, ["..."]);
-        }
-        let count = |status| all.iter().filter(|test| test.status == status).count();
-        let [passed, skipped] = [TestStatus::Passed, TestStatus::Skipped].map(count);
-        let name = &self.name;
-        let text = lines.join("\n    ");
-        let failed = all.len() - passed - skipped;
-        let message = format!(
-            "The test `{name}` fails.\n\n    {text}\n\n\
-             Tests: {failed} failed, {passed} passed, {skipped} skipped."
-        );
-        Some(Event::violated(FindingKind::Safety, "test", self.name.clone(), message))
-    }
 }
 
 /// The tests in all XML files that the programs of a machine have written. `None` if none of

@@ -1,6 +1,6 @@
 //! The workload in which each client runs one command, usually an existing test suite.
 //!
-//! The command must exit with 0. If it writes JUnit XML, each failed test is a finding of its own.
+//! The command must exit with 0. Each failed test in its JUnit XML or its output is a finding.
 //! Tests can also inject faults themselves, through an HTTP server on their machine.
 //!
 //! `table` reads the keys in `protosim.toml`. `client` starts the command, and `junit` reads its
@@ -8,7 +8,9 @@
 //! connects these to the phases of a run.
 
 mod client;
+mod console;
 mod control;
+mod failure;
 mod injection;
 mod junit;
 mod table;

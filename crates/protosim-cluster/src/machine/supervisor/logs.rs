@@ -9,7 +9,8 @@ use protosim_kernel::Job;
 
 use super::{Purpose, Stage, Supervisor};
 use crate::machine::event::Event;
-use crate::machine::output::Panic;
+use crate::machine::output::{Panic, readable};
+use crate::machine::reason;
 use crate::oracle::Facts;
 
 /// A program shows a fact with a line that has this prefix, and then `NAME=VALUE`.
@@ -78,7 +79,9 @@ impl Supervisor {
         let pattern = config.forbidden.iter().find(|pattern| pattern.is_match(line))?;
         let message =
             format!("{} logs a line that matches `{pattern}`:\n\n    {line}", config.name);
-        let signature = format!("`{pattern}` on {}", config.group);
+        // A pattern such as `ERROR` matches the lines of many bugs.
+        let error = reason::of(&readable(line));
+        let signature = format!("`{pattern}` on {}: {error}", config.group);
         Some(Event::violated(FindingKind::Safety, "no-forbidden-log", signature, message))
     }
 

@@ -1,0 +1,160 @@
+//! Finds the failed tests in the output of a suite that writes no JUnit XML.
+//!
+//! It knows `go test`, `cargo test`, nextest, pytest, Python's `unittest`, and TAP. Each of them
+//! prints a line that names a failed test, and that test's output below a heading.
+
+use std::collections::BTreeMap;
+use std::sync::Arc;
+
+use serde_json::Value;
+
+use super::junit::{Test, TestStatus};
+
+/// The most lines that are kept of one test's output.
+const MAX_LINES: usize = 200;
+
+/// A runner prints one of these if it ends without running all tests.
+const ABORTS: [&str; 6] = [
+    "[build failed]",
+    "error: could not compile",
+    "fatal error: ",
+    "INTERNALERROR",
+    "panic: test timed out",
+    "process didn't exit successfully",
+];
+
+/// What a suite has printed about its tests.
+#[derive(Clone, Debug, Default)]
+pub(super) struct Console {
+    failed: Vec<String>,
+    /// The lines below each heading. Forks of a run share them.
+    sections: BTreeMap<String, Vec<Arc<str>>>,
+    heading: Option<String>,
+    /// Whether the runner prints headings at all.
+    is_captured: bool,
+    is_in_list: bool,
+    /// Whether more has gone wrong than the failed tests explain.
+    pub(super) has_aborted: bool,
+}
+
+impl Console {
+    pub(super) fn read(&mut self, line: &str) {
+        let line = plain(line);
+        let line = line.trim_end();
+        self.has_aborted |= ABORTS.iter().any(|abort| line.contains(abort));
+        // Go reports a panic as the failure of a test only if that test's goroutine recovers it.
+        self.has_aborted |= line.starts_with("panic: ") && !line.contains("[recovered");
+
+        // Rust ends with an indented list of the failed tests, whatever its options are.
+        let listed = if self.is_in_list { line.strip_prefix("    ") } else { None };
+        self.is_in_list = listed.is_some() || line == "failures:";
+
+        if let Some(name) = listed.or_else(|| failed_test(line.trim_start())) {
+            if !self.failed.iter().any(|failed| failed == name) {
+                self.failed.push(name.to_owned());
+            }
+            self.heading = Some(name.to_owned());
+        } else if let Some(name) = heading(line) {
+            self.is_captured = true;
+            self.heading = Some(name.to_owned());
+        } else if ends_section(line) {
+            self.heading = None;
+        } else {
+            // With `--nocapture`, only the name of the thread says which Rust test has panicked.
+            if let Some(thread) = between(line, "thread '", "'")
+                && !self.is_captured
+            {
+                self.heading = Some(thread.to_owned());
+            }
+            let Some(heading) = &self.heading else { return };
+            let section = self.sections.entry(heading.clone()).or_default();
+            if section.len() == MAX_LINES {
+                section.remove(MAX_LINES / 2);
+            }
+            section.push(line.into());
+        }
+    }
+
+    pub(super) fn failed_tests(&self) -> Vec<Test> {
+        let mut tests = Vec::new();
+        for name in &self.failed {
+            // In Go, a test fails along with its subtests.
+            let prefix = format!("{name}/");
+            if self.failed.iter().any(|other| other.starts_with(&prefix)) {
+                continue;
+            }
+            // The heading of pytest's `file.py::Class::test` is `Class.test`.
+            let heading = match name.split_once(".py::") {
+                Some((_, test)) => test.replace("::", "."),
+                None => name.clone(),
+            };
+            let text = self.sections.get(&heading).map(|lines| lines.join("\n"));
+            tests.push(Test {
+                name: name.clone(),
+                status: TestStatus::Failed(text.unwrap_or_default()),
+            });
+        }
+        tests
+    }
+}
+
+/// A line without colors, and without the wrapper of `go test -json`.
+fn plain(line: &str) -> String {
+    if line.starts_with('{')
+        && let Ok(event) = serde_json::from_str::<Value>(line)
+    {
+        return event["Output"].as_str().unwrap_or_default().to_owned();
+    }
+    let mut parts = line.split("\x1b[");
+    let mut text = parts.next().unwrap_or_default().to_owned();
+    text.extend(parts.filter_map(|part| Some(part.split_once(char::is_alphabetic)?.1)));
+    text
+}
+
+/// The text after `start`, with which the line must begin, up to the first `end`.
+fn between<'a>(line: &'a str, start: &str, end: &str) -> Option<&'a str> {
+    Some(line.strip_prefix(start)?.split_once(end)?.0)
+}
+
+/// The test whose failure a line reports.
+fn failed_test(line: &str) -> Option<&str> {
+    let (word, rest) = line.split_once(' ')?;
+    match word {
+        // Go: `--- FAIL: TestName (0.00s)`
+        "---" => between(rest, "FAIL: ", " ("),
+        // nextest: `FAIL [   0.003s] crate name`
+        "FAIL" if rest.starts_with('[') && rest.contains("s] ") => rest.rsplit(' ').next(),
+        // pytest: `FAILED file.py::name - message`
+        "FAILED" | "ERROR" if rest.contains(".py::") => rest.split(" - ").next(),
+        // unittest: `FAIL: test_name (module.Class.test_name)`
+        "FAIL:" | "ERROR:" if rest.starts_with("test") && rest.ends_with(')') => Some(rest),
+        // TAP: `not ok 3 - name`
+        "not" if !rest.contains("# TODO") => {
+            let (_, name) = rest.strip_prefix("ok ")?.split_once(' ')?;
+            Some(name.trim_start_matches("- "))
+        }
+        _ => None,
+    }
+}
+
+/// The test whose output follows this line.
+fn heading(line: &str) -> Option<&str> {
+    for go in ["=== RUN ", "=== CONT ", "=== NAME "] {
+        if let Some(name) = line.strip_prefix(go) {
+            return Some(name.trim_start());
+        }
+    }
+    if line.starts_with('_') && line.ends_with('_') {
+        // pytest also separates the frames of a traceback with `_ _ _`.
+        let title = line.trim_matches('_').trim();
+        let name = title.trim_start_matches("ERROR at setup of ");
+        return name.contains(char::is_alphabetic).then_some(name);
+    }
+    between(line, "---- ", " stdout ----")
+}
+
+/// Whether a line is about other tests, or about all of them.
+fn ends_section(line: &str) -> bool {
+    let starts = ["====", "--- PASS", "FAIL\t", "ok ", "Ran ", "test result:", "note: run with"];
+    ["FAIL", "failures:"].contains(&line) || starts.iter().any(|start| line.starts_with(start))
+}

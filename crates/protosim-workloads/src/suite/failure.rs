@@ -1,0 +1,73 @@
+//! Turns a failed test into a finding, whose signature has the test's name and its error.
+//!
+//! The name alone would let a known failure, such as a refused connection, excuse a wrong result.
+
+use protosim_cluster::machine::{Event, reason};
+use protosim_engine::run::FindingKind;
+
+use super::junit::{Test, TestStatus};
+
+/// A long message keeps this many lines of its start, and as many of its end.
+const LINES: usize = 10;
+
+/// The violation of a test, if it has failed. `all` is empty unless all results are known.
+pub(super) fn violation(test: &Test, all: &[Test]) -> Option<Event> {
+    let Test { name, status: TestStatus::Failed(text) } = test else { return None };
+    let mut lines: Vec<_> = text.lines().filter(|line| !line.trim().is_empty()).collect();
+    let place = match error(&lines) {
+        Some(error) if !error.is_empty() => format!("`{name}`: {error}"),
+        Some(_) | None => format!("`{name}`"),
+    };
+
+    if lines.len() > 2 * LINES {
+        lines.splice(LINES..lines.len() - LINES, ["..."]);
+    }
+    let mut message = format!("The test `{name}` fails.");
+    if !lines.is_empty() {
+        message += &format!("\n\n    {}", lines.join("\n    "));
+    }
+    if !all.is_empty() {
+        let count = |status| all.iter().filter(|test| test.status == status).count();
+        let [passed, skipped] = [TestStatus::Passed, TestStatus::Skipped].map(count);
+        let failed = all.len() - passed - skipped;
+        message += &format!("\n\nTests: {failed} failed, {passed} passed, {skipped} skipped.");
+    }
+    Some(Event::violated(FindingKind::Safety, "test", place, message))
+}
+
+/// The error in the output of a test, without what differs from run to run.
+fn error(lines: &[&str]) -> Option<String> {
+    // Rust prints the message below this line, and then the values that an assertion has compared.
+    if let Some(index) = lines.iter().position(|line| line.contains(" panicked at ")) {
+        let message = lines.get(index + 1)?;
+        let values = lines[index + 2..lines.len().min(index + 4)].join(" ");
+        return Some(reason::with_status(summary(message), &values));
+    }
+
+    let pytest = || {
+        // Of chained exceptions, the last one is what the test has seen.
+        let is_error = |line: &&&str| line.starts_with("E ");
+        let block = lines.iter().rev().skip_while(|line| !is_error(line)).take_while(is_error);
+        block.last()?.strip_prefix("E ")
+    };
+    let go_panic = || lines.iter().copied().find(|line| line.starts_with("panic: "));
+    let exception = || lines.iter().copied().rfind(|line| is_exception(line));
+    // The lines of `t.Log` look the same, but usually come earlier.
+    let go = || lines.iter().rev().find_map(|line| Some(line.split_once("_test.go:")?.1));
+    let line = pytest().or_else(go_panic).or_else(exception).or_else(go);
+    line.or_else(|| lines.first().copied()).map(summary)
+}
+
+/// Whether a line begins with the class of an exception, as in Python, Java or JavaScript.
+fn is_exception(line: &str) -> bool {
+    let class = line.trim_start().split([':', ' ']).next().unwrap_or_default();
+    class.ends_with("Error") || class.ends_with("Exception") || class == "error"
+}
+
+/// Each fault breaks a connection in its own way, so all of those are one error.
+fn summary(error: &str) -> String {
+    if reason::is_of_network(error) {
+        return reason::with_status("a network error".to_owned(), error);
+    }
+    reason::of(error)
+}
