@@ -4,6 +4,7 @@ mod args;
 mod directory;
 mod explain_appends;
 mod explain_store;
+mod headline;
 mod input;
 mod objects;
 mod page;
@@ -17,6 +18,7 @@ pub use record::CheckRecord;
 
 use args::{Amount, Output};
 use directory::Test;
+use headline::Headline;
 use linearizability::Budget;
 use linearizability::read::{
     Content, Object, ReadError, ReadErrorKind, Recording, Stop, lines, read_texts,
@@ -37,7 +39,8 @@ pub const UNKNOWN: u8 = 20;
 /// The exit code of an interrupted check.
 pub const INTERRUPTED: u8 = 130;
 
-/// Why an interrupted check has no verdict.
+/// Why an interrupted check has no verdict. It never passes: the same Ctrl-C may have stopped the
+/// program that was writing the history to a pipe.
 const WAS_INTERRUPTED: &str = "the check was interrupted";
 
 /// What the program around the command provides.
@@ -48,7 +51,7 @@ pub struct Host<'a> {
     pub now: &'a (dyn Fn() -> u64 + Sync),
     /// Whether the check should end with what is known.
     pub is_interrupted: &'a (dyn Fn() -> bool + Sync),
-    /// Prints a text to stdout.
+    /// Prints a text to stdout, and strips its ANSI colors if they are not wanted there.
     pub print: &'a (dyn Fn(&str) -> io::Result<()> + Sync),
 }
 
@@ -276,7 +279,7 @@ fn give_up(
     let exit_code = context.no_verdict();
     let reason = if exit_code == INTERRUPTED { WAS_INTERRUPTED } else { reason };
     if context.is_human() {
-        context.print(&format!("UNKNOWN  {}\n\n  {reason}\n", context.name))?;
+        context.print(&format!("{}  {}\n\n  {reason}\n", Headline::Unknown, context.name))?;
         return Ok(exit_code);
     }
     let exhausted = resource.map(|resource| ExhaustedRecord {

@@ -7,7 +7,10 @@ use super::record::{
     ViolationRecord,
 };
 use super::story::Story;
-use super::{CommandError, Context, PASS, VIOLATION, counted, end_text, transactions};
+use super::{
+    CommandError, Context, Headline, PASS, VIOLATION, WAS_INTERRUPTED, counted, end_text, give_up,
+    transactions,
+};
 use linearizability::read::{Content, FileModel, Recording};
 use linearizability::transactions::{Checker, Level, registers};
 use linearizability::{
@@ -144,6 +147,9 @@ fn judge_with<M: FileModel>(
         Verdict::NotLinearizable(_) => VIOLATION,
         Verdict::Unknown(_) => context.no_verdict(),
     };
+    if exit_code == PASS && (context.host.is_interrupted)() {
+        return give_up(context, WAS_INTERRUPTED, None);
+    }
     if context.is_human() {
         context.print(&case.verdict_text(&verdict))?;
     }
@@ -283,13 +289,15 @@ impl<M: FileModel> Case<'_, M> {
     fn verdict_text(&self, verdict: &Verdict) -> String {
         let file = self.context.name;
         match verdict {
-            Verdict::Linearizable(_) => format!("PASS  linearizable  {file}\n\n"),
+            Verdict::Linearizable(_) => format!("{}  linearizable  {file}\n\n", Headline::Pass),
             Verdict::NotLinearizable(violation) => {
                 let key = self.key(violation);
                 let culprit = self.culprit(violation);
-                format!("FAIL  not linearizable  {file}  {key}\n\n  {culprit}\n")
+                format!("{}  not linearizable  {file}  {key}\n\n  {culprit}\n", Headline::Fail)
             }
-            Verdict::Unknown(exhausted) => format!("UNKNOWN  {file}\n\n  {exhausted}\n\n"),
+            Verdict::Unknown(exhausted) => {
+                format!("{}  {file}\n\n  {exhausted}\n\n", Headline::Unknown)
+            }
         }
     }
 

@@ -2,7 +2,9 @@
 
 use super::page::{Page, PageOperation};
 use super::record::{AnomalyRecord, CheckRecord, CountRecord, LevelRecord, OperationRecord};
-use super::{CommandError, Context, PASS, VIOLATION, counted, end_text};
+use super::{
+    CommandError, Context, Headline, PASS, VIOLATION, WAS_INTERRUPTED, counted, end_text, give_up,
+};
 use linearizability::read::Recording;
 use linearizability::transactions::{Anomaly, Checker, History, Level, Names, Survey, Verdict};
 use std::fmt::Write as _;
@@ -26,6 +28,9 @@ pub(super) fn judge(
         Verdict::Violated(_) => (VIOLATION, format!("not-{}", level.name().replace(' ', "-"))),
         Verdict::Unknown(_) => (context.no_verdict(), "unknown".to_owned()),
     };
+    if exit_code == PASS && (context.host.is_interrupted)() {
+        return give_up(context, WAS_INTERRUPTED, None);
+    }
     let shown = survey.anomalies.iter().take(if context.args.all { usize::MAX } else { 1 });
     let shown: Vec<AnomalyRecord> = shown.map(|anomaly| case.anomaly_record(anomaly)).collect();
     context.report(|| case.page(&words, shown.first()))?;
@@ -64,7 +69,7 @@ impl Case<'_> {
     /// Why there is no verdict.
     fn doubt(&self) -> Option<&str> {
         let Verdict::Unknown(reason) = &self.survey.verdict else { return None };
-        Some(if (self.context.host.is_interrupted)() { super::WAS_INTERRUPTED } else { reason })
+        Some(if (self.context.host.is_interrupted)() { WAS_INTERRUPTED } else { reason })
     }
 
     fn counts(&self) -> Vec<CountRecord> {
@@ -91,9 +96,9 @@ impl Case<'_> {
     fn text(&self, anomalies: &[AnomalyRecord]) -> String {
         let (file, level) = (self.context.name, self.level);
         let mut text = match self.doubt() {
-            Some(reason) => format!("UNKNOWN  {file}\n\n  {reason}\n\n"),
-            None if anomalies.is_empty() => format!("PASS  {level}  {file}\n\n"),
-            None => format!("FAIL  not {level}  {file}\n\n"),
+            Some(reason) => format!("{}  {file}\n\n  {reason}\n\n", Headline::Unknown),
+            None if anomalies.is_empty() => format!("{}  {level}  {file}\n\n", Headline::Pass),
+            None => format!("{}  not {level}  {file}\n\n", Headline::Fail),
         };
         for AnomalyRecord { name, meaning, transactions, reasons } in anomalies {
             writeln!(text, "  {name}: {meaning}\n").ok();

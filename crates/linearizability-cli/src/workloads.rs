@@ -2,7 +2,9 @@
 
 use super::page::Page;
 use super::record::{CheckRecord, CountRecord};
-use super::{CommandError, Context, PASS, VIOLATION, counted, end_text, give_up};
+use super::{
+    CommandError, Context, Headline, PASS, VIOLATION, WAS_INTERRUPTED, counted, end_text, give_up,
+};
 use linearizability::read::Recording;
 use linearizability::workloads::Workload;
 use std::fmt::Write as _;
@@ -20,9 +22,12 @@ pub(super) fn judge(
         Err(reason) => return give_up(context, reason, None),
     };
     let (exit_code, title, words) = match findings.is_empty() {
-        true => (PASS, "PASS", workload.guarantee().to_owned()),
-        false => (VIOLATION, "FAIL", format!("not {}", workload.guarantee())),
+        true => (PASS, Headline::Pass, workload.guarantee().to_owned()),
+        false => (VIOLATION, Headline::Fail, format!("not {}", workload.guarantee())),
     };
+    if exit_code == PASS && (context.host.is_interrupted)() {
+        return give_up(context, WAS_INTERRUPTED, None);
+    }
     let counts = CountRecord::of(findings.iter().map(|it| it.name.to_owned()));
     let limit = if context.args.all { usize::MAX } else { SHOWN };
     let of_kind = |count: &CountRecord| {

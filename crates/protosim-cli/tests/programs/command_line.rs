@@ -81,3 +81,14 @@ fn merge_recommends_the_options_of_the_sweep() {
     let merged = project.run("merge slice --shrink-limit 0s");
     merged.has(exit::SAFETY, &["protosim --only-faults kill run --seed 0"]);
 }
+
+#[test]
+fn verdict_of_check_has_a_color_only_where_wanted() {
+    let project = Project::empty("colors");
+    let event = |kind| format!("{{:process 0 :type :{kind} :f :write :value 1}}\n");
+    project.write("history.edn", event("invoke") + &event("ok"));
+    project.run("check history.edn").has(exit::OK, &["PASS"]).lacks("\x1b");
+    project
+        .shell("NO_COLOR= CLICOLOR_FORCE=1 $PROTOSIM check history.edn")
+        .has(exit::OK, &["\x1b[32mPASS"]);
+}
