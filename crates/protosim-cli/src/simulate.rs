@@ -61,6 +61,10 @@ pub(crate) fn simulate(
     crate::environment::configure_system_calls(is_cold)?;
 
     let cluster = load(&options, flags).map_err(CliError::usage)?;
+    // The process that repeats the first seeds of a sweep reads this file again.
+    if let Ok(path) = options.config.path.canonicalize() {
+        cluster.host_view.watch(&path.to_string_lossy());
+    }
     if let Some(tap) = tap {
         cluster.record_next_run(tap).map_err(CliError::usage)?;
     }

@@ -11,13 +11,15 @@
 use std::collections::BTreeMap;
 use std::fmt;
 use std::sync::{Arc, Mutex, OnceLock};
+use std::time::Duration;
 
 use protosim_diagnostic::Diagnostic;
 use protosim_engine::engine::Seed;
 use protosim_engine::model::HistoryVerdict;
+use protosim_engine::run::HostChanges;
 use protosim_engine::scenario::{Overrides, Profile};
 use protosim_kernel::Packet;
-use protosim_linux::{DeterminismWarning, SpinLoop, Survey};
+use protosim_linux::{DeterminismWarning, HostView, SpinLoop, Survey, ViewChanges};
 
 use crate::config::Config;
 use crate::history::History;
@@ -45,6 +47,8 @@ pub struct Cluster {
     pub marks: Vec<(&'static str, Mark)>,
     /// The settings that vary between seeds.
     pub parameters: Option<Parameters>,
+    /// The host's files, as all workers see them.
+    pub host_view: Arc<HostView>,
     pub(crate) pool: Pool,
     pub(crate) learned: Mutex<Learned>,
     /// The code locations at which faults can aim. They are searched for on first use.
@@ -81,6 +85,8 @@ pub(crate) struct Learned {
     pub(crate) spin_loops: Vec<SpinLoop>,
     /// The reasons why runs might not repeat. The user has been warned of each.
     pub(crate) warnings: Vec<DeterminismWarning>,
+    /// The real time of the slowest run that the user has been told about.
+    pub(crate) slowest_reported: Duration,
     /// The debugging tools for the next run.
     pub(crate) tap: Option<Box<dyn Tap>>,
     pub(crate) inspection_error: Option<Diagnostic>,
@@ -92,7 +98,9 @@ impl Cluster {
     /// A cluster without workloads, oracles and marks.
     #[must_use]
     pub fn new(config: Arc<Config>, nemesis: Arc<dyn Nemesis>) -> Self {
+        let cache = protosim_containers::cache_directory();
         Self {
+            host_view: Arc::new(HostView::new(config.host.clone(), Some(cache))),
             config,
             nemesis,
             workloads: Vec::new(),
@@ -103,6 +111,11 @@ impl Cluster {
             learned: Mutex::default(),
             survey: OnceLock::new(),
         }
+    }
+
+    pub(crate) fn host_changes(&self) -> HostChanges {
+        let ViewChanges { exposed, hidden, count } = self.host_view.changes();
+        HostChanges { exposed, hidden, count }
     }
 
     /// The workload with this name.

@@ -15,11 +15,13 @@ use std::rc::Rc;
 use std::sync::Arc;
 
 use protosim_diagnostic::Diagnostic;
-use protosim_engine::engine::Seed;
+use protosim_engine::engine::{Seed, Span};
+use protosim_engine::format::wall;
 use protosim_engine::run::{Controls, Outcome, Verdict, Watch};
 use protosim_engine::scenario::Overrides;
 use protosim_engine::sut::{self, Cluster as _};
 use protosim_harness::report::event_at::SharedText;
+use protosim_harness::search::clock::Stopwatch;
 use protosim_linux::{Host, Survey};
 
 use crate::cluster::Cluster;
@@ -36,6 +38,9 @@ const MAX_SNAPSHOTS: usize = 3;
 /// After this many runs that reuse nothing, a sweep has left its last failure behind.
 const FORGET_AFTER: u64 = 8;
 
+/// The user is told if a spin loop wastes this much real time.
+const COSTLY_RESTART: Span = Span::from_secs(1);
+
 /// Everything that a boot depends on.
 #[derive(PartialEq, Eq)]
 struct BootKey {
@@ -51,15 +56,24 @@ struct Worker {
     spin_loops: usize,
     /// The runs since the last one that was memoized.
     plain_runs: u64,
+    /// The real time since the current attempt at a run began, with its boot.
+    attempt: Stopwatch,
 }
 
 impl Worker {
     fn new(cluster: &Cluster) -> Self {
-        let host = Host::new(cluster.config.host.clone()).expect("loading has tested the host");
+        let host =
+            Host::with_view(Arc::clone(&cluster.host_view)).expect("loading has tested the host");
         let environment = &mut lock(&cluster.learned).environment;
         environment.insert("architecture".to_owned(), ARCH.to_owned());
         environment.insert("processor".to_owned(), host.processor().join(" "));
-        Self { snapshots: Vec::new(), host: Rc::new(host), spin_loops: 0, plain_runs: 0 }
+        Self {
+            snapshots: Vec::new(),
+            host: Rc::new(host),
+            spin_loops: 0,
+            plain_runs: 0,
+            attempt: Stopwatch::start(),
+        }
     }
 
     /// Lets the host replay what programs have done in earlier runs, which speeds up shrinking.
@@ -87,6 +101,7 @@ impl Worker {
         }
         loop {
             self.share_spin_loops(cluster);
+            self.attempt = Stopwatch::start();
             let booted = self.boot(cluster, &scenario.cluster, &mut tap);
             if self.must_start_again(cluster, tap.is_some(), &mut tap) {
                 continue;
@@ -132,6 +147,7 @@ impl Worker {
     fn survey(&mut self, cluster: &Arc<Cluster>) -> Survey {
         loop {
             self.share_spin_loops(cluster);
+            self.attempt = Stopwatch::start();
             let booted = self.boot(cluster, &Section::of(&cluster.config), &mut None);
             if self.must_start_again(cluster, false, &mut None) {
                 continue;
@@ -154,9 +170,10 @@ impl Worker {
             return false;
         };
         tracing::debug!(path = %new.path, offset = new.offset, "a new spin loop restarts the run");
-        if is_observed {
+        let lost_ns = self.attempt.ns();
+        if is_observed || lost_ns >= COSTLY_RESTART.as_ns() {
             let note = "waits in a loop without system calls, so the run starts again";
-            writeln!(io::stderr(), "note: {} {note}", new.path).ok();
+            writeln!(io::stderr(), "note: {} {note} ({} lost)", new.path, wall(lost_ns)).ok();
         }
         if let Some(tap) = tap {
             tap.restart();
@@ -203,6 +220,9 @@ impl Worker {
         section: &Section,
         tap: &mut Option<Box<dyn Tap>>,
     ) -> Booted {
+        if let Some(reason) = cluster.host_changes().stop_reason() {
+            return Booted::failed(Verdict::Unknown(reason));
+        }
         if cluster.config.flags.is_cold || tap.as_ref().is_some_and(|tap| tap.records_boot()) {
             return simulation::boot(cluster, &self.host, section, tap);
         }
@@ -280,9 +300,27 @@ impl Runner {
             let worker = worker.get_or_insert_with(|| Worker::new(&cluster));
             (worker.run(&cluster, &scenario, &mut controls, observers), controls)
         };
-        let (finished, controls) = self.cluster.pool.run(self.cluster.config.flags.jobs, task);
+        let ((mut outcome, watch), controls) =
+            self.cluster.pool.run(self.cluster.config.flags.jobs, task);
         self.controls = controls;
-        finished
+        self.discard_if_host_changed(&mut outcome);
+        (outcome, watch)
+    }
+
+    /// Takes the verdict from a run that may have mixed two versions of the host's files.
+    fn discard_if_host_changed(&self, outcome: &mut Outcome) {
+        // A check can take as long as a short run, so passes get one only now and then. A sweep
+        // checks once more at its end.
+        let view = &self.cluster.host_view;
+        if outcome.verdict != Verdict::Pass || view.is_check_due() {
+            view.check();
+        }
+        if let Some(reason) = self.cluster.host_changes().stop_reason() {
+            outcome.verdict = Verdict::Unknown(reason);
+            outcome.further.clear();
+            outcome.programs = None;
+            outcome.is_cut_short = true;
+        }
     }
 
     /// Runs a scenario, and returns its system calls with one line for each.

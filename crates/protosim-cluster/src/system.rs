@@ -15,7 +15,9 @@ use protosim_engine::faults::{Fault, TriggerContext};
 use protosim_engine::fields::Fields;
 use protosim_engine::model::HistoryVerdict;
 use protosim_engine::names::{NodeNames, Party, split_server, with_server};
-use protosim_engine::run::{self, Driven, Finding, FindingKind, Outcome, RunningProgram, Watched};
+use protosim_engine::run::{
+    self, Driven, Finding, FindingKind, HostChanges, Outcome, RunningProgram, Watched,
+};
 use protosim_engine::scenario::source_location::Path;
 use protosim_engine::scenario::validate::Validation;
 use protosim_engine::scenario::{Overrides, Profile};
@@ -350,8 +352,17 @@ impl Reporting for Programs {
     }
 
     fn environment(cluster: &Arc<Cluster>) -> Vec<(String, String)> {
-        let learned = lock(&cluster.learned).environment.clone();
-        learned.into_iter().chain(cluster.config.sources.clone()).collect()
+        let mut learned = lock(&cluster.learned).environment.clone();
+        learned.extend(cluster.host_view.manifest());
+        cluster.config.sources.iter().cloned().chain(learned).collect()
+    }
+
+    fn check_host(cluster: &Arc<Cluster>) {
+        cluster.host_view.check();
+    }
+
+    fn host_changes(cluster: &Arc<Cluster>) -> HostChanges {
+        cluster.host_changes()
     }
 
     /// All requests, unless the finding itself lists the relevant ones.

@@ -18,7 +18,7 @@ use crate::engine::{Mutation, PacketFault, PacketName, Seed, Span};
 use crate::faults::Fault;
 use crate::names::Party;
 use crate::run::history::ClientHistory;
-use crate::run::{Controls, Finding, Listener, Outcome, Watch, downcast};
+use crate::run::{Controls, Finding, HostChanges, Listener, Outcome, Watch, downcast};
 use crate::scenario::untyped::SectionTypes;
 use crate::scenario::validate::Validation;
 use crate::scenario::{Overrides, Scenario};
@@ -226,6 +226,12 @@ pub trait Interface: Debug + Send + Sync {
     /// What the runs have depended on besides their scenarios, as names and values.
     fn environment(&self) -> Vec<(String, String)>;
 
+    /// Looks for changes among the host's files that the runs have depended on.
+    fn check_host(&self);
+
+    /// The changes that [`Self::check_host`] or a run has found.
+    fn host_changes(&self) -> HostChanges;
+
     /// A new runner with default controls.
     fn any_runner(&self) -> Box<dyn AnyRunner>;
 
@@ -340,6 +346,14 @@ impl<G: Search + ScenarioRules + Reporting> Interface for Typed<G> {
 
     fn environment(&self) -> Vec<(String, String)> {
         G::environment(&self.service)
+    }
+
+    fn check_host(&self) {
+        G::check_host(&self.service);
+    }
+
+    fn host_changes(&self) -> HostChanges {
+        G::host_changes(&self.service)
     }
 
     fn any_runner(&self) -> Box<dyn AnyRunner> {

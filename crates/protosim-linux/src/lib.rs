@@ -39,6 +39,7 @@ mod native;
 #[path = "unsupported.rs"]
 mod native;
 mod pattern;
+mod view;
 
 use std::env::consts::{ARCH, OS};
 use std::io;
@@ -52,6 +53,7 @@ pub use self::coverage::{Coverage, FunctionCoverage, ProgramCoverage};
 pub use self::location::{CodeLocation, Sharing, Site, Survey};
 pub use self::native::migration::Allocator;
 pub use self::pattern::{Pattern, PatternError};
+pub use self::view::{HostView, ViewChanges};
 
 /// The settings of a [`Host`].
 #[derive(Clone, Debug)]
@@ -238,7 +240,16 @@ impl Host {
     ///
     /// If it cannot.
     pub fn new(options: Options) -> Result<Self, Error> {
-        native::Host::new(options).map(|native| Self { native })
+        Self::with_view(Arc::new(HostView::new(options, None)))
+    }
+
+    /// A host that has the options of `view`, and sees the same files as its other hosts.
+    ///
+    /// # Errors
+    ///
+    /// If this computer cannot run programs.
+    pub fn with_view(view: Arc<HostView>) -> Result<Self, Error> {
+        native::Host::new(view).map(|native| Self { native })
     }
 
     /// A machine without programs. This takes about a millisecond.
@@ -274,6 +285,12 @@ impl Host {
     #[must_use]
     pub fn is_stale(&self) -> bool {
         self.native.is_stale()
+    }
+
+    /// The paths that a [stale](Self::is_stale) boot has seen differently than the cached one.
+    #[must_use]
+    pub fn changed_since_cached(&self) -> Vec<String> {
+        self.native.changed_since_cached()
     }
 
     /// The spin loops that are known, in the order in which they were found or added.

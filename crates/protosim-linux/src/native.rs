@@ -31,6 +31,7 @@ mod locations;
 #[cfg_attr(target_arch = "aarch64", expect(dead_code, reason = "its workers do not migrate"))]
 #[path = "../stub/mailbox.rs"]
 mod mailbox;
+mod mapped_file;
 mod mapping;
 mod memo;
 mod module;
@@ -48,6 +49,7 @@ use std::cell::RefCell;
 use std::fs::File;
 use std::io::{self, Write as _};
 use std::rc::{Rc, Weak};
+use std::sync::Arc;
 
 use nix::libc;
 use nix::sys::memfd::{MFdFlags, memfd_create};
@@ -70,7 +72,7 @@ use self::shared_memory::SharedMemory;
 use self::stub::Stub;
 use self::survey::Surveyor;
 pub(crate) use self::visits::Visits;
-use crate::{DeterminismWarning, Error, Options, Pattern, SpinLoop, Survey};
+use crate::{DeterminismWarning, Error, HostView, Options, Pattern, SpinLoop, Survey};
 
 /// The executable that `build.rs` has compiled from `stub/`.
 const STUB: &[u8] = include_bytes!(concat!(env!("OUT_DIR"), "/stub"));
@@ -78,6 +80,7 @@ const STUB: &[u8] = include_bytes!(concat!(env!("OUT_DIR"), "/stub"));
 #[derive(Debug)]
 pub(crate) struct Host {
     options: Rc<Options>,
+    view: Arc<HostView>,
     files: Rc<RefCell<HostFiles>>,
     code: Rc<RefCell<Code>>,
     memo: Rc<RefCell<Memo>>,
@@ -88,7 +91,7 @@ pub(crate) struct Host {
 }
 
 impl Host {
-    pub(crate) fn new(options: Options) -> Result<Self, Error> {
+    pub(crate) fn new(view: Arc<HostView>) -> Result<Self, Error> {
         if is_emulated() {
             return Err(Error::Emulated);
         }
@@ -101,11 +104,13 @@ impl Host {
 
         let mut executable = memory_file("protosim-stub")?;
         executable.write_all(STUB)?;
+        let options = view.options().clone();
         let host = Self {
-            files: Rc::new(RefCell::new(HostFiles::new(&options))),
+            files: Rc::new(RefCell::new(HostFiles::new(Arc::clone(&view)))),
             code: Rc::new(RefCell::new(Code::new(options.coverage.clone())?)),
             memo: Rc::new(RefCell::new(Memo::new())),
             options: Rc::new(options),
+            view,
             executable,
             affinity: RefCell::default(),
         };
@@ -181,7 +186,7 @@ impl Host {
         if let Some(warning) = code.warnings.first() {
             archive.give_up(warning);
         } else if archive.has_images() || has_found_spin_loop {
-            archive.publish();
+            archive.publish(&self.view);
         } else {
             archive.give_up(&"the boot has ended without a snapshot");
         }
@@ -189,6 +194,11 @@ impl Host {
 
     pub(crate) fn is_stale(&self) -> bool {
         self.memo.borrow().archive.as_ref().is_some_and(Archive::is_stale)
+    }
+
+    pub(crate) fn changed_since_cached(&self) -> Vec<String> {
+        let manifest = self.memo.borrow().archive.as_ref().and_then(Archive::manifest);
+        self.view.differences(&manifest.unwrap_or_default())
     }
 
     pub(crate) fn spin_loops(&self) -> Vec<SpinLoop> {
@@ -233,7 +243,7 @@ impl Host {
             return hash;
         }
         match self.files.borrow().map(path) {
-            Ok(bytes) => xxh3_64(&bytes),
+            Ok(bytes) => xxh3_64(bytes.as_ref()),
             Err(error) => {
                 debug!(path, %error, "cannot read a program: its hash is 0");
                 0

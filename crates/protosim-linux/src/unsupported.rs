@@ -3,9 +3,11 @@
 //! This mirrors the interface of `native.rs`, so that dependent crates compile everywhere.
 //! [`Host::new`] always fails, and so no other method of it can be called.
 
+use std::sync::Arc;
+
 use protosim_kernel::Platform;
 
-use crate::{DeterminismWarning, Error, Options, Pattern, ProgramCoverage, SpinLoop, Survey};
+use crate::{DeterminismWarning, Error, HostView, Pattern, ProgramCoverage, SpinLoop, Survey};
 
 pub(crate) mod counter {
     pub(crate) const fn catch_reads() {}
@@ -40,7 +42,7 @@ impl Visits {
 pub(crate) enum Host {}
 
 impl Host {
-    pub(crate) fn new(_: Options) -> Result<Self, Error> {
+    pub(crate) fn new(_: Arc<HostView>) -> Result<Self, Error> {
         Err(Error::Unsupported)
     }
 
@@ -61,6 +63,10 @@ impl Host {
     }
 
     pub(crate) fn is_stale(&self) -> bool {
+        match *self {}
+    }
+
+    pub(crate) fn changed_since_cached(&self) -> Vec<String> {
         match *self {}
     }
 

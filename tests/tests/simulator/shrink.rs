@@ -25,7 +25,14 @@ const BUSY: &str = r#"{
 fn shrunk(text: &str, jobs: usize, runs_max: u64) -> Result<Shrunk, NotShrunk> {
     let scenario = parse(text).unwrap_or_else(|error| panic!("{error}"));
     let budget = Budget { runs_max, ..Budget::default() };
-    shrink(&scenario.untyped(), &vsr_sim::system(AnyService::default()), &|_| true, jobs, budget)
+    shrink(
+        &scenario.untyped(),
+        &vsr_sim::system(AnyService::default()),
+        &|_| true,
+        jobs,
+        budget,
+        &|_| {},
+    )
 }
 
 #[test]

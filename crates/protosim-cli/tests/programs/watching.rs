@@ -104,10 +104,13 @@ fn failed_boot_says_what_was_not_simulated() {
 
 #[test]
 fn sweep_of_one_seed_compares_it_with_another_process() {
-    // Only the first process has made the directory of its sweep after its boot.
-    let file = "[machines.db]\nrun = \"ls {dir}/target/protosim; exec sleep 1000\"\n";
-    let output =
-        Project::new("differs", file).run("sweep --seeds 5..6 --profile calm --shrink-limit 0s");
+    let services = "
+  db: {<<: *sh, volumes: ['./link:/file'], command: ['while sleep 1; do cat /file || :; done']}";
+    // No file changes, but the link has a target only in the first process.
+    let output = Project::compose(services, "").shell(
+        "ln -s /proc/self/task/$$/cwd/protosim.toml link
+        exec $PROTOSIM sweep --seeds 5..6 --profile calm --shrink-limit 0s",
+    );
     assert!(
         output.code != exit::OK && output.text.contains("(in another process): seed 5"),
         "{}",
@@ -121,4 +124,14 @@ fn output_of_a_sweep_does_not_change_its_runs() {
     let before = project.run("hashes --seeds 5..6").text;
     project.run("sweep --seeds 5..6 --out results/first").exits(exit::OK);
     assert_eq!(project.run("hashes --seeds 5..6").text, before);
+}
+
+#[test]
+#[ignore = "takes five seconds"]
+fn slow_run_names_its_busiest_thread() {
+    let config = "[machines.db]\nrun = 'sleep 3; while true; do cd .; done'\n\
+                  [workload.suite]\ncommand = 'sleep 1000'";
+    let project = Project::new("busy", config);
+    let output = project.run_and_meanwhile(CALM, "grep -q takes target/log", "kill -KILL $pid");
+    output.has(exit::KILLED, &["note: seed 0 has taken", "on db takes"]);
 }

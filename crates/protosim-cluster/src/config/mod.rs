@@ -173,17 +173,6 @@ impl Config {
         self.host.compute_limit = self.host.compute_limit.max(share);
         // Workers create their own hosts later, when an error could no longer be reported well.
         Host::new(self.host.clone()).map_err(|error| error.to_string())?;
-
-        // Programs can list this directory, so a new file in it may change a run.
-        let entries = std::fs::read_dir(directory).inspect_err(|error| {
-            tracing::debug!(%error, "cannot list the test's directory, so it counts as empty");
-        });
-        let entries = entries.into_iter().flatten().flatten();
-        let entries = entries.filter(|entry| self.host.lists(&entry.path()));
-        let mut names: Vec<_> =
-            entries.map(|entry| entry.file_name().display().to_string()).collect();
-        names.sort();
-        self.sources.push(("its directory".to_owned(), names.join(" ")));
         Ok(Arc::new(Self { flags, ..self }))
     }
 

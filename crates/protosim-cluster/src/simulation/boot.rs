@@ -14,7 +14,9 @@ use std::time::Duration;
 use protosim_diagnostic::Diagnostic;
 use protosim_engine::engine::{NodeIndex, Seed, Setup, Span, Stop, Time, World};
 use protosim_engine::format;
-use protosim_engine::run::{Finding, FindingKind, RunObserver, Verdict, Watch, Watched};
+use protosim_engine::run::{
+    Finding, FindingKind, HostChanges, RunObserver, Verdict, Watch, Watched,
+};
 use protosim_linux::{Host, SpinLoop};
 
 use super::monitor::{Monitor, Notes, Record};
@@ -48,6 +50,10 @@ pub(crate) struct Booted {
 }
 
 impl Booted {
+    pub(crate) fn failed(verdict: Verdict) -> Self {
+        Self { failure: Some(verdict), ..Self::default() }
+    }
+
     /// A copy of the first `count` machines.
     pub(crate) fn fork(&mut self, count: u8) -> Self {
         let fork = |node: &mut Node| node.fork(&Rc::clone(&node.run_context));
@@ -100,15 +106,26 @@ pub(crate) fn boot(
         if host.spin_loops() == spin_loops {
             booted = booted.fork(u8::MAX);
         }
-        if host.is_stale()
-            && let Some(tap) = tap
-        {
-            let note = "note: the boot differs from the cached one, so it starts again";
-            writeln!(io::stderr(), "{note}").ok();
-            tap.restart();
+        if host.is_stale() {
+            report_stale_boot(host, tap);
         }
         booted
     })
+}
+
+/// Says why the cached boot is of no use, and prepares the tap for the real one.
+fn report_stale_boot(host: &Host, tap: &mut Option<Box<dyn Tap>>) {
+    let cause = HostChanges::sentence(&host.changed_since_cached());
+    // Without a path to name, only a user who sees the boot twice needs an explanation.
+    if cause.is_some() || tap.is_some() {
+        let other =
+            "the settings, the simulator or a file's metadata changed, or the host rebooted";
+        let note = "note: the boot differs from the cached one, so it starts again";
+        writeln!(io::stderr(), "{note}: {}", cause.as_deref().unwrap_or(other)).ok();
+    }
+    if let Some(tap) = tap {
+        tap.restart();
+    }
 }
 
 fn simulate(
@@ -117,10 +134,9 @@ fn simulate(
     section: &Section,
     tap: &mut Option<Box<dyn Tap>>,
 ) -> Booted {
-    let failed = |verdict| Booted { failure: Some(verdict), ..Booted::default() };
     let mut world = match world(cluster, host, section, tap) {
         Ok(world) => world,
-        Err(error) => return failed(Verdict::Unknown(error.to_string())),
+        Err(error) => return Booted::failed(Verdict::Unknown(error.to_string())),
     };
     let goal = if section.boot { Goal::Installed } else { Goal::Running };
     let result = run(&mut world, cluster, goal);
@@ -139,7 +155,7 @@ fn simulate(
         if is_reproducible && let Some(tap) = tap.take() {
             tap.finish(nodes.into_iter().map(|node| node.machine).collect());
         }
-        return Booted { notes: notes.of_failed_boot(), ..failed(verdict) };
+        return Booted { notes: notes.of_failed_boot(), ..Booted::failed(verdict) };
     }
 
     // A run has a new context and a new network, so the nodes take over what is pending in these.

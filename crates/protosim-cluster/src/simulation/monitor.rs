@@ -13,7 +13,7 @@ use std::rc::Rc;
 use std::sync::Arc;
 
 use protosim_engine::engine::{
-    Incarnation, Input, Intervention, NodeIndex, NodeSet, Nodes, Observer, Packet, Time,
+    Incarnation, Input, Intervention, NodeIndex, NodeSet, Nodes, Observer, Packet, Seed, Time,
 };
 use protosim_engine::faults::{Fault, FaultId};
 use protosim_engine::format;
@@ -141,6 +141,8 @@ pub struct Monitor {
     pub(super) is_executing: bool,
     /// The real time that `--run-limit` limits.
     pub(super) profile: Profile,
+    /// Names the run if it is slow. A boot has none, and reports its progress itself.
+    pub(super) seed: Option<Seed>,
     /// Set while a debugger records a machine.
     pub(super) turns: Option<TurnTimes>,
     /// One for each oracle.
@@ -174,6 +176,7 @@ impl Monitor {
             turns: None,
             is_executing: false,
             profile: Profile::start(),
+            seed: None,
             memories,
         };
         if monitor.notes.facts.is_empty() {
@@ -510,7 +513,11 @@ impl Observer<Node> for Monitor {
     fn after_step(&mut self, now: Time, node: NodeIndex, nodes: Nodes<'_, Node>) {
         self.tap_syscalls(now, nodes.latest(node));
         let limit = self.cluster.config.flags.run_limit;
-        if self.profile.sample(nodes.latest(node)).as_nanos() > limit.as_ns().into() {
+        let elapsed = self.profile.sample(nodes.latest(node));
+        if let Some(seed) = self.seed {
+            self.profile.report_if_slow(&self.cluster, seed, now, elapsed);
+        }
+        if elapsed.as_nanos() > limit.as_ns().into() {
             self.record.aborted.get_or_insert_with(|| {
                 let busiest = self.profile.busiest().map(|thread| format!(", and {thread}"));
                 let busiest = busiest.unwrap_or_default();

@@ -6,32 +6,57 @@
 //! `--run-limit`.
 
 use std::collections::BTreeMap;
+use std::io::{self, Write as _};
 use std::time::Duration;
 
+use protosim_engine::engine::{Seed, Time};
+use protosim_engine::format;
+use protosim_harness::search::clock;
 use protosim_linux::coarse_time;
 
+use crate::cluster::Cluster;
 use crate::machine::Node;
+use crate::pool::lock;
 
 const SAMPLE_INTERVAL: Duration = Duration::from_millis(5);
+
+/// A run names its busiest thread after this long, and again whenever its time has doubled.
+const SLOW_RUN: Duration = Duration::from_secs(5);
 
 /// A sampling profiler of simulated threads.
 #[derive(Debug)]
 pub(super) struct Profile {
+    /// The start, moved forward by the time that the process has been suspended since.
     began: Duration,
+    /// The last reading of [`clock::suspended`].
+    suspended: Duration,
     /// The elapsed time at the last sample.
     sampled: Duration,
+    next_report: Duration,
     /// The time of each thread, by what it was doing.
     threads: BTreeMap<String, BTreeMap<String, Duration>>,
 }
 
 impl Profile {
     pub(super) fn start() -> Self {
-        Self { began: coarse_time(), sampled: Duration::ZERO, threads: BTreeMap::new() }
+        Self {
+            began: coarse_time(),
+            suspended: clock::suspended(),
+            sampled: Duration::ZERO,
+            next_report: SLOW_RUN,
+            threads: BTreeMap::new(),
+        }
     }
 
     /// Takes the machine that has just made a step. Returns the real time since the start.
     pub(super) fn sample(&mut self, node: &Node) -> Duration {
-        let now = self.elapsed();
+        let mut now = self.elapsed();
+        // Asking after each step would take a lock, and send an in-process worker to its thread.
+        if now >= self.sampled + clock::SUSPENSION_MIN / 2 {
+            let earlier = std::mem::replace(&mut self.suspended, clock::suspended());
+            self.began += (self.suspended - earlier).min(now - self.sampled);
+            now = self.elapsed();
+        }
         if now >= self.sampled + SAMPLE_INTERVAL
             && let Some((thread, activity)) = node.machine.kernel.last_activity()
         {
@@ -40,6 +65,34 @@ impl Profile {
             *self.threads.entry(thread).or_default().entry(activity).or_default() += time;
         }
         now
+    }
+
+    /// Tells the user where the time goes, because one busy program can take most of a sweep.
+    pub(super) fn report_if_slow(
+        &mut self,
+        cluster: &Cluster,
+        seed: Seed,
+        now: Time,
+        elapsed: Duration,
+    ) {
+        if elapsed < self.next_report {
+            return;
+        }
+        self.next_report = elapsed * 2;
+
+        // If all runs of a system are slow, one note is enough.
+        let slowest = &mut lock(&cluster.learned).slowest_reported;
+        if elapsed < *slowest * 3 / 2 {
+            return;
+        }
+        *slowest = elapsed;
+
+        let Some(busiest) = self.busiest() else { return };
+        let seed = seed.number();
+        let real = elapsed.as_secs();
+        let now = format::seconds(now.since(Time::ZERO));
+        let note = format!("seed {seed} has taken {real} s for {now} of virtual time");
+        writeln!(io::stderr(), "note: {note}: {busiest}").ok();
     }
 
     pub(super) fn elapsed(&self) -> Duration {

@@ -198,6 +198,7 @@ impl Simulation {
     /// Runs until `time`, unless the run ends before that.
     pub fn run_until(&mut self, time: Time) {
         self.world.monitor_mut().restart_run_limit();
+        self.world.monitor_mut().seed = Some(self.scenario.reported_seed());
         while !self.has_ended() {
             let check_due = self.check_due.filter(|due| *due <= time);
             let mut phases = self.phases.clone();

@@ -8,7 +8,7 @@ use std::collections::BTreeSet;
 
 use super::SystemUnderTest;
 use crate::format::{count, counted};
-use crate::run::{Finding, Outcome};
+use crate::run::{Finding, HostChanges, Outcome};
 use crate::scenario::Scenario;
 
 /// Presents the outcome of a run to the user.
@@ -32,8 +32,18 @@ pub trait Reporting: SystemUnderTest {
 
     /// What the runs so far have depended on apart from their scenarios and this program, as names
     /// and values. A failure stores it, and a replay says what has changed.
+    ///
+    /// Tabs divide a value into fields. Only the fields that both values have are compared.
     fn environment(service: &Self::Service) -> Vec<(String, String)> {
         Vec::new()
+    }
+
+    /// Looks for changes among the host's files that the runs so far have depended on.
+    fn check_host(service: &Self::Service) {}
+
+    /// The changes that [`Self::check_host`] or a run has found.
+    fn host_changes(service: &Self::Service) -> HostChanges {
+        HostChanges::default()
     }
 
     /// The text of a finding for people, with names in the place of identities.

@@ -15,6 +15,7 @@ use protosim_engine::system::System;
 use super::directory::Directory;
 use super::interrupt::is_interrupted;
 use super::known::KnownArgs;
+use super::shrinking::Shrinking;
 use super::{ADVANCED, CliError, Output, github, junit, print_diagnostic};
 use crate::explain::Explanation;
 use crate::report::color::Palette;
@@ -27,7 +28,6 @@ use crate::search::artefacts::{self, PROGRAM, REPORT, SCENARIO, SHRUNK, SUMMARY}
 use crate::search::clock::Stopwatch;
 use crate::search::report::{Launcher as _, Report};
 use crate::search::shards::Results;
-use crate::search::shrink::{Budget, shrink};
 
 /// How many new signatures are shrunk and get a full report. The others are listed.
 const REPORTS_MAX: usize = 5;
@@ -95,6 +95,7 @@ impl Conclusion<'_> {
             printed += &format!("{report}\n");
         }
         let found = self.explain_all(&summary, &context.known, &mut printed);
+        context.host_change = system.host_changes().stop_reason();
         printed += &text::sweep(&summary, &context, Palette::Ansi);
 
         let name = format!("{} {kind}", system.names().name);
@@ -197,13 +198,17 @@ impl Conclusion<'_> {
                 "seed {seed} violates {property}: shrinking it for up to {limit}, or until Ctrl-C"
             ));
             let stopwatch = Stopwatch::start();
-            let is_over = || is_interrupted() || stopwatch.ns() >= limit.as_ns();
-            let budget = Budget { is_over: &is_over, ..Budget::default() };
-            if let Ok(shrunk) = shrink(&scenario, system, &is_same, self.jobs, budget) {
+            let out = &failure_directory.join(SHRUNK);
+            let shrinking = Shrinking { system, jobs: self.jobs, limit, runs_max: u64::MAX, out };
+            if let Ok(shrunk) = shrinking.run(&scenario, &is_same) {
                 let mut report = super::shrink::report(system, &shrunk, stopwatch.ns());
                 report.context.next_steps.push(self.by_seed(failure));
-                directory.warn(report.write_file(&failure_directory.join(SHRUNK)));
+                directory.warn(report.write_file(out));
                 return report;
+            }
+            if system.host_changes().stop_reason().is_none() {
+                // The best scenario does not fail reliably, so `replay` must not prefer it.
+                std::fs::remove_file(out).ok();
             }
         }
 
@@ -216,7 +221,10 @@ impl Conclusion<'_> {
             let outcome = Outcome { verdict, further: Vec::new(), seed: failure.seed, ..outcome };
             let mut report = Report::new(system, system, scenario, outcome);
             report.context.explanation = Explanation::default();
-            report.note += "  This scenario does not fail in the same way any more.\n";
+            report.note += &match system.host_changes().stop_reason() {
+                Some(reason) => format!("  This failure was found before {reason}.\n"),
+                None => "  This scenario does not fail in the same way any more.\n".to_owned(),
+            };
             report
         };
         report.context.next_steps.push(self.by_seed(failure));

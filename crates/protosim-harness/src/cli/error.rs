@@ -4,9 +4,10 @@
 
 use std::{fmt, io};
 
-use protosim_engine::run::FindingKind;
+use protosim_engine::run::{FindingKind, Verdict};
 
 use super::print_diagnostic;
+use crate::report::text::HOST_CHANGED_HINT;
 use crate::scenario::file::FileError;
 use crate::search::shards::ResultsError;
 
@@ -35,6 +36,11 @@ impl CliError {
     /// Two runs that must be equal have differed.
     pub(super) fn nondeterminism(message: impl fmt::Display) -> Self {
         Self { exit_code: FindingKind::Nondeterminism.exit_code(), ..Self::usage(message) }
+    }
+
+    /// Files that the runs depend on have changed, as `reason` says.
+    pub(super) fn host_changed(reason: String) -> Self {
+        Self { exit_code: Verdict::UNKNOWN, ..Self::usage(reason) }.hint(HOST_CHANGED_HINT)
     }
 
     /// The same error, with a remedy.

@@ -34,6 +34,7 @@ use crate::search::explore::{ExplorePlan, Explored, base, drawn_bases, explore};
 use crate::search::moments::Granularity;
 use crate::search::report::{Launcher as _, Report};
 use crate::search::shards::build_of;
+use crate::search::sweep::is_discarded;
 
 /// The file in the directory of the exploration from which it can continue.
 const STATE: &str = "progress.json";
@@ -156,11 +157,7 @@ pub(super) fn run(
     system: &System,
 ) -> Result<u8, CliError> {
     let bases = bases_of(args, replicas, system)?;
-    if args.durability && bases.iter().any(|base| base.cluster.crash_states().is_empty()) {
-        let error = CliError::usage("--durability needs machines with files");
-        return Err(error.hint("leave it out: servers then crash during each write"));
-    }
-
+    check_durability(args, &bases)?;
     let identity = identity_of(args, &bases, &build_of(system));
     let destination = args.search.destination(system, STATE)?;
     let mut progress = match &destination.saved_state {
@@ -182,6 +179,9 @@ pub(super) fn run(
     let stopwatch = Stopwatch::start();
     let mut since_save = Stopwatch::start();
     let flow = explore(system, &bases, &plan, |Explored { stage, scenario, outcome }| {
+        if is_discarded(system, &outcome) {
+            return ControlFlow::Break(());
+        }
         if let Some(outcome) = progress.add(stage, &outcome, &known) {
             let mut report = Report::new(system, system, scenario, outcome);
             directory.save_failure(&mut report, &Overrides::default());
@@ -192,11 +192,8 @@ pub(super) fn run(
         let failures = progress.failures.len() as u64;
         if since_save.lap(PROGRESS) {
             directory.write_record(STATE, &progress);
-            print_diagnostic(&format!(
-                "{} runs, {}",
-                count(progress.done()),
-                counted(failures, "different failure")
-            ));
+            let found = counted(failures, "different failure");
+            print_diagnostic(&format!("{} runs, {found}", count(progress.done())));
         }
         let is_enough = args.max_failures.is_some_and(|limit| failures >= limit);
         if is_enough || args.search.is_over(stopwatch.ns()) {
@@ -211,8 +208,12 @@ pub(super) fn run(
     }
     directory.write_record(STATE, &progress);
 
+    system.check_host();
+    if let Some(reason) = system.host_changes().stop_reason() {
+        return Err(CliError::host_changed(reason));
+    }
     let exit_code = match progress.exit_code {
-        0 if is_interrupted() => INTERRUPTED,
+        0 | Verdict::UNKNOWN if is_interrupted() => INTERRUPTED,
         code => code,
     };
     let record = ExploreRecord {
@@ -230,6 +231,14 @@ pub(super) fn run(
     directory.write_record(SUMMARY, &record);
     args.output.print(&record, &text_of(&record, &plan, &known))?;
     Ok(exit_code)
+}
+
+fn check_durability(args: &ExploreArgs, bases: &[Scenario]) -> Result<(), CliError> {
+    if args.durability && bases.iter().any(|base| base.cluster.crash_states().is_empty()) {
+        let error = CliError::usage("--durability needs machines with files");
+        return Err(error.hint("leave it out: servers then crash during each write"));
+    }
+    Ok(())
 }
 
 /// The runs from which the exploration starts.
@@ -273,6 +282,9 @@ fn text_of(record: &ExploreRecord<'_>, plan: &ExplorePlan, known: &Known) -> Str
     let runs: u64 = record.runs.iter().sum();
     let verdict = match (record.failures.is_empty(), record.unknown) {
         (false, _) => Palette::Ansi.verdict(Tone::Alarm, "FAIL"),
+        (true, _) if record.exit_code == INTERRUPTED => {
+            Palette::Ansi.verdict(Tone::Warning, "INTERRUPTED")
+        }
         (true, 0) => Palette::Ansi.verdict(Tone::Success, "PASS"),
         (true, _) => Palette::Ansi.verdict(Tone::Warning, "UNKNOWN"),
     };
@@ -292,7 +304,7 @@ fn text_of(record: &ExploreRecord<'_>, plan: &ExplorePlan, known: &Known) -> Str
     if record.unknown > 0 {
         text += &format!("  unknown   {:>9}\n", count(record.unknown));
     }
-    if record.complete && record.failures.is_empty() && record.unknown == 0 {
+    if record.complete && record.exit_code == 0 {
         let what = if known.is_empty() { "violates an invariant" } else { "has a new failure" };
         text += &format!("\n  None of these schedules {what}.\n");
         text += "  Other base runs have other schedules: try more `--seeds`.\n";

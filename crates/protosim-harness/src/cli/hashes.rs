@@ -71,15 +71,32 @@ pub(super) struct OtherProcess<'a> {
     system: &'a System,
     settings: Settings,
     seeds: Range<u64>,
-    /// The line of each seed, once the sweep has reached the first one.
-    lines: OnceLock<BTreeMap<u64, String>>,
+    /// Its result, once the sweep has reached the first seed.
+    repetition: OnceLock<Repetition>,
+}
+
+#[derive(Debug)]
+struct Repetition {
+    /// The line of each seed.
+    lines: BTreeMap<u64, String>,
+    /// Whether both processes saw the same files. Otherwise a difference proves nothing.
+    has_same_files: bool,
 }
 
 impl<'a> OtherProcess<'a> {
     /// A process for the first seeds of `all`: the more a run costs, the fewer.
     pub(super) fn new(system: &'a System, settings: Settings, all: &Range<u64>) -> Self {
         let end = all.end.min(all.start.saturating_add(COMPARED_SEEDS.div_ceil(system.run_cost)));
-        Self { system, settings, seeds: all.start..end, lines: OnceLock::new() }
+        Self { system, settings, seeds: all.start..end, repetition: OnceLock::new() }
+    }
+
+    fn repeat(&self) -> Repetition {
+        self.system.check_host();
+        let before = self.system.host_changes();
+        let lines = self.run().unwrap_or_default();
+        self.system.check_host();
+        let has_same_files = before.hidden.is_empty() && before == self.system.host_changes();
+        Repetition { lines, has_same_files }
     }
 
     /// Runs the process, and returns the line of each seed. `None` if it fails.
@@ -108,7 +125,7 @@ impl<'a> OtherProcess<'a> {
             return outcome;
         }
 
-        let lines = self.lines.get_or_init(|| self.run().unwrap_or_default());
+        let Repetition { lines, has_same_files } = self.repetition.get_or_init(|| self.repeat());
         let other = lines.get(&seed).filter(|line| !line.ends_with(CUT_SHORT));
         if other.is_none() && seed == self.seeds.start && !is_interrupted() {
             print_diagnostic(
@@ -116,6 +133,13 @@ impl<'a> OtherProcess<'a> {
             );
         }
         if other.is_none_or(|other| *other == text_of(&outcome)) {
+            return outcome;
+        }
+        if !has_same_files {
+            print_diagnostic(&format!(
+                "warning: files changed on the host, so another process could not check that \
+                 seed {seed} repeats"
+            ));
             return outcome;
         }
 

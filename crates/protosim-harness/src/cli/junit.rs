@@ -72,7 +72,11 @@ pub(super) fn report(
     let incomplete = Problem {
         element: ERROR,
         message: "some seeds were not run, or have no verdict".to_owned(),
-        details: String::new(),
+        details: if context.is_interrupted {
+            "the sweep was interrupted".to_owned()
+        } else {
+            context.host_change.clone().unwrap_or_default()
+        },
     };
     tests.push(Test {
         name: "seeds".to_owned(),

@@ -15,6 +15,7 @@
 
 mod conclusion;
 mod directory;
+mod environment;
 mod error;
 mod explore;
 mod github;
@@ -36,6 +37,7 @@ mod scenario;
 pub mod schema;
 mod seeds;
 mod shrink;
+mod shrinking;
 mod sweep;
 
 use std::panic::{AssertUnwindSafe, catch_unwind};
@@ -183,6 +185,16 @@ impl Subcommand {
         // The panic hook has printed its message.
         let result = catch_unwind(AssertUnwindSafe(work))
             .unwrap_or_else(|_| Err(CliError::internal("the simulator panicked")));
+
+        // A file that changes under a run can cause any error, even a panic.
+        if result.is_err() {
+            system.check_host();
+        }
+        if matches!(result, Ok(0) | Err(_))
+            && let Some(reason) = system.host_changes().stop_reason()
+        {
+            return CliError::host_changed(reason).report().into();
+        }
         result.unwrap_or_else(|error| error.report()).into()
     }
 }

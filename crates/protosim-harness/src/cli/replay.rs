@@ -14,7 +14,7 @@ use protosim_engine::run::{Outcome, Verdict};
 use protosim_engine::scenario::Scenario;
 use protosim_engine::system::System;
 
-use super::{CliError, find_scenario};
+use super::{CliError, environment, find_scenario};
 use crate::report::event_at::event_at;
 use crate::report::json::ReplayFields;
 use crate::report::summary::Unmet;
@@ -87,7 +87,8 @@ impl ScenarioFile {
             Comparison::of(&replayed, &recorded, &self.scenario, system)
         });
         let unmet = regressions::unmet(system, &self.path, &self.scenario, outcome);
-        Replay { file: self, system, verdict: outcome.verdict.clone(), unmet, comparison }
+        let changes = environment::changes(system, &self.path.with_file_name(ENVIRONMENT));
+        Replay { file: self, system, verdict: outcome.verdict.clone(), unmet, comparison, changes }
     }
 }
 
@@ -185,6 +186,8 @@ pub(super) struct Replay<'a> {
     unmet: Option<Unmet>,
     /// `None` without a recording.
     comparison: Option<Comparison>,
+    /// What has changed since the failure was saved, such as an executable.
+    changes: Vec<String>,
 }
 
 impl Replay<'_> {
@@ -237,6 +240,7 @@ impl Replay<'_> {
             diverged_at_ns: difference.and_then(|difference| difference.at).map(Time::as_ns),
             diverged_at: difference.map(|difference| difference.text.clone()),
             failed_with: self.other_launcher(),
+            changed: self.changes.clone(),
         }
     }
 
@@ -249,7 +253,7 @@ impl Replay<'_> {
         if let Some(seed) = self.file.other_seed {
             text += &row("run with", &format!("seed {}", seed.number()));
         }
-        text += &self.environment_rows();
+        text += &environment::rows(&self.changes);
 
         if !self.file.is_saved_failure() {
             text += &self.expectation_rows();
@@ -265,25 +269,6 @@ impl Replay<'_> {
             Some(Comparison::Different(difference)) => {
                 text += &row("differs", &difference.summary());
                 text.extend(difference.text.lines().map(|line| row("", line)));
-            }
-        }
-        text
-    }
-
-    /// A row for each part of the environment, such as an executable, that has changed since the
-    /// failure was saved.
-    fn environment_rows(&self) -> String {
-        let recorded =
-            std::fs::read_to_string(self.path().with_file_name(ENVIRONMENT)).unwrap_or_default();
-        let current = self.system.environment();
-
-        let mut text = String::new();
-        for (name, old) in recorded.lines().filter_map(|line| line.split_once('\t')) {
-            if let Some((_, new)) = current.iter().find(|(key, value)| key == name && value != old)
-            {
-                let removed = words_only_in(old, new);
-                let added = words_only_in(new, old);
-                text += &row("changed", &format!("{name}: had `{removed}`, has `{added}`"));
             }
         }
         text
@@ -317,10 +302,4 @@ impl Replay<'_> {
         }
         text
     }
-}
-
-/// The words of `text` that `other` lacks.
-fn words_only_in(text: &str, other: &str) -> String {
-    let others: Vec<&str> = other.split(' ').collect();
-    text.split(' ').filter(|word| !others.contains(word)).collect::<Vec<_>>().join(" ")
 }

@@ -17,7 +17,7 @@ use super::directory::Directory;
 use super::questions::Questions;
 use super::replay::{Replay, ScenarioFile};
 use super::shrink::add_decision;
-use super::{ADVANCED, CliError, Output, OverrideArgs, ProfileName, print_diagnostic};
+use super::{ADVANCED, CliError, Output, OverrideArgs, ProfileName, environment, print_diagnostic};
 use crate::explain::decision;
 use crate::report::color::Palette;
 use crate::report::grid::{Detail, Grid};
@@ -189,7 +189,10 @@ fn run_and_report(
     } else {
         report.add_seed(&overrides);
         if report.outcome.verdict == Verdict::Pass {
-            report.note = next_commands(system, &system.by_seed(report.scenario.seed, &overrides));
+            let seed = report.scenario.seed;
+            report.note =
+                environment::since_failure_of(system, seed, &overrides).unwrap_or_default();
+            report.note += &next_commands(system, &system.by_seed(seed, &overrides));
         }
     }
     if args.decision && report.outcome.finding().is_some() {

@@ -14,17 +14,19 @@ use protosim_engine::system::System;
 use schemars::JsonSchema;
 use serde::Serialize;
 
-use super::interrupt::is_interrupted;
+use super::interrupt::{self, is_interrupted};
 use super::known::KnownArgs;
+use super::shrinking::Shrinking;
 use super::{ADVANCED, CliError, Jobs, Output, find_scenario, print_diagnostic};
 use crate::explain::decision;
 use crate::report::color::Palette;
 use crate::report::json::{Explained, FORMAT};
+use crate::report::text::INTERRUPTED;
 use crate::scenario::file;
 use crate::search::artefacts::{SCENARIO, SHRUNK, stored_signature};
 use crate::search::clock::Stopwatch;
 use crate::search::report::Report;
-use crate::search::shrink::{Budget, End, NotShrunk, Shrunk, shrink};
+use crate::search::shrink::{End, NotShrunk, Shrunk};
 
 /// The time limit for finding the moment of decision, for a system with cheap runs.
 const DECISION_MAX: Span = Span::from_secs(8);
@@ -72,9 +74,14 @@ pub(super) fn run(args: &ShrinkArgs, system: &System) -> Result<u8, CliError> {
     }
 
     let stopwatch = Stopwatch::start();
-    let is_over = || stopwatch.ns() >= args.shrink_limit.as_ns();
+    interrupt::listen()?;
+    let out = args.out.clone().unwrap_or_else(|| path.with_file_name(SHRUNK));
+    let limit = args.shrink_limit;
+    print_diagnostic(&format!(
+        "shrinking for up to {limit}, or until Ctrl-C. Each improvement is saved to {}",
+        out.display()
+    ));
     let runs_max = args.runs.unwrap_or(u64::MAX);
-    let budget = Budget { runs_max, is_over: &is_over, ..Budget::default() };
     // A run with several findings is stored once for each. Its directory says which one is meant.
     let stored = stored_signature(&path).filter(|stored| !known.contains_key(stored));
     let is_new = |finding: &Finding| {
@@ -83,17 +90,18 @@ pub(super) fn run(args: &ShrinkArgs, system: &System) -> Result<u8, CliError> {
         let is_meant = may_have_moved || stored.is_none_or(|stored| stored == finding.signature());
         is_meant && !known.contains_key(&finding.signature())
     };
-    let shrunk = match shrink(&scenario, system, &is_new, args.jobs.count(), budget) {
+    let shrinking = Shrinking { system, jobs: args.jobs.count(), limit, runs_max, out: &out };
+    let shrunk = match shrinking.run(&scenario, &is_new) {
         Ok(shrunk) => shrunk,
         Err(NotShrunk::Passes(outcome)) => {
-            let reason = match outcome.verdict {
+            let reason = match &outcome.verdict {
                 Verdict::Pass => "it passes",
                 Verdict::Fail(_) if stored.is_some() => {
                     "it no longer fails with the signature of its directory\n\
                      hint: to shrink its new failure, copy the file to another directory"
                 }
                 Verdict::Fail(_) => "its failure is known",
-                Verdict::Unknown(_) => "it has no verdict",
+                Verdict::Unknown(reason) => &format!("it has no verdict: {reason}"),
             };
             print_diagnostic(&format!("nothing to shrink in {}: {reason}", path.display()));
             return Ok(NOTHING_TO_SHRINK);
@@ -104,7 +112,6 @@ pub(super) fn run(args: &ShrinkArgs, system: &System) -> Result<u8, CliError> {
     };
     let wall_ns = stopwatch.ns();
 
-    let out = args.out.clone().unwrap_or_else(|| path.with_file_name(SHRUNK));
     let mut report = report(system, &shrunk, wall_ns);
     // The report took long to compute, so it is printed even if the file cannot be written.
     let written = report.write_file(&out);
@@ -172,7 +179,7 @@ impl ShrinkRecord {
         Self {
             format: FORMAT,
             kind: "shrink",
-            exit_code: finding.kind.exit_code(),
+            exit_code: if is_interrupted() { INTERRUPTED } else { finding.kind.exit_code() },
             property: finding.property,
             signature: signature(finding.signature()),
             faults: size.faults,

@@ -12,7 +12,7 @@ use clap::{Arg, ArgMatches, Args, value_parser};
 use indicatif::{ProgressBar, ProgressFinish, ProgressStyle};
 use protosim_engine::engine::{Seed, Span};
 use protosim_engine::format::count;
-use protosim_engine::run::Outcome;
+use protosim_engine::run::{HostChanges, Outcome, Verdict};
 use protosim_engine::scenario::Scenario;
 use protosim_engine::system::System;
 
@@ -35,7 +35,7 @@ use crate::search::regressions;
 use crate::search::report::Report;
 use crate::search::settings::Settings;
 use crate::search::shards::{RESULTS, Shard, build_of};
-use crate::search::sweep::{SweepPlan, sweep};
+use crate::search::sweep::{SweepPlan, is_discarded, sweep};
 
 /// How often to write the results. A killed sweep loses no more than this.
 const SAVE_INTERVAL: Span = Span::from_secs(2);
@@ -170,6 +170,15 @@ pub(super) fn run(
     let shard = &mut running.shards.current;
     shard.regressions =
         scenarios.map(|all| regressions::replay(&all, system, plan.jobs, plan.judge));
+    if system.host_changes().stop_reason().is_some()
+        && let Some(mut regressions) = shard.regressions.take()
+    {
+        // The regressions that have lost their verdicts have neither failed nor passed.
+        regressions.unmet.retain(|unmet| unmet.exit_code != Verdict::UNKNOWN);
+        if !regressions.unmet.is_empty() {
+            shard.regressions = Some(regressions);
+        }
+    }
     let mut failures_max = plan.failures_max;
     if let Some(regressions) = shard.regressions.as_ref().filter(|all| !all.unmet.is_empty()) {
         print_diagnostic(&format!("regressions: {}", regressions.text()));
@@ -282,6 +291,10 @@ impl<'a> RunningSweep<'a> {
         self.save();
 
         sweep(self.system, plan, &mut |outcome, wall_ns| {
+            // A resumed sweep runs this seed again.
+            if is_discarded(self.system, &outcome) {
+                return;
+            }
             self.shards.current.summary.add(&outcome, wall_ns);
             self.save_failures(&outcome);
             if self.since_save.ns() >= SAVE_INTERVAL.as_ns() {
@@ -304,10 +317,20 @@ impl<'a> RunningSweep<'a> {
         });
 
         drop(bar);
-        self.shards.current.is_finished = !is_interrupted();
+        self.system.check_host();
+        let changes = self.system.host_changes();
+        if changes.exposed.is_empty()
+            && let Some(sentence) = HostChanges::sentence(&changes.hidden)
+        {
+            print_diagnostic(&format!(
+                "note: {sentence} during the sweep. All runs saw the earlier state"
+            ));
+        }
+        self.shards.current.is_finished = !is_interrupted() && changes.exposed.is_empty();
         self.save();
         match self.shards.current.done() {
             done if done.end == plan.seeds.end => {}
+            done if done.is_empty() && !changes.exposed.is_empty() => {}
             done if done.is_empty() => print_diagnostic("stopped after the regressions"),
             done => print_diagnostic(&format!("stopped after the seeds {done:?}")),
         }

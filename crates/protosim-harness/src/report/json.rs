@@ -142,6 +142,9 @@ pub struct ReplayFields {
     /// The program that failed, if this one passes but was started in another way.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub failed_with: Option<String>,
+    /// The files and settings that have changed since the failure was saved.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub changed: Vec<String>,
 }
 
 /// A failing seed of a sweep.
@@ -233,6 +236,9 @@ pub struct SweepRecord {
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     regressions_stale: Vec<String>,
     interrupted: bool,
+    /// The change of the host's files that has stopped the sweep.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    host_change: Option<String>,
     /// Seeds that were planned and not run.
     missing: Vec<String>,
     faults: BTreeMap<&'static str, u64>,
@@ -337,6 +343,7 @@ impl SweepRecord {
                 .collect(),
             regressions_stale: regressions.stale,
             interrupted: context.is_interrupted,
+            host_change: context.host_change.clone(),
             missing: context.missing.clone(),
             faults: Fault::NAMES.into_iter().zip(summary.faults.0).collect(),
             coverage: summary.coverage.iter().collect(),

@@ -24,6 +24,9 @@ use crate::report::color::{Palette, Tone};
 /// The exit code of an interrupted command.
 pub const INTERRUPTED: u8 = 130;
 
+/// What to do after a change of the host has stopped a command.
+pub const HOST_CHANGED_HINT: &str = "run it again when the build or the installation has finished";
+
 /// The width of a line without its indentation, if its parts are short enough.
 const COLUMNS: usize = 96;
 
@@ -302,6 +305,8 @@ pub struct SweepContext {
     pub regressions: Option<Regressions>,
     /// Whether the sweep was interrupted.
     pub is_interrupted: bool,
+    /// The change of the host's files that has stopped it.
+    pub host_change: Option<String>,
     /// Whether to show all counters.
     pub is_verbose: bool,
     /// The known failures.
@@ -360,7 +365,10 @@ impl SweepContext {
     /// Whether some seeds were not run, or have no verdict.
     #[must_use]
     pub const fn is_incomplete(&self, summary: &Summary) -> bool {
-        summary.unknown > 0 || !self.missing.is_empty()
+        summary.unknown > 0
+            || !self.missing.is_empty()
+            || self.is_interrupted
+            || self.host_change.is_some()
     }
 
     /// The exit code of the sweep: that of its most severe failure that is not known.
@@ -422,6 +430,9 @@ pub fn sweep(summary: &Summary, context: &SweepContext, palette: Palette) -> Str
     if is_interrupted {
         line("interrupted", "seeds that had begun are finished, the others are skipped".to_owned());
     }
+    if let Some(reason) = &context.host_change {
+        line("stopped", format!("{reason}: {HOST_CHANGED_HINT}"));
+    }
     for seeds in &context.missing {
         line("not run", format!("seeds {seeds}"));
     }
@@ -441,11 +452,7 @@ pub fn sweep(summary: &Summary, context: &SweepContext, palette: Palette) -> Str
         }
     }
 
-    let seeds_per_minute = u128::from(summary.seeds) * 60_000_000_000 / u128::from(wall_ns.max(1));
-    let rate = match seeds_per_minute {
-        slow @ ..300 => format!("{slow} seeds/min"),
-        fast => format!("{} seeds/s", fast / 60),
-    };
+    let rate = seed_rate(summary.seeds, wall_ns);
     let verdict = context.verdict(summary);
     let seeds = counted(summary.seeds, "seed");
     let speed = match jobs {
@@ -462,6 +469,14 @@ pub fn sweep(summary: &Summary, context: &SweepContext, palette: Palette) -> Str
     };
     let verdict = palette.verdict(verdict.tone(), verdict.word());
     format!("{verdict}  {seeds} in {}{speed}{but}\n\n{text}", wall(wall_ns))
+}
+
+fn seed_rate(seeds: u64, wall_ns: u64) -> String {
+    let per_minute = u128::from(seeds) * 60_000_000_000 / u128::from(wall_ns.max(1));
+    match per_minute {
+        slow @ ..300 => format!("{slow} seeds/min"),
+        fast => format!("{} seeds/s", fast / 60),
+    }
 }
 
 /// The time and the traffic of all runs.

@@ -98,8 +98,14 @@ pub fn resolve(system: &System, path: &Path, names: &[&str]) -> Option<PathBuf> 
 /// `failures/0123456789abcdef-seed-42-profile-calm`.
 #[must_use]
 pub fn failure_directory(seed: Seed, finding: &Finding, overrides: &Overrides) -> String {
+    format!("{FAILURES}/{:016x}{}", finding.signature(), seed_suffix(seed, overrides))
+}
+
+/// How each [`failure_directory`] of this seed ends.
+#[must_use]
+pub fn seed_suffix(seed: Seed, overrides: &Overrides) -> String {
     let flags = overrides.flags().replace(" --", "-").replace(' ', "-");
-    format!("{FAILURES}/{:016x}-seed-{}{flags}", finding.signature(), seed.number())
+    format!("-seed-{}{flags}", seed.number())
 }
 
 /// The signature under which a scenario is stored, if it is in a [`failure_directory`].

@@ -223,7 +223,7 @@ impl<'a> Report<'a> {
     }
 
     /// Runs the scenario once more, writes all about it to `directory`, and adds the commands for
-    /// its file. Returns whether the second run was the same as the first one.
+    /// its file. Returns false if the second run contradicts the first one.
     ///
     /// # Errors
     ///
@@ -256,12 +256,12 @@ impl<'a> Report<'a> {
         }
         write("history.jsonl", &history.lines())?;
         write_atomically(&directory.join("trace.txt"), &trace.text.take())?;
-        if again.counters.events <= EVENTS_MAX {
+        if again.counters.events <= EVENTS_MAX && !again.is_cut_short {
             write(EVENTS, &recorder.finish(again.trace_hash).text())?;
         }
         // The scenario comes last, so a directory that has one is complete.
         write(SCENARIO, &self.recorded())?;
-        Ok(again.equals(&self.outcome))
+        Ok(again.is_cut_short || again.equals(&self.outcome))
     }
 }
 

@@ -71,14 +71,21 @@ pub fn sweep(system: &System, plan: &SweepPlan<'_>, done: &mut dyn FnMut(Outcome
         if outcome.findings().any(|finding| !plan.known.contains_key(&finding.signature())) {
             failures += 1;
         }
+        let is_last = is_discarded(system, &outcome);
         done(outcome, wall_ns);
-        if failures < plan.failures_max {
+        if failures < plan.failures_max && !is_last {
             ControlFlow::Continue(())
         } else {
             ControlFlow::Break(())
         }
     };
     let _flow = in_order(seeds.map(Seed::new), plan.jobs, || system.runner(), run, consume);
+}
+
+/// Whether a change of the host has cost this run its verdict. No later run will have one either.
+#[must_use]
+pub fn is_discarded(system: &System, outcome: &Outcome) -> bool {
+    outcome.is_cut_short && system.host_changes().stop_reason().is_some()
 }
 
 /// The first seed and every multiple of this run twice, to find nondeterminism in the code under test.
@@ -103,6 +110,11 @@ pub fn run_twice(system: &System, runner: &mut Runner, scenario: &Scenario) -> O
     }
     if outcome.equals(&again) {
         return outcome;
+    }
+    system.check_host();
+    if let Some(reason) = system.host_changes().stop_reason() {
+        let verdict = Verdict::Unknown(reason);
+        return Outcome { verdict, further: Vec::new(), is_cut_short: true, ..outcome };
     }
 
     let message = if outcome.trace_hash == again.trace_hash {

@@ -107,7 +107,7 @@ impl Reporter<'_> {
         let stopwatch = Stopwatch::start();
         let budget = Budget { runs_max: options.shrink_runs, ..Budget::default() };
         let is_same = |other: &Finding| other.is_form_of(finding);
-        let shrunk = shrink(&scenario, system, &is_same, options.jobs, budget).ok();
+        let shrunk = shrink(&scenario, system, &is_same, options.jobs, budget, &|_| {}).ok();
         FailedRun { scenario, outcome, shrunk, shrinking_ns: stopwatch.ns() }
     }
 

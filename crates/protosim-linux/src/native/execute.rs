@@ -107,7 +107,10 @@ impl Watchdog {
     /// The CPU time since the previous call.
     fn lap(&mut self, stub: &Stub) -> Duration {
         let now = stub.cpu_time();
-        now.saturating_sub(self.last.replace(now).unwrap_or(now))
+        let lap = now.saturating_sub(self.last.replace(now).unwrap_or(now));
+        // Calls are milliseconds apart, unless Ctrl-Z has stopped the simulator. It does not stop
+        // the program, which may then spin with nobody to interrupt it.
+        lap.min(Duration::from_millis(500))
     }
 
     /// If searches counted as computing, slow steps would cause ever longer searches.

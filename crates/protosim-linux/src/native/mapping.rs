@@ -133,6 +133,7 @@ pub(super) fn apply(
                     stub.push(libc::SYS_mmap as u64, args(PRIVATE, CODE_FD, position))
                 }
                 (None, Backing::Host(path, offset)) => {
+                    sources.files.depend_on(&path);
                     map_file(stub, range, protection, path, offset)
                 }
                 (None, Backing::Shared(offset)) => {

@@ -121,8 +121,9 @@ impl Processes {
         !self.has_failed() && self.code.borrow().warnings.is_empty()
     }
 
-    /// Counts a file among the host's programs, although no real process may ever map it.
+    /// Counts a file among those that runs depend on, although no real process may ever map it.
     pub(super) fn announce(&self, path: &str, protection: u32) {
+        self.files.borrow().depend_on(path);
         if protection & libc::PROT_EXEC as u32 == 0 {
             return;
         }

@@ -16,7 +16,6 @@ use std::fmt;
 use std::sync::OnceLock;
 
 use memchr::memmem::Finder;
-use memmap2::{Mmap, UncheckedAdvice};
 use tracing::debug;
 use xxhash_rust::xxh3::xxh3_64;
 
@@ -34,13 +33,6 @@ pub(super) trait Contents: AsRef<[u8]> + Send + Sync + 'static {
 }
 
 impl Contents for Vec<u8> {}
-
-impl Contents for Mmap {
-    fn release(&self) {
-        // SAFETY: Linux reads the pages of this read-only file mapping again, so nothing is lost.
-        unsafe { self.unchecked_advise(UncheckedAdvice::DontNeed).ok() };
-    }
-}
 
 pub(super) struct Program {
     /// Its path on the host. A file of a simulated disk is named after its hash instead.

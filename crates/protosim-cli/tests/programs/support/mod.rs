@@ -17,6 +17,9 @@ pub(crate) mod exit {
     pub(crate) const CRASH: i32 = 13;
     pub(crate) const UNKNOWN: i32 = 20;
     pub(crate) const REPLAY_DIFFERS: i32 = 30;
+    pub(crate) const INTERRUPTED: i32 = 130;
+    /// What a shell reports after `SIGKILL`.
+    pub(crate) const KILLED: i32 = 137;
 }
 
 /// The arguments for one run without faults.

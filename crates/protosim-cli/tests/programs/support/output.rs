@@ -12,6 +12,7 @@ use super::exit;
 /// Another build of `sh` or Python makes other system calls, which changes the hashes, the times
 /// and the number of events.
 const REDACTIONS: &[(&str, &str)] = &[
+    (r"(?m)^(note: seed \d+ has taken|shrinking for \d).*\n", ""),
     (r"\b([0-9a-f]{16}){1,2}\b", "[HASH]"),
     (r"/runs/[^/]+/", "/runs/[RUN]/"),
     (r"\b(x86_64|aarch64)\b", "[ARCH]"),

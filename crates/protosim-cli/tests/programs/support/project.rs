@@ -130,6 +130,23 @@ impl Project {
         self.shell_with_input(script, "")
     }
 
+    /// Runs `protosim`, and the shell command `action` as soon as `condition` holds. Both can read
+    /// the output so far in `target/log`, and have the process ID in `$pid`.
+    pub(crate) fn run_and_meanwhile(
+        &self,
+        arguments: &str,
+        condition: &str,
+        action: &str,
+    ) -> Output {
+        self.shell(&format!(
+            "mkdir -p target; : >target/log
+            $PROTOSIM {arguments} >target/log 2>&1 & pid=$!
+            until {condition}; do kill -0 $pid || break; sleep 0.02; done
+            {action}
+            wait $pid; code=$?; cat target/log; exit $code"
+        ))
+    }
+
     pub(crate) fn shell_with_input(&self, script: &str, input: &str) -> Output {
         let mut child = self.spawn(script);
         child.stdin.take().unwrap().write_all(input.as_bytes()).unwrap();

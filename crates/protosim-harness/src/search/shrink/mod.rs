@@ -37,7 +37,7 @@ use protosim_engine::sut::ShrinkStrategy;
 use protosim_engine::system::{Runner, System};
 use xxhash_rust::xxh3::xxh3_128;
 
-pub use self::search::{Budget, End};
+pub use self::search::{Budget, End, OnProgress, Progress};
 use self::search::{Candidates, Reducible, Search, Trial};
 pub use self::size::Size;
 use crate::explain::Explanation;
@@ -104,6 +104,7 @@ pub fn shrink(
     is_wanted: &dyn Fn(&Finding) -> bool,
     jobs: usize,
     budget: Budget<'_>,
+    on_progress: OnProgress<'_, Scenario>,
 ) -> Result<Shrunk, NotShrunk> {
     let system = system.reusing();
     let before = system.runner().run(scenario);
@@ -112,7 +113,7 @@ pub fn shrink(
     };
 
     let quick = SameFailure { system, finding, check_steps: QUICK_CHECK };
-    if let Ok(shrunk) = reduce(&quick, scenario, before.clone(), jobs, budget) {
+    if let Ok(shrunk) = reduce(&quick, scenario, before.clone(), jobs, budget, on_progress) {
         let has_shrunk = shrunk.size != shrunk.size_before;
         if has_shrunk || shrunk.end == End::Stopped || quick.occurs_in(scenario) {
             return Ok(shrunk);
@@ -121,7 +122,7 @@ pub fn shrink(
 
     tracing::debug!("quick history checks do not show the failure: shrinking with full checks");
     let thorough = SameFailure { check_steps: u64::MAX, ..quick };
-    reduce(&thorough, scenario, before, jobs, budget)
+    reduce(&thorough, scenario, before, jobs, budget, on_progress)
 }
 
 /// Runs all passes for a scenario with this outcome.
@@ -131,6 +132,7 @@ fn reduce(
     before: Outcome,
     jobs: usize,
     budget: Budget<'_>,
+    on_progress: OnProgress<'_, Scenario>,
 ) -> Result<Shrunk, NotShrunk> {
     let SameFailure { system, finding, .. } = subject;
     let events = before.counters.events;
@@ -139,6 +141,7 @@ fn reduce(
     let budget = Budget { cost_max: budget.cost_max.min(events_max), ..budget };
 
     let mut search = Search::new(subject, scenario.clone(), events, jobs, budget);
+    search.on_progress = on_progress;
     let is_fragile = system.shrink_strategy == ShrinkStrategy::PreserveTiming;
     if is_fragile {
         fragile::reduce(system, &mut search);

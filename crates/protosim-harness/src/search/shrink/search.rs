@@ -114,6 +114,22 @@ struct Queued<C> {
     case: C,
 }
 
+/// The state of a search after a run.
+#[derive(Debug)]
+pub struct Progress<'a, C> {
+    /// The smallest case so far.
+    pub best: &'a C,
+    /// Whether this run has found it.
+    pub has_improved: bool,
+    /// The cost of running it.
+    pub cost: u64,
+    /// The number of runs so far.
+    pub runs: u64,
+}
+
+/// Is called after each run of a search.
+pub type OnProgress<'a, C> = &'a dyn Fn(Progress<'_, C>);
+
 /// A running search.
 pub(super) struct Search<'a, S: Reducible> {
     subject: &'a S,
@@ -132,6 +148,7 @@ pub(super) struct Search<'a, S: Reducible> {
     pub(super) others: BTreeMap<String, u64>,
     /// Stays [`End::Shortest`] until a limit interrupts the search.
     pub(super) end: End,
+    pub(super) on_progress: OnProgress<'a, S::Case>,
 }
 
 impl<'a, S: Reducible> Search<'a, S> {
@@ -155,12 +172,22 @@ impl<'a, S: Reducible> Search<'a, S> {
             seen,
             others: BTreeMap::new(),
             end: End::Shortest,
+            on_progress: &|_| {},
         }
     }
 
     /// Lets earlier cases be candidates again.
     pub(super) fn forget(&mut self) {
         self.seen = [self.subject.key(&self.best)].into();
+    }
+
+    fn report(&self, has_improved: bool) {
+        (self.on_progress)(Progress {
+            best: &self.best,
+            has_improved,
+            cost: self.cost,
+            runs: self.runs,
+        });
     }
 
     fn has_ended(&self) -> bool {
@@ -306,11 +333,13 @@ impl<'a, S: Reducible> Search<'a, S> {
                     for Queued { case, .. } in &batch[slot + 1..] {
                         self.seen.remove(&subject.key(case));
                     }
+                    self.report(true);
                     return ControlFlow::Break(Some(*index));
                 }
                 Trial::Other(name) => *self.others.entry(name).or_default() += 1,
                 Trial::NoFailure => {}
             }
+            self.report(false);
             ControlFlow::Continue(())
         };
         in_order(0..batch.len(), jobs.min(batch.len()), || subject.runner(), run, take)

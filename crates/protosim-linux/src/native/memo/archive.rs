@@ -10,8 +10,10 @@
 //!
 //! An entry has 16 bytes of hash, 4 bytes of size, and its contents. Between the replies are
 //! *blobs*, which hold memory and are read by offset. A recording goes to a locked *draft*, and is
-//! published by a rename.
+//! published by a rename. Its last blob is the *manifest* of the host's files, which ends with its
+//! own size. It only serves to tell the user why a boot differs.
 
+use std::collections::BTreeMap;
 use std::fmt::Display;
 use std::fs::{self, DirBuilder, File};
 use std::io::{self, BufReader, BufWriter, Read as _, Write as _};
@@ -24,8 +26,9 @@ use nix::sys::time::TimeSpec;
 use serde::{Deserialize, Serialize};
 use tracing::debug;
 
+use super::request::encode;
 use crate::native::key::{Key, Table};
-use crate::{BootCache, coarse_time};
+use crate::{BootCache, HostView, coarse_time};
 
 /// The most bytes of all archives. Those that were used least recently go first.
 const TOTAL_MAX: u64 = 4 << 30;
@@ -199,11 +202,34 @@ impl Archive {
         matches!(&self.state, State::Recording(recording) if !recording.blobs.is_empty())
     }
 
+    /// The host's files as the recorded boot saw them. `None` if the archive is damaged or gone.
+    pub(in crate::native) fn manifest(&self) -> Option<BTreeMap<String, String>> {
+        let file = File::open(&self.path).ok()?;
+        let mut size = [0; 4];
+        let end = file.metadata().ok()?.len().checked_sub(size.len() as u64)?;
+        file.read_exact_at(&mut size, end).ok()?;
+        let size = u32::from_le_bytes(size);
+        let start = end.checked_sub(size.into())?;
+        let mut bytes = vec![0; size as usize];
+        file.read_exact_at(&mut bytes, start).ok()?;
+        postcard::from_bytes(&bytes).ok()
+    }
+
     /// Gives a recording to later commands, if the boot was slow.
-    pub(in crate::native) fn publish(mut self) {
+    pub(in crate::native) fn publish(mut self, view: &HostView) {
         if !self.is_worth_keeping() {
             return self.give_up(&Self::TOO_FAST);
         }
+        let mut manifest = encode(&view.manifest());
+        manifest.extend((manifest.len() as u32).to_le_bytes());
+        view.check();
+        if let Some(path) = view.changes().exposed.first() {
+            return self.give_up(&format_args!("{path} has changed meanwhile"));
+        }
+        if let Err(error) = self.add_blob(&manifest) {
+            return self.give_up(&error);
+        }
+
         let State::Recording(recording) = &mut self.state else { return };
         let renamed =
             recording.file.flush().and_then(|()| fs::rename(draft_of(&self.path), &self.path));
