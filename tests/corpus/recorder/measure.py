@@ -1,0 +1,125 @@
+"""The experiments on one program. Only a failing seed counts: unknown is never a failure."""
+
+from dataclasses import dataclass
+from enum import Enum
+
+from .programs import Program
+
+# The seeds that fail vary with the processor and the packages, so the gate has many to spare. They
+# cost nothing while the bug is found.
+GATE_SEEDS = 400
+GATE_TWIN_SEEDS = 10
+
+
+def signatures_of(findings):
+    """Includes those that a sweep has merged into one finding, because `--known` needs them all."""
+    signatures = set()
+    for finding in findings:
+        signatures.update([finding["signature"], *finding.get("also", [])])
+    return signatures
+
+
+@dataclass
+class Bug:
+    name: str
+    first: dict  # The record of a sweep that stops at its first failure.
+    whole: dict  # The record of a sweep of all seeds.
+
+    @property
+    def is_found(self):
+        return self.first["failed"] > 0
+
+    @property
+    def signatures(self):
+        return signatures_of(self.whole["findings"])
+
+
+class Visibility(Enum):
+    """What becomes of a bug when the other bug of its program is known."""
+
+    REPORTED = "reported"
+    PARTLY_HIDDEN = "partly hidden"
+    HIDDEN = "hidden"
+    MASKED = "masked"
+
+
+@dataclass
+class Result:
+    program: Program
+    twin: dict  # The record of the fixed twin's sweep.
+    bugs: list[Bug]
+    visibility: dict[tuple[str, str], Visibility]  # By the known bug and the other one.
+    problems: list[str]
+
+
+def first_failure(workspace, program, bugs, seeds):
+    # `--count-failures` leaves out the report, whose experiments are not part of the search.
+    return workspace.sweep(program, bugs, range(seeds), "--count-failures", "--max-failures", "1")
+
+
+def measure_bug(workspace, program, name):
+    first = first_failure(workspace, program, [name], program.seeds)
+    if not first["failed"]:
+        return Bug(name, first, whole=first)
+    out = workspace.root / "sweeps" / program.name / name
+    whole = workspace.sweep(program, [name], range(program.seeds), "--out", str(out))
+    return Bug(name, first, whole)
+
+
+def measure_visibility(workspace, program, known, other):
+    """Sweeps with both bugs, and with the signatures that `known` has alone in `--known`."""
+    path = workspace.root / "known.txt"
+    path.write_text("".join(f"{signature} {known.name}\n" for signature in known.signatures))
+    shared = known.signatures & other.signatures
+    if shared == other.signatures:
+        return Visibility.HIDDEN  # No sweep could report it.
+    seeds = range(program.seeds)
+    while seeds:
+        sweep = workspace.sweep(program, program.bugs, seeds, "--known", str(path),
+                                "--max-failures", "1")
+        new = signatures_of(finding for finding in sweep["findings"] if not finding.get("known"))
+        if new & (other.signatures - shared):
+            return Visibility.PARTLY_HIDDEN if shared else Visibility.REPORTED
+        # A signature that neither bug has alone could belong to either, so the search goes on.
+        seeds = seeds[sweep["seeds"]:]
+    return Visibility.HIDDEN if shared else Visibility.MASKED
+
+
+def twin_problems(program, twin):
+    for failure in twin["failures"]:
+        yield f"{program.name}: seed {failure['seed']} of the twin violates {failure['property']}"
+
+
+def witness_problems(workspace, program):
+    for bug in program.bugs:
+        if witness := program.witness(bug):
+            if workspace.simulate(program, [bug], "run", witness)["verdict"] != "fail":
+                yield f"{program.name}: {witness} does not trigger its bug"
+            if workspace.simulate(program, [], "run", witness)["verdict"] == "fail":
+                yield f"{program.name}: the fixed twin fails in {witness}"
+
+
+def record(workspace, program):
+    twin = workspace.sweep(program, [], range(program.seeds), "--count-failures")
+    bugs = [measure_bug(workspace, program, name) for name in program.bugs]
+    visibility = {}
+    if program.is_pair and all(bug.is_found for bug in bugs):
+        for known, other in (bugs, reversed(bugs)):
+            outcome = measure_visibility(workspace, program, known, other)
+            visibility[known.name, other.name] = outcome
+    problems = [*twin_problems(program, twin), *witness_problems(workspace, program)]
+    return Result(program, twin, bugs, visibility, problems)
+
+
+def gate(workspace, program):
+    """Yields a problem for each bug of the gate that is lost, and each failure of the twin."""
+    twin_seeds = min(GATE_TWIN_SEEDS, program.seeds)
+    for bug in program.gate:
+        sweep = first_failure(workspace, program, [bug], GATE_SEEDS)
+        if sweep["failed"]:
+            # The twin is a control only if it also runs the seed that has failed.
+            twin_seeds = max(twin_seeds, sweep["seeds"])
+        else:
+            yield f"{program.name}: {GATE_SEEDS} seeds no longer find `{bug}`"
+    twin = workspace.sweep(program, [], range(twin_seeds), "--count-failures")
+    yield from twin_problems(program, twin)

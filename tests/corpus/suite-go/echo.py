@@ -1,0 +1,3 @@
+from lines import serve
+
+serve(int)  # Replies with the number that it was sent.
