@@ -110,7 +110,7 @@ ROWS = {
             "redis-server=8.8.0", "valkey-server=9.1.0", "^same-after-restart .keys/hash"),
     25: Row("Redis Cluster: an acknowledged change of the configuration is lost",
             "stores/redis/cluster.toml", "redis-server=8.8.0",
-            "redis-server=8.8.0 --set 'then=CLUSTER SAVECONFIG'", "^durable .after a power loss"),
+            "redis-server=8.8.0 --set 'then=CLUSTER SAVECONFIG'", "^durable .(?!after a kill|a hole)"),
     26: Row("SQLite: a finished backup is empty after a power loss", "stores/sqlite/protosim.toml",
             "libsqlite=3.54.1", "libsqlite=3.54.1 --set backup_synchronous=extra",
             "^durable .after the restore"),
@@ -292,7 +292,7 @@ def search(number, subject, first, budget):
         summary = summary.replace(",", "")
         verdicts = re.search(r"(\d+) passed . (\d+) failed . (\d+) unknown", summary)
         seed, unknown = seed + sum(map(int, verdicts.groups())), unknown + int(verdicts[3])
-        failures = re.findall(r"^  failure +(.*) ([0-9a-f]{16})(.*)", summary, re.M)
+        failures = re.findall(r"^ +(?:failure|also as) +(.*) ([0-9a-f]{16})(.*)", summary, re.M)
         for name, signature, place in failures:
             log(f"{subject}: seed {seed - 1}, {name}{place}, after {seconds:.1f} s")
             if re.search(row.symptom, name + place) and has_cause(number, flags, seed - 1):
@@ -363,7 +363,8 @@ def explore(system):
         summary = summary.replace(",", "")
         for count, verdict in re.findall(r"(\d+) (passed|failed|unknown)", summary)[-3:]:
             verdicts[verdict] += int(count)
-        for name, count in re.findall(r"  failure +(.*) [0-9a-f]{16}.*: (\d+ )?seed", summary):
+        pattern = r"  (?:failure|also as) +(.*) [0-9a-f]{16}.*: (\d+ )?seed"
+        for name, count in re.findall(pattern, summary):
             failures[name] += int(count or 1)
     found = ", ".join(f"{count:,} `{name}`" for name, count in sorted(failures.items()))
     line = (f"| {system} | {version} | {(cpu() - began) / 60:.0f} | {verdicts.total():,} | "

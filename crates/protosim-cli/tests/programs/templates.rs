@@ -68,6 +68,29 @@ fn difference_is_shrunk_to_its_arguments_and_named_by_its_path() {
 }
 
 #[test]
+fn paths_are_one_finding_only_if_they_differ_in_the_same_sequences() {
+    let project = store("", "miscounts", "", "dump.again = 'get {id}'\ndump.other = 'get {id}b'");
+    let output = run(&project, &[&["add seq000 2", "add seq001b 2"]], &[], None);
+    output.has(exit::SAFETY, &["differs at again/* and value/*, in 1", "differs at other/*, in 1"]);
+}
+
+#[test]
+fn properties_that_fail_at_one_path_are_one_finding_but_are_excused_separately() {
+    let copy = "copy = { run = 'python3 -IS {dir}/store.py miscounts follow', ready.port = 7000 }";
+    let project = store("", "miscounts", copy, "servers = ['db', 'copy']");
+    project.edit_config("> set {id} 0", "> add {id} 2");
+    let sweep = "sweep --seeds 0..1 --profile calm --requests 1 --jobs 1 --count-failures";
+    let output = project.run(sweep);
+    let (_, second) = output.text.split_once("also as").expect(&output.text);
+    let signature = second.split_whitespace().nth(1).unwrap();
+    project.write("known.txt", format!("{signature} it miscounts"));
+    project
+        .run(&format!("{sweep} --known known.txt"))
+        .has(exit::SAFETY, &["known failure"])
+        .lacks("also as");
+}
+
+#[test]
 fn difference_that_each_restart_shows_is_not_blamed_on_a_power_loss() {
     let output = run(
         &store("", "miscounts", "", ""),

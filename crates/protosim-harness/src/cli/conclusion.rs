@@ -3,7 +3,6 @@
 //! Failures with the same cause share a *signature*, and only one failure of each signature is
 //! explained. The results go to stdout, to HTML, JSON and `JUnit` files, and to GitHub Actions.
 
-use std::cmp::Reverse;
 use std::collections::BTreeMap;
 
 use clap::Args;
@@ -19,6 +18,7 @@ use super::shrinking::Shrinking;
 use super::{ADVANCED, CliError, Output, github, junit, print_diagnostic};
 use crate::explain::Explanation;
 use crate::report::color::Palette;
+use crate::report::groups::{self, Group};
 use crate::report::html;
 use crate::report::json::{FindingRecord, SweepRecord};
 use crate::report::summary::{Failure, Known, Summary, Unmet};
@@ -116,7 +116,7 @@ impl Conclusion<'_> {
         Ok(context.exit_code(&summary))
     }
 
-    /// Explains the failures of each signature. The most frequent ones come first. Appends their
+    /// Explains each group of signatures. The most frequent ones come first. Appends their
     /// reports to the text that will be `printed`.
     fn explain_all(
         &self,
@@ -124,15 +124,14 @@ impl Conclusion<'_> {
         known: &Known,
         printed: &mut String,
     ) -> Vec<FindingRecord> {
-        let mut groups: Vec<_> = summary.failures.iter().collect();
-        groups.sort_by_key(|(group, _)| Reverse(summary.failures_by_signature[group]));
-
         let mut records = Vec::new();
         let mut reports = 0;
-        for (group, failures) in groups {
+        for Group { main: group, also } in &groups::of(summary, known) {
+            let failures = &summary.failures[group];
             let shortest = &failures[0];
             let mut record = FindingRecord {
                 signature: signature(*group),
+                also: also.iter().copied().map(signature).collect(),
                 property: shortest.finding.property,
                 seeds: summary.failures_by_signature[group],
                 message: self.system.readable(&shortest.finding.message, shortest.replicas),
@@ -143,8 +142,12 @@ impl Conclusion<'_> {
             };
 
             // A run with several findings is reported under the first one that is not known.
-            let is_first_new =
-                |failure: &&Failure| failure.earlier.iter().all(|other| known.contains_key(other));
+            let is_first_new = |failure: &&Failure| {
+                failure
+                    .earlier
+                    .iter()
+                    .all(|other| known.contains_key(other) || also.contains(other))
+            };
             // A report takes several runs, and a user who pressed Ctrl-C does not want to wait.
             let reports_max = if is_interrupted() { 1 } else { REPORTS_MAX };
             if record.known.is_none()

@@ -162,6 +162,9 @@ pub struct FailureRecord {
 pub struct FindingRecord {
     /// Sixteen hexadecimal digits that are equal for failures of one group.
     pub signature: String,
+    /// The signatures of other properties that runs violate at the same place.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub also: Vec<String>,
     /// The violated property.
     pub property: &'static str,
     /// The number of failing seeds.

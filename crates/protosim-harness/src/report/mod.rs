@@ -7,6 +7,7 @@
 pub mod color;
 pub mod event_at;
 pub mod grid;
+pub mod groups;
 pub mod html;
 pub mod json;
 pub mod moment;

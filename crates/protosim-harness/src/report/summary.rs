@@ -150,6 +150,9 @@ pub struct Summary {
     pub failures: BTreeMap<u64, Vec<Failure>>,
     /// How many seeds failed with each signature.
     pub failures_by_signature: BTreeMap<u64, u64>,
+    /// The pairs of signatures that one run has shown at the same place, the smaller one first.
+    #[serde(default, skip_serializing_if = "BTreeSet::is_empty")]
+    pub related: BTreeSet<(u64, u64)>,
     /// The smallest seeds without a verdict, and the budget that ran out.
     pub unknowns: BTreeMap<Seed, String>,
 }
@@ -194,6 +197,7 @@ impl Summary {
             Verdict::Fail(_) => self.failed += 1,
         }
 
+        self.related.extend(super::groups::related(outcome));
         let mut earlier = Vec::new();
         for finding in outcome.findings() {
             if earlier.contains(&finding.signature()) {
@@ -290,6 +294,7 @@ impl Summary {
         for (signature, count) in other.failures_by_signature {
             *self.failures_by_signature.entry(signature).or_default() += count;
         }
+        self.related.extend(other.related);
         self.unknowns.extend(other.unknowns);
         self.trim();
     }

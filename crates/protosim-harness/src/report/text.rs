@@ -445,11 +445,8 @@ pub fn sweep(summary: &Summary, context: &SweepContext, palette: Palette) -> Str
     for (seed, reason) in &summary.unknowns {
         line("unknown", format!("seed {}: {reason}", seed.number()));
     }
-    for group in summary.failures.keys() {
-        match context.known.get(group) {
-            None => line("failure", failure(summary, *group)),
-            Some(why) => line("known failure", format!("{} ({why})", failure(summary, *group))),
-        }
+    for (label, value) in failures(summary, &context.known) {
+        line(label, value);
     }
 
     let rate = seed_rate(summary.seeds, wall_ns);
@@ -553,6 +550,21 @@ fn reached(summary: &Summary, is_verbose: bool) -> Vec<(&'static str, String)> {
     }
     lines.extend(summary.coverage.not_simulated().map(|all| ("not simulated", all)));
     lines.extend(summary.confidence().map(|confidence| ("confidence", confidence)));
+    lines
+}
+
+/// The label and the text of a line for each signature. Related ones follow each other.
+fn failures(summary: &Summary, known: &Known) -> Vec<(&'static str, String)> {
+    let describe = |signature| match known.get(&signature) {
+        None => failure(summary, signature),
+        Some(why) => format!("{} ({why})", failure(summary, signature)),
+    };
+    let mut lines = Vec::new();
+    for group in super::groups::of(summary, known) {
+        let label = if known.contains_key(&group.main) { "known failure" } else { "failure" };
+        lines.push((label, describe(group.main)));
+        lines.extend(group.also.into_iter().map(|signature| ("  also as", describe(signature))));
+    }
     lines
 }
 

@@ -58,10 +58,35 @@ pub(crate) fn shortened(text: &str, max_chars: usize) -> String {
 #[derive(Debug, PartialEq, Eq)]
 pub(crate) struct Difference<'a> {
     pub(crate) path: String,
-    /// The path with `*` for each step that is data. Masks and signatures have this one.
+    /// The path with `*` for each step that is data. Masks match this one.
     pub(crate) pattern: String,
     /// What each tree has there.
     pub(crate) values: [Option<&'a Value>; 2],
+}
+
+impl Difference<'_> {
+    /// The pattern for a signature. A missing element is named after its collection, which often
+    /// vanishes along with its last element.
+    pub(crate) fn place(&self) -> &str {
+        if self.values.contains(&None) {
+            self.pattern.trim_end_matches("/*")
+        } else {
+            &self.pattern
+        }
+    }
+
+    /// How many values differ, including those inside of others.
+    pub(crate) fn size(&self) -> usize {
+        self.values.into_iter().flatten().map(size).max().unwrap_or(0)
+    }
+}
+
+fn size(value: &Value) -> usize {
+    match value {
+        Value::Array(items) => 1 + items.iter().map(size).sum::<usize>(),
+        Value::Object(fields) => 1 + fields.values().map(size).sum::<usize>(),
+        Value::Null | Value::Bool(_) | Value::Number(_) | Value::String(_) => 1,
+    }
 }
 
 /// Compares the trees of one owner.

@@ -47,36 +47,46 @@ impl Report<'_> {
         owners.min_by_key(|owner| (owner.is_none(), self.owned.get(owner).map(Vec::len)))
     }
 
-    /// One finding for each pattern of a path at which some of `owners` differ from `expected`.
+    /// The findings about the paths at which some of `owners` differ from `expected`.
+    ///
+    /// One bug often changes several paths, such as a list and its length. So paths that differ in
+    /// exactly the same owners are one finding. Another bug shows in other owners, and stays apart.
     pub(super) fn differences(&self, owners: &BTreeSet<Owner>, expected: &Dump) -> Vec<Finding> {
-        let mut patterns = BTreeMap::<String, BTreeSet<Owner>>::new();
+        let mut by_place = BTreeMap::<String, BTreeSet<Owner>>::new();
         for owner in owners {
             for difference in self.compare(*owner, expected) {
-                patterns.entry(difference.pattern).or_default().insert(*owner);
+                by_place.entry(difference.place().to_owned()).or_default().insert(*owner);
             }
         }
+
         let property = self.comparison.cause.property();
         let mut shown = BTreeSet::new();
         let mut findings = Vec::new();
-        for (pattern, owners) in patterns {
+        for (place, owners) in &by_place {
             let Some(owner) = self.shortest(owners.iter().copied()) else { continue };
             let mut differences = self.compare(owner, expected);
-            differences.retain(|difference| difference.pattern == pattern);
+            differences.retain(|difference| by_place[difference.place()] == *owners);
+            if outermost(&differences) != Some(place) {
+                continue;
+            }
+            let patterns: BTreeSet<_> =
+                differences.iter().map(|difference| &*difference.pattern).collect();
             let message = format!(
-                "{}, the dump differs at {pattern}{}.{}{}",
+                "{}, the dump differs at {}{}.{}{}",
                 self.occasion(),
+                Vec::from_iter(patterns).join(" and "),
                 self.extent(owners.len()),
                 if shown.insert(owner) { self.commands(&[owner]) } else { String::new() },
                 self.values(&differences),
             );
-            findings.push(self.finding(property, pattern, message));
+            findings.push(self.finding(property, place.clone(), message));
         }
         findings
     }
 
-    /// The pattern of the first path at which `owner` differs from `expected`.
+    /// The pattern that stands for all differences of `owner` from `expected`.
     pub(super) fn pattern(&self, owner: Owner, expected: &Dump) -> Option<String> {
-        self.compare(owner, expected).into_iter().next().map(|difference| difference.pattern)
+        outermost(&self.compare(owner, expected)).map(str::to_owned)
     }
 
     /// `owner` is one of `count` that are as they were before a command that had to survive. There
@@ -96,8 +106,13 @@ impl Report<'_> {
             self.commands(&[owner]),
             self.values(&self.compare(owner, expected)),
         );
-        let place = pattern.map(|pattern| format!(", only at {pattern}")).unwrap_or_default();
-        self.finding("durable", self.stop().to_owned() + &place, message)
+        let place = match (pattern, self.comparison.cause) {
+            (None, _) => self.stop().to_owned(),
+            (Some(pattern), Cause::Restore(_)) => format!("{}, only at {pattern}", self.stop()),
+            // The command was probably never logged, so the kind of stop does not matter.
+            (Some(pattern), _) => pattern,
+        };
+        self.finding("durable", place, message)
     }
 
     /// The surviving commands are not a prefix: `behind` has lost one, and `ahead` has a later one.
@@ -118,7 +133,7 @@ impl Report<'_> {
         Finding { kind: FindingKind::Safety, property, place, message, at: self.comparison.at }
     }
 
-    fn compare<'a>(&'a self, owner: Owner, expected: &'a Dump) -> Vec<Difference<'a>> {
+    pub(super) fn compare<'a>(&'a self, owner: Owner, expected: &'a Dump) -> Vec<Difference<'a>> {
         let trees = [&expected[&owner], &self.comparison.dump[&owner]];
         journal::differ(self.store, self.owned, owner).differences(trees)
     }
@@ -205,4 +220,12 @@ impl Report<'_> {
         }
         text
     }
+}
+
+/// The place with the fewest steps, after which differences that come together are named.
+fn outermost<'a>(differences: &'a [Difference<'_>]) -> Option<&'a str> {
+    differences
+        .iter()
+        .map(Difference::place)
+        .min_by_key(|place| (place.matches('/').count(), *place))
 }

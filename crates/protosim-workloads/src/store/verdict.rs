@@ -19,7 +19,7 @@ use protosim_engine::run::Finding;
 
 use super::cause::Cause;
 use super::coordinator::StoreCoordinator;
-use super::dump::{Dump, Reply, Response};
+use super::dump::{Difference, Dump, Reply, Response};
 use super::journal::{self, Comparison, Twin};
 use super::report::Report;
 use super::templates::{Command, Owner};
@@ -132,8 +132,34 @@ impl<'a> Judge<'a> {
         for (owner, point) in at_restart {
             expected.insert(owner, self.twin(point, false)?[&owner].clone());
         }
+        if matches!(cause, Cause::Kill | Cause::PowerLoss | Cause::Restore(_)) {
+            for owner in open {
+                let nearest = self.nearest_twin(owner, &floor)?;
+                expected.insert(owner, nearest[&owner].clone());
+            }
+        }
         findings.extend(self.report.differences(&differing, &expected));
         Ok(findings)
+    }
+
+    /// The twin that differs least from an owner that matches none.
+    ///
+    /// The stop may have taken the owner's last command too. That command's paths are arbitrary, so
+    /// they would give the bug behind the other differences ever new signatures.
+    fn nearest_twin(&mut self, owner: Owner, floor: &Floor) -> Result<Rc<Dump>, String> {
+        let report = self.report;
+        let distance = |twin: &Dump| -> usize {
+            report.compare(owner, twin).iter().map(Difference::size).sum()
+        };
+        let last = report.comparison.last;
+        let mut nearest = self.twin(last, false)?;
+        for point in (floor.of(owner).saturating_sub(1)..last).rev() {
+            let twin = self.twin(point, false)?;
+            if distance(&twin) < distance(&nearest) {
+                nearest = twin;
+            }
+        }
+        Ok(nearest)
     }
 
     /// The findings about the `lost` owners, each of which matches a point that is too early.
@@ -147,7 +173,8 @@ impl<'a> Judge<'a> {
         // one is named by its path, so that it hides no other cause.
         let mut by_path = BTreeMap::<Option<String>, BTreeSet<Owner>>::new();
         for (owner, point) in lost {
-            let expected = self.twin(floor.of(owner), false)?;
+            // Only the first lost command names the path. Later ones may be lost to another bug.
+            let expected = self.twin(point + 1, false)?;
             let is_single = self.keeps_later(owner, point, allowed)?;
             let path = if is_single { self.report.pattern(owner, &expected) } else { None };
             by_path.entry(path).or_default().insert(owner);

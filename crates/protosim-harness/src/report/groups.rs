@@ -1,0 +1,57 @@
+//! Groups the signatures of a sweep into findings, each of which is shrunk and reported once.
+//!
+//! One bug can violate several properties: a change that is never logged is missing on a replica,
+//! and also after a restart. Signatures are *related* if one run has shown them at the same place.
+//! That is evidence and no proof, so each keeps its own entry in a list of known failures.
+
+use std::cmp::Reverse;
+
+use protosim_engine::run::{Outcome, STEP};
+
+use super::summary::{Known, Summary};
+
+/// Signatures that probably have one cause.
+#[derive(Debug)]
+pub struct Group {
+    /// The most frequent one.
+    pub main: u64,
+    /// Those that are related to it.
+    pub also: Vec<u64>,
+}
+
+/// The pairs of related signatures in a run, the smaller one first.
+pub(super) fn related(outcome: &Outcome) -> Vec<(u64, u64)> {
+    let mut pairs = Vec::new();
+    for one in outcome.findings() {
+        // A kind of step is too wide a place: many bugs show in each.
+        if one.place.is_empty() || one.place.starts_with(STEP) {
+            continue;
+        }
+        for other in outcome.findings() {
+            if one.place == other.place && one.signature() < other.signature() {
+                pairs.push((one.signature(), other.signature()));
+            }
+        }
+    }
+    pairs
+}
+
+/// The groups of a sweep, the most frequent first. None has both known and new signatures.
+#[must_use]
+pub fn of(summary: &Summary, known: &Known) -> Vec<Group> {
+    let mut signatures: Vec<u64> = summary.failures.keys().copied().collect();
+    signatures.sort_by_key(|signature| Reverse(summary.failures_by_signature[signature]));
+
+    let mut groups = Vec::<Group>::new();
+    for signature in signatures {
+        let fits = |main: u64| {
+            summary.related.contains(&(main.min(signature), main.max(signature)))
+                && known.contains_key(&main) == known.contains_key(&signature)
+        };
+        match groups.iter_mut().find(|group| fits(group.main)) {
+            Some(group) => group.also.push(signature),
+            None => groups.push(Group { main: signature, also: Vec::new() }),
+        }
+    }
+    groups
+}
