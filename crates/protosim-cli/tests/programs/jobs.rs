@@ -76,16 +76,18 @@ fn lost_jobs_are_named_after_their_last_steps_their_errors_and_their_states() {
          environment.COUNTER = '1'\n[machines.app]\nrun = 'bash {{dir}}/work'\nafter = ['db']",
         guest_command("jobs::counter")
     );
-    let project = queue("steps", "[ $id -lt 7700003 ] || echo $id >>done", &keys);
+    let project = queue("steps", "[ $id -lt 7700004 ] || echo $id >>done", &keys);
     project.write(
         "work",
         "exec 3<>/dev/tcp/db/7000; sleep 30
         echo take 7700001 >&3; sleep 1; echo ConnectionError: reset by peer; sleep 1
-        echo ack 7700002 >&3; sleep 1; echo recovery 7 failed: Connection refused; sleep 9999",
+        echo ack 7700002 >&3; sleep 1; echo recovery 7 failed: Connection refused; sleep 1
+        echo take 7700003 >&3; sleep 1; echo error: cannot send 7700003: timed out; sleep 9999",
     );
     assert_eq!(
         places(&project),
         [
+            "no-lost-jobs (error `error cannot send`, state `running`)",
             "no-lost-jobs (last step app → db `ack`, error `recovery failed`, state `running`)",
             "no-lost-jobs (last step app → db `take`, state `running`)",
         ]

@@ -79,13 +79,13 @@ fn properties_that_fail_at_one_path_are_one_finding_but_are_excused_separately()
     let copy = "copy = { run = 'python3 -IS {dir}/store.py miscounts follow', ready.port = 7000 }";
     let project = store("", "miscounts", copy, "servers = ['db', 'copy']");
     project.edit_config("> set {id} 0", "> add {id} 2");
-    let sweep = "sweep --seeds 0..1 --profile calm --requests 1 --jobs 1 --count-failures";
-    let output = project.run(sweep);
+    let sweep = "sweep --seeds 0..1 --profile calm --requests 1 --jobs 1";
+    let output = project.run(&format!("{sweep} --count-failures"));
     let (_, second) = output.text.split_once("also as").expect(&output.text);
     let signature = second.split_whitespace().nth(1).unwrap();
     project.write("known.txt", format!("{signature} it miscounts"));
     project
-        .run(&format!("{sweep} --known known.txt"))
+        .run(&format!("{sweep} --shrink-limit 0s --known known.txt"))
         .has(exit::SAFETY, &["known failure"])
         .lacks("also as");
 }

@@ -6,7 +6,7 @@
 
 use protosim_cluster::config::Config;
 use protosim_cluster::machine::{output, reason};
-use protosim_engine::engine::{NodeIndex, NodeSet, Time};
+use protosim_engine::engine::{NodeIndex, NodeSet, Span, Time};
 
 use super::id::JobId;
 use super::trail::{Sighting, Trail};
@@ -15,11 +15,16 @@ use super::trail::{Sighting, Trail};
 const ROUTINE_WORDS: [&str; 6] =
     ["connect", "retry", "socket", "timeout", "timed out", "above exception"];
 
+/// A program that is stopped this soon after an error may have been about to try again.
+const RETRY_TIME: Span = Span::from_secs(5);
+
 /// An error in the application's own words.
 #[derive(Clone, Debug)]
 pub(super) struct LoggedError {
     at: Time,
     node: NodeIndex,
+    /// The job that it names.
+    job: Option<JobId>,
     words: String,
 }
 
@@ -40,7 +45,12 @@ impl LoggedError {
         {
             return None;
         }
-        Some(Self { at, node, words })
+        let job = JobId::find(line.as_bytes()).next();
+        Some(Self { at, node, job, words })
+    }
+
+    fn describe(&self) -> String {
+        format!("error `{}`", self.words)
     }
 }
 
@@ -56,9 +66,19 @@ impl<'a> Evidence<'a> {
     pub(super) fn last_step(self, job: JobId) -> Vec<String> {
         let probes = self.trail.all().filter(|(job, _)| job.round().is_some());
         let end = probes.map(|(_, seen)| seen.at).min().unwrap_or(Time::MAX);
-        let Some(last) = self.steps(job).take_while(|step| step.at < end).last() else {
-            return Vec::new();
-        };
+        let last = self.steps(job).take_while(|step| step.at < end).last();
+
+        // An error with the job's ID says why it was given up. How far it came depends on the fault.
+        let since = last.map_or(Time::ZERO, |step| step.at);
+        let is_own =
+            |error: &&LoggedError| error.job == Some(job) && (since..end).contains(&error.at);
+        if let Some(error) = self.trail.errors.iter().rfind(is_own)
+            && !self.trail.is_stopped(error.node, error.at..error.at.plus(RETRY_TIME))
+        {
+            return vec![error.describe()];
+        }
+
+        let Some(last) = last else { return Vec::new() };
         let mut parts = vec![format!("last step {}", self.describe(last))];
         parts.extend(self.error_after(last.at, last.nodes()));
         parts
@@ -83,18 +103,17 @@ impl<'a> Evidence<'a> {
         self.error_after(self.busy_times(workers).max().unwrap_or(Time::ZERO), workers)
     }
 
-    /// The first error that one of `nodes` logs from `start` on, before it sends another job on.
+    /// The first general error that one of `nodes` logs from `start` on, before its next job.
     fn error_after(self, start: Time, nodes: NodeSet) -> Option<String> {
-        let error = self
-            .trail
-            .errors
-            .iter()
-            .find(|error| error.at >= start && nodes.contains(error.node))?;
+        let error =
+            self.trail.errors.iter().find(|error| {
+                error.job.is_none() && error.at >= start && nodes.contains(error.node)
+            })?;
         let mut busy = self.busy_times(NodeSet::only(error.node));
         if busy.any(|at| start < at && at < error.at) {
             return None;
         }
-        Some(format!("error `{}`", error.words))
+        Some(error.describe())
     }
 
     /// When one of `nodes` has sent a packet about any job.

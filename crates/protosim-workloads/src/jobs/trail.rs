@@ -8,8 +8,9 @@
 //! that test the workers after the faults.
 
 use std::collections::BTreeMap;
+use std::ops::Range;
 
-use protosim_cluster::config::Config;
+use protosim_cluster::config::{Config, FaultKind};
 use protosim_engine::engine::{NodeIndex, NodeSet, Span, Time};
 use protosim_engine::faults::{Fault, FaultId};
 use protosim_engine::format;
@@ -151,6 +152,16 @@ impl Trail {
 
     pub(super) fn of(&self, job: JobId) -> &[Sighting] {
         self.sightings.get(&job).map_or(&[], Vec::as_slice)
+    }
+
+    /// Whether a fault stops the programs of `node` during `times`.
+    pub(super) fn is_stopped(&self, node: NodeIndex, times: Range<Time>) -> bool {
+        use FaultKind::{Kill, PowerLoss, Terminate, Upgrade};
+        self.incidents.iter().any(|Incident { fault, nodes, begin, .. }| {
+            let is_stop =
+                matches!(FaultKind::of(fault), Some(Kill | PowerLoss | Terminate | Upgrade));
+            is_stop && nodes.contains(node) && times.contains(begin)
+        })
     }
 
     /// The sightings of all jobs.

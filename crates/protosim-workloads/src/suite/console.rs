@@ -1,6 +1,6 @@
 //! Finds the failed tests in the output of a suite that writes no JUnit XML.
 //!
-//! It knows `go test`, `cargo test`, nextest, pytest, Python's `unittest`, and TAP. Each of them
+//! It knows `go test`, `cargo test`, pytest and Python's `unittest`. Each of them
 //! prints a line that names a failed test, and that test's output below a heading.
 
 use std::collections::BTreeMap;
@@ -122,17 +122,10 @@ fn failed_test(line: &str) -> Option<&str> {
     match word {
         // Go: `--- FAIL: TestName (0.00s)`
         "---" => between(rest, "FAIL: ", " ("),
-        // nextest: `FAIL [   0.003s] crate name`
-        "FAIL" if rest.starts_with('[') && rest.contains("s] ") => rest.rsplit(' ').next(),
         // pytest: `FAILED file.py::name - message`
         "FAILED" | "ERROR" if rest.contains(".py::") => rest.split(" - ").next(),
         // unittest: `FAIL: test_name (module.Class.test_name)`
         "FAIL:" | "ERROR:" if rest.starts_with("test") && rest.ends_with(')') => Some(rest),
-        // TAP: `not ok 3 - name`
-        "not" if !rest.contains("# TODO") => {
-            let (_, name) = rest.strip_prefix("ok ")?.split_once(' ')?;
-            Some(name.trim_start_matches("- "))
-        }
         _ => None,
     }
 }
