@@ -72,6 +72,19 @@ fn failed_tests_are_named_without_junit() {
 }
 
 #[test]
+fn tests_that_fail_in_the_same_seeds_are_one_finding() {
+    let file = "machines.idle.run = 'sleep 999'\nworkload.suite.command = 'bash test'";
+    let project = Project::new("together", file);
+    let script = "fail() { printf -- '--- FAIL: %s (0s)\\n' $*; exit 1; }
+        ((SRANDOM % 2)) && fail TestA TestB; fail TestC";
+    project.write("test", script);
+    let sweep = project
+        .run("sweep --seeds 0..24 --jobs 1 --profile calm --count-failures --max-failures 99");
+    let lines = ["  failure  ", "  also as  "].map(|label| sweep.text.matches(label).count());
+    assert_eq!(lines, [2, 1], "{}", sweep.text);
+}
+
+#[test]
 fn failed_test_does_not_hide_the_crash_of_its_runner() {
     let found = places_of_suite("--- FAIL: TestA (0.00s)\nfatal error: concurrent map writes", 2);
     assert!(found[0].starts_with("suite-passes") && found[1].contains("TestA"), "{found:?}");

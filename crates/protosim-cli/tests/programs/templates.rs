@@ -69,9 +69,20 @@ fn difference_is_shrunk_to_its_arguments_and_named_by_its_path() {
 
 #[test]
 fn paths_are_one_finding_only_if_they_differ_in_the_same_sequences() {
-    let project = store("", "miscounts", "", "dump.again = 'get {id}'\ndump.other = 'get {id}b'");
-    let output = run(&project, &[&["add seq000 2", "add seq001b 2"]], &[], None);
-    output.has(exit::SAFETY, &["differs at again/* and value/*, in 1", "differs at other/*, in 1"]);
+    // Each command changes two fields, and a restart forgets their values.
+    let project = store("", "", "", "");
+    let forgetful = project.read("store.py").replace(
+        "replay(read_logs())",
+        "replay(read_logs())\nvalues = {key: dict.fromkeys(own) for key, own in values.items()}",
+    );
+    project.write(
+        "store.py",
+        forgetful.replace("own[verb] =", "own[verb + '-count'] = 1; own[verb] ="),
+    );
+    let output = run(&project, &[&["add seq000 1", "set seq001 a"]], &[], None);
+    output.has(exit::SAFETY, &["at value/add-count, in 1", "at value/set-count, in 1"]);
+    let output = run(&project, &[&["add seq000 1", "add seq001 1"]], &[], None);
+    output.has(exit::SAFETY, &["at value/* and value/add-count, in 2"]);
 }
 
 #[test]

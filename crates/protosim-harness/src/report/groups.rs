@@ -2,7 +2,9 @@
 //!
 //! One bug can violate several properties: a change that is never logged is missing on a replica,
 //! and also after a restart. Signatures are *related* if one run has shown them at the same place.
-//! That is evidence and no proof, so each keeps its own entry in a list of known failures.
+//! One bug can also fail several tests, or change several paths. Those always fail together.
+//!
+//! Both are only evidence, so each signature keeps its own entry in a list of known failures.
 
 use std::cmp::Reverse;
 
@@ -10,12 +12,15 @@ use protosim_engine::run::{Outcome, STEP};
 
 use super::summary::{Known, Summary};
 
+/// Two bugs can share fewer failing runs by chance.
+const SHARED_RUNS_MIN: u64 = 3;
+
 /// Signatures that probably have one cause.
 #[derive(Debug)]
 pub struct Group {
     /// The most frequent one.
     pub main: u64,
-    /// Those that are related to it.
+    /// The others.
     pub also: Vec<u64>,
 }
 
@@ -45,7 +50,8 @@ pub fn of(summary: &Summary, known: &Known) -> Vec<Group> {
     let mut groups = Vec::<Group>::new();
     for signature in signatures {
         let fits = |main: u64| {
-            summary.related.contains(&(main.min(signature), main.max(signature)))
+            let is_related = summary.related.contains(&(main.min(signature), main.max(signature)));
+            (is_related || fail_together(summary, main, signature))
                 && known.contains_key(&main) == known.contains_key(&signature)
         };
         match groups.iter_mut().find(|group| fits(group.main)) {
@@ -54,4 +60,17 @@ pub fn of(summary: &Summary, known: &Known) -> Vec<Group> {
         }
     }
     groups
+}
+
+/// Whether exactly the same runs violate a property in two places.
+fn fail_together(summary: &Summary, one: u64, other: u64) -> bool {
+    let property = |signature| summary.failures[&signature][0].finding.property;
+    let runs = |signature| summary.runs_by_signature.get(&signature);
+    // Any two bugs that fail in every run fail together.
+    let is_telling =
+        (SHARED_RUNS_MIN..summary.seeds).contains(&summary.failures_by_signature[&one]);
+    is_telling
+        && property(one) == property(other)
+        && runs(one).is_some()
+        && runs(one) == runs(other)
 }

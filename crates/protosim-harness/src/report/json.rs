@@ -162,7 +162,7 @@ pub struct FailureRecord {
 pub struct FindingRecord {
     /// Sixteen hexadecimal digits that are equal for failures of one group.
     pub signature: String,
-    /// The signatures of other properties that runs violate at the same place.
+    /// Other signatures that probably have the same cause. `--known` needs them too.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub also: Vec<String>,
     /// The violated property.

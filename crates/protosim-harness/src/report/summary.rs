@@ -8,6 +8,7 @@
 //! permitted. A *mark* is a named situation that runs should reach.
 
 use std::collections::{BTreeMap, BTreeSet};
+use std::num::Wrapping;
 
 use protosim_engine::engine::Seed;
 use protosim_engine::faults::Fault;
@@ -15,6 +16,7 @@ use protosim_engine::format::count;
 use protosim_engine::run::{Coverage, FaultCounts, Finding, Outcome, Verdict};
 use protosim_engine::scenario::Overrides;
 use serde::{Deserialize, Serialize};
+use xxhash_rust::xxh3::xxh3_64;
 
 /// How many seeds of each signature are kept. The shortest runs are kept.
 pub const SEEDS_PER_SIGNATURE: usize = 4;
@@ -150,6 +152,9 @@ pub struct Summary {
     pub failures: BTreeMap<u64, Vec<Failure>>,
     /// How many seeds failed with each signature.
     pub failures_by_signature: BTreeMap<u64, u64>,
+    /// For each signature, the sum of the hashes of its runs. Equal sums mean the same runs.
+    #[serde(default, skip_serializing_if = "BTreeMap::is_empty")]
+    pub runs_by_signature: BTreeMap<u64, Wrapping<u64>>,
     /// The pairs of signatures that one run has shown at the same place, the smaller one first.
     #[serde(default, skip_serializing_if = "BTreeSet::is_empty")]
     pub related: BTreeSet<(u64, u64)>,
@@ -204,6 +209,8 @@ impl Summary {
                 continue;
             }
             *self.failures_by_signature.entry(finding.signature()).or_default() += 1;
+            let run = xxh3_64(&outcome.trace_hash.to_le_bytes());
+            *self.runs_by_signature.entry(finding.signature()).or_default() += run;
             self.keep(Failure {
                 seed: outcome.seed,
                 events: outcome.counters.events,
@@ -293,6 +300,9 @@ impl Summary {
         }
         for (signature, count) in other.failures_by_signature {
             *self.failures_by_signature.entry(signature).or_default() += count;
+        }
+        for (signature, runs) in other.runs_by_signature {
+            *self.runs_by_signature.entry(signature).or_default() += runs;
         }
         self.related.extend(other.related);
         self.unknowns.extend(other.unknowns);

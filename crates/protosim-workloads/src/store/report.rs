@@ -65,7 +65,12 @@ impl Report<'_> {
         for (place, owners) in &by_place {
             let Some(owner) = self.shortest(owners.iter().copied()) else { continue };
             let mut differences = self.compare(owner, expected);
-            differences.retain(|difference| by_place[difference.place()] == *owners);
+            differences.retain(|difference| {
+                // The user reads the parts of a dump with separate commands. In a run with few
+                // sequences, two bugs in different parts would often coincide.
+                let is_same_part = difference.place().split('/').next() == place.split('/').next();
+                is_same_part && by_place[difference.place()] == *owners
+            });
             if outermost(&differences) != Some(place) {
                 continue;
             }
