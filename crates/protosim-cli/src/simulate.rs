@@ -65,6 +65,10 @@ pub(crate) fn simulate(
     if let Ok(path) = options.config.path.canonicalize() {
         cluster.host_view.watch(&path.to_string_lossy());
     }
+    for kind in &options.faults.only_faults {
+        let checked = cluster.nemesis.check_kind(&cluster.config, *kind);
+        checked.map_err(|error| CliError::usage(error.of_option("--only-faults")))?;
+    }
     if let Some(tap) = tap {
         cluster.record_next_run(tap).map_err(CliError::usage)?;
     }

@@ -26,7 +26,7 @@ use crate::history::History;
 use crate::nemesis::Nemesis;
 use crate::oracle::{Oracle, Servers};
 use crate::pool::{Pool, lock};
-use crate::scenario::{Scenario, Settings};
+use crate::scenario::{Drawn, Scenario, Settings};
 use crate::tap::Tap;
 use crate::workload::Workload;
 
@@ -141,6 +141,9 @@ impl Cluster {
             self.nemesis.draw(&self.config, seed, &Overrides { profile, ..*overrides });
         scenario.cluster.attach(&self.workloads);
         if profile != Profile::Calm {
+            if scenario.cluster.fixed.drawn == Drawn::Nothing {
+                scenario.cluster.set_drawn(Drawn::Faults);
+            }
             self.nemesis.aim_at_code(&self.config, &mut scenario, &|| &survey().sites);
         }
 

@@ -19,7 +19,7 @@ use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
 use serde_json::Value;
 
-use crate::config::Config;
+use crate::config::{Config, FaultKind};
 use crate::workload::Workload;
 
 /// The maximum number of bytes in a value.
@@ -34,6 +34,14 @@ pub type Scenario = protosim_engine::scenario::Scenario<Programs>;
 
 /// A value for some of the parameters. The others have their first one.
 pub type Settings = BTreeMap<String, String>;
+
+/// The kind of each fault in a scenario.
+pub(crate) fn fault_kinds(scenario: &Scenario) -> impl Iterator<Item = FaultKind> {
+    let steps = scenario.steps.iter().filter_map(|step| FaultKind::of(step.action.fault()?));
+    let is_lossy = scenario.network != scenario.network.without_faults();
+    let has_packet_faults = is_lossy || !scenario.packet_faults.is_empty();
+    steps.chain(has_packet_faults.then_some(FaultKind::Packets))
+}
 
 /// The code locations for which a step waits, to begin or to end. One may lack its name.
 pub(crate) fn failpoints<A>(step: &Step<A>) -> impl Iterator<Item = &str> {
@@ -119,8 +127,22 @@ pub(crate) struct Fixed {
     names: NodeNames,
     pub(crate) timeout: Span,
     requesting_clients: u8,
+    pub(crate) drawn: Drawn,
     /// They validate and shrink their entries in [`Section::workloads`].
     workloads: Vec<Arc<dyn Workload>>,
+}
+
+/// What a seed was meant to inject. Its steps cannot tell, because a seed may draw none. This
+/// changes only the report of a run.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
+pub enum Drawn {
+    /// The scenario is calm, or comes from a file.
+    #[default]
+    Nothing,
+    /// Any faults that the test allows.
+    Faults,
+    /// Only the late packets and threads of the kind `delay`.
+    Delays,
 }
 
 /// Scenarios are compared only within one cluster, where these parts are always equal.
@@ -209,6 +231,11 @@ impl Section {
         let mut section = Self::default();
         section.complete(config);
         section
+    }
+
+    /// Records what the seed was meant to inject.
+    pub const fn set_drawn(&mut self, drawn: Drawn) {
+        self.fixed.drawn = drawn;
     }
 
     /// Fills in what a file may leave out, and what the cluster fixes.

@@ -84,6 +84,10 @@ impl Search for Programs {
                 "--clients could leave a workload without a client: set {clients}"
             ));
         }
+        if let Some(requests) = overrides.requests {
+            let checked = cluster.nemesis.check_requests(&cluster.config, requests);
+            checked.map_err(|reason| format!("--requests: {reason}"))?;
+        }
         match overrides.profile {
             Profile::Swarm | Profile::Calm | Profile::HarshDisk => Ok(()),
             Profile::HarshDiskBeyond | Profile::Around | Profile::Degraded => {
@@ -170,6 +174,29 @@ impl ScenarioRules for Programs {
     fn has_fault(fault: &Fault) -> bool {
         FaultKind::of(fault).is_some()
             || matches!(fault, Fault::Restart { .. } | Fault::Heal {} | Fault::Wait {})
+    }
+
+    fn allows(cluster: &Arc<Cluster>, fault: &Fault) -> bool {
+        let Some(kind) = FaultKind::of(fault) else { return false };
+        let Cluster { config, nemesis, .. } = &**cluster;
+        let may_explore = |node| nemesis.may_explore(config, kind, node);
+        match fault.selectors().into_iter().find_map(|word| config.names.node(word)) {
+            Some(node) => may_explore(node),
+            None => NodeIndex::first(config.names.servers).any(may_explore),
+        }
+    }
+
+    fn exclusion(cluster: &Arc<Cluster>, scenario: &Scenario) -> Option<String> {
+        let mut named = cluster.config.flags.faults.clone();
+        if named.is_empty() {
+            return None;
+        }
+        // A scenario spells out delays as stalls and late packets.
+        if named.contains(&FaultKind::Delay) {
+            named.extend([FaultKind::Stall, FaultKind::Packets]);
+        }
+        let kind = crate::scenario::fault_kinds(scenario).find(|kind| !named.contains(kind))?;
+        Some(format!("it injects `{kind}`, which --only-faults rules out"))
     }
 
     fn emitter_of(kind: u8) -> Party {

@@ -153,6 +153,8 @@ pub struct Judgement {
     pub properties: Vec<Property>,
     /// Further properties whose results it knows itself.
     pub results: Vec<PropertyResult>,
+    /// The names of the tests that it has skipped.
+    pub skipped_tests: Vec<String>,
 }
 
 /// Observes a run without changing it. A coordinator reads its recorder through

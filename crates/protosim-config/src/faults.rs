@@ -45,11 +45,9 @@ pub(crate) struct FaultsTable {
     /// The percentage of seeds that have only small delays, to find flaky tests. Defaults to 0.
     delay_percent: Option<Spanned<u32>>,
     /// Whether seeds may split TCP segments, so that a read returns only part of a write.
-    #[serde(default)]
-    split_segments: bool,
+    split_segments: Option<Spanned<bool>>,
     /// Whether seeds may shift the wall clock of one server by up to a day.
-    #[serde(default)]
-    clock_jumps: bool,
+    clock_jumps: Option<Spanned<bool>>,
     /// With this table, machines find each other by DNS, and seeds draw its faults.
     dns: Option<DnsTable>,
 }
@@ -165,7 +163,22 @@ impl FaultsTable {
     }
 }
 
+/// A key, unless it is absent, zero or `false`.
+fn enabled<T: Default + PartialEq>(key: Option<&Spanned<T>>) -> Option<&Spanned<T>> {
+    key.filter(|value| *value.get_ref() != T::default())
+}
+
 impl Builder<'_> {
+    /// Refuses the keys that only the standard nemesis obeys. A workload that replaces it gives the
+    /// `reason`.
+    pub fn refuse_fault_tuning(&self, reason: &str) -> Result<()> {
+        let table = &self.manifest.faults;
+        without_effect("boot_percent", enabled(table.boot_percent.as_ref()), reason)?;
+        without_effect("delay_percent", enabled(table.delay_percent.as_ref()), reason)?;
+        without_effect("split_segments", enabled(table.split_segments.as_ref()), reason)?;
+        without_effect("clock_jumps", enabled(table.clock_jumps.as_ref()), reason)
+    }
+
     /// The settings of fault injection, apart from the focus, which is the same for all parameters.
     pub(crate) fn faults(&self, config: &Config) -> Result<Faults> {
         let table = &self.manifest.faults;
@@ -200,8 +213,8 @@ impl Builder<'_> {
             focus: Vec::new(),
             boot_ppm,
             delay_ppm: within(table.delay_percent.as_ref(), 0..=100, 0)? * PPM_PER_PERCENT,
-            split_segments: table.split_segments,
-            clock_jumps: table.clock_jumps,
+            split_segments: enabled(table.split_segments.as_ref()).is_some(),
+            clock_jumps: enabled(table.clock_jumps.as_ref()).is_some(),
         })
     }
 

@@ -213,6 +213,12 @@ pub trait Interface: Debug + Send + Sync {
     /// Reports values of a scenario that make no sense together.
     fn validate(&self, scenario: &Scenario, validation: &mut Validation<'_>);
 
+    /// Whether the test allows a search to add this fault to a scenario.
+    fn allows(&self, fault: &Fault) -> bool;
+
+    /// Why the options of this command rule out a stored scenario, if they do.
+    fn exclusion(&self, scenario: &Scenario) -> Option<String>;
+
     /// Checks the settings of the command line.
     ///
     /// # Errors
@@ -334,6 +340,14 @@ impl<G: Search + ScenarioRules + Reporting> Interface for Typed<G> {
 
     fn validate(&self, scenario: &Scenario, validation: &mut Validation<'_>) {
         G::validate(&self.service, &scenario.typed(), validation);
+    }
+
+    fn allows(&self, fault: &Fault) -> bool {
+        G::allows(&self.service, fault)
+    }
+
+    fn exclusion(&self, scenario: &Scenario) -> Option<String> {
+        G::exclusion(&self.service, &scenario.typed())
     }
 
     fn check_overrides(&self, overrides: &Overrides) -> Result<(), String> {

@@ -59,4 +59,5 @@ pub use fs::{
 pub use machine::{Hold, Machine, Stall};
 pub use net::{Control, Header, Packet, Transport};
 pub use platform::Platform;
+pub use process::scheduler::ContextSwitches;
 pub use process::{Core, HeldThread, Overtaker, Signal, TracedThread, Tracee, Tracer, TurnRecord};

@@ -17,6 +17,7 @@ use protosim_engine::faults::{Fault, Gate, Selector, Step, Trigger};
 use protosim_engine::scenario::Action;
 use protosim_linux::{Sharing, Site};
 
+use crate::named::featured_kind;
 use crate::patterns::event;
 use crate::plan::{EVEN_PPM, Plan, small};
 
@@ -110,6 +111,14 @@ fn weight(site: &Site) -> u32 {
 
 impl Plan<'_> {
     fn change(&mut self, scenario: &Scenario) -> Change {
+        // Faults at sites may replace all others, which must not cost a seed its featured kind.
+        let featured = featured_kind(self.config, scenario.seed);
+        if featured
+            .is_some_and(|kind| kind != FaultKind::Stall && !FaultKind::STOPS.contains(&kind))
+        {
+            return Change::None;
+        }
+
         let faults = scenario.steps.iter().filter_map(|step| step.action.fault());
         let (stalls, others): (Vec<_>, Vec<_>) =
             faults.filter_map(FaultKind::of).partition(|kind| *kind == FaultKind::Stall);

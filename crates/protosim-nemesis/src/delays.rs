@@ -9,6 +9,7 @@ use protosim_cluster::config::FaultKind;
 use protosim_engine::engine::{LinkRates, NodeIndex, Seed, Span, Time};
 use protosim_engine::faults::{Fault, Step};
 
+use crate::named::featured_kind;
 use crate::plan::{Plan, small};
 
 /// The longest delay of a packet or a thread.
@@ -19,26 +20,27 @@ const DELAY_MAX_US: u64 = 50_000;
 const BRIDGE_US: u64 = 250;
 
 impl Plan<'_> {
-    /// Replaces the steps of some runs by delays. Returns the links and the length of the run.
-    pub(crate) fn delays(
-        &mut self,
-        seed: Seed,
-        mut links: LinkRates,
-        duration: Span,
-        is_calm: bool,
-    ) -> (LinkRates, Span) {
+    /// The links of a run without delays.
+    pub(crate) const fn usual_links(&self, links: LinkRates) -> LinkRates {
+        if self.config.load.is_self_paced {
+            return LinkRates { latency: Span::from_us(BRIDGE_US), jitter: Span::ZERO, ..links };
+        }
+        links
+    }
+
+    /// Replaces the steps of some seeds by delays. If so, returns the links and the length of the
+    /// run.
+    pub(crate) fn delays(&mut self, seed: Seed, duration: Span) -> Option<(LinkRates, Span)> {
         let faults = &self.config.faults.kinds;
         let stream = &mut seed.stream("delays");
-        let is_self_paced = self.config.load.is_self_paced;
-        if is_self_paced {
-            links.latency = Span::from_us(BRIDGE_US);
-            links.jitter = Span::ZERO;
-        }
         let share = self.config.faults.delay_ppm;
-        // If delays are the only kind of fault, every seed has them.
-        let is_drawn = faults.len() == 1 || share > 0 && stream.chance_ppm(share);
-        if is_calm || !is_drawn || !faults.contains(&FaultKind::Delay) {
-            return (links, duration);
+        let is_drawn = match featured_kind(self.config, seed) {
+            Some(kind) => kind == FaultKind::Delay,
+            // If delays are the only kind of fault, every seed has them.
+            None => faults.len() == 1 || share > 0 && stream.chance_ppm(share),
+        };
+        if !is_drawn || !faults.contains(&FaultKind::Delay) {
+            return None;
         }
 
         self.steps.clear();
@@ -59,8 +61,12 @@ impl Plan<'_> {
             jitter: Span::from_us(stream.magnitude(1, BRIDGE_US * 2)),
             tail_ppm: small(stream.magnitude(100, 30_000)),
             tail: Span::from_us(stream.magnitude(1_000, DELAY_MAX_US)),
-            ..links.without_faults()
+            ..LinkRates::default()
         };
-        (links, if is_self_paced { duration.max(self.config.drain_timeout()) } else { duration })
+        let is_self_paced = self.config.load.is_self_paced;
+        Some((
+            links,
+            if is_self_paced { duration.max(self.config.drain_timeout()) } else { duration },
+        ))
     }
 }

@@ -19,15 +19,16 @@ const DELAYS: (u64, u64) = (200, 8_000);
 const NARROW_PPM: u32 = 250_000;
 
 impl Plan<'_> {
-    /// Adds faults to half of the runs, or to all that have none. Returns how long the run must
-    /// last to cover them, which is zero without any.
-    pub(crate) fn dns(&mut self) -> Span {
+    /// Adds faults to half of the runs, and to all that have none or feature this kind. Returns how
+    /// long the run must last to cover them, which is zero without any.
+    pub(crate) fn dns(&mut self, featured: Option<FaultKind>) -> Span {
         let config = self.config;
         let Some(dns) = &config.dns else { return Span::ZERO };
         if !config.faults.kinds.contains(&FaultKind::Dns) {
             return Span::ZERO;
         }
-        if !self.steps.is_empty() && !self.stream.chance_ppm(EVEN_PPM) {
+        let is_certain = self.steps.is_empty() || featured == Some(FaultKind::Dns);
+        if !is_certain && !self.stream.chance_ppm(EVEN_PPM) {
             return Span::ZERO;
         }
 

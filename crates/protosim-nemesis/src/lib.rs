@@ -17,12 +17,14 @@
 mod code;
 mod delays;
 mod dns;
+mod named;
 mod operations;
 pub mod pacing;
 mod patterns;
 mod plan;
 mod standard;
 
+pub use named::featured_kind;
 pub use patterns::{apart, event};
 pub use plan::{FRESH_PPM, Plan, small};
 pub use standard::StandardNemesis;

@@ -198,13 +198,15 @@ impl Plan<'_> {
     /// A server that may have this fault. `is_dependency` says whether trusted ones are preferred.
     /// `None` if no server may.
     fn victim(&mut self, kind: FaultKind, is_dependency: bool) -> Option<NodeIndex> {
-        let is_network = matches!(kind, FaultKind::Partition | FaultKind::Packets);
         let background = self.config.load.background;
         let is_worker = |node| background.is_some_and(|work| work.workers.contains(node));
         let mut weighted = Vec::new();
         for (node, server) in NodeIndex::first(self.names.servers).zip(self.config.servers()) {
-            let is_allowed =
-                if is_network { !server.faults.is_empty() } else { server.faults.contains(&kind) };
+            let is_allowed = if kind.is_network() {
+                !server.faults.is_empty()
+            } else {
+                server.faults.contains(&kind)
+            };
             if !is_allowed {
                 continue;
             }

@@ -23,7 +23,7 @@ pub(crate) const EVEN_PPM: u32 = 500_000;
 const BIT_ROT_PPM: u32 = 200_000;
 
 /// The slowest disk. Its longest syncs take four seconds.
-const SLOW_DISK_PERCENT: u32 = 20_000;
+pub(crate) const SLOW_DISK_PERCENT: u32 = 20_000;
 
 /// Narrows a number that was drawn from a small range.
 pub fn small(number: u64) -> u32 {
@@ -228,10 +228,9 @@ impl Plan<'_> {
     /// The servers that may have this kind of fault.
     pub fn allowed(&self, fault: &Fault) -> Vec<Selector> {
         let Some(kind) = FaultKind::of(fault) else { return Vec::new() };
-        let is_network = matches!(kind, FaultKind::Partition | FaultKind::Packets);
         let mut allowed = Vec::new();
         for (node, server) in NodeIndex::first(self.names.servers).zip(self.config.servers()) {
-            let kinds = if is_network { &self.config.faults.kinds } else { &server.faults };
+            let kinds = if kind.is_network() { &self.config.faults.kinds } else { &server.faults };
             if kinds.contains(&kind) {
                 allowed.push(self.names.name(node));
             }

@@ -10,13 +10,14 @@
 
 use protosim_cluster::Nemesis;
 use protosim_cluster::config::{Config, FaultKind, FaultMix};
-use protosim_cluster::scenario::{Scenario, Section};
-use protosim_engine::engine::{NodeIndex, Seed, Span, Stream};
+use protosim_cluster::scenario::{Drawn, Scenario, Section};
+use protosim_engine::engine::{LinkRates, NodeIndex, Seed, Span, Stream};
 use protosim_engine::names::NodeNames;
 use protosim_engine::scenario::{Action, Overrides, Profile};
 use protosim_harness::scenario::Workload;
 use protosim_linux::Site;
 
+use crate::named::featured_kind;
 use crate::pacing::{Duty, burst};
 use crate::patterns::Theme;
 use crate::plan::{EVEN_PPM, FRESH_PPM, Plan, small};
@@ -101,19 +102,21 @@ fn scenario(config: &Config, seed: Seed, overrides: &Overrides) -> Scenario {
         plan.interrupted_compactions();
     }
 
-    let duration = if is_operational { plan.operations() } else { duration };
-    let duration = if is_calm { duration } else { duration.max(plan.dns()) };
+    let mut duration = if is_operational { plan.operations() } else { duration };
     if is_calm || !config.faults.kinds.contains(&FaultKind::Packets) || !is_lossy || is_operational
     {
         network = network.without_faults();
     }
-    let (network, duration) = plan.delays(seed, network, duration, is_calm);
+    network = plan.usual_links(network);
 
     let mut section = Section::of(config);
     section.clients = Some(clients);
     section.boot = boot;
     section.strict = strict;
     draw_settings(&mut section, config, stream, is_calm);
+    if !is_calm {
+        (network, duration) = add_last_faults(&mut plan, &mut section, seed, network, duration);
+    }
 
     let requests = if config.load.has_requests() { requests } else { 0 };
     let steps = if is_calm { Vec::new() } else { plan.steps };
@@ -125,6 +128,25 @@ fn scenario(config: &Config, seed: Seed, overrides: &Overrides) -> Scenario {
         steps: steps.into_iter().map(|step| step.map(Action::Fault)).collect(),
         ..Scenario::empty(seed)
     }
+}
+
+/// Adds the faults that no mix has: the featured kind, DNS faults and delays. Returns the new links
+/// and the new length of the run.
+fn add_last_faults(
+    plan: &mut Plan<'_>,
+    section: &mut Section,
+    seed: Seed,
+    links: LinkRates,
+    duration: Span,
+) -> (LinkRates, Span) {
+    let featured = featured_kind(plan.config, seed);
+    if let Some(kind) = featured {
+        plan.feature(kind, NodeIndex::first(plan.names.servers));
+    }
+    let duration = duration.max(plan.dns(featured));
+    let Some(delayed) = plan.delays(seed, duration) else { return (links, duration) };
+    section.set_drawn(Drawn::Delays);
+    delayed
 }
 
 /// Draws the length of the fault phase. With several servers, it leaves time for a failover.

@@ -34,10 +34,10 @@ fn mix_changes_the_faults_and_grace_does_not() {
 
 #[test]
 fn sweep_prints_its_mix() {
-    project("").run("sweep --seeds 0..1").has(exit::OK, &["fault mix: database"]);
+    project("").run("sweep --seeds 0..1").has(exit::UNKNOWN, &["fault mix: database"]);
     project("faults.mix = 'protocol'")
         .run("sweep --seeds 0..1")
-        .has(exit::OK, &["fault mix: protocol"]);
+        .has(exit::UNKNOWN, &["fault mix: protocol"]);
 }
 
 #[test]

@@ -173,7 +173,7 @@ fn help_says_when_the_defaults_of_a_sweep_apply() {
 fn default_sweep_that_passes_recommends_a_longer_one() {
     let project = Project::new("longer", "machines.db.run = 'sleep 1000'");
     let parts = ["PASS  100 seeds", "--only-faults kill sweep --duration 10m --profile calm"];
-    project.run("sweep --only-faults kill --profile calm").has(exit::OK, &parts);
+    project.run("sweep --only-faults kill --profile calm").has(exit::OK, &parts).lacks("% sure");
 }
 
 #[test]

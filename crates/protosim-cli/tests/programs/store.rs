@@ -332,3 +332,14 @@ fn failure_records_its_spin_loops() {
     project.write("other.json", other.to_string());
     project.run("replay other.json").has(exit::CRASH, &["exits with code 0"]);
 }
+
+#[test]
+fn pass_says_why_it_sent_fewer_requests_than_asked_for() {
+    let project = store("unsent");
+    project.append_config("duration = '50ms'");
+    for command in [CALM, "sweep --seeds 0..1 --profile calm"] {
+        let output = project.run(&format!("{command} --requests 100000"));
+        output.has(exit::OK, &["of 100,000 requests", "raise `duration`"]);
+    }
+    project.run(&format!("{CALM} --requests 2")).exits(exit::OK).lacks("not sent");
+}

@@ -276,3 +276,17 @@ fn pass_says_what_it_has_not_compared() {
     let slow = store("slow", "", "", "backup = 'sleep 2'\nrestore = 'true'");
     run(&slow, batches, &[stop("kill", "1s")], Some("50ms")).has(exit::OK, &["has interrupted it"]);
 }
+
+#[test]
+fn settings_that_a_store_would_ignore_are_refused() {
+    let keys =
+        ["boot_percent = 5", "delay_percent = 5", "clock_jumps = true", "split_segments = true"];
+    for key in keys {
+        store("", "", "", &format!("[faults]\n{key}"))
+            .run("run --seed 0")
+            .has(exit::BAD_INPUT, &[key, "has no effect: the store workload"]);
+    }
+    let project = store("", "", "", "[faults]\nboot_percent = 0");
+    project.run("run --seed 0 --only-faults clock").has(exit::BAD_INPUT, &["cannot have `clock`"]);
+    project.run("run --seed 0 --requests 11").has(exit::BAD_INPUT, &["raise `sequences`"]);
+}

@@ -11,7 +11,7 @@ use schemars::JsonSchema;
 use serde::{Deserialize, Deserializer, de};
 
 /// A group of faults that seeds may draw.
-#[derive(Clone, Copy, Debug, PartialEq, Eq, JsonSchema)]
+#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, JsonSchema)]
 #[schemars(rename_all = "kebab-case")]
 #[non_exhaustive]
 pub enum FaultKind {
@@ -85,6 +85,12 @@ impl FaultKind {
             Self::Dns => "dns",
             Self::Delay => "delay",
         }
+    }
+
+    /// Whether it strikes the links between machines, and not a machine.
+    #[must_use]
+    pub const fn is_network(self) -> bool {
+        matches!(self, Self::Partition | Self::Packets)
     }
 
     /// Its doc comment, taken from the JSON Schema, so that `--help` and editors show the same

@@ -8,6 +8,7 @@
 //! - `focus`: parses the *focus*, the code at which the user wants faults aimed.
 //! - `load`: how much work the clients do, and for how long.
 
+mod allowed;
 mod container;
 mod dns;
 mod fault_kind;

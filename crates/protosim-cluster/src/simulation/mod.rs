@@ -17,6 +17,7 @@
 mod boot;
 mod caveats;
 mod checks;
+mod effects;
 mod exec;
 mod held;
 mod inspection;

@@ -13,7 +13,8 @@ use std::rc::Rc;
 use std::sync::Arc;
 
 use protosim_engine::engine::{
-    Incarnation, Input, Intervention, NodeIndex, NodeSet, Nodes, Observer, Packet, Seed, Time,
+    Dropped, Incarnation, Input, Intervention, NodeIndex, NodeSet, Nodes, Observer, Packet, Seed,
+    Time,
 };
 use protosim_engine::faults::{Fault, FaultId};
 use protosim_engine::format;
@@ -22,6 +23,7 @@ use protosim_engine::run::{self, Coverage, Finding, LostWrite, MachineFile, Tota
 use protosim_engine::sut::Seen;
 use protosim_kernel::Core;
 
+use super::effects::Tracker;
 use super::profile::Profile;
 use super::transcript::{LineKind, Transcript};
 use crate::cluster::Cluster;
@@ -85,7 +87,7 @@ pub(crate) struct ClientRecord {
     /// Its process in the history. After an unknown outcome, a client is a new process.
     process: u64,
     /// The number of its next operation.
-    next: u32,
+    pub(super) next: u32,
     /// The server that has last sent it data.
     last_sender: Option<NodeIndex>,
     /// The number of its operations that have succeeded.
@@ -108,6 +110,8 @@ pub(crate) struct Record {
     pub(super) lost_writes: Vec<LostWrite>,
     /// The recorders of the workloads. A boot has none.
     recorders: Vec<Box<dyn Recorder>>,
+    /// Finds the faults that hit work. A boot has none.
+    pub(super) tracker: Option<Tracker>,
     /// The number of requests, if a workload counts them itself.
     counted_requests: Option<u64>,
     /// When the faults have stopped.
@@ -243,7 +247,14 @@ impl Monitor {
         for recorder in &mut self.record.recorders {
             recorder.faults_end(now, id);
         }
+        self.track(|tracker| tracker.faults_end(now, id));
         self.run_context.zone.borrow_mut().faults_end(id);
+    }
+
+    fn track(&mut self, notify: impl FnOnce(&mut Tracker)) {
+        if let Some(tracker) = &mut self.record.tracker {
+            notify(tracker);
+        }
     }
 
     /// Counts a coverage mark.
@@ -327,10 +338,11 @@ impl Monitor {
 
 impl Record {
     /// The empty record of a run.
-    pub(super) fn new(cluster: &Cluster) -> Self {
+    pub(super) fn new(cluster: &Cluster, tracker: Tracker) -> Self {
         let workloads = cluster.workloads.iter().cloned();
         Self {
             recorders: workloads.filter_map(|workload| workload.recorder()).collect(),
+            tracker: Some(tracker),
             ..Self::default()
         }
     }
@@ -366,6 +378,7 @@ impl run::Monitor<Programs> for Monitor {
         for recorder in &mut self.record.recorders {
             recorder.fault_begins(now, fault, nodes, id);
         }
+        self.track(|tracker| tracker.fault_begins(now, fault, nodes, id));
         self.run_context.zone.borrow_mut().fault_begins(now, fault, nodes, id);
 
         // Oracles use these times to tell a lost write from a stale read.
@@ -393,6 +406,7 @@ impl run::Monitor<Programs> for Monitor {
 
 impl Observer<Node> for Monitor {
     fn packet_sent(&mut self, now: Time, packet: &Packet<Message>) {
+        self.track(|tracker| tracker.packet_sent(now, packet));
         if let Some(tap) = &mut self.tap {
             tap.packet(now, &packet.message.packet);
         }
@@ -401,7 +415,20 @@ impl Observer<Node> for Monitor {
         }
     }
 
-    fn packet_delivered(&mut self, _: Time, packet: &Packet<Message>) {
+    fn packet_dropped(&mut self, now: Time, packet: &Packet<Message>, reason: Dropped) {
+        self.track(|tracker| tracker.packet_dropped(now, packet, reason));
+    }
+
+    fn packet_late(&mut self, now: Time, packet: &Packet<Message>, _: Time) {
+        self.track(|tracker| tracker.packet_disturbed(now, packet));
+    }
+
+    fn packet_duplicated(&mut self, now: Time, packet: &Packet<Message>, _: Time) {
+        self.track(|tracker| tracker.packet_disturbed(now, packet));
+    }
+
+    fn packet_delivered(&mut self, now: Time, packet: &Packet<Message>) {
+        self.track(|tracker| tracker.packet_delivered(now, packet));
         let from = packet.name.from;
         if self.is_server(from)
             && !packet.message.packet.data().is_empty()
@@ -453,8 +480,8 @@ impl Observer<Node> for Monitor {
                 }
             }
             // These do not count as activity: an idle server may keep syncing forever.
-            Event::Syncing(_)
-            | Event::CrashPoint(_)
+            Event::Syncing(_) => return self.track(|tracker| tracker.sync_begins(now, node)),
+            Event::CrashPoint(_)
             | Event::Renamed
             | Event::Reached(_)
             | Event::WorkArrived(_)
@@ -511,6 +538,7 @@ impl Observer<Node> for Monitor {
     }
 
     fn after_step(&mut self, now: Time, node: NodeIndex, nodes: Nodes<'_, Node>) {
+        self.track(|tracker| tracker.after_step(now, node, nodes.latest(node)));
         self.tap_syscalls(now, nodes.latest(node));
         let limit = self.cluster.config.flags.run_limit;
         let elapsed = self.profile.sample(nodes.latest(node));

@@ -20,6 +20,7 @@ use protosim_kernel::{DiskFault, Machine};
 use protosim_linux::Host;
 
 use super::boot::{self, Booted};
+use super::effects::Tracker;
 use super::held;
 use super::monitor::{Monitor, Record};
 use super::phases::{Pause, Phases};
@@ -145,7 +146,8 @@ impl Simulation {
         }
 
         watch.run_begins(cluster);
-        let mut monitor = Monitor::new(cluster, &run_context, notes, Record::new(cluster));
+        let record = Record::new(cluster, Tracker::new(&cluster.config, scenario, &nodes));
+        let mut monitor = Monitor::new(cluster, &run_context, notes, record);
         // The fork of an inspection must be able to go on.
         let is_inspected = tap.as_ref().is_some_and(|tap| tap.inspector().is_some());
         let until = if is_inspected { None } else { controls.until };

@@ -12,14 +12,14 @@ use std::fs::File;
 use protosim_engine::engine::Time;
 use protosim_engine::model::HistoryVerdict;
 use protosim_engine::run::{
-    Controls, Driver, Ended, Finding, Monitor as _, Outcome, ProgramDetails, Verdict,
+    Controls, Driver, Ended, Finding, Monitor as _, Outcome, ProgramDetails, RequestCounts, Verdict,
 };
 use protosim_linux::{CodeLocation, Host};
 
 use super::monitor::World;
 use super::properties::{self, Extent};
 use super::run::{Observers, Simulation};
-use super::{held, transcript};
+use super::{effects, held, transcript};
 use crate::machine::Counters;
 use crate::scenario::{self, Programs, Scenario};
 use crate::tap::warn_incomplete;
@@ -76,9 +76,15 @@ impl Simulation {
         let mut properties = properties::results(&cluster, &outcome, &extent);
         properties.extend(judgement.results);
         let boot = monitor.run_context.age;
-        let lost_writes = monitor.record.lost_writes.clone();
-        outcome.programs =
-            Some(Box::new(ProgramDetails { boot, properties, suspects, lost_writes }));
+        outcome.programs = Some(Box::new(ProgramDetails {
+            boot,
+            effects: effects::of(monitor, &scenario),
+            requests: request_counts(&world, &scenario),
+            skipped_tests: judgement.skipped_tests,
+            properties,
+            suspects,
+            lost_writes: monitor.record.lost_writes.clone(),
+        }));
         if outcome.verdict == Verdict::Pass {
             record_statistics(&world, &outcome);
         }
@@ -108,14 +114,26 @@ impl Simulation {
             return combined;
         }
         for coordinator in self.phases.coordinators.clone() {
-            let Judgement { findings, unknown, properties, results } = coordinator.judge(self);
+            let Judgement { findings, unknown, properties, results, skipped_tests } =
+                coordinator.judge(self);
             combined.findings.extend(findings);
             combined.unknown = combined.unknown.or(unknown);
             combined.properties.extend(properties);
             combined.results.extend(results);
+            combined.skipped_tests.extend(skipped_tests);
         }
         combined
     }
+}
+
+/// How many of the scenario's drawn requests the clients have begun.
+fn request_counts(world: &World, scenario: &Scenario) -> RequestCounts {
+    let planned = scenario.workload.map_or(0, |workload| workload.requests.into());
+    let clients = world.monitor().record.clients.iter();
+    let begun: u64 = clients.map(|client| u64::from(client.next)).sum();
+    let is_raised = planned > world.monitor().cluster.config.load.requests.into();
+    // The steps of a scenario may add requests of their own.
+    RequestCounts { planned, sent: begun.min(planned), is_raised }
 }
 
 /// Gives the workloads the history and the summed counters of a run that has passed.

@@ -17,6 +17,7 @@ mod controls;
 mod coverage;
 mod driven;
 mod driver;
+mod effects;
 mod event;
 mod finding;
 mod flood;
@@ -35,6 +36,7 @@ pub use controls::Controls;
 pub use coverage::{Coverage, ERROR, NOT_SIMULATED};
 pub use driven::{Driven, Monitor, Totals, Watched, Work};
 pub use driver::{Driver, Ended, Progress, QUIET_TIMEOUTS};
+pub use effects::{Effects, Hits};
 pub use event::{ClientEvent, Relevance};
 pub use finding::{Finding, FindingKind, STEP};
 pub use host_changes::HostChanges;
@@ -44,6 +46,7 @@ pub use name::{Name, intern};
 pub use outcome::{FaultCounts, Outcome, Unfired, Verdict};
 pub use prepare::{prepare, setup};
 pub use programs::{
-    LostWrite, MachineFile, ProgramDetails, PropertyResult, PropertyStatus, RunningProgram,
+    LostWrite, MachineFile, ProgramDetails, PropertyResult, PropertyStatus, RequestCounts,
+    RunningProgram,
 };
 pub use watch::{RunObserver, Watch};

@@ -3,8 +3,9 @@
 //! `protosim-cluster` fills them in, and the reports of `protosim-harness` show them. They are
 //! defined here because the harness does not depend on that crate.
 
-use serde::Serialize;
+use serde::{Deserialize, Serialize};
 
+use super::Effects;
 use crate::engine::{NodeIndex, Span, Time};
 
 /// The details of a run of real programs.
@@ -12,6 +13,12 @@ use crate::engine::{NodeIndex, Span, Time};
 pub struct ProgramDetails {
     /// How long the machines had been running at time zero. Their wall clocks include this time.
     pub boot: Span,
+    /// What its faults have hit.
+    pub effects: Effects,
+    /// How much of the planned load it had.
+    pub requests: RequestCounts,
+    /// The names of the tests that its workloads have skipped.
+    pub skipped_tests: Vec<String>,
     /// Each property of the test.
     pub properties: Vec<PropertyResult>,
     /// Events that often cause a failure, such as an error of a disk. Each text begins
@@ -39,6 +46,34 @@ pub struct LostWrite {
     pub file: MachineFile,
     /// Describes the loss. It begins with the name of the machine.
     pub text: String,
+}
+
+/// The drawn requests of one or many runs.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
+pub struct RequestCounts {
+    /// How many the scenarios asked for.
+    pub planned: u64,
+    /// How many of them began. The others are dropped when the fault phase ends.
+    pub sent: u64,
+    /// Whether the user has asked for more requests than seeds usually draw.
+    pub is_raised: bool,
+}
+
+impl RequestCounts {
+    /// Whether the user expects more requests than were sent. Most runs drop a few, because faults
+    /// keep their clients waiting.
+    #[must_use]
+    pub const fn falls_short(self) -> bool {
+        self.sent < if self.is_raised { self.planned } else { self.planned / 2 }
+    }
+}
+
+impl std::ops::AddAssign for RequestCounts {
+    fn add_assign(&mut self, other: Self) {
+        self.planned += other.planned;
+        self.sent += other.sent;
+        self.is_raised |= other.is_raised;
+    }
 }
 
 /// A property, and its result in one run.

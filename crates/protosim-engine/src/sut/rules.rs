@@ -31,6 +31,16 @@ pub trait ScenarioRules: SystemUnderTest {
         !fault.is_delegated()
     }
 
+    /// Whether the test allows a search to add this fault to a scenario.
+    fn allows(service: &Self::Service, fault: &Fault) -> bool {
+        true
+    }
+
+    /// Why the options of this command rule out a stored scenario, if they do.
+    fn exclusion(service: &Self::Service, scenario: &Scenario<Self>) -> Option<String> {
+        None
+    }
+
     /// The sender and the receiver of messages of this kind.
     fn ends_of(kind: u8) -> (Party, Party) {
         (Party::Any, Party::Any)

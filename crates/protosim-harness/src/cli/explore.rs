@@ -11,8 +11,9 @@ use std::ops::ControlFlow;
 use std::path::{Path, PathBuf};
 
 use clap::Args;
+use protosim_engine::faults::{Fault, Selector};
 use protosim_engine::format::{count, counted, signature, wall};
-use protosim_engine::run::{Outcome, Verdict};
+use protosim_engine::run::{Effects, Outcome, Verdict};
 use protosim_engine::scenario::{Overrides, Profile, Scenario};
 use protosim_engine::system::System;
 use schemars::JsonSchema;
@@ -24,9 +25,10 @@ use super::known::KnownArgs;
 use super::seeds::{Seeds, parse_seeds};
 use super::{CliError, Output, SearchArgs, print_diagnostic};
 use crate::report::color::{Palette, Tone};
+use crate::report::effects;
 use crate::report::json::{FORMAT, worse};
 use crate::report::summary::Known;
-use crate::report::text::INTERRUPTED;
+use crate::report::text::{INTERRUPTED, row};
 use crate::scenario::file;
 use crate::search::artefacts::SUMMARY;
 use crate::search::clock::{PROGRESS, Stopwatch};
@@ -89,6 +91,7 @@ struct Progress {
     exit_code: u8,
     /// The signatures of the failures, and the numbers of their first schedules.
     failures: BTreeMap<String, u64>,
+    effects: Effects,
 }
 
 impl Progress {
@@ -105,6 +108,14 @@ impl Progress {
         Ok(progress)
     }
 
+    fn final_exit_code(&self) -> u8 {
+        match self.exit_code {
+            0 | Verdict::UNKNOWN if is_interrupted() => INTERRUPTED,
+            0 if self.effects.is_vacuous() => Verdict::UNKNOWN,
+            code => code,
+        }
+    }
+
     /// The number of schedules that are done.
     fn done(&self) -> u64 {
         self.runs.iter().sum()
@@ -116,6 +127,9 @@ impl Progress {
         let number = self.done();
         self.runs.resize(self.runs.len().max(stage + 1), 0);
         self.runs[stage] += 1;
+        if let Some(details) = &outcome.programs {
+            self.effects.merge(&details.effects);
+        }
         if let Verdict::Unknown(_) = outcome.verdict {
             self.unknown += 1;
             self.exit_code = worse(self.exit_code, Verdict::UNKNOWN);
@@ -147,6 +161,8 @@ pub(super) struct ExploreRecord<'a> {
     runs: &'a [u64],
     unknown: u64,
     failures: &'a BTreeMap<String, u64>,
+    /// What the faults have hit, if real programs have run.
+    effects: &'a Effects,
     wall_ns: u64,
 }
 
@@ -202,9 +218,8 @@ pub(super) fn run(
             ControlFlow::Continue(())
         }
     });
-    if args.durability && progress.done() == 0 {
-        let error = CliError::usage("no server changes a file outside of /tmp");
-        return Err(error.hint("add a workload that writes"));
+    if progress.done() == 0 && !is_interrupted() {
+        return Err(nothing_to_explore(args, system));
     }
     directory.write_record(STATE, &progress);
 
@@ -212,10 +227,7 @@ pub(super) fn run(
     if let Some(reason) = system.host_changes().stop_reason() {
         return Err(CliError::host_changed(reason));
     }
-    let exit_code = match progress.exit_code {
-        0 | Verdict::UNKNOWN if is_interrupted() => INTERRUPTED,
-        code => code,
-    };
+    let exit_code = progress.final_exit_code();
     let record = ExploreRecord {
         format: FORMAT,
         kind: "explore",
@@ -226,6 +238,7 @@ pub(super) fn run(
         runs: &progress.runs,
         unknown: progress.unknown,
         failures: &progress.failures,
+        effects: &progress.effects,
         wall_ns: stopwatch.ns(),
     };
     directory.write_record(SUMMARY, &record);
@@ -239,6 +252,23 @@ fn check_durability(args: &ExploreArgs, bases: &[Scenario]) -> Result<(), CliErr
         return Err(error.hint("leave it out: servers then crash during each write"));
     }
     Ok(())
+}
+
+/// Says why an exploration has no schedule.
+fn nothing_to_explore(args: &ExploreArgs, system: &System) -> CliError {
+    if !args.durability {
+        return CliError::usage("the test allows no fault that `explore` can place in these runs")
+            .hint("allow `power-loss`, `kill`, `terminate`, `pause`, `partition` or `packets`");
+    }
+    if !system.allows(&Fault::PowerLoss { nodes: Selector::all() }) {
+        return CliError::usage("--durability injects power losses, which are ruled out")
+            .hint("allow `power-loss` in `faults.kinds` and in `--only-faults`");
+    }
+    CliError::usage("after the boot, no server that may lose power changes a file outside of /tmp")
+        .hint(
+            "add a workload that writes, or let one command wait until the boot is over: \
+             `run = \"VERIFY || exit 1; sleep 2; COMMAND; exec sleep inf\"`",
+        )
 }
 
 /// The runs from which the exploration starts.
@@ -264,7 +294,8 @@ fn bases_of(
     }
     let read = |path: &PathBuf| {
         let message = format!("{}: a base run must pass without further faults", path.display());
-        base(system, &file::read(path, system)?).map_err(|_| CliError::usage(message))
+        base(system, &super::scenario::read_to_run(path, system)?)
+            .map_err(|_| CliError::usage(message))
     };
     args.base.iter().map(read).collect()
 }
@@ -285,7 +316,7 @@ fn text_of(record: &ExploreRecord<'_>, plan: &ExplorePlan, known: &Known) -> Str
         (true, _) if record.exit_code == INTERRUPTED => {
             Palette::Ansi.verdict(Tone::Warning, "INTERRUPTED")
         }
-        (true, 0) => Palette::Ansi.verdict(Tone::Success, "PASS"),
+        (true, 0) if !record.effects.is_vacuous() => Palette::Ansi.verdict(Tone::Success, "PASS"),
         (true, _) => Palette::Ansi.verdict(Tone::Warning, "UNKNOWN"),
     };
     let mut text = format!(
@@ -303,6 +334,14 @@ fn text_of(record: &ExploreRecord<'_>, plan: &ExplorePlan, known: &Known) -> Str
     }
     if record.unknown > 0 {
         text += &format!("  unknown   {:>9}\n", count(record.unknown));
+    }
+    for (label, value) in effects::rows(record.effects, runs, false) {
+        text += &row(label, &value);
+    }
+    if record.exit_code == Verdict::UNKNOWN && record.effects.is_vacuous() {
+        for (label, value) in effects::hint(record.effects) {
+            text += &row(label, &value);
+        }
     }
     if record.complete && record.exit_code == 0 {
         let what = if known.is_empty() { "violates an invariant" } else { "has a new failure" };

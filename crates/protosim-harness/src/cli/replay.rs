@@ -46,7 +46,7 @@ impl ScenarioFile {
         let names: &[&str] = if needs_recording { &[SCENARIO] } else { &[SHRUNK, SCENARIO] };
         let path = find_scenario(system, path, names)?;
         check_architecture(&path)?;
-        let mut scenario = file::read(&path, system)?;
+        let mut scenario = super::scenario::read_to_run(&path, system)?;
         scenario.seed = other_seed.unwrap_or(scenario.seed);
 
         // Another seed gives another run, so the recording does not apply.

@@ -4,9 +4,10 @@
 //! commands help to write one by hand, and do not run it. Reading a file validates it against the
 //! `System` under test, which knows the names of nodes and messages.
 
-use std::path::PathBuf;
+use std::path::{Path, PathBuf};
 
 use clap::{Args, Subcommand};
+use protosim_engine::scenario::Scenario;
 use protosim_engine::system::System;
 
 use super::{CliError, find_scenario, print};
@@ -70,4 +71,14 @@ pub(super) fn run(args: &ScenarioArgs, system: &System) -> Result<u8, CliError> 
             Ok(0)
         }
     }
+}
+
+/// Reads a scenario, and refuses it if the options of this command rule out one of its faults.
+pub(super) fn read_to_run(path: &Path, system: &System) -> Result<Scenario, CliError> {
+    let scenario = file::read(path, system)?;
+    if let Some(reason) = system.exclusion(&scenario) {
+        let error = CliError::usage(format!("{}: {reason}", path.display()));
+        return Err(error.hint("leave out the option, or remove the fault from the scenario"));
+    }
+    Ok(scenario)
 }

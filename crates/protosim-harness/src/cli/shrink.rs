@@ -22,7 +22,6 @@ use crate::explain::decision;
 use crate::report::color::Palette;
 use crate::report::json::{Explained, FORMAT};
 use crate::report::text::INTERRUPTED;
-use crate::scenario::file;
 use crate::search::artefacts::{SCENARIO, SHRUNK, stored_signature};
 use crate::search::clock::Stopwatch;
 use crate::search::report::Report;
@@ -64,7 +63,7 @@ pub(super) struct ShrinkArgs {
 /// Runs the command. Returns its exit code.
 pub(super) fn run(args: &ShrinkArgs, system: &System) -> Result<u8, CliError> {
     let path = find_scenario(system, &args.path, &[SHRUNK, SCENARIO])?;
-    let scenario: Scenario = file::read(&path, system)?;
+    let scenario: Scenario = super::scenario::read_to_run(&path, system)?;
     let known = args.known.read()?;
     if path.ends_with(SHRUNK) {
         print_diagnostic(&format!(

@@ -131,8 +131,15 @@ impl SweepArgs {
             return Ok(None);
         }
         let stored = Some(Path::new(system.names().scenarios)).filter(|stored| stored.is_dir());
-        let directory = self.regressions.as_deref().or(stored);
-        Ok(directory.map(|directory| regressions::read_all(directory, system)).transpose()?)
+        let Some(directory) = self.regressions.as_deref().or(stored) else { return Ok(None) };
+        let mut scenarios = Vec::new();
+        for (path, scenario) in regressions::read_all(directory, system)? {
+            match system.exclusion(&scenario) {
+                Some(reason) => print_diagnostic(&format!("skipping {}: {reason}", path.display())),
+                None => scenarios.push((path, scenario)),
+            }
+        }
+        Ok(Some(scenarios))
     }
 }
 

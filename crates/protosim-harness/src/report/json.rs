@@ -10,7 +10,7 @@ use std::collections::BTreeMap;
 use protosim_engine::engine::random::Seed;
 use protosim_engine::faults::Fault;
 use protosim_engine::format::signature;
-use protosim_engine::run::{Finding, Outcome, Verdict};
+use protosim_engine::run::{Effects, Finding, Outcome, Verdict};
 use protosim_engine::scenario::Overrides;
 use protosim_engine::system::System;
 use schemars::JsonSchema;
@@ -245,6 +245,9 @@ pub struct SweepRecord {
     /// Seeds that were planned and not run.
     missing: Vec<String>,
     faults: BTreeMap<&'static str, u64>,
+    /// What those faults have hit, if real programs have run.
+    #[serde(default, skip_serializing_if = "Effects::is_empty")]
+    effects: Effects,
     coverage: BTreeMap<&'static str, u64>,
 }
 
@@ -349,6 +352,7 @@ impl SweepRecord {
             host_change: context.host_change.clone(),
             missing: context.missing.clone(),
             faults: Fault::NAMES.into_iter().zip(summary.faults.0).collect(),
+            effects: summary.effects.clone(),
             coverage: summary.coverage.iter().collect(),
         };
         record.with_failures(failures)

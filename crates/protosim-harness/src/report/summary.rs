@@ -12,8 +12,9 @@ use std::num::Wrapping;
 
 use protosim_engine::engine::Seed;
 use protosim_engine::faults::Fault;
-use protosim_engine::format::count;
-use protosim_engine::run::{Coverage, FaultCounts, Finding, Outcome, Verdict};
+use protosim_engine::run::{
+    Coverage, Effects, FaultCounts, Finding, Outcome, RequestCounts, Verdict,
+};
 use protosim_engine::scenario::Overrides;
 use serde::{Deserialize, Serialize};
 use xxhash_rust::xxh3::xxh3_64;
@@ -26,9 +27,6 @@ const UNKNOWNS_KEPT: usize = 8;
 
 /// How many of the slowest seeds are kept.
 const SLOWEST_KEPT: usize = 5;
-
-/// A sweep with fewer seeds gives no confidence.
-const CONFIDENCE_SEEDS_MIN: u64 = 100;
 
 /// The signatures of known failures, and why each is still open.
 pub type Known = BTreeMap<u64, String>;
@@ -139,6 +137,15 @@ pub struct Summary {
     /// How often each fault was injected.
     #[serde(with = "by_name")]
     pub faults: FaultCounts,
+    /// What those faults have hit, if real programs have run.
+    #[serde(default)]
+    pub effects: Effects,
+    /// The drawn requests of the passed seeds, if real programs have run.
+    #[serde(default)]
+    pub drawn_requests: RequestCounts,
+    /// The tests that a workload has skipped in any run.
+    #[serde(default)]
+    pub skipped_tests: BTreeSet<String>,
     /// The coverage marks that were reached.
     pub coverage: Coverage,
     /// How many seeds reached each mark.
@@ -181,6 +188,15 @@ impl Summary {
         self.add_faults(&outcome.faults);
         self.coverage.merge(&outcome.coverage);
         self.seeds_by_mark.merge(&outcome.coverage.at_most_once());
+
+        if let Some(details) = &outcome.programs {
+            self.effects.merge(&details.effects);
+            self.skipped_tests.extend(details.skipped_tests.iter().cloned());
+            // Any other run has ended early for a reason that it reports itself.
+            if outcome.verdict == Verdict::Pass {
+                self.drawn_requests += details.requests;
+            }
+        }
 
         let microseconds = (wall_ns / 1_000).max(1);
         let bucket = (microseconds.ilog2() as usize).min(self.durations.len() - 1);
@@ -250,16 +266,10 @@ impl Summary {
         }
     }
 
-    /// What the sweep is worth, if all seeds passed.
-    ///
-    /// If a share `p` of all seeds failed, `n` seeds would pass with a chance of `(1 - p)^n`. That
-    /// is less than 5 % from `p = 3 / n` on (the rule of three).
+    /// Whether seeds have passed, but prove nothing because no fault had an effect.
     #[must_use]
-    pub fn confidence(&self) -> Option<String> {
-        if self.passed != self.seeds || self.seeds < CONFIDENCE_SEEDS_MIN {
-            return None;
-        }
-        Some(format!("95 % sure that fewer than 1 in {} seeds fails", count(self.seeds / 3)))
+    pub const fn is_vacuous(&self) -> bool {
+        self.passed > 0 && self.effects.is_vacuous()
     }
 
     /// The marks that the fewest seeds have reached, and the number of these seeds.
@@ -289,6 +299,9 @@ impl Summary {
         self.virtual_ns += other.virtual_ns;
         self.trace_hash = self.trace_hash.wrapping_add(other.trace_hash);
         self.add_faults(&other.faults);
+        self.effects.merge(&other.effects);
+        self.drawn_requests += other.drawn_requests;
+        self.skipped_tests.extend(other.skipped_tests);
         self.coverage.merge(&other.coverage);
         self.seeds_by_mark.merge(&other.seeds_by_mark);
         self.slowest.extend(other.slowest);
@@ -341,19 +354,5 @@ mod by_name {
     pub(super) fn deserialize<'de, D: Deserializer<'de>>(from: D) -> Result<FaultCounts, D::Error> {
         let counts = BTreeMap::<String, u64>::deserialize(from)?;
         Ok(FaultCounts(Fault::NAMES.map(|name| counts.get(name).copied().unwrap_or_default())))
-    }
-}
-
-#[cfg(test)]
-mod tests {
-    use super::*;
-
-    #[test]
-    fn confidence_follows_the_rule_of_three_and_needs_only_passes() {
-        let confidence =
-            |seeds, passed| Summary { seeds, passed, ..Summary::default() }.confidence();
-        let expected = "95 % sure that fewer than 1 in 333 seeds fails";
-        assert_eq!(confidence(1_000, 1_000).as_deref(), Some(expected));
-        assert_eq!((confidence(99, 99), confidence(1_000, 999)), (None, None));
     }
 }

@@ -16,6 +16,7 @@ use protosim_engine::run::{
 };
 use protosim_engine::system::System;
 
+use super::effects::{self, Row, VACUOUS};
 use super::json::worse;
 use super::summary::{Known, Regressions, Summary, Unmet};
 use crate::explain::{Cause, Explanation};
@@ -92,6 +93,14 @@ fn passed(system: &System, outcome: &Outcome, wall_ns: u64, palette: Palette) ->
         [counters.sent, counters.dropped.iter().sum(), counters.duplicated].map(count);
     line("messages", format!("{sent} sent, {dropped} dropped, {duplicated} duplicated"));
     line("faults", fault_counts(&outcome.faults));
+    if let Some(details) = &outcome.programs {
+        if !details.effects.is_empty() {
+            line("hits", effects::of_run(&details.effects));
+        }
+        if details.requests.falls_short() {
+            line("not sent", effects::unsent(details.requests));
+        }
+    }
     if counters.crashes > 0 && counters.writes > 0 {
         let [all, writing] = [counters.crashes, counters.crashes_while_writing].map(count);
         line("crashes", format!("{all}, {writing} of them with a write in flight"));
@@ -362,13 +371,14 @@ impl SweepContext {
         codes.chain(differs).chain(self.unmet().iter().map(|unmet| unmet.exit_code))
     }
 
-    /// Whether some seeds were not run, or have no verdict.
+    /// Whether some seeds were not run or have no verdict, or no fault had an effect.
     #[must_use]
     pub const fn is_incomplete(&self, summary: &Summary) -> bool {
         summary.unknown > 0
             || !self.missing.is_empty()
             || self.is_interrupted
             || self.host_change.is_some()
+            || summary.is_vacuous()
     }
 
     /// The exit code of the sweep: that of its most severe failure that is not known.
@@ -401,7 +411,7 @@ impl SweepContext {
 /// The report of a sweep: the verdict and the figures. Each failure has its own report.
 #[must_use]
 pub fn sweep(summary: &Summary, context: &SweepContext, palette: Palette) -> String {
-    let SweepContext { wall_ns, jobs, is_interrupted, is_verbose, .. } = *context;
+    let SweepContext { is_interrupted, is_verbose, .. } = *context;
     let mut text = String::new();
     let mut line = |label: &str, value: String| text += &format!("  {label:<14} {value}\n");
     line("simulated", simulated(summary));
@@ -421,7 +431,7 @@ pub fn sweep(summary: &Summary, context: &SweepContext, palette: Palette) -> Str
     if is_verbose && !summary.skipped.is_empty() {
         line("skipped", skipped(&summary.skipped));
     }
-    for (label, value) in reached(summary, is_verbose) {
+    for (label, value) in tested(summary, context).into_iter().chain(reached(summary, is_verbose)) {
         line(label, value);
     }
     if let Some(regressions) = &context.regressions {
@@ -449,6 +459,12 @@ pub fn sweep(summary: &Summary, context: &SweepContext, palette: Palette) -> Str
         line(label, value);
     }
 
+    format!("{}\n\n{text}", headline(summary, context, palette))
+}
+
+/// The verdict of a sweep, and its speed.
+fn headline(summary: &Summary, context: &SweepContext, palette: Palette) -> String {
+    let SweepContext { wall_ns, jobs, .. } = *context;
     let rate = seed_rate(summary.seeds, wall_ns);
     let verdict = context.verdict(summary);
     let seeds = counted(summary.seeds, "seed");
@@ -457,6 +473,7 @@ pub fn sweep(summary: &Summary, context: &SweepContext, palette: Palette) -> Str
         _ => format!(" on {} ({rate})", counted(jobs as u64, "thread")),
     };
     let but = match verdict {
+        SweepVerdict::Unknown if summary.is_vacuous() => &format!(": {VACUOUS}"),
         SweepVerdict::Known => ": no seed passed, but no failure is new",
         SweepVerdict::Pass if summary.failed > 0 => ", apart from known failures",
         SweepVerdict::Pass
@@ -465,7 +482,7 @@ pub fn sweep(summary: &Summary, context: &SweepContext, palette: Palette) -> Str
         | SweepVerdict::Interrupted => "",
     };
     let verdict = palette.verdict(verdict.tone(), verdict.word());
-    format!("{verdict}  {seeds} in {}{speed}{but}\n\n{text}", wall(wall_ns))
+    format!("{verdict}  {seeds} in {}{speed}{but}", wall(wall_ns))
 }
 
 fn seed_rate(seeds: u64, wall_ns: u64) -> String {
@@ -495,6 +512,23 @@ fn simulated(summary: &Summary) -> String {
     simulated.join(" · ")
 }
 
+/// What runs of real programs have tested, and what they have left out.
+pub(super) fn tested(summary: &Summary, context: &SweepContext) -> Vec<Row> {
+    let is_verbose = context.is_verbose;
+    let mut rows = effects::rows(&summary.effects, summary.seeds, is_verbose);
+    if !summary.skipped_tests.is_empty() {
+        let names: Vec<_> = summary.skipped_tests.iter().map(String::as_str).collect();
+        rows.push(("skipped tests", effects::list(&names, is_verbose)));
+    }
+    if summary.drawn_requests.falls_short() {
+        rows.push(("not sent", effects::unsent(summary.drawn_requests)));
+    }
+    if summary.is_vacuous() && matches!(context.verdict(summary), SweepVerdict::Unknown) {
+        rows.extend(effects::hint(&summary.effects));
+    }
+    rows
+}
+
 /// What the runs have reached, as labels and values.
 fn reached(summary: &Summary, is_verbose: bool) -> Vec<(&'static str, String)> {
     let mut lines = Vec::new();
@@ -514,7 +548,8 @@ fn reached(summary: &Summary, is_verbose: bool) -> Vec<(&'static str, String)> {
             ));
         }
         lines.push(("events", count(summary.events)));
-        lines.push(("faults", fault_counts(&summary.faults)));
+        let label = if summary.effects.is_empty() { "faults" } else { "injected" };
+        lines.push((label, fault_counts(&summary.faults)));
 
         let reached = marks().filter(|(_, times)| *times > 0);
         let reached: Vec<String> =
@@ -528,7 +563,7 @@ fn reached(summary: &Summary, is_verbose: bool) -> Vec<(&'static str, String)> {
         if !rarest.is_empty() {
             lines.push(("reached least", rarest.join(" · ")));
         }
-    } else {
+    } else if summary.effects.is_empty() {
         let faults: u64 = summary.faults.iter().sum();
         let kinds = summary.faults.iter().filter(|times| **times > 0).count();
         let kinds = counted(kinds as u64, "kind");
@@ -549,7 +584,6 @@ fn reached(summary: &Summary, is_verbose: bool) -> Vec<(&'static str, String)> {
         lines.push(("coverage", format!("{reached} of {marks} marks{rest}")));
     }
     lines.extend(summary.coverage.not_simulated().map(|all| ("not simulated", all)));
-    lines.extend(summary.confidence().map(|confidence| ("confidence", confidence)));
     lines
 }
 

@@ -82,6 +82,26 @@ enum NodeFault {
     HungDisk,
 }
 
+impl NodeFault {
+    /// The harshest form of this fault that the test allows on `node`.
+    fn allowed_form(self, system: &System, node: Selector) -> Option<Fault> {
+        let forms = match self {
+            Self::Crash(_) => vec![
+                Fault::Crash { node: node.clone() },
+                Fault::PowerLoss { nodes: node.clone() },
+                Fault::Kill { node: node.clone() },
+                Fault::Terminate { node },
+            ],
+            Self::Deaf => {
+                vec![Fault::Cut { from: Selector::all(), to: node.clone() }, Fault::Pause { node }]
+            }
+            Self::Isolated => vec![Fault::Isolate { node }],
+            Self::HungDisk => vec![Fault::HangDisk { node, zone: None }],
+        };
+        forms.into_iter().find(|fault| system.allows(fault))
+    }
+}
+
 /// What a crash does to the writes under way.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
 enum Writes {
@@ -258,7 +278,10 @@ impl<'a> Schedules<'a> {
         prefix: Vec<ScheduledFault>,
     ) -> Box<dyn Iterator<Item = Vec<ScheduledFault>> + Send + 'a> {
         if prefix.len() < self.stage.faults as usize {
-            let successors = self.successors(&prefix).into_iter();
+            let successors = self
+                .successors(&prefix)
+                .into_iter()
+                .filter(move |next| self.is_allowed(&next.change));
             return Box::new(
                 successors.flat_map(move |next| self.after([&prefix[..], &[next]].concat())),
             );
@@ -269,6 +292,20 @@ impl<'a> Schedules<'a> {
             return Box::new(std::iter::empty());
         }
         Box::new(std::iter::once(prefix))
+    }
+
+    fn is_allowed(self, change: &Change) -> bool {
+        let names = self.base.names();
+        match change {
+            Change::PowerLoss { point, .. } => {
+                self.system.allows(&Fault::PowerLoss { nodes: names.name(point.node) })
+            }
+            // A test allows either all faults of single packets, or none.
+            Change::Packet(..) => self.system.allows(&Fault::DelayPacket {}),
+            Change::Node { node, what, .. } => {
+                what.allowed_form(self.system, names.name(*node)).is_some()
+            }
+        }
     }
 
     /// Runs `prefix`, and lists the faults that may follow it.
@@ -405,23 +442,15 @@ fn with_faults(system: &System, base: &Scenario, faults: &[ScheduledFault]) -> S
             }
             Change::Node { node, what, lasts } => (names.name(*node), what, lasts),
         };
-        let fault = match what {
-            NodeFault::Crash(writes) => {
-                let disk = &mut scenario.disk;
-                // A write that is neither kept nor lost is torn.
-                (disk.crash_kept_ppm, disk.crash_lost_ppm) = match writes {
-                    Some(Writes::Kept) => (MILLION, 0),
-                    Some(Writes::Lost) => (0, MILLION),
-                    Some(Writes::Torn) => (0, 0),
-                    None => (disk.crash_kept_ppm, disk.crash_lost_ppm),
-                };
-                let has_files = !scenario.cluster.crash_states().is_empty();
-                if has_files { Fault::PowerLoss { nodes: node } } else { Fault::Crash { node } }
-            }
-            NodeFault::Deaf => Fault::Cut { from: Selector::new("all"), to: node },
-            NodeFault::Isolated => Fault::Isolate { node },
-            NodeFault::HungDisk => Fault::HangDisk { node, zone: None },
-        };
+        if let NodeFault::Crash(Some(writes)) = what {
+            // A write that is neither kept nor lost is torn.
+            (scenario.disk.crash_kept_ppm, scenario.disk.crash_lost_ppm) = match writes {
+                Writes::Kept => (MILLION, 0),
+                Writes::Lost => (0, MILLION),
+                Writes::Torn => (0, 0),
+            };
+        }
+        let fault = what.allowed_form(system, node).expect("schedules have only allowed faults");
         scenario.steps.push(Step {
             gate: Gate::At(*at),
             on: None,

@@ -40,6 +40,7 @@ use self::failure::Reporter;
 pub use self::options::Options;
 pub use self::unmodelled::{Judge, Unmodelled};
 use crate::report::color::Palette;
+use crate::report::effects::{self, VACUOUS};
 use crate::report::summary::{Known, Summary};
 use crate::report::text;
 use crate::scenario::file;
@@ -184,6 +185,9 @@ impl Sweep {
             Some(run) => {
                 Err(Reporter { sweep: self, environment: &environment }.smallest(vec![run]))
             }
+            None if progress.runs == 0 => {
+                Err(Failed::because("the test allows no fault to explore"))
+            }
             None => Ok(progress.runs),
         }
     }
@@ -308,8 +312,13 @@ impl Sweep {
         Ok(())
     }
 
-    /// Fails a sweep that never reached one of its marks.
+    /// Fails a sweep that never reached one of its marks, or whose faults had no effect.
     fn check_coverage(&self, summary: Summary) -> Result<Summary, Failed> {
+        if summary.is_vacuous() {
+            let seeds = counted(summary.seeds, "seed");
+            let remedy = "run more seeds, allow other faults, or use the calm profile";
+            return Err(Failed::because(format!("{seeds} passed, but {VACUOUS}: {remedy}")));
+        }
         let mut missed = self.system.required_marks.clone();
         missed.retain(|name| summary.coverage.of(name) == 0);
         if missed.is_empty() {
@@ -343,11 +352,16 @@ fn require_answers(mut outcome: Outcome) -> Outcome {
 /// A line about a sweep that passed.
 fn passed(summary: &Summary) -> String {
     let mut text = format!(
-        "PASS  {}, {} answered, {}",
+        "PASS  {}, {} answered",
         counted(summary.seeds, "seed"),
         counted(summary.requests, "request"),
-        counted(summary.faults.iter().sum(), "fault")
     );
+    if summary.effects.is_empty() {
+        text += &format!(", {}", counted(summary.faults.iter().sum(), "fault"));
+    }
+    for (label, value) in effects::rows(&summary.effects, summary.seeds, false) {
+        text += &format!("\n  {label:<11} {value}");
+    }
     for (caveat, seeds) in &summary.caveats {
         text += &format!("\n  caveat in {}: {caveat}", counted(*seeds, "seed"));
     }

@@ -8,6 +8,7 @@ use super::Machine;
 use crate::platform::Location;
 use crate::process::HeldThread;
 use crate::process::holds::Holds;
+use crate::process::scheduler::ContextSwitches;
 
 /// A fault that stops one thread, while all others go on.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -57,6 +58,12 @@ impl Machine {
     pub fn set_failpoints(&mut self, places: impl Iterator<Item = &'static str>) {
         let failpoints = places.map(|place| (place, self.platform.place(place)));
         self.kernel.scheduler.holds.preemption.failpoints = failpoints.collect();
+    }
+
+    /// The context switches so far. Without any, holding a thread cannot reorder anything.
+    #[must_use]
+    pub const fn context_switches(&self) -> ContextSwitches {
+        self.kernel.scheduler.switches
     }
 
     /// Holds no further thread. A power loss has the same effect.

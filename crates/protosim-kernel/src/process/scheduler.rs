@@ -61,6 +61,15 @@ struct Slice {
     steps_left: u64,
 }
 
+/// How often a machine has switched from one live thread to another, as `getrusage(2)` counts it.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
+pub struct ContextSwitches {
+    /// The previous thread was blocked.
+    pub voluntary: u64,
+    /// The previous thread could have continued, so the seed or a fault has decided the order.
+    pub involuntary: u64,
+}
+
 #[derive(Clone, Debug, Default)]
 pub(crate) struct Scheduler {
     current: Option<Slice>,
@@ -84,6 +93,7 @@ pub(crate) struct Scheduler {
     pub(crate) hash: u64,
     /// Counts the turns of all threads.
     pub(crate) turns: u64,
+    pub(crate) switches: ContextSwitches,
     /// The attached debugger.
     pub(crate) tracer: Option<Rc<RefCell<Tracer>>>,
     /// One for each crash since the last step began.
@@ -304,6 +314,20 @@ fn charge(call: &mut Call<'_>, span: Nanos) {
     call.thread().cpu_time += span;
 }
 
+/// Counts a context switch, unless `next` also had the previous turn.
+fn count_switch(kernel: &mut Kernel, next: Pid) {
+    let Some((previous, _)) = kernel.scheduler.last else { return };
+    if previous == next {
+        return;
+    }
+    let Some(thread) = kernel.tasks.threads.get(&previous) else { return };
+    if matches!(thread.state, State::Blocked(_)) {
+        kernel.scheduler.switches.voluntary += 1;
+    } else {
+        kernel.scheduler.switches.involuntary += 1;
+    }
+}
+
 /// Lets the thread execute instructions until its next trap. `is_resuming` means that its last turn
 /// ended at a breakpoint.
 fn execute(call: &mut Call<'_>, is_resuming: bool) {
@@ -311,6 +335,7 @@ fn execute(call: &mut Call<'_>, is_resuming: bool) {
         return;
     }
 
+    count_switch(call.kernel, call.tid);
     call.activate_vectors();
     let mut turn = Turn {
         may_spin: call.thread().may_spin,

@@ -8,7 +8,9 @@
 use std::path::Path;
 use std::sync::Arc;
 
-use protosim_cluster::config::{Config, Flags, Load, MachineConfig, Program, Readiness, Remedies};
+use protosim_cluster::config::{
+    Config, FaultKind, Flags, Load, MachineConfig, Program, Readiness, Remedies,
+};
 use protosim_cluster::history::{History, Operation};
 use protosim_cluster::machine::{Agent, ClientSettings, Counters};
 use protosim_cluster::scenario::Scenario;
@@ -82,6 +84,9 @@ impl Maelstrom {
         };
         // The final requests follow each other, and each may take many round trips.
         config.recovery = Span::from_secs(30).plus(test.latency().times(600));
+        // `--nemesis` chooses the faults, and none of them has to hit: a node that needs no peers is
+        // a correct answer to a partition.
+        config.faults.kinds.clear();
         config.host.shared = lookup.visible();
         config.sources.push(("the options".to_owned(), words.join(" ")));
 
@@ -110,6 +115,10 @@ impl Maelstrom {
 impl Nemesis for Maelstrom {
     fn draw(&self, config: &Config, seed: Seed, overrides: &Overrides) -> Scenario {
         nemesis::scenario(&self.test, config, seed, overrides)
+    }
+
+    fn may_explore(&self, config: &Config, _: FaultKind, node: NodeIndex) -> bool {
+        !config.machines[node.index()].is_reliable
     }
 }
 

@@ -278,7 +278,9 @@ impl StoreCoordinator {
                 return false;
             }
             Task::Conclude => {
-                self.plan_comparisons(&machine.faults);
+                // Unlike the machine's own copy, this list obeys `--only-faults`.
+                let allowed = self.config.machines[node.index()].faults.clone();
+                self.plan_comparisons(&allowed);
                 if self.tasks.is_empty() && self.journal.comparisons.is_empty() {
                     run.waive("the state: no dump was compared, as `terminate` is not allowed");
                 }

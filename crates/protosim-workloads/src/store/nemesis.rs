@@ -5,15 +5,16 @@
 //! *batch* sends at most one command of each. Shares are in parts per million.
 
 use protosim_cluster::Nemesis;
-use protosim_cluster::config::Config;
+use protosim_cluster::config::{Config, FaultKind};
 use protosim_cluster::machine::UNSYNCED;
 use protosim_cluster::scenario::{Scenario, Section};
+use protosim_diagnostic::Diagnostic;
 use protosim_engine::engine::{NodeIndex, Seed, Span, Time};
 use protosim_engine::faults::plan::CRASH_POINT;
 use protosim_engine::faults::{Fault, Gate, Selector, Step, StepDuration, Trigger, WorldEventName};
 use protosim_engine::scenario::{Action, Overrides, Profile};
 use protosim_linux::Site;
-use protosim_nemesis::{FRESH_PPM, Plan, StandardNemesis, apart, event, small};
+use protosim_nemesis::{FRESH_PPM, Plan, StandardNemesis, apart, event, featured_kind, small};
 
 use super::script::Script;
 use super::settings::{NAME, Store};
@@ -36,6 +37,21 @@ impl Nemesis for Store {
         scenario(config, self, seed, overrides)
     }
 
+    fn check_kind(&self, config: &Config, kind: FaultKind) -> Result<(), Diagnostic> {
+        if self.victims(config, kind).is_empty() {
+            let hint = "use `kill`, `terminate` or `power-loss`, or a model workload";
+            return Err(Diagnostic::new(format!("this store cannot have `{kind}`")).hint(hint));
+        }
+        config.check_allowed(kind)
+    }
+
+    fn check_requests(&self, _: &Config, requests: u32) -> Result<(), String> {
+        if requests > self.sequences.into() {
+            return Err(format!("a run has at most {}: raise `sequences`", self.sequences));
+        }
+        Ok(())
+    }
+
     fn aim_at_code<'a>(
         &self,
         config: &Config,
@@ -43,6 +59,28 @@ impl Nemesis for Store {
         sites: &dyn Fn() -> &'a [Site],
     ) {
         StandardNemesis.aim_at_code(config, scenario, sites);
+    }
+}
+
+impl Store {
+    /// The servers for which seeds draw this kind of fault. Other faults could change the results
+    /// of commands, and dumps would then differ without a bug.
+    fn victims<'a>(&self, config: &'a Config, kind: FaultKind) -> &'a [u8] {
+        let (primary, replicas) = config.load.servers.split_at(1);
+        if FaultKind::STOPS.contains(&kind) {
+            &config.load.servers
+        } else if kind == FaultKind::Upgrade || kind == FaultKind::Stall && self.may_stall() {
+            primary
+        } else if matches!(kind, FaultKind::Partition | FaultKind::Pause) {
+            replicas
+        } else {
+            &[]
+        }
+    }
+
+    /// A stalled thread may be the one that has to sync within the promised time.
+    fn may_stall(&self) -> bool {
+        self.durability.as_ref().is_none_or(|promise| promise.age.is_none())
     }
 }
 
@@ -70,9 +108,7 @@ fn scenario(config: &Config, store: &Store, seed: Seed, overrides: &Overrides) -
         steps: Vec::new(),
     };
     let stops = if is_calm || batches.is_empty() { 0 } else { *plan.stream.pick(&STOPS) };
-    // A thread that stands still may be the one that syncs in time.
-    let has_age = store.durability.as_ref().is_some_and(|promise| promise.age.is_some());
-    if stops > 0 && plan.stream.chance_ppm(STALL_PPM) && !has_age {
+    if stops > 0 && plan.stream.chance_ppm(STALL_PPM) && store.may_stall() {
         plan.brief_stalls();
     }
     if !is_calm && plan.stream.chance_ppm(LAG_PPM) {
@@ -84,6 +120,13 @@ fn scenario(config: &Config, store: &Store, seed: Seed, overrides: &Overrides) -
     for earlier in 0..stops {
         rest = &rest[plan.stream.place(rest.len())..];
         stop_at(&mut plan, store, &rest[0], store.pause.times(earlier));
+    }
+
+    if !is_calm && let Some(kind) = featured_kind(config, seed) {
+        // The stops above are aimed at batches, and each further one costs a twin.
+        if !plan.steps.iter().any(|step| FaultKind::of(&step.action) == Some(kind)) {
+            plan.feature(kind, store.victims(config, kind).iter().copied().map(NodeIndex::new));
+        }
     }
 
     let lengths = plan.steps.iter().filter_map(|step| step.lasts.span());

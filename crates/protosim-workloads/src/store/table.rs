@@ -194,6 +194,7 @@ impl StoreTable {
                     .hint("remove `faults.mix`"),
             );
         }
+        builder.refuse_fault_tuning("the store workload draws its own faults")?;
         let Some(first_group) = self.templates.keys().next() else {
             return clients.refuse("`templates` is empty");
         };

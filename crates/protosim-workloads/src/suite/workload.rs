@@ -147,6 +147,9 @@ impl Coordinator for SuiteRun {
             Checked::AtEnd,
         ));
         for test in self.reports(simulation.world()).flatten() {
+            if test.status == TestStatus::Skipped {
+                judgement.skipped_tests.push(test.name.clone());
+            }
             let (text, status) = match test.status {
                 TestStatus::Passed => ("It passes", PropertyStatus::Held),
                 TestStatus::Skipped => ("The suite skips it", PropertyStatus::Undecided),

@@ -14,7 +14,7 @@ use protosim_engine::run::NOT_SIMULATED;
 use protosim_kernel::Packet;
 
 use super::{Node, RunContext};
-use crate::config::address;
+use crate::config::{FaultKind, address};
 use crate::dns::NAME_SERVER;
 use crate::machine::event::Event;
 use crate::machine::provision;
@@ -115,6 +115,7 @@ impl Node {
             context.event(Event::Mark { name, is_reached: true });
             self.local_replies.push_back((now + Packet::UNANSWERED_AFTER, error));
         } else if let Some(text) = self.queries.ask(&zone, context.node(), packet, now) {
+            self.machine.supervisor.encountered.push(FaultKind::Dns);
             context.event(Event::Noted(text));
         }
     }

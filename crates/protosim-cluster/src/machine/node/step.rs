@@ -96,6 +96,7 @@ impl Process for Node {
         }
         self.set_clocks(now, context);
         self.crash_point = None;
+        self.machine.supervisor.encountered.clear();
         self.share_volumes(context.node());
 
         self.deliver_local_replies();

@@ -11,6 +11,7 @@ use protosim_engine::run::intern;
 use protosim_kernel::{DiskFault, HeldAt, Hold, Machine, Signal, Stall};
 
 use super::{AFTER_KILL, Purpose, Stage, Supervisor};
+use crate::config::FaultKind;
 use crate::machine::event::Event;
 
 const SIGTERM: Signal = Signal(15);
@@ -60,6 +61,7 @@ impl Supervisor {
                 let directory = if self.lifecycle.is_some() { "/" } else { "/data" };
                 let Some(damage) = kernel.decay(directory, seed.into()) else { return };
                 self.has_corrupt_file = true;
+                self.encountered.push(FaultKind::BitRot);
                 // Only an exit from now on means that the program has given up.
                 self.last_exit = None;
                 self.allow_exits();
@@ -156,6 +158,7 @@ impl Supervisor {
     /// Reports the disk errors that programs have seen. Exiting is a correct reaction to them.
     pub(crate) fn on_disk_errors(&mut self, errors: Vec<String>) {
         if !errors.is_empty() {
+            self.encountered.push(FaultKind::Disk);
             self.allow_exits();
         }
         self.events
@@ -164,6 +167,7 @@ impl Supervisor {
 
     /// A stall has suspended a thread.
     pub(crate) fn on_hold(&mut self, thread: u32, at: HeldAt, nanoseconds: u64) {
+        self.encountered.push(FaultKind::Stall);
         if let HeldAt::Place(place) = at {
             self.held_at.insert(place);
         }

@@ -27,7 +27,7 @@ pub use self::exits::Exited;
 pub(crate) use self::exits::{Crash, exit_text};
 pub use self::logs::FACT;
 pub use self::status::StatusReport;
-use crate::config::{Config, FaultMix, MachineConfig, Program};
+use crate::config::{Config, FaultKind, FaultMix, MachineConfig, Program};
 use crate::machine::event::Event;
 use crate::machine::lifecycle::Lifecycle;
 use crate::machine::output::{Panic, Tail};
@@ -154,6 +154,8 @@ pub struct Supervisor {
     pub(crate) lifecycle: Option<Lifecycle>,
     /// The code locations at which a stall has held a thread.
     pub(crate) held_at: BTreeSet<&'static str>,
+    /// The faults that its programs have run into during the current step, such as a disk error.
+    pub(crate) encountered: Vec<FaultKind>,
     /// Whether it has reported a violation that ends the run.
     has_failed: bool,
     /// The number of setup steps that have succeeded.
@@ -195,6 +197,7 @@ impl Supervisor {
             has_corrupt_file: false,
             facts: Facts::new(),
             held_at: BTreeSet::new(),
+            encountered: Vec::new(),
             has_failed: false,
             steps_done: 0,
             stage: Stage::Stopped,

@@ -13,7 +13,7 @@ use protosim_engine::system::System;
 use serde_json::{Value, json};
 
 use crate::report::summary::{Failure, Regressions, Summary};
-use crate::report::text::SweepContext;
+use crate::report::text::{self, SweepContext};
 
 /// The page of a sweep. Its file belongs in the directory of the sweep.
 ///
@@ -61,8 +61,8 @@ pub fn sweep(
         "view_changes": summary.view_changes,
         "virtual_s": u64::try_from(summary.virtual_ns / 1_000_000_000).unwrap_or(u64::MAX),
         "regressions": context.regressions.as_ref().map(Regressions::text),
-        // What the sweep is worth, if no seed failed.
-        "confidence": summary.confidence(),
+        // The labels and values that say which faults have hit work.
+        "tested": text::tested(summary, context),
         // The rarest marks, and the number of seeds that reached them.
         "rarest": summary.rarest(8),
         "groups": groups.collect::<Value>(),

@@ -12,13 +12,13 @@ function sweepPage(data) {
       make("button", { class: "theme", title: "Light or dark", click: changeTheme }, "◐"),
     ),
     figures(data),
-    data.confidence && make("section", {}, make("h2", {}, "What this sweep is worth"), confidence(data)),
+    data.tested.length > 0 && make("section", {}, make("h2", {}, "What was tested"), tested(data.tested)),
     data.groups.length > 0 && make("section", { class: "groups" }, make("h2", {}, "Failures by signature"), data.groups.map((group) => failureGroup(group, data))),
     data.unknown.length > 0 && make("section", {}, make("h2", {}, "Seeds without a verdict"), data.unknown.map(([seed, budget, command]) => make("p", {}, `seed ${seed}: ${budget} `, copyButton(command)))),
     make(
       "div", { class: "columns" },
-      make("section", {}, make("h2", {}, coverageTitle(data.coverage)), bars(data.coverage)),
-      make("section", {}, make("h2", {}, "Faults"), bars(data.faults.filter(([, times]) => times > 0))),
+      make("section", {}, make("h2", {}, coverageTitle(data.coverage)), bars(data.coverage), rarest(data.rarest)),
+      make("section", {}, make("h2", {}, "Injected faults"), bars(data.faults.filter(([, times]) => times > 0))),
       make("section", {}, make("h2", {}, "Time for each seed"), durations(data.durations), make("h2", {}, "Slowest seeds"), slowest(data)),
     ),
   ].filter(Boolean);
@@ -36,14 +36,15 @@ function figures(data) {
   return make("section", { class: "figures" }, entries.map(([name, value]) => make("div", {}, make("span", {}, name), make("b", {}, value))));
 }
 
-/** What no failure means, and where the sweep has seen least. */
-function confidence(data) {
-  const rarest = data.rarest.map(([mark, seeds]) => `${mark} (${counted(seeds, "seed")})`).join(", ");
-  return [
-    make("p", {}, `${data.confidence}.`),
-    make("p", {}, "This is the largest share of failing seeds with which this many seeds would still pass in 5 % of all sweeps."),
-    make("p", {}, `Reached least: ${rarest}`),
-  ];
+/** Which faults have hit work, in the same columns as on a terminal. */
+function tested(rows) {
+  return make("pre", {}, rows.map(([label, value]) => label.padEnd(15) + value).join("\n"));
+}
+
+/** The marks that the fewest seeds have reached. */
+function rarest(marks) {
+  if (marks.length === 0) return null;
+  return make("p", {}, `Reached least: ${marks.map(([mark, seeds]) => `${mark} (${counted(seeds, "seed")})`).join(", ")}`);
 }
 
 /** One way to fail: the first sentence, and the shortest runs. */

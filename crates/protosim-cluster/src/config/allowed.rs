@@ -1,0 +1,47 @@
+//! Which kinds of faults a test allows, after `--only-faults` has narrowed its lists.
+
+use protosim_diagnostic::Diagnostic;
+use protosim_engine::engine::NodeIndex;
+
+use super::{Config, FaultKind, FaultMix};
+
+impl Config {
+    /// Whether this kind of fault may strike `node`, or its links.
+    pub fn allows_on(&self, kind: FaultKind, node: NodeIndex) -> bool {
+        let machine = &self.machines[node.index()];
+        if kind == FaultKind::Dns && machine.is_trusted {
+            return false;
+        }
+        if kind.is_network() || matches!(kind, FaultKind::Dns | FaultKind::Delay) {
+            return self.faults.kinds.contains(&kind);
+        }
+        if kind == FaultKind::Upgrade && machine.upgrade.is_empty() {
+            return false;
+        }
+        machine.faults.contains(&kind)
+    }
+
+    /// Whether this kind of fault may strike anywhere.
+    ///
+    /// # Errors
+    ///
+    /// The reason why it may not, with a remedy.
+    pub fn check_allowed(&self, kind: FaultKind) -> Result<(), Diagnostic> {
+        let has_upgrade = self.servers().iter().any(|server| !server.upgrade.is_empty());
+        let mut nodes = NodeIndex::first(self.names.servers + self.names.clients);
+        let (reason, remedy) = if kind.is_network() && self.machines.len() == 1 {
+            ("needs a second machine", "add a workload or a server")
+        } else if kind == FaultKind::Upgrade && !has_upgrade {
+            ("needs a second version", "set `upgrade` for a machine group")
+        } else if kind == FaultKind::Dns && self.dns.is_none() {
+            ("needs machines that use DNS", "add `[faults.dns]`")
+        } else if kind == FaultKind::Outage && self.faults.mix != FaultMix::Application {
+            ("needs the application mix", "set `mix = \"application\"` in `[faults]`")
+        } else if !nodes.any(|node| self.allows_on(kind, node)) {
+            ("is not allowed on any machine", "add it to `faults.kinds` or `faults.machines`")
+        } else {
+            return Ok(());
+        };
+        Err(Diagnostic::new(format!("`{kind}` {reason}")).hint(remedy))
+    }
+}

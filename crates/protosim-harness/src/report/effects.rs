@@ -1,0 +1,121 @@
+//! Describes what runs of real programs have tested: which faults hit work, and which never did.
+
+use std::collections::BTreeMap;
+
+use protosim_engine::format::{count, counted};
+use protosim_engine::run::{Effects, Hits, RequestCounts};
+
+/// Why a search in which no run failed has no verdict.
+pub const VACUOUS: &str = "no fault had an effect";
+
+/// How many names a list shows without `--verbose`.
+const NAMES_SHOWN: usize = 4;
+
+/// A label, which is empty if the row continues the previous one, and a value.
+pub type Row = (&'static str, String);
+
+/// The hits of a search with `runs` runs, for each machine and connection.
+#[must_use]
+pub fn rows(effects: &Effects, runs: u64, is_verbose: bool) -> Vec<Row> {
+    if effects.is_empty() {
+        return Vec::new();
+    }
+    if effects.has_one_schedule() {
+        let text = "only one: no two threads took turns, and no packet was sent";
+        return vec![("schedules", text.to_owned())];
+    }
+
+    let share = format!("{} of {}", count(effects.effective_runs), counted(runs, "run"));
+    let mut rows = if effects.schedule_runs > 0 && effects.fault_runs == 0 {
+        vec![("schedules", format!("changed in {share}"))]
+    } else {
+        vec![("faults", format!("hit work in {share}"))]
+    };
+    rows.extend(table("machines", &effects.machines, is_verbose));
+    rows.extend(table("connections", &effects.connections, is_verbose));
+    rows
+}
+
+/// One row for each group of targets with the same result.
+fn table(label: &'static str, targets: &BTreeMap<String, Hits>, is_verbose: bool) -> Vec<Row> {
+    let mut groups: BTreeMap<String, Vec<&str>> = BTreeMap::new();
+    for (name, hits) in targets {
+        groups.entry(result(hits, is_verbose)).or_default().push(name);
+    }
+    let mut lines = Vec::new();
+    for (result, names) in groups {
+        lines.push(format!("{}: {result}", list(&names, is_verbose)));
+    }
+    lines.sort();
+    labeled(label, lines)
+}
+
+fn result(hits: &Hits, is_verbose: bool) -> String {
+    let mut hit = Vec::new();
+    let mut never = Vec::new();
+    for (kind, runs) in hits {
+        match runs {
+            0 => never.push(kind.as_str()),
+            _ if is_verbose => hit.push(format!("{kind} ({})", count(*runs))),
+            _ => hit.push(kind.clone()),
+        }
+    }
+    if hit.is_empty() {
+        format!("never hit by {}", never.join(", "))
+    } else if never.is_empty() {
+        format!("hit by {}", hit.join(", "))
+    } else {
+        format!("hit by {} · never by {}", hit.join(", "), never.join(", "))
+    }
+}
+
+/// Joins names with commas, and abridges a long list.
+pub(super) fn list(names: &[&str], is_verbose: bool) -> String {
+    if is_verbose || names.len() <= NAMES_SHOWN {
+        return names.join(", ");
+    }
+    format!("{} and {} more", names[..NAMES_SHOWN].join(", "), names.len() - NAMES_SHOWN)
+}
+
+fn labeled(label: &'static str, lines: impl IntoIterator<Item = String>) -> Vec<Row> {
+    std::iter::once(label).chain(std::iter::repeat("")).zip(lines).collect()
+}
+
+/// What the user can do about a [vacuous](Effects::is_vacuous) search.
+#[must_use]
+pub fn hint(effects: &Effects) -> Vec<Row> {
+    let text = if effects.fault_runs == 0 {
+        "No thread or packet was reordered. Run more seeds, or give the programs more work.\n\
+         `stall` holds only the threads of servers, and `delay` also those of clients."
+    } else if effects.disconnected_runs >= effects.fault_runs {
+        "The workload never contacted a server. Check its command and its addresses.\n\
+         To look for flaky tests that need no server, pass `--only-faults delay`.\n\
+         Clients never crash. To crash one command, remove the workload, and give a machine\n\
+         `run = \"VERIFY || exit 1; sleep 2; COMMAND; exec sleep inf\"`."
+    } else {
+        "Run more seeds, or name kinds with `--only-faults`, so that every seed has one.\n\
+         If the workload ends early, set `duration` to its length.\n\
+         Work during the boot comes before the faults. To test without any, pass\n\
+         `--profile calm`."
+    };
+    labeled("hint", text.lines().map(str::to_owned))
+}
+
+/// The hits of a single run, in one line.
+pub(super) fn of_run(effects: &Effects) -> String {
+    let mut parts = Vec::new();
+    for (name, hits) in effects.machines.iter().chain(&effects.connections) {
+        let kinds = hits.iter().filter(|(_, runs)| **runs > 0).map(|(kind, _)| kind.as_str());
+        let kinds: Vec<_> = kinds.collect();
+        if !kinds.is_empty() {
+            parts.push(format!("{name}: {}", kinds.join(", ")));
+        }
+    }
+    if parts.is_empty() { "no fault hit any work".to_owned() } else { parts.join(" · ") }
+}
+
+/// Says why runs had fewer requests than planned.
+pub(super) fn unsent(RequestCounts { planned, sent, .. }: RequestCounts) -> String {
+    let [unsent, planned] = [planned - sent, planned].map(count);
+    format!("{unsent} of {planned} requests, because time ran out: raise `duration` to send more")
+}
