@@ -63,7 +63,7 @@ pub use disk::DiskFault;
 pub(crate) use disk::{decay, set_fault};
 pub use image::Image;
 pub(crate) use layout::{complete_image, create_directories, export, install, protect_root};
-pub(crate) use locks::{descriptor_closed, flock, lock_range};
+pub(crate) use locks::{descriptor_closed, flock, lock_holders, lock_range};
 pub(crate) use mapping::{map, mirror_of};
 pub use mount::{Mount, Storage};
 pub(crate) use mount::{clear_memory, mount};

@@ -57,7 +57,10 @@ pub use fs::{
     Storage,
 };
 pub use machine::{Hold, Machine, Stall};
-pub use net::{Control, Header, Packet, Transport};
+pub use net::resource::Resource;
+pub use net::{ConnectionStatus, Control, Header, Packet, Transport};
 pub use platform::Platform;
+pub use process::inspection::Inspection;
 pub use process::scheduler::ContextSwitches;
+pub use process::waits::{BlockedCall, ProcessStatus, ThreadStatus, WaitTarget};
 pub use process::{Core, HeldThread, Overtaker, Signal, TracedThread, Tracee, Tracer, TurnRecord};

@@ -11,6 +11,7 @@ mod container;
 mod debugging;
 mod disk;
 mod stalls;
+mod waits;
 
 pub use self::stalls::{Hold, Stall};
 use crate::clock::Clocks;

@@ -29,6 +29,7 @@ pub(crate) mod options;
 mod packet;
 pub(crate) mod pipe;
 pub(crate) mod procfs;
+pub(crate) mod resource;
 mod socket;
 pub(crate) mod splice;
 mod table;
@@ -48,6 +49,7 @@ use crate::poll::Readiness;
 use socket::Common;
 use table::{Key, Table};
 
+pub use connection::ConnectionStatus;
 pub use header::{Header, Transport};
 pub(crate) use ip::receive;
 pub use packet::{Control, Packet};

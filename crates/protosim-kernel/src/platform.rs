@@ -14,7 +14,7 @@ mod probe;
 use std::fmt::Debug;
 use std::ops::Range;
 
-pub use self::places::{Location, PlaceId, SurveyedThread, Tripwire};
+pub use self::places::{Frame, Location, PlaceId, SurveyedThread, Tripwire};
 pub use self::probe::{Access, Breakpoints, Pace, Probe};
 pub use crate::abi::vdso_image;
 pub use crate::arch::{ELF_MACHINE, MACHINE, Registers};
@@ -258,8 +258,11 @@ pub trait Platform: Debug {
     /// The frames of a stopped thread, innermost first.
     fn stack(&mut self, space: Space, registers: &Registers) -> Vec<Location>;
 
-    /// One line for each function of a stack, also for inlined ones.
-    fn describe(&self, stack: &[Location]) -> Vec<String>;
+    /// One frame for each function of a stack, also for inlined ones.
+    fn describe(&self, stack: &[Location]) -> Vec<Frame>;
+
+    /// The name of the global variable that contains an address, if its file has symbols.
+    fn variable(&mut self, space: Space, address: u64) -> Option<String>;
 
     /// The address of a function that an executable or a library of an address space exports.
     fn export(&mut self, space: Space, name: &str) -> Option<u64>;

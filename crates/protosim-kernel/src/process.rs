@@ -33,6 +33,7 @@ pub(crate) mod futex;
 pub(crate) mod groups;
 pub(crate) mod holds;
 pub(crate) mod identity;
+pub(crate) mod inspection;
 pub(crate) mod limits;
 pub(crate) mod memory;
 mod operand;
@@ -51,6 +52,7 @@ pub(crate) mod system;
 pub(crate) mod time;
 mod tracee;
 mod tracing;
+pub(crate) mod waits;
 
 use std::collections::BTreeMap;
 use std::ops::Range;
@@ -74,7 +76,7 @@ pub use self::tracing::{Tracer, TurnRecord};
 use crate::abi::*;
 use crate::call::{Attempt, OnSignal};
 use crate::clock::Nanos;
-use crate::descriptors::Descriptors;
+use crate::descriptors::{Descriptors, FileId};
 use crate::event::{Exit, Job};
 use crate::fs::Directory;
 use crate::platform::{Registers, Space};
@@ -252,6 +254,8 @@ pub(crate) struct Tasks {
     created: u32,
     /// Counts futex waits, so that waiters can be woken in FIFO order.
     waits: u64,
+    /// The threads that futex wakeups have reached. Only the analysis of a hang records them.
+    woken: Option<Vec<Pid>>,
 }
 
 impl Tasks {
@@ -307,6 +311,14 @@ impl Tasks {
     pub(crate) fn of_job(&self, job: Job) -> Vec<Pid> {
         let members = self.processes.iter().filter(|(_, process)| process.job == job);
         members.map(|(pid, _)| *pid).collect()
+    }
+
+    /// The processes that have a descriptor for a matching file.
+    pub(crate) fn users(&self, is_match: impl Fn(FileId) -> bool) -> Vec<Pid> {
+        let users = self.processes.iter().filter(|(_, process)| {
+            process.descriptors.by_number.values().any(|descriptor| is_match(descriptor.file))
+        });
+        users.map(|(pid, _)| *pid).collect()
     }
 
     /// The first process of a job, unless it has ended.

@@ -18,6 +18,7 @@ mod effects;
 mod environment;
 mod fault_mix;
 mod file;
+mod hangs;
 mod host_changes;
 mod images;
 mod interruptions;

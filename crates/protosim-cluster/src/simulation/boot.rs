@@ -252,7 +252,9 @@ fn reach_goal(
             let has_started =
                 |node: &&NodeIndex| world.view().latest(**node).supervisor().goal > Goal::Idle;
             let node = late.iter().find(has_started).unwrap_or(&late[0]);
-            return Err(failed(config, not_ready(world, *node, &event)));
+            let mut finding = not_ready(world, *node, &event);
+            super::hang::explain(world, &mut finding);
+            return Err(failed(config, finding));
         }
     }
     Ok(GoalReached { reached_at: since, excused })

@@ -19,6 +19,7 @@ mod caveats;
 mod checks;
 mod effects;
 mod exec;
+mod hang;
 mod held;
 mod inspection;
 mod monitor;

@@ -19,7 +19,7 @@ use protosim_linux::{CodeLocation, Host};
 use super::monitor::World;
 use super::properties::{self, Extent};
 use super::run::{Observers, Simulation};
-use super::{effects, held, transcript};
+use super::{effects, hang, held, transcript};
 use crate::machine::Counters;
 use crate::scenario::{self, Programs, Scenario};
 use crate::tap::warn_incomplete;
@@ -188,6 +188,9 @@ fn judge(
         Some(Ended::Violation) => {
             unknown = unknown.or_else(|| Some("an oracle has withdrawn its verdict".to_owned()));
         }
+    }
+    if let Some(stuck) = findings.iter_mut().find(|finding| finding.kind.is_slowness()) {
+        hang::explain(run.world, stuck);
     }
     let mut findings = findings.into_iter();
     match findings.next() {

@@ -301,6 +301,13 @@ impl<P: Process, O: Observer<P>> World<P, O> {
         self.view().process(node)
     }
 
+    /// For each node in order, its process if it is up. A change of one does not enter the trace.
+    pub fn processes_mut(&mut self) -> impl Iterator<Item = Option<&mut P>> {
+        self.nodes
+            .iter_mut()
+            .map(|node| if node.state == NodeState::Up { node.process.as_mut() } else { None })
+    }
+
     /// The last process of each node that has booted.
     pub fn into_processes(self) -> impl Iterator<Item = P> {
         self.nodes.into_iter().filter_map(|node| node.process)

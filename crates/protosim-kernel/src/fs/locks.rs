@@ -12,7 +12,7 @@ use super::{Node, handle, host, node_of, usable};
 use crate::abi::*;
 use crate::call::{BLOCKED, Call, OnSignal, Outcome, Stop};
 use crate::clock::{MILLISECOND, Nanos};
-use crate::descriptors::FileId;
+use crate::descriptors::{FileId, Object};
 use crate::kernel::Kernel;
 use crate::process::Pid;
 
@@ -290,4 +290,31 @@ pub(crate) fn lock_range(call: &mut Call<'_>, id: FileId, command: u32, address:
         None => locks.take(lock),
     }
     Ok(0)
+}
+
+/// The processes of this machine whose locks block a thread's call on `file`. Empty if the call
+/// asks for an open file description lock, because those waits are not recorded.
+pub(crate) fn lock_holders(kernel: &Kernel, tid: Pid, number: Sysno, file: FileId) -> Vec<Pid> {
+    let locks = &kernel.fs.locks;
+    let wanted = if number == Sysno::flock {
+        // A request for a shared lock blocks only if the sole holder is exclusive.
+        let Object::Node(handle) = &kernel.files[file].object else { return Vec::new() };
+        Lock {
+            node: handle.node.clone(),
+            owner: Owner::Flock(file),
+            range: 0..END,
+            is_exclusive: true,
+        }
+    } else if let Some(wait) = locks.awaited.get(&tid)
+        && kernel.tasks.blocked_since(tid) == Some(wait.started)
+    {
+        wait.lock.clone()
+    } else {
+        return Vec::new();
+    };
+    match locks.first_conflict(&wanted).map(|lock| lock.owner) {
+        Some(Owner::Process(pid)) => vec![pid],
+        Some(Owner::File(held) | Owner::Flock(held)) => kernel.tasks.users(|file| file == held),
+        Some(Owner::Remote { .. }) | None => Vec::new(),
+    }
 }

@@ -85,7 +85,7 @@ impl Machine {
     /// One line for each function of a stack.
     #[must_use]
     pub fn describe(&self, stack: &[Location]) -> Vec<String> {
-        self.platform.describe(stack)
+        self.platform.describe(stack).iter().map(ToString::to_string).collect()
     }
 
     /// Lets the platform sample the memory that this machine's threads use, under this number. Such

@@ -12,6 +12,7 @@
 //! timeouts. A segment's *urgency* has no counterpart in real TCP: it says whether the sender would
 //! suffer from a late acknowledgement, so that the others can be delayed to save events.
 
+mod status;
 mod timers;
 
 use std::collections::{BTreeMap, VecDeque};
@@ -24,6 +25,7 @@ use crate::abi::*;
 use crate::clock::{MILLISECOND, Nanos, SECOND};
 use crate::random::Seed;
 
+pub use status::ConnectionStatus;
 pub(super) use timers::TIME_WAIT_LENGTH;
 
 /// The largest TCP payload of an IPv4 packet. With segmentation offload, Linux sends as much.
@@ -98,6 +100,8 @@ struct Sender {
     /// The smoothed round-trip time.
     round_trip: Option<Nanos>,
     retry: Option<Retry>,
+    /// When the program last wrote data.
+    written_at: Option<Nanos>,
 }
 
 #[derive(Clone, Debug, Default)]
@@ -131,6 +135,9 @@ pub(super) struct Connection {
     peer_tag: u32,
     /// Whether the peer is on the same machine.
     is_local: bool,
+    /// Whether this end has sent the first SYN.
+    is_outgoing: bool,
+    opened_at: Nanos,
     sender: Sender,
     receiver: Receiver,
     /// When the last segment arrived.
@@ -159,6 +166,8 @@ impl Connection {
             own_tag: tag,
             peer_tag: syn.map_or(0, Segment::sender_tag),
             is_local,
+            is_outgoing: syn.is_none(),
+            opened_at: now,
             sender: Sender {
                 retry,
                 sample: Some(RttSample { end: 0, sent_at: now }),
@@ -239,6 +248,9 @@ impl Connection {
         let room = self.send_buffer(options).saturating_sub(self.unacknowledged());
         let count = bytes.len().min(room);
         self.sender.bytes.extend(&bytes[..count]);
+        if count > 0 {
+            self.sender.written_at = Some(now);
+        }
         if self.receiver.data_at.is_some_and(|at| now < at + ACK_DELAY) {
             self.receiver.is_interactive = true;
         }

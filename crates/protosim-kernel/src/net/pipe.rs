@@ -53,6 +53,17 @@ pub(crate) struct PipeEnd {
     earlier_partners: u32,
 }
 
+impl PipeEnd {
+    pub(super) const fn is_writer(self) -> bool {
+        self.writes
+    }
+
+    /// Whether data flows between this end and `other`.
+    pub(super) const fn is_opposite(self, other: Self) -> bool {
+        self.pipe == other.pipe && (self.reads && other.writes || self.writes && other.reads)
+    }
+}
+
 impl Pipe {
     fn new(node: Option<u64>) -> Self {
         Self {

@@ -7,6 +7,7 @@
 //! The *platform* executes programs for the kernel, and it alone knows their symbols. It runs a
 //! thread for one *turn* at a time: up to its next entry into the kernel.
 
+use std::fmt;
 use std::ops::Range;
 
 /// Identifies the instructions that a name stands for. The number must not influence a run.
@@ -36,6 +37,28 @@ impl Location {
     #[must_use]
     pub const fn position(self) -> Option<u64> {
         if let Self::File(position) = self { Some(position) } else { None }
+    }
+}
+
+/// One call in a stack trace. `Display` gives `function (file:line)`.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub struct Frame {
+    /// The name of the function. It is `??` without a symbol, and an address in JIT-compiled code.
+    pub function: String,
+    /// The source file. Without debug information, the executable and an offset, or nothing.
+    pub file: String,
+    /// The line in the source file.
+    pub line: Option<u32>,
+}
+
+impl fmt::Display for Frame {
+    fn fmt(&self, formatter: &mut fmt::Formatter<'_>) -> fmt::Result {
+        let Self { function, file, line } = self;
+        match line {
+            Some(line) => write!(formatter, "{function} ({file}:{line})"),
+            None if file.is_empty() => formatter.write_str(function),
+            None => write!(formatter, "{function} ({file})"),
+        }
     }
 }
 

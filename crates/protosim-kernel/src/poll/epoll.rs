@@ -82,6 +82,11 @@ pub(crate) struct Epoll {
 }
 
 impl Epoll {
+    /// The files of the interest list, some of which may have been closed.
+    pub(crate) fn files(&self) -> impl Iterator<Item = FileId> {
+        self.interests.keys().map(|key| key.file)
+    }
+
     fn ready(&self, kernel: &Kernel, tid: Pid) -> Vec<Ready> {
         // Servers watch many idle sockets. Skip them all if the network has not changed.
         let is_quiet = self.quiet_at == Some(kernel.net.version());

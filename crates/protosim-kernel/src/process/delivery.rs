@@ -123,7 +123,8 @@ impl Call<'_> {
         if signal.default_effect() == Effect::Crash {
             let registers = self.thread().registers;
             let stack = self.platform.stack(self.space, &registers);
-            let backtrace = self.platform.describe(&stack);
+            let backtrace =
+                self.platform.describe(&stack).iter().map(ToString::to_string).collect();
             let job = self.process().job;
             let program = self.process().program.clone();
             super::tracing::note_crash(self, signal);

@@ -42,13 +42,13 @@ fn key(call: &mut Call<'_>, address: u64, operation: u32) -> Result<Key, Errno> 
 
 /// Wakes the longest waiting threads, or moves them to another futex. Returns their number.
 fn wake(call: &mut Call<'_>, key: Key, bits: u32, most: u32, target: Option<Key>) -> u64 {
-    let threads = call.kernel.tasks.threads.values_mut();
+    let threads = call.kernel.tasks.threads.iter_mut();
     let is_match = |waiter: Waiter| waiter.key == key && waiter.bits & bits != 0;
     let mut waiting: Vec<_> =
-        threads.filter(|thread| thread.waiter.is_some_and(is_match)).collect();
-    waiting.sort_by_key(|thread| thread.waiter.map(|waiter| waiter.order));
+        threads.filter(|(_, thread)| thread.waiter.is_some_and(is_match)).collect();
+    waiting.sort_by_key(|(_, thread)| thread.waiter.map(|waiter| waiter.order));
     waiting.truncate(most as usize);
-    for thread in &mut waiting {
+    for (tid, thread) in &mut waiting {
         if let Some(target) = target
             && let Some(waiter) = &mut thread.waiter
         {
@@ -56,6 +56,9 @@ fn wake(call: &mut Call<'_>, key: Key, bits: u32, most: u32, target: Option<Key>
         } else {
             thread.waiter = None;
             thread.wake();
+            if let Some(woken) = &mut call.kernel.tasks.woken {
+                woken.push(**tid);
+            }
         }
     }
     waiting.len() as u64

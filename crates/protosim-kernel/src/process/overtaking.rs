@@ -67,7 +67,7 @@ pub(super) fn begin(call: &mut Call<'_>, at: HeldAt, span: Nanos) {
     let space = call.space;
     let registers = call.thread().registers;
     let operand = if let HeldAt::Place(_) = at { Operand::of(call) } else { None };
-    let script = python::stack(call);
+    let script: Vec<_> = python::stack(call).iter().map(ToString::to_string).collect();
     let stack = call.platform.stack(space, &registers);
 
     held.retain(|earlier| earlier.stack != stack || earlier.script != script);

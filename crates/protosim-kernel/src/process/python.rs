@@ -1,4 +1,4 @@
-//! Python stack traces, for the reports about threads that a fault has paused.
+//! Python stack traces, for the reports about threads that are paused or stuck.
 //!
 //! CPython's frame layout changes with each version, but every version prints a traceback on a
 //! fatal error. So a throwaway copy of the process is made to call `Py_FatalError`, and its output
@@ -6,12 +6,12 @@
 
 use super::tracee::Tracee;
 use crate::call::Call;
-use crate::platform::Turn;
+use crate::platform::{Frame, Turn};
 
 const FATAL_ERROR: &str = "Py_FatalError";
 
-/// One line for each frame of the caller, innermost first. Empty for other programs.
-pub(super) fn stack(call: &mut Call<'_>) -> Vec<String> {
+/// The frames of the caller, innermost first. Empty for other programs.
+pub(super) fn stack(call: &mut Call<'_>) -> Vec<Frame> {
     let Some(function) = call.platform.export(call.space, FATAL_ERROR) else { return Vec::new() };
     let turn = Turn::new(call.kernel.clocks, call.kernel.seed);
     let output = Tracee::of(call, Some(turn)).output_of(function);
@@ -21,7 +21,12 @@ pub(super) fn stack(call: &mut Call<'_>) -> Vec<String> {
     let lines = output.lines().skip_while(|line| !line.starts_with("Current thread")).skip(1);
     let frame = |line: &str| {
         let (file, rest) = line.strip_prefix("  File \"")?.split_once("\", line ")?;
-        rest.split_once(" in ").map(|(line, function)| format!("{function} ({file}:{line})"))
+        let (line, function) = rest.split_once(" in ")?;
+        Some(Frame {
+            function: function.to_owned(),
+            file: file.to_owned(),
+            line: line.parse().ok(),
+        })
     };
     lines.map_while(frame).collect()
 }

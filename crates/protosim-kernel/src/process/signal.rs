@@ -25,12 +25,19 @@ impl Signal {
     pub const CONT: Self = Self(SIGCONT as u8);
     /// `SIGSTOP`.
     pub const STOP: Self = Self(SIGSTOP as u8);
+    /// `SIGQUIT`.
+    pub const QUIT: Self = Self(SIGQUIT as u8);
+    /// `SIGABRT`.
+    pub const ABRT: Self = Self(SIGABRT as u8);
+    /// `SIGSTKFLT`.
+    pub const STKFLT: Self = Self(SIGSTKFLT as u8);
+    /// `SIGURG`.
+    pub const URG: Self = Self(SIGURG as u8);
     pub(crate) const SEGV: Self = Self(SIGSEGV as u8);
     pub(crate) const XFSZ: Self = Self(SIGXFSZ as u8);
     pub(crate) const PIPE: Self = Self(SIGPIPE as u8);
     pub(crate) const HUP: Self = Self(SIGHUP as u8);
     pub(crate) const INT: Self = Self(SIGINT as u8);
-    pub(crate) const QUIT: Self = Self(SIGQUIT as u8);
     pub(crate) const TSTP: Self = Self(SIGTSTP as u8);
     pub(crate) const TTIN: Self = Self(SIGTTIN as u8);
     pub(crate) const TTOU: Self = Self(SIGTTOU as u8);

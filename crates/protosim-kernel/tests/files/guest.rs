@@ -10,7 +10,7 @@ use std::ops::Range;
 use std::rc::Rc;
 
 use protosim_kernel::platform::{
-    Access, Change, HostFile, Location, PlaceId, Probe, Registers, Space, Trap, Turn,
+    Access, Change, Frame, HostFile, Location, PlaceId, Probe, Registers, Space, Trap, Turn,
 };
 use protosim_kernel::{Clocks, Command, Config, Event, Job, Machine, Platform};
 use syscalls::Errno;
@@ -185,7 +185,11 @@ impl Platform for Puppet {
         PlaceId(0)
     }
 
-    fn describe(&self, _: &[Location]) -> Vec<String> {
+    fn variable(&mut self, _: Space, _: u64) -> Option<String> {
+        None
+    }
+
+    fn describe(&self, _: &[Location]) -> Vec<Frame> {
         Vec::new()
     }
 

@@ -17,7 +17,7 @@ use std::io;
 use std::ops::Range;
 use std::sync::Arc;
 
-use protosim_kernel::platform::{Location, Registers, Turn};
+use protosim_kernel::platform::{Frame, Location, Registers, Turn};
 
 use super::code_map::CodeMap;
 use super::locations::Locations;
@@ -49,7 +49,7 @@ pub(super) struct Code {
     pub(super) surveyor: Option<Surveyor>,
     coverage: Option<Arc<Coverage>>,
     /// Caches the results of `describe`, because the shrinker meets the same few stacks repeatedly.
-    stacks: BTreeMap<Vec<Location>, Vec<String>>,
+    stacks: BTreeMap<Vec<Location>, Vec<Frame>>,
     pub(super) warnings: Vec<DeterminismWarning>,
 }
 
@@ -134,10 +134,12 @@ impl Code {
     }
 
     /// The functions of a stack, each with its line or its address.
-    pub(super) fn describe(&mut self, stack: &[Location]) -> Vec<String> {
+    pub(super) fn describe(&mut self, stack: &[Location]) -> Vec<Frame> {
         let module = |location: &Location| location.position().map(|position| position / STRIDE);
         let describe = |frames: &[Location]| match frames[0] {
-            Location::Generated(address) => vec![format!("{address:#x}")],
+            Location::Generated(address) => {
+                vec![Frame { function: format!("{address:#x}"), file: String::new(), line: None }]
+            }
             Location::File(first) => {
                 let offsets = frames.iter().filter_map(|frame| Some(frame.position()? % STRIDE));
                 self.modules.module(first).program.describe(offsets)

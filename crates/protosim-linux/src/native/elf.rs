@@ -142,6 +142,19 @@ impl<'a> Elf<'a> {
         all.into_iter().filter_map(in_file).collect()
     }
 
+    /// The data symbol that lies `distance` bytes after a mapping of the code at `code_offset`.
+    pub(super) fn variable(&self, code_offset: u64, distance: u64) -> Option<&'a str> {
+        // A mapping starts at a page boundary, which may be before its segment.
+        let code = self.code_segments().find(|segment| code_offset < segment.offsets.end)?;
+        let shift = code.address.wrapping_sub(code.offsets.start);
+        let address = (code_offset + distance).wrapping_add(shift);
+        let symbol = self.file.symbols().chain(self.file.dynamic_symbols()).find(|symbol| {
+            symbol.kind() == SymbolKind::Data
+                && address.wrapping_sub(symbol.address()) < symbol.size()
+        })?;
+        symbol.name().ok()
+    }
+
     pub(super) fn has_symbol_table(&self) -> bool {
         self.file.symbol_table().is_some()
     }

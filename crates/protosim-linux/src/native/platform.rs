@@ -21,8 +21,8 @@ use std::rc::Rc;
 use nix::libc;
 use protosim_kernel::Platform;
 use protosim_kernel::platform::{
-    self, Access, Argument, Change, Failure, HostFile, Location, PlaceId, Probe, Registers, Space,
-    Trap, Turn, VDSO, VECTOR_AREAS,
+    self, Access, Argument, Change, Failure, Frame, HostFile, Location, PlaceId, Probe, Registers,
+    Space, Trap, Turn, VDSO, VECTOR_AREAS,
 };
 use tracing::debug;
 
@@ -332,8 +332,17 @@ impl Platform for Processes {
         self.with_stub(space, walk).unwrap_or_default()
     }
 
-    fn describe(&self, stack: &[Location]) -> Vec<String> {
+    fn describe(&self, stack: &[Location]) -> Vec<Frame> {
         self.code.borrow_mut().describe(stack)
+    }
+
+    fn variable(&mut self, space: Space, address: u64) -> Option<String> {
+        // The data of a file follows its code, at the distance that the linker has chosen.
+        let (code_address, positions) =
+            self.spaces[&space].borrow().code_map.copies(&(0..address.max(1))).pop()?;
+        let code = self.code.borrow();
+        let (module, code_offset) = code.modules.at(positions.start);
+        module.program.variable(code_offset, address - code_address)
     }
 
     fn export(&mut self, space: Space, name: &str) -> Option<u64> {

@@ -16,6 +16,7 @@ use std::fmt;
 use std::sync::OnceLock;
 
 use memchr::memmem::Finder;
+use protosim_kernel::platform::Frame;
 use tracing::debug;
 use xxhash_rust::xxh3::xxh3_64;
 
@@ -176,8 +177,13 @@ impl Program {
         offsets.into_iter().filter_map(snap).collect()
     }
 
-    /// One line for each of these frames of a stack, and one for each call that is inlined there.
-    pub(super) fn describe(&self, offsets: impl Iterator<Item = u64>) -> Vec<String> {
+    /// The global variable that lies `distance` bytes after a mapping of the code at `code_offset`.
+    pub(super) fn variable(&self, code_offset: u64, distance: u64) -> Option<String> {
+        self.elf()?.variable(code_offset, distance).map(function::demangle)
+    }
+
+    /// One frame for each of these offsets of a stack, and one for each call that is inlined there.
+    pub(super) fn describe(&self, offsets: impl Iterator<Item = u64>) -> Vec<Frame> {
         let elf = self.elf();
         let inlined = elf.as_ref().and_then(dwarf::Inlined::read);
         let mut frames = Vec::new();
@@ -187,19 +193,17 @@ impl Program {
             let name = function.map(Function::name).filter(|name| !name.is_empty()).unwrap_or("??");
             let mut calls = match function.filter(|function| function.is_go) {
                 Some(function) => {
-                    let source = self.lines().outermost(function.range.start, offset);
-                    Vec::from_iter(
-                        source.map(|source| dwarf::Call { function: String::new(), source }),
-                    )
+                    Vec::from_iter(self.lines().outermost(function.range.start, offset))
                 }
                 None => inlined.as_ref().map(|inlined| inlined.at(address)).unwrap_or_default(),
             };
-            let source = calls.pop().map_or_else(
-                || format!("{}+{address:#x}", self.name),
-                |outermost| outermost.source,
-            );
-            frames.extend(calls.iter().map(|call| format!("{} ({})", call.function, call.source)));
-            frames.push(format!("{name} ({source})"));
+            let function = name.to_owned();
+            let outermost = match calls.pop() {
+                Some(call) => Frame { function, ..call },
+                None => Frame { function, file: format!("{}+{address:#x}", self.name), line: None },
+            };
+            frames.extend(calls);
+            frames.push(outermost);
         }
         frames
     }

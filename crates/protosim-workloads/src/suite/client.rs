@@ -57,7 +57,7 @@ impl Agent for SuiteRunner {
         if self.has_exited {
             return None;
         }
-        Some("If the suite needs more time, raise `within`.".to_owned())
+        Some("If the suite is slow rather than stuck, raise `within`.".to_owned())
     }
 
     fn serve(&mut self, packet: &Packet) -> Option<Packet> {

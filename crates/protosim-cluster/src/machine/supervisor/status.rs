@@ -1,6 +1,9 @@
 //! Explains why a machine makes no progress, for the report of a cluster that is stuck.
 
-use protosim_kernel::Machine;
+use std::collections::BTreeMap;
+
+use protosim_hangs::Expectation;
+use protosim_kernel::{Job, Machine};
 
 use super::{Purpose, Stage, Supervisor, exit_text};
 
@@ -29,6 +32,25 @@ impl Supervisor {
             error = task.tail.cause().map(|cause| format!(": {cause}")).unwrap_or_default();
         }
         StatusReport { signature: format!("{}{error}", self.config.group), details: text }
+    }
+
+    /// The programs for which the test is waiting.
+    pub(crate) fn expectations(&self) -> BTreeMap<Job, Expectation> {
+        let mut expectations = BTreeMap::new();
+        for (job, task) in &self.tasks {
+            let expectation = match task.purpose {
+                Purpose::Service(_) if !self.is_ready() => Expectation::BecomesReady,
+                Purpose::Service(_) | Purpose::Probe | Purpose::Exec => continue,
+                Purpose::Setup
+                | Purpose::Stopping
+                | Purpose::Main
+                | Purpose::Script
+                | Purpose::Request
+                | Purpose::Attached(_) => Expectation::Exits,
+            };
+            expectations.insert(*job, expectation);
+        }
+        expectations
     }
 
     /// A paragraph about a port of `ready` to which other machines cannot connect, if there is one.

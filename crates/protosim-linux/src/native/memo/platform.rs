@@ -19,8 +19,8 @@ use std::time::Duration;
 
 use protosim_kernel::Platform;
 use protosim_kernel::platform::{
-    Access, Backing, Change, Failure, HostFile, Location, PlaceId, Probe, Registers, Space, Trap,
-    Turn,
+    self, Access, Backing, Change, Failure, HostFile, Location, PlaceId, Probe, Registers, Space,
+    Trap, Turn,
 };
 
 use serde::Serialize;
@@ -380,8 +380,12 @@ impl Platform for Memoized {
         frames.into_iter().map(|Frame(location)| location).collect()
     }
 
-    fn describe(&self, stack: &[Location]) -> Vec<String> {
+    fn describe(&self, stack: &[Location]) -> Vec<platform::Frame> {
         self.processes.describe(stack)
+    }
+
+    fn variable(&mut self, space: Space, address: u64) -> Option<String> {
+        self.query(("variable", space, address), |processes| processes.variable(space, address))
     }
 
     fn export(&mut self, space: Space, name: &str) -> Option<u64> {

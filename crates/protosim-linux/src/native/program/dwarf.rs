@@ -10,6 +10,7 @@ use std::path::PathBuf;
 
 use gimli::{Dwarf, EndianSlice, LineProgramHeader, LittleEndian, SectionId, Unit};
 use object::{CompressionFormat, Object as _, ObjectSection as _};
+use protosim_kernel::platform::Frame;
 use tracing::debug;
 
 use super::function::demangle;
@@ -89,13 +90,6 @@ fn path<'a>(
     Some(path.components().collect::<PathBuf>().display().to_string())
 }
 
-/// One frame of a stack trace, which may have been inlined.
-pub(super) struct Call {
-    pub(super) function: String,
-    /// `file:line`.
-    pub(super) source: String,
-}
-
 /// The inlined calls of a program.
 pub(super) struct Inlined<'a>(addr2line::Context<Slice<'a>>);
 
@@ -105,15 +99,15 @@ impl<'a> Inlined<'a> {
     }
 
     /// The calls at an address, innermost first.
-    pub(super) fn at(&self, address: u64) -> Vec<Call> {
+    pub(super) fn at(&self, address: u64) -> Vec<Frame> {
         let Ok(mut frames) = self.0.find_frames(address).skip_all_loads() else {
             return Vec::new();
         };
         let describe = |frame: addr2line::Frame<'_, Slice<'a>>| {
             let name = frame.function.map(|function| demangle(&function.name.to_string_lossy()));
             let location = frame.location?;
-            let source = format!("{}:{}", location.file?, location.line.unwrap_or(0));
-            Some(Call { function: name.unwrap_or_default(), source })
+            let file = location.file?.to_owned();
+            Some(Frame { function: name.unwrap_or_default(), file, line: location.line })
         };
         std::iter::from_fn(|| frames.next().ok()?).filter_map(describe).collect()
     }

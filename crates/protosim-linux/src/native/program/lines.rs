@@ -4,6 +4,8 @@
 use std::collections::BTreeMap;
 use std::ops::Range;
 
+use protosim_kernel::platform::Frame;
+
 /// An instruction at which a line begins or continues.
 #[derive(Clone, Copy, Debug)]
 pub(crate) struct Row {
@@ -45,9 +47,13 @@ impl Lines {
 
     /// The latest line up to `offset` in the file of the function at `start`. Go marks each inlined
     /// call with an instruction that has the line of the caller.
-    pub(super) fn outermost(&self, start: u64, offset: u64) -> Option<String> {
+    pub(super) fn outermost(&self, start: u64, offset: u64) -> Option<Frame> {
         let rows = self.within(&(start..offset + 1));
         let row = rows.iter().rfind(|row| row.file == rows[0].file)?;
-        Some(format!("{}:{}", self.files[row.file], row.line))
+        Some(Frame {
+            function: String::new(),
+            file: self.files[row.file].clone(),
+            line: Some(row.line),
+        })
     }
 }

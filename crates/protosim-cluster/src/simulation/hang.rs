@@ -1,0 +1,50 @@
+//! Adds the blocked threads to the finding of a cluster that is stuck.
+//!
+//! `protosim-hangs` does the analysis, in forks of the machines. Other runs pay nothing for it.
+
+use protosim_engine::run::Finding;
+use protosim_hangs::{Certainty, Subject};
+
+use super::monitor::World;
+use crate::config::address;
+
+/// A wait is suspicious once it has taken this share of the time that the test allows for progress.
+const LONG_WAIT_PERCENT: u64 = 25;
+
+/// Inserts who waits for what after the finding's first paragraph, and refines its signature.
+pub(super) fn explain(world: &mut World, finding: &mut Finding) {
+    let now = world.now();
+    let config = &world.monitor().cluster.config;
+    let long_wait =
+        config.recovery_timeout().min(config.drain_timeout()).percent(LONG_WAIT_PERCENT);
+    let is_about_startup = finding.property == "becomes-ready";
+
+    let mut subjects = Vec::new();
+    for (position, node) in (0..).zip(world.processes_mut()) {
+        let Some(node) = node else { continue };
+        let machine = &mut node.machine;
+        let supervisor = &machine.supervisor;
+        subjects.push(Subject {
+            name: &supervisor.config.name,
+            group: &supervisor.config.group,
+            address: address(position),
+            // A hang elsewhere must not hide why a machine fails to start.
+            is_suspect: !is_about_startup || !supervisor.is_ready(),
+            expectations: supervisor.expectations(),
+            clock_offset: i128::from(machine.uptime) - i128::from(machine.now),
+            kernel: &mut machine.kernel,
+        });
+    }
+    let Some(hang) = protosim_hangs::diagnose(&mut subjects, now, long_wait) else { return };
+
+    let end_of_opening = finding.message.find("\n\n").unwrap_or(finding.message.len());
+    finding.message.insert_str(end_of_opening, &format!("\n\n{}", hang.text));
+    match hang.certainty {
+        Certainty::Possible => {}
+        // The wait may be a mere symptom, so it can tell failures apart, but must not merge them.
+        Certainty::Likely if !finding.place.is_empty() => {
+            finding.place += &format!(", {}", hang.signature)
+        }
+        Certainty::Likely | Certainty::Stuck => finding.place = hang.signature,
+    }
+}

@@ -1,0 +1,220 @@
+//! Picks the threads that explain a hang.
+//!
+//! Most threads of a healthy server are blocked for minutes too: on condition variables, on idle
+//! connections, and even on the mutex of a work queue. So a long wait proves nothing by itself. It
+//! counts if it cannot end, or if the test or a client is waiting for its process.
+
+use protosim_engine::engine::Time;
+use protosim_kernel::Resource;
+
+use crate::graph::{Graph, Node};
+use crate::stack::Origin;
+use crate::thread::{Holder, Lock, ThreadId, Wait, connections};
+use crate::{Certainty, Expectation};
+
+/// Parts of the names of the functions that call Go's HTTP and gRPC handlers.
+const GO_HANDLERS: &[&str] = &[".ServeHTTP", ".processUnaryRPC"];
+
+/// The reason to suspect a thread, strongest first.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
+pub(crate) enum Evidence {
+    /// It is part of a cycle.
+    Deadlock,
+    /// The holder of its lock no longer exists.
+    AbandonedLock,
+    /// The peer no longer has its connection.
+    HalfOpen,
+    /// It waits for a lock, although it has work to do.
+    Lock,
+    /// It blocks a server that has work to do.
+    BlockedServer,
+    /// It belongs to a command, and waits for a server.
+    NoReply,
+    /// It belongs to a command, and waits for something else.
+    BlockedCommand,
+    /// It belongs to a command, but only sleeps, polls, or waits for its own threads.
+    UnfinishedCommand,
+    /// It has waited for long in the user's code, which an idle thread may do too.
+    LongWait,
+}
+
+impl Evidence {
+    pub(crate) const fn certainty(self) -> Certainty {
+        match self {
+            Self::Deadlock | Self::AbandonedLock | Self::HalfOpen => Certainty::Stuck,
+            Self::Lock | Self::BlockedServer | Self::NoReply | Self::BlockedCommand => {
+                Certainty::Likely
+            }
+            Self::UnfinishedCommand | Self::LongWait => Certainty::Possible,
+        }
+    }
+}
+
+pub(crate) struct Culprits<'a> {
+    pub(crate) evidence: Evidence,
+    /// A cycle in its order, or else all threads with this evidence, longest wait first. Never
+    /// empty.
+    pub(crate) nodes: Vec<Node<'a>>,
+    /// Threads with weaker evidence, which are often the victims.
+    pub(crate) others: Vec<Node<'a>>,
+}
+
+pub(crate) fn find<'a>(graph: &'a Graph<'a>) -> Option<Culprits<'a>> {
+    let candidates = graph.nodes().filter(|node| node.machine.is_suspect);
+    let mut ranked: Vec<_> =
+        candidates.filter_map(|node| Some((evidence(graph, node)?, node))).collect();
+    ranked.sort_by_key(|(evidence, node)| {
+        (*evidence, node.thread.stack.origin() != Origin::Own, node.since().unwrap_or(Time::MAX))
+    });
+
+    let &(evidence, first) = ranked.first()?;
+    let nodes = if evidence == Evidence::Deadlock {
+        graph.chain(first)
+    } else {
+        // Threads in the user's code displace the background threads of libraries.
+        let origin = first.thread.stack.origin();
+        let equals = ranked
+            .iter()
+            .filter(|(other, node)| *other == evidence && node.thread.stack.origin() >= origin);
+        equals.map(|(_, node)| *node).collect()
+    };
+    ranked.retain(|(other, node)| {
+        other.certainty() != Certainty::Possible
+            && node.thread.stack.origin() == Origin::Own
+            && !nodes.contains(node)
+    });
+    Some(Culprits { evidence, nodes, others: ranked.into_iter().map(|(_, node)| node).collect() })
+}
+
+fn evidence<'a>(graph: &'a Graph<'a>, node: Node<'a>) -> Option<Evidence> {
+    if is_deadlocked(graph, node) {
+        return Some(Evidence::Deadlock);
+    }
+    if has_waited_long(graph, node)
+        && let Some(evidence) = evidence_of_long_wait(graph, node)
+    {
+        return Some(evidence);
+    }
+    let is_command = node.expectation() == Some(Expectation::Exits);
+    (is_command && node.thread.stack.origin() == Origin::Own).then_some(Evidence::UnfinishedCommand)
+}
+
+/// A wait of unknown length counts as long.
+pub(crate) fn has_waited_long(graph: &Graph<'_>, node: Node<'_>) -> bool {
+    !matches!(node.thread.wait, Wait::Nothing)
+        && node.since().is_none_or(|since| graph.is_long_ago(since))
+}
+
+fn is_deadlocked<'a>(graph: &'a Graph<'a>, node: Node<'a>) -> bool {
+    let chain = graph.chain(node);
+    if chain.last().and_then(|last| graph.blocker(*last)) != Some(node) {
+        return false;
+    }
+    // A process that reads from its own pipe is usually waiting for its signal handler.
+    if chain.len() == 1 && matches!(node.thread.wait, Wait::File(_)) {
+        return false;
+    }
+    // Both ends of a healthy connection wait while a packet is under way.
+    chain.iter().all(|member| {
+        !member.thread.has_timeout()
+            && (member.thread.lock().is_some() || has_waited_long(graph, *member))
+    })
+}
+
+fn evidence_of_long_wait(graph: &Graph<'_>, node: Node<'_>) -> Option<Evidence> {
+    let thread = node.thread;
+    let is_command = node.expectation() == Some(Expectation::Exits);
+    let is_needed = is_command || holds_up_server(graph, node);
+    let is_goroutine = matches!(thread.id, ThreadId::Goroutine(_));
+
+    match &thread.wait {
+        Wait::Nothing
+        | Wait::Sleep
+        | Wait::Join(_)
+        | Wait::Children(_)
+        | Wait::File(Resource::Listener { .. }) => return None,
+        Wait::Lock(Lock { holder: Holder::Gone(_), .. }) => return Some(Evidence::AbandonedLock),
+        // Idle goroutines wait on channels, never on locks.
+        Wait::Lock(_) | Wait::FileLock { .. } if is_needed || is_goroutine => {
+            return Some(Evidence::Lock);
+        }
+        // A server's event loop goes on serving, whatever happens to one of its connections.
+        Wait::Events(files)
+            if files.iter().any(|file| matches!(file, Resource::Listener { .. })) =>
+        {
+            return None;
+        }
+        Wait::Events(_) if thread.connection().is_none() => return None,
+        Wait::Lock(_)
+        | Wait::FileLock { .. }
+        | Wait::Notification(_)
+        | Wait::File(_)
+        | Wait::Events(_) => {}
+    }
+
+    if let Some(connection) = thread.connection() {
+        // A thread for each client is idle whenever that client is, and harms no other client.
+        let blocks_other_clients = thread.is_main && is_needed;
+        if !connection.is_outgoing && !blocks_other_clients {
+            return None;
+        }
+        // Connection pools and peers keep background readers, which may linger unnoticed.
+        let is_in_use = connection.is_unanswered
+            || thread.is_main
+            || !is_listening(node) && thread.stack.origin() == Origin::Own;
+        if is_in_use && graph.is_half_open(node) {
+            return Some(Evidence::HalfOpen);
+        }
+        if is_in_use && is_command {
+            return Some(Evidence::NoReply);
+        }
+    }
+
+    let origin = thread.stack.origin();
+    if is_needed && (origin == Origin::Own || origin == Origin::Library && thread.is_main) {
+        return Some(if is_command { Evidence::BlockedCommand } else { Evidence::BlockedServer });
+    }
+    let began_in_run = node.since().is_some_and(|since| since > Time::ZERO);
+    let awaits_input = matches!(thread.wait, Wait::File(Resource::Other(_)));
+    (origin == Origin::Own && began_in_run && !awaits_input).then_some(Evidence::LongWait)
+}
+
+fn is_listening(node: Node<'_>) -> bool {
+    node.process.status.files.values().any(|file| matches!(file, Resource::Listener { .. }))
+}
+
+/// Whether a long-running program has work that this thread may be holding up.
+fn holds_up_server(graph: &Graph<'_>, node: Node<'_>) -> bool {
+    let Node { thread, process, machine } = node;
+    let files = || process.status.files.values();
+
+    let is_starting = node.expectation() == Some(Expectation::BecomesReady);
+    let has_backlog = files().any(|file| matches!(file, Resource::Listener { backlog: 1.. }));
+    if thread.is_main && (is_starting || has_backlog || thread.lock().is_some()) {
+        return true;
+    }
+
+    // If all threads wait for each other, no input can wake the process.
+    let is_frozen = process.threads.iter().all(|other| {
+        matches!(other.wait, Wait::Lock(_) | Wait::Notification(_) | Wait::Join(_))
+            && other.call.is_some()
+            && !other.has_timeout()
+    });
+    if is_frozen && node.since() > Some(Time::ZERO) {
+        return true;
+    }
+
+    let requests = connections(files())
+        .filter(|connection| !connection.is_outgoing && connection.is_unanswered);
+    let Some(oldest_request) = requests.map(|request| request.silent_since).min() else {
+        return false;
+    };
+    if !graph.is_long_ago(machine.time(oldest_request)) {
+        return false;
+    }
+    match thread.since() {
+        // A thread that was asleep before the request arrived is not working on it.
+        Some(since) => since >= oldest_request,
+        None => thread.lock().is_some() || thread.stack.mentions(GO_HANDLERS),
+    }
+}

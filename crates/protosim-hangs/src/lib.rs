@@ -1,0 +1,97 @@
+//! Explains a hang: which threads wait for what, since when, and where in their code.
+//!
+//! | module | step |
+//! |---|---|
+//! | `runtime` | asks the kernel and each language runtime what its threads are waiting for |
+//! | `graph` | joins the answers of all machines into one wait-for graph |
+//! | `culprit` | separates the threads that are stuck from the many that are merely idle |
+//! | `report`, `signature` | describe those threads, for a reader and for grouping failures |
+//!
+//! This crate makes no promise of stability.
+
+mod culprit;
+mod graph;
+mod report;
+mod runtime;
+mod signature;
+mod stack;
+mod thread;
+
+use std::collections::BTreeMap;
+use std::net::Ipv4Addr;
+
+use protosim_engine::engine::{Span, Time};
+use protosim_kernel::{Job, Machine};
+
+use self::graph::Graph;
+
+/// A running machine to examine.
+#[derive(Debug)]
+pub struct Subject<'a> {
+    /// Its host name.
+    pub name: &'a str,
+    /// The name that it shares with its replicas.
+    pub group: &'a str,
+    /// Its address in the cluster.
+    pub address: Ipv4Addr,
+    /// Whether its threads can explain the failure. If not, it only counts as a network peer.
+    pub is_suspect: bool,
+    /// The programs for which the test is waiting.
+    pub expectations: BTreeMap<Job, Expectation>,
+    /// Its monotonic clock minus the time of the run, in nanoseconds.
+    pub clock_offset: i128,
+    /// It is forked, but not changed.
+    pub kernel: &'a mut Machine,
+}
+
+impl Subject<'_> {
+    /// Converts a reading of its monotonic clock. Anything before the run becomes zero.
+    fn time(&self, monotonic: u64) -> Time {
+        Time::from_ns(u64::try_from(i128::from(monotonic) - self.clock_offset).unwrap_or(0))
+    }
+}
+
+/// What a program should have done by now.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum Expectation {
+    /// It is a command, such as a test suite.
+    Exits,
+    /// It is a server that is still starting.
+    BecomesReady,
+}
+
+/// The explanation of a hang.
+#[derive(Debug)]
+pub struct Hang {
+    /// A few paragraphs: first the waits, and then the stacks.
+    pub text: String,
+    /// The code locations of the waits, without anything that varies between seeds.
+    pub signature: String,
+    /// How well the waits explain the failure.
+    pub certainty: Certainty,
+}
+
+/// The strength of the evidence against some threads.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum Certainty {
+    /// They may just be idle, or slow.
+    Possible,
+    /// They have been blocked for long, although their process has work to do.
+    Likely,
+    /// Nothing is left that could wake them.
+    Stuck,
+}
+
+/// Finds the threads that best explain why nothing happens at `now`, if there are any.
+///
+/// A wait that has lasted less than `long_wait` is normal, unless it is part of a deadlock.
+pub fn diagnose(subjects: &mut [Subject<'_>], now: Time, long_wait: Span) -> Option<Hang> {
+    let cutoff = Time::from_ns(now.as_ns().saturating_sub(long_wait.as_ns()));
+    let graph = Graph::collect(subjects, cutoff);
+    let culprits = culprit::find(&graph)?;
+    Some(Hang {
+        text: report::render(&graph, &culprits),
+        signature: signature::of(&graph, &culprits),
+        certainty: culprits.evidence.certainty(),
+    })
+}

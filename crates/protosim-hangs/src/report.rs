@@ -1,0 +1,221 @@
+//! Writes the explanation of a hang: a few lines for each wait, and then the stacks.
+
+use protosim_engine::engine::Time;
+use protosim_engine::format;
+use protosim_kernel::{ConnectionStatus, Resource};
+
+use crate::culprit::{Culprits, Evidence};
+use crate::graph::{Graph, Node};
+use crate::stack::{Origin, Stack, abbreviated};
+use crate::thread::{Holder, Lock, ThreadId, Wait};
+
+/// The most waits in one list. A cycle is always shown in full.
+const MAX_WAITS: usize = 4;
+/// How many frames are shown inside the user's innermost function, and from that function outwards.
+const INNER_FRAMES: usize = 6;
+const OUTER_FRAMES: usize = 6;
+
+pub(crate) fn render<'a>(graph: &'a Graph<'a>, culprits: &Culprits<'a>) -> String {
+    let mut shown = Vec::new();
+    let mut text = format!("{}\n{}", heading(culprits), list(graph, &culprits.nodes, &mut shown));
+
+    let mut printed = Vec::new();
+    for node in &shown {
+        let frames = frames(&node.thread.stack);
+        if !frames.is_empty() && !printed.contains(&frames) {
+            text += &format!(
+                "\n\nStack of {} on {}:\n{frames}",
+                label(node.thread.id),
+                node.machine.name
+            );
+            printed.push(frames);
+        }
+    }
+
+    let others = list(graph, &culprits.others, &mut shown);
+    if !others.is_empty() {
+        text += &format!("\n\nAlso waiting:\n{others}");
+    }
+
+    let mut holders = shown.iter().filter_map(|node| Some(node.thread.lock()?.holder));
+    if let Some(Holder::Inferred { reason, .. }) =
+        holders.find(|holder| matches!(holder, Holder::Inferred { .. }))
+    {
+        text += &format!(
+            "\n\nThese locks do not record their holders. Each probable holder is inferred:\n{reason}."
+        );
+    }
+    text
+}
+
+fn heading(Culprits { evidence, nodes, .. }: &Culprits<'_>) -> &'static str {
+    let mut locks = nodes.iter().filter_map(|node| node.thread.lock());
+    let is_inferred = locks.any(|lock| matches!(lock.holder, Holder::Inferred { .. }));
+    match evidence {
+        Evidence::Deadlock if is_inferred => "Probable deadlock:",
+        Evidence::Deadlock => "Deadlock:",
+        Evidence::AbandonedLock => "Stuck on an abandoned lock:",
+        Evidence::HalfOpen => "Stuck on a half-open connection:",
+        Evidence::Lock | Evidence::BlockedServer | Evidence::NoReply | Evidence::BlockedCommand => {
+            "Blocked:"
+        }
+        Evidence::UnfinishedCommand => "Not finished:",
+        Evidence::LongWait => "Waiting for a long time, but perhaps only idle:",
+    }
+}
+
+/// Describes the waits of `nodes` and of their blockers, and adds those threads to `shown`.
+fn list<'a>(graph: &'a Graph<'a>, nodes: &[Node<'a>], shown: &mut Vec<Node<'a>>) -> String {
+    let limit = shown.len() + MAX_WAITS;
+    let mut text = String::new();
+    for &node in nodes {
+        // A whole thread pool often waits at the same line, for the same thing.
+        let is_repeat = shown.iter().any(|other| {
+            other.is_sibling(node)
+                && other.thread.stack.site() == node.thread.stack.site()
+                && object(graph, *other) == object(graph, node)
+        });
+        if is_repeat || shown.len() >= limit {
+            continue;
+        }
+        for link in graph.chain(node) {
+            if !shown.contains(&link) {
+                shown.push(link);
+                text += &entry(graph, link);
+            }
+        }
+    }
+    let omitted = nodes.iter().filter(|node| !shown.contains(node)).count();
+    if omitted > 0 {
+        text += &format!("\n    {}", format::counted(omitted as u64, "more thread"));
+    }
+    text
+}
+
+fn entry(graph: &Graph<'_>, node: Node<'_>) -> String {
+    let thread = node.thread;
+    let mut text = format!("\n    {}: {} (`{}`)", node.machine.name, label(thread.id), thread.name);
+    if let Some(site) = thread.stack.site() {
+        text += &format!(" in {}", abbreviated(site));
+    }
+    let Some(object) = object(graph, node) else { return text + " is running" };
+
+    text += "\n        waits";
+    // Every lock and condition is a futex, so that name would add nothing.
+    if let Some(call) = thread.call.as_ref().filter(|call| call.name != "futex") {
+        text += &format!(" in `{}`", call.name);
+    }
+    text += &format!(" for {object}");
+
+    let mut details = Vec::new();
+    match node.since() {
+        Some(Time::ZERO) => details.push("since the boot".to_owned()),
+        Some(since) => details.push(format!("since {}", format::time(since))),
+        None => {}
+    }
+    // The timeout of an event loop may be a timerfd.
+    if thread.call.is_some() && !thread.has_timeout() && !matches!(thread.wait, Wait::Events(_)) {
+        details.push("without a timeout".to_owned());
+    }
+    if !details.is_empty() {
+        text += &format!(" ({})", details.join(", "));
+    }
+    if graph.is_half_open(node) {
+        text += "\n        The peer has dropped that connection, and this end has not noticed.";
+    }
+    text
+}
+
+fn label(id: ThreadId) -> String {
+    match id {
+        ThreadId::Kernel(tid) => format!("thread {tid}"),
+        ThreadId::Goroutine(id) => format!("goroutine {id}"),
+    }
+}
+
+/// Completes the phrase "waits for". `None` if the thread is running.
+fn object(graph: &Graph<'_>, node: Node<'_>) -> Option<String> {
+    let thread = node.thread;
+    Some(match &thread.wait {
+        Wait::Nothing => return None,
+        Wait::Sleep => "a timer or a signal".to_owned(),
+        Wait::Lock(awaited) => lock(awaited, thread.id),
+        Wait::Notification(what) => what.clone(),
+        Wait::Join(Some(tid)) => format!("the exit of thread {tid}"),
+        Wait::Join(None) => "other threads to finish".to_owned(),
+        Wait::Children(pids) => format!("the exit of {}", processes(pids)),
+        Wait::FileLock { path, holders } => {
+            format!("a lock on {path}, held by {}", processes(holders))
+        }
+        Wait::File(Resource::Connection(awaited)) => connection(graph, node, awaited),
+        Wait::File(Resource::Listener { .. }) => "a new connection".to_owned(),
+        Wait::File(Resource::Pipe { is_writer: true, partners }) => {
+            format!("room in a pipe to {}", processes(partners))
+        }
+        Wait::File(Resource::Pipe { is_writer: false, partners }) => {
+            format!("data in a pipe from {}", processes(partners))
+        }
+        Wait::File(Resource::Other(what)) => (*what).to_owned(),
+        Wait::Events(files) => match thread.connection() {
+            Some(awaited) => connection(graph, node, awaited),
+            None => format!("any of {} descriptors", files.len()),
+        },
+    })
+}
+
+fn processes(pids: &[u32]) -> String {
+    if pids.is_empty() {
+        return "an unknown process".to_owned();
+    }
+    let pids: Vec<_> = pids.iter().map(u32::to_string).collect();
+    format!("process {}", pids.join(" or "))
+}
+
+fn lock(Lock { kind, address, variable, holder }: &Lock, waiter: ThreadId) -> String {
+    let name = match (variable, address) {
+        (Some(variable), _) => format!("the {kind} `{variable}`"),
+        (None, Some(address)) => format!("the {kind} at {address:#x}"),
+        (None, None) => format!("a {kind}"),
+    };
+    match *holder {
+        Holder::Unknown => format!("{name}, whose holder is unknown"),
+        Holder::Recorded(thread) if thread == waiter => format!("{name}, which it holds itself"),
+        Holder::Recorded(thread) => format!("{name}, held by {}", label(thread)),
+        Holder::Inferred { thread, .. } => format!("{name}, probably held by {}", label(thread)),
+        Holder::Gone(tid) => {
+            format!("{name}, held by thread {tid}, which is no longer in this process")
+        }
+    }
+}
+
+fn connection(graph: &Graph<'_>, node: Node<'_>, connection: &ConnectionStatus) -> String {
+    let host = match graph.peer(node, connection) {
+        Some(peer) => peer.name.to_owned(),
+        None => connection.peer.ip().to_canonical().to_string(),
+    };
+    if connection.is_outgoing {
+        format!("{host}:{}", connection.peer.port())
+    } else {
+        format!("a client on {host}")
+    }
+}
+
+/// The frames around the user's innermost function, one on each line.
+fn frames(stack: &Stack) -> String {
+    let (inner, outer) = stack.frames.split_at(stack.site_index().unwrap_or(stack.frames.len()));
+    let named = inner
+        .iter()
+        .filter(|(frame, _)| frame.function != "??" && !frame.function.starts_with("runtime."));
+    let mut lines: Vec<_> = named.map(|(frame, _)| frame.to_string()).collect();
+    // The two ends matter most: the operation that blocks, and the call that the user has made.
+    if lines.len() > INNER_FRAMES + 1 {
+        let middle = INNER_FRAMES / 2..lines.len() - INNER_FRAMES / 2;
+        let gap = format!("... {} more frames", middle.len());
+        lines.splice(middle, [gap]);
+    }
+
+    // The runtime's frames further out only start the thread.
+    let callers = outer.iter().filter(|(_, origin)| *origin > Origin::Runtime);
+    lines.extend(callers.take(OUTER_FRAMES).map(|(frame, _)| frame.to_string()));
+    lines.iter().map(|line| format!("\n    {line}")).collect()
+}

@@ -1,0 +1,201 @@
+//! Reads the goroutine dump that a Go program prints when a signal kills it:
+//!
+//! ```text
+//! goroutine 1 [semacquire, 2 minutes]:
+//! sync.(*Mutex).lockSlow(0xc000014090)
+//!     /usr/lib/go/src/sync/mutex.go:171 +0x165 fp=0xc000042728 sp=0xc0000426d8 pc=0x45d2a5
+//! ```
+//!
+//! The arguments in the dump lead to the mutex or the socket that a goroutine waits for. Go records
+//! neither the holder of a mutex nor the exact start of a wait.
+
+use std::ops::Range;
+
+use protosim_kernel::platform::Frame;
+use protosim_kernel::{Inspection, ProcessStatus, Resource, Signal};
+
+use super::{hex_after, read_u32};
+use crate::stack::{Origin, Stack, contains_any};
+use crate::thread::{Holder, Lock, Thread, ThreadId, Wait};
+
+/// The offset of `fd` in `runtime.pollDesc`.
+const POLL_DESCRIPTOR_FD: u64 = 8;
+
+struct Goroutine<'a> {
+    id: u64,
+    /// Such as `chan receive`.
+    state: &'a str,
+    calls: Vec<Call>,
+}
+
+struct Call {
+    frame: Frame,
+    /// The receiver, if the function is a method.
+    first_argument: Option<u64>,
+    /// The addresses of its local variables. An inlined call has none.
+    locals: Option<Range<u64>>,
+}
+
+/// Go installs handlers even for signals that hardly any other program cares about.
+pub(super) fn is_used_by(process: &ProcessStatus) -> bool {
+    let has_handlers =
+        [Signal::URG, Signal::STKFLT].iter().all(|signal| process.handled_signals.contains(signal));
+    has_handlers && process.threads.len() > 1
+}
+
+pub(super) fn goroutines(inspection: &mut Inspection, process: &ProcessStatus) -> Vec<Thread> {
+    // `SIGQUIT` gives the same dump, but many servers use it for a graceful shutdown.
+    let dump = inspection.output_after(process.pid, Signal::ABRT);
+    let mut all: Vec<_> = dump.split(String::is_empty).filter_map(Goroutine::parse).collect();
+    all.sort_by_key(|goroutine| goroutine.id);
+    let mut files = all.iter().flat_map(|goroutine| &goroutine.calls).map(|call| &call.frame.file);
+    let standard_library =
+        files.find_map(|file| file.strip_suffix("runtime/proc.go")).unwrap_or("");
+
+    let mut threads = Vec::new();
+    for goroutine in &all {
+        let frames = goroutine.calls.iter().map(|call| call.frame.clone()).collect();
+        let stack = Stack::new(frames, |frame| origin(frame, standard_library));
+        let file = goroutine.http_reader(&all).unwrap_or(goroutine).file(inspection, process);
+        threads.push(Thread {
+            id: ThreadId::Goroutine(goroutine.id),
+            name: process.threads[0].name.clone(),
+            is_main: goroutine.id == 1,
+            wait: file.map_or_else(|| goroutine.wait(&stack), Wait::File),
+            call: None,
+            stack,
+        });
+    }
+    infer_holders(inspection, process, &all, &mut threads);
+    // The rest are the garbage collector and helpers such as the readers of pooled connections.
+    threads.retain(|thread| thread.stack.origin() > Origin::Runtime);
+    threads
+}
+
+impl<'a> Goroutine<'a> {
+    fn parse(paragraph: &'a [String]) -> Option<Self> {
+        let (heading, lines) = paragraph.split_first()?;
+        let id = heading.strip_prefix("goroutine ")?.split(' ').next()?.parse().ok()?;
+        let state = heading.split_once('[')?.1.split([',', ']']).next()?;
+        let calls = lines.windows(2).filter_map(|pair| Call::parse(&pair[0], &pair[1])).collect();
+        Some(Self { id, state, calls })
+    }
+
+    fn argument_of(&self, function: &str) -> Option<u64> {
+        self.calls.iter().find(|call| call.frame.function.ends_with(function))?.first_argument
+    }
+
+    /// `net/http` makes its caller wait on a channel, while another goroutine reads the socket.
+    fn http_reader<'b>(&self, all: &'b [Self]) -> Option<&'b Self> {
+        let connection = self.argument_of("net/http.(*persistConn).roundTrip")?;
+        all.iter()
+            .find(|other| other.argument_of("net/http.(*persistConn).readLoop") == Some(connection))
+    }
+
+    /// The socket or pipe for which it waits in the network poller.
+    fn file(&self, inspection: &mut Inspection, process: &ProcessStatus) -> Option<Resource> {
+        let poll_descriptor = self.argument_of("internal/poll.runtime_pollWait")?;
+        let descriptor =
+            read_u32(inspection, process, poll_descriptor.checked_add(POLL_DESCRIPTOR_FD)?)?;
+        process.files.get(&descriptor).cloned()
+    }
+
+    fn mutex(&self) -> Option<u64> {
+        self.argument_of("sync.(*Mutex).lockSlow")
+    }
+
+    fn wait(&self, stack: &Stack) -> Wait {
+        let what = match self.state {
+            "running" | "runnable" => return Wait::Nothing,
+            "sleep" | "select (no cases)" => return Wait::Sleep,
+            _ if stack.mentions(&["sync.(*RWMutex)."]) => {
+                return Wait::Lock(Lock::new("read-write lock", self.mutex()));
+            }
+            _ if stack.mentions(&["sync.(*Mutex)."]) => {
+                return Wait::Lock(Lock::new("mutex", self.mutex()));
+            }
+            _ if stack.mentions(&["sync.(*WaitGroup).Wait", "testing.(*T).Run"]) => {
+                return Wait::Join(None);
+            }
+            "chan receive" => "a value from a channel".to_owned(),
+            "chan send" => "a receiver on a channel".to_owned(),
+            "select" => "a case of a `select`".to_owned(),
+            "sync.Cond.Wait" => "a condition variable".to_owned(),
+            state => format!("`{state}`"),
+        };
+        Wait::Notification(what)
+    }
+}
+
+impl Call {
+    fn parse(call: &str, source: &str) -> Option<Self> {
+        let (function, arguments) = call.strip_suffix(')')?.rsplit_once('(')?;
+        let (file, rest) = source.strip_prefix('\t')?.rsplit_once(':')?;
+        let line = rest.split(' ').next()?.parse().ok();
+        // This rejects a value with a question mark, which Go adds if it may be stale.
+        let digits = arguments.split(',').next()?.strip_prefix("0x");
+        Some(Self {
+            frame: Frame { function: function.to_owned(), file: file.to_owned(), line },
+            first_argument: digits.and_then(|digits| u64::from_str_radix(digits, 16).ok()),
+            locals: hex_after(rest, " sp=0x").zip(hex_after(rest, " fp=0x")).map(|(sp, fp)| sp..fp),
+        })
+    }
+}
+
+/// The holder of a mutex usually keeps a pointer to it, for the unlock. So if goroutines wait for
+/// several mutexes, this searches the stack of each for the addresses of the others.
+fn infer_holders(
+    inspection: &mut Inspection,
+    process: &ProcessStatus,
+    all: &[Goroutine<'_>],
+    threads: &mut [Thread],
+) {
+    const REASON: &str = "no other goroutine that waits for a different lock has a pointer to it";
+
+    let mut candidates = Vec::new();
+    for (goroutine, thread) in all.iter().zip(&*threads) {
+        let Some(awaited) = goroutine.mutex() else { continue };
+        let mut pointers = Vec::new();
+        for (call, (_, origin)) in goroutine.calls.iter().zip(&thread.stack.frames) {
+            // The runtime's own frames are full of stale values.
+            if *origin > Origin::Runtime
+                && let Some(locals) = &call.locals
+                && let Ok(size) = usize::try_from(locals.end.saturating_sub(locals.start))
+                && let Some(bytes) = inspection.read(process.threads[0].tid, locals.start, size)
+            {
+                pointers.extend(bytes.as_chunks().0.iter().copied().map(u64::from_le_bytes));
+            }
+        }
+        pointers.retain(|pointer| *pointer != awaited);
+        candidates.push((thread.id, pointers));
+    }
+
+    for waiter in threads {
+        let Wait::Lock(Lock { address: Some(address), holder, .. }) = &mut waiter.wait else {
+            continue;
+        };
+        let mut matches = candidates.iter().filter(|(_, pointers)| pointers.contains(address));
+        if let Some((thread, _)) = matches.next()
+            && matches.next().is_none()
+        {
+            *holder = Holder::Inferred { thread: *thread, reason: REASON };
+        }
+    }
+}
+
+fn origin(frame: &Frame, standard_library: &str) -> Origin {
+    let is_standard = if standard_library.is_empty() {
+        // With `-trimpath`, a file begins with its import path, and that of a module has a domain.
+        let root = frame.file.split('/').next().unwrap_or_default();
+        !root.contains('.') && !frame.function.starts_with("main.")
+    } else {
+        frame.file.starts_with(standard_library)
+    };
+    if is_standard || contains_any(&frame.file, &["_testmain.go", "<autogenerated>"]) {
+        Origin::Runtime
+    } else if contains_any(&frame.file, &["@v", "/vendor/"]) {
+        Origin::Library
+    } else {
+        Origin::Own
+    }
+}

@@ -1,0 +1,52 @@
+//! Lists the threads of a process in its own language, with their stacks and locks.
+//!
+//! To the kernel, a mutex, a condition variable and an idle thread pool are all just futexes, and
+//! goroutines do not exist. Each submodule fills that gap for one family of runtimes.
+
+mod go;
+mod java;
+mod native;
+mod python;
+
+use protosim_kernel::{Inspection, ProcessStatus};
+
+use crate::thread::{Thread, Wait};
+
+/// Whether the process may be stuck although none of its syscalls has been blocked for long.
+pub(crate) fn hides_waits(process: &ProcessStatus) -> bool {
+    go::is_used_by(process) || java::is_used_by(process)
+}
+
+pub(crate) fn threads(inspection: &mut Inspection, process: &ProcessStatus) -> Vec<Thread> {
+    let mut threads = Vec::new();
+    if go::is_used_by(process) {
+        threads = go::goroutines(inspection, process);
+    } else if java::is_used_by(process) {
+        threads = java::threads(inspection, process);
+    }
+    // This also covers a runtime that prints no dump, such as a JVM with `-Xrs`.
+    if threads.is_empty() {
+        threads = native::threads(inspection, process);
+    }
+
+    for thread in &mut threads {
+        if let Wait::Lock(lock) = &mut thread.wait
+            && let Some(address) = lock.address
+        {
+            lock.variable = inspection.variable(process.threads[0].tid, address);
+        }
+    }
+    threads
+}
+
+fn read_u32(inspection: &mut Inspection, process: &ProcessStatus, address: u64) -> Option<u32> {
+    let bytes = inspection.read(process.threads[0].tid, address, size_of::<u32>())?;
+    Some(u32::from_le_bytes(*bytes.first_chunk()?))
+}
+
+/// The hexadecimal number that follows the first occurrence of `prefix`.
+fn hex_after(text: &str, prefix: &str) -> Option<u64> {
+    let (_, rest) = text.split_once(prefix)?;
+    let digits = rest.split(|character: char| !character.is_ascii_hexdigit()).next()?;
+    u64::from_str_radix(digits, 16).ok()
+}

@@ -1,0 +1,79 @@
+//! Names a hang after the code locations of its waits, so that one bug has one signature.
+//!
+//! Thread IDs, addresses, times and replica numbers vary between seeds, and so do the threads that
+//! queue up behind the culprit. None of them is part of a signature.
+
+use std::collections::BTreeSet;
+
+use crate::culprit::{Culprits, Evidence, has_waited_long};
+use crate::graph::{Graph, Node};
+use crate::stack::{abbreviated, file_name};
+
+pub(crate) fn of<'a>(
+    graph: &'a Graph<'a>,
+    Culprits { evidence, nodes, .. }: &Culprits<'a>,
+) -> String {
+    let first = nodes[0];
+    let siblings: Vec<_> = nodes.iter().copied().filter(|node| node.is_sibling(first)).collect();
+    match evidence {
+        Evidence::Deadlock => format!("deadlock in {}", sites(nodes)),
+        Evidence::HalfOpen => format!("half-open connection in {}", site(first)),
+        Evidence::NoReply => format!("no reply in {}", site(first)),
+        Evidence::AbandonedLock | Evidence::Lock => of_lock(graph, &siblings),
+        Evidence::BlockedServer => format!("hang in {}", site(first)),
+        // Any of a command's threads may be the one that matters.
+        Evidence::BlockedCommand | Evidence::UnfinishedCommand | Evidence::LongWait => {
+            format!("hang in {}", sites(&siblings))
+        }
+    }
+}
+
+/// For threads of one process that wait for locks, without a known cycle.
+fn of_lock<'a>(graph: &'a Graph<'a>, waiters: &[Node<'a>]) -> String {
+    if let [_, .., holder] = graph.chain(waiters[0])[..]
+        && has_waited_long(graph, holder)
+    {
+        return format!("lock held in {}", site(holder));
+    }
+
+    // Later waiters for the same lock are only victims.
+    let mut seen = BTreeSet::new();
+    let mut firsts = waiters.to_vec();
+    firsts.retain(|node| {
+        node.thread.lock().and_then(|lock| lock.address).is_none_or(|address| seen.insert(address))
+    });
+    // Several blocked locks suggest a cycle, whose signature should not depend on whether its
+    // holders could be inferred.
+    if seen.len() > 1 {
+        return format!("deadlock in {}", sites(&firsts));
+    }
+    format!("lock wait in {}", sites(&firsts))
+}
+
+fn sites(nodes: &[Node<'_>]) -> String {
+    let mut sites: BTreeSet<_> = nodes.iter().map(|node| site(*node)).collect();
+    // One line for all waits may be in a helper that the whole program uses.
+    if sites.len() == 1 {
+        let callers: BTreeSet<_> = nodes
+            .iter()
+            .filter_map(|node| Some(node.thread.stack.caller()?.function.clone()))
+            .collect();
+        if !callers.is_empty() {
+            sites = BTreeSet::from([format!("{}, called by {}", list(sites), list(callers))]);
+        }
+    }
+    list(sites)
+}
+
+fn list(items: BTreeSet<String>) -> String {
+    Vec::from_iter(items).join(" and ")
+}
+
+fn site(node: Node<'_>) -> String {
+    match node.thread.stack.site() {
+        // An offset changes with each build, so it serves only if there is no name.
+        Some(frame) if frame.line.is_none() && frame.function != "??" => frame.function.clone(),
+        Some(frame) => abbreviated(frame),
+        None => format!("{} on {}", file_name(&node.process.status.program), node.machine.group),
+    }
+}

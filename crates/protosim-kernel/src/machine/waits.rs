@@ -1,0 +1,25 @@
+//! The methods that explain a hang. None of them changes a run.
+
+use super::Machine;
+use crate::net::{ConnectionStatus, resource};
+use crate::process::inspection::Inspection;
+use crate::process::waits::{self, ProcessStatus};
+
+impl Machine {
+    /// All live processes, with what each of their threads is waiting for.
+    #[must_use]
+    pub fn processes(&self) -> Vec<ProcessStatus> {
+        waits::processes(&self.kernel)
+    }
+
+    /// This machine's ends of all TCP connections that can still carry data.
+    #[must_use]
+    pub fn connections(&self) -> Vec<ConnectionStatus> {
+        resource::connections(&self.kernel)
+    }
+
+    /// Forks the machine, to look at stacks and memory.
+    pub fn inspect(&mut self) -> Inspection {
+        Inspection::of(&self.kernel, &mut *self.platform)
+    }
+}

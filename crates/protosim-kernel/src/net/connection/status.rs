@@ -1,0 +1,52 @@
+//! A summary of a TCP connection, for the report of a hang.
+
+use std::net::SocketAddr;
+
+use super::{Connection, State};
+
+/// One end of a TCP connection.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub struct ConnectionStatus {
+    /// The address of the other end.
+    pub peer: SocketAddr,
+    /// Whether this end has called `connect`.
+    pub is_outgoing: bool,
+    /// Whether the handshake is complete, and at least one direction is open.
+    pub is_established: bool,
+    /// The monotonic clock when data was last written or received, or else at the opening.
+    pub silent_since: u64,
+    /// Whether the last data went from the connecting end to the accepting end. In most protocols,
+    /// a reply is then due.
+    pub is_unanswered: bool,
+    /// The initial sequence numbers of the two ends. Unlike ports, they are not reused.
+    own_tag: u32,
+    peer_tag: u32,
+}
+
+impl ConnectionStatus {
+    /// Whether these are the two ends of one connection.
+    #[must_use]
+    pub const fn is_opposite(&self, other: &Self) -> bool {
+        self.own_tag == other.peer_tag && self.peer_tag == other.own_tag
+    }
+}
+
+impl Connection {
+    pub(in crate::net) fn status(&self) -> ConnectionStatus {
+        let written_at = self.sender.written_at;
+        let received_at = self.receiver.data_at;
+        ConnectionStatus {
+            peer: self.peer,
+            is_outgoing: self.is_outgoing,
+            is_established: self.state == State::Established,
+            silent_since: written_at.max(received_at).unwrap_or(self.opened_at),
+            is_unanswered: if self.is_outgoing {
+                written_at > received_at
+            } else {
+                received_at > written_at
+            },
+            own_tag: self.own_tag,
+            peer_tag: self.peer_tag,
+        }
+    }
+}
