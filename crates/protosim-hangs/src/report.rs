@@ -1,5 +1,7 @@
 //! Writes the explanation of a hang: a few lines for each wait, and then the stacks.
 
+use std::collections::BTreeSet;
+
 use protosim_engine::engine::Time;
 use protosim_engine::format;
 use protosim_kernel::{ConnectionStatus, Resource};
@@ -51,7 +53,13 @@ pub(crate) fn render<'a>(graph: &'a Graph<'a>, culprits: &Culprits<'a>) -> Strin
 fn heading(Culprits { evidence, nodes, .. }: &Culprits<'_>) -> &'static str {
     let mut locks = nodes.iter().filter_map(|node| node.thread.lock());
     let is_inferred = locks.any(|lock| matches!(lock.holder, Holder::Inferred { .. }));
+    let addresses: BTreeSet<_> = nodes
+        .iter()
+        .filter(|node| node.is_sibling(nodes[0]))
+        .filter_map(|node| node.thread.lock()?.address)
+        .collect();
     match evidence {
+        Evidence::Lock if addresses.len() > 1 => "Blocked on several locks, perhaps in a deadlock:",
         Evidence::Deadlock if is_inferred => "Probable deadlock:",
         Evidence::Deadlock => "Deadlock:",
         Evidence::AbandonedLock => "Stuck on an abandoned lock:",

@@ -8,6 +8,7 @@ use std::collections::BTreeSet;
 use crate::culprit::{Culprits, Evidence, has_waited_long};
 use crate::graph::{Graph, Node};
 use crate::stack::{abbreviated, file_name};
+use crate::thread::Wait;
 
 pub(crate) fn of<'a>(
     graph: &'a Graph<'a>,
@@ -17,8 +18,12 @@ pub(crate) fn of<'a>(
     let siblings: Vec<_> = nodes.iter().copied().filter(|node| node.is_sibling(first)).collect();
     match evidence {
         Evidence::Deadlock => format!("deadlock in {}", sites(nodes)),
-        Evidence::HalfOpen => format!("half-open connection in {}", site(first)),
-        Evidence::NoReply => format!("no reply in {}", site(first)),
+        Evidence::HalfOpen => {
+            format!("half-open connection{} in {}", peer(graph, first), site(first))
+        }
+        Evidence::NoReply => {
+            format!("unanswered request{} in {}", peer(graph, first), sites(&[first]))
+        }
         Evidence::AbandonedLock | Evidence::Lock => of_lock(graph, &siblings),
         Evidence::BlockedServer => format!("hang in {}", site(first)),
         // Any of a command's threads may be the one that matters.
@@ -26,6 +31,17 @@ pub(crate) fn of<'a>(
             format!("hang in {}", sites(&siblings))
         }
     }
+}
+
+/// All waits of an event loop have the same stack, so only their peers tell them apart.
+fn peer(graph: &Graph<'_>, node: Node<'_>) -> String {
+    if let Wait::Events(_) = node.thread.wait
+        && let Some(connection) = node.thread.connection()
+        && let Some(peer) = graph.peer(node, connection)
+    {
+        return format!(" to {}", peer.group);
+    }
+    String::new()
 }
 
 /// For threads of one process that wait for locks, without a known cycle.

@@ -60,7 +60,7 @@ use std::ops::Range;
 pub(crate) use self::address_space::AddressSpace;
 pub use self::core_dump::Core;
 use self::delivery::AlternateStack;
-use self::futex::Waiter;
+use self::futex::{Retries, Waiter};
 use self::limits::Limits;
 pub use self::overtaking::{HeldThread, Overtaker};
 use self::prctl::Settings;
@@ -156,6 +156,7 @@ pub(crate) struct Thread {
     robust_list: u64,
     /// Its entry in the queue of a futex.
     waiter: Option<Waiter>,
+    futex_retries: Option<Retries>,
     /// Whether its blocked call waits only for time, signals and futexes, and so not for any
     /// change.
     is_asleep: bool,
@@ -222,6 +223,7 @@ impl Thread {
             clear_tid: 0,
             robust_list: 0,
             waiter: None,
+            futex_retries: None,
             is_asleep: false,
             polls: 0,
             repeats: Repeats { syscall: Sysno::execve, count: 0 },

@@ -103,7 +103,13 @@ fn java_deadlock_spans_a_monitor_and_a_lock() {
         shop("Shop.java", include_str!("hangs/Shop.java"), "javac Shop.java", "java Shop");
     has_two_deadlocks(
         &project,
-        &["Deadlock:", "Shop.refund (Shop.java:11)", "`Object` monitor", "`ReentrantLock`"],
+        &[
+            "Deadlock:",
+            "Shop.refund (Shop.java:11)",
+            "`Object` monitor",
+            "`ReentrantLock`",
+            "held by thread 101 (since 0.",
+        ],
     );
 }
 
@@ -131,6 +137,19 @@ fn file_lock_names_its_holder() {
     let script = "exec 8>/tmp/a; flock 8; flock /tmp/a true 8>&-; true";
     let project = shop("shop.sh", script, "true", "sh shop.sh");
     opens_with(&project.run(CALM), &["Deadlock:", "a lock on /tmp/a, held by process 100"]);
+}
+
+#[test]
+fn blocked_handler_comes_before_its_client_and_an_idle_pool() {
+    let project = Project::new(
+        "web",
+        "[machines.web]\nrun = '/usr/bin/python3 -S {dir}/web.py'\nready.port = 8000\n\
+         [workload.suite]\ncommand = 'curl -s web:8000'\nwithin = '10s'",
+    );
+    project.write("web.py", include_str!("hangs/web.py"));
+    let output = project.run(CALM);
+    opens_with(&output, &["Blocked:", "in handle (web.py:19)", "waits for a queue"]);
+    output.lacks("idle_worker");
 }
 
 #[test]

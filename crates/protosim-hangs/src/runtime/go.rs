@@ -21,6 +21,10 @@ use crate::thread::{Holder, Lock, Thread, ThreadId, Wait};
 /// The offset of `fd` in `runtime.pollDesc`.
 const POLL_DESCRIPTOR_FD: u64 = 8;
 
+/// The packages of the standard library through which a goroutine can block.
+const STANDARD_PACKAGES: &str = "archive bufio bytes compress context crypto database encoding fmt \
+    internal io iter log mime net os reflect runtime sync syscall testing time unique vendor";
+
 struct Goroutine<'a> {
     id: u64,
     /// Such as `chan receive`.
@@ -185,9 +189,9 @@ fn infer_holders(
 
 fn origin(frame: &Frame, standard_library: &str) -> Origin {
     let is_standard = if standard_library.is_empty() {
-        // With `-trimpath`, a file begins with its import path, and that of a module has a domain.
+        // With `-trimpath`, a file begins with its import path.
         let root = frame.file.split('/').next().unwrap_or_default();
-        !root.contains('.') && !frame.function.starts_with("main.")
+        STANDARD_PACKAGES.split(' ').any(|package| package == root)
     } else {
         frame.file.starts_with(standard_library)
     };

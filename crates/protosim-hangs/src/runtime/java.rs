@@ -11,7 +11,7 @@
 //! holder of a `java.util.concurrent` lock only in the list of deadlocks at its end.
 
 use protosim_kernel::platform::Frame;
-use protosim_kernel::{Inspection, ProcessStatus, Signal};
+use protosim_kernel::{Inspection, ProcessStatus, Signal, WaitTarget};
 
 use super::hex_after;
 use crate::stack::{Origin, Stack, contains_any};
@@ -19,6 +19,23 @@ use crate::thread::{Holder, Lock, Thread, ThreadId, Wait};
 
 const RUNTIME_PACKAGES: &[&str] =
     &["java.", "javax.", "jdk.", "sun.", "com.sun.", "kotlin.", "scala."];
+/// A dump does not say which JAR a class comes from, so only well-known libraries are recognized.
+const LIBRARY_PACKAGES: &[&str] = &[
+    "org.apache.",
+    "org.eclipse.",
+    "org.junit.",
+    "org.gradle.",
+    "org.springframework.",
+    "org.postgresql.",
+    "com.google.",
+    "com.mysql.",
+    "com.zaxxer.",
+    "io.grpc.",
+    "io.netty.",
+    "okhttp3.",
+    "okio.",
+    "redis.clients.",
+];
 
 /// A thread's part of the dump.
 struct Section<'a> {
@@ -56,8 +73,11 @@ pub(super) fn threads(inspection: &mut Inspection, process: &ProcessStatus) -> V
             thread.wait = lock(&format!("`{class}` monitor"), address, holder);
             // One waiter of each monitor polls, so its syscall has neither the real start of the
             // wait nor a real timeout.
-            if thread.has_timeout() {
-                thread.call = None;
+            if let Some(call) = &mut thread.call
+                && let WaitTarget::Futex { retried_since: Some(since), .. } = call.target
+            {
+                call.since = since;
+                call.has_timeout = false;
             }
         } else if thread.stack.mentions(&["java.lang.Thread.sleep"]) {
             thread.wait = Wait::Sleep;
@@ -137,8 +157,12 @@ fn frame(line: &str) -> Option<Frame> {
 }
 
 fn origin(frame: &Frame) -> Origin {
-    if RUNTIME_PACKAGES.iter().any(|package| frame.function.starts_with(package)) {
+    let is_in =
+        |packages: &[&str]| packages.iter().any(|package| frame.function.starts_with(package));
+    if is_in(RUNTIME_PACKAGES) {
         Origin::Runtime
+    } else if is_in(LIBRARY_PACKAGES) {
+        Origin::Library
     } else {
         Origin::Own
     }

@@ -70,7 +70,7 @@ pub(super) fn threads(inspection: &mut Inspection, process: &ProcessStatus) -> V
         let script = Stack::new(inspection.python_stack(tid), python::origin);
 
         if let Some(call) = &status.call
-            && let WaitTarget::Futex { address, value, is_private } = call.target
+            && let WaitTarget::Futex { address, value, is_private, .. } = call.target
         {
             if let Some(wait) =
                 classify(&native, address).or_else(|| python::classify(&script, address))

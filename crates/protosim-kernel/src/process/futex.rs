@@ -5,7 +5,7 @@
 
 use crate::abi::*;
 use crate::call::{Call, OnSignal, Outcome};
-use crate::clock::ClockId;
+use crate::clock::{ClockId, MILLISECOND, Nanos};
 use crate::platform::Space;
 
 /// The most entries of a robust list that are followed, in case the list has a cycle.
@@ -27,6 +27,30 @@ pub(super) struct Waiter {
     bits: u32,
     /// Lower values have waited longer.
     order: u64,
+}
+
+/// A series of timed waits on one futex, each of which began as soon as the last had timed out.
+/// The JVM waits for a monitor like this. Only the report of a hang reads it.
+#[derive(Clone, Copy, Debug)]
+pub(super) struct Retries {
+    key: Key,
+    /// The start of the first wait.
+    pub(super) since: Nanos,
+    /// The length and the end of the latest one.
+    timeout: Nanos,
+    until: Nanos,
+}
+
+impl Retries {
+    /// Adds a wait to the `last` series, or starts a new one.
+    fn next(last: Option<Self>, key: Key, now: Nanos, until: Nanos) -> Self {
+        let timeout = until.saturating_sub(now);
+        // A much shorter timeout means that a new backoff has begun.
+        let series = last.filter(|last| {
+            last.key == key && now.abs_diff(last.until) < MILLISECOND && timeout > last.timeout / 2
+        });
+        Self { key, since: series.map_or(now, |series| series.since), timeout, until }
+    }
 }
 
 fn key(call: &mut Call<'_>, address: u64, operation: u32) -> Result<Key, Errno> {
@@ -130,6 +154,9 @@ fn wait(call: &mut Call<'_>, key: Key, bits: u32, until: Option<u64>) -> Outcome
         }
         call.kernel.tasks.waits += 1;
         call.thread().waiter = Some(Waiter { key, bits, order: call.kernel.tasks.waits });
+        let now = call.kernel.now();
+        let retries = &mut call.thread().futex_retries;
+        *retries = until.map(|until| Retries::next(*retries, key, now, until));
     }
 
     if call.thread().waiter.is_none() {

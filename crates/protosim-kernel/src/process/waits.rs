@@ -67,6 +67,8 @@ pub enum WaitTarget {
         value: u32,
         /// Whether only the thread's own process can use the futex.
         is_private: bool,
+        /// If the thread renews this wait at each timeout, the start of the first one.
+        retried_since: Option<u64>,
     },
     /// The exit of the thread with this ID.
     Thread(u32),
@@ -144,7 +146,8 @@ fn target(kernel: &Kernel, tid: Pid, blocked: &Blocked) -> WaitTarget {
                 return WaitTarget::Thread(*joined);
             }
             let is_private = second as u32 & FUTEX_PRIVATE_FLAG != 0;
-            WaitTarget::Futex { address: first, value: third as u32, is_private }
+            let retried_since = thread.futex_retries.map(|retries| retries.since);
+            WaitTarget::Futex { address: first, value: third as u32, is_private, retried_since }
         }
         (Sysno::wait4, _) => children(first),
         (Sysno::waitid, _) => children(second),
