@@ -28,6 +28,10 @@ use crate::workload::Judgement;
 /// How many steps the checker may take for each key.
 const CHECK_STEPS: u64 = 5_000_000;
 
+/// Faults keep clients waiting, so a healthy run may drop most of its few hundred requests. Reports
+/// mention that only if `--requests` has asked for them.
+const UNSENT_TOLERATED: u64 = 1_000;
+
 impl Simulation {
     /// Runs to the end, and judges the run.
     #[must_use]
@@ -131,9 +135,11 @@ fn request_counts(world: &World, scenario: &Scenario) -> RequestCounts {
     let planned = scenario.workload.map_or(0, |workload| workload.requests.into());
     let clients = world.monitor().record.clients.iter();
     let begun: u64 = clients.map(|client| u64::from(client.next)).sum();
-    let is_raised = planned > world.monitor().cluster.config.load.requests.into();
     // The steps of a scenario may add requests of their own.
-    RequestCounts { planned, sent: begun.min(planned), is_raised }
+    let sent = begun.min(planned);
+    let is_raised = planned > world.monitor().cluster.config.load.requests.into();
+    let tolerated = if is_raised { 0 } else { UNSENT_TOLERATED.max(planned / 2) };
+    RequestCounts { planned, sent, falls_short: planned - sent > tolerated }
 }
 
 /// Gives the workloads the history and the summed counters of a run that has passed.

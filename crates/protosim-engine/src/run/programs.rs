@@ -55,24 +55,15 @@ pub struct RequestCounts {
     pub planned: u64,
     /// How many of them began. The others are dropped when the fault phase ends.
     pub sent: u64,
-    /// Whether the user has asked for more requests than seeds usually draw.
-    pub is_raised: bool,
-}
-
-impl RequestCounts {
-    /// Whether the user expects more requests than were sent. Most runs drop a few, because faults
-    /// keep their clients waiting.
-    #[must_use]
-    pub const fn falls_short(self) -> bool {
-        self.sent < if self.is_raised { self.planned } else { self.planned / 2 }
-    }
+    /// Whether a run has dropped more of them than its user would expect.
+    pub falls_short: bool,
 }
 
 impl std::ops::AddAssign for RequestCounts {
     fn add_assign(&mut self, other: Self) {
         self.planned += other.planned;
         self.sent += other.sent;
-        self.is_raised |= other.is_raised;
+        self.falls_short |= other.falls_short;
     }
 }
 

@@ -97,7 +97,7 @@ fn passed(system: &System, outcome: &Outcome, wall_ns: u64, palette: Palette) ->
         if !details.effects.is_empty() {
             line("hits", effects::of_run(&details.effects));
         }
-        if details.requests.falls_short() {
+        if details.requests.falls_short {
             line("not sent", effects::unsent(details.requests));
         }
     }
@@ -520,7 +520,7 @@ pub(super) fn tested(summary: &Summary, context: &SweepContext) -> Vec<Row> {
         let names: Vec<_> = summary.skipped_tests.iter().map(String::as_str).collect();
         rows.push(("skipped tests", effects::list(&names, is_verbose)));
     }
-    if summary.drawn_requests.falls_short() {
+    if summary.drawn_requests.falls_short {
         rows.push(("not sent", effects::unsent(summary.drawn_requests)));
     }
     if summary.is_vacuous() && matches!(context.verdict(summary), SweepVerdict::Unknown) {
