@@ -100,7 +100,7 @@ fn each_simulation_of_a_test_function_runs_its_own_server() {
 #[test]
 #[should_panic(expected = "move this one into a test of its own")]
 fn simulation_after_a_result_is_refused() {
-    let test = || alone(|_| -> () { rest() }).seeds(0..1);
+    let test = || alone(|_| -> () { rest() }).faults([]).seeds(0..1);
     test().outcome().unwrap();
     test().run();
 }
@@ -175,7 +175,7 @@ fn regression_whose_fault_does_not_strike_gets_a_warning() {
     // Neither that process nor its simulated machines have the variables of Cargo.
     let directory = format!("{}/{}/stale", env!("CARGO_TARGET_TMPDIR"), module_path!());
     if std::env::var_os("CARGO").is_none() {
-        return alone(|_| -> () { rest() }).regressions(directory).seeds(0..1).run();
+        return alone(|_| -> () { rest() }).faults([]).regressions(directory).seeds(0..1).run();
     }
     let step = r#"{"on": {"moment": "event", "kind": "Renamed"}, "do": {"kill": {"node": "r0"}}}"#;
     let scenario = format!(r#"{{"format": 1, "shrunk_from": 0, "steps": [{step}]}}"#);
@@ -185,4 +185,10 @@ fn regression_whose_fault_does_not_strike_gets_a_warning() {
     let output = child.arg("does_not_strike").env_remove("CARGO").output().unwrap();
     let said = String::from_utf8_lossy(&output.stderr);
     assert!(output.status.success() && said.contains("faults did not strike"), "{output:?}");
+}
+
+#[test]
+fn test_whose_faults_have_no_effect_fails() {
+    let test = alone(|_| -> () { rest() }).faults([FaultKind::Disk]).seeds(0..2);
+    assert_reports(&test.outcome().unwrap_err(), &["no fault had an effect"]);
 }

@@ -49,7 +49,8 @@ fn invariant_finds_a_name_that_was_not_synced() {
 
 #[test]
 fn mark_that_no_run_reaches_fails_the_test() {
-    let test = alone(|me| count_starts(me, true)).sometimes("never", |_| false).seeds(0..2);
+    let test =
+        alone(|me| count_starts(me, true)).sometimes("never", |_| false).faults([]).seeds(0..2);
     assert_reports(&test.outcome().unwrap_err(), &["never reached `never`"]);
 }
 
