@@ -1,8 +1,9 @@
 //! Reads files, compressed or not.
 
 use linearizability::read::{ReadErrorKind, Stop};
+use protosim_decompress::decompress;
 use std::fs::File;
-use std::io::{self, BufReader, Cursor, Read};
+use std::io::{self, BufReader, Read};
 use std::path::Path;
 use std::sync::mpsc::{self, RecvTimeoutError};
 use std::time::Duration;
@@ -53,21 +54,4 @@ fn read_all(
         }
     }
     Ok(text)
-}
-
-/// Decompresses gzip and Zstandard. The first bytes show which one it is.
-fn decompress(mut reader: impl Read + 'static) -> io::Result<Box<dyn Read>> {
-    let mut head = Vec::new();
-    reader.by_ref().take(4).read_to_end(&mut head)?;
-    let is_gzip = head.starts_with(&[0x1f, 0x8b]);
-    let is_zstd = head == [0x28, 0xb5, 0x2f, 0xfd];
-    let all = Cursor::new(head).chain(reader);
-    if is_gzip {
-        return Ok(Box::new(flate2::read::MultiGzDecoder::new(all)));
-    }
-    if is_zstd {
-        let decoder = ruzstd::decoding::StreamingDecoder::new(all);
-        return Ok(Box::new(decoder.map_err(io::Error::other)?));
-    }
-    Ok(Box::new(all))
 }

@@ -78,16 +78,34 @@ const STALE: &str = r#"{"process":0,"type":"invoke","f":"write","key":"a","value
 {"process":2,"type":"ok","f":"read","key":"a","value":10,"time":390}
 "#;
 
+fn zstd_frame(text: &str) -> Vec<u8> {
+    ruzstd::encoding::compress_to_vec(text.as_bytes(), ruzstd::encoding::CompressionLevel::Fastest)
+}
+
+#[test]
+fn truncated_second_frame_is_an_error() {
+    let frame = zstd_frame(STALE);
+    let content = [&frame[..], &frame[..frame.len() / 2]].concat();
+    let (code, text, errors) = run("truncated.zst", &content, &[]);
+    assert_eq!(code, 2, "{text}{errors}");
+}
+
 #[test]
 fn compressed_files_are_read() {
     let mut gzip = GzEncoder::new(Vec::new(), Compression::default());
     gzip.write_all(STALE.as_bytes()).unwrap();
-    let level = ruzstd::encoding::CompressionLevel::Fastest;
-    let zstd = ruzstd::encoding::compress_to_vec(STALE.as_bytes(), level);
+    // The first frame alone is a linearizable history.
+    let (writes, read) = STALE.split_at(STALE.find(r#"{"process":2"#).unwrap());
+    let metadata = b"\x50\x2a\x4d\x18\x02\0\0\0hi".to_vec();
     for (name, content) in [
         ("plain", STALE.as_bytes().to_vec()),
         ("history.gz", gzip.finish().unwrap()),
-        ("history.zst", zstd),
+        ("history.zst", zstd_frame(STALE)),
+        ("appended.zst", [zstd_frame(writes), zstd_frame(read)].concat()),
+        (
+            "parallel.zst",
+            [metadata.clone(), zstd_frame(writes), metadata, zstd_frame(read)].concat(),
+        ),
     ] {
         let (code, text, errors) = run(name, &content, &[]);
         assert_eq!(code, 11, "{name}: {text}{errors}");

@@ -5,9 +5,10 @@
 //! the host's file system here.
 
 use std::fs::{self, File};
-use std::io::{self, BufRead as _, BufReader, Read};
+use std::io::{self, BufReader, Read};
 use std::path::{Component, Path};
 
+use protosim_decompress::decompress;
 use serde::{Deserialize, Serialize};
 use tar::EntryType;
 
@@ -16,8 +17,6 @@ use super::unpacked::Attributes;
 use crate::{Diagnostic, Result};
 
 const ENTRIES: &str = "entries.json";
-const GZIP_MAGIC: &[u8] = b"\x1f\x8b";
-const ZSTD_MAGIC: &[u8] = b"\x28\xb5\x2f\xfd";
 
 #[derive(Serialize, Deserialize)]
 pub(super) struct Entry {
@@ -52,16 +51,7 @@ pub(super) fn normalize(path: &Path) -> String {
 
 /// Fills an empty directory. `digest` is that of the layer without its compression.
 pub(super) fn unpack(blob: &mut dyn Read, digest: &Digest, directory: &Path) -> Result<()> {
-    let mut blob = BufReader::new(blob);
-    let start = blob.fill_buf()?;
-    let mut uncompressed: Box<dyn Read> = if start.starts_with(GZIP_MAGIC) {
-        Box::new(flate2::bufread::MultiGzDecoder::new(blob))
-    } else if start.starts_with(ZSTD_MAGIC) {
-        Box::new(ruzstd::decoding::StreamingDecoder::new(blob).map_err(Diagnostic::new)?)
-    } else {
-        Box::new(blob)
-    };
-
+    let mut uncompressed = decompress(BufReader::new(blob))?;
     let mut verifier = Verifier::new(&mut uncompressed);
     let entries = extract(&mut verifier, directory);
     // A wrong digest explains more than the error that it causes.
