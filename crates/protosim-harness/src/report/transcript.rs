@@ -185,10 +185,11 @@ impl Transcript {
         if let Some(broadcast) = &mut self.joined
             && broadcast.sender == name.from
             && broadcast.text == text
+            // There is none if the first packet only repeated the last line that was written.
+            && let Some(line) = self.pending.last_mut()
         {
             broadcast.receivers.push(to);
             self.last = format!("{from} → {} {text}", broadcast.receivers.join(" "));
-            let line = self.pending.last_mut().expect("the packet before is pending");
             line.text.clone_from(&self.last);
             return;
         }

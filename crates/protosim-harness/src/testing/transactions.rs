@@ -49,7 +49,12 @@ pub fn judge<I, O>(
                 anomaly.transactions().into_iter().map(|number| order[number]).collect();
             members.sort_unstable();
             // The violation is dated to the end of the last transaction that takes part in it.
-            let last = members.iter().copied().max_by_key(|&index| operations[index].returned());
+            // One that never returns counts with its start.
+            let last_seen = |index: &usize| {
+                let operation = &operations[*index];
+                if operation.is_pending() { operation.call } else { operation.returned() }
+            };
+            let last = members.iter().copied().max_by_key(last_seen);
             let last = last.expect("an anomaly has a transaction");
             let evidence = Evidence {
                 unplaced: last,
@@ -66,7 +71,7 @@ pub fn judge<I, O>(
                 property: level.name(),
                 place: anomaly.meaning(&history).to_owned(),
                 message: text(&history, &anomaly, names),
-                at: Time::from_ns(operations[last].returned().unsigned_abs()),
+                at: Time::from_ns(last_seen(&last).unsigned_abs()),
             };
             HistoryVerdict::NotLinearizable(Box::new(evidence), Box::new(finding))
         }
@@ -90,4 +95,30 @@ fn text(history: &History, anomaly: &Anomaly, names: &dyn Names) -> String {
         write!(text, "\n    {reason}").ok();
     }
     text
+}
+
+#[cfg(test)]
+mod tests {
+    use linearizability::Completion;
+
+    use super::*;
+
+    #[test]
+    fn anomaly_with_a_pending_transaction_is_dated_within_the_run() {
+        let appends = vec![(0, Access::Append(1)), (0, Access::Append(2))];
+        let intermediate_read = vec![(0, Access::List(vec![1]))];
+        let completion = Some(Completion { at: 30, output: () });
+        let operations = [
+            Operation { id: 0, process: 0, call: 10, input: appends, completion: None },
+            Operation { id: 1, process: 1, call: 20, input: intermediate_read, completion },
+        ];
+
+        let verdict = judge(&operations, Level::Serializable, &(), |input, _| Ok(input.clone()));
+
+        let HistoryVerdict::NotLinearizable(evidence, finding) = verdict else {
+            panic!("the intermediate read was accepted");
+        };
+        assert_eq!(evidence.operations, [0, 1]);
+        assert_eq!(finding.at, Time::from_ns(30));
+    }
 }
