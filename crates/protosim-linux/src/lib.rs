@@ -78,7 +78,8 @@ pub struct Options {
 /// Where boots are kept for later commands.
 #[derive(Clone, Debug)]
 pub struct BootCache {
-    /// It belongs to the cache alone, which deletes its oldest files beyond 4 GiB.
+    /// It belongs to the cache alone, which deletes its oldest files beyond 4 GiB, or beyond a
+    /// tenth of the free space.
     pub directory: PathBuf,
     /// A boot that takes less real time is not kept.
     pub slow: Duration,

@@ -22,6 +22,7 @@ use std::path::{Path, PathBuf};
 use std::time::Duration;
 
 use nix::sys::stat::futimens;
+use nix::sys::statvfs::statvfs;
 use nix::sys::time::TimeSpec;
 use serde::{Deserialize, Serialize};
 use tracing::debug;
@@ -240,7 +241,7 @@ impl Archive {
         debug!(path = ?self.path, bytes = recording.size, "this boot is now cached");
         self.state = State::Discarded;
         if let Some(directory) = self.path.parent() {
-            evict(directory);
+            evict(directory, free_space(directory));
         }
     }
 }
@@ -325,18 +326,48 @@ fn next_reply(file: &mut BufReader<File>) -> io::Result<(u128, Vec<u8>)> {
     }
 }
 
-/// Deletes the least recently used files beyond [`TOTAL_MAX`].
-fn evict(directory: &Path) {
+/// The bytes that an ordinary user can still write to this directory's file system.
+fn free_space(directory: &Path) -> u64 {
+    statvfs(directory)
+        .map_or(u64::MAX, |disk| disk.blocks_available().saturating_mul(disk.fragment_size()))
+}
+
+/// Deletes the least recently used files, until the rest fits into [`TOTAL_MAX`] and into a tenth
+/// of the space that would be free without them. A cache must not fill a small disk.
+fn evict(directory: &Path, free_space: u64) {
     let entries = fs::read_dir(directory).into_iter().flatten().flatten();
     let mut files: Vec<_> =
         entries.filter_map(|entry| Some((entry.metadata().ok()?, entry.path()))).collect();
     files.sort_by_key(|(status, _)| (status.mtime(), status.mtime_nsec()));
+    let used: u64 = files.iter().map(|(status, _)| status.len()).sum();
+    let limit = TOTAL_MAX.min(free_space.saturating_add(used) / 10);
+
     let mut total = 0;
     for (status, path) in files.iter().rev() {
         total += status.len();
-        if total > TOTAL_MAX {
+        if total > limit {
             debug!(?path, "the boot cache is full: deleting an old boot");
             fs::remove_file(path).ok();
         }
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn cache_shrinks_when_the_disk_fills_up() {
+        let directory = tempfile::tempdir().unwrap();
+        let [old, new] = ["old", "new"].map(|name| directory.path().join(name));
+        fs::write(&old, [0; 100]).unwrap();
+        fs::write(&new, [0; 100]).unwrap();
+        File::open(&old).unwrap().set_modified(std::time::UNIX_EPOCH).unwrap();
+
+        evict(directory.path(), free_space(directory.path()));
+        assert!(old.exists() && new.exists());
+
+        evict(directory.path(), 1_000);
+        assert!(!old.exists() && new.exists());
     }
 }
