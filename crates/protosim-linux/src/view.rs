@@ -199,7 +199,8 @@ fn add(paths: &mut Vec<String>, path: &str) {
     }
 }
 
-#[cfg(all(test, native))]
+#[cfg(test)]
+#[cfg(native)]
 mod tests {
     use std::fs;
 

@@ -43,7 +43,7 @@ pub(super) fn explain(world: &mut World, finding: &mut Finding) {
         Certainty::Possible => {}
         // The wait may be a mere symptom, so it can tell failures apart, but must not merge them.
         Certainty::Likely if !finding.place.is_empty() => {
-            finding.place += &format!(", {}", hang.signature)
+            finding.place += &format!(", {}", hang.signature);
         }
         Certainty::Likely | Certainty::Stuck => finding.place = hang.signature,
     }
