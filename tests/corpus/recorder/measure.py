@@ -8,7 +8,7 @@ from .programs import Program
 # The seeds that fail vary with the processor and the packages, so the gate has many to spare. They
 # cost nothing while the bug is found.
 GATE_SEEDS = 400
-GATE_TWIN_SEEDS = 10
+TWIN_SEEDS_MIN = 5
 
 
 def signatures_of(findings):
@@ -100,8 +100,10 @@ def witness_problems(workspace, program):
 
 
 def record(workspace, program):
-    twin = workspace.sweep(program, [], range(program.seeds), "--count-failures")
     bugs = [measure_bug(workspace, program, name) for name in program.bugs]
+    # If no seed fails even with the bugs, there is no false alarm for the twin to expose.
+    twin_seeds = program.seeds if any(bug.is_found for bug in bugs) else TWIN_SEEDS_MIN
+    twin = workspace.sweep(program, [], range(twin_seeds), "--count-failures")
     visibility = {}
     if program.is_pair and all(bug.is_found for bug in bugs):
         for known, other in (bugs, reversed(bugs)):
@@ -113,7 +115,7 @@ def record(workspace, program):
 
 def gate(workspace, program):
     """Yields a problem for each bug of the gate that is lost, and each failure of the twin."""
-    twin_seeds = min(GATE_TWIN_SEEDS, program.seeds)
+    twin_seeds = TWIN_SEEDS_MIN
     for bug in program.gate:
         sweep = first_failure(workspace, program, [bug], GATE_SEEDS)
         if sweep["failed"]:

@@ -27,7 +27,8 @@ finding. CI checks the bugs marked with ✓.
 
 ## Missed
 
-No seed fails with these bugs, although a longer sweep may find some. A *witness* is a handwritten
+No seed fails with these bugs. Slow programs get fewer than the 100 seeds of a plain sweep, so
+`record --seeds 100` may find some of them. A *witness* is a handwritten
 scenario that fails with the bug and not without it: there, only the search falls short. The other
 bugs may also need a fault or a check that the simulator lacks.
 
@@ -47,8 +48,8 @@ on, and `--known` lists all signatures that one of them had alone. The other bug
 
 ## Fixed twins
 
-A fixed twin is the same program with all its bugs switched off. It runs the same seeds, and none
-may fail. An unknown verdict is neither a pass nor a failure.
+A fixed twin is the same program with all its bugs switched off. It runs the same seeds, or only a
+few if no bug was found. None may fail. An unknown verdict is neither a pass nor a failure.
 
 {twins}
 """
