@@ -52,7 +52,8 @@ impl Evidence {
 
 pub(crate) struct Culprits<'a> {
     pub(crate) evidence: Evidence,
-    /// A cycle in its order, or else all threads with this evidence, longest wait first. Never
+    /// A cycle in its order, or else all threads with this evidence, longest wait first. A
+    /// blocked command also has its polling threads here, and begins with its main thread. Never
     /// empty.
     pub(crate) nodes: Vec<Node<'a>>,
     /// Threads with weaker evidence, which are often the victims.
@@ -68,7 +69,7 @@ pub(crate) fn find<'a>(graph: &'a Graph<'a>) -> Option<Culprits<'a>> {
     });
 
     let &(evidence, first) = ranked.first()?;
-    let nodes = if evidence == Evidence::Deadlock {
+    let mut nodes = if evidence == Evidence::Deadlock {
         graph.chain(first)
     } else {
         // Threads in the user's code displace the background threads of libraries.
@@ -78,12 +79,31 @@ pub(crate) fn find<'a>(graph: &'a Graph<'a>) -> Option<Culprits<'a>> {
             .filter(|(other, node)| *other == evidence && node.thread.stack.origin() >= origin);
         equals.map(|(_, node)| *node).collect()
     };
+    if evidence == Evidence::BlockedCommand {
+        add_pollers(&mut nodes, &ranked);
+    }
     ranked.retain(|(other, node)| {
         other.certainty() != Certainty::Possible
             && node.thread.stack.origin() == Origin::Own
             && !nodes.contains(node)
     });
     Some(Culprits { evidence, nodes, others: ranked.into_iter().map(|(_, node)| node).collect() })
+}
+
+/// A command that polls forever never waits long, so its idle helpers would get all the blame.
+/// They stay in the list, because it may be polling for one of them.
+fn add_pollers<'a>(blocked: &mut Vec<Node<'a>>, ranked: &[(Evidence, Node<'a>)]) {
+    let first = blocked[0];
+    let is_main = |node: &Node<'a>| node.is_sibling(first) && node.thread.is_main;
+    if !blocked.iter().any(is_main) {
+        for &(evidence, node) in ranked {
+            let is_polling = matches!(node.thread.wait, Wait::Sleep) || node.thread.has_timeout();
+            if evidence == Evidence::UnfinishedCommand && node.is_sibling(first) && is_polling {
+                blocked.push(node);
+            }
+        }
+    }
+    blocked.sort_by_key(|node| !is_main(node));
 }
 
 fn evidence<'a>(graph: &'a Graph<'a>, node: Node<'a>) -> Option<Evidence> {

@@ -153,6 +153,28 @@ fn blocked_handler_comes_before_its_client_and_an_idle_pool() {
 }
 
 #[test]
+fn polling_loop_comes_before_an_idle_helper() {
+    let source = "#include <pthread.h>
+        #include <semaphore.h>
+        #include <unistd.h>
+        sem_t lines;
+        void *logger(void *unused) { for (;;) sem_wait(&lines); }
+        void refund(void) { for (;;) sleep(1); }
+        void audit(void) { for (;;) sleep(1); }
+        int main(int count, char **words) {
+            pthread_t thread;
+            sem_init(&lines, 0, 0);
+            pthread_create(&thread, 0, logger, 0);
+            if (words[1][0] == 'r') refund(); else audit();
+        }";
+    let project = shop("shop.c", source, "cc -g -pthread shop.c -o shop", "{dir}/shop");
+    let refund = run(&project, "refund");
+    opens_with(&refund, &["in refund (shop.c:6)", "in logger (shop.c:5)"]);
+    assert!(refund.text.find("in refund") < refund.text.find("in logger"), "{}", refund.text);
+    assert_ne!(signature(&refund), signature(&run(&project, "audit")));
+}
+
+#[test]
 fn slow_suite_is_not_called_stuck() {
     let project = shop("shop.sh", "sleep 1000", "true", "sh shop.sh");
     project.run(CALM).has(exit::NO_PROGRESS, &["raise `within`"]).lacks("waits");
