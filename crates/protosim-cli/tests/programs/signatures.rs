@@ -72,6 +72,18 @@ fn failed_tests_are_named_without_junit() {
 }
 
 #[test]
+fn python_assertion_without_words_is_named_after_its_statement() {
+    for error in ["AssertionError", "AssertionError: 17"] {
+        let traceback =
+            format!("Traceback:\n    assert stock >= 0\n           ^^^^^^^^^^\n{error}");
+        assert_eq!(
+            places_of_suite(&traceback, 1),
+            ["suite-passes (sh on client exits with code 1: assert stock >= 0)"]
+        );
+    }
+}
+
+#[test]
 fn tests_that_fail_in_the_same_seeds_are_one_finding() {
     let file = "machines.idle.run = 'sleep 999'\nworkload.suite.command = 'bash test'";
     let project = Project::new("together", file);

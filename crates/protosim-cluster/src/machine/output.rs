@@ -214,7 +214,15 @@ impl Tail {
             return None;
         }
         let fatal = self.fatal.as_ref().map(|fatal| fatal.lines.join(" "));
-        fatal.or_else(|| self.error.clone()).map(|line| signature(&line))
+        let error = signature(&fatal.or_else(|| self.error.clone())?);
+        // Python's `assert` often has no message. Only the traceback then says which one has failed.
+        let mut lines = self.lines.iter().map(|line| line.trim_start());
+        if error.trim_end_matches(':') == "AssertionError"
+            && let Some(statement) = lines.rfind(|line| line.starts_with("assert "))
+        {
+            return Some(statement.chars().take(MAX_SIGNATURE_CHARS).collect());
+        }
+        Some(error)
     }
 
     /// The same for a program that exits by itself. Its last line may be a reason too.

@@ -1,7 +1,7 @@
 //! Finds the failed tests in the output of a suite that writes no JUnit XML.
 //!
-//! It knows `go test`, `cargo test`, pytest and Python's `unittest`. Each of them
-//! prints a line that names a failed test, and that test's output below a heading.
+//! It knows `go test`, `cargo test`, pytest, Python's `unittest`, and the Test Anything Protocol
+//! (TAP). Each has a line that names a failed test, and that test's output below a heading.
 
 use std::collections::BTreeMap;
 use std::sync::Arc;
@@ -14,7 +14,8 @@ use super::junit::{Test, TestStatus};
 const MAX_LINES: usize = 200;
 
 /// A runner prints one of these if it ends without running all tests.
-const ABORTS: [&str; 6] = [
+const ABORTS: [&str; 7] = [
+    "Bail out!",
     "[build failed]",
     "error: could not compile",
     "fatal error: ",
@@ -89,6 +90,10 @@ impl Console {
                 None => name.clone(),
             };
             let text = self.sections.get(&heading).map(|lines| lines.join("\n"));
+            // In Node.js, a group fails along with its tests.
+            if text.as_ref().is_some_and(|text| text.contains("failureType: 'subtestsFailed'")) {
+                continue;
+            }
             tests.push(Test {
                 name: name.clone(),
                 status: TestStatus::Failed(text.unwrap_or_default()),
@@ -126,8 +131,17 @@ fn failed_test(line: &str) -> Option<&str> {
         "FAILED" | "ERROR" if rest.contains(".py::") => rest.split(" - ").next(),
         // unittest: `FAIL: test_name (module.Class.test_name)`
         "FAIL:" | "ERROR:" if rest.starts_with("test") && rest.ends_with(')') => Some(rest),
+        "not" => failed_tap_test(rest),
         _ => None,
     }
+}
+
+/// The name in TAP's `not ok 1 - name`, unless a directive says that the failure is expected.
+fn failed_tap_test(after_not: &str) -> Option<&str> {
+    let (number, rest) = after_not.strip_prefix("ok ")?.split_once(' ')?;
+    let (name, directive) = rest.split_once(" # ").unwrap_or((rest, ""));
+    let is_expected = directive.to_ascii_uppercase().starts_with("TODO");
+    (number.parse::<u32>().is_ok() && !is_expected).then(|| name.trim_start_matches("- "))
 }
 
 /// The test whose output follows this line.
@@ -149,5 +163,8 @@ fn heading(line: &str) -> Option<&str> {
 /// Whether a line is about other tests, or about all of them.
 fn ends_section(line: &str) -> bool {
     let starts = ["====", "--- PASS", "FAIL\t", "ok ", "Ran ", "test result:", "note: run with"];
-    ["FAIL", "failures:"].contains(&line) || starts.iter().any(|start| line.starts_with(start))
+    let is_tap = ["# Subtest: ", "1.."].iter().any(|start| line.trim_start().starts_with(start));
+    is_tap
+        || ["FAIL", "failures:"].contains(&line)
+        || starts.iter().any(|start| line.starts_with(start))
 }

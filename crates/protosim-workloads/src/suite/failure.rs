@@ -54,8 +54,19 @@ fn error(lines: &[&str]) -> Option<String> {
     let exception = || lines.iter().copied().rfind(|line| is_exception(line));
     // The lines of `t.Log` look the same, but usually come earlier.
     let go = || lines.iter().rev().find_map(|line| Some(line.split_once("_test.go:")?.1));
-    let line = pytest().or_else(go_panic).or_else(exception).or_else(go);
+    let line =
+        pytest().or_else(|| tap_error(lines)).or_else(go_panic).or_else(exception).or_else(go);
     line.or_else(|| lines.first().copied()).map(summary)
+}
+
+/// The first line of `error` in the YAML block that follows a failed test in TAP.
+fn tap_error<'a>(lines: &[&'a str]) -> Option<&'a str> {
+    let mut lines = lines.iter().map(|line| line.trim());
+    if lines.next()? != "---" {
+        return None;
+    }
+    let value = lines.find_map(|line| line.strip_prefix("error: "))?;
+    if value == "|-" { lines.next() } else { Some(value.trim_matches(['\'', '"'])) }
 }
 
 /// Whether a line begins with the class of an exception, as in Python, Java or JavaScript.
