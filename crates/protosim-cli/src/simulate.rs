@@ -61,10 +61,6 @@ pub(crate) fn simulate(
     crate::environment::configure_system_calls(is_cold)?;
 
     let cluster = load(&options, flags).map_err(CliError::usage)?;
-    // The process that repeats the first seeds of a sweep reads this file again.
-    if let Ok(path) = options.config.path.canonicalize() {
-        cluster.host_view.watch(&path.to_string_lossy());
-    }
     for kind in &options.faults.only_faults {
         let checked = cluster.nemesis.check_kind(&cluster.config, *kind);
         checked.map_err(|error| CliError::usage(error.of_option("--only-faults")))?;

@@ -119,8 +119,9 @@ impl Manifest {
             let profiles: Vec<_> =
                 self.profiles.iter().map(|text| text.get_ref().clone()).collect();
             let wanted = runner.as_ref().map(|name| &**name.get_ref());
-            let project = Project::load(&paths, &variables(), &profiles, wanted);
-            self.add_services(&project?, images)?;
+            let project = Project::load(&paths, &variables(), &profiles, wanted)?;
+            self.add_services(&project, images)?;
+            self.compose_files.extend(project.files);
         } else {
             without_effect("profiles", self.profiles.first(), "there is no `compose`")
                 .map_err(locate)?;

@@ -5,6 +5,7 @@
 //! for errors, `Text` is such a string, `Several` is one value or a list, and `Span` is a duration.
 
 use std::collections::BTreeMap;
+use std::path::PathBuf;
 
 use protosim_engine::engine::Span;
 use schemars::JsonSchema;
@@ -60,6 +61,9 @@ pub(crate) struct Manifest {
     /// The tables in `[workload]`, which their registrations parse.
     #[serde(skip)]
     pub(crate) workloads: Vec<Entry>,
+    /// The files that `compose` names, directly or indirectly.
+    #[serde(skip)]
+    pub(crate) compose_files: Vec<PathBuf>,
 }
 
 /// A group of equal machines.

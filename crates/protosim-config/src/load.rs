@@ -59,6 +59,11 @@ pub fn load(path: &Path, registry: &[Registration], flags: Flags) -> Result<Arc<
 
     let mut cluster =
         Cluster::new(config.finish(flags, &source.directory)?, Arc::new(StandardNemesis));
+    // The process that repeats the first seeds of a sweep reads these files again.
+    for file in manifest.compose_files.iter().chain([&source.path]) {
+        let target = file.canonicalize().unwrap_or_else(|_| file.clone());
+        cluster.host_view.watch(&target.to_string_lossy());
+    }
     for workload in workloads {
         workload.install(&mut cluster);
     }

@@ -43,6 +43,42 @@ fn new_files_in_a_listed_directory_change_no_run() {
 }
 
 #[test]
+fn edited_configuration_is_not_called_nondeterminism() {
+    let services = "
+  db:
+    <<: *sh
+    extends: {file: base.yaml, service: base}
+    env_file: db.env
+    command: ['echo old $A $B $C $D; sleep 1000']";
+    let project = Project::compose(services, "environment.A = 'old'");
+    project.write("base.yaml", "services: {base: {environment: {B: old, C: '${C}'}}}");
+    project.write(".env", "C=old");
+    project.write("db.env", "D=old");
+    project.shell("mkfifo known").exits(exit::OK);
+
+    for file in ["protosim.toml", "compose.yaml", "base.yaml", ".env", "db.env"] {
+        // The sweep opens the pipe once it has read its configuration, and waits until it is closed.
+        let script = format!(
+            "(exec 3>known; sed -i s/old/newer/ {file}) >/dev/null 2>&1 &
+            $PROTOSIM sweep --seeds 0..1 --jobs 1 --profile calm --known known"
+        );
+        project.shell(&script).has(exit::OK, &["another process could not check"]);
+    }
+}
+
+#[test]
+fn stopped_sweep_does_not_blame_its_workload() {
+    let config = "machines.db.run = 'sleep inf'\nworkload.suite.command = 'cat input'";
+    let project = Project::new("stopped", config);
+    project.write("input", "old");
+    let has_results = "grep -Eqs 'fault_runs.: *[1-9]' target/out/results.json";
+    project
+        .run_and_meanwhile(LONG_SWEEP, has_results, "echo more >>input")
+        .has(exit::UNKNOWN, &["): the host changed", "/input changed on the host"])
+        .lacks("never contacted");
+}
+
+#[test]
 fn failure_that_no_longer_repeats_names_the_changed_paths() {
     let config = "[machines.db]\nready.log = 'yes'\n\
                   run = 'ls {dir}/lib; test -e {dir}/flag || cd; cat {dir}/answer; sleep 1000'";

@@ -4,7 +4,7 @@
 //! The reader of `protosim.toml` calls `Project::load`, and turns each service into a group of
 //! machines. *Profiles* are Compose's own: a service that lists some starts only if one is active.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 use std::path::{Path, PathBuf};
 
 use super::model::{Condition, MountSource, Service};
@@ -37,6 +37,8 @@ pub struct Project {
     pub name: String,
     /// The services with their names. Each follows those that it depends on.
     pub services: Vec<(String, Service)>,
+    /// The Compose files and environment files that define it. Optional ones need not exist.
+    pub files: BTreeSet<PathBuf>,
 }
 
 impl Project {
@@ -68,7 +70,7 @@ impl Project {
             profiles.extend(list.split(',').map(|profile| profile.trim().to_owned()));
         }
 
-        let project = Self { name, services: Vec::new() };
+        let project = Self { name, services: Vec::new(), files: all_files(files, &document)? };
         let mut reader =
             Reader { document: &document, variables, profiles, project, visited: Vec::new() };
         for (name, node) in document.table("services")? {
@@ -92,6 +94,20 @@ impl Project {
         }
         Ok(reader.project)
     }
+}
+
+/// The `given` files, and those to which their merged `document` refers.
+fn all_files(given: &[PathBuf], document: &Node) -> Result<BTreeSet<PathBuf>> {
+    let mut files = BTreeSet::new();
+    document.collect_files(&mut files);
+    files.extend(given.iter().cloned());
+    for node in document.table("services")?.values().chain(document.list("include")) {
+        for item in node.list("env_file") {
+            // A mistake here is reported later, and only for an active service.
+            files.extend(item.get("path").unwrap_or(item).path().ok());
+        }
+    }
+    Ok(files)
 }
 
 /// The name from `COMPOSE_PROJECT_NAME`, from the last `name` key, or from the directory.

@@ -4,7 +4,7 @@
 //! points at the right line, and a relative path starts at the right directory. The other modules
 //! read the tree through the accessors of `Node`, whose errors already have a location.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 use std::fmt::{self, Display};
 use std::io::Read as _;
 use std::panic::{AssertUnwindSafe, catch_unwind};
@@ -330,6 +330,20 @@ impl Node {
 
     pub(super) fn path(&self) -> Result<PathBuf> {
         self.text().map(|path| self.absolute(path))
+    }
+
+    /// Adds the files from which this tree was merged, and the `.env` that each of them may have.
+    pub(super) fn collect_files(&self, files: &mut BTreeSet<PathBuf>) {
+        let File { path, directory, .. } = &*self.location.file;
+        // A node that a merge has created has no file.
+        if path.is_absolute() && files.insert(path.clone()) {
+            files.insert(directory.join(".env"));
+        }
+        match &self.value {
+            Value::Null | Value::Text(_) => {}
+            Value::List(items) => items.iter().for_each(|item| item.collect_files(files)),
+            Value::Map(map) => map.values().for_each(|value| value.collect_files(files)),
+        }
     }
 
     /// Resolves a path of the host that is written at this location.

@@ -89,6 +89,7 @@ pub fn hint(effects: &Effects) -> Vec<Row> {
          `stall` holds only the threads of servers, and `delay` also those of clients."
     } else if effects.disconnected_runs >= effects.fault_runs {
         "The workload never contacted a server. Check its command and its addresses.\n\
+         If the servers generate their own load, remove the workload.\n\
          To look for flaky tests that need no server, pass `--only-faults delay`.\n\
          Clients never crash. To crash one command, remove the workload, and give a machine\n\
          `run = \"VERIFY || exit 1; sleep 2; COMMAND; exec sleep inf\"`."

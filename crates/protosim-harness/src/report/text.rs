@@ -473,6 +473,7 @@ fn headline(summary: &Summary, context: &SweepContext, palette: Palette) -> Stri
         _ => format!(" on {} ({rate})", counted(jobs as u64, "thread")),
     };
     let but = match verdict {
+        SweepVerdict::Unknown if context.host_change.is_some() => ": the host changed",
         SweepVerdict::Unknown if summary.is_vacuous() => &format!(": {VACUOUS}"),
         SweepVerdict::Known => ": no seed passed, but no failure is new",
         SweepVerdict::Pass if summary.failed > 0 => ", apart from known failures",
@@ -523,7 +524,10 @@ pub(super) fn tested(summary: &Summary, context: &SweepContext) -> Vec<Row> {
     if summary.drawn_requests.falls_short {
         rows.push(("not sent", effects::unsent(summary.drawn_requests)));
     }
-    if summary.is_vacuous() && matches!(context.verdict(summary), SweepVerdict::Unknown) {
+    if summary.is_vacuous()
+        && context.host_change.is_none()
+        && matches!(context.verdict(summary), SweepVerdict::Unknown)
+    {
         rows.extend(effects::hint(&summary.effects));
     }
     rows
