@@ -114,8 +114,8 @@ impl Cluster {
     }
 
     pub(crate) fn host_changes(&self) -> HostChanges {
-        let ViewChanges { exposed, hidden, count } = self.host_view.changes();
-        HostChanges { exposed, hidden, count }
+        let ViewChanges { exposed, hidden, count, has_newer_file } = self.host_view.changes();
+        HostChanges { exposed, hidden, count, has_newer_file }
     }
 
     /// The workload with this name.

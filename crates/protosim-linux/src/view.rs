@@ -37,6 +37,8 @@ pub struct ViewChanges {
     pub hidden: Vec<String>,
     /// Grows if a new process might have seen other files between two checks, even briefly.
     pub count: u64,
+    /// Whether a file has been written since it was first looked at, as a growing log is.
+    pub has_newer_file: bool,
 }
 
 /// One view of the host's files, for any number of [hosts](crate::Host::with_view).
@@ -143,6 +145,7 @@ impl HostView {
             if current != entry.version && (entry.is_read || entry.may_be_rebuilding) {
                 add(&mut changes.exposed, path);
             }
+            changes.has_newer_file |= entry.is_regular() && current != entry.version;
             if entry.update(current) {
                 changes.count += 1;
                 if entry.is_outdated(path, &self.options) {
@@ -221,7 +224,11 @@ mod tests {
         fs::write(path("/old"), "12").unwrap();
         view.check();
         assert_eq!(view.file(&path("/old")), first);
-        assert_eq!(view.changes(), ViewChanges { count: 1, ..ViewChanges::default() });
+        view.check();
+        assert_eq!(
+            view.changes(),
+            ViewChanges { count: 1, has_newer_file: true, ..ViewChanges::default() }
+        );
 
         view.depend_on(&path("/old"));
         view.check();

@@ -67,6 +67,27 @@ fn edited_configuration_is_not_called_nondeterminism() {
 }
 
 #[test]
+#[cfg(target_arch = "x86_64")]
+fn newer_file_does_not_excuse_a_random_boot() {
+    // The host answers `rdrand` in code without unwind tables.
+    let source = r#"
+        #include <stdio.h>
+        long draw(void);
+        __asm__(".text; draw: rdrand %rax; ret");
+        int main(void) { printf("%ld\n", draw()); }
+    "#;
+    let config = "machines.db = { setup = '{dir}/draw', run = 'sleep inf' }";
+    let project = Project::new("random", config);
+    project.write("draw.c", source);
+    let output = project.shell(
+        "cc draw.c -o draw; mkfifo known
+        (exec 3>known; echo >>protosim.toml) >/dev/null 2>&1 &
+        $PROTOSIM sweep --seeds 0..1 --jobs 1 --profile calm --shrink-limit 0s --known known",
+    );
+    assert!(output.text.contains("(in another process): seed 0"), "{}", output.text);
+}
+
+#[test]
 fn stopped_sweep_does_not_blame_its_workload() {
     let config = "machines.db.run = 'sleep inf'\nworkload.suite.command = 'cat input'";
     let project = Project::new("stopped", config);

@@ -12,6 +12,8 @@ pub struct HostChanges {
     pub hidden: Vec<String>,
     /// Grows if a new process might have seen other files between two checks, even briefly.
     pub count: u64,
+    /// Whether a file has been written since it was first looked at, as a growing log is.
+    pub has_newer_file: bool,
 }
 
 impl HostChanges {

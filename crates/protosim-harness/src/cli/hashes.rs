@@ -12,7 +12,7 @@ use std::sync::OnceLock;
 use clap::Args;
 use protosim_engine::engine::Seed;
 use protosim_engine::format::signature;
-use protosim_engine::run::{FindingKind, Outcome};
+use protosim_engine::run::{FindingKind, HostChanges, Outcome};
 use protosim_engine::system::System;
 
 use super::interrupt::is_interrupted;
@@ -73,21 +73,36 @@ pub(super) struct OtherProcess<'a> {
     seeds: Range<u64>,
     /// Its result, once the sweep has reached the first seed.
     repetition: OnceLock<Repetition>,
+    /// The result of a third process, if newer files could explain why the second one differs.
+    confirmation: OnceLock<Repetition>,
 }
 
 #[derive(Debug)]
 struct Repetition {
     /// The line of each seed.
     lines: BTreeMap<u64, String>,
-    /// Whether both processes saw the same files. Otherwise a difference proves nothing.
-    has_same_files: bool,
+    /// How the files that it saw differ from those of the sweep. `None` if they changed while it
+    /// ran, or if some have come or gone. A difference then proves nothing.
+    files: Option<HostChanges>,
+}
+
+impl Repetition {
+    fn line(&self, seed: u64) -> Option<&String> {
+        self.lines.get(&seed).filter(|line| !line.ends_with(CUT_SHORT))
+    }
 }
 
 impl<'a> OtherProcess<'a> {
     /// A process for the first seeds of `all`: the more a run costs, the fewer.
     pub(super) fn new(system: &'a System, settings: Settings, all: &Range<u64>) -> Self {
         let end = all.end.min(all.start.saturating_add(COMPARED_SEEDS.div_ceil(system.run_cost)));
-        Self { system, settings, seeds: all.start..end, repetition: OnceLock::new() }
+        Self {
+            system,
+            settings,
+            seeds: all.start..end,
+            repetition: OnceLock::new(),
+            confirmation: OnceLock::new(),
+        }
     }
 
     fn repeat(&self) -> Repetition {
@@ -95,8 +110,19 @@ impl<'a> OtherProcess<'a> {
         let before = self.system.host_changes();
         let lines = self.run().unwrap_or_default();
         self.system.check_host();
-        let has_same_files = before.hidden.is_empty() && before == self.system.host_changes();
-        Repetition { lines, has_same_files }
+        let is_stable = before.hidden.is_empty() && before == self.system.host_changes();
+        Repetition { lines, files: is_stable.then_some(before) }
+    }
+
+    /// Whether a third process sees the same files as the `second`, and still runs `seed`
+    /// differently. Without it, a log of the sweep's own output could excuse any difference.
+    fn differs_again(&self, second: &Repetition, seed: u64) -> bool {
+        if second.files.is_none() || is_interrupted() {
+            return false;
+        }
+        let third = self.confirmation.get_or_init(|| self.repeat());
+        let line = third.line(seed);
+        third.files == second.files && line.is_some() && line != second.line(seed)
     }
 
     /// Runs the process, and returns the line of each seed. `None` if it fails.
@@ -125,8 +151,8 @@ impl<'a> OtherProcess<'a> {
             return outcome;
         }
 
-        let Repetition { lines, has_same_files } = self.repetition.get_or_init(|| self.repeat());
-        let other = lines.get(&seed).filter(|line| !line.ends_with(CUT_SHORT));
+        let repetition = self.repetition.get_or_init(|| self.repeat());
+        let other = repetition.line(seed);
         if other.is_none() && seed == self.seeds.start && !is_interrupted() {
             print_diagnostic(
                 "warning: another process could not check that the runs of this sweep repeat",
@@ -135,7 +161,8 @@ impl<'a> OtherProcess<'a> {
         if other.is_none_or(|other| *other == text_of(&outcome)) {
             return outcome;
         }
-        if !has_same_files {
+        let has_same_files = repetition.files.as_ref().is_some_and(|files| !files.has_newer_file);
+        if !has_same_files && !self.differs_again(repetition, seed) {
             print_diagnostic(&format!(
                 "warning: files changed on the host, so another process could not check that \
                  seed {seed} repeats"

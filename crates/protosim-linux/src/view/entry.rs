@@ -88,16 +88,19 @@ impl Entry {
         }
     }
 
-    /// Takes the result of a check. Returns whether a process that has started since the last one
-    /// might have seen something else here.
+    /// Takes the result of a check. Returns whether a process could have noticed a change here
+    /// since the last one.
     pub(super) fn update(&mut self, current: Option<Version>) -> bool {
         let previous = std::mem::replace(&mut self.latest, current);
         if self.file == Some(HostFile::Directory) && self.names.is_none() {
             // Programs only pass through it, as they do through the host's /tmp.
             return previous.is_some() != current.is_some();
         }
-        let is_regular = matches!(self.file, Some(HostFile::Regular { .. }));
-        previous != current || (is_regular && current != self.version)
+        previous != current
+    }
+
+    pub(super) const fn is_regular(&self) -> bool {
+        matches!(self.file, Some(HostFile::Regular { .. }))
     }
 
     /// Whether the host now has another kind of file here, or other names in this directory.
