@@ -218,7 +218,7 @@ impl Tail {
         // Python's `assert` often has no message. Only the traceback then says which one has failed.
         let mut lines = self.lines.iter().map(|line| line.trim_start());
         if error.trim_end_matches(':') == "AssertionError"
-            && let Some(statement) = lines.rfind(|line| line.starts_with("assert "))
+            && let Some(statement) = lines.rfind(|line| line.contains("assert "))
         {
             return Some(statement.chars().take(MAX_SIGNATURE_CHARS).collect());
         }
