@@ -64,24 +64,46 @@ impl Oracle for Counter {
     }
 }
 
-/// Amounts are not unique, so only the total says whether too much or too little was counted.
+/// Amounts are not unique, so only a total says whether too much or too little was counted.
+///
+/// Additions in progress can leave that open for the culprit. But a lost or repeated addition stays
+/// in the total, so a later read usually shows it.
 fn diagnose(Anomaly { entries, culprit, .. }: Anomaly<'_>) -> Diagnosis {
-    let total = |entry: &Entry| output(entry)?.value().as_i64();
-    let is_over = |entry: &&Entry| output(entry).is_some() && entry.returned() < culprit.call;
-    let acknowledged: i64 =
-        entries.iter().filter(is_over).filter_map(|entry| added(&entry.input)).sum();
-    let last_read = entries.iter().filter(is_over).rfind(|entry| total(entry).is_some());
-    let least = last_read.and_then(total).unwrap_or(0).max(acknowledged);
-    if total(culprit) < Some(least) {
-        return Diagnosis::Outdated(last_read.map_or(0, |read| read.call));
-    }
-
-    let may_count = |entry: &&Entry| {
-        entry.call < culprit.returned() && !matches!(entry.output(), Some(Answer::Failed(_)))
-    };
-    let most: i64 = entries.iter().filter(may_count).filter_map(|entry| added(&entry.input)).sum();
-    if total(culprit) > Some(most) {
-        return Diagnosis::Plain(Diagnosis::TOO_HIGH);
+    let reads = || entries.iter().filter(|entry| total(entry).is_some());
+    let previous = reads().rfind(|read| read.returned() < culprit.call);
+    for read in std::iter::once(culprit).chain(reads().filter(|read| read.call > culprit.call)) {
+        if total(read) < Some(lowest_total(entries, read, previous)) {
+            return Diagnosis::Outdated(previous.map_or(0, |previous| previous.call));
+        }
+        if total(read) > Some(highest_total(entries, read)) {
+            return Diagnosis::Plain(Diagnosis::TOO_HIGH);
+        }
     }
     Diagnosis::Plain("a total that no order gives")
+}
+
+/// The result of a read. `None` for other operations.
+fn total(entry: &Entry) -> Option<i64> {
+    output(entry)?.value().as_i64()
+}
+
+/// A read includes all additions that were acknowledged before it, and all that a `previous` read
+/// has seen.
+fn lowest_total(entries: &[Entry], read: &Entry, previous: Option<&Entry>) -> i64 {
+    let acknowledged_since = |start: i64| -> i64 {
+        let is_between = |entry: &&Entry| start < entry.call && entry.returned() < read.call;
+        let acknowledged = entries.iter().filter(|entry| output(entry).is_some());
+        acknowledged.filter(is_between).filter_map(|entry| added(&entry.input)).sum()
+    };
+    let all = acknowledged_since(i64::MIN);
+    let Some(previous) = previous else { return all };
+    all.max(total(previous).unwrap_or(0).saturating_add(acknowledged_since(previous.returned())))
+}
+
+/// A read includes at most the additions that began before its end, and were not refused.
+fn highest_total(entries: &[Entry], read: &Entry) -> i64 {
+    let may_count = |entry: &&Entry| {
+        entry.call < read.returned() && !matches!(entry.output(), Some(Answer::Failed(_)))
+    };
+    entries.iter().filter(may_count).filter_map(|entry| added(&entry.input)).sum()
 }
