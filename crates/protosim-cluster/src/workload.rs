@@ -19,7 +19,7 @@ use std::sync::Arc;
 use dyn_clone::DynClone;
 use protosim_engine::engine::{NodeIndex, NodeSet, Time};
 use protosim_engine::faults::{Fault, FaultId};
-use protosim_engine::run::{Finding, Outcome, PropertyResult};
+use protosim_engine::run::{Finding, Outcome, PropertyResult, Symptoms};
 use protosim_engine::scenario::source_location::Path;
 use protosim_engine::scenario::validate::Validation;
 use protosim_kernel::Packet;
@@ -155,6 +155,8 @@ pub struct Judgement {
     pub results: Vec<PropertyResult>,
     /// The names of the tests that it has skipped.
     pub skipped_tests: Vec<String>,
+    /// The places that were wrong along with each finding. A sweep groups signatures by them.
+    pub symptoms: Symptoms,
 }
 
 /// Observes a run without changing it. A coordinator reads its recorder through

@@ -85,6 +85,7 @@ impl Simulation {
             effects: effects::of(monitor, &scenario),
             requests: request_counts(&world, &scenario),
             skipped_tests: judgement.skipped_tests,
+            symptoms: judgement.symptoms,
             properties,
             suspects,
             lost_writes: monitor.record.lost_writes.clone(),
@@ -118,13 +119,14 @@ impl Simulation {
             return combined;
         }
         for coordinator in self.phases.coordinators.clone() {
-            let Judgement { findings, unknown, properties, results, skipped_tests } =
+            let Judgement { findings, unknown, properties, results, skipped_tests, symptoms } =
                 coordinator.judge(self);
             combined.findings.extend(findings);
             combined.unknown = combined.unknown.or(unknown);
             combined.properties.extend(properties);
             combined.results.extend(results);
             combined.skipped_tests.extend(skipped_tests);
+            combined.symptoms.merge(&symptoms);
         }
         combined
     }

@@ -29,6 +29,7 @@ mod outcome;
 pub mod panics;
 mod prepare;
 mod programs;
+mod symptoms;
 mod watch;
 pub mod watchdog;
 
@@ -49,4 +50,5 @@ pub use programs::{
     LostWrite, MachineFile, ProgramDetails, PropertyResult, PropertyStatus, RequestCounts,
     RunningProgram,
 };
+pub use symptoms::Symptoms;
 pub use watch::{RunObserver, Watch};

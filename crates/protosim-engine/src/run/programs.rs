@@ -19,6 +19,8 @@ pub struct ProgramDetails {
     pub requests: RequestCounts,
     /// The names of the tests that its workloads have skipped.
     pub skipped_tests: Vec<String>,
+    /// The places that were wrong along with each finding, if its workload knows them.
+    pub symptoms: super::Symptoms,
     /// Each property of the test.
     pub properties: Vec<PropertyResult>,
     /// Events that often cause a failure, such as an error of a disk. Each text begins

@@ -1,14 +1,13 @@
 //! Groups the signatures of a sweep into findings, each of which is shrunk and reported once.
 //!
 //! One bug can violate several properties: a change that is never logged is missing on a replica,
-//! and also after a restart. Signatures are *related* if one run has shown them at the same place.
-//! One bug can also fail several tests, or change several paths. Those always fail together.
+//! and also after a restart. So a signature joins a more frequent one if it has never occurred
+//! without damage at that one's place in the same object. One bug can also fail several tests.
+//! Their signatures are joined if they occur in exactly the same runs.
 //!
 //! Both are only evidence, so each signature keeps its own entry in a list of known failures.
 
 use std::cmp::Reverse;
-
-use protosim_engine::run::{Outcome, STEP};
 
 use super::summary::{Known, Summary};
 
@@ -24,23 +23,6 @@ pub struct Group {
     pub also: Vec<u64>,
 }
 
-/// The pairs of related signatures in a run, the smaller one first.
-pub(super) fn related(outcome: &Outcome) -> Vec<(u64, u64)> {
-    let mut pairs = Vec::new();
-    for one in outcome.findings() {
-        // A kind of step is too wide a place: many bugs show in each.
-        if one.place.is_empty() || one.place.starts_with(STEP) {
-            continue;
-        }
-        for other in outcome.findings() {
-            if one.place == other.place && one.signature() < other.signature() {
-                pairs.push((one.signature(), other.signature()));
-            }
-        }
-    }
-    pairs
-}
-
 /// The groups of a sweep, the most frequent first. None has both known and new signatures.
 #[must_use]
 pub fn of(summary: &Summary, known: &Known) -> Vec<Group> {
@@ -50,8 +32,8 @@ pub fn of(summary: &Summary, known: &Known) -> Vec<Group> {
     let mut groups = Vec::<Group>::new();
     for signature in signatures {
         let fits = |main: u64| {
-            let is_related = summary.related.contains(&(main.min(signature), main.max(signature)));
-            (is_related || fail_together(summary, main, signature))
+            let place = &summary.failures[&main][0].finding.place;
+            (summary.symptoms.implies(signature, place) || fail_together(summary, main, signature))
                 && known.contains_key(&main) == known.contains_key(&signature)
         };
         match groups.iter_mut().find(|group| fits(group.main)) {

@@ -13,7 +13,7 @@ use std::num::Wrapping;
 use protosim_engine::engine::Seed;
 use protosim_engine::faults::Fault;
 use protosim_engine::run::{
-    Coverage, Effects, FaultCounts, Finding, Outcome, RequestCounts, Verdict,
+    Coverage, Effects, FaultCounts, Finding, Outcome, RequestCounts, Symptoms, Verdict,
 };
 use protosim_engine::scenario::Overrides;
 use serde::{Deserialize, Serialize};
@@ -162,9 +162,9 @@ pub struct Summary {
     /// For each signature, the sum of the hashes of its runs. Equal sums mean the same runs.
     #[serde(default, skip_serializing_if = "BTreeMap::is_empty")]
     pub runs_by_signature: BTreeMap<u64, Wrapping<u64>>,
-    /// The pairs of signatures that one run has shown at the same place, the smaller one first.
-    #[serde(default, skip_serializing_if = "BTreeSet::is_empty")]
-    pub related: BTreeSet<(u64, u64)>,
+    /// The places that were wrong whenever a signature occurred.
+    #[serde(default)]
+    pub symptoms: Symptoms,
     /// The smallest seeds without a verdict, and the budget that ran out.
     pub unknowns: BTreeMap<Seed, String>,
 }
@@ -191,6 +191,7 @@ impl Summary {
 
         if let Some(details) = &outcome.programs {
             self.effects.merge(&details.effects);
+            self.symptoms.merge(&details.symptoms);
             self.skipped_tests.extend(details.skipped_tests.iter().cloned());
             // Any other run has ended early for a reason that it reports itself.
             if outcome.verdict == Verdict::Pass {
@@ -218,7 +219,6 @@ impl Summary {
             Verdict::Fail(_) => self.failed += 1,
         }
 
-        self.related.extend(super::groups::related(outcome));
         let mut earlier = Vec::new();
         for finding in outcome.findings() {
             if earlier.contains(&finding.signature()) {
@@ -317,7 +317,7 @@ impl Summary {
         for (signature, runs) in other.runs_by_signature {
             *self.runs_by_signature.entry(signature).or_default() += runs;
         }
-        self.related.extend(other.related);
+        self.symptoms.merge(&other.symptoms);
         self.unknowns.extend(other.unknowns);
         self.trim();
     }

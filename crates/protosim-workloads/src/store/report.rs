@@ -11,7 +11,7 @@ use std::collections::{BTreeMap, BTreeSet};
 
 use protosim_cluster::config::Config;
 use protosim_engine::format::{self, counted};
-use protosim_engine::run::{Finding, FindingKind};
+use protosim_engine::run::{Finding, FindingKind, Symptoms};
 use serde_json::Value;
 
 use super::cause::Cause;
@@ -51,7 +51,13 @@ impl Report<'_> {
     ///
     /// One bug often changes several paths, such as a list and its length. So paths that differ in
     /// exactly the same owners are one finding. Another bug shows in other owners, and stays apart.
-    pub(super) fn differences(&self, owners: &BTreeSet<Owner>, expected: &Dump) -> Vec<Finding> {
+    /// `symptoms` gets the paths that differ in all owners of a finding, and perhaps in others too.
+    pub(super) fn differences(
+        &self,
+        owners: &BTreeSet<Owner>,
+        expected: &Dump,
+        symptoms: &mut Symptoms,
+    ) -> Vec<Finding> {
         let mut by_place = BTreeMap::<String, BTreeSet<Owner>>::new();
         for owner in owners {
             for difference in self.compare(*owner, expected) {
@@ -69,8 +75,10 @@ impl Report<'_> {
                 // The user reads the parts of a dump with separate commands. In a run with few
                 // sequences, two bugs in different parts would often coincide.
                 let is_same_part = difference.place().split('/').next() == place.split('/').next();
-                is_same_part && by_place[difference.place()] == *owners
+                is_same_part && by_place[difference.place()].is_superset(owners)
             });
+            let places = differences.iter().map(|each| each.place().to_owned()).collect();
+            differences.retain(|difference| by_place[difference.place()] == *owners);
             if outermost(&differences) != Some(place) {
                 continue;
             }
@@ -84,7 +92,9 @@ impl Report<'_> {
                 if shown.insert(owner) { self.commands(&[owner]) } else { String::new() },
                 self.values(&differences),
             );
-            findings.push(self.finding(property, place.clone(), message));
+            let finding = self.finding(property, place.clone(), message);
+            symptoms.record(finding.signature(), &places);
+            findings.push(finding);
         }
         findings
     }

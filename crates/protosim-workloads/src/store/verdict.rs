@@ -15,7 +15,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::rc::Rc;
 
 use protosim_cluster::config::FaultKind;
-use protosim_engine::run::Finding;
+use protosim_engine::run::{Finding, Symptoms};
 
 use super::cause::Cause;
 use super::coordinator::StoreCoordinator;
@@ -30,6 +30,8 @@ type Twins<'a> = &'a mut dyn FnMut(Twin) -> Result<Rc<Dump>, String>;
 /// The result of all comparisons of a run.
 pub(crate) struct Verdict {
     pub(crate) findings: Vec<Finding>,
+    /// The paths that differ along with that of each finding.
+    pub(crate) symptoms: Symptoms,
     /// Whether a sequence was left out, because the time of one of its effects is unknown.
     pub(crate) has_skipped: bool,
 }
@@ -42,6 +44,7 @@ pub(crate) struct Verdict {
 pub(crate) fn judge(coordinator: &StoreCoordinator, twins: Twins<'_>) -> Result<Verdict, String> {
     let StoreCoordinator { config, store, script, journal, .. } = coordinator;
     let mut findings = Vec::<Finding>::new();
+    let mut symptoms = Symptoms::default();
     let mut has_skipped = false;
     let owned = &journal::commands(&script.batches);
     for comparison in &journal.comparisons {
@@ -54,7 +57,8 @@ pub(crate) fn judge(coordinator: &StoreCoordinator, twins: Twins<'_>) -> Result<
             journal,
             comparison,
         };
-        let mut judge = Judge { report, twins: &mut *twins, dumps: BTreeMap::new() };
+        let mut judge =
+            Judge { report, twins: &mut *twins, dumps: BTreeMap::new(), symptoms: &mut symptoms };
         has_skipped |= !judge.uncertain().is_empty();
         let new = match judge.findings() {
             Ok(new) => new,
@@ -68,7 +72,7 @@ pub(crate) fn judge(coordinator: &StoreCoordinator, twins: Twins<'_>) -> Result<
             }
         }
     }
-    Ok(Verdict { findings, has_skipped })
+    Ok(Verdict { findings, symptoms, has_skipped })
 }
 
 /// Judges one comparison.
@@ -77,6 +81,7 @@ struct Judge<'a> {
     twins: Twins<'a>,
     /// The dumps of twins so far, by their points and by whether they restart.
     dumps: BTreeMap<(usize, bool), Rc<Dump>>,
+    symptoms: &'a mut Symptoms,
 }
 
 /// The earliest points that a dump may equal.
@@ -138,7 +143,7 @@ impl<'a> Judge<'a> {
                 expected.insert(owner, nearest[&owner].clone());
             }
         }
-        findings.extend(self.report.differences(&differing, &expected));
+        findings.extend(self.report.differences(&differing, &expected, self.symptoms));
         Ok(findings)
     }
 
@@ -184,7 +189,9 @@ impl<'a> Judge<'a> {
         for (path, owners) in by_path {
             let Some(owner) = self.report.shortest(owners.iter().copied()) else { continue };
             let expected = self.twin(floor.of(owner), false)?;
-            findings.push(self.report.lost(owner, &expected, path, owners.len()));
+            let finding = self.report.lost(owner, &expected, path.clone(), owners.len());
+            self.symptoms.record(finding.signature(), &path.into_iter().collect());
+            findings.push(finding);
         }
         Ok(findings)
     }

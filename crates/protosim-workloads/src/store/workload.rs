@@ -119,8 +119,9 @@ impl Coordinator for StoreCoordinator {
         }
 
         match verdict::judge(self, &mut |twin| dump_of(simulation, twin)) {
-            Ok(verdict::Verdict { findings, has_skipped }) => {
+            Ok(verdict::Verdict { findings, symptoms, has_skipped }) => {
                 judgement.findings = findings;
+                judgement.symptoms = symptoms;
                 if has_skipped {
                     simulation.waive("sequences with a command whose outcome is unknown");
                 }
