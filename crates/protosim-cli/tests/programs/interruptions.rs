@@ -31,7 +31,7 @@ fn interrupted_check_does_not_pass_a_partial_history() {
     project.write("start", HISTORY);
     project.shell("mkfifo pipe");
     let interrupt = "cat start >&3; kill $pid
-        until grep -q stopping target/log; do sleep 0.02; done; exec 3>&-";
+        until grep -q stopping target/log || ! kill -0 $pid; do sleep 0.02; done; exec 3>&-";
     project
         .run_and_meanwhile("check pipe", "exec 3>pipe", interrupt)
         .exits(exit::INTERRUPTED)

@@ -240,6 +240,8 @@ fn count_failures(
     context.wall_ns = stopwatch.ns();
     context.cpu_ns = cpu_ns();
     context.is_interrupted = is_interrupted();
+    system.check_host();
+    context.host_change = system.host_changes().stop_reason();
     let record = SweepRecord::of("sweep", &summary, &context, Vec::new()).with_failures(failures);
     args.conclusion.output.print(&record, &text::sweep(&summary, &context, Palette::Ansi))?;
     Ok(context.exit_code(&summary))

@@ -29,7 +29,7 @@ use std::thread;
 
 use protosim_engine::engine::Seed;
 use protosim_engine::format::{count, counted};
-use protosim_engine::run::{NOT_SIMULATED, Outcome, Verdict, panics};
+use protosim_engine::run::{Effects, NOT_SIMULATED, Outcome, Verdict, panics};
 use protosim_engine::scenario::{Overrides, Profile, Scenario};
 use protosim_engine::system::System;
 
@@ -151,7 +151,8 @@ impl Sweep {
     ///
     /// # Errors
     ///
-    /// With the first schedule that fails, or else the first one without a verdict.
+    /// With the first schedule that fails, or else the first one without a verdict. Also if no
+    /// fault had an effect.
     pub fn explore(&self, faults: u32) -> Result<u64, Failed> {
         let environment = self.environment()?;
         let requests = self.overrides.requests.or(Some(EXPLORED_REQUESTS));
@@ -170,9 +171,13 @@ impl Sweep {
         let stages = plan.stages();
         let mut progress = Progress::start();
         let mut unknown = None;
+        let mut effects = Effects::default();
         let flow = explore(&self.system, &bases, &plan, |Explored { stage, scenario, outcome }| {
             progress
                 .count(|| format!("stage {} of {}: {}", stage + 1, stages.len(), stages[stage]));
+            if let Some(details) = &outcome.programs {
+                effects.merge(&details.effects);
+            }
             match outcome.verdict {
                 Verdict::Fail(_) => return ControlFlow::Break((scenario, outcome)),
                 Verdict::Unknown(_) if unknown.is_none() => unknown = Some((scenario, outcome)),
@@ -187,6 +192,9 @@ impl Sweep {
             }
             None if progress.runs == 0 => {
                 Err(Failed::because("the test allows no fault to explore"))
+            }
+            None if effects.is_vacuous() => {
+                Err(Failed::because(format!("all runs passed, but {VACUOUS}: allow other faults")))
             }
             None => Ok(progress.runs),
         }
