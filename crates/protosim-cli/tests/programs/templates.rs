@@ -151,6 +151,23 @@ fn power_loss_may_take_only_what_the_promise_allows() {
 }
 
 #[test]
+fn later_command_of_the_same_client_shows_that_a_single_one_is_lost() {
+    let project = store("", "lazy splits", "", "clients = 2");
+    let batches: &[&[&str]] = &[&["set seq003 a", "set seq001 a"]];
+    run(&project, batches, &[stop("power-loss", "1s")], None)
+        .has(exit::SAFETY, &["lost although later ones are not"]);
+}
+
+#[test]
+fn half_of_an_acknowledged_command_is_named_after_what_is_missing() {
+    let project = store("", "", "[faults]\nkinds = ['kill']", "");
+    let unlogged = "if verb == 'set' and not is_copy: own['unlogged'] = [1, 2, 3]\n    own[verb] =";
+    project.write("store.py", project.read("store.py").replace("own[verb] =", unlogged));
+    run(&project, &[&["add seq000 1"], &["set seq000 a"]], &[stop("kill", "1s")], None)
+        .has(exit::SAFETY, &["after a kill, the dump differs at value/unlogged"]);
+}
+
+#[test]
 fn power_loss_can_wait_for_a_reply_that_comes_before_a_sync() {
     let on = json!({"moment": "event", "kind": "Unsynced"});
     let step = [json!({"on": on, "do": {"power-loss": {"node": "db"}}, "for": "10ms"})];

@@ -593,6 +593,6 @@ fn dump_commands(store: &Store, script: &Script) -> Vec<DumpCommand> {
 }
 
 /// The index of the client that sends the commands of `owner`.
-fn client_of(owner: Owner, clients: usize) -> usize {
+pub(super) fn client_of(owner: Owner, clients: usize) -> usize {
     owner.map_or(0, |id| usize::from(id.0) % clients)
 }

@@ -34,8 +34,8 @@ pub(super) struct Report<'a> {
     pub(super) config: &'a Config,
     pub(super) store: &'a Store,
     pub(super) script: &'a Script,
-    /// Whether one client sends all commands, so that they have a single order.
-    pub(super) is_ordered: bool,
+    /// The number of clients. Only the commands of one client have a known order.
+    pub(super) clients: usize,
     pub(super) owned: &'a Commands<'a>,
     pub(super) journal: &'a Journal,
     pub(super) comparison: &'a Comparison,

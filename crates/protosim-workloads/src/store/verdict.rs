@@ -12,13 +12,14 @@
 //! sent together.
 
 use std::collections::{BTreeMap, BTreeSet};
+use std::path::Path;
 use std::rc::Rc;
 
 use protosim_cluster::config::FaultKind;
 use protosim_engine::run::{Finding, Symptoms};
 
 use super::cause::Cause;
-use super::coordinator::StoreCoordinator;
+use super::coordinator::{StoreCoordinator, client_of};
 use super::dump::{Difference, Dump, Reply, Response};
 use super::journal::{self, Comparison, Twin};
 use super::report::Report;
@@ -52,7 +53,7 @@ pub(crate) fn judge(coordinator: &StoreCoordinator, twins: Twins<'_>) -> Result<
             config,
             store,
             script,
-            is_ordered: coordinator.clients == 1,
+            clients: coordinator.clients.into(),
             owned,
             journal,
             comparison,
@@ -160,7 +161,11 @@ impl<'a> Judge<'a> {
         let mut nearest = self.twin(last, false)?;
         for point in (floor.of(owner).saturating_sub(1)..last).rev() {
             let twin = self.twin(point, false)?;
-            if distance(&twin) < distance(&nearest) {
+            // Without a command that had to survive, a twin may explain differences, but not add
+            // any. Otherwise the half of a command that was kept would be reported as wrong.
+            let is_candidate = point >= floor.of(owner)
+                || are_within(&report.compare(owner, &twin), &report.compare(owner, &nearest));
+            if is_candidate && distance(&twin) < distance(&nearest) {
                 nearest = twin;
             }
         }
@@ -225,12 +230,11 @@ impl<'a> Judge<'a> {
     ) -> Result<bool, String> {
         let before = self.twin(point, false)?;
         let after = self.twin(point + 1, false)?;
-        // With several clients, no command of the same batch is known to be later.
-        let mut later = BTreeSet::new();
-        if self.report.is_ordered {
-            let batch = self.commands(point).map(|(command, _)| command.owner);
-            later.extend(batch.skip_while(|other| *other != owner));
-        }
+        // Within a batch, only the commands of the same client are known to be later.
+        let client = |owner| client_of(owner, self.report.clients);
+        let batch = self.commands(point).map(|(command, _)| command.owner);
+        let mut later: BTreeSet<_> = batch.skip_while(|other| *other != owner).collect();
+        later.retain(|other| client(*other) == client(owner));
         Ok(others.keys().any(|other| {
             !self.agrees(*other, &before) && (later.contains(other) || !self.agrees(*other, &after))
         }))
@@ -355,7 +359,7 @@ impl<'a> Judge<'a> {
         let Some((&behind, &lowest)) = behind.filter(|(_, point)| **point < last) else {
             return Ok(None);
         };
-        if !self.report.is_ordered {
+        if self.report.clients > 1 {
             return Ok(None);
         }
 
@@ -373,4 +377,11 @@ impl<'a> Judge<'a> {
         }
         Ok(ahead.map(|ahead| self.report.hole(behind, ahead)))
     }
+}
+
+/// Whether each of the `inner` differences is at or below the path of an `outer` one.
+fn are_within(inner: &[Difference<'_>], outer: &[Difference<'_>]) -> bool {
+    inner
+        .iter()
+        .all(|inner| outer.iter().any(|outer| Path::new(&inner.path).starts_with(&outer.path)))
 }
