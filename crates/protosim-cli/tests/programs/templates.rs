@@ -156,6 +156,11 @@ fn later_command_of_the_same_client_shows_that_a_single_one_is_lost() {
     let batches: &[&[&str]] = &[&["set seq003 a", "set seq001 a"]];
     run(&project, batches, &[stop("power-loss", "1s")], None)
         .has(exit::SAFETY, &["lost although later ones are not"]);
+
+    let mostly_lost: &[&[&str]] =
+        &[&["set seq003 a", "set seq001 a", "set seq005 a", "set seq007 a"]];
+    run(&project, mostly_lost, &[stop("power-loss", "1s")], None)
+        .has(exit::SAFETY, &["is lost, in 3"]);
 }
 
 #[test]

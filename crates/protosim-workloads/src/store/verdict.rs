@@ -182,10 +182,10 @@ impl<'a> Judge<'a> {
         // If all of the latest commands are lost, it does not matter which they were. A single lost
         // one is named by its path, so that it hides no other cause.
         let mut by_path = BTreeMap::<Option<String>, BTreeSet<Owner>>::new();
-        for (owner, point) in lost {
+        for (&owner, &point) in &lost {
             // Only the first lost command names the path. Later ones may be lost to another bug.
             let expected = self.twin(point + 1, false)?;
-            let is_single = self.keeps_later(owner, point, allowed)?;
+            let is_single = self.keeps_later(owner, point, allowed, &lost)?;
             let path = if is_single { self.report.pattern(owner, &expected) } else { None };
             by_path.entry(path).or_default().insert(owner);
         }
@@ -221,23 +221,30 @@ impl<'a> Judge<'a> {
         Ok(explained)
     }
 
-    /// Whether one of the `others` has kept a command that came after that of `owner` at `point`.
+    /// Whether most commands after that of `owner` at `point` have survived: in `others`, which are
+    /// correct, and not in `lost`. One alone is no proof, because another bug can mimic its effect.
     fn keeps_later(
         &mut self,
         owner: Owner,
         point: usize,
         others: &BTreeMap<Owner, usize>,
+        lost: &BTreeMap<Owner, usize>,
     ) -> Result<bool, String> {
         let before = self.twin(point, false)?;
         let after = self.twin(point + 1, false)?;
         // Within a batch, only the commands of the same client are known to be later.
         let client = |owner| client_of(owner, self.report.clients);
         let batch = self.commands(point).map(|(command, _)| command.owner);
-        let mut later: BTreeSet<_> = batch.skip_while(|other| *other != owner).collect();
+        let mut later: BTreeSet<_> = batch.skip_while(|other| *other != owner).skip(1).collect();
         later.retain(|other| client(*other) == client(owner));
-        Ok(others.keys().any(|other| {
-            !self.agrees(*other, &before) && (later.contains(other) || !self.agrees(*other, &after))
-        }))
+        let kept = others.keys().filter(|other| {
+            !self.agrees(**other, &before)
+                && (later.contains(other) || !self.agrees(**other, &after))
+        });
+        let missing = lost
+            .iter()
+            .filter(|(other, at)| **at > point || **at == point && later.contains(other));
+        Ok(kept.count() > missing.count())
     }
 
     fn agrees(&self, owner: Owner, twin: &Dump) -> bool {
