@@ -185,8 +185,8 @@ pub enum Change {
     Resize(Range<u64>),
 }
 
-/// A file of the host. Times, owners and inode numbers are left out, because they differ between
-/// hosts with equal files.
+/// A file of the host. Owners and inode numbers are left out, because they differ between hosts
+/// with equal files.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub enum HostFile {
     /// A regular file.
@@ -195,6 +195,8 @@ pub enum HostFile {
         size: u64,
         /// Whether it may be executed.
         is_executable: bool,
+        /// The real modification time, in seconds since 1970. Programs must not see it.
+        modified: u64,
     },
     /// A directory, whose entries are asked for separately.
     Directory,

@@ -32,6 +32,7 @@ mod report;
 mod settings;
 mod signatures;
 mod simulation;
+mod starts;
 mod store;
 mod suites;
 mod support;

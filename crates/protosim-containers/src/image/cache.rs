@@ -18,6 +18,9 @@ use super::root::Tree;
 use super::unpacked::Image;
 use crate::{Diagnostic, Result};
 
+/// Ends the name of each entry, so that runs do not depend on which version has unpacked an image.
+const FORMAT: &str = "v2";
+
 const CONFIG: &str = "config.json";
 const ATTRIBUTES: &str = "attributes.json";
 const ROOT: &str = "root";
@@ -49,7 +52,7 @@ impl Cache {
     }
 
     fn entry(&self, section: &str, digest: &Digest) -> PathBuf {
-        self.directory.join(section).join(digest.hex())
+        self.directory.join(section).join(format!("{}.{FORMAT}", digest.hex()))
     }
 
     /// The image that is known under a name, or else the one from `fetch`.

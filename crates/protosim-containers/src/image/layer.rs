@@ -7,6 +7,7 @@
 use std::fs::{self, File};
 use std::io::{self, BufReader, Read};
 use std::path::{Component, Path};
+use std::time::{Duration, UNIX_EPOCH};
 
 use protosim_decompress::decompress;
 use serde::{Deserialize, Serialize};
@@ -85,7 +86,11 @@ fn extract(archive: &mut dyn Read, directory: &Path) -> Result<Vec<Entry>> {
             _ => Kind::Special,
         };
         if let Kind::File = kind {
-            io::copy(&mut member, &mut File::create(directory.join(entries.len().to_string()))?)?;
+            let mut file = File::create(directory.join(entries.len().to_string()))?;
+            io::copy(&mut member, &mut file)?;
+            // The time decides whether the bytecode of a Python module is stale.
+            let modified = Duration::from_secs(member.header().mtime().unwrap_or(0));
+            file.set_modified(UNIX_EPOCH.checked_add(modified).unwrap_or(UNIX_EPOCH))?;
         }
         entries.push(Entry { path: normalize(&member.path()?), kind, attributes });
     }

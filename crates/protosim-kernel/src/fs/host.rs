@@ -1,7 +1,7 @@
 //! Read-only access to the host's files, such as programs and libraries.
 //!
 //! All that a program learns about them follows from their paths and contents. Real timestamps
-//! would make a run differ between hosts.
+//! would make a run differ between hosts, so they only decide whether Python's bytecode is stale.
 //!
 //! The *host* is the real computer. The kernel does no I/O itself, so `read`, `stat` and path
 //! lookups come here, and these functions ask the `Platform`.
@@ -48,28 +48,43 @@ pub(super) fn modified(platform: &mut dyn Platform, path: &str) -> Nanos {
     compiled_at(platform, path).unwrap_or(EPOCH)
 }
 
-/// The time that the bytecode of an installed Python module expects of its source (PEP 552).
-///
-/// With any other, Python compiles its libraries at each start. The user's own modules may have
-/// been edited since they were compiled, so they don't get it.
+/// The time that the bytecode of a Python module expects of its source (PEP 552). With any other,
+/// Python compiles the module again at each start.
 fn compiled_at(platform: &mut dyn Platform, path: &str) -> Option<Nanos> {
     let (directory, module) = path.strip_suffix(".py")?.rsplit_once('/')?;
+    let HostFile::Regular { modified, .. } = platform.host_file(path)? else { return None };
     let cache = format!("{directory}/__pycache__");
-    let is_installed = ["/lib/python", "/lib64/python"].iter().any(|part| path.contains(part));
-    if !is_installed || platform.host_file(&cache)? != HostFile::Directory {
+    if platform.host_file(&cache)? != HostFile::Directory {
         return None;
     }
 
+    // Each version of Python, and pytest, has a file of its own.
     let prefix = format!("{module}.");
-    let name =
-        platform.host_directory(&cache).into_iter().find(|name| name.starts_with(&prefix))?;
+    let names = platform.host_directory(&cache);
+    let names = names.iter().filter(|name| name.starts_with(&prefix));
+    let mut times = names.filter_map(|name| source_time(platform, &format!("{cache}/{name}")));
 
+    // Copying an installation often loses its times, and its modules are not edited.
+    let is_installed = ["/lib/python", "/lib64/python"].iter().any(|part| path.contains(part));
+    if is_installed {
+        return times.next().map(|seconds| seconds * SECOND);
+    }
+
+    // The bytecode of the user's own modules counts only if Python would accept it on the host.
+    let seconds = times.find(|seconds| *seconds == modified)?;
+    // Python will not read the source, but an edit must still count as a change of the run's input.
+    read(platform, path, 0, 1).ok()?;
+    Some(seconds * SECOND)
+}
+
+/// The source's time in the header of a bytecode file, in seconds.
+fn source_time(platform: &mut dyn Platform, bytecode: &str) -> Option<u64> {
     // The header has four words: a magic number, flags, the source's time, and its size. Any flag
     // means that the source is checked by its hash instead.
-    let header = read(platform, &format!("{cache}/{name}"), 0, <[u32; 4]>::SIZE).ok()?;
+    let header = read(platform, bytecode, 0, <[u32; 4]>::SIZE).ok()?;
     if header.len() != <[u32; 4]>::SIZE {
         return None;
     }
     let [_, flags, seconds, _] = <[u32; 4]>::from_bytes(&header);
-    if flags == 0 { Some(u64::from(seconds) * SECOND) } else { None }
+    if flags == 0 { Some(seconds.into()) } else { None }
 }

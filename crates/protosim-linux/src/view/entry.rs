@@ -121,7 +121,7 @@ impl Entry {
             Some(HostFile::Forbidden { .. }) => return "unreadable".to_owned(),
             Some(HostFile::Link(target)) => return format!("link {}", target.escape_debug()),
             Some(HostFile::Directory) => "directory".to_owned(),
-            Some(HostFile::Regular { size, is_executable }) => {
+            Some(HostFile::Regular { size, is_executable, .. }) => {
                 format!("{} size={size}", if *is_executable { "executable" } else { "file" })
             }
         };
@@ -181,9 +181,16 @@ fn visible_file(path: &Path, metadata: &Metadata, options: &Options) -> Option<H
         // Devices, sockets and pipes would lead out of the simulation.
         (false, false) => None,
         (true, _) if is_executable => Some(HostFile::Directory),
-        (_, true) if is_readable => Some(HostFile::Regular { size: metadata.len(), is_executable }),
+        (_, true) if is_readable => {
+            let modified = seconds_since_1970(metadata).unwrap_or(0);
+            Some(HostFile::Regular { size: metadata.len(), is_executable, modified })
+        }
         (is_directory, _) => Some(HostFile::Forbidden { is_directory }),
     }
+}
+
+fn seconds_since_1970(metadata: &Metadata) -> Option<u64> {
+    Some(metadata.modified().ok()?.duration_since(SystemTime::UNIX_EPOCH).ok()?.as_secs())
 }
 
 #[cfg(unix)]
