@@ -10,6 +10,7 @@ use crate::descriptors::{self, FileId, OpenFile};
 use crate::kernel::Kernel;
 use crate::platform::{Platform, Space};
 use crate::process::{Pid, Process, Thread};
+use crate::wait_queues::Channel;
 
 /// The value that a call returns to the program, or the reason why it does not.
 pub(crate) type Outcome<T = u64> = Result<T, Stop>;
@@ -19,9 +20,8 @@ pub(crate) type Outcome<T = u64> = Result<T, Stop>;
 pub(crate) enum Stop {
     Failed(Errno),
     /// The thread sleeps. Its handler runs again from the top, with the same [`Attempt`], at
-    /// `until` and whenever something has changed: another call has finished or advanced, a packet
-    /// has arrived, or a timer has fired. So a handler must be repeatable up to the point where it
-    /// blocks.
+    /// `until` and after each wakeup: see [`Call::wait_on`]. So a handler must be repeatable up to
+    /// the point where it blocks.
     Blocked {
         until: Option<Nanos>,
         on_signal: OnSignal,
@@ -73,6 +73,8 @@ pub(crate) struct Attempt {
     /// Whether the call has a reference to `file`. As on Linux, a blocked call goes on with its
     /// file even if another thread closes the descriptor.
     pub(crate) holds_file: bool,
+    /// What the current attempt waits for. `None` stands for [`Channel::Anything`].
+    pub(crate) channels: Option<Vec<Channel>>,
 }
 
 impl Attempt {
@@ -83,7 +85,7 @@ impl Attempt {
     }
 
     /// Keeps the call's file open while the call is blocked.
-    pub(crate) fn hold_file(&mut self, kernel: &mut Kernel) {
+    pub(crate) fn hold_file(&mut self, kernel: &Kernel) {
         if !self.holds_file
             && let Some(file) = self.file
             && kernel.files.get(file).is_some()

@@ -23,6 +23,13 @@ pub(crate) enum Console {
     Output(Job, Stream),
 }
 
+impl Console {
+    pub(crate) const fn job(self) -> Job {
+        let (Self::Input(job) | Self::Output(job, _)) = self;
+        job
+    }
+}
+
 /// The unread standard input of a job.
 #[derive(Clone, Debug, Default)]
 struct Input {
@@ -66,7 +73,7 @@ pub(crate) fn read(
     let Console::Input(job) = console else { return Err(Errno::EBADF.into()) };
     let input = call.kernel.consoles.inputs.entry(job).or_default();
     if input.bytes.is_empty() && !input.is_closed && size > 0 {
-        return Err(poll::would_block(call.kernel, id));
+        return Err(poll::would_block(call, id));
     }
     Ok(input.bytes.drain(..size.min(input.bytes.len())).collect())
 }

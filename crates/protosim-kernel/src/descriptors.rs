@@ -4,6 +4,7 @@
 //! [`OpenFile`], which gives access to an [`Object`] such as a socket. Open files are reference
 //! counted by hand, because closing one needs the whole kernel, and a snapshot must be a deep copy.
 
+use std::cell::Cell;
 use std::collections::BTreeMap;
 use std::ops::{Index, IndexMut};
 
@@ -13,6 +14,8 @@ use crate::console::{self, Console};
 use crate::kernel::Kernel;
 use crate::platform::Platform;
 use crate::process::{Pid, SignalSet};
+use crate::tracked::Tracked;
+use crate::wait_queues::Channel;
 use crate::{fs, net, poll, terminal};
 
 /// Identifies an open file. The numbers of closed files are not used again.
@@ -48,8 +51,9 @@ pub(crate) struct OpenFile {
     pub(crate) object: Object,
     /// The access mode and the status flags, as `F_GETFL` returns them.
     pub(crate) flags: u32,
-    /// Counts its users, such as descriptors, mappings and blocked calls.
-    references: u32,
+    /// Counts its users, such as descriptors, mappings and blocked calls. It is a cell so that
+    /// counting wakes nobody.
+    references: Cell<u32>,
 }
 
 impl OpenFile {
@@ -69,7 +73,7 @@ impl OpenFile {
 /// The open files of a machine.
 #[derive(Clone, Debug, Default)]
 pub(crate) struct OpenFiles {
-    files: BTreeMap<FileId, OpenFile>,
+    files: Tracked<FileId, OpenFile>,
     /// The number of files ever opened, which is also the latest ID.
     opened: u64,
 }
@@ -78,7 +82,7 @@ impl OpenFiles {
     /// Adds a file with one reference, which belongs to the caller.
     pub(crate) fn insert(&mut self, object: Object, flags: u32) -> FileId {
         self.opened += 1;
-        let file = OpenFile { object, flags: flags & !O_CLOEXEC, references: 1 };
+        let file = OpenFile { object, flags: flags & !O_CLOEXEC, references: Cell::new(1) };
         self.files.insert(FileId(self.opened), file);
         FileId(self.opened)
     }
@@ -97,8 +101,13 @@ impl OpenFiles {
     }
 
     /// Adds a reference, which [`release`] must remove.
-    pub(crate) fn retain(&mut self, id: FileId) {
-        self[id].references += 1;
+    pub(crate) fn retain(&self, id: FileId) {
+        self[id].references.update(|count| count + 1);
+    }
+
+    /// Takes one of the files that may have changed.
+    pub(crate) fn pop_dirty(&mut self) -> Option<FileId> {
+        self.files.pop_dirty()
     }
 }
 
@@ -118,13 +127,15 @@ impl IndexMut<FileId> for OpenFiles {
 
 /// Removes a reference. The last one closes the file.
 pub(crate) fn release(kernel: &mut Kernel, platform: &mut dyn Platform, id: FileId) {
-    kernel.files[id].references -= 1;
-    if kernel.files[id].references > 0 {
+    let references = &kernel.files[id].references;
+    references.update(|count| count - 1);
+    if references.get() > 0 {
         return;
     }
 
-    // The close may unblock other threads, such as the reader of a pipe.
-    kernel.changes += 1;
+    poll::epoll::file_closed(kernel, id);
+    // The close may unblock other threads, such as one that waits for a lock.
+    kernel.wait_queues.notify(Channel::Anything);
     match kernel.files.files.remove(&id).expect("the file was just used").object {
         Object::Node(handle) => fs::close(kernel, platform, id, &handle),
         Object::Socket(socket) => net::close(kernel, platform, socket),

@@ -19,6 +19,7 @@ use crate::process::scheduler::Scheduler;
 use crate::random::Seed;
 use crate::regions::Regions;
 use crate::terminal::Terminals;
+use crate::wait_queues::WaitQueues;
 
 /// Everything that a machine knows, except the memory of its programs. A snapshot is a clone.
 #[derive(Clone, Debug)]
@@ -39,9 +40,7 @@ pub(crate) struct Kernel {
     pub(crate) terminals: Terminals,
     /// The events that the simulator has not collected yet.
     pub(crate) events: Vec<Event>,
-    /// Counts what may end the wait of a blocked call. There are no wait queues: the scheduler
-    /// retries blocked calls whenever this has grown.
-    pub(crate) changes: u64,
+    pub(crate) wait_queues: WaitQueues,
     /// The allocator of the memory that processes can share.
     pub(crate) regions: Regions,
     /// The unsupported features that the user has already been told about.
@@ -63,7 +62,7 @@ impl Kernel {
             consoles: Consoles::default(),
             terminals: Terminals::default(),
             events: Vec::new(),
-            changes: 0,
+            wait_queues: WaitQueues::default(),
             regions: Regions::default(),
             reported: BTreeSet::new(),
         }
@@ -78,6 +77,7 @@ impl Kernel {
         self.files = OpenFiles::default();
         self.consoles = Consoles::default();
         self.alarms.clear();
+        self.wait_queues = WaitQueues::default();
         // Holds are the faults that pause single threads.
         self.scheduler.holds = Holds::default();
 

@@ -16,7 +16,7 @@
 //! - The subsystems: `process`, `fs`, `net`, `poll`, `terminal`, and `console` for standard
 //!   streams. `kernel` holds the state of all of them.
 //! - What they share: `descriptors` and `io` for open files of any kind, `regions` for shared
-//!   memory, `clock`, and `random`.
+//!   memory, `wait_queues` with `tracked` for wakeups, `clock`, and `random`.
 //! - Linux's constants and structures: `abi`, and `arch` where they depend on the CPU.
 
 #![expect(
@@ -47,6 +47,8 @@ mod random;
 mod regions;
 mod syscalls;
 mod terminal;
+mod tracked;
+mod wait_queues;
 
 pub use clock::Clocks;
 pub use config::{Command, Config, Forward, Owner, User};

@@ -22,6 +22,7 @@ use crate::net::{self, Packet};
 use crate::platform::Platform;
 use crate::process::{self, Signal, exec, exit, scheduler};
 use crate::random::Seed;
+use crate::wait_queues::Channel;
 use crate::{Error, console, fs};
 
 /// A computer with its programs, files and sockets.
@@ -89,6 +90,15 @@ impl Machine {
         std::mem::take(&mut self.kernel.events)
     }
 
+    /// For tests of the kernel, after [`run`](Self::run): retries every blocked call.
+    ///
+    /// # Panics
+    ///
+    /// If a thread or an epoll instance has missed a wakeup.
+    pub fn audit(&mut self) {
+        process::audit::audit(&mut self.kernel, &mut *self.platform);
+    }
+
     /// The reading of the monotonic clock at which the machine needs its next step, in nanoseconds.
     /// It is later than the time of the last step.
     #[must_use]
@@ -98,14 +108,14 @@ impl Machine {
 
     /// Delivers a packet from another machine.
     pub fn receive(&mut self, packet: Packet) {
-        self.kernel.changes += 1;
+        self.kernel.wait_queues.notify(Channel::Anything);
         net::receive(&mut self.kernel, packet);
     }
 
     /// Resets all TCP connections to other machines. Calls on them fail with `ECONNRESET`, and the
     /// next [`run`](Self::run) returns the packets that tell the peers.
     pub fn reset_connections(&mut self) {
-        self.kernel.changes += 1;
+        self.kernel.wait_queues.notify(Channel::Anything);
         net::reset_connections(&mut self.kernel);
     }
 
@@ -124,13 +134,13 @@ impl Machine {
 
     /// Appends bytes to the standard input of a job.
     pub fn write_input(&mut self, job: Job, bytes: &[u8]) {
-        self.kernel.changes += 1;
+        self.kernel.wait_queues.notify(Channel::Input(job));
         self.kernel.consoles.write_input(job, bytes);
     }
 
     /// Ends the standard input of a job.
     pub fn close_input(&mut self, job: Job) {
-        self.kernel.changes += 1;
+        self.kernel.wait_queues.notify(Channel::Input(job));
         self.kernel.consoles.close_input(job);
     }
 

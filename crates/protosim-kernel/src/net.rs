@@ -46,7 +46,8 @@ use crate::descriptors::{FileId, Object};
 use crate::kernel::Kernel;
 use crate::platform::Platform;
 use crate::poll::Readiness;
-use socket::Common;
+use crate::wait_queues::Channel;
+use socket::{Common, Type};
 use table::{Key, Table};
 
 pub use connection::ConnectionStatus;
@@ -74,7 +75,7 @@ pub(crate) struct Network {
 }
 
 /// A socket's protocol, and its key in the table of that protocol.
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
 pub(crate) enum SocketId {
     Tcp(Key),
     Udp(Key),
@@ -83,13 +84,24 @@ pub(crate) enum SocketId {
 }
 
 impl Network {
-    /// Grows whenever the readiness of a socket or a pipe may have changed.
-    pub(crate) const fn version(&self) -> u64 {
-        self.tcp.sockets.version()
-            + self.udp.version()
-            + self.unix.sockets.version()
-            + self.netlink.version()
-            + self.pipes.version()
+    /// Takes the channel of one of the sockets and pipes that may have changed.
+    pub(crate) fn pop_dirty(&mut self) -> Option<Channel> {
+        if let Some(key) = self.pipes.pop_dirty() {
+            return Some(Channel::Pipe(key));
+        }
+        let tcp = self.tcp.sockets.pop_dirty().map(SocketId::Tcp);
+        tcp.or_else(|| self.udp.pop_dirty().map(SocketId::Udp))
+            .or_else(|| self.unix.sockets.pop_dirty().map(SocketId::Unix))
+            .or_else(|| self.netlink.pop_dirty().map(SocketId::Netlink))
+            .map(Channel::Socket)
+    }
+
+    pub(crate) fn channel(&self, socket: SocketId) -> Channel {
+        // Whether a Unix datagram socket can send depends on the queue of another socket.
+        if matches!(socket, SocketId::Unix(_)) && self.common(socket).kind == Type::Datagram {
+            return Channel::Anything;
+        }
+        Channel::Socket(socket)
     }
 
     /// The part of a socket that all protocols share.

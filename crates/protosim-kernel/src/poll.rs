@@ -1,7 +1,7 @@
 //! `poll`, `select` and epoll, and the files that exist to be waited for.
 //!
-//! There are no wait queues. Every kind of file computes its [`Readiness`] on demand, and a blocked
-//! call asks again whenever the machine's state has changed.
+//! Every kind of file computes its [`Readiness`] on demand, and a blocked call asks again when the
+//! file's wait queue wakes it.
 //!
 //! `select` and `epoll` have the waiting syscalls, and `eventfd` and `timerfd` the two kinds of
 //! files. This file has what they share, and routes reads and writes to the right `Notifier`.
@@ -63,8 +63,12 @@ fn notifier(kernel: &mut Kernel, id: FileId) -> Result<&mut Notifier, Errno> {
 }
 
 /// Blocks, unless the file is nonblocking.
-pub(crate) fn would_block(kernel: &Kernel, id: FileId) -> Stop {
-    if kernel.files[id].is_nonblocking() { Errno::EAGAIN.into() } else { BLOCKED }
+pub(crate) fn would_block(call: &mut Call<'_>, id: FileId) -> Stop {
+    if call.kernel.files[id].is_nonblocking() {
+        return Errno::EAGAIN.into();
+    }
+    call.wait_on_file(id);
+    BLOCKED
 }
 
 /// Reads the 64-bit count of an eventfd or a timerfd. The other notifiers cannot be read.
@@ -76,7 +80,7 @@ pub(crate) fn read(call: &mut Call<'_>, id: FileId, size: usize) -> Outcome<Vec<
             return Err(Errno::EINVAL.into());
         }
     };
-    let Some(value) = value else { return Err(would_block(call.kernel, id)) };
+    let Some(value) = value else { return Err(would_block(call, id)) };
     Ok(value.to_bytes())
 }
 
@@ -88,7 +92,7 @@ pub(crate) fn write(call: &mut Call<'_>, id: FileId, bytes: &[u8]) -> Outcome {
         return Err(Errno::EINVAL.into());
     }
     if !counter.add(bytes.u64_at(0)) {
-        return Err(would_block(call.kernel, id));
+        return Err(would_block(call, id));
     }
     Ok(u64::SIZE as u64)
 }

@@ -6,7 +6,8 @@
 //!
 //! The submodules, by purpose:
 //!
-//! - Running: `scheduler` is the main loop. `futex` and `time` put threads to sleep.
+//! - Running: `scheduler` is the main loop, and picks from the `run_queue`, which `audit` checks.
+//!   `futex` and `time` put threads to sleep.
 //! - Life cycle: `fork`, `exec` with the loader `elf`, `exit`, `groups` and `pidfd`.
 //! - Memory: `memory` has the syscalls, `address_space` the table of mappings, and `segments`
 //!   System V shared memory.
@@ -21,6 +22,7 @@
 //! A *turn* is what a thread executes between two entries into the kernel.
 
 pub(crate) mod address_space;
+pub(crate) mod audit;
 pub(crate) mod capabilities;
 mod core_dump;
 pub(crate) mod credentials;
@@ -44,6 +46,7 @@ mod preemption;
 pub(crate) mod priority;
 pub(crate) mod procfs;
 mod python;
+mod run_queue;
 pub(crate) mod scheduler;
 pub(crate) mod segments;
 mod signal;
@@ -80,6 +83,8 @@ use crate::descriptors::{Descriptors, FileId};
 use crate::event::{Exit, Job};
 use crate::fs::Directory;
 use crate::platform::{Registers, Space};
+use crate::tracked::Tracked;
+use crate::wait_queues::Channel;
 
 /// A process or thread ID. The main thread has the ID of its process.
 pub(crate) type Pid = u32;
@@ -157,9 +162,6 @@ pub(crate) struct Thread {
     /// Its entry in the queue of a futex.
     waiter: Option<Waiter>,
     futex_retries: Option<Retries>,
-    /// Whether its blocked call waits only for time, signals and futexes, and so not for any
-    /// change.
-    is_asleep: bool,
     /// How often in a row it has polled without progress.
     polls: u32,
     repeats: Repeats,
@@ -203,8 +205,9 @@ struct Blocked {
     /// When it is tried again even if nothing has changed, on the monotonic clock.
     until: Option<Nanos>,
     on_signal: OnSignal,
-    /// The machine's count of changes at the last attempt. Any further one may end the wait.
-    changes: u64,
+    /// The wait queues that it is in.
+    channels: Vec<Channel>,
+    is_woken: bool,
 }
 
 impl Thread {
@@ -224,7 +227,6 @@ impl Thread {
             robust_list: 0,
             waiter: None,
             futex_retries: None,
-            is_asleep: false,
             polls: 0,
             repeats: Repeats { syscall: Sysno::execve, count: 0 },
             may_spin: false,
@@ -246,14 +248,17 @@ struct Zombie {
 /// All processes of a machine. A power loss forgets them.
 #[derive(Clone, Debug, Default)]
 pub(crate) struct Tasks {
-    processes: BTreeMap<Pid, Process>,
-    threads: BTreeMap<Pid, Thread>,
+    processes: Tracked<Pid, Process>,
+    threads: Tracked<Pid, Thread>,
+    run_queue: run_queue::RunQueue,
     zombies: BTreeMap<Pid, Zombie>,
     spaces: BTreeMap<Space, AddressSpace>,
     /// System V shared memory.
     segments: Segments,
     /// The number of threads and processes ever created.
     created: u32,
+    /// The threads that wait on futexes.
+    futex_queues: BTreeMap<Waiter, Pid>,
     /// Counts futex waits, so that waiters can be woken in FIFO order.
     waits: u64,
     /// The threads that futex wakeups have reached. Only the analysis of a hang records them.

@@ -194,19 +194,19 @@ pub(crate) fn read(call: &mut Call<'_>, id: FileId, end: End, size: usize) -> Ou
         // After the last slave has closed, Linux gives the master an error instead of end-of-file.
         return Err(Errno::EIO.into());
     } else {
-        return Err(would_block(call.kernel, id));
+        return Err(would_block(call, id));
     };
     terminal.edges += 1;
     Ok(bytes)
 }
 
 /// Blocks until there is a line, or for as long as `VMIN` and `VTIME` say.
-fn wait_for_input(call: &Call<'_>, id: FileId, end: End, size: usize) -> Outcome<()> {
+fn wait_for_input(call: &mut Call<'_>, id: FileId, end: End, size: usize) -> Outcome<()> {
     let Terminal { discipline, last_input, reader, .. } =
         &call.kernel.terminals.by_index[&end.index];
     reader.set(Some(Reader { tid: call.tid, looked_at: call.kernel.now() }));
     if discipline.has(ICANON) {
-        return if discipline.is_readable() { Ok(()) } else { Err(would_block(call.kernel, id)) };
+        return if discipline.is_readable() { Ok(()) } else { Err(would_block(call, id)) };
     }
 
     let least = usize::from(discipline.key(VMIN));
@@ -246,7 +246,7 @@ pub(crate) fn write(call: &mut Call<'_>, id: FileId, end: End, bytes: &[u8]) -> 
         let terminal = end.terminal(call.kernel);
         if !terminal.discipline.has_room(end.is_master) {
             return match call.attempt.progress {
-                0 => Err(would_block(call.kernel, id)),
+                0 => Err(would_block(call, id)),
                 count if call.kernel.files[id].is_nonblocking() => Ok(count),
                 count => Err(Stop::Blocked { until: None, on_signal: OnSignal::Return(count) }),
             };

@@ -18,6 +18,7 @@ use crate::clock::{MICROSECOND, MILLISECOND, Nanos};
 use crate::event::{CrashPoint, Event, Phase};
 use crate::kernel::Kernel;
 use crate::random::Seed;
+use crate::wait_queues::Channel;
 
 /// The size of the disk, in pages.
 pub(super) const CAPACITY: u64 = (16 << 30) / PAGE;
@@ -99,7 +100,7 @@ impl FileSystem {
 
 pub(crate) fn set_fault(kernel: &mut Kernel, fault: DiskFault, is_on: bool) {
     let fs = &mut kernel.fs;
-    kernel.changes += 1;
+    kernel.wait_queues.notify(Channel::Anything);
     if !is_on {
         fs.disk.faults.remove(&fault);
         return;

@@ -241,7 +241,7 @@ pub(crate) fn remove_watch(call: &mut Call<'_>, descriptor: u64, watch: u32) -> 
 pub(crate) fn read(call: &mut Call<'_>, id: FileId, size: usize) -> Outcome<Vec<u8>> {
     let queue = &mut instance(call, id)?.queue;
     if queue.is_empty() {
-        return Err(poll::would_block(call.kernel, id));
+        return Err(poll::would_block(call, id));
     }
     let mut bytes = Vec::new();
     while let Some(event) = queue.pop_front_if(|event| bytes.len() + event.len() <= size) {

@@ -15,6 +15,7 @@ use crate::clock::{MILLISECOND, Nanos};
 use crate::descriptors::{FileId, Object};
 use crate::kernel::Kernel;
 use crate::process::Pid;
+use crate::wait_queues::Channel;
 
 /// The end of a lock that covers a file however it grows.
 const END: u64 = 1 << 63;
@@ -166,7 +167,7 @@ pub(crate) fn flock(call: &mut Call<'_>, descriptor: u64, operation: u32) -> Out
     let count = locks.held.len();
     locks.release(&lock);
     if locks.held.len() < count {
-        call.kernel.changes += 1;
+        call.kernel.wait_queues.notify(Channel::Anything);
     }
     if kind == LOCK_UN {
         return Ok(0);

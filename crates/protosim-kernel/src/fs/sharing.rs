@@ -18,6 +18,7 @@ use crate::abi::*;
 use crate::config::Owner;
 use crate::kernel::Kernel;
 use crate::platform::Platform;
+use crate::wait_queues::Channel;
 
 /// A path in the shared file system.
 type Path = Vec<u8>;
@@ -144,7 +145,7 @@ pub(crate) fn take(kernel: &mut Kernel) -> Vec<SharedChange> {
 
 /// Applies the change of another machine to each mount that shows its path.
 pub(crate) fn apply(kernel: &mut Kernel, platform: &mut dyn Platform, change: &SharedChange) {
-    kernel.changes += 1;
+    kernel.wait_queues.notify(Channel::Anything);
     if let Action::Locks(machine, _) = change.action {
         kernel.fs.locks.clear(Some(machine));
     }

@@ -19,6 +19,7 @@ use crate::clock::SECOND;
 use crate::config::Config;
 use crate::event::Event;
 use crate::kernel::Kernel;
+use crate::wait_queues::Channel;
 
 pub(super) const NETMASK: Ipv4Addr = Ipv4Addr::new(255, 255, 255, 0);
 
@@ -195,7 +196,7 @@ pub(super) fn deliver_looped(kernel: &mut Kernel) {
 
     kernel.net.ip.is_delivering = true;
     while let Some(Looped { from, to, body }) = kernel.net.ip.looped.pop_front() {
-        kernel.changes += 1;
+        kernel.wait_queues.notify(Channel::Anything);
         deliver(kernel, from, to, body);
     }
     kernel.net.ip.is_delivering = false;

@@ -13,6 +13,7 @@ use crate::descriptors::{FileId, Object};
 use crate::kernel::Kernel;
 use crate::poll::{ERR, HUP, IN, OUT, Readiness, when, would_block};
 use crate::process::Signal;
+use crate::wait_queues::Channel;
 
 const PAGE_SIZE: usize = PAGE as usize;
 const DEFAULT_PAGES: usize = 16;
@@ -54,6 +55,10 @@ pub(crate) struct PipeEnd {
 }
 
 impl PipeEnd {
+    pub(crate) const fn channel(self) -> Channel {
+        Channel::Pipe(self.pipe)
+    }
+
     pub(super) const fn is_writer(self) -> bool {
         self.writes
     }
@@ -217,7 +222,7 @@ pub(super) fn read(
 ) -> Outcome<Vec<u8>> {
     let pipe = &call.kernel.net.pipes[end.pipe];
     if pipe.pages.is_empty() && pipe.writers.open > 0 {
-        return Err(would_block(call.kernel, file));
+        return Err(would_block(call, file));
     }
     Ok(call.kernel.net.pipes[end.pipe].take(size))
 }
@@ -237,9 +242,12 @@ pub(super) fn write(call: &mut Call<'_>, file: FileId, end: PipeEnd, bytes: &[u8
 
     match call.attempt.progress {
         done if done == bytes.len() as u64 => Ok(done),
-        0 => Err(would_block(call.kernel, file)),
+        0 => Err(would_block(call, file)),
         done if call.kernel.files[file].is_nonblocking() => Ok(done),
-        done => Err(Stop::Blocked { until: None, on_signal: OnSignal::Return(done) }),
+        done => {
+            call.wait_on_file(file);
+            Err(Stop::Blocked { until: None, on_signal: OnSignal::Return(done) })
+        }
     }
 }
 

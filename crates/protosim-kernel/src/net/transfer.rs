@@ -234,7 +234,7 @@ fn receive(call: &mut Call<'_>, file: FileId, size: usize, flags: u32) -> Outcom
     }
 }
 
-fn wait_for_input(call: &Call<'_>, file: FileId, socket: SocketId) -> Stop {
+fn wait_for_input(call: &mut Call<'_>, file: FileId, socket: SocketId) -> Stop {
     wait(call, file, call.kernel.net.common(socket).options.receive_timeout, Errno::EAGAIN)
 }
 

@@ -1,10 +1,11 @@
 //! `epoll(7)`: `epoll_create`, `epoll_ctl` and `epoll_wait`.
 //!
-//! Unlike on Linux, files do not notify an instance. Each wait asks the files in the interest list
-//! for their readiness. A file also counts its *edges*, the occasions on which Linux would wake its
-//! waiters. An edge-triggered interest fires if that count has changed since its last report.
+//! As on Linux, each interest is in the wait queue of its file. A wakeup makes it *active*, and a
+//! wait asks only the active files for their readiness. A file also counts its *edges*, the
+//! occasions on which Linux would wake its waiters. An edge-triggered interest fires if that count
+//! has changed since its last report.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 
 use super::{ERR, HUP, IN, Notifier, OUT, Readiness, notifier, wait, when};
 use crate::abi::*;
@@ -13,7 +14,8 @@ use crate::clock::Nanos;
 use crate::descriptors::{FileId, Object};
 use crate::io;
 use crate::kernel::Kernel;
-use crate::process::Pid;
+use crate::process::{INIT, Pid};
+use crate::wait_queues::{Channel, Waiter, depends_on_signals};
 
 /// The longest chain of instances that watch each other.
 const NESTING_MAX: u32 = 4;
@@ -33,8 +35,6 @@ struct Interest {
     reported: Option<Readiness>,
     /// Lower turns are reported first, so that a short array of events starves no file.
     turn: u64,
-    /// Whether the file is a socket or a pipe, whose changes the network counts.
-    is_network: bool,
 }
 
 impl Interest {
@@ -57,7 +57,7 @@ impl Interest {
 
 /// An interest belongs to a descriptor and its open file, and lasts as long as that file.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
-struct Key {
+pub(crate) struct Key {
     descriptor: u32,
     file: FileId,
 }
@@ -77,24 +77,20 @@ pub(crate) struct Epoll {
     turns: u64,
     /// Counts additions and modifications, which are edges for an instance that watches this one.
     controls: u64,
-    /// The version of the network at which no socket and no pipe had an event.
-    quiet_at: Option<u64>,
+    /// The interests that may have events. All others have none.
+    active: BTreeSet<Key>,
 }
 
 impl Epoll {
-    /// The files of the interest list, some of which may have been closed.
+    /// The files of the interest list.
     pub(crate) fn files(&self) -> impl Iterator<Item = FileId> {
         self.interests.keys().map(|key| key.file)
     }
 
     fn ready(&self, kernel: &Kernel, tid: Pid) -> Vec<Ready> {
-        // Servers watch many idle sockets. Skip them all if the network has not changed.
-        let is_quiet = self.quiet_at == Some(kernel.net.version());
         let mut ready = Vec::new();
-        for (&key, interest) in &self.interests {
-            if (is_quiet && interest.is_network) || kernel.files.get(key.file).is_none() {
-                continue;
-            }
+        for &key in &self.active {
+            let interest = &self.interests[&key];
             let readiness = io::readiness(kernel, tid, key.file);
             if interest.pending(readiness) != 0 {
                 ready.push(Ready { key, interest: *interest, readiness });
@@ -167,7 +163,6 @@ pub(crate) fn control(
         return Err(Errno::EPERM.into());
     }
 
-    let is_network = matches!(object, Object::Socket(_) | Object::Pipe(_));
     let may_be_exclusive = operation == EPOLL_CTL_ADD
         && event.events & !EXCLUSIVE_EVENTS == 0
         && instance(call.kernel, file).is_none();
@@ -178,44 +173,85 @@ pub(crate) fn control(
         return Err(Errno::ELOOP.into());
     }
 
+    let channel = Channel::of(call.kernel, file);
     let epoll = instance_mut(call.kernel, id)?;
     let key = Key { descriptor: descriptor as u32, file };
     match (operation, epoll.interests.contains_key(&key)) {
         (EPOLL_CTL_ADD, true) => return Err(Errno::EEXIST.into()),
         (EPOLL_CTL_DEL | EPOLL_CTL_MOD, false) => return Err(Errno::ENOENT.into()),
-        (EPOLL_CTL_DEL, true) => drop(epoll.interests.remove(&key)),
+        (EPOLL_CTL_DEL, true) => remove(call.kernel, id, key),
         (EPOLL_CTL_ADD | EPOLL_CTL_MOD, _) => {
             epoll.turns += 1;
             epoll.controls += 1;
-            epoll.quiet_at = None;
+            epoll.active.insert(key);
 
             // Errors and hangups are reported whether or not the program asks for them.
             let events = event.events | ERR | HUP;
             let data = event.data;
             let turn = epoll.turns;
-            let interest = Interest { events, data, reported: None, turn, is_network };
+            let interest = Interest { events, data, reported: None, turn };
             epoll.interests.insert(key, interest);
+            call.kernel.wait_queues.add(channel, Waiter::Interest { instance: id, key });
         }
         _ => return Err(Errno::EINVAL.into()),
-    }
-
-    if operation == EPOLL_CTL_ADD {
-        forget_closed_files(call.kernel, id, key)?;
     }
     Ok(0)
 }
 
-/// Removes what earlier files have left under the descriptor of `key`. As programs reuse the
-/// numbers of descriptors, this bounds the interests in closed files.
-fn forget_closed_files(kernel: &mut Kernel, id: FileId, key: Key) -> Result<(), Errno> {
-    let interests = &instance(kernel, id).ok_or(Errno::EINVAL)?.interests;
-    let same_descriptor = Key { file: FileId(0), ..key }..=Key { file: FileId(u64::MAX), ..key };
-    let keys = interests.range(same_descriptor).map(|(key, _)| *key);
-    let closed: Vec<Key> = keys.filter(|key| kernel.files.get(key.file).is_none()).collect();
-    for key in closed {
-        instance_mut(kernel, id)?.interests.remove(&key);
+fn remove(kernel: &mut Kernel, instance: FileId, key: Key) {
+    let channel = Channel::of(kernel, key.file);
+    kernel.wait_queues.remove(channel, Waiter::Interest { instance, key });
+    let epoll = instance_mut(kernel, instance).expect("an interest has an instance");
+    epoll.interests.remove(&key);
+    epoll.active.remove(&key);
+}
+
+/// Removes all interests in a file that is about to be closed, and its own if it is an instance.
+pub(crate) fn file_closed(kernel: &mut Kernel, id: FileId) {
+    for waiter in kernel.wait_queues.waiters(Channel::of(kernel, id)) {
+        if let Waiter::Interest { instance, key } = waiter
+            && key.file == id
+        {
+            remove(kernel, instance, key);
+        }
+    }
+    while let Some(&key) = instance(kernel, id).and_then(|epoll| epoll.interests.keys().next()) {
+        remove(kernel, id, key);
+    }
+}
+
+/// Makes the next wait look at an interest, because its file may have changed.
+pub(crate) fn activate(kernel: &mut Kernel, instance: FileId, key: Key) {
+    instance_mut(kernel, instance).expect("an interest has an instance").active.insert(key);
+}
+
+/// Deactivates the interests that have no events. `ready` has the others, sorted by key.
+fn deactivate_idle(kernel: &mut Kernel, id: FileId, ready: &[Ready]) -> Result<(), Errno> {
+    let is_idle = |key: &Key| {
+        // Another thread may find signals where this one has none.
+        ready.binary_search_by_key(key, |entry| entry.key).is_err()
+            && !depends_on_signals(kernel, key.file)
+    };
+    let active = &instance(kernel, id).ok_or(Errno::EINVAL)?.active;
+    let idle: Vec<Key> = active.iter().copied().filter(is_idle).collect();
+    for key in &idle {
+        instance_mut(kernel, id)?.active.remove(key);
     }
     Ok(())
+}
+
+/// Panics if an inactive interest has events.
+pub(crate) fn audit(kernel: &Kernel) {
+    for file in kernel.files.iter() {
+        let Object::Notifier(Notifier::Epoll(epoll)) = &file.object else { continue };
+        for (key, interest) in &epoll.interests {
+            // The readiness of an inactive file is the same for all threads.
+            if !epoll.active.contains(key) {
+                let events = interest.pending(io::readiness(kernel, INIT, key.file));
+                assert_eq!(events, 0, "epoll has missed {:?}", kernel.files[key.file]);
+            }
+        }
+    }
 }
 
 /// `epoll_wait` and its relatives.
@@ -234,8 +270,9 @@ pub(crate) fn collect(
     let id = call.file_id(descriptor)?;
     call.mask_during_call(mask)?;
     let mut ready = instance(call.kernel, id).ok_or(Errno::EINVAL)?.ready(call.kernel, call.tid);
+    deactivate_idle(call.kernel, id, &ready)?;
     if ready.is_empty() {
-        instance_mut(call.kernel, id)?.quiet_at = Some(call.kernel.net.version());
+        call.wait_on_file(id);
         wait(call, timeout)?;
         return Ok(0);
     }

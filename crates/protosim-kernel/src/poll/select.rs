@@ -1,6 +1,6 @@
 //! `poll(2)` and `select(2)`, and their variants that take a signal mask.
 //!
-//! Each attempt checks all descriptors. If none is ready, `wait` blocks the call until something
+//! Each attempt checks all descriptors. If none is ready, `wait` blocks the call until one of them
 //! changes, and returns `Ok` only once the timeout has passed.
 
 use super::{ERR, HUP, IN, OUT, PRI, wait};
@@ -11,7 +11,14 @@ use crate::io;
 
 fn events(call: &mut Call<'_>, descriptor: u32) -> Result<u32, Errno> {
     let file = call.file_id(descriptor.into())?;
+    call.wait_on_file(file);
     Ok(io::readiness(call.kernel, call.tid, file).events)
+}
+
+fn wait_for_files(call: &mut Call<'_>, timeout: Option<Nanos>) -> Outcome<()> {
+    // Programs also use these calls without descriptors, to sleep.
+    call.wait_on(&[]);
+    wait(call, timeout)
 }
 
 pub(crate) fn poll(call: &mut Call<'_>, at: u64, count: u32, timeout: Option<Nanos>) -> Outcome {
@@ -34,7 +41,7 @@ pub(crate) fn poll(call: &mut Call<'_>, at: u64, count: u32, timeout: Option<Nan
     }
 
     if ready == 0 {
-        wait(call, timeout)?;
+        wait_for_files(call, timeout)?;
     }
     call.write(at, &entries)?;
     Ok(ready)
@@ -110,7 +117,7 @@ fn select_sets(
 
     // The sets are both input and output, so they must stay untouched while the call blocks.
     if ready == 0 {
-        wait(call, timeout)?;
+        wait_for_files(call, timeout)?;
     }
 
     for (address, found) in results {

@@ -1,7 +1,7 @@
 //! `timerfd_create(2)`: timers whose expirations a program reads from a descriptor.
 //!
 //! A timer does not tick. Its expirations are computed from the clock when they are needed, and
-//! [`Alarms`] only makes the scheduler retry blocked calls at the right time.
+//! [`Alarms`] only wakes its waiters at the right time.
 
 use std::collections::BTreeSet;
 
@@ -11,6 +11,7 @@ use crate::call::{Call, Outcome};
 use crate::clock::{ClockId, Nanos};
 use crate::descriptors::{FileId, Object};
 use crate::kernel::Kernel;
+use crate::wait_queues::Channel;
 
 /// When the timers of a machine become readable. An entry may outlive its file.
 pub(crate) type Alarms = BTreeSet<(Nanos, FileId)>;
@@ -89,10 +90,13 @@ pub(crate) fn deadline(kernel: &Kernel) -> Option<Nanos> {
     kernel.alarms.first().map(|(at, _)| *at)
 }
 
-/// Drops the alarms that are due. The scheduler then retries the blocked calls.
+/// Notifies the waiters of the timers that have become readable.
 pub(crate) fn expire(kernel: &mut Kernel) {
-    while deadline(kernel).is_some_and(|at| at <= kernel.now()) {
+    while let Some(&(at, id)) = kernel.alarms.first()
+        && at <= kernel.now()
+    {
         kernel.alarms.pop_first();
+        kernel.wait_queues.notify(Channel::File(id));
     }
 }
 

@@ -15,6 +15,7 @@ use crate::clock::Nanos;
 use crate::event::{Event, Exit};
 use crate::kernel::Kernel;
 use crate::platform::Platform;
+use crate::wait_queues::Channel;
 use crate::{console, descriptors, terminal};
 
 /// The status of `wait` for a process that has continued.
@@ -41,10 +42,12 @@ impl Exit {
 
 /// Removes a thread from the kernel's tables, without notifying the program.
 fn forget_thread(kernel: &mut Kernel, platform: &mut dyn Platform, tid: Pid) {
+    kernel.tasks.leave_futex_queue(tid);
     let thread = kernel.tasks.threads.remove(&tid).expect("the thread exists");
     let space = kernel.tasks.process(thread.pid).space;
     kernel.tasks.memory(space).vectors_of.take_if(|owner| *owner == tid);
     if let super::State::Blocked(blocked) = thread.state {
+        kernel.wait_queues.remove_thread(tid, &blocked.channels);
         blocked.attempt.release_file(kernel, platform);
     }
 }
@@ -96,7 +99,7 @@ pub(crate) fn end_process(kernel: &mut Kernel, platform: &mut dyn Platform, pid:
 
     let process = kernel.tasks.processes.remove(&pid).expect("the process exists");
     memory::release_space(kernel, platform, space);
-    kernel.changes += 1;
+    kernel.wait_queues.notify(Channel::ProcessState);
     if process.leads_job {
         console::flush(kernel, process.job);
         kernel.events.push(Event::Exited { job: process.job, exit });
@@ -214,21 +217,23 @@ fn wait(call: &mut Call<'_>, children: Children, flags: u64) -> Outcome<Option<C
     }
 
     let mut has_children = false;
-    for (pid, child) in tasks.processes.iter_mut().filter(|(pid, child)| is_match(**pid, child)) {
+    for (pid, child) in tasks.processes.iter().filter(|(pid, child)| is_match(**pid, child)) {
         has_children = true;
         let Some(status) = child.unreported_status else { continue };
         let required_flag = if status == CONTINUED { WCONTINUED } else { WSTOPPED };
         if flags & required_flag != 0 {
+            let change = Change::of(*pid, child, status);
             if flags & WNOWAIT == 0 {
-                child.unreported_status = None;
+                tasks.process(change.pid).unreported_status = None;
             }
-            return Ok(Some(Change::of(*pid, child, status)));
+            return Ok(Some(change));
         }
     }
 
     if !has_children {
         return Err(Errno::ECHILD.into());
     }
+    call.wait_on(&[Channel::ProcessState]);
     if flags & WNOHANG != 0 { Ok(None) } else { Err(BLOCKED) }
 }
 

@@ -1,8 +1,9 @@
 //! Futexes: the queues in which threads wait for locks.
 //!
-//! See `futex(2)`. No queue is stored: each waiting thread has a [`Waiter`], and a wakeup removes
-//! it. The thread's next attempt at its syscall then sees that it has been woken.
+//! See `futex(2)`. Each waiting thread has a [`Waiter`], and a wakeup removes it. The thread's next
+//! attempt at its syscall then sees that it has been woken.
 
+use super::{Pid, Tasks};
 use crate::abi::*;
 use crate::call::{Call, OnSignal, Outcome};
 use crate::clock::{ClockId, MILLISECOND, Nanos};
@@ -12,7 +13,7 @@ use crate::platform::Space;
 const ROBUST_ENTRIES_MAX: usize = 2048;
 
 /// Identifies a futex in all processes that can see it.
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
 enum Key {
     /// An address in private memory.
     Private(Space, u64),
@@ -20,13 +21,28 @@ enum Key {
     Shared(u64),
 }
 
-#[derive(Clone, Copy, Debug)]
+/// In sorted order, the waiters of each futex form its queue.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
 pub(super) struct Waiter {
     key: Key,
-    /// A wakeup applies only if its bitset intersects this one.
-    bits: u32,
     /// Lower values have waited longer.
     order: u64,
+    /// A wakeup applies only if its bitset intersects this one.
+    bits: u32,
+}
+
+impl Tasks {
+    fn join_futex_queue(&mut self, tid: Pid, waiter: Waiter) {
+        self.thread(tid).waiter = Some(waiter);
+        self.futex_queues.insert(waiter, tid);
+    }
+
+    /// Does nothing if the thread has ended, or waits on no futex.
+    pub(super) fn leave_futex_queue(&mut self, tid: Pid) {
+        if let Some(waiter) = self.threads.get_mut(&tid).and_then(|thread| thread.waiter.take()) {
+            self.futex_queues.remove(&waiter);
+        }
+    }
 }
 
 /// A series of timed waits on one futex, each of which began as soon as the last had timed out.
@@ -66,22 +82,19 @@ fn key(call: &mut Call<'_>, address: u64, operation: u32) -> Result<Key, Errno> 
 
 /// Wakes the longest waiting threads, or moves them to another futex. Returns their number.
 fn wake(call: &mut Call<'_>, key: Key, bits: u32, most: u32, target: Option<Key>) -> u64 {
-    let threads = call.kernel.tasks.threads.iter_mut();
-    let is_match = |waiter: Waiter| waiter.key == key && waiter.bits & bits != 0;
-    let mut waiting: Vec<_> =
-        threads.filter(|(_, thread)| thread.waiter.is_some_and(is_match)).collect();
-    waiting.sort_by_key(|(_, thread)| thread.waiter.map(|waiter| waiter.order));
-    waiting.truncate(most as usize);
-    for (tid, thread) in &mut waiting {
-        if let Some(target) = target
-            && let Some(waiter) = &mut thread.waiter
-        {
-            waiter.key = target;
+    let tasks = &mut call.kernel.tasks;
+    let queue = Waiter { key, order: 0, bits: 0 }..Waiter { key, order: u64::MAX, bits: 0 };
+    let matching = tasks.futex_queues.range(queue).filter(|(waiter, _)| waiter.bits & bits != 0);
+    let waiting: Vec<_> =
+        matching.take(most as usize).map(|(waiter, tid)| (*waiter, *tid)).collect();
+    for &(waiter, tid) in &waiting {
+        tasks.leave_futex_queue(tid);
+        if let Some(target) = target {
+            tasks.join_futex_queue(tid, Waiter { key: target, ..waiter });
         } else {
-            thread.waiter = None;
-            thread.wake();
-            if let Some(woken) = &mut call.kernel.tasks.woken {
-                woken.push(**tid);
+            tasks.thread(tid).wake();
+            if let Some(woken) = &mut tasks.woken {
+                woken.push(tid);
             }
         }
     }
@@ -153,7 +166,8 @@ fn wait(call: &mut Call<'_>, key: Key, bits: u32, until: Option<u64>) -> Outcome
             return Err(Errno::EAGAIN.into());
         }
         call.kernel.tasks.waits += 1;
-        call.thread().waiter = Some(Waiter { key, bits, order: call.kernel.tasks.waits });
+        let waiter = Waiter { key, order: call.kernel.tasks.waits, bits };
+        call.kernel.tasks.join_futex_queue(call.tid, waiter);
         let now = call.kernel.now();
         let retries = &mut call.thread().futex_retries;
         *retries = until.map(|until| Retries::next(*retries, key, now, until));

@@ -100,7 +100,7 @@ impl Inspection {
         if call.write(address, &unlocked.to_le_bytes()).is_err() {
             return Vec::new();
         }
-        call.thread().waiter = None;
+        call.kernel.tasks.leave_futex_queue(tid);
         call.thread().wake();
         copy.run(RELEASE_TIME, RELEASE_STEPS);
 
@@ -115,9 +115,13 @@ impl Inspection {
     /// A copy in which only these threads can run.
     fn isolate(&mut self, tids: &[Pid]) -> Self {
         let mut copy = Self::of(&self.kernel, &mut *self.platform);
-        for (tid, thread) in &mut copy.kernel.tasks.threads {
+        for tid in self.kernel.tasks.threads.keys() {
             if !tids.contains(tid) {
-                thread.state = State::Preempted { until: Nanos::MAX };
+                let frozen = State::Preempted { until: Nanos::MAX };
+                let state = std::mem::replace(&mut copy.kernel.tasks.thread(*tid).state, frozen);
+                if let State::Blocked(blocked) = state {
+                    copy.kernel.wait_queues.remove_thread(*tid, &blocked.channels);
+                }
             }
         }
         copy

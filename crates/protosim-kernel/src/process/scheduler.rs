@@ -7,9 +7,8 @@
 //! [`Slice`] of steps. A *step* is either a *turn*, in which the thread executes instructions until
 //! it traps ([`execute`]), or one attempt at a syscall ([`serve`]).
 //!
-//! A *local* syscall, such as `getpid`, changes nothing that blocked calls poll for. After any
-//! other one that makes progress, `kernel.changes` grows, which makes them try again. A *hold* is a
-//! fault that pauses one thread.
+//! A *local* syscall, such as `getpid`, changes nothing that blocked calls wait for. Any other one
+//! that makes progress notifies [`Channel::Anything`]. A *hold* is a fault that pauses one thread.
 
 use std::cell::RefCell;
 use std::collections::VecDeque;
@@ -31,6 +30,7 @@ use crate::clock::{MICROSECOND, MILLISECOND, Nanos};
 use crate::event::{Event, RunError, TracedCall};
 use crate::kernel::Kernel;
 use crate::platform::{Platform, Registers, Trap, Turn};
+use crate::wait_queues::{self, Channel, Waiter};
 use crate::{fs, net, poll, syscalls as table};
 
 /// The longest time that a machine runs before other machines and faults get their turn.
@@ -75,8 +75,6 @@ pub(crate) struct Scheduler {
     current: Option<Slice>,
     /// The thread that has executed instructions last, and what has stopped it.
     last: Option<(Pid, Activity)>,
-    /// The candidates of the last choice, kept to reuse the allocation.
-    ready: Vec<Pid>,
     /// The index of the [`PERIOD`] of the last choice.
     period: u64,
     /// The number of choices within that period.
@@ -125,9 +123,9 @@ pub(crate) fn last_activity(kernel: &Kernel) -> Option<(String, String)> {
 
 impl Thread {
     /// Makes the scheduler retry the thread's blocked call.
-    pub(super) fn wake(&mut self) {
+    pub(crate) fn wake(&mut self) {
         if let State::Blocked(blocked) = &mut self.state {
-            blocked.until = Some(0);
+            blocked.is_woken = true;
         }
     }
 
@@ -159,78 +157,41 @@ impl<'a> Call<'a> {
     }
 }
 
-/// The earliest time at which a thread may be able to take a step. It is 0 for "at once", and
-/// `None` if only an event can wake the thread.
-fn ready_at(kernel: &Kernel, thread: &Thread) -> Option<Nanos> {
-    let process = &kernel.tasks.processes[&thread.pid];
-    if process.is_stopped {
-        return None;
-    }
-    if process.pending.iter().any(|info| info.signal == Signal::KILL) {
-        return Some(0);
-    }
-
-    // This runs for every thread at every choice, so the cheap test comes first.
-    let has_pending = !(thread.pending.is_empty() && process.pending.is_empty());
-    let has_signal = || has_pending && kernel.tasks.deliverable(thread).is_some();
-    match &thread.state {
-        State::Running { .. } if has_signal() => Some(0),
-        State::Running { from } | State::Entering { from } => Some(*from),
-        State::Preempted { until } => Some(*until),
-        // There are no wait queues: any change in the machine may be the one that a call waits for.
-        State::Blocked(blocked) if !thread.is_asleep && blocked.changes != kernel.changes => {
-            Some(0)
-        }
-        State::Blocked(blocked) if blocked.on_signal != OnSignal::Wait && has_signal() => Some(0),
-        State::Blocked(blocked) => blocked.until,
-    }
-}
-
 /// The time of the next thing that happens without an input.
 pub(crate) fn deadline(kernel: &Kernel) -> Option<Nanos> {
     if kernel.scheduler.has_failed {
         return None;
     }
-    let threads = kernel.tasks.threads.values().map(|thread| ready_at(kernel, thread));
-    let timers =
-        [time::deadline, net::deadline, poll::deadline, fs::deadline].map(|next| next(kernel));
-    threads.chain(timers).flatten().min()
+    if kernel.wait_queues.has_notifications() {
+        return Some(0);
+    }
+    let timers = [net::deadline, poll::deadline, fs::deadline].map(|next| next(kernel));
+    timers.into_iter().chain([kernel.tasks.deadline()]).flatten().min()
 }
 
 fn fire_timers(kernel: &mut Kernel, platform: &mut dyn Platform) {
     let now = kernel.now();
     let is_due = |deadline: Option<Nanos>| deadline.is_some_and(|deadline| deadline <= now);
-    if is_due(time::deadline(kernel)) {
-        time::expire(kernel);
-    }
+    time::expire(kernel);
     if is_due(net::deadline(kernel)) {
         net::expire(kernel);
-        kernel.changes += 1;
-    }
-    if is_due(poll::deadline(kernel)) {
-        poll::expire(kernel);
-        kernel.changes += 1;
+        kernel.wait_queues.notify(Channel::Anything);
     }
     if is_due(fs::deadline(kernel)) {
         fs::expire(kernel, platform);
-        kernel.changes += 1;
+        kernel.wait_queues.notify(Channel::Anything);
     }
+    wake_waiters(kernel);
 }
 
-fn is_ready(kernel: &Kernel, thread: &Thread) -> bool {
-    ready_at(kernel, thread).is_some_and(|time| time <= kernel.now())
+fn wake_waiters(kernel: &mut Kernel) {
+    // A timerfd is readable as soon as the clock says so, even within a slice.
+    poll::expire(kernel);
+    wait_queues::deliver(kernel);
 }
 
 /// Draws the next thread and the length of its slice.
 fn choose(kernel: &mut Kernel) -> Option<Slice> {
-    let mut ready = std::mem::take(&mut kernel.scheduler.ready);
-    ready.clear();
-    for (tid, thread) in &kernel.tasks.threads {
-        if is_ready(kernel, thread) {
-            ready.push(*tid);
-        }
-    }
-
     let period = kernel.now() / PERIOD;
     let scheduler = &mut kernel.scheduler;
     if scheduler.period != period {
@@ -238,12 +199,12 @@ fn choose(kernel: &mut Kernel) -> Option<Slice> {
         scheduler.choices = 0;
     }
 
-    scheduler.ready = ready;
-    let count = NonZero::new(scheduler.ready.len() as u64)?;
+    let ready = kernel.tasks.ready(kernel.clocks.monotonic);
+    let count = NonZero::new(ready.len() as u64)?;
 
     // Separate bits of one draw select the thread and the length.
     let draw = kernel.seed.draw("schedule", &[period, scheduler.choices]);
-    let tid = scheduler.ready[((draw >> 32) % count) as usize];
+    let tid = ready[((draw >> 32) % count) as usize];
     scheduler.choices += 1;
 
     // Draw a power of two up to 512, and then a length up to that, so that short and long slices
@@ -254,8 +215,7 @@ fn choose(kernel: &mut Kernel) -> Option<Slice> {
 }
 
 fn can_continue(kernel: &Kernel, slice: Slice) -> bool {
-    slice.steps_left > 0
-        && kernel.tasks.threads.get(&slice.tid).is_some_and(|thread| is_ready(kernel, thread))
+    slice.steps_left > 0 && kernel.tasks.is_ready(slice.tid, kernel.now())
 }
 
 /// Runs threads until none can go on, until the quantum is over, or until a crash point or a
@@ -275,14 +235,16 @@ pub(crate) fn run(kernel: &mut Kernel, platform: &mut dyn Platform) {
         slice.steps_left -= 1;
         let tid = slice.tid;
         step(&mut Call::idle(kernel, platform, tid));
+        wake_waiters(kernel);
 
         // Give the simulator the chance to inject a fault at exactly this point.
         if std::mem::take(&mut kernel.fs.disk.is_at_crash_point)
             || std::mem::take(&mut kernel.scheduler.holds.preemption.is_at_failpoint)
         {
-            return;
+            break;
         }
     }
+    kernel.tasks.refresh(kernel.clocks.monotonic);
 }
 
 fn step(call: &mut Call<'_>) {
@@ -297,6 +259,7 @@ fn step(call: &mut Call<'_>) {
         State::Preempted { .. } => execute(call, true),
         State::Entering { .. } => enter(call),
         State::Blocked(blocked) => {
+            call.kernel.wait_queues.remove_thread(call.tid, &blocked.channels);
             call.number = blocked.number;
             call.attempt = blocked.attempt;
             serve(call);
@@ -417,14 +380,15 @@ fn serve(call: &mut Call<'_>) {
     let progress = call.attempt.progress;
     // Copy the registers now, because `execve` and `rt_sigreturn` replace them.
     let Registers(caller) = call.thread().registers;
-    call.thread().is_asleep = false;
     let result = match table::dispatch(call) {
         Ok(value) => Ok(value),
         Err(Stop::Failed(error)) => Err(error),
         Err(Stop::Blocked { until, on_signal }) => {
             // A partial transfer may unblock the other side.
             if call.attempt.progress != progress {
-                call.kernel.changes += 1;
+                call.kernel.wait_queues.notify(Channel::Anything);
+            } else if call.attempt.is_retry && !call.kernel.wait_queues.has_notifications() {
+                wait_queues::discard_accesses(call.kernel);
             }
             let Some(result) = block(call, until, on_signal) else { return };
             result
@@ -434,14 +398,17 @@ fn serve(call: &mut Call<'_>) {
     record(call, result, caller[Registers::PC], caller[Registers::SP]);
     let made_no_progress = !call.attempt.is_retry && table::made_no_progress(call.number, result);
     if !made_no_progress && !table::is_local(call.number) {
-        call.kernel.changes += 1;
+        call.kernel.wait_queues.notify(Channel::Anything);
+    }
+
+    if call.number == Sysno::futex {
+        call.kernel.tasks.leave_futex_queue(call.tid);
     }
 
     // The thread is gone if the call has ended it.
     let now = call.kernel.now();
     let Some(thread) = call.kernel.tasks.threads.get_mut(&call.tid) else { return };
     thread.registers[Registers::RESULT] = encode(result);
-    thread.waiter = None;
 
     // A call that succeeds does not let a signal through that only its own mask allows.
     if result != Err(Errno::EINTR)
@@ -488,13 +455,20 @@ fn block(
         {
             // The program makes the call again when the handler has returned.
             thread.registers[Registers::PC] -= SYSCALL_SIZE;
-            thread.waiter = None;
+            call.kernel.tasks.leave_futex_queue(call.tid);
             None
         }
         (SignalOutcome::Interrupted(_), _) => Some(Err(Errno::EINTR)),
         (SignalOutcome::NoSignal | SignalOutcome::Halted, _) => {
             let mut attempt = Attempt { is_retry: true, ..std::mem::take(&mut call.attempt) };
             attempt.hold_file(call.kernel);
+
+            // The attempt's own changes must wake only other threads.
+            wait_queues::deliver(call.kernel);
+            let channels = attempt.channels.take().unwrap_or_else(|| vec![Channel::Anything]);
+            for channel in &channels {
+                call.kernel.wait_queues.add(*channel, Waiter::Thread(call.tid));
+            }
 
             // A deadline that has passed would retry the call forever, without time advancing.
             let until = until.map(|until| until.max(call.kernel.clocks.monotonic + 1));
@@ -503,7 +477,8 @@ fn block(
                 attempt,
                 until,
                 on_signal,
-                changes: call.kernel.changes,
+                channels,
+                is_woken: false,
             };
 
             call.thread().state = State::Blocked(Box::new(blocked));

@@ -11,6 +11,7 @@ use super::{INIT, Pid, Process, State, Tasks, Thread};
 use crate::abi::*;
 use crate::call::Call;
 use crate::kernel::Kernel;
+use crate::wait_queues::Channel;
 
 /// The number of a signal, from 1 to 64. `Display` gives its name.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Hash)]
@@ -96,7 +97,7 @@ pub(super) enum Effect {
 }
 
 /// Bit `n - 1` stands for the signal `n`.
-#[derive(Clone, Copy, Debug, Default)]
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub(crate) struct SignalSet {
     pub(crate) bits: u64,
 }
@@ -225,17 +226,20 @@ impl Tasks {
             || main.is_some_and(|main| main.mask.contains(signal) || main.awaits(signal))
     }
 
-    /// The next signal that interrupts a thread. As on Linux, the main thread handles a signal for
-    /// the whole process, unless it blocks that signal.
+    /// As on Linux, the main thread handles a signal for the whole process, unless it blocks that
+    /// signal.
+    pub(super) fn is_for_main(&self, pid: Pid, signal: Signal) -> bool {
+        let Some(main) = self.threads.get(&pid) else { return false };
+        let is_handled = self.processes[&pid].effect(signal) == Effect::Handle;
+        (is_handled && !main.mask.contains(signal)) || main.awaits(signal)
+    }
+
+    /// The next signal that interrupts a thread.
     pub(super) fn deliverable(&self, thread: &Thread) -> Option<Info> {
         let process = &self.processes[&thread.pid];
         let is_for_main = |signal| {
-            let Some(main) = self.threads.get(&thread.pid) else { return false };
-            if std::ptr::eq(main, thread) {
-                return false;
-            }
-            let is_handled = process.effect(signal) == Effect::Handle;
-            (is_handled && !main.mask.contains(signal)) || main.awaits(signal)
+            self.is_for_main(thread.pid, signal)
+                && !std::ptr::eq(&self.threads[&thread.pid], thread)
         };
 
         let is_unblocked = |signal| !thread.mask.contains(signal);
@@ -259,7 +263,7 @@ pub(super) fn send(kernel: &mut Kernel, pid: Pid, tid: Option<Pid>, info: Info) 
     let signal = info.signal;
     // `SIGKILL` always applies to the whole process.
     let tid = if signal == Signal::KILL { None } else { tid };
-    kernel.changes += 1;
+    kernel.wait_queues.notify(Channel::Signals(pid));
 
     // Stop and continue signals cancel each other. `SIGCONT` resumes a process even if it is
     // blocked or ignored.
@@ -304,7 +308,7 @@ pub(crate) fn send_from_outside(kernel: &mut Kernel, pid: Pid, signal: Signal) {
 
 /// Reports that a process has stopped or continued.
 pub(super) fn notify_parent(kernel: &mut Kernel, pid: Pid, status: u32) {
-    kernel.changes += 1;
+    kernel.wait_queues.notify(Channel::ProcessState);
     kernel.tasks.process(pid).unreported_status = Some(status);
     let parent = kernel.tasks.process(pid).parent;
     let action = kernel.tasks.processes.get(&parent).map(|parent| parent.action(Signal::CHLD));

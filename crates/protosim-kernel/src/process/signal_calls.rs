@@ -15,6 +15,7 @@ use crate::descriptors::{FileId, Object};
 use crate::kernel::Kernel;
 use crate::platform::Registers;
 use crate::poll::{self, Readiness};
+use crate::wait_queues::Channel;
 
 impl Call<'_> {
     /// Replaces the signal mask until the call returns, as `ppoll` does, unless `address` is null.
@@ -129,6 +130,7 @@ pub(crate) fn sigtimedwait(call: &mut Call<'_>, set: u64, info: u64, timeout: u6
 
     // `Thread::awaits` reads the set from here.
     call.attempt.progress = set.bits;
+    call.wait_on(&[Channel::Signals(call.pid)]);
     Err(Stop::Blocked { until, on_signal: OnSignal::Fail })
 }
 
@@ -276,7 +278,7 @@ pub(crate) fn read_signals(
     let taken = std::iter::from_fn(|| call.take_signal(set)).take(size / SignalfdInfo::SIZE);
     let bytes: Vec<u8> = taken.flat_map(encode).collect();
     if bytes.is_empty() {
-        return Err(poll::would_block(call.kernel, id));
+        return Err(poll::would_block(call, id));
     }
     Ok(bytes)
 }

@@ -1,11 +1,11 @@
 //! Reading clocks, sleeping, and timers that send signals.
 //!
 //! `alarm(2)`, `setitimer(2)` and `timer_create(2)` share one table of [`Timer`]s in each process.
-//! The scheduler calls [`expire`] when the [`deadline`] has come. Most clock reads never get here,
+//! The scheduler calls [`expire`] before it picks a thread. Most clock reads never get here,
 //! because the platform answers them in the vDSO.
 
 use super::signal::{self, Info};
-use super::{Pid, Signal};
+use super::{Pid, Process, Signal};
 use crate::abi::*;
 use crate::call::{Call, OnSignal, Outcome, Stop};
 use crate::clock::{ClockId, MICROSECOND, MILLISECOND, Nanos, SECOND};
@@ -49,17 +49,18 @@ impl Timer {
     }
 }
 
-/// The next expiry of any timer.
-pub(super) fn deadline(kernel: &Kernel) -> Option<Nanos> {
-    let timers = kernel.tasks.processes.values().flat_map(|process| process.timers.values());
-    timers.filter_map(|timer| timer.due).min()
+impl Process {
+    pub(super) fn next_expiry(&self) -> Option<Nanos> {
+        self.timers.values().filter_map(|timer| timer.due).min()
+    }
 }
 
 /// Sends the signals of the timers that are due, and rearms the periodic ones.
 pub(super) fn expire(kernel: &mut Kernel) {
     let now = kernel.now();
     let mut fired = Vec::new();
-    for (pid, process) in &mut kernel.tasks.processes {
+    for pid in kernel.tasks.with_expired_timers(now) {
+        let process = kernel.tasks.processes.get_mut(&pid).expect("the process exists");
         for timer in process.timers.values_mut() {
             let Some(overdue) = timer.due.and_then(|due| now.checked_sub(due)) else { continue };
             let thread = timer.thread.and_then(|tid| kernel.tasks.threads.get(&tid));
@@ -79,7 +80,7 @@ pub(super) fn expire(kernel: &mut Kernel) {
 
             timer.overruns = missed;
             if let Some(info) = timer.info {
-                fired.push((*pid, timer.thread, info));
+                fired.push((pid, timer.thread, info));
             }
         }
     }
@@ -92,7 +93,7 @@ pub(super) fn expire(kernel: &mut Kernel) {
 impl Call<'_> {
     /// Blocks until a time, a signal, or [`Thread::wake`](super::Thread::wake).
     pub(super) fn sleep(&mut self, until: Option<Nanos>, on_signal: OnSignal) -> Stop {
-        self.thread().is_asleep = true;
+        self.wait_on(&[]);
         Stop::Blocked { until: until.map(|until| until.saturating_add(TIMER_SLACK)), on_signal }
     }
 }

@@ -89,7 +89,7 @@ pub enum WaitTarget {
 
 pub(crate) fn processes(kernel: &Kernel) -> Vec<ProcessStatus> {
     let mut all = Vec::new();
-    for (&pid, process) in &kernel.tasks.processes {
+    for (&pid, process) in &*kernel.tasks.processes {
         let handlers = process.actions.iter().filter(|(_, action)| action.handler > SIG_IGN);
         let descriptors = process.descriptors.by_number.iter();
         let files = descriptors

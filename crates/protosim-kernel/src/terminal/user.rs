@@ -8,6 +8,7 @@ use crate::abi::*;
 use crate::call::{Call, Outcome};
 use crate::descriptors;
 use crate::kernel::Kernel;
+use crate::wait_queues::Channel;
 
 /// Creates the user's terminal, with `cells` rows and columns. The caller has no descriptors yet,
 /// so it gets the slave as 0, 1 and 2.
@@ -32,7 +33,7 @@ fn master(kernel: &Kernel) -> Option<End> {
 pub(crate) fn type_keys(kernel: &mut Kernel, keys: &[u8]) {
     let Some(end) = master(kernel) else { return };
     let now = kernel.now();
-    kernel.changes += 1;
+    kernel.wait_queues.notify(Channel::Anything);
     for key in keys {
         let terminal = end.terminal(kernel);
         terminal.edges += 1;
@@ -51,7 +52,7 @@ pub(crate) fn take_screen(kernel: &mut Kernel) -> Vec<u8> {
     if !bytes.is_empty() {
         // A blocked writer has room again.
         terminal.edges += 1;
-        kernel.changes += 1;
+        kernel.wait_queues.notify(Channel::Anything);
     }
     bytes
 }

@@ -55,6 +55,7 @@ pub(crate) fn run_until(machine: &mut Machine, is_last: impl Fn(&Event) -> bool)
     let mut events = Vec::new();
     loop {
         let new = machine.run();
+        machine.audit();
         let is_over = new.iter().any(&is_last);
         events.extend(new);
         if is_over || machine.deadline().is_some_and(|next| next >= end) || !advance(machine) {

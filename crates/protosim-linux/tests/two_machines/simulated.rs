@@ -81,7 +81,9 @@ pub(crate) fn run(probe: &Probe) -> String {
             machine.receive(packet);
         }
         for (index, computer) in computers.iter_mut().enumerate() {
-            for event in computer.machine.run() {
+            let events = computer.machine.run();
+            computer.machine.audit();
+            for event in events {
                 match event {
                     Event::Packet(packet) => {
                         assert_eq!(packet.from, computer.address);
