@@ -24,7 +24,7 @@ use protosim_workloads::maelstrom::{Invocation, Maelstrom};
 use crate::init::Starter;
 use crate::options::{self, ClusterSource, ConfigArgs, Options};
 use crate::simulate::simulate;
-use crate::{check, init};
+use crate::{check, init, test_command};
 
 const MAELSTROM: &str = "maelstrom";
 
@@ -70,7 +70,9 @@ fn shared_commands(source: ClusterSource) -> Command {
 }
 
 fn protosim_commands() -> Command {
-    OwnCommand::augment_subcommands(shared_commands(ClusterSource::ConfigFile))
+    OwnCommand::augment_subcommands(
+        shared_commands(ClusterSource::ConfigFile).subcommand(test_command::definition()),
+    )
 }
 
 /// Runs `protosim` with the arguments of the process.
@@ -93,8 +95,22 @@ fn protosim(words: Vec<OsString>) -> Result<ExitCode, CliError> {
         return maelstrom(rest.iter().map(|word| word.to_string_lossy().into_owned()).collect());
     }
 
+    if let [first, rest @ ..] = &*words
+        && first == test_command::RECORD_LAUNCH
+    {
+        return test_command::record_launch(rest)
+            .map(|()| ExitCode::SUCCESS)
+            .map_err(CliError::from);
+    }
+
     let matches = cli::parse(protosim_commands(), words)?;
+    if let Some(matches) = matches.subcommand_matches(test_command::NAME) {
+        return test_command::run(Subcommand::Sweep, ClusterSource::TestCommand, matches);
+    }
     if let Some((subcommand, matches)) = Subcommand::matched(&matches) {
+        if test_command::TestArgs::read(matches).has_command() {
+            return test_command::run(subcommand, ClusterSource::ConfigFile, matches);
+        }
         let load =
             |options: &Options, flags| protosim_config::load(&options.config.path, REGISTRY, flags);
         let into_system = System::with_options::<Programs>;

@@ -5,6 +5,7 @@
 //!
 //! `command` parses the line and dispatches it. `run`, `sweep` and the other commands of
 //! `protosim-harness` go through `simulate`, with the further flags of `options` and `coverage`.
+//! `test_command` builds a cluster from a command line instead of a file.
 //! `init` and `check` simulate nothing. `environment` reads the variables for troubleshooting.
 
 mod check;
@@ -14,5 +15,6 @@ mod environment;
 mod init;
 mod options;
 mod simulate;
+mod test_command;
 
 pub use self::command::{main, service_main};

@@ -14,6 +14,7 @@ use protosim_engine::engine::Span;
 use protosim_harness::cli::{Frontend, Subcommand, arguments};
 
 use crate::coverage::CoverageArgs;
+use crate::test_command::TestArgs;
 
 pub(crate) const CONFIG_FILE: &str = "protosim.toml";
 
@@ -33,6 +34,8 @@ const FRONTEND: Frontend = Frontend {
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) enum ClusterSource {
     ConfigFile,
+    /// The command after `protosim test --`.
+    TestCommand,
     /// The options of `protosim maelstrom`, which also choose the faults.
     Maelstrom,
     RustTest,
@@ -41,6 +44,7 @@ pub(crate) enum ClusterSource {
 #[derive(Clone, Copy, Debug)]
 enum Group {
     Config,
+    Test,
     Faults,
     Focus,
     Execution,
@@ -53,6 +57,9 @@ impl Group {
         let mut groups = Vec::new();
         if source == ClusterSource::ConfigFile {
             groups.push(Self::Config);
+        }
+        if matches!(source, ClusterSource::ConfigFile | ClusterSource::TestCommand) {
+            groups.push(Self::Test);
         }
         if subcommand == Subcommand::Scenario {
             return groups;
@@ -92,6 +99,7 @@ pub(crate) fn definition(subcommand: Subcommand, source: ClusterSource) -> Comma
     for group in Group::all_of(subcommand, source) {
         command = match group {
             Group::Config => ConfigArgs::augment_args(command),
+            Group::Test => TestArgs::augment_args(command),
             Group::Faults => FaultArgs::augment_args(command),
             Group::Focus => FocusArgs::augment_args(command),
             Group::Execution => ExecutionArgs::augment_args(command),
@@ -106,6 +114,7 @@ pub(crate) fn definition(subcommand: Subcommand, source: ClusterSource) -> Comma
 #[derive(Debug, Default)]
 pub(crate) struct Options {
     pub(crate) config: ConfigArgs,
+    pub(crate) test: TestArgs,
     pub(crate) faults: FaultArgs,
     pub(crate) focus: FocusArgs,
     pub(crate) execution: ExecutionArgs,
@@ -124,6 +133,7 @@ impl Options {
         for group in Group::all_of(subcommand, source) {
             match group {
                 Group::Config => options.config = arguments(matches),
+                Group::Test => options.test = TestArgs::read(matches),
                 Group::Faults => options.faults = arguments(matches),
                 Group::Focus => options.focus = arguments(matches),
                 Group::Execution => options.execution = arguments(matches),
@@ -136,7 +146,7 @@ impl Options {
 
     /// The options that change what a seed does. Reports repeat them in the commands they recommend.
     pub(crate) fn to_repeat(&self) -> Vec<String> {
-        let mut words = Vec::new();
+        let mut words = self.test.to_repeat();
         let mut push = |option: &str, value: String| words.extend([option.to_owned(), value]);
         if self.config.path != Path::new(CONFIG_FILE) {
             push("--config", self.config.path.display().to_string());

@@ -69,8 +69,8 @@ pub(crate) fn simulate(
         cluster.record_next_run(tap).map_err(CliError::usage)?;
     }
     if subcommand == Subcommand::Sweep {
-        // Maelstrom's own options choose its faults.
-        if !matches!(source, ClusterSource::Maelstrom) {
+        // Maelstrom's own options choose its faults, and a mix needs servers.
+        if source != ClusterSource::Maelstrom && !cluster.config.servers().is_empty() {
             report_mix(&cluster.config);
         }
         report_focus(&cluster, &options)?;

@@ -23,6 +23,7 @@ use protosim_linux::{DeterminismWarning, HostView, SpinLoop, Survey, ViewChanges
 
 use crate::config::Config;
 use crate::history::History;
+use crate::machine::{Agent, ClientSettings};
 use crate::nemesis::Nemesis;
 use crate::oracle::{Oracle, Servers};
 use crate::pool::{Pool, lock};
@@ -121,6 +122,12 @@ impl Cluster {
     /// The workload with this name.
     pub(crate) fn workload(&self, name: &str) -> Option<&Arc<dyn Workload>> {
         self.workloads.iter().find(|workload| workload.name() == name)
+    }
+
+    /// Creates the agent of the machine at this position, if that is a client.
+    pub(crate) fn client(&self, position: u8, settings: ClientSettings) -> Option<Box<dyn Agent>> {
+        let workload = self.workload(self.config.machines[usize::from(position)].workload?)?;
+        Arc::clone(workload).client(position - self.config.names.servers, settings)
     }
 
     /// Describes a packet between the agents of a workload.

@@ -359,6 +359,9 @@ impl sut::Runner<Programs> for Runner {
         let second = self.trace_syscalls(scenario);
         let (first, second) =
             first.lines().zip(second.lines()).find(|(one, other)| one != other)?;
-        Some(format!("\n\n    {first}\n    {second}\n\nAll earlier system calls are equal"))
+        let mut text =
+            format!("\n\n    {first}\n    {second}\n\nAll earlier system calls are equal");
+        self.cluster.config.redact(&mut text);
+        Some(text)
     }
 }

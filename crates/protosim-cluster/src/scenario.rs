@@ -83,6 +83,9 @@ pub(crate) fn invalid_code_location<E>(step: &Step<Action<E>>) -> Option<String>
 #[schemars(rename = "Cluster")]
 #[expect(clippy::struct_excessive_bools, reason = "independent keys of a file")]
 pub struct Section {
+    /// The command that `protosim test` was given. Such a scenario needs no `protosim.toml`.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub(crate) command: Option<String>,
     /// The names of the servers, in order.
     pub(crate) machines: Vec<String>,
     /// The number of clients that take part. The default is all.
@@ -243,6 +246,7 @@ impl Section {
         if self.machines.is_empty() {
             self.machines = config.servers().iter().map(|server| server.name.clone()).collect();
         }
+        self.command.clone_from(&config.command);
         self.clients.get_or_insert(config.names.clients);
         self.fixed.names = config.names;
         self.fixed.timeout = config.timeout;

@@ -368,7 +368,10 @@ impl Reporting for Programs {
     fn overview(cluster: &Arc<Cluster>, outcome: &Outcome) -> Vec<(&'static str, String)> {
         let names: Vec<&str> =
             cluster.config.servers().iter().map(|server| &*server.name).collect();
-        let mut rows = vec![("machines", names.join(", "))];
+        let mut rows = Vec::new();
+        if !names.is_empty() {
+            rows.push(("machines", names.join(", ")));
+        }
         for workload in &cluster.workloads {
             rows.extend(workload.summary(outcome));
         }
@@ -380,7 +383,10 @@ impl Reporting for Programs {
 
     fn environment(cluster: &Arc<Cluster>) -> Vec<(String, String)> {
         let mut learned = lock(&cluster.learned).environment.clone();
-        learned.extend(cluster.host_view.manifest());
+        for (mut path, description) in cluster.host_view.manifest() {
+            cluster.config.redact(&mut path);
+            learned.insert(path, description);
+        }
         cluster.config.sources.iter().cloned().chain(learned).collect()
     }
 

@@ -13,13 +13,14 @@
 //! The last three are cloned when a run forks, so they must hold all of the workload's state.
 
 use std::any::Any;
+use std::collections::BTreeMap;
 use std::fmt::Debug;
 use std::sync::Arc;
 
 use dyn_clone::DynClone;
 use protosim_engine::engine::{NodeIndex, NodeSet, Time};
 use protosim_engine::faults::{Fault, FaultId};
-use protosim_engine::run::{Finding, Outcome, PropertyResult, Symptoms};
+use protosim_engine::run::{Finding, Outcome, PropertyResult, Symptoms, TestCounts};
 use protosim_engine::scenario::source_location::Path;
 use protosim_engine::scenario::validate::Validation;
 use protosim_kernel::Packet;
@@ -48,7 +49,8 @@ pub trait Workload: Debug + Send + Sync {
         None
     }
 
-    /// Creates the agent of one of its client machines, at the start of a run.
+    /// Creates the agent of one of its client machines, at the start of a run. With
+    /// [`boots_clients`](crate::config::Load::boots_clients), that happens before the boot instead.
     fn client(self: Arc<Self>, index: u8, settings: ClientSettings) -> Option<Box<dyn Agent>> {
         None
     }
@@ -155,6 +157,8 @@ pub struct Judgement {
     pub results: Vec<PropertyResult>,
     /// The names of the tests that it has skipped.
     pub skipped_tests: Vec<String>,
+    /// The results of the other tests, if only the timing of the run can make them fail.
+    pub tests: BTreeMap<String, TestCounts>,
     /// The places that were wrong along with each finding. A sweep groups signatures by them.
     pub symptoms: Symptoms,
 }

@@ -202,9 +202,18 @@ impl Builder<'_> {
             None if has_containers || self.needs_full_boot => 0,
             None => Faults::default().boot_ppm,
         };
+        let mut kinds = table.kinds().to_vec();
+        if self.servers.is_empty() {
+            if let Some(listed) = &table.kinds
+                && kinds.iter().any(|kind| *kind != FaultKind::Delay)
+            {
+                return listed.refuse("without machines, only `delay` has an effect");
+            }
+            kinds.retain(|kind| *kind == FaultKind::Delay);
+        }
         Ok(Faults {
             mix: table.mix(),
-            kinds: table.kinds().to_vec(),
+            kinds,
             profile: match table.profile {
                 None | Some(ProfileName::Swarm) => Profile::Swarm,
                 Some(ProfileName::Calm) => Profile::Calm,

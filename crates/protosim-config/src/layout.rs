@@ -12,6 +12,7 @@ use protosim_diagnostic::Diagnostic;
 use crate::file::{Group, Manifest};
 use crate::placeholders::Values;
 use crate::value::{Result, Text, within};
+use crate::workload::Role;
 
 /// The words of scenarios that would be ambiguous as names of machines.
 const RESERVED: [&str; 3] = ["any-server", "all-servers", "last-responder"];
@@ -67,7 +68,10 @@ pub(crate) fn servers(manifest: &Manifest) -> Result<Vec<Server<'_>>> {
             return group.refuse(format!("a cluster has at most {MACHINES_MAX} machines"));
         }
     }
-    if servers.is_empty() {
+    // Clients that work on their own may have all that they test in their own processes.
+    let needs_servers = manifest.workloads.is_empty()
+        || manifest.workloads.iter().any(|entry| entry.role != Role::Independent);
+    if servers.is_empty() && needs_servers {
         return Err(Diagnostic::new("there are no machines")
             .hint("add a table `[machines.NAME]`, or `compose`"));
     }

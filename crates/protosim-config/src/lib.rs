@@ -16,6 +16,7 @@
 //!   `volumes` apply Docker's rules.
 //! - Commands: `scope` resolves them for one machine, and `lookup` finds their programs on the
 //!   host.
+//! - `host` has what a command inherits from the user's shell if there is no file.
 //! - The remaining tables: `checks`, `faults` and `workload`.
 
 mod builder;
@@ -25,6 +26,7 @@ pub mod compose;
 mod container;
 mod faults;
 mod file;
+mod host;
 mod layout;
 mod load;
 mod lookup;
@@ -42,6 +44,7 @@ mod workload;
 pub use builder::Builder;
 pub use clients::{ClientDefaults, ClientKeys, Clients};
 pub use container::Definition;
+pub use host::HostEnvironment;
 pub use load::load;
 pub use lookup::{Environment, Lookup, interpreter, program_in_image};
 pub use placeholders::{Values, fill};

@@ -366,7 +366,7 @@ pub fn interpreter(path: &Path) -> Option<String> {
 }
 
 /// Refuses a file that is neither a script nor an executable for Linux on this CPU.
-fn check_format(path: &Path) -> Result<(), Diagnostic> {
+pub(crate) fn check_format(path: &Path) -> Result<(), Diagnostic> {
     let mut header = Vec::new();
     if File::open(path)
         .and_then(|file| file.take(ELF_PREFIX_BYTES).read_to_end(&mut header))

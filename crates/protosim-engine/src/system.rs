@@ -53,6 +53,8 @@ pub struct System {
     names: Names,
     /// The options before the subcommand, which commands in reports repeat.
     pub options: Vec<String>,
+    /// The command line under test, if there is one. Its scenarios have it in `cluster.command`.
+    pub tested_command: Option<String>,
     /// How explanations present the steps of a node.
     pub explanation_style: ExplanationStyle,
     /// The system's own options of `replay` that a failure report recommends.
@@ -127,6 +129,7 @@ impl System {
         Self {
             mutation: None,
             may_reuse: false,
+            tested_command: None,
             names: Names {
                 name: G::NAME,
                 command,

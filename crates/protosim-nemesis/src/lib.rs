@@ -22,6 +22,7 @@ mod operations;
 pub mod pacing;
 mod patterns;
 mod plan;
+mod serverless;
 mod standard;
 
 pub use named::featured_kind;

@@ -40,6 +40,9 @@ pub struct StandardNemesis;
 
 impl Nemesis for StandardNemesis {
     fn draw(&self, config: &Config, seed: Seed, overrides: &Overrides) -> Scenario {
+        if config.names.servers == 0 {
+            return crate::serverless::scenario(config, seed, overrides);
+        }
         scenario(config, seed, overrides)
     }
 

@@ -21,7 +21,7 @@ pub mod model;
 mod shared;
 mod starter;
 mod store;
-mod suite;
+pub mod suite;
 
 use protosim_config::Registration;
 

@@ -37,4 +37,5 @@ mod store;
 mod suites;
 mod support;
 mod templates;
+mod test_command;
 mod watching;

@@ -58,13 +58,11 @@ fn suite_that_outlasts_its_faults_has_a_caveat() {
 }
 
 #[test]
-fn delays_find_a_flaky_test() {
-    let project = beside_idle_machine("sh test");
+fn suite_without_machines_is_searched_for_flaky_tests() {
+    let project = Project::new("alone", "workload.suite.command = 'sh test'");
     project.write("test", "cp test copy & sleep 0.005; cmp test copy");
     project.run("sweep --seeds 0..10 --profile calm --jobs 1").exits(exit::OK);
-    project
-        .run("sweep --only-faults delay --shrink-limit 0s --jobs 1")
-        .has(exit::SAFETY, &["cmp: "]);
+    project.run("sweep --shrink-limit 0s --jobs 1").has(exit::SAFETY, &["cmp: "]);
     project.run("replay latest").has(exit::SAFETY, &["as recorded"]);
 }
 
@@ -119,8 +117,8 @@ fn suite_that_tests_nothing_is_no_plain_pass() {
         project.write("test", format!("echo '<testsuite>{tests}</testsuite>' >junit.xml; {then}"));
         project.run_calm_with_logs()
     };
-    run("", "").has(exit::OK, &["did not check any test"]);
-    run("<testcase><skipped/></testcase>", "").has(exit::OK, &["did not check any test"]);
+    run("", "").has(exit::UNKNOWN, &["no test ran"]);
+    run("<testcase><skipped/></testcase>", "").has(exit::UNKNOWN, &["no test ran"]);
     run("<testcase><skipped/></testcase><error/>", "").has(exit::SAFETY, &["outside all tests"]);
     run("<testcase><failure/></testcase>", "missing-runner").has(exit::SAFETY, &["code 127"]);
 }

@@ -8,6 +8,7 @@ use protosim_engine::engine::{NodeSet, Span};
 
 /// The amount and the timing of the clients' work. Each workload fills in its part.
 #[derive(Clone, Debug, Default)]
+#[expect(clippy::struct_excessive_bools, reason = "independent facts about the load")]
 pub struct Load {
     /// The servers to which clients are sent. Empty if they find one themselves.
     pub servers: Vec<u8>,
@@ -23,6 +24,8 @@ pub struct Load {
     pub background: Option<Background>,
     /// Whether a client runs a program that sets its own pace, and whose length is unknown.
     pub is_self_paced: bool,
+    /// Whether clients get their agents before the boot, so that all runs share their first work.
+    pub boots_clients: bool,
     /// Whether machines report each reply that leaves before a change is durable.
     pub reports_unsynced_replies: bool,
     /// The latency of links between clients and servers, in percent of that of other links.

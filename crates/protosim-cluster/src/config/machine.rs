@@ -18,6 +18,7 @@ use regex::Regex;
 
 use super::container::Container;
 use super::fault_kind::FaultKind;
+use super::secrets::Secrets;
 
 /// The programs of one machine, and how to judge them.
 #[derive(Clone, Debug, Default)]
@@ -76,6 +77,8 @@ pub struct MachineConfig {
     pub children_may_crash: bool,
     /// What it logs when it becomes the leader.
     pub leader: Option<Regex>,
+    /// The values that its programs inherit from the host, and that no report may show.
+    pub secrets: Secrets,
     /// What it must not log.
     pub forbidden: Vec<Regex>,
     /// The faults that seeds may draw for it.

@@ -7,6 +7,7 @@
 //! - `faults`, `fault_kind`, `dns`: which faults seeds may draw, and how often.
 //! - `focus`: parses the *focus*, the code at which the user wants faults aimed.
 //! - `load`: how much work the clients do, and for how long.
+//! - `secrets`: the inherited values that reports must not show.
 
 mod allowed;
 mod container;
@@ -16,6 +17,7 @@ mod faults;
 mod focus;
 mod load;
 mod machine;
+mod secrets;
 
 use std::net::Ipv4Addr;
 use std::path::{Path, PathBuf};
@@ -36,6 +38,7 @@ pub use self::faults::{FaultMix, Faults};
 pub use self::focus::patterns;
 pub use self::load::{Background, Load};
 pub use self::machine::{Check, HISTORY_FILE, Holds, MachineConfig, Program, Readiness, address};
+pub use self::secrets::Secrets;
 
 /// The maximum number of machines in a cluster, including those of clients.
 pub const MACHINES_MAX: u8 = protosim_engine::names::MACHINE_COUNT_MAX;
@@ -71,6 +74,8 @@ pub struct Config {
     pub flags: Flags,
     /// What runs depend on besides their programs, as names and values for a failure's record.
     pub sources: Vec<(String, String)>,
+    /// The command line under test, if the cluster was built from one instead of from a file.
+    pub command: Option<String>,
 }
 
 /// The advice in error messages, which depends on how the user has described the cluster.
@@ -144,6 +149,7 @@ impl Config {
             host: Options::default(),
             flags: Flags::default(),
             sources: Vec::new(),
+            command: None,
         }
     }
 
@@ -175,6 +181,13 @@ impl Config {
         // Workers create their own hosts later, when an error could no longer be reported well.
         Host::new(self.host.clone()).map_err(|error| error.to_string())?;
         Ok(Arc::new(Self { flags, ..self }))
+    }
+
+    /// Hides the secrets of all machines in a text that may be stored.
+    pub(crate) fn redact(&self, text: &mut String) {
+        for machine in &self.machines {
+            machine.secrets.redact(text);
+        }
     }
 
     /// The machines that are not clients.

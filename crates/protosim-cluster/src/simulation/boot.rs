@@ -22,7 +22,7 @@ use protosim_linux::{Host, SpinLoop};
 use super::monitor::{Monitor, Notes, Record};
 use crate::cluster::Cluster;
 use crate::config::{Config, MachineConfig};
-use crate::machine::{Blueprint, Goal, Machine, Node, NodeCommand, RunContext};
+use crate::machine::{Blueprint, ClientSettings, Goal, Machine, Node, NodeCommand, RunContext};
 use crate::scenario::{Programs, Section};
 use crate::tap::Tap;
 
@@ -186,6 +186,15 @@ fn world(
         if !config.is_client() {
             let workloads = cluster.workloads.iter().cloned();
             node.agents = workloads.filter_map(|workload| workload.sidecar(index)).collect();
+        } else if cluster.config.load.boots_clients {
+            let settings = ClientSettings {
+                seed: SEED,
+                round: Span::ZERO,
+                size: 0,
+                maintenance: false,
+                mutation: None,
+            };
+            node.agents.extend(cluster.client(index.number(), settings));
         }
         nodes.push(Some(node));
     }

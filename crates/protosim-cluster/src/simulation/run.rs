@@ -15,7 +15,7 @@ use protosim_engine::faults::{Fault, Skipped, TriggerContext};
 use protosim_engine::run::{
     self, Controls, Driver, Ended, Progress, RunObserver, Verdict, Watch, Watched,
 };
-use protosim_engine::sut::{Cluster as _, ScenarioRules as _};
+use protosim_engine::sut::ScenarioRules as _;
 use protosim_kernel::{DiskFault, Machine};
 use protosim_linux::Host;
 
@@ -197,6 +197,12 @@ impl Simulation {
         self.ended.is_some()
     }
 
+    /// Whether a machine or a phase has reported a violation.
+    #[must_use]
+    pub fn has_violation(&self) -> bool {
+        !self.world.monitor().record.findings.is_empty()
+    }
+
     /// Runs until `time`, unless the run ends before that.
     pub fn run_until(&mut self, time: Time) {
         self.world.monitor_mut().restart_run_limit();
@@ -331,14 +337,11 @@ fn prepare(node: &mut Node, position: u8, cluster: &Cluster, scenario: &Scenario
         kernel.sync();
     }
 
-    if let Some(index) = position.checked_sub(section.servers())
-        && let Some(name) = node.supervisor().config.workload
-        && let Some(workload) = cluster.workload(name)
-    {
+    if !cluster.config.load.boots_clients {
         let round = scenario.workload.map_or(Span::ZERO, |workload| workload.think_max);
         let Section { size, maintenance, .. } = *section;
         let settings = ClientSettings { seed: scenario.seed, round, size, maintenance, mutation };
-        node.agents.extend(Arc::clone(workload).client(index, settings));
+        node.agents.extend(cluster.client(position, settings));
     }
 }
 

@@ -71,6 +71,8 @@ impl Simulation {
             }
             finding.message += &transcript::settings(&cluster, &scenario.cluster);
             finding.message += &notes.transcript.paragraph(&cluster.config, finding.at);
+            cluster.config.redact(&mut finding.message);
+            cluster.config.redact(&mut finding.place);
         }
 
         let (outcome, watch) = run.finish(verdict, controls);
@@ -85,6 +87,7 @@ impl Simulation {
             effects: effects::of(monitor, &scenario),
             requests: request_counts(&world, &scenario),
             skipped_tests: judgement.skipped_tests,
+            tests: judgement.tests,
             symptoms: judgement.symptoms,
             properties,
             suspects,
@@ -119,13 +122,21 @@ impl Simulation {
             return combined;
         }
         for coordinator in self.phases.coordinators.clone() {
-            let Judgement { findings, unknown, properties, results, skipped_tests, symptoms } =
-                coordinator.judge(self);
+            let Judgement {
+                findings,
+                unknown,
+                properties,
+                results,
+                skipped_tests,
+                tests,
+                symptoms,
+            } = coordinator.judge(self);
             combined.findings.extend(findings);
             combined.unknown = combined.unknown.or(unknown);
             combined.properties.extend(properties);
             combined.results.extend(results);
             combined.skipped_tests.extend(skipped_tests);
+            combined.tests.extend(tests);
             combined.symptoms.merge(&symptoms);
         }
         combined

@@ -48,7 +48,7 @@ pub use outcome::{FaultCounts, Outcome, Unfired, Verdict};
 pub use prepare::{prepare, setup};
 pub use programs::{
     LostWrite, MachineFile, ProgramDetails, PropertyResult, PropertyStatus, RequestCounts,
-    RunningProgram,
+    RunningProgram, TestCounts,
 };
 pub use symptoms::Symptoms;
 pub use watch::{RunObserver, Watch};

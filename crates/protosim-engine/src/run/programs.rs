@@ -3,6 +3,9 @@
 //! `protosim-cluster` fills them in, and the reports of `protosim-harness` show them. They are
 //! defined here because the harness does not depend on that crate.
 
+use std::collections::BTreeMap;
+
+use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
 
 use super::Effects;
@@ -19,6 +22,8 @@ pub struct ProgramDetails {
     pub requests: RequestCounts,
     /// The names of the tests that its workloads have skipped.
     pub skipped_tests: Vec<String>,
+    /// The results of the other tests, if only the timing of the run can make them fail.
+    pub tests: BTreeMap<String, TestCounts>,
     /// The places that were wrong along with each finding, if its workload knows them.
     pub symptoms: super::Symptoms,
     /// Each property of the test.
@@ -28,6 +33,18 @@ pub struct ProgramDetails {
     pub suspects: Vec<(Time, NodeIndex, String)>,
     /// What power losses have taken, in order. Most of it is harmless.
     pub lost_writes: Vec<LostWrite>,
+}
+
+/// The results of one test, in any number of runs.
+#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
+pub struct TestCounts {
+    /// The runs in which its runner has reported it as passed.
+    pub passed: u64,
+    /// The runs in which it has failed, crashed or hung.
+    pub failed: u64,
+    /// A limitation of the simulator that would explain its error.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub limitation: Option<String>,
 }
 
 /// A file or a directory of one machine.

@@ -126,7 +126,9 @@ impl Conclusion<'_> {
     ) -> Vec<FindingRecord> {
         let mut records = Vec::new();
         let mut reports = 0;
-        for Group { main: group, also } in &groups::of(summary, known) {
+        let mut groups = groups::of(summary, known);
+        groups.sort_by_key(|group| summary.is_persistent(group.main));
+        for Group { main: group, also } in &groups {
             let failures = &summary.failures[group];
             let shortest = &failures[0];
             let mut record = FindingRecord {
@@ -143,10 +145,11 @@ impl Conclusion<'_> {
 
             // A run with several findings is reported under the first one that is not known.
             let is_first_new = |failure: &&Failure| {
-                failure
-                    .earlier
-                    .iter()
-                    .all(|other| known.contains_key(other) || also.contains(other))
+                failure.earlier.iter().all(|other| {
+                    known.contains_key(other)
+                        || also.contains(other)
+                        || summary.is_persistent(*other) && !summary.is_persistent(*group)
+                })
             };
             // A report takes several runs, and a user who pressed Ctrl-C does not want to wait.
             let reports_max = if is_interrupted() { 1 } else { REPORTS_MAX };

@@ -18,6 +18,7 @@ mod directory;
 mod environment;
 mod error;
 mod explore;
+mod flaky_search;
 mod github;
 mod hashes;
 pub mod interrupt;
@@ -48,6 +49,7 @@ use protosim_engine::run::panics;
 use protosim_engine::system::System;
 
 pub use self::error::CliError;
+pub use self::flaky_search::flaky_search;
 use self::options::{ADVANCED, Jobs, SearchArgs, find_scenario};
 use self::output::Output;
 pub use self::output::{print, print_diagnostic};

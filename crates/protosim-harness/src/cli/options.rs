@@ -100,7 +100,7 @@ pub(super) fn find_scenario(
     path: &Path,
     names: &[&str],
 ) -> Result<PathBuf, CliError> {
-    artefacts::resolve(system, path, names).ok_or_else(|| {
+    artefacts::resolve(system.names().name, path, names).ok_or_else(|| {
         CliError::usage(format!("{}: no scenario found", path.display()))
             .hint("give a scenario file, or `latest` after a command that has failed")
     })

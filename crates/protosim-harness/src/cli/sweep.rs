@@ -18,6 +18,7 @@ use protosim_engine::system::System;
 
 use super::conclusion::{Conclusion, ConclusionArgs};
 use super::directory::Directory;
+use super::flaky_search::FlakySearch;
 use super::hashes::OtherProcess;
 use super::interrupt::{self, is_interrupted};
 use super::resume::Shards;
@@ -76,6 +77,8 @@ pub(super) struct Length {
     /// `None` if the sweep has only a duration.
     seeds: Option<Seeds>,
     max_failures: Option<u64>,
+    /// Set if the sweep ends once it knows which tests are flaky.
+    flaky_search: Option<FlakySearch>,
 }
 
 impl Length {
@@ -106,11 +109,18 @@ impl Length {
     pub(super) fn read(matches: &ArgMatches) -> Self {
         let seeds = matches.get_one("seeds").cloned();
         let max_failures = matches.get_one("max_failures").copied();
+        if let Some(search) = FlakySearch::read(matches) {
+            return Self { seeds: Some(0..u64::MAX), max_failures, flaky_search: Some(search) };
+        }
         // Clap lets this case through only if the frontend has a default sweep.
         if seeds.is_none() && !matches.contains_id("duration") {
-            return Self { seeds: Some(FIRST_SEEDS), max_failures: max_failures.or(Some(1)) };
+            return Self {
+                seeds: Some(FIRST_SEEDS),
+                max_failures: max_failures.or(Some(1)),
+                flaky_search: None,
+            };
         }
-        Self { seeds, max_failures }
+        Self { seeds, max_failures, flaky_search: None }
     }
 
     /// A sweep with only a duration mixes all profiles by default, if the system supports them.
@@ -133,7 +143,14 @@ impl SweepArgs {
         let stored = Some(Path::new(system.names().scenarios)).filter(|stored| stored.is_dir());
         let Some(directory) = self.regressions.as_deref().or(stored) else { return Ok(None) };
         let mut scenarios = Vec::new();
-        for (path, scenario) in regressions::read_all(directory, system)? {
+        for path in regressions::files_in(directory)? {
+            let command = regressions::tested_command(&path);
+            if command != system.tested_command {
+                let owner = command.as_deref().unwrap_or("protosim.toml");
+                print_diagnostic(&format!("skipping {}: it belongs to `{owner}`", path.display()));
+                continue;
+            }
+            let scenario = crate::scenario::file::read(&path, system)?;
             match system.exclusion(&scenario) {
                 Some(reason) => print_diagnostic(&format!("skipping {}: {reason}", path.display())),
                 None => scenarios.push((path, scenario)),
@@ -164,7 +181,10 @@ pub(super) fn run(
         jobs: context.jobs,
         failures_max: length.max_failures.unwrap_or(u64::MAX),
         known: &context.known,
-        is_over: &|| args.search.is_over(stopwatch.ns()),
+        is_over: &|| {
+            args.search.is_over(stopwatch.ns())
+                || length.flaky_search.as_ref().is_some_and(|search| search.is_over(stopwatch.ns()))
+        },
         judge: &|outcome| outcome,
     };
     interrupt::listen()?;
@@ -196,7 +216,11 @@ pub(super) fn run(
     let seeds = shard.done().end..plan.seeds.end;
     let total = if length.seeds.is_some() { seed_count(&seeds) } else { None };
     let judge = |outcome| other.compare(outcome);
-    running.run(&SweepPlan { seeds, failures_max, judge: &judge, ..plan }, total);
+    running.run(
+        &SweepPlan { seeds, failures_max, judge: &judge, ..plan },
+        total,
+        length.flaky_search.as_ref(),
+    );
 
     let conclusion = Conclusion {
         kind: "sweep",
@@ -292,7 +316,7 @@ impl<'a> RunningSweep<'a> {
     }
 
     /// Runs the seeds of `plan`. The progress bar counts up to `total`, if the end is known.
-    fn run(&mut self, plan: &SweepPlan<'_>, total: Option<u64>) {
+    fn run(&mut self, plan: &SweepPlan<'_>, total: Option<u64>, search: Option<&FlakySearch>) {
         let bar = progress_bar(total);
         let mut progress = Stopwatch::start();
         self.remove_unlisted();
@@ -305,6 +329,9 @@ impl<'a> RunningSweep<'a> {
                 return;
             }
             self.shards.current.summary.add(&outcome, wall_ns);
+            if let Some(search) = search {
+                search.update(&self.shards.current.summary);
+            }
             self.save_failures(&outcome);
             if self.since_save.ns() >= SAVE_INTERVAL.as_ns() {
                 self.save();
@@ -338,7 +365,7 @@ impl<'a> RunningSweep<'a> {
         self.shards.current.is_finished = !is_interrupted() && changes.exposed.is_empty();
         self.save();
         match self.shards.current.done() {
-            done if done.end == plan.seeds.end => {}
+            done if done.end == plan.seeds.end || search.is_some() => {}
             done if done.is_empty() && !changes.exposed.is_empty() => {}
             done if done.is_empty() => print_diagnostic("stopped after the regressions"),
             done => print_diagnostic(&format!("stopped after the seeds {done:?}")),
@@ -361,6 +388,12 @@ impl<'a> RunningSweep<'a> {
             let shard = &self.shards.current;
             let shortest = &shard.summary.failures[&finding.signature()];
             if !shortest.iter().any(|failure| failure.seed == outcome.seed) {
+                continue;
+            }
+            // A suite may have hundreds of broken tests, and their files would all show the same run.
+            let is_reported =
+                outcome.finding() == Some(finding) && shortest[0].seed == outcome.seed;
+            if shard.summary.is_persistent(finding.signature()) && !is_reported {
                 continue;
             }
 

@@ -10,7 +10,7 @@ use std::collections::BTreeMap;
 use protosim_engine::engine::random::Seed;
 use protosim_engine::faults::Fault;
 use protosim_engine::format::signature;
-use protosim_engine::run::{Effects, Finding, Outcome, Verdict};
+use protosim_engine::run::{Effects, Finding, Outcome, TestCounts, Verdict};
 use protosim_engine::scenario::Overrides;
 use protosim_engine::system::System;
 use schemars::JsonSchema;
@@ -248,6 +248,9 @@ pub struct SweepRecord {
     /// What those faults have hit, if real programs have run.
     #[serde(default, skip_serializing_if = "Effects::is_empty")]
     effects: Effects,
+    /// The results of each test of a suite, if the runs differ only in their timing.
+    #[serde(default, skip_serializing_if = "BTreeMap::is_empty")]
+    tests: BTreeMap<String, TestCounts>,
     coverage: BTreeMap<&'static str, u64>,
 }
 
@@ -353,6 +356,7 @@ impl SweepRecord {
             missing: context.missing.clone(),
             faults: Fault::NAMES.into_iter().zip(summary.faults.0).collect(),
             effects: summary.effects.clone(),
+            tests: summary.tests.clone(),
             coverage: summary.coverage.iter().collect(),
         };
         record.with_failures(failures)

@@ -7,6 +7,7 @@
 pub mod color;
 pub mod effects;
 pub mod event_at;
+pub(crate) mod flakiness;
 pub mod grid;
 pub mod groups;
 pub mod html;

@@ -13,7 +13,7 @@ use std::num::Wrapping;
 use protosim_engine::engine::Seed;
 use protosim_engine::faults::Fault;
 use protosim_engine::run::{
-    Coverage, Effects, FaultCounts, Finding, Outcome, RequestCounts, Symptoms, Verdict,
+    Coverage, Effects, FaultCounts, Finding, Outcome, RequestCounts, Symptoms, TestCounts, Verdict,
 };
 use protosim_engine::scenario::Overrides;
 use serde::{Deserialize, Serialize};
@@ -146,6 +146,9 @@ pub struct Summary {
     /// The tests that a workload has skipped in any run.
     #[serde(default)]
     pub skipped_tests: BTreeSet<String>,
+    /// The results of each test, if the runs differ only in their timing.
+    #[serde(default, skip_serializing_if = "BTreeMap::is_empty")]
+    pub tests: BTreeMap<String, TestCounts>,
     /// The coverage marks that were reached.
     pub coverage: Coverage,
     /// How many seeds reached each mark.
@@ -193,6 +196,7 @@ impl Summary {
             self.effects.merge(&details.effects);
             self.symptoms.merge(&details.symptoms);
             self.skipped_tests.extend(details.skipped_tests.iter().cloned());
+            self.add_tests(&details.tests);
             // Any other run has ended early for a reason that it reports itself.
             if outcome.verdict == Verdict::Pass {
                 self.drawn_requests += details.requests;
@@ -244,6 +248,24 @@ impl Summary {
         for (mine, more) in self.faults.0.iter_mut().zip(&more.0) {
             *mine += more;
         }
+    }
+
+    fn add_tests(&mut self, more: &BTreeMap<String, TestCounts>) {
+        for (name, more) in more {
+            let test = self.tests.entry(name.clone()).or_default();
+            test.passed += more.passed;
+            test.failed += more.failed;
+            // The result must not depend on the order of the runs.
+            test.limitation = test.limitation.take().max(more.limitation.clone());
+        }
+    }
+
+    /// Whether this is the signature of a test that has failed in most runs, none of which has
+    /// passed. Such a failure must not crowd out those of flaky tests.
+    #[must_use]
+    pub fn is_persistent(&self, signature: u64) -> bool {
+        let runs = self.failures_by_signature.get(&signature).copied().unwrap_or_default();
+        !self.tests.is_empty() && self.passed == 0 && 10 * runs >= 9 * self.failed
     }
 
     fn trim(&mut self) {
@@ -302,6 +324,7 @@ impl Summary {
         self.effects.merge(&other.effects);
         self.drawn_requests += other.drawn_requests;
         self.skipped_tests.extend(other.skipped_tests);
+        self.add_tests(&other.tests);
         self.coverage.merge(&other.coverage);
         self.seeds_by_mark.merge(&other.seeds_by_mark);
         self.slowest.extend(other.slowest);

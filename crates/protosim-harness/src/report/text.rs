@@ -17,6 +17,7 @@ use protosim_engine::run::{
 use protosim_engine::system::System;
 
 use super::effects::{self, Row, VACUOUS};
+use super::flakiness;
 use super::json::worse;
 use super::summary::{Known, Regressions, Summary, Unmet};
 use crate::explain::{Cause, Explanation};
@@ -455,7 +456,9 @@ pub fn sweep(summary: &Summary, context: &SweepContext, palette: Palette) -> Str
     for (seed, reason) in &summary.unknowns {
         line("unknown", format!("seed {}: {reason}", seed.number()));
     }
-    for (label, value) in failures(summary, &context.known) {
+    for (label, value) in
+        failures(summary, &context.known).into_iter().chain(flakiness::rows(summary))
+    {
         line(label, value);
     }
 
@@ -496,6 +499,9 @@ fn seed_rate(seeds: u64, wall_ns: u64) -> String {
 
 /// The time and the traffic of all runs.
 fn simulated(summary: &Summary) -> String {
+    if summary.requests == 0 && summary.messages == 0 {
+        return format!("{} of virtual time", virtual_time(summary.virtual_ns));
+    }
     let mut requests = counted(summary.requests, "request");
     let errors = summary.coverage.errors();
     if errors > 0 {

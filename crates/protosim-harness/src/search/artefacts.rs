@@ -58,8 +58,12 @@ pub const REPORT: &str = "report.html";
 /// The directory of all output of a system, in the target directory of Cargo.
 #[must_use]
 pub fn root(system: &System) -> PathBuf {
+    root_of(system.names().name)
+}
+
+fn root_of(system: &str) -> PathBuf {
     let target = std::env::var_os("CARGO_TARGET_DIR").unwrap_or_else(|| "target".into());
-    Path::new(&target).join(system.names().name)
+    Path::new(&target).join(system)
 }
 
 /// The entries of a directory, sorted by name. There are none if it cannot be read.
@@ -73,18 +77,19 @@ pub fn entries(directory: &Path) -> Vec<PathBuf> {
 
 /// Finds the scenario at `path`: a file, the directory of a failure, the directory of a command, or
 /// [`LATEST`]. In a directory, it has one of these `names`. The first name that exists wins.
+/// `system` is the name of the system under test.
 #[must_use]
-pub fn resolve(system: &System, path: &Path, names: &[&str]) -> Option<PathBuf> {
+pub fn resolve(system: &str, path: &Path, names: &[&str]) -> Option<PathBuf> {
     if path.is_file() {
         return Some(path.to_owned());
     }
 
     let mut directory = path.to_owned();
     if path == Path::new(LATEST) && !path.exists() {
-        directory = root(system).join(LATEST);
+        directory = root_of(system).join(LATEST);
         // Without symbolic links, the newest directory has the last name.
         if !directory.exists() {
-            directory = entries(&root(system).join(RUNS)).pop()?;
+            directory = entries(&root_of(system).join(RUNS)).pop()?;
         }
     }
 

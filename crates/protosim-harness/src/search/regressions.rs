@@ -51,6 +51,13 @@ pub fn files_in(directory: &Path) -> Result<Vec<PathBuf>, FileError> {
     Ok(files)
 }
 
+/// The command line that the scenario at `path` tests, if it names one.
+#[must_use]
+pub fn tested_command(path: &Path) -> Option<String> {
+    let scenario: serde_json::Value = serde_json::from_slice(&fs::read(path).ok()?).ok()?;
+    scenario["cluster"]["command"].as_str().map(str::to_owned)
+}
+
 /// Reads all scenarios in a directory and below it.
 ///
 /// # Errors

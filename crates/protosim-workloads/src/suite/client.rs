@@ -1,19 +1,24 @@
 //! The agent that starts the suite on a client, serves its control requests, and judges its exit.
 //!
 //! An *agent* is code of the simulator that its machine calls in each step. The *suite* is the
-//! user's test command. A *control request*, such as `curl protosim/kill/db`, asks for a fault. The
-//! agent cannot reach other machines, so it queues the request until the workload sends `Respond`.
+//! user's test command, which consists of one or more programs: its *launches*. A *control
+//! request*, such as `curl protosim/kill/db`, asks for a fault. The agent cannot reach other
+//! machines, so it queues the request until the workload sends `Respond`.
 
 use std::any::Any;
+use std::collections::VecDeque;
 use std::sync::Arc;
 
-use protosim_cluster::machine::{Agent, Exited, Machine, Purpose};
+use protosim_cluster::machine::{Agent, Event, Exited, Machine, Purpose};
 use protosim_kernel::{Exit, Job, Packet, Stream};
 
 use super::console::Console;
 use super::control::Control;
 use super::failure::violation;
-use super::junit::{self, Test};
+use super::junit;
+use super::launch::{Launch, Reporting};
+use super::plugin::{Plugin, RESUME_FILE};
+use super::results::{self, Test, TestStatus};
 
 /// The name of the suite among the commands of its machine.
 pub(super) const COMMAND: &str = "suite";
@@ -28,24 +33,149 @@ const FIRST_SHELL_ERROR: u8 = 126;
 #[derive(Debug)]
 pub(super) struct Respond(pub(super) Result<(), String>);
 
+/// The message that lets a suite go on which has paused before its first test.
+#[derive(Debug)]
+pub(super) struct Resume;
+
+/// A launch that has started, and what it has reported.
+#[derive(Clone, Debug)]
+struct Running {
+    launch: Launch,
+    console: Console,
+    plugin: Plugin,
+}
+
+impl Running {
+    fn tests(&self) -> Vec<Test> {
+        let mut tests = match self.launch.reporting {
+            Reporting::Plugin => self.plugin.results.tests(),
+            Reporting::Output | Reporting::Unknown => self.console.tests(),
+        };
+        for test in &mut tests {
+            test.name.insert_str(0, &self.launch.prefix);
+        }
+        tests
+    }
+
+    /// Blames a crash or a hang on the only running test, or else on the whole program.
+    fn culprit(&self, output: String) -> Test {
+        let name = match results::running(&self.tests())[..] {
+            [only] => only.to_owned(),
+            _ => self.launch.program.name.clone(),
+        };
+        Test { name, status: TestStatus::Failed(output) }
+    }
+}
+
 #[derive(Clone, Debug, Default)]
 pub(super) struct SuiteRunner {
     has_started: bool,
-    has_exited: bool,
-    console: Console,
+    waiting: VecDeque<Launch>,
+    running: Option<Running>,
+    /// The tests of the launches that have exited.
+    finished: Vec<Test>,
+    /// A violation ends the run, so these wait for the last launch.
+    violations: Vec<Event>,
+    /// Whether the suite is known to name its tests, so that silence means that none has run.
+    names_tests: bool,
+    has_run_tests: bool,
     pub(super) control: Control,
-    /// The results of the suite, if it has written any.
-    pub(super) tests: Option<Vec<Test>>,
+}
+
+impl SuiteRunner {
+    /// Without `launches`, it runs the [`COMMAND`] of its machine.
+    pub(super) fn new(launches: &[Launch]) -> Self {
+        Self { waiting: launches.iter().cloned().collect(), ..Self::default() }
+    }
+
+    /// Whether the suite has yet to reach its first test.
+    pub(super) fn is_collecting(&self) -> bool {
+        self.running.as_ref().map_or(!self.has_started, |running| !running.plugin.has_collected)
+    }
+
+    /// Whether the suite has exited without running any test.
+    pub(super) const fn has_run_nothing(&self) -> bool {
+        self.running.is_none() && self.names_tests && !self.has_run_tests
+    }
+
+    /// The results so far. If the run `has_failed`, a launch that is still running is to blame.
+    pub(super) fn tests(&self, has_failed: bool) -> Vec<Test> {
+        let mut tests = self.finished.clone();
+        if let Some(running) = &self.running {
+            tests.extend(running.tests());
+            if has_failed {
+                tests.push(running.culprit(String::new()));
+            }
+        }
+        tests
+    }
+
+    fn judge(&mut self, machine: &mut Machine, running: &Running, exited: &Exited) {
+        let reporting = running.launch.reporting;
+        let mut tests = running.tests();
+        // The output only explains a bad exit code: a runner may have retried a test with success.
+        if reporting != Reporting::Plugin && exited.is_success() {
+            for test in tests.iter_mut().filter(|test| test.has_failed()) {
+                test.status = TestStatus::Passed;
+            }
+        }
+        let mut is_complete = reporting != Reporting::Unknown;
+        if !is_complete
+            && let Some(written) = junit::collect(machine)
+            && (written.iter().any(Test::has_failed) || !tests.iter().any(Test::has_failed))
+        {
+            tests = written;
+            is_complete = true;
+        }
+        self.names_tests |= is_complete || running.console.has_run_nothing();
+        self.has_run_tests |= running.console.has_run_tests()
+            || tests.iter().any(|test| test.status != TestStatus::Skipped);
+
+        let all = if is_complete { &tests[..] } else { &[] };
+        self.violations.extend(tests.iter().filter_map(|test| violation(test, all)));
+        let has_aborted = match reporting {
+            Reporting::Plugin => !results::running(&tests).is_empty(),
+            Reporting::Output | Reporting::Unknown => running.console.has_aborted,
+        };
+        let is_explained = tests.iter().any(Test::has_failed)
+            && !has_aborted
+            && matches!(exited.exit, Exit::Code(..FIRST_SHELL_ERROR));
+        // A test that calls `exit(0)` keeps all later ones from running.
+        let is_clean = exited.is_success() && !(reporting == Reporting::Plugin && has_aborted);
+        if !is_clean && !is_explained {
+            tests.push(running.culprit(exited.last_lines()));
+            self.report_violations(machine);
+            machine.supervisor.reject_exit(SUITE_PASSES, exited);
+            self.waiting.clear();
+        }
+        self.finished.extend(tests);
+    }
+
+    fn report_violations(&mut self, machine: &mut Machine) {
+        for violation in self.violations.drain(..) {
+            machine.emit(violation);
+        }
+    }
 }
 
 impl Agent for SuiteRunner {
     fn poll(&mut self, Machine { kernel, supervisor, .. }: &mut Machine) -> bool {
-        if self.has_started || !supervisor.is_ready() {
+        if self.running.is_some() || !supervisor.is_ready() {
             return false;
         }
+        if !self.has_started && self.waiting.is_empty() {
+            self.waiting.push_back(Launch {
+                program: Arc::clone(&supervisor.config.commands[COMMAND]),
+                prefix: String::new(),
+                reporting: Reporting::Unknown,
+            });
+        }
         self.has_started = true;
-        let command = Arc::clone(&supervisor.config.commands[COMMAND]);
-        supervisor.start(kernel, Purpose::Main, command)
+        let Some(launch) = self.waiting.pop_front() else { return false };
+        let program = Arc::clone(&launch.program);
+        self.running =
+            Some(Running { launch, console: Console::default(), plugin: Plugin::default() });
+        supervisor.start(kernel, Purpose::Main, program)
     }
 
     /// From its start on, the running command keeps the machine busy.
@@ -54,10 +184,11 @@ impl Agent for SuiteRunner {
     }
 
     fn problem(&self) -> Option<String> {
-        if self.has_exited {
-            return None;
+        let mut text = String::new();
+        for name in results::running(&self.running.as_ref()?.tests()) {
+            text += &format!("The test `{name}` has not finished.\n");
         }
-        Some("If the suite is slow rather than stuck, raise `within`.".to_owned())
+        Some(text + "If the suite is slow rather than stuck, raise `within`.")
     }
 
     fn serve(&mut self, packet: &Packet) -> Option<Packet> {
@@ -70,35 +201,34 @@ impl Agent for SuiteRunner {
         {
             machine.kernel.receive(packet);
         }
+        if message.is::<Resume>()
+            && let Err(error) = machine.kernel.install(RESUME_FILE, Some(&[]), 0o644)
+        {
+            machine.emit(Event::Aborted(error.to_string()));
+        }
     }
 
     fn on_line(&mut self, machine: &mut Machine, job: Job, _: Stream, line: &str) -> bool {
-        if machine.supervisor.job(Purpose::Main) == Some(job) {
-            self.console.read(line);
+        if let Some(running) = &mut self.running
+            && running.launch.reporting != Reporting::Plugin
+            && machine.supervisor.job(Purpose::Main) == Some(job)
+        {
+            running.console.read(line);
         }
         false
     }
 
-    fn on_exit(&mut self, machine: &mut Machine, exited: &Exited) {
-        self.has_exited = true;
-        self.tests = junit::collect(&mut machine.kernel);
-        let tests = self.tests.as_deref().unwrap_or_default();
-        let mut violations: Vec<_> =
-            tests.iter().filter_map(|test| violation(test, tests)).collect();
-        // The output only explains a bad exit code: a runner may have retried a test with success.
-        if violations.is_empty() && !exited.is_success() {
-            let failed = self.console.failed_tests();
-            violations.extend(failed.iter().filter_map(|test| violation(test, &[])));
+    fn on_assertion(&mut self, line: &str) {
+        if let Some(running) = &mut self.running {
+            running.plugin.read(line);
         }
+    }
 
-        let is_explained = !violations.is_empty()
-            && !self.console.has_aborted
-            && matches!(exited.exit, Exit::Code(..FIRST_SHELL_ERROR));
-        for violation in violations {
-            machine.emit(violation);
-        }
-        if !exited.is_success() && !is_explained {
-            machine.supervisor.reject_exit(SUITE_PASSES, exited);
+    fn on_exit(&mut self, machine: &mut Machine, exited: &Exited) {
+        let Some(running) = self.running.take() else { return };
+        self.judge(machine, &running, exited);
+        if self.waiting.is_empty() {
+            self.report_violations(machine);
         }
     }
 }

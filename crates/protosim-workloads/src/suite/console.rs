@@ -1,4 +1,4 @@
-//! Finds the failed tests in the output of a suite that writes no JUnit XML.
+//! Finds the results of tests in the output of a suite that writes no JUnit XML.
 //!
 //! It knows `go test`, `cargo test`, pytest, Python's `unittest`, and the Test Anything Protocol
 //! (TAP). Each has a line that names a failed test, and that test's output below a heading.
@@ -8,7 +8,7 @@ use std::sync::Arc;
 
 use serde_json::Value;
 
-use super::junit::{Test, TestStatus};
+use super::results::{Results, Test, TestStatus};
 
 /// The most lines that are kept of one test's output.
 const MAX_LINES: usize = 200;
@@ -24,10 +24,21 @@ const ABORTS: [&str; 7] = [
     "process didn't exit successfully",
 ];
 
+/// Go, Rust, `unittest` and Node.js begin a line with one of these if no test has passed.
+const EMPTY_RUNS: [&str; 4] =
+    ["testing: warning: no tests to run", "test result: ok. 0 passed", "Ran 0 tests", NO_TAP_PASS];
+
+const NO_TAP_PASS: &str = "# pass 0";
+
 /// What a suite has printed about its tests.
 #[derive(Clone, Debug, Default)]
 pub(super) struct Console {
     failed: Vec<String>,
+    /// The tests that have not failed.
+    others: Results,
+    /// A command may start several runners, of which only some have tests.
+    has_empty_run: bool,
+    has_other_run: bool,
     /// The lines below each heading. Forks of a run share them.
     sections: BTreeMap<String, Vec<Arc<str>>>,
     heading: Option<String>,
@@ -45,6 +56,8 @@ impl Console {
         self.has_aborted |= ABORTS.iter().any(|abort| line.contains(abort));
         // Go reports a panic as the failure of a test only if that test's goroutine recovers it.
         self.has_aborted |= line.starts_with("panic: ") && !line.contains("[recovered");
+
+        self.read_progress(line);
 
         // Rust ends with an indented list of the failed tests, whatever its options are.
         let listed = if self.is_in_list { line.strip_prefix("    ") } else { None };
@@ -76,7 +89,42 @@ impl Console {
         }
     }
 
-    pub(super) fn failed_tests(&self) -> Vec<Test> {
+    /// Notes the tests that begin, pass or are skipped.
+    fn read_progress(&mut self, line: &str) {
+        if EMPTY_RUNS.iter().any(|start| line.starts_with(start)) {
+            self.has_empty_run = true;
+        } else if ["test result: ", "Ran ", "ok  \t"].iter().any(|start| line.starts_with(start)) {
+            self.has_other_run |= !line.ends_with("[no tests to run]");
+        }
+
+        if line == NO_TAP_PASS {
+            // Node.js reports a group as `ok` even if it has skipped all its tests.
+            self.others = Results::default();
+        } else if let Some(name) = line.strip_prefix("=== PAUSE ") {
+            self.others.forget(name);
+        } else if let Some((name, status)) = progress(line.trim_start()) {
+            self.others.record(name, status);
+        }
+    }
+
+    /// Whether the runner has said that it had no test to run.
+    pub(super) const fn has_run_nothing(&self) -> bool {
+        self.has_empty_run && !self.has_other_run
+    }
+
+    /// Whether a summary shows that tests have run, even if the output does not name them.
+    pub(super) const fn has_run_tests(&self) -> bool {
+        self.has_other_run
+    }
+
+    pub(super) fn tests(&self) -> Vec<Test> {
+        let mut tests = self.failed_tests();
+        let others = self.others.tests().into_iter();
+        tests.extend(others.filter(|test| !self.failed.contains(&test.name)));
+        tests
+    }
+
+    fn failed_tests(&self) -> Vec<Test> {
         let mut tests = Vec::new();
         for name in &self.failed {
             // In Go, a test fails along with its subtests.
@@ -119,6 +167,46 @@ fn plain(line: &str) -> String {
 /// The text after `start`, with which the line must begin, up to the first `end`.
 fn between<'a>(line: &'a str, start: &str, end: &str) -> Option<&'a str> {
     Some(line.strip_prefix(start)?.split_once(end)?.0)
+}
+
+/// The test that a line reports as running, passed or skipped.
+fn progress(line: &str) -> Option<(&str, TestStatus)> {
+    let (word, rest) = line.split_once(' ')?;
+    match word {
+        // Go: `=== RUN   TestName`
+        "===" => {
+            let name = rest.strip_prefix("RUN ").or_else(|| rest.strip_prefix("CONT "))?;
+            Some((name.trim_start(), TestStatus::Running))
+        }
+        // Go: `--- PASS: TestName (0.00s)`
+        "---" => match between(rest, "PASS: ", " (") {
+            Some(name) => Some((name, TestStatus::Passed)),
+            None => Some((between(rest, "SKIP: ", " (")?, TestStatus::Skipped)),
+        },
+        // Rust: `test module::name ... ok`
+        "test" => {
+            if let Some((name, _)) = rest.split_once(" has been running for over ") {
+                return Some((name, TestStatus::Running));
+            }
+            let (name, result) = rest.split_once(" ... ")?;
+            let name = name.trim_end_matches(" - should panic");
+            match result.split(',').next()? {
+                "ok" => Some((name, TestStatus::Passed)),
+                "ignored" => Some((name, TestStatus::Skipped)),
+                _ => None,
+            }
+        }
+        // TAP: `ok 1 - name # SKIP`
+        "ok" => {
+            let (number, rest) = rest.split_once(' ')?;
+            number.parse::<u32>().ok()?;
+            let (name, directive) = rest.split_once(" # ").unwrap_or((rest, ""));
+            let is_skipped = directive.to_ascii_uppercase().starts_with("SKIP");
+            let status = if is_skipped { TestStatus::Skipped } else { TestStatus::Passed };
+            Some((name.trim_start_matches("- "), status))
+        }
+        _ => None,
+    }
 }
 
 /// The test whose failure a line reports.

@@ -5,7 +5,7 @@
 use protosim_cluster::machine::{Event, reason};
 use protosim_engine::run::FindingKind;
 
-use super::junit::{Test, TestStatus};
+use super::results::{Test, TestStatus};
 
 /// A long message keeps this many lines of its start, and as many of its end.
 const LINES: usize = 10;
@@ -29,7 +29,7 @@ pub(super) fn violation(test: &Test, all: &[Test]) -> Option<Event> {
     if !all.is_empty() {
         let count = |status| all.iter().filter(|test| test.status == status).count();
         let [passed, skipped] = [TestStatus::Passed, TestStatus::Skipped].map(count);
-        let failed = all.len() - passed - skipped;
+        let failed = all.iter().filter(|test| test.has_failed()).count();
         message += &format!("\n\nTests: {failed} failed, {passed} passed, {skipped} skipped.");
     }
     Some(Event::violated(FindingKind::Safety, "test", place, message))

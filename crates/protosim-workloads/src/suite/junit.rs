@@ -4,31 +4,22 @@
 //! failed test becomes a violation with its own *signature*, the key by which a sweep groups
 //! failures.
 
+use protosim_cluster::machine::Machine;
 use quick_xml::Reader;
 use quick_xml::escape::unescape;
 use quick_xml::events::{BytesStart, Event as Xml};
 
-#[derive(Clone, Debug)]
-pub(crate) struct Test {
-    pub(crate) name: String,
-    pub(crate) status: TestStatus,
-}
-
-#[derive(Clone, Debug, PartialEq, Eq)]
-pub(crate) enum TestStatus {
-    Passed,
-    Skipped,
-    Failed(String),
-}
+use super::results::{Test, TestStatus};
 
 /// The tests in all XML files that the programs of a machine have written. `None` if none of
 /// those has results.
-pub(super) fn collect(kernel: &mut protosim_kernel::Machine) -> Option<Vec<Test>> {
+pub(super) fn collect(machine: &mut Machine) -> Option<Vec<Test>> {
     let mut tests: Option<Vec<_>> = None;
-    for (_, file) in kernel.files().iter().filter(|(path, _)| path.ends_with(".xml")) {
+    for (_, file) in machine.kernel.files().iter().filter(|(path, _)| path.ends_with(".xml")) {
         let bytes = Vec::from_iter(file.parts().map(|(_, part)| part)).concat();
-        let text = String::from_utf8_lossy(&bytes);
+        let mut text = String::from_utf8_lossy(&bytes).into_owned();
         if text.contains("<testsuite") || text.contains("<testcase") {
+            machine.supervisor.config.secrets.redact(&mut text);
             tests.get_or_insert_default().extend(parse(&text));
         }
     }

@@ -3,8 +3,11 @@
 //! The command must exit with 0. Each failed test in its JUnit XML or its output is a finding.
 //! Tests can also inject faults themselves, through an HTTP server on their machine.
 //!
-//! `table` reads the keys in `protosim.toml`. `client` starts the command, and `junit` reads its
-//! results. `control` is the HTTP server, and `injection` carries out its requests. `workload`
+//! `table` reads the keys in `protosim.toml`, and `standalone` builds a cluster without that file.
+//! `client` starts each `launch`. `junit`, `console` and `plugin` read the `results`, which
+//! `failure` and `limitation` explain.
+//!
+//! `control` is the HTTP server, and `injection` carries out its requests. `workload`
 //! connects these to the phases of a run.
 
 mod client;
@@ -13,7 +16,14 @@ mod control;
 mod failure;
 mod injection;
 mod junit;
+mod launch;
+mod limitation;
+mod plugin;
+mod results;
+mod standalone;
 mod table;
 mod workload;
 
+pub use self::launch::{Launch, Reporting};
+pub use self::standalone::Standalone;
 pub(crate) use self::table::REGISTRATION;

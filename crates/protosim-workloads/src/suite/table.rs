@@ -133,6 +133,8 @@ impl SuiteTable {
 
 impl WorkloadSettings for Settings {
     fn install(self: Box<Self>, cluster: &mut Cluster) {
-        cluster.workloads.push(Arc::new(Suite { config: Arc::clone(&cluster.config) }));
+        cluster
+            .workloads
+            .push(Arc::new(Suite { config: Arc::clone(&cluster.config), launches: Vec::new() }));
     }
 }

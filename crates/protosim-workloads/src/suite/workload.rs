@@ -4,20 +4,25 @@
 //! simulation calls `drain` and then `verify` after the faults, and `judge` at the end. A *caveat*,
 //! added with `waive`, says what a passing run has not checked.
 
+use std::collections::BTreeMap;
 use std::sync::Arc;
 
-use protosim_cluster::config::Config;
-use protosim_cluster::machine::{Agent, ClientSettings};
+use protosim_cluster::config::{Config, FaultKind};
+use protosim_cluster::machine::{Agent, ClientSettings, NodeCommand};
 use protosim_cluster::oracle::{Checked, Property};
 use protosim_cluster::scenario::Scenario;
 use protosim_cluster::workload::{Coordinator, Due, Judgement, Workload};
 use protosim_cluster::{Run, Simulation, World};
 use protosim_engine::engine::{NodeSet, Span, Time};
-use protosim_engine::run::{Outcome, PropertyResult, PropertyStatus};
+use protosim_engine::run::{
+    Finding, FindingKind, Outcome, PropertyResult, PropertyStatus, TestCounts,
+};
 
-use super::client::{SUITE_PASSES, SuiteRunner};
+use super::client::{Resume, SUITE_PASSES, SuiteRunner};
 use super::injection::Injector;
-use super::junit::{Test, TestStatus};
+use super::launch::Launch;
+use super::limitation;
+use super::results::{Test, TestStatus};
 
 /// The name of this workload.
 pub(super) const NAME: &str = "suite";
@@ -28,6 +33,8 @@ const MOSTLY_CALM_FACTOR: u64 = 4;
 #[derive(Debug)]
 pub(super) struct Suite {
     pub(super) config: Arc<Config>,
+    /// Empty if each machine has its own command.
+    pub(super) launches: Vec<Launch>,
 }
 
 impl Workload for Suite {
@@ -49,16 +56,28 @@ impl Workload for Suite {
                 .count()
         };
         let text = match [PropertyStatus::Held, PropertyStatus::Undecided].map(count) {
-            [0, 0] => {
-                "only the exit code was checked: no test was reported in JUnit XML".to_owned()
-            }
+            [0, 0] => "only the exit code was checked: the command has named no test".to_owned(),
             [passed, skipped] => format!("{passed} passed, {skipped} skipped"),
         };
         vec![("suite", text)]
     }
 
     fn client(self: Arc<Self>, _: u8, _: ClientSettings) -> Option<Box<dyn Agent>> {
-        Some(Box::<SuiteRunner>::default())
+        Some(Box::new(SuiteRunner::new(&self.launches)))
+    }
+
+    fn prepare(&self, world: &mut World) -> Option<Finding> {
+        if !runners(self.config.clients_of(NAME), world).any(SuiteRunner::is_collecting) {
+            return None;
+        }
+        let limit = self.config.drain_timeout();
+        Some(Finding {
+            kind: FindingKind::NoProgress,
+            property: SUITE_PASSES,
+            place: "collection".to_owned(),
+            message: format!("The suite has not reached its first test after {limit}."),
+            at: world.now(),
+        })
     }
 
     fn coordinator(self: Arc<Self>, scenario: &Scenario) -> Box<dyn Coordinator> {
@@ -73,6 +92,7 @@ impl Workload for Suite {
             injectors: clients.iter().map(Injector::new).collect(),
             calm_time: Span::ZERO,
             has_exited: false,
+            is_paused: self.config.load.boots_clients,
         })
     }
 }
@@ -87,18 +107,43 @@ struct SuiteRun {
     calm_time: Span,
     /// Whether all of them were idle at the last poll.
     has_exited: bool,
+    /// Whether they still wait before their first test.
+    is_paused: bool,
 }
 
-impl SuiteRun {
-    /// The tests of each client that has written JUnit XML.
-    fn reports<'a>(&self, world: &'a World) -> impl Iterator<Item = &'a Vec<Test>> {
-        self.clients
-            .iter()
-            .filter_map(|node| world.process(node)?.agent::<SuiteRunner>()?.tests.as_ref())
+fn runners(clients: NodeSet, world: &World) -> impl Iterator<Item = &SuiteRunner> {
+    clients.iter().filter_map(|node| world.process(node)?.agent())
+}
+
+/// The share of one run in the statistics of a sweep.
+fn counts(tests: &[Test]) -> BTreeMap<String, TestCounts> {
+    let mut counts = BTreeMap::new();
+    for Test { name, status } in tests {
+        match status {
+            TestStatus::Running | TestStatus::Skipped => {}
+            TestStatus::Passed => {
+                let passed = TestCounts { passed: 1, failed: 0, limitation: None };
+                counts.entry(name.clone()).or_insert(passed);
+            }
+            TestStatus::Failed(output) => {
+                let limitation = limitation::behind(output);
+                counts.insert(name.clone(), TestCounts { passed: 0, failed: 1, limitation });
+            }
+        }
     }
+    counts
 }
 
 impl Coordinator for SuiteRun {
+    fn during_faults(&mut self, run: &mut Run<'_>) -> Due {
+        if std::mem::take(&mut self.is_paused) {
+            for client in self.clients.iter() {
+                run.world.command(client, NodeCommand::Message(Arc::new(Resume)));
+            }
+        }
+        Ok(None)
+    }
+
     fn inject_faults(&mut self, run: &mut Run<'_>) -> Option<Time> {
         for injector in &mut self.injectors {
             injector.step(run, &self.config);
@@ -129,10 +174,6 @@ impl Coordinator for SuiteRun {
         {
             run.waive("most of the suite under faults: set `duration` to its length");
         }
-        let is_skipped = |test: &Test| test.status == TestStatus::Skipped;
-        if self.reports(run.world).any(|tests| tests.iter().all(is_skipped)) {
-            run.waive("any test: the suite has none, or skips them all");
-        }
         Ok(None)
     }
 
@@ -146,7 +187,19 @@ impl Coordinator for SuiteRun {
             "The suite exits with 0",
             Checked::AtEnd,
         ));
-        for test in self.reports(simulation.world()).flatten() {
+        let mut tests = Vec::new();
+        for runner in runners(self.clients, simulation.world()) {
+            tests.extend(runner.tests(simulation.has_violation()));
+            if runner.has_run_nothing() {
+                let reason = "no test ran: the command selects none, or skips them all";
+                judgement.unknown = Some(reason.to_owned());
+            }
+        }
+        // A test that fails under any other fault is not flaky.
+        if self.config.faults.kinds == [FaultKind::Delay] {
+            judgement.tests = counts(&tests);
+        }
+        for test in &tests {
             if test.status == TestStatus::Skipped {
                 judgement.skipped_tests.push(test.name.clone());
             }
@@ -154,7 +207,7 @@ impl Coordinator for SuiteRun {
                 TestStatus::Passed => ("It passes", PropertyStatus::Held),
                 TestStatus::Skipped => ("The suite skips it", PropertyStatus::Undecided),
                 // It is among the findings.
-                TestStatus::Failed(_) => continue,
+                TestStatus::Failed(_) | TestStatus::Running => continue,
             };
             judgement.results.push(PropertyResult {
                 name: format!("test `{}`", test.name),

@@ -17,8 +17,11 @@ use crate::machine::supervisor::Crash;
 
 impl Node {
     /// Handles a kernel event. A packet is returned, for the caller to send.
-    pub(super) fn on_event(&mut self, event: kernel::Event) -> Option<Packet> {
+    pub(super) fn on_event(&mut self, mut event: kernel::Event) -> Option<Packet> {
         let Self { machine, agents, execution, .. } = self;
+        if let kernel::Event::Line { text, .. } | kernel::Event::Syncing(text) = &mut event {
+            machine.supervisor.config.secrets.redact(text);
+        }
         match event {
             kernel::Event::Packet(packet) => {
                 for agent in agents {
@@ -55,7 +58,8 @@ impl Node {
                 let Machine { kernel, supervisor, uptime, .. } = machine;
                 let core = kernel.take_core();
                 let crash = Crash { job, program, has_parent, signal, backtrace };
-                if supervisor.on_crash(*uptime, crash) {
+                // A core file has the environment of its process.
+                if supervisor.on_crash(*uptime, crash) && supervisor.config.secrets.is_empty() {
                     self.run_context.core.replace(core);
                 }
             }
@@ -89,7 +93,8 @@ impl Node {
 
     /// The machine is at a moment at which a power loss can leave new file contents.
     fn on_crash_point(&mut self, point: &kernel::CrashPoint) {
-        let description = point.to_string();
+        let mut description = point.to_string();
+        self.supervisor().config.secrets.redact(&mut description);
         self.crash_point = Some(description.clone());
         self.machine.emit(Event::CrashPoint(description));
         if point.is_rename() {

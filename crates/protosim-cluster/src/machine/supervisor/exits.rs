@@ -51,6 +51,11 @@ pub struct Exited {
 }
 
 impl Exited {
+    /// The end of its output.
+    pub fn last_lines(&self) -> String {
+        self.tail.paragraph()
+    }
+
     /// Whether it has exited with 0.
     pub fn is_success(&self) -> bool {
         self.exit == Exit::Code(0)
@@ -203,7 +208,11 @@ impl Supervisor {
         task.tail.end(now);
 
         let file_name = |path: &str| path.rsplit('/').next().unwrap_or_default().to_owned();
-        let core = format!("In the directory of the failure, `gdb {program} core` shows more.");
+        let core = if self.config.secrets.is_empty() {
+            format!("In the directory of the failure, `gdb {program} core` shows more.")
+        } else {
+            format!("A replay with `--at violation --gdb {}` shows more.", self.config.name)
+        };
         let program = file_name(&program);
         // Prefer the configured name, such as that of a script, to that of its interpreter.
         let command = &task.program.name;

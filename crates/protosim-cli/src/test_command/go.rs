@@ -1,0 +1,62 @@
+//! `go test`: builds on the host, and simulates the test executable of each package.
+
+use std::path::Path;
+use std::process::Command;
+use std::{fs, io};
+
+use protosim_config::HostEnvironment;
+use protosim_diagnostic::Diagnostic;
+use protosim_engine::engine::process::identity_of_text;
+use protosim_workloads::suite::Reporting;
+use tempfile::TempDir;
+
+use super::build::{BuildDirectory, cache_error};
+use super::mirror::copy_if_changed;
+use super::plan::{Plan, Process, file_name};
+use super::recorder::Recorder;
+
+/// `go test` omits the symbols that gdb needs.
+const KEEP_SYMBOLS: &str = "-ldflags=-s=false -w=false -compressdwarf=false";
+
+pub(super) fn plan(words: &[String], host: &HostEnvironment) -> Result<Plan, Diagnostic> {
+    if words.get(1).is_none_or(|word| word != "test") {
+        return Err(Diagnostic::new("this command of Go is not supported")
+            .hint("use `go test`, or name an executable that you have built"));
+    }
+    if words.iter().any(|word| word.split('=').next() == Some("-exec")) {
+        return Err(Diagnostic::new("protosim needs `-exec` itself").hint("remove that option"));
+    }
+
+    let build = BuildDirectory::open("go", &format!("{} {words:?}", host.directory))?;
+    let work = TempDir::new_in(&build.path).map_err(cache_error)?;
+    let mut go = Command::new(&words[0]);
+    // With `-work`, the executables outlive the command.
+    go.args(["test", "-work", "-vet=off", "-exec", &Recorder::command()]);
+    if !host.variables.get("GOFLAGS").is_some_and(|flags| flags.contains("-ldflags")) {
+        go.arg(KEEP_SYMBOLS);
+    }
+    go.args(&words[2..]).env("GOTMPDIR", work.path());
+    go.env("GOCACHE", build.path.with_file_name("go-cache"));
+
+    let mut processes = build.record(go)?.tests()?;
+    let work = work.path().to_string_lossy();
+    for process in &mut processes {
+        keep_executable(process, &build.path).map_err(cache_error)?;
+        // Coverage files would go to the temporary directory. Only `-v` names the tests that pass.
+        process.words.retain(|word| !word.contains(&*work) && !word.starts_with("-test.v="));
+        process.words.insert(1, "-test.v=true".to_owned());
+        let package = process.directory.strip_prefix(&format!("{}/", host.directory));
+        process.label = Some(package.unwrap_or_else(|| file_name(&process.directory)).to_owned());
+    }
+    Ok(Plan::new(processes, Reporting::Output))
+}
+
+/// Gives the executable a path that is the same after each build, so that its runs repeat.
+fn keep_executable(process: &mut Process, build: &Path) -> io::Result<()> {
+    let directory = build.join(format!("{:016x}", identity_of_text(&process.directory)));
+    fs::create_dir_all(&directory)?;
+    let kept = directory.join(file_name(&process.words[0]));
+    copy_if_changed(process.words[0].as_ref(), &kept)?;
+    process.words[0] = kept.display().to_string();
+    Ok(())
+}

@@ -1,0 +1,80 @@
+//! `protosim test -- COMMAND`: looks for flaky tests, without a configuration file.
+//!
+//! It is a sweep of a cluster with one machine. The other subcommands get the same cluster from
+//! `--test 'COMMAND'`, or from a scenario, which records its command.
+//!
+//! `plan` decides which processes to simulate. Compilers are not among them: `build` runs `cargo`,
+//! `go` and `maven` on the host, and `recorder` intercepts the test processes that they start.
+//! `scripts` and `java` make test runners report each test.
+
+mod args;
+mod build;
+mod cargo;
+mod go;
+mod java;
+mod maven;
+mod mirror;
+mod plan;
+mod recorder;
+mod scripts;
+
+use std::process::ExitCode;
+
+use clap::ArgMatches;
+use protosim_cluster::scenario::Programs;
+use protosim_config::HostEnvironment;
+use protosim_diagnostic::Diagnostic;
+use protosim_engine::system::System;
+use protosim_harness::cli::{CliError, Subcommand, print_diagnostic};
+use protosim_workloads::suite::Standalone;
+
+pub(crate) use self::args::{NAME, TestArgs, definition};
+use self::plan::Plan;
+pub(crate) use self::recorder::{RECORD_LAUNCH, record_launch};
+use crate::options::{ClusterSource, Options};
+use crate::simulate::simulate;
+
+/// Runs `subcommand` on the test command in `matches`.
+pub(crate) fn run(
+    subcommand: Subcommand,
+    source: ClusterSource,
+    matches: &ArgMatches,
+) -> Result<ExitCode, CliError> {
+    let args = TestArgs::read(matches);
+    let (plan, host) = prepare(&args).map_err(CliError::usage)?;
+    // A sweep repeats its first seed in a second process, which must not build again.
+    let plan_file = plan.save()?;
+
+    let suite = Standalone {
+        command: args.line(),
+        launches: plan.launches(&host).map_err(CliError::usage)?,
+        files: plan.files,
+        within: args.within(),
+    };
+    let into_system = |cluster, options| {
+        let mut system = System::with_options::<Programs>(cluster, options);
+        system.options.push(format!("--plan={}", plan_file.display()));
+        system.tested_command = Some(args.line());
+        system
+    };
+    let load = |_: &Options, flags| suite.cluster(&host, flags);
+    simulate(subcommand, source, matches, load, into_system)
+}
+
+fn prepare(args: &TestArgs) -> Result<(Plan, HostEnvironment), Diagnostic> {
+    let words = args.words()?;
+    let plan = match &args.plan {
+        Some(file) => Plan::load(file)?,
+        None => Plan::of(&words, &HostEnvironment::capture(&words)?)?,
+    };
+    let host = HostEnvironment::capture(&plan.mentioned_paths())?;
+
+    let mut redacted = args.line();
+    host.secrets().redact(&mut redacted);
+    if redacted != args.line() {
+        print_diagnostic(&format!(
+            "warning: failures store the command, which has the value of a variable: {redacted}"
+        ));
+    }
+    Ok((plan, host))
+}

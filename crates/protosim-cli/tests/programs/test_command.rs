@@ -1,0 +1,190 @@
+//! `protosim test -- COMMAND`. The ignored tests need the real test runners.
+
+use std::path::Path;
+
+use crate::support::{Output, Project, exit};
+
+/// Succeeds unless the background process is late.
+const RACE: &str = "cp suite copy & sleep 0.005; test -s copy";
+
+fn with_script(script: &str) -> Project {
+    let project = Project::empty("project");
+    project.write("suite", script);
+    project
+}
+
+fn test(project: &Project, seeds: u32, command: &str) -> Output {
+    project.run(&format!("test --jobs 1 --seeds 0..{seeds} --shrink-limit 0s -- {command}"))
+}
+
+#[test]
+fn failure_replays_shrinks_and_becomes_a_regression_without_a_file() {
+    let project = with_script(RACE);
+    project.run("test --jobs 1 --shrink-limit 0s -- sh suite").has(
+        exit::SAFETY,
+        &["flaky          suite: failed in", "protosim --test 'sh suite' replay"],
+    );
+
+    let other_terminal = [("OLDPWD", Path::new("/a/long/way")), ("TMUX_PANE", Path::new("%7"))];
+    project.run_with(&other_terminal, "replay latest --exact").has(exit::SAFETY, &["as recorded"]);
+    project.run_with(&[("NEW", Path::new("1"))], "replay latest").text.find("NEW[1]").unwrap();
+
+    project.shell("mkdir regressions");
+    project.run("shrink latest --jobs 1 --runs 10 --out regressions/race.json").exits(exit::SAFETY);
+    test(&project, 1, "sh suite").has(exit::SAFETY, &["regression regressions/race.json"]);
+    test(&project, 1, "true").has(exit::OK, &["it belongs to `sh suite`"]);
+}
+
+#[test]
+fn broken_tests_do_not_hide_a_flaky_one() {
+    let project = with_script(&format!(
+        "echo 'not ok 1 - broken'
+        echo 'not ok 2 - installs'; echo >/usr/file
+        if {RACE}; then echo 'ok 3 - races'; else echo 'not ok 3 - races'; fi
+        echo 'ok 4 - fine'; exit 1"
+    ));
+    test(&project, 24, "sh suite").has(
+        exit::SAFETY,
+        &[
+            "stable         1 test never failed",
+            "always fails   broken: failed in 24 of 24 runs\n  always fails   installs",
+            "probably due to the simulator: /usr",
+            "flaky          races: failed in",
+            // It leads a report of its own.
+            "\n\n  The test `races` fails.",
+        ],
+    );
+}
+
+#[test]
+fn command_inherits_the_environment_and_changes_nothing() {
+    let project = with_script(
+        "set -e; test $COLOR = red; test $(cat ~/settings) = old; test ! -e new
+        echo new >~/settings; echo >new; rm suite",
+    );
+    let home = Project::empty("home");
+    home.write("settings", "old");
+    let variables = [("COLOR", Path::new("red")), ("HOME", &home.directory)];
+    project.run_with(&variables, "test --seeds 0..2 --profile calm -- sh suite").exits(exit::OK);
+    assert_eq!(home.read("settings"), "old");
+    assert_eq!(project.shell("ls").text, "suite\ntarget\n");
+}
+
+#[test]
+fn stored_failures_lack_the_values_of_variables() {
+    let project = with_script(
+        r#"env; echo "abridged: ${TOKEN%?????}..."; echo >"$TOKEN"; password=${URL##*:}
+        echo "error: ${password%@*} is refused" >&2; kill -SEGV $$"#,
+    );
+    let variables =
+        [("TOKEN", Path::new("kqzvwxjhgfdsplmnbtr")), ("URL", Path::new("db://me:swordfish@db"))];
+    project
+        .run_with(&variables, "test --jobs 1 --seeds 0..1 -- sh suite")
+        .has(exit::CRASH, &["abridged: ${TOKEN}...", "error: ${URL} is refused"]);
+    assert_eq!(project.shell("grep -rl -e kqzvwx -e swordfish target").text, "");
+}
+
+#[test]
+fn run_without_a_test_has_no_verdict() {
+    for line in ["ok 1 - a # SKIP\n# pass 0", "testing: warning: no tests to run", "Ran 0 tests"] {
+        let project = with_script(&format!("echo '{line}'"));
+        project.run("test --jobs 1 -- sh suite").has(exit::UNKNOWN, &["no test ran"]);
+    }
+}
+
+#[test]
+fn hang_is_blamed_on_the_running_test() {
+    let project = with_script("echo '=== RUN   TestWaits'; exec sleep 999");
+    project
+        .run("test --jobs 1 --seeds 1..2 --within 1s --shrink-limit 0s -- sh suite")
+        .has(exit::NO_PROGRESS, &["`TestWaits` has not finished", "TestWaits: failed in 1 of 1"]);
+}
+
+#[test]
+fn mistakes_in_the_command_have_a_remedy() {
+    let project = with_script("");
+    project.run("test -- suite").has(exit::BAD_INPUT, &["write `./suite`"]);
+    project.run("test -- A=1 true").has(exit::BAD_INPUT, &["use `sh -c"]);
+    project.run("sweep --within 1s").has(exit::BAD_INPUT, &["only to `protosim test`"]);
+}
+
+/// Checks a project with a stable test, a `broken` one, and one that tosses a `coin`. With the
+/// arguments `nothing`, its command selects no test.
+#[track_caller]
+fn check_runner(project: &Project, command: &str, [broken, coin]: [&str; 2], nothing: &str) {
+    let list =
+        "find . -type f ! -path './target/cache/*' ! -path './target/protosim/*' ! -name '.p*'";
+    let files = project.shell(list).text;
+    let broken = format!("always fails   {broken}: ");
+    let coin = format!("flaky          {coin}: ");
+    test(project, 12, command)
+        .has(exit::SAFETY, &["1 test never failed", &broken, &coin])
+        .lacks("another process");
+    project.run("replay latest --exact").has(exit::SAFETY, &["as recorded"]);
+    test(project, 1, &format!("{command} {nothing}")).has(exit::UNKNOWN, &["no test ran"]);
+    assert_eq!(project.shell(list).text, files);
+}
+
+#[test]
+#[ignore = "needs pytest"]
+fn runner_pytest() {
+    let project = Project::empty("project");
+    project.write(
+        "test_a.py",
+        "import random\ndef test_fine(): pass\ndef test_broken(): assert False\n\
+         def test_coin(): assert random.random() < 0.5",
+    );
+    let names = ["test_a.py::test_broken", "test_a.py::test_coin"];
+    check_runner(&project, "/usr/bin/python3 -m pytest -q", names, "-k nothing");
+}
+
+#[test]
+#[ignore = "runs Cargo"]
+fn runner_cargo() {
+    let project = Project::empty("project");
+    project.write("Cargo.toml", "package = { name = 'a', edition = '2021' }\n[workspace]");
+    project.write(
+        "src/lib.rs",
+        r#"#![cfg(test)]
+        use std::hash::*;
+        #[test] fn fine() { assert_eq!(std::env::var("CARGO_PKG_NAME").unwrap(), "a"); }
+        #[test] fn broken() { panic!(); }
+        #[test] fn coin() { assert!(RandomState::new().hash_one(0) % 2 == 0); }"#,
+    );
+    project.shell("cargo generate-lockfile --offline").exits(exit::OK);
+    check_runner(&project, "cargo test -q", ["broken", "coin"], "nothing");
+
+    project.write("src/lib.rs", "no Rust");
+    test(&project, 1, "cargo test").has(exit::BAD_INPUT, &["do not build"]);
+}
+
+#[test]
+#[ignore = "needs Go"]
+fn runner_go() {
+    let project = Project::empty("project");
+    project.write("go.mod", "module example\n");
+    project.write(
+        "a/a_test.go",
+        r#"package a; import "testing"; func TestBroken(t *testing.T) { t.Fatal("no") }"#,
+    );
+    project.write(
+        "b/b_test.go",
+        r#"package b; import ("crypto/rand"; "os"; "testing")
+        func TestFine(t *testing.T) { if _, e := os.Stat("b_test.go"); e != nil { t.Fatal(e) } }
+        func TestCoin(t *testing.T) { b := []byte{0}; rand.Read(b); if b[0] < 128 { t.Fail() } }"#,
+    );
+    check_runner(&project, "go test ./...", ["a TestBroken", "b TestCoin"], "-run Nothing");
+}
+
+#[test]
+#[ignore = "needs Node.js"]
+fn runner_node() {
+    let project = Project::empty("project");
+    project.write(
+        "a.test.js",
+        "const test = require('node:test'), assert = require('node:assert');
+        test('fine', () => {}); test('broken', () => assert(false));
+        test('coin', () => assert(Math.random() < 0.5));",
+    );
+    check_runner(&project, "node --test", ["broken", "coin"], "--test-name-pattern=nothing");
+}

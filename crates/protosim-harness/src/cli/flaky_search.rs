@@ -1,0 +1,73 @@
+//! A sweep that looks for flaky tests, and decides by itself when to stop.
+//!
+//! It cannot stop at the first failure: that does not show whether the test ever passes, and other
+//! tests may be flaky too.
+
+use std::sync::atomic::{AtomicBool, Ordering};
+
+use clap::{Arg, ArgMatches, Command};
+use protosim_engine::engine::Span;
+
+use crate::report::flakiness;
+use crate::report::summary::Summary;
+
+/// The hidden option that marks such a sweep.
+const MARKER: &str = "flaky-search";
+
+/// The limits of a search without `--duration`.
+const DEFAULT_DURATION: Span = Span::from_secs(60);
+const DEFAULT_SEEDS: u64 = 10_000;
+
+/// The limit once there is a flaky test to report, or if there are no threads to reorder.
+const FEW_SEEDS: u64 = 200;
+
+/// Turns the definition of `sweep` into that of a search for flaky tests.
+#[must_use]
+pub fn flaky_search(sweep: Command) -> Command {
+    let duration = format!(
+        "Search for up to this long, such as 10m [default: {DEFAULT_DURATION}, or \
+         {DEFAULT_SEEDS} seeds]"
+    );
+    sweep
+        .arg(Arg::new(MARKER).long(MARKER).hide(true).default_value("true"))
+        .mut_arg("seeds", |option| option.help("Run exactly these seeds, such as 0..1000"))
+        .mut_arg("max_failures", |option| option.help("Stop after this many failed runs"))
+        .mut_arg("duration", |option| option.help(duration))
+}
+
+#[derive(Debug)]
+pub(super) struct FlakySearch {
+    has_default_limits: bool,
+    is_done: AtomicBool,
+}
+
+impl FlakySearch {
+    /// `None` for an ordinary sweep, and if the user has chosen the seeds.
+    pub(super) fn read(matches: &ArgMatches) -> Option<Self> {
+        if !matches.try_contains_id(MARKER).unwrap_or(false) || matches.contains_id("seeds") {
+            return None;
+        }
+        let has_default_limits = !matches.contains_id("duration");
+        Some(Self { has_default_limits, is_done: AtomicBool::new(false) })
+    }
+
+    /// Takes the results after each seed.
+    pub(super) fn update(&self, summary: &Summary) {
+        let limit = if !self.has_default_limits {
+            u64::MAX
+        } else if flakiness::has_flaky_test(summary) || summary.effects.has_one_schedule() {
+            FEW_SEEDS
+        } else {
+            DEFAULT_SEEDS
+        };
+        if summary.seeds >= limit || flakiness::is_decided(summary) {
+            self.is_done.store(true, Ordering::Relaxed);
+        }
+    }
+
+    /// Whether no further seed may begin, `wall_ns` after the start.
+    pub(super) fn is_over(&self, wall_ns: u64) -> bool {
+        self.is_done.load(Ordering::Relaxed)
+            || self.has_default_limits && wall_ns >= DEFAULT_DURATION.as_ns()
+    }
+}

@@ -1,0 +1,78 @@
+//! Tells flaky tests from broken ones, by comparing their results in all runs of a sweep.
+//!
+//! A test is *flaky* if it has both passed and failed in runs that differ only in their timing.
+
+use protosim_engine::format::{count, counted};
+use protosim_engine::run::TestCounts;
+
+use super::effects::Row;
+use super::summary::Summary;
+
+/// A test "always fails" once it has failed this often without a pass.
+const MIN_FAILURES: u64 = 8;
+
+/// A search gives up after this many runs in which no test has passed.
+const HOPELESS_RUNS: u64 = 32;
+
+/// A search gives up if its first runs all lack a verdict.
+const UNKNOWN_RUNS: u64 = 3;
+
+/// Some runners name only the tests that fail, so a run that passes as a whole counts too.
+const fn is_flaky(test: &TestCounts, summary: &Summary) -> bool {
+    test.failed > 0 && (test.passed > 0 || summary.passed > 0)
+}
+
+/// Whether any test is flaky.
+pub(crate) fn has_flaky_test(summary: &Summary) -> bool {
+    summary.tests.values().any(|test| is_flaky(test, summary))
+}
+
+/// Whether further seeds are unlikely to change what is known about any test.
+pub(crate) fn is_decided(summary: &Summary) -> bool {
+    if summary.failed == 0 {
+        return summary.passed == 0 && summary.unknown >= UNKNOWN_RUNS;
+    }
+    if summary.tests.is_empty() {
+        return true;
+    }
+    summary.tests.values().all(|test| is_flaky(test, summary) || test.failed >= HOPELESS_RUNS)
+}
+
+/// The number of stable tests, and a row for each other one. The flaky ones come last.
+pub(super) fn rows(summary: &Summary) -> Vec<Row> {
+    let mut rows = Vec::new();
+    let stable = summary.tests.values().filter(|test| test.failed == 0).count() as u64;
+    if stable > 0 {
+        rows.push(("stable", format!("{} never failed", counted(stable, "test"))));
+    }
+
+    let mut flaky = Vec::new();
+    let mut is_unexplained = false;
+    for (name, test) in summary.tests.iter().filter(|(_, test)| test.failed > 0) {
+        let runs = counted(summary.seeds, "run");
+        let text = format!("{name}: failed in {} of {runs}", count(test.failed));
+        if is_flaky(test, summary) {
+            flaky.push(("flaky", text));
+        } else if test.failed < MIN_FAILURES || test.failed < summary.failed / 2 {
+            rows.push(("fails", format!("{text}, too few to tell whether it is flaky")));
+        } else {
+            rows.push(("always fails", text));
+            match &test.limitation {
+                Some(limit) => rows.push(("", format!("probably due to the simulator: {limit}"))),
+                None => is_unexplained = true,
+            }
+        }
+    }
+    if is_unexplained {
+        let evidence = match summary.coverage.not_simulated() {
+            Some(calls) => format!("The simulator may be the cause: it lacks {calls}."),
+            None => {
+                "All system calls were simulated, so the simulator is an unlikely cause.".into()
+            }
+        };
+        rows.push(("hint", evidence));
+        rows.push(("", "To be sure, run what always fails without protosim.".to_owned()));
+    }
+    rows.extend(flaky);
+    rows
+}

@@ -1,0 +1,37 @@
+//! Recognizes the errors of tests that need something which a simulated machine lacks.
+
+/// Each limitation, with the messages that common runtimes print when they run into it.
+const LIMITATIONS: &[(&str, &[&str])] = &[
+    ("it needs a system call that is not simulated", &["function not implemented", "enosys"]),
+    (
+        "the internet is out of reach",
+        &[
+            "eai_again",
+            "ehostunreach",
+            "enetunreach",
+            "getaddrinfo enotfound",
+            "could not resolve host",
+            "failure in name resolution",
+            "name or service not known",
+            "network is unreachable",
+            "no route to host",
+            "no such host",
+            "unknownhostexception",
+        ],
+    ),
+    (
+        "servers that run on the host are out of reach",
+        &["connection refused", "econnrefused", "docker daemon", "docker.sock"],
+    ),
+    ("/usr, /opt and /etc are read-only", &["read-only file system"]),
+    ("tests run as an unprivileged user", &["operation not permitted"]),
+];
+
+/// The limitation that would explain this output of a failed test.
+pub(super) fn behind(output: &str) -> Option<String> {
+    let output = output.to_ascii_lowercase();
+    let (limitation, _) = LIMITATIONS
+        .iter()
+        .find(|(_, messages)| messages.iter().any(|message| output.contains(message)))?;
+    Some((*limitation).to_owned())
+}

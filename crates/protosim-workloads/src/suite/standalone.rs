@@ -1,0 +1,74 @@
+//! The cluster of `protosim test`: one machine that looks like the host, and runs a suite.
+
+use std::sync::Arc;
+
+use protosim_cluster::Cluster;
+use protosim_cluster::config::{Config, FaultKind, Flags, MachineConfig, Remedies};
+use protosim_config::HostEnvironment;
+use protosim_diagnostic::Diagnostic;
+use protosim_engine::engine::Span;
+use protosim_nemesis::StandardNemesis;
+
+use super::launch::{Launch, Reporting};
+use super::workload::{NAME, Suite};
+
+/// Without servers, this only sets how often the simulation looks at the machine.
+const TIMEOUT: Span = Span::from_secs(1);
+
+const REMEDIES: Remedies = Remedies {
+    server_count: "`count` in a protosim.toml",
+    client_count: "`clients` in a protosim.toml",
+    has_command_line: true,
+};
+
+/// A suite without servers, and without a configuration file.
+#[derive(Debug)]
+pub struct Standalone {
+    /// The command as the user has typed it. Scenarios record it.
+    pub command: String,
+    /// The programs that run its tests.
+    pub launches: Vec<Launch>,
+    /// The paths and contents of the files that they need, such as a plugin.
+    pub files: Vec<(String, String)>,
+    /// The simulated time after which they count as stuck.
+    pub within: Span,
+}
+
+impl Standalone {
+    /// The cluster that runs this suite in the environment `host`.
+    ///
+    /// # Errors
+    ///
+    /// If the flags are invalid, or this computer cannot run programs.
+    pub fn cluster(self, host: &HostEnvironment, flags: Flags) -> Result<Arc<Cluster>, Diagnostic> {
+        let machine = MachineConfig {
+            mounts: host.mounts(),
+            // An overlay hides the home that `/etc/passwd` names.
+            directories: vec!["/home/user".to_owned()],
+            files: self.files,
+            children_may_crash: true,
+            secrets: host.secrets(),
+            ..MachineConfig::client(NAME, 0, 0)
+        };
+        let mut config = Config::new(REMEDIES, vec![machine], TIMEOUT);
+        config.command = Some(self.command);
+        config.faults.kinds = vec![FaultKind::Delay];
+        config.host.shared.clone_from(&host.overlays);
+        config.load.warmup = Span::ZERO;
+        config.load.is_self_paced = true;
+        config.load.drain_timeout = Some(self.within);
+        config.load.boots_clients =
+            self.launches.first().is_some_and(|launch| launch.reporting == Reporting::Plugin);
+
+        // Lengths decide the layout of a program's memory. A hash would give a weak password away.
+        let lengths = host.variables.iter().map(|(name, value)| format!("{name}[{}]", value.len()));
+        config.sources.push(("variables".to_owned(), Vec::from_iter(lengths).join(" ")));
+
+        // A cached boot has the memory of its programs, and so their environment.
+        let flags = Flags { caches_boots: false, ..flags };
+        let config = config.finish(flags, host.directory.as_ref())?;
+        let mut cluster = Cluster::new(Arc::clone(&config), Arc::new(StandardNemesis));
+        cluster.workloads.push(Arc::new(Suite { config, launches: self.launches }));
+        Ok(Arc::new(cluster))
+    }
+}
