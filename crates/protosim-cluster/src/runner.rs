@@ -116,6 +116,10 @@ impl Worker {
                 controls,
                 Observers { watch, tap },
             );
+            // A memoized twin repeats its run almost for free, whereas a fork needs real processes.
+            if !controls.may_reuse && !cluster.config.flags.is_cold && run.inspector().is_none() {
+                run.plan_origins();
+            }
             if let Some(inspector) = run.inspector()
                 && let Some(result) = inspector.inspect(&mut run, controls.until)
             {

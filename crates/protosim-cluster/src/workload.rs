@@ -136,6 +136,12 @@ pub trait Coordinator: Any + Debug + DynClone {
         false
     }
 
+    /// The times from which its twins are likely to differ from the run. A wrong guess only costs
+    /// time.
+    fn likely_divergences(&self, scenario: &Scenario) -> Vec<Time> {
+        Vec::new()
+    }
+
     /// Judges a run that has booted, however it has ended.
     fn judge(&self, simulation: &mut Simulation) -> Judgement {
         Judgement::default()

@@ -57,6 +57,8 @@ pub struct Simulation {
     /// Earlier copies of the run. *Twins* start from them: forks that repeat it up to some moment,
     /// and go on without faults.
     pub(super) origins: Vec<Rc<RefCell<Self>>>,
+    /// The times at which further origins will be kept.
+    pub(super) origins_due: BTreeSet<Time>,
     /// How the phases have ended, if they have.
     pub(super) ended: Option<Result<(), Ended>>,
     /// When the checks that hold always run next.
@@ -165,6 +167,7 @@ impl Simulation {
             world,
             phases,
             origins: Vec::new(),
+            origins_due: BTreeSet::new(),
             ended: failure.as_ref().map(|_| Err(Ended::Violation)),
             check_due: None,
             failure,
@@ -207,6 +210,18 @@ impl Simulation {
     pub fn run_until(&mut self, time: Time) {
         self.world.monitor_mut().restart_run_limit();
         self.world.monitor_mut().seed = Some(self.scenario.reported_seed());
+        while let Some(&due) = self.origins_due.first()
+            && due <= time
+        {
+            self.origins_due.remove(&due);
+            self.run_phases_until(due);
+            self.keep_origin();
+        }
+        self.run_phases_until(time);
+    }
+
+    /// Runs the phases, and the user's checks whenever they are due.
+    fn run_phases_until(&mut self, time: Time) {
         while !self.has_ended() {
             let check_due = self.check_due.filter(|due| *due <= time);
             let mut phases = self.phases.clone();
@@ -264,6 +279,7 @@ impl Simulation {
             progress: self.progress.clone(),
             phases: self.phases.clone(),
             origins: self.origins.clone(),
+            origins_due: BTreeSet::new(),
             ended: self.ended.clone(),
             check_due: self.check_due,
             failure: self.failure.clone(),

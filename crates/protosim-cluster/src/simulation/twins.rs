@@ -2,6 +2,10 @@
 //!
 //! A twin has the same clock and the same random numbers as its run. So a workload can use it as
 //! the model of what should have happened.
+//!
+//! A twin starts from an *origin*, which is an earlier fork of the run. The later that is, the less
+//! the twin has to repeat. But after each fork, the run must copy its processes and every page that
+//! they write. So origins are only kept where a workload expects a twin.
 
 use std::any::Any;
 use std::cell::RefCell;
@@ -13,7 +17,23 @@ use protosim_engine::engine::{NodeSet, Time};
 use super::run::Simulation;
 use crate::workload::Coordinator;
 
+/// Each origin holds on to the memory that the run changes afterwards.
+const PLANNED_ORIGINS_MAX: usize = 3;
+
 impl Simulation {
+    /// Makes the run keep an origin just before each likely divergence. This changes neither the
+    /// run nor its twins.
+    pub(crate) fn plan_origins(&mut self) {
+        for coordinator in &self.phases.coordinators {
+            for time in coordinator.likely_divergences(&self.scenario) {
+                self.origins_due.extend(time.as_ns().checked_sub(1).map(Time::from_ns));
+            }
+        }
+        while self.origins_due.len() > PLANNED_ORIGINS_MAX {
+            self.origins_due.pop_first();
+        }
+    }
+
     /// Keeps a copy from which twins can repeat the run. A scenario alone would not do, because the
     /// user may have changed the run with `inject` or `exec`.
     pub(super) fn keep_origin(&mut self) {
@@ -36,6 +56,7 @@ impl Simulation {
     pub fn twin(&self, diverges_at: Time) -> Self {
         let latest = self.origins.iter().rfind(|origin| origin.borrow().now() < diverges_at);
         let mut twin = latest.unwrap_or(&self.origins[0]).borrow_mut().fork();
+        tracing::debug!(origin = %twin.now(), %diverges_at, "starting a twin");
         if let Some(last_common) = diverges_at.as_ns().checked_sub(1) {
             twin.run_until(Time::from_ns(last_common));
         }

@@ -15,6 +15,7 @@ use protosim_cluster::scenario::Scenario;
 use protosim_cluster::workload::{Coordinator, Due, Judgement, Recorder, Workload};
 use protosim_cluster::{Run, Simulation};
 use protosim_engine::engine::Time;
+use protosim_engine::faults::{Fault, Gate};
 use protosim_engine::format::{count, counted};
 use protosim_engine::run::Outcome;
 use protosim_engine::scenario::source_location::Path;
@@ -103,6 +104,31 @@ impl Coordinator for StoreCoordinator {
     fn drain(&mut self, run: &mut Run<'_>) -> Due {
         self.conclude(run.world.now());
         self.step(run)
+    }
+
+    /// The start of the backup, and the earliest time of each stop of the primary. Seeds aim a stop
+    /// at the start of a batch, so one origin serves the twins before and after that batch.
+    fn likely_divergences(&self, scenario: &Scenario) -> Vec<Time> {
+        if self.store.dump.is_empty() {
+            return Vec::new();
+        }
+        let names = scenario.names();
+        let may_hit_primary = |fault: &Fault| {
+            let mut targets = fault.selectors().into_iter().filter_map(|word| names.possible(word));
+            targets.any(|nodes| nodes.contains(self.store.primary))
+        };
+
+        let mut times = Vec::from_iter(self.script.backup);
+        for step in &scenario.steps {
+            if let Gate::At(time) = step.gate
+                && let Some(fault) = step.action.fault()
+                && Cause::of(fault).is_some()
+                && may_hit_primary(fault)
+            {
+                times.push(time);
+            }
+        }
+        times
     }
 
     fn judge(&self, simulation: &mut Simulation) -> Judgement {
