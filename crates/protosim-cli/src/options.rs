@@ -234,6 +234,9 @@ pub(crate) struct ExecutionArgs {
     /// Take no shortcuts: no snapshots, no caches, and no migrating workers. The runs are the same.
     #[arg(long, hide = true)]
     pub(crate) cold: bool,
+    /// Marks the second process of a sweep, which has its own entries in the boot cache.
+    #[arg(long, hide = true)]
+    pub(crate) cross_check: bool,
     /// The wall-clock timeout of a boot or a run, after which it ends without a verdict.
     #[arg(long, value_name = "TIME", default_value_t = DEFAULT_RUN_LIMIT)]
     pub(crate) run_limit: Span,
@@ -241,6 +244,6 @@ pub(crate) struct ExecutionArgs {
 
 impl Default for ExecutionArgs {
     fn default() -> Self {
-        Self { cold: false, run_limit: DEFAULT_RUN_LIMIT }
+        Self { cold: false, cross_check: false, run_limit: DEFAULT_RUN_LIMIT }
     }
 }

@@ -34,6 +34,7 @@ pub(crate) fn simulate(
 ) -> Result<ExitCode, CliError> {
     let mut options = Options::read(subcommand, source, matches);
     let is_cold = options.execution.cold;
+    let is_cross_check = options.execution.cross_check;
 
     // Programs must not see the simulator's output, or one run could change the next.
     let mut outputs = vec!["target".into(), Programs::REGRESSIONS.into()];
@@ -54,7 +55,8 @@ pub(crate) fn simulate(
         outputs,
         is_cold,
         // The purpose of `hashes` is to compare real executions.
-        caches_boots: !is_cold && subcommand != Subcommand::Hashes,
+        caches_boots: !is_cold && (is_cross_check || subcommand != Subcommand::Hashes),
+        is_cross_check,
         jobs: jobs.map_or_else(|| Flags::default().jobs, |jobs| usize::from(*jobs)),
         run_limit: options.execution.run_limit,
     };
@@ -76,7 +78,10 @@ pub(crate) fn simulate(
         report_focus(&cluster, &options)?;
     }
 
-    let system = into_system(Arc::clone(&cluster), options.to_repeat());
+    let mut system = into_system(Arc::clone(&cluster), options.to_repeat());
+    if !is_cold {
+        system.cross_check_options.push("--cross-check");
+    }
     let exit_code = subcommand.execute(matches, &system);
 
     if let Some(recording) = recording {

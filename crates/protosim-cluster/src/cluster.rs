@@ -16,7 +16,7 @@ use std::time::Duration;
 use protosim_diagnostic::Diagnostic;
 use protosim_engine::engine::Seed;
 use protosim_engine::model::HistoryVerdict;
-use protosim_engine::run::HostChanges;
+use protosim_engine::run::{Costs, HostChanges};
 use protosim_engine::scenario::{Overrides, Profile};
 use protosim_kernel::Packet;
 use protosim_linux::{DeterminismWarning, HostView, SpinLoop, Survey, ViewChanges};
@@ -52,6 +52,8 @@ pub struct Cluster {
     pub host_view: Arc<HostView>,
     pub(crate) pool: Pool,
     pub(crate) learned: Mutex<Learned>,
+    /// Where the real time of all finished boots and runs has gone.
+    pub(crate) costs: Mutex<Costs>,
     /// The code locations at which faults can aim. They are searched for on first use.
     pub(crate) survey: OnceLock<Survey>,
 }
@@ -110,6 +112,7 @@ impl Cluster {
             parameters: None,
             pool: Pool::default(),
             learned: Mutex::default(),
+            costs: Mutex::default(),
             survey: OnceLock::new(),
         }
     }

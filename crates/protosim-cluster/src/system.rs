@@ -16,7 +16,7 @@ use protosim_engine::fields::Fields;
 use protosim_engine::model::HistoryVerdict;
 use protosim_engine::names::{NodeNames, Party, split_server, with_server};
 use protosim_engine::run::{
-    self, Driven, Finding, FindingKind, HostChanges, Outcome, RunningProgram, Watched,
+    self, Costs, Driven, Finding, FindingKind, HostChanges, Outcome, RunningProgram, Watched,
 };
 use protosim_engine::scenario::source_location::Path;
 use protosim_engine::scenario::validate::Validation;
@@ -396,6 +396,10 @@ impl Reporting for Programs {
 
     fn host_changes(cluster: &Arc<Cluster>) -> HostChanges {
         cluster.host_changes()
+    }
+
+    fn costs(cluster: &Arc<Cluster>) -> Costs {
+        lock(&cluster.costs).clone()
     }
 
     /// All requests, unless the finding itself lists the relevant ones.

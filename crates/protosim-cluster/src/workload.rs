@@ -136,6 +136,11 @@ pub trait Coordinator: Any + Debug + DynClone {
         false
     }
 
+    /// Names what it is doing, if `sweep -v` should list that cost apart from the current phase.
+    fn activity(&self) -> Option<&'static str> {
+        None
+    }
+
     /// The times from which its twins are likely to differ from the run. A wrong guess only costs
     /// time.
     fn likely_divergences(&self, scenario: &Scenario) -> Vec<Time> {

@@ -18,7 +18,7 @@ use crate::engine::{Mutation, PacketFault, PacketName, Seed, Span};
 use crate::faults::Fault;
 use crate::names::Party;
 use crate::run::history::ClientHistory;
-use crate::run::{Controls, Finding, HostChanges, Listener, Outcome, Watch, downcast};
+use crate::run::{Controls, Costs, Finding, HostChanges, Listener, Outcome, Watch, downcast};
 use crate::scenario::untyped::SectionTypes;
 use crate::scenario::validate::Validation;
 use crate::scenario::{Overrides, Scenario};
@@ -55,6 +55,8 @@ pub struct System {
     pub options: Vec<String>,
     /// The command line under test, if there is one. Its scenarios have it in `cluster.command`.
     pub tested_command: Option<String>,
+    /// Further options for the second process, in which a sweep repeats its first seeds.
+    pub cross_check_options: Vec<&'static str>,
     /// How explanations present the steps of a node.
     pub explanation_style: ExplanationStyle,
     /// The system's own options of `replay` that a failure report recommends.
@@ -138,6 +140,7 @@ impl System {
                 kinds,
             },
             options,
+            cross_check_options: Vec::new(),
             explanation_style: G::EXPLANATION_STYLE,
             replay_options: G::REPLAY_OPTIONS,
             run_cost: G::TUNING.run_cost,
@@ -176,6 +179,12 @@ impl System {
     #[must_use]
     pub fn reusing(&self) -> Self {
         Self { may_reuse: true, ..self.clone() }
+    }
+
+    /// Whether a user notices each further run, as with real programs.
+    #[must_use]
+    pub const fn has_costly_runs(&self) -> bool {
+        self.run_cost > 1
     }
 
     /// Whether the test has clients.
@@ -240,6 +249,9 @@ pub trait Interface: Debug + Send + Sync {
 
     /// The changes that [`Self::check_host`] or a run has found.
     fn host_changes(&self) -> HostChanges;
+
+    /// Where the real time of the runs so far has gone.
+    fn costs(&self) -> Costs;
 
     /// A new runner with default controls.
     fn any_runner(&self) -> Box<dyn AnyRunner>;
@@ -371,6 +383,10 @@ impl<G: Search + ScenarioRules + Reporting> Interface for Typed<G> {
 
     fn host_changes(&self) -> HostChanges {
         G::host_changes(&self.service)
+    }
+
+    fn costs(&self) -> Costs {
+        G::costs(&self.service)
     }
 
     fn any_runner(&self) -> Box<dyn AnyRunner> {

@@ -222,6 +222,12 @@ impl Machine {
             && addresses.all(|address| address.ip().to_canonical().is_loopback())
     }
 
+    /// The executable of the thread that has run last, unless that has ended.
+    #[must_use]
+    pub fn last_program(&self) -> Option<&str> {
+        scheduler::last_program(&self.kernel)
+    }
+
     /// Describes the thread that has run last, and what it was doing, unless it has ended.
     #[must_use]
     pub fn last_activity(&self) -> Option<(String, String)> {

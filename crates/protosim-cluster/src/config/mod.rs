@@ -106,6 +106,9 @@ pub struct Flags {
     pub is_cold: bool,
     /// Whether slow boots are kept in the user's cache directory.
     pub caches_boots: bool,
+    /// Whether this process repeats the seeds of a sweep to check them. Its boots are cached
+    /// separately, so that the two processes always compare the results of two real boots.
+    pub is_cross_check: bool,
     /// The maximum number of parallel runs.
     pub jobs: usize,
     /// The real time that a boot or a run may take.
@@ -122,6 +125,7 @@ impl Default for Flags {
             outputs: Vec::new(),
             is_cold: false,
             caches_boots: false,
+            is_cross_check: false,
             jobs: std::thread::available_parallelism().map_or(1, usize::from),
             run_limit: Span::from_secs(300),
         }

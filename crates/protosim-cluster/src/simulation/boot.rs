@@ -100,7 +100,7 @@ pub(crate) fn boot(
         config.machines.iter().map(|machine| (&machine.name, &machine.setup, &machine.run)),
     );
     let name = (&config.host.shared, &config.flags.parameters, settings, programs, section.boot);
-    host.cached(&format!("{name:?}"), || {
+    host.cached(&format!("{name:?} {}", config.flags.is_cross_check), || {
         let mut booted = simulate(cluster, host, section, tap);
         // After a new spin loop the boot starts again, and its processes are not needed.
         if host.spin_loops() == spin_loops {
@@ -200,6 +200,7 @@ fn world(
     }
     let mut monitor = Monitor::new(cluster, &run_context, Notes::default(), Record::default());
     monitor.tap = tap.take();
+    monitor.meter.purpose = Some("boot");
     let blueprint = Blueprint { nodes: RefCell::new(nodes) };
     let setup = Setup::of(run_context.nodes);
     Ok(World::new(blueprint, setup, SEED, RunObserver { monitor, watch: Watch::default() }))

@@ -46,6 +46,7 @@ impl Simulation {
         for (node, check) in self.checks() {
             if is_end || check.holds == Holds::Always {
                 let mut fork = self.fork();
+                fork.world.monitor_mut().meter.purpose = Some("checks");
                 let result = fork.examine(node, &check, is_end);
                 if is_end {
                     self.world.monitor_mut().notes.adopt_from_check(&fork.world.monitor().notes);

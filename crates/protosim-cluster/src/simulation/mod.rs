@@ -13,6 +13,7 @@
 //! - `caveats`, `properties`: say what a run has and has not checked.
 //! - `transcript`, `held`: add log lines and stalled threads to the message of a failure.
 //! - `profile`: finds the thread that makes a run slow.
+//! - `meter`: sums the real time of all runs by program and phase.
 
 mod boot;
 mod caveats;
@@ -22,6 +23,7 @@ mod exec;
 mod hang;
 mod held;
 mod inspection;
+mod meter;
 mod monitor;
 mod phases;
 mod profile;

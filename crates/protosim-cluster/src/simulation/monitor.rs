@@ -24,6 +24,7 @@ use protosim_engine::sut::Seen;
 use protosim_kernel::Core;
 
 use super::effects::Tracker;
+use super::meter::Meter;
 use super::profile::Profile;
 use super::transcript::{LineKind, Transcript};
 use crate::cluster::Cluster;
@@ -145,6 +146,7 @@ pub struct Monitor {
     pub(super) is_executing: bool,
     /// The real time that `--run-limit` limits.
     pub(super) profile: Profile,
+    pub(super) meter: Meter,
     /// Names the run if it is slow. A boot has none, and reports its progress itself.
     pub(super) seed: Option<Seed>,
     /// Set while a debugger records a machine.
@@ -180,6 +182,7 @@ impl Monitor {
             turns: None,
             is_executing: false,
             profile: Profile::start(),
+            meter: Meter::start(cluster),
             seed: None,
             memories,
         };
@@ -540,6 +543,7 @@ impl Observer<Node> for Monitor {
     fn after_step(&mut self, now: Time, node: NodeIndex, nodes: Nodes<'_, Node>) {
         self.track(|tracker| tracker.after_step(now, node, nodes.latest(node)));
         self.tap_syscalls(now, nodes.latest(node));
+        self.meter.sample(nodes.latest(node), self.record.starting.contains(node));
         let limit = self.cluster.config.flags.run_limit;
         let elapsed = self.profile.sample(nodes.latest(node));
         if let Some(seed) = self.seed {

@@ -98,6 +98,7 @@ impl Phases {
         let cluster = Arc::clone(&run.world.monitor().cluster);
         loop {
             if let Some(due) = self.due.take() {
+                run.world.monitor_mut().meter.phase = self.activity();
                 protosim_linux::without_counter(|| run.advance(due.min(limit)))?;
                 if limit < due {
                     self.due = Some(due);
@@ -123,6 +124,16 @@ impl Phases {
                 self.due = Some(due.min(injections_due));
             }
         }
+    }
+
+    /// What the run is busy with, as `sweep -v` names it.
+    fn activity(&self) -> &'static str {
+        let own = self.coordinators.iter().find_map(|coordinator| coordinator.activity());
+        own.unwrap_or(match self.phase {
+            Phase::Faults { .. } => "load",
+            Phase::Recover(_) | Phase::Converge { .. } => "recovery",
+            Phase::Drain(_) | Phase::Verify | Phase::Done => "verification",
+        })
     }
 
     /// Calls a method of each coordinator. Returns the earliest time that any of them asks for.

@@ -258,10 +258,10 @@ impl Simulation {
         let run_context = Rc::new((*monitor.run_context).clone());
         let notes = monitor.notes.clone();
         let record = monitor.record.clone();
-        let observers = RunObserver {
-            monitor: Monitor::new(&self.cluster, &run_context, notes, record),
-            watch: Watch::default(),
-        };
+        let meter = monitor.meter.clone();
+        let mut monitor = Monitor::new(&self.cluster, &run_context, notes, record);
+        monitor.meter = meter;
+        let observers = RunObserver { monitor, watch: Watch::default() };
         let fork = |node: &mut Node| {
             let mut copy = node.fork(&run_context);
             if copy.supervisor().config.name == machine {

@@ -56,6 +56,7 @@ pub(crate) fn survey(cluster: &Arc<Cluster>, host: &Rc<Host>, mut booted: Booted
         let observers = Observers::default();
         let mut run =
             Simulation::start(cluster, host, fork, &scenario, &Controls::default(), observers);
+        run.world.monitor_mut().meter.purpose = Some("survey");
         run.run_until(Time::MAX);
         let after =
             run.world.nodes().map(|node| run.world.view().latest(node).machine.kernel.turns());

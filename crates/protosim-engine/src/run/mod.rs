@@ -14,6 +14,7 @@
 //!   that it reached, and the details of real programs. `name` interns their names.
 
 mod controls;
+mod costs;
 mod coverage;
 mod driven;
 mod driver;
@@ -34,6 +35,7 @@ mod watch;
 pub mod watchdog;
 
 pub use controls::Controls;
+pub use costs::Costs;
 pub use coverage::{Coverage, ERROR, NOT_SIMULATED};
 pub use driven::{Driven, Monitor, Totals, Watched, Work};
 pub use driver::{Driver, Ended, Progress, QUIET_TIMEOUTS};

@@ -8,7 +8,7 @@ use std::collections::BTreeSet;
 
 use super::SystemUnderTest;
 use crate::format::{count, counted};
-use crate::run::{Finding, HostChanges, Outcome};
+use crate::run::{Costs, Finding, HostChanges, Outcome};
 use crate::scenario::Scenario;
 
 /// Presents the outcome of a run to the user.
@@ -44,6 +44,11 @@ pub trait Reporting: SystemUnderTest {
     /// The changes that [`Self::check_host`] or a run has found.
     fn host_changes(service: &Self::Service) -> HostChanges {
         HostChanges::default()
+    }
+
+    /// Where the real time of the runs so far has gone, if the system measures that.
+    fn costs(service: &Self::Service) -> Costs {
+        Costs::default()
     }
 
     /// The text of a finding for people, with names in the place of identities.

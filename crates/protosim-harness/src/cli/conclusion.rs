@@ -47,7 +47,7 @@ pub(super) struct ConclusionArgs {
     shrink_limit: Option<Span>,
     #[command(flatten)]
     pub(super) output: Output,
-    /// Show all counters.
+    /// Show all counters, and where the CPU time of real programs goes.
     #[arg(short, long)]
     verbose: bool,
 }
@@ -69,7 +69,7 @@ pub(super) struct Conclusion<'a> {
     /// The name of the command: `sweep` or `merge`.
     pub(super) kind: &'static str,
     pub(super) system: &'a System,
-    pub(super) results: &'a Results,
+    pub(super) results: Results,
     pub(super) directory: &'a Directory,
     pub(super) args: &'a ConclusionArgs,
     /// Whether these are the results of one slice. `merge` shrinks its failures, and reports them
@@ -80,23 +80,29 @@ pub(super) struct Conclusion<'a> {
 }
 
 impl Conclusion<'_> {
-    /// Reports the results, and writes them to the directory. Returns the exit code.
-    pub(super) fn conclude(&self, mut context: SweepContext) -> Result<u8, CliError> {
-        let Self { kind, system, results, directory, .. } = *self;
+    /// Shrinks and explains the failures, and prints each report as soon as it is ready.
+    pub(super) fn report_failures(&self, known: &Known) -> Result<Vec<FindingRecord>, CliError> {
+        let unmet = self.results.regressions().unwrap_or_default().unmet;
+        for report in unmet_regressions(self.system, &unmet, Palette::Ansi) {
+            self.args.output.print_text(&format!("{report}\n"))?;
+        }
+        self.explain_all(&self.results.summary(), known)
+    }
+
+    /// Prints the summary, and writes it to the directory. Returns the exit code.
+    pub(super) fn conclude(
+        &self,
+        mut context: SweepContext,
+        found: Vec<FindingRecord>,
+    ) -> Result<u8, CliError> {
+        let Self { kind, system, ref results, directory, .. } = *self;
         let summary = results.summary();
         context.wall_ns = results.shards.iter().map(|shard| shard.wall_ns).sum();
         let cpu_ns: u64 = results.shards.iter().map(|shard| shard.cpu_ns).sum();
         context.cpu_ns = (cpu_ns > 0).then_some(cpu_ns);
         context.regressions = results.regressions();
-        context.is_interrupted = is_interrupted();
-
-        let mut printed = String::new();
-        for report in unmet_regressions(system, context.unmet(), Palette::Ansi) {
-            printed += &format!("{report}\n");
-        }
-        let found = self.explain_all(&summary, &context.known, &mut printed);
         context.host_change = system.host_changes().stop_reason();
-        printed += &text::sweep(&summary, &context, Palette::Ansi);
+        let printed = text::sweep(&summary, &context, Palette::Ansi);
 
         let name = format!("{} {kind}", system.names().name);
         if github::is_active() && !self.is_slice {
@@ -106,8 +112,16 @@ impl Conclusion<'_> {
         }
 
         let flags = |seed| results.flags_of(seed);
-        let link = |failure: &Failure| format!("{}/{REPORT}", artefacts::directory_of(failure));
-        directory.write(REPORT, &html::sweep(system, &summary, &context, &flags, link));
+        let link = |failure: &Failure| {
+            let name = artefacts::directory_of(failure);
+            let shrunk = format!("{name}/shrunk.html");
+            // If runs are costly, only the shrunk run is explained.
+            if system.has_costly_runs() && directory.path.join(&shrunk).exists() {
+                return shrunk;
+            }
+            format!("{name}/{REPORT}")
+        };
+        directory.write(REPORT, &html::sweep(system, &summary, &context, &flags, &link));
         directory.write("junit.xml", &junit::report(&name, &summary, &context, &found));
 
         let record = SweepRecord::of(kind, &summary, &context, found);
@@ -116,14 +130,12 @@ impl Conclusion<'_> {
         Ok(context.exit_code(&summary))
     }
 
-    /// Explains each group of signatures. The most frequent ones come first. Appends their
-    /// reports to the text that will be `printed`.
-    fn explain_all(
+    /// Prints the report of each group of signatures. The most frequent ones come first.
+    pub(super) fn explain_all(
         &self,
         summary: &Summary,
         known: &Known,
-        printed: &mut String,
-    ) -> Vec<FindingRecord> {
+    ) -> Result<Vec<FindingRecord>, CliError> {
         let mut records = Vec::new();
         let mut reports = 0;
         let mut groups = groups::of(summary, known);
@@ -163,12 +175,12 @@ impl Conclusion<'_> {
                 record.message = self.system.readable(&finding.message, report.outcome.replicas);
                 record.explained = Some(report.explained());
                 record.report = Some(report.text(0, Palette::Plain));
-                *printed += &format!("{}\n", report.text(0, Palette::Ansi));
+                self.args.output.print_text(&format!("{}\n", report.text(0, Palette::Ansi)))?;
             }
             record.shrunk = self.shrunk_scenario(*group);
             records.push(record);
         }
-        records
+        Ok(records)
     }
 
     /// The path of the shrunk scenario with this signature, relative to the output directory.
@@ -219,7 +231,10 @@ impl Conclusion<'_> {
         }
 
         let outcome = system.runner().run(&scenario);
-        let mut report = if let Some(outcome) = outcome.led_by(is_same) {
+        let repeated = outcome.led_by(is_same);
+        // The sweep has written its page without an explanation.
+        let needs_page = repeated.is_some() && shrunk.is_none() && system.has_costly_runs();
+        let mut report = if let Some(outcome) = repeated {
             Report::new(system, system, scenario, outcome)
         } else {
             // Another build, or a nondeterministic system, runs it differently.
@@ -236,6 +251,9 @@ impl Conclusion<'_> {
         report.context.next_steps.push(self.by_seed(failure));
         if path.exists() {
             report.add_file(&path);
+            if needs_page {
+                directory.warn(report.write_page(&failure_directory.join(REPORT)));
+            }
         }
         report
     }

@@ -105,10 +105,10 @@ impl<'a> OtherProcess<'a> {
         }
     }
 
-    fn repeat(&self) -> Repetition {
+    fn repeat(&self, options: &[&str]) -> Repetition {
         self.system.check_host();
         let before = self.system.host_changes();
-        let lines = self.run().unwrap_or_default();
+        let lines = self.run(options).unwrap_or_default();
         self.system.check_host();
         let is_stable = before.hidden.is_empty() && before == self.system.host_changes();
         Repetition { lines, files: is_stable.then_some(before) }
@@ -120,17 +120,19 @@ impl<'a> OtherProcess<'a> {
         if second.files.is_none() || is_interrupted() {
             return false;
         }
-        let third = self.confirmation.get_or_init(|| self.repeat());
+        // With the options of the second process, it would only read that one's cache.
+        let third = self.confirmation.get_or_init(|| self.repeat(&[]));
         let line = third.line(seed);
         third.files == second.files && line.is_some() && line != second.line(seed)
     }
 
     /// Runs the process, and returns the line of each seed. `None` if it fails.
-    fn run(&self) -> Option<BTreeMap<u64, String>> {
+    fn run(&self, options: &[&str]) -> Option<BTreeMap<u64, String>> {
         let output = Command::new(std::env::current_exe().ok()?)
             .args(&self.system.options)
             .args(["hashes", "--seeds", &format!("{:?}", self.seeds)])
             .args(self.settings.flags().split_whitespace())
+            .args(options)
             .stderr(Stdio::null())
             .output();
         // The last line of a killed process may be incomplete.
@@ -151,7 +153,8 @@ impl<'a> OtherProcess<'a> {
             return outcome;
         }
 
-        let repetition = self.repetition.get_or_init(|| self.repeat());
+        let repetition =
+            self.repetition.get_or_init(|| self.repeat(&self.system.cross_check_options));
         let other = repetition.line(seed);
         if other.is_none() && seed == self.seeds.start && !is_interrupted() {
             print_diagnostic(

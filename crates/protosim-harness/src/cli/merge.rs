@@ -65,13 +65,18 @@ pub(super) fn run(args: &MergeArgs, system: &System) -> Result<u8, CliError> {
     let conclusion = Conclusion {
         kind: "merge",
         system,
-        results: &results,
+        results,
         directory: &directory,
         args: &args.conclusion,
         is_slice: false,
         jobs: cores(),
     };
-    conclusion.conclude(SweepContext { missing: results.missing(), ..context })
+    let is_interrupted = interrupt::is_interrupted();
+    let found = conclusion.report_failures(&context.known)?;
+    conclusion.conclude(
+        SweepContext { missing: conclusion.results.missing(), is_interrupted, ..context },
+        found,
+    )
 }
 
 /// Copies the shortest failures of each signature, and a failure that is already shrunk.

@@ -14,10 +14,12 @@
 //! - `resume`, `conclusion`, `junit`, `github`: how a sweep continues, ends, and reports to CI.
 
 mod conclusion;
+mod cpu_time;
 mod directory;
 mod environment;
 mod error;
 mod explore;
+mod first_seed;
 mod flaky_search;
 mod github;
 mod hashes;

@@ -11,13 +11,15 @@ use std::path::{Path, PathBuf};
 use clap::{Arg, ArgMatches, Args, value_parser};
 use indicatif::{ProgressBar, ProgressFinish, ProgressStyle};
 use protosim_engine::engine::{Seed, Span};
-use protosim_engine::format::count;
+use protosim_engine::format::{count, signature};
 use protosim_engine::run::{HostChanges, Outcome, Verdict};
 use protosim_engine::scenario::Scenario;
 use protosim_engine::system::System;
 
 use super::conclusion::{Conclusion, ConclusionArgs};
+use super::cpu_time::{cpu_ns, unreaped_cpu_ns};
 use super::directory::Directory;
+use super::first_seed::{self, PostponedCheck};
 use super::flaky_search::FlakySearch;
 use super::hashes::OtherProcess;
 use super::interrupt::{self, is_interrupted};
@@ -26,14 +28,16 @@ use super::seeds::{Seeds, Slice, parse_seeds, parse_slice, seed_count};
 use super::{
     ADVANCED, CliError, Frontend, OverrideArgs, ProfileName, SearchArgs, print_diagnostic,
 };
+use crate::explain::Explanation;
 use crate::report::color::Palette;
+use crate::report::costs::SweepCosts;
 use crate::report::json::{FailureRecord, SweepRecord};
-use crate::report::summary::Summary;
+use crate::report::summary::{Known, Summary};
 use crate::report::text::{self, SweepContext};
 use crate::search::artefacts::{self, FAILURES, SHRUNK};
 use crate::search::clock::{PROGRESS, Stopwatch};
 use crate::search::regressions;
-use crate::search::report::Report;
+use crate::search::report::{Launcher as _, Report};
 use crate::search::settings::Settings;
 use crate::search::shards::{RESULTS, Shard, build_of};
 use crate::search::sweep::{SweepPlan, is_discarded, sweep};
@@ -123,6 +127,12 @@ impl Length {
         Self { seeds, max_failures, flaky_search: None }
     }
 
+    /// Whether the sweep has few seeds and stops at failures, as it does by default.
+    fn is_short(&self) -> bool {
+        let count = self.seeds.as_ref().and_then(seed_count);
+        self.max_failures.is_some() && count.is_some_and(|count| count <= FIRST_SEEDS.end)
+    }
+
     /// A sweep with only a duration mixes all profiles by default, if the system supports them.
     fn settings(&self, overrides: OverrideArgs, system: &System) -> Settings {
         let mixed = overrides.settings(ProfileName::Mixed);
@@ -185,6 +195,7 @@ pub(super) fn run(
             args.search.is_over(stopwatch.ns())
                 || length.flaky_search.as_ref().is_some_and(|search| search.is_over(stopwatch.ns()))
         },
+        repeats_first: true,
         judge: &|outcome| outcome,
     };
     interrupt::listen()?;
@@ -212,27 +223,30 @@ pub(super) fn run(
         failures_max = failures_max.saturating_sub(regressions.unmet.len() as u64);
     }
 
-    let other = OtherProcess::new(system, plan.settings, &plan.seeds);
     let seeds = shard.done().end..plan.seeds.end;
     let total = if length.seeds.is_some() { seed_count(&seeds) } else { None };
-    let judge = |outcome| other.compare(outcome);
+    let postpones_check = system.has_costly_runs() && length.is_short() && args.partition.is_none();
+    let first = seeds.start;
+    let other = OtherProcess::new(system, plan.settings, &seeds);
+    let judge = |outcome: Outcome| {
+        if !postpones_check {
+            other.compare(outcome)
+        } else if outcome.seed.number() == first && outcome.verdict != Verdict::Pass {
+            // If a failure does not repeat, shrinking it would be a waste of time.
+            first_seed::check(system, plan.settings, outcome)
+        } else {
+            outcome
+        }
+    };
+    let repeats_first = !postpones_check;
     running.run(
-        &SweepPlan { seeds, failures_max, judge: &judge, ..plan },
+        &SweepPlan { seeds, failures_max, repeats_first, judge: &judge, ..plan },
         total,
         length.flaky_search.as_ref(),
     );
 
-    let conclusion = Conclusion {
-        kind: "sweep",
-        system,
-        results: &running.shards.results(),
-        directory: &running.directory,
-        args: &args.conclusion,
-        is_slice: args.partition.is_some(),
-        jobs: plan.jobs,
-    };
-    let nondeterministic = running.nondeterministic;
-    let exit_code = conclusion.conclude(SweepContext { nondeterministic, ..context.clone() })?;
+    let costs = costs(system, running.shards.current.done().end - first);
+    let exit_code = running.conclude(args, SweepContext { costs, ..context.clone() })?;
 
     if exit_code == 0 && length.seeds == Some(FIRST_SEEDS) && args.partition.is_none() {
         let longer =
@@ -263,6 +277,7 @@ fn count_failures(
 
     context.wall_ns = stopwatch.ns();
     context.cpu_ns = cpu_ns();
+    context.costs = costs(system, summary.seeds);
     context.is_interrupted = is_interrupted();
     system.check_host();
     context.host_change = system.host_changes().stop_reason();
@@ -280,6 +295,7 @@ struct RunningSweep<'a> {
     written: BTreeSet<PathBuf>,
     /// A seed whose second run differed from the first one.
     nondeterministic: Option<Seed>,
+    postponed: Option<PostponedCheck>,
     since_save: Stopwatch,
     /// The CPU time of this process at the last save.
     saved_cpu_ns: u64,
@@ -310,6 +326,7 @@ impl<'a> RunningSweep<'a> {
             directory: Directory::create(system, destination.directory.as_deref(), "sweep"),
             written: written.collect(),
             nondeterministic: None,
+            postponed: None,
             since_save: Stopwatch::start(),
             saved_cpu_ns: 0,
         })
@@ -328,12 +345,16 @@ impl<'a> RunningSweep<'a> {
             if is_discarded(self.system, &outcome) {
                 return;
             }
-            self.shards.current.summary.add(&outcome, wall_ns);
+            let news = self.announcement(&outcome, plan.known);
+            if let Some(news) = &news {
+                bar.suspend(|| print_diagnostic(news));
+            }
+            self.count(&outcome, wall_ns, plan);
             if let Some(search) = search {
                 search.update(&self.shards.current.summary);
             }
             self.save_failures(&outcome);
-            if self.since_save.ns() >= SAVE_INTERVAL.as_ns() {
+            if news.is_some() || self.since_save.ns() >= SAVE_INTERVAL.as_ns() {
                 self.save();
             }
 
@@ -353,6 +374,10 @@ impl<'a> RunningSweep<'a> {
         });
 
         drop(bar);
+        // Results that could count as a pass must not be final before their check.
+        if self.shards.current.summary.failures.keys().all(|found| plan.known.contains_key(found)) {
+            self.run_postponed_check();
+        }
         self.system.check_host();
         let changes = self.system.host_changes();
         if changes.exposed.is_empty()
@@ -369,6 +394,80 @@ impl<'a> RunningSweep<'a> {
             done if done.is_empty() && !changes.exposed.is_empty() => {}
             done if done.is_empty() => print_diagnostic("stopped after the regressions"),
             done => print_diagnostic(&format!("stopped after the seeds {done:?}")),
+        }
+    }
+
+    /// Describes a failure of a new kind, because its report may be minutes away.
+    fn announcement(&self, outcome: &Outcome, known: &Known) -> Option<String> {
+        let Shard { summary, settings, .. } = &self.shards.current;
+        let outcome = outcome.led_by(|finding| {
+            let signature = finding.signature();
+            !known.contains_key(&signature) && !summary.failures.contains_key(&signature)
+        })?;
+        let seed = outcome.seed;
+        Some(format!(
+            "found: seed {} violates {}\n  {}\n  {}",
+            seed.number(),
+            outcome.finding()?.property,
+            Explanation::brief(self.system, &outcome).title,
+            self.system.by_seed(seed, &settings.of(seed)),
+        ))
+    }
+
+    /// Adds a seed to the results.
+    fn count(&mut self, outcome: &Outcome, wall_ns: u64, plan: &SweepPlan<'_>) {
+        let summary = &mut self.shards.current.summary;
+        let is_unchecked = outcome.seed.number() == plan.seeds.start && !plan.repeats_first;
+        if let Some(postponed) = &mut self.postponed {
+            postponed.others.add(outcome, wall_ns);
+        } else if is_unchecked && outcome.verdict == Verdict::Pass {
+            let others = summary.clone();
+            self.postponed = Some(PostponedCheck { outcome: outcome.clone(), wall_ns, others });
+        }
+        summary.add(outcome, wall_ns);
+    }
+
+    /// Returns the new outcome of the first seed, if the check has changed it.
+    fn run_postponed_check(&mut self) -> Option<Outcome> {
+        let postponed = self.postponed.take()?;
+        // Such a sweep does not pass, and checks another seed if it is resumed.
+        if is_interrupted() {
+            return None;
+        }
+        let Shard { summary, settings, .. } = &mut self.shards.current;
+        let outcome = postponed.run(self.system, *settings, summary)?;
+        self.save_failures(&outcome);
+        self.save();
+        Some(outcome)
+    }
+
+    /// Reports the failures, and then the whole sweep. Returns the exit code.
+    fn conclude(mut self, args: &SweepArgs, mut context: SweepContext) -> Result<u8, CliError> {
+        // From here on, Ctrl-C only cuts the shrinking short.
+        context.is_interrupted = is_interrupted();
+        let mut found = self.conclusion(args).report_failures(&context.known)?;
+        if let Some(outcome) = self.run_postponed_check() {
+            let conclusion = self.conclusion(args);
+            let mut late = conclusion.results.summary();
+            late.failures.retain(|key, _| {
+                outcome.signatures().contains(key)
+                    && found.iter().all(|record| record.signature != signature(*key))
+            });
+            found.extend(conclusion.explain_all(&late, &context.known)?);
+        }
+        context.nondeterministic = self.nondeterministic;
+        self.conclusion(args).conclude(context, found)
+    }
+
+    fn conclusion<'b>(&'b self, args: &'b SweepArgs) -> Conclusion<'b> {
+        Conclusion {
+            kind: "sweep",
+            system: self.system,
+            results: self.shards.results(),
+            directory: &self.directory,
+            args: &args.conclusion,
+            is_slice: args.partition.is_some(),
+            jobs: args.search.jobs.count(),
         }
     }
 
@@ -400,7 +499,13 @@ impl<'a> RunningSweep<'a> {
             let overrides = shard.settings.of(outcome.seed);
             let scenario = self.system.draw(outcome.seed, &overrides);
             let outcome = outcome.led_by(|other| other == finding).expect("one of its findings");
-            let mut report = Report::new(self.system, self.system, scenario, outcome);
+            // The shrinker can reuse the run that writes the files, and explains its own result.
+            let reusing = self.system.reusing();
+            let mut report = if self.system.has_costly_runs() {
+                Report::unexplained(&reusing, scenario, outcome)
+            } else {
+                Report::new(self.system, self.system, scenario, outcome)
+            };
             report.add_seed(&overrides);
             if let Some(saved) = self.directory.save_failure(&mut report, &overrides) {
                 self.written.insert(saved.path);
@@ -440,20 +545,7 @@ fn progress_bar(seeds: Option<u64>) -> ProgressBar {
     bar.with_style(style).with_finish(ProgressFinish::AndClear)
 }
 
-/// CPU time that this process and its ended children have used, user and system, in nanoseconds.
-/// `None` where the system does not report it.
-#[cfg(unix)]
-fn cpu_ns() -> Option<u64> {
-    use nix::sys::resource::{UsageWho, getrusage};
-    use nix::sys::time::TimeValLike as _;
-
-    let used = nix::time::clock_gettime(nix::time::ClockId::CLOCK_PROCESS_CPUTIME_ID).ok()?;
-    let children = getrusage(UsageWho::RUSAGE_CHILDREN).ok()?;
-    let children = (children.user_time() + children.system_time()).num_nanoseconds();
-    u64::try_from(used.num_nanoseconds() + children).ok()
-}
-
-#[cfg(not(unix))]
-fn cpu_ns() -> Option<u64> {
-    None
+/// What this process has spent on `seeds` seeds.
+fn costs(system: &System, seeds: u64) -> SweepCosts {
+    SweepCosts { samples: system.costs(), cpu_ns: cpu_ns().map(|ns| ns + unreaped_cpu_ns()), seeds }
 }

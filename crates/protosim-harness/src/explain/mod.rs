@@ -53,6 +53,10 @@ pub struct Explanation {
     pub decision: Option<Decision>,
 }
 
+fn title_of(message: &str) -> String {
+    message.lines().find(|line| !line.is_empty()).unwrap_or_default().to_owned()
+}
+
 impl Explanation {
     /// Runs `scenario`, which had this outcome, once more. A scenario with few faults also runs
     /// without some of them.
@@ -60,7 +64,7 @@ impl Explanation {
     pub fn of(system: &System, scenario: &Scenario, outcome: &Outcome) -> Self {
         let Some(finding) = outcome.finding() else { return Self::default() };
         let message = system.readable(&finding.message, scenario.cluster.servers());
-        let title = message.lines().find(|line| !line.is_empty()).unwrap_or_default().to_owned();
+        let title = title_of(&message);
         if finding.kind == FindingKind::Nondeterminism {
             // No fault causes two different runs.
             return Self { title, ..Self::default() };
@@ -107,6 +111,14 @@ impl Explanation {
             passing: nearest.map(|nearest| nearest.passing(&trace, subject.is_stuck)),
             decision: None,
         }
+    }
+
+    /// Only the title, which takes no run.
+    #[must_use]
+    pub fn brief(system: &System, outcome: &Outcome) -> Self {
+        let Some(finding) = outcome.finding() else { return Self::default() };
+        let message = system.readable(&finding.message, outcome.replicas);
+        Self { title: title_of(&message), ..Self::default() }
     }
 
     /// The causes and the violation, each in one line that begins with its time.

@@ -5,6 +5,7 @@
 //! listen to a replay, and show what happens in it. [`sentences`] describes a scenario.
 
 pub mod color;
+pub mod costs;
 pub mod effects;
 pub mod event_at;
 pub(crate) mod flakiness;

@@ -16,6 +16,7 @@ use protosim_engine::run::{
 };
 use protosim_engine::system::System;
 
+use super::costs::SweepCosts;
 use super::effects::{self, Row, VACUOUS};
 use super::flakiness;
 use super::json::worse;
@@ -309,6 +310,8 @@ pub struct SweepContext {
     pub wall_ns: u64,
     /// Its CPU time, if the operating system reports it.
     pub cpu_ns: Option<u64>,
+    /// Where the time has gone.
+    pub costs: SweepCosts,
     /// The number of threads. Zero for the joined results of several sweeps.
     pub jobs: usize,
     /// The result of the regressions, if there are any.
@@ -449,6 +452,9 @@ pub fn sweep(summary: &Summary, context: &SweepContext, palette: Palette) -> Str
     }
     if let Some((ns, seed)) = summary.slowest.last() {
         line("slowest", format!("seed {} in {}", seed.number(), wall(*ns)));
+    }
+    for (label, value) in context.costs.rows(is_verbose) {
+        line(label, value);
     }
     if let Some(seed) = context.nondeterministic {
         line("failure", format!("seed {} gave two different runs", seed.number()));

@@ -129,6 +129,15 @@ impl<'a> Report<'a> {
         Self { system, launcher, scenario, outcome, context, note: String::new() }
     }
 
+    /// A report without the causes of the failure, which take several runs to find.
+    #[must_use]
+    pub fn unexplained(system: &'a System, scenario: Scenario, outcome: Outcome) -> Self {
+        let explanation = Explanation::brief(system, &outcome);
+        let context = FailureContext { explanation, next_steps: Vec::new() };
+        let note = "  Replay this run to see what led to its failure.\n".to_owned();
+        Self { system, launcher: system, scenario, outcome, context, note }
+    }
+
     /// The report of a failure that was shrunk in `wall_ns`.
     pub fn of_shrunk(
         system: &'a System,

@@ -41,6 +41,8 @@ pub struct SweepPlan<'a> {
     pub known: &'a Known,
     /// Whether no further seed may begin. The first one begins in any case.
     pub is_over: &'a (dyn Fn() -> bool + Sync),
+    /// Whether the first seed runs twice. If not, the caller must [`run_again`] itself.
+    pub repeats_first: bool,
     /// Judges each outcome.
     pub judge: Judge<'a>,
 }
@@ -57,11 +59,10 @@ pub fn sweep(system: &System, plan: &SweepPlan<'_>, done: &mut dyn FnMut(Outcome
         let stopwatch = Stopwatch::start();
         let scenario = system.draw(seed, &plan.settings.of(seed));
         let is_first = seed.number() == plan.seeds.start;
-        let outcome = if is_first || seed.number().is_multiple_of(CHECK_EVERY) {
-            run_twice(system, runner, &scenario)
-        } else {
-            runner.run(&scenario)
-        };
+        let is_repeated =
+            if is_first { plan.repeats_first } else { seed.number().is_multiple_of(CHECK_EVERY) };
+        let outcome =
+            if is_repeated { run_twice(system, runner, &scenario) } else { runner.run(&scenario) };
         let wall_ns = stopwatch.ns();
         ((plan.judge)(outcome), wall_ns)
     };
@@ -99,7 +100,12 @@ const HEAP_BLOCKS: usize = 1_024;
 /// The second run has its own thread, fresh memory and other addresses. So it also differs if the
 /// code under test depends on any of these.
 pub fn run_twice(system: &System, runner: &mut Runner, scenario: &Scenario) -> Outcome {
-    let outcome = runner.run(scenario);
+    run_again(system, scenario, runner.run(scenario))
+}
+
+/// The second half of [`run_twice`], for a scenario whose first run had this `outcome`.
+#[must_use]
+pub fn run_again(system: &System, scenario: &Scenario, outcome: Outcome) -> Outcome {
     if outcome.is_cut_short {
         return outcome;
     }

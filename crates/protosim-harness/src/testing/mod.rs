@@ -274,6 +274,7 @@ impl Sweep {
             failures_max: FAILURES_MAX.div_ceil(self.system.run_cost),
             known: &Known::new(),
             is_over: &|| false,
+            repeats_first: true,
             judge: &require_answers,
         };
         let mut summary = Summary::default();

@@ -107,6 +107,13 @@ enum Activity {
     Other(&'static str),
 }
 
+/// The executable of the thread that has run last, unless that has ended.
+pub(crate) fn last_program(kernel: &Kernel) -> Option<&str> {
+    let (tid, _) = kernel.scheduler.last?;
+    let thread = kernel.tasks.threads.get(&tid)?;
+    Some(&kernel.tasks.processes[&thread.pid].program)
+}
+
 /// Two phrases for a report: which thread has run last, and what it was doing. `None` if it has
 /// ended.
 pub(crate) fn last_activity(kernel: &Kernel) -> Option<(String, String)> {

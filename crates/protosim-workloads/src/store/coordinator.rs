@@ -232,6 +232,10 @@ impl StoreCoordinator {
         Ok(None)
     }
 
+    pub(super) fn is_dumping(&self) -> bool {
+        self.open.is_some_and(|open| matches!(open.task, Task::Dump | Task::Compare(..)))
+    }
+
     /// Whether the task has used up its time.
     fn is_overdue(&self, now: Time) -> bool {
         self.healed.is_some_and(|at| {

@@ -106,6 +106,10 @@ impl Coordinator for StoreCoordinator {
         self.step(run)
     }
 
+    fn activity(&self) -> Option<&'static str> {
+        self.is_dumping().then_some("dumps")
+    }
+
     /// The start of the backup, and the earliest time of each stop of the primary. Seeds aim a stop
     /// at the start of a batch, so one origin serves the twins before and after that batch.
     fn likely_divergences(&self, scenario: &Scenario) -> Vec<Time> {

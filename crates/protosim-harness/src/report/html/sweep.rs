@@ -25,7 +25,7 @@ pub fn sweep(
     summary: &Summary,
     context: &SweepContext,
     flags: &dyn Fn(Seed) -> String,
-    link: fn(&Failure) -> String,
+    link: &dyn Fn(&Failure) -> String,
 ) -> String {
     let mut groups: Vec<_> = summary
         .failures
@@ -82,7 +82,12 @@ fn seed_string(seed: Seed) -> String {
 }
 
 /// The failures with one signature.
-fn group(system: &System, count: u64, kept: &[Failure], link: fn(&Failure) -> String) -> Value {
+fn group(
+    system: &System,
+    count: u64,
+    kept: &[Failure],
+    link: &dyn Fn(&Failure) -> String,
+) -> Value {
     let Failure { finding, replicas, .. } = &kept[0];
     let seeds =
         kept.iter().map(|failure| (seed_string(failure.seed), failure.events, link(failure)));
