@@ -118,6 +118,10 @@ impl Search for Programs {
         section.spin_loops.sort();
     }
 
+    fn rules_out(cluster: &Arc<Cluster>, scenario: &Scenario, property: &str) -> bool {
+        cluster.workloads.iter().any(|workload| workload.rules_out(scenario, property))
+    }
+
     fn mutations() -> Vec<Mutation> {
         vec![
             Mutation::FileSyncIgnored,

@@ -90,6 +90,12 @@ pub trait Workload: Debug + Send + Sync {
         Box::new(std::iter::empty())
     }
 
+    /// Whether this scenario cannot violate `property`, whatever the programs do. The shrinker then
+    /// saves the run.
+    fn rules_out(&self, scenario: &Scenario, property: &str) -> bool {
+        false
+    }
+
     /// Describes a packet between its agents, for traces.
     fn describe(&self, packet: &Packet) -> Option<String> {
         None

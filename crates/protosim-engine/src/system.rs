@@ -50,6 +50,8 @@ pub struct System {
     mutation: Option<Mutation>,
     /// Whether runners may skip work that an earlier run has done with the same inputs.
     may_reuse: bool,
+    /// The limit that each new runner gets for its waits.
+    wait_max: Option<Span>,
     names: Names,
     /// The options before the subcommand, which commands in reports repeat.
     pub options: Vec<String>,
@@ -132,6 +134,7 @@ impl System {
             mutation: None,
             may_reuse: false,
             tested_command: None,
+            wait_max: None,
             names: Names {
                 name: G::NAME,
                 command,
@@ -181,6 +184,12 @@ impl System {
         Self { may_reuse: true, ..self.clone() }
     }
 
+    /// The same system, which gives up sooner: see [`Controls::wait_max`].
+    #[must_use]
+    pub fn waiting_at_most(&self, wait: Span) -> Self {
+        Self { wait_max: Some(wait), ..self.clone() }
+    }
+
     /// Whether a user notices each further run, as with real programs.
     #[must_use]
     pub const fn has_costly_runs(&self) -> bool {
@@ -199,6 +208,7 @@ impl System {
         let mut runner = self.interface.any_runner();
         runner.controls().mutation = self.mutation;
         runner.controls().may_reuse = self.may_reuse;
+        runner.controls().wait_max = self.wait_max;
         runner
     }
 }
@@ -230,6 +240,9 @@ pub trait Interface: Debug + Send + Sync {
 
     /// Why the options of this command rule out a stored scenario, if they do.
     fn exclusion(&self, scenario: &Scenario) -> Option<String>;
+
+    /// Whether it is clear without a run that `scenario` cannot violate `property`.
+    fn rules_out(&self, scenario: &Scenario, property: &str) -> bool;
 
     /// Checks the settings of the command line.
     ///
@@ -355,6 +368,10 @@ impl<G: Search + ScenarioRules + Reporting> Interface for Typed<G> {
 
     fn validate(&self, scenario: &Scenario, validation: &mut Validation<'_>) {
         G::validate(&self.service, &scenario.typed(), validation);
+    }
+
+    fn rules_out(&self, scenario: &Scenario, property: &str) -> bool {
+        G::rules_out(&self.service, &scenario.typed(), property)
     }
 
     fn allows(&self, fault: &Fault) -> bool {

@@ -38,4 +38,5 @@ mod suites;
 mod support;
 mod templates;
 mod test_command;
+mod waiting;
 mod watching;

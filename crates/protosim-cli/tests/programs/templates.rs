@@ -42,6 +42,20 @@ fn stop(fault: &str, at: &str) -> Value {
     json!({"at": at, "do": {fault: {"node": "db"}}, "for": "10ms"})
 }
 
+#[test]
+fn twin_starts_just_before_its_stop_and_equals_one_that_repeats_the_whole_run() {
+    let project = store("", "", "", "");
+    let batches: [&[&str]; 2] = [&["set seq001 0"], &["stamp seq001"]];
+    run(&project, &batches, &[stop("kill", "150ms")], None).exits(exit::OK);
+
+    let log = [("PROTOSIM_LOG", std::path::Path::new("debug"))];
+    let forked = project.run_with(&log, "run steps.json --format json");
+    forked.has(exit::OK, &["starting a twin origin=0.149999s"]);
+    let repeated = project.run_with(&log, "run steps.json --format json --cold");
+    repeated.has(exit::OK, &["starting a twin origin=0.000000s"]);
+    assert_eq!(forked.trace_hash(), repeated.trace_hash());
+}
+
 /// Stamps have the time and a random number, so only a twin can know them.
 #[test]
 #[ignore = "slow, so only .ci/run runs it"]

@@ -133,6 +133,10 @@ pub struct ClientSettings {
     pub maintenance: bool,
     /// The bug that `mutate` plants, to find out whether the test notices it.
     pub mutation: Option<Mutation>,
+    /// While a failure shrinks: its property. Requests that only test others may be left out.
+    pub sole_property: Option<&'static str>,
+    /// While a failure shrinks: the longest wait for progress after the faults.
+    pub wait_max: Option<Span>,
 }
 
 /// The operations of a client from number `next` up to `until`.

@@ -193,6 +193,8 @@ fn world(
                 size: 0,
                 maintenance: false,
                 mutation: None,
+                sole_property: None,
+                wait_max: None,
             };
             node.agents.extend(cluster.client(index.number(), settings));
         }

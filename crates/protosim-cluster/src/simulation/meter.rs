@@ -41,8 +41,8 @@ impl Meter {
         Self { samples: Rc::new(RefCell::new(samples)), phase: "boot", purpose: None }
     }
 
-    /// Takes the machine that has just made a step, and whether that is not ready yet.
-    pub(super) fn sample(&self, node: &Node, is_starting: bool) {
+    /// Takes the machine that has just made a step.
+    pub(super) fn sample(&self, node: &Node) {
         let samples = &mut *self.samples.borrow_mut();
         let now = coarse_time();
         if now <= samples.sampled_at {
@@ -53,6 +53,7 @@ impl Meter {
         let path = node.machine.kernel.last_program().unwrap_or("exited processes");
         let name = path.rsplit('/').next().unwrap_or(path);
         let program = format!("{name} on {}", node.supervisor().config.group);
+        let is_starting = !node.supervisor().is_ready();
         let phase = self.purpose.unwrap_or(if is_starting { "restarts" } else { self.phase });
         samples.costs.add(&program, phase, u64::try_from(elapsed.as_nanos()).unwrap_or(0));
     }

@@ -543,7 +543,7 @@ impl Observer<Node> for Monitor {
     fn after_step(&mut self, now: Time, node: NodeIndex, nodes: Nodes<'_, Node>) {
         self.track(|tracker| tracker.after_step(now, node, nodes.latest(node)));
         self.tap_syscalls(now, nodes.latest(node));
-        self.meter.sample(nodes.latest(node), self.record.starting.contains(node));
+        self.meter.sample(nodes.latest(node));
         let limit = self.cluster.config.flags.run_limit;
         let elapsed = self.profile.sample(nodes.latest(node));
         if let Some(seed) = self.seed {

@@ -136,12 +136,13 @@ impl Simulation {
             splits_segments: scenario.cluster.split,
             power_loss_draw: scenario.cluster.keeps.draw(),
             mutation: controls.mutation,
+            wait_max: controls.wait_max,
             ..RunContext::new(host, &cluster.config)
         });
         nodes.truncate(setup.nodes.into());
         for (position, node) in (0..).zip(&mut nodes) {
             node.run_context = Rc::clone(&run_context);
-            prepare(node, position, cluster, scenario);
+            prepare(node, position, cluster, scenario, controls);
             for file in controls.spared.iter().filter(|file| file.node.number() == position) {
                 node.machine.kernel.spare(&file.path);
             }
@@ -336,9 +337,15 @@ impl Simulation {
 }
 
 /// Applies a scenario to a machine that has booted.
-fn prepare(node: &mut Node, position: u8, cluster: &Cluster, scenario: &Scenario) {
+fn prepare(
+    node: &mut Node,
+    position: u8,
+    cluster: &Cluster,
+    scenario: &Scenario,
+    controls: &Controls,
+) {
     let section = &scenario.cluster;
-    let mutation = node.run_context.mutation;
+    let Controls { mutation, sole_property, wait_max, .. } = *controls;
     let kernel = &mut node.machine.kernel;
     kernel.set_strict(section.strict);
     kernel.set_persistence(section.keeps.into());
@@ -356,7 +363,15 @@ fn prepare(node: &mut Node, position: u8, cluster: &Cluster, scenario: &Scenario
     if !cluster.config.load.boots_clients {
         let round = scenario.workload.map_or(Span::ZERO, |workload| workload.think_max);
         let Section { size, maintenance, .. } = *section;
-        let settings = ClientSettings { seed: scenario.seed, round, size, maintenance, mutation };
+        let settings = ClientSettings {
+            seed: scenario.seed,
+            round,
+            size,
+            maintenance,
+            mutation,
+            sole_property,
+            wait_max,
+        };
         node.agents.extend(cluster.client(position, settings));
     }
 }

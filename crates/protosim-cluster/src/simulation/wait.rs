@@ -29,8 +29,9 @@ impl Wait {
         }
     }
 
-    /// A wait that fails after `limit`.
+    /// A wait that fails after `limit`, or sooner in a trial run of the shrinker.
     pub fn at_most(run: &Run<'_>, limit: Span) -> Self {
+        let limit = run.world.monitor().run_context.wait_max.map_or(limit, |most| limit.min(most));
         Self::until(run, run.world.now().plus(limit))
     }
 

@@ -4,7 +4,7 @@
 //! before a run, to bound it or to learn more from it. Two fields carry results back: `recorded`
 //! and `needs_new_listener`. A *listener* watches a run for a trace or a report.
 
-use crate::engine::{Mutation, PacketFault, PacketName, Time};
+use crate::engine::{Mutation, PacketFault, PacketName, Span, Time};
 
 /// Changes all later runs of a [`Runner`](crate::sut::Runner). The default changes nothing.
 #[derive(Debug, Default)]
@@ -16,6 +16,12 @@ pub struct Controls {
     pub check_steps: Option<u64>,
     /// The time at which a run is interrupted.
     pub until: Option<Time>,
+    /// The only property that matters to the caller. A run may end as soon as it can no longer
+    /// violate it, so its pass says nothing about the others.
+    pub sole_property: Option<&'static str>,
+    /// Shortens the waits for progress after the faults. A slow system then looks stuck, so a
+    /// failure must be confirmed without this limit.
+    pub wait_max: Option<Span>,
     /// The deliberate bug of the servers.
     pub mutation: Option<Mutation>,
     /// The files that keep their unsynced changes at a power loss.

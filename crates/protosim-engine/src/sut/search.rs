@@ -50,6 +50,11 @@ pub trait Search: Operations {
     /// The scenario of a failure has it.
     fn record(service: &Self::Service, cluster: &mut Self::Cluster) {}
 
+    /// Whether it is clear without a run that `scenario` cannot violate `property`.
+    fn rules_out(service: &Self::Service, scenario: &Scenario<Self>, property: &str) -> bool {
+        false
+    }
+
     /// The deliberate bugs that `mutate` tries, in order.
     fn mutations() -> Vec<Mutation>;
 }

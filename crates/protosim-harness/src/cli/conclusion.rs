@@ -47,7 +47,7 @@ pub(super) struct ConclusionArgs {
     shrink_limit: Option<Span>,
     #[command(flatten)]
     pub(super) output: Output,
-    /// Show all counters, and where the CPU time of real programs goes.
+    /// Show all counters.
     #[arg(short, long)]
     verbose: bool,
 }

@@ -223,27 +223,11 @@ pub(super) fn run(
         failures_max = failures_max.saturating_sub(regressions.unmet.len() as u64);
     }
 
-    let seeds = shard.done().end..plan.seeds.end;
-    let total = if length.seeds.is_some() { seed_count(&seeds) } else { None };
+    let first = shard.done().end;
     let postpones_check = system.has_costly_runs() && length.is_short() && args.partition.is_none();
-    let first = seeds.start;
-    let other = OtherProcess::new(system, plan.settings, &seeds);
-    let judge = |outcome: Outcome| {
-        if !postpones_check {
-            other.compare(outcome)
-        } else if outcome.seed.number() == first && outcome.verdict != Verdict::Pass {
-            // If a failure does not repeat, shrinking it would be a waste of time.
-            first_seed::check(system, plan.settings, outcome)
-        } else {
-            outcome
-        }
-    };
-    let repeats_first = !postpones_check;
-    running.run(
-        &SweepPlan { seeds, failures_max, repeats_first, judge: &judge, ..plan },
-        total,
-        length.flaky_search.as_ref(),
-    );
+    let seeds = first..plan.seeds.end;
+    let plan = SweepPlan { seeds, failures_max, repeats_first: !postpones_check, ..plan };
+    running.run_checked(&plan, length);
 
     let costs = costs(system, running.shards.current.done().end - first);
     let exit_code = running.conclude(args, SweepContext { costs, ..context.clone() })?;
@@ -330,6 +314,26 @@ impl<'a> RunningSweep<'a> {
             since_save: Stopwatch::start(),
             saved_cpu_ns: 0,
         })
+    }
+
+    /// Runs the seeds of `plan`, and compares the first ones with another process.
+    fn run_checked(&mut self, plan: &SweepPlan<'_>, length: &Length) {
+        let system = self.system;
+        let other = OtherProcess::new(system, plan.settings, &plan.seeds);
+        let judge = |outcome: Outcome| {
+            if plan.repeats_first {
+                other.compare(outcome)
+            } else if outcome.seed.number() == plan.seeds.start && outcome.verdict != Verdict::Pass
+            {
+                // If a failure does not repeat, shrinking it would be a waste of time.
+                first_seed::check(system, plan.settings, outcome)
+            } else {
+                outcome
+            }
+        };
+        let total = if length.seeds.is_some() { seed_count(&plan.seeds) } else { None };
+        let checked = SweepPlan { seeds: plan.seeds.clone(), judge: &judge, ..*plan };
+        self.run(&checked, total, length.flaky_search.as_ref());
     }
 
     /// Runs the seeds of `plan`. The progress bar counts up to `total`, if the end is known.

@@ -20,6 +20,7 @@ use protosim_cluster::scenario::Scenario;
 use protosim_cluster::workload::{Coordinator, Recorder, Workload};
 use protosim_engine::engine::{NodeIndex, Span};
 use protosim_engine::run::{FindingKind, Outcome};
+use protosim_engine::scenario::Action;
 use protosim_kernel::{Job, Packet, Stream};
 
 use super::coordinator::WorkerTest;
@@ -27,6 +28,7 @@ use super::id::JobId;
 use super::ledger::{self, DONE, FAILED, Ledger, OVERDUE, STATE, SUBMIT};
 use super::promise::{Delivery, JOB_ID, Jobs, NAME};
 use super::recorder::{JobRecorder, ProbeDone};
+use super::verdict::{NO_DUPLICATE, NO_LOSS};
 use crate::shared::final_requests::Conclude;
 
 /// The share of jobs that follow the previous one at once.
@@ -81,6 +83,14 @@ impl Workload for Jobs {
         vec![("jobs", format!("each accepted job is done {how}, and {who}"))]
     }
 
+    /// Probes never count as lost or duplicated, so that takes a job of the scenario.
+    fn rules_out(&self, scenario: &Scenario, property: &str) -> bool {
+        let draws_jobs = scenario.workload.is_some_and(|workload| workload.requests > 0);
+        let lists_jobs =
+            scenario.steps.iter().any(|step| matches!(step.action, Action::Request(_)));
+        matches!(property, NO_LOSS | NO_DUPLICATE) && !draws_jobs && !lists_jobs
+    }
+
     fn parse(&self, text: &str) -> Result<Operation, String> {
         let job = JobId::find(text.as_bytes()).find(|job| job.round().is_none());
         let operation =
@@ -132,6 +142,10 @@ struct Open {
 struct Ending {
     ledger: Ledger,
     stage: Stage,
+    /// How long a stage may take.
+    within: Span,
+    /// The property of the failure that is being shrunk, if any.
+    sole_property: Option<&'static str>,
     /// The next commands. Each is repeated until it succeeds.
     queue: VecDeque<Operation>,
     /// When the stage has begun.
@@ -184,9 +198,17 @@ impl Agent for Client {
     fn on_message(&mut self, machine: &mut Machine, message: &dyn Any) {
         let Some(Conclude { entries }) = message.downcast_ref() else { return };
         let now = machine.now;
+        let ClientSettings { sole_property, wait_max, .. } = self.settings;
+        let within = match wait_max {
+            // A job comes back when its lease ends, which a short wait would miss.
+            Some(most) if sole_property != Some(NO_DUPLICATE) => self.jobs.within.min(most),
+            Some(_) | None => self.jobs.within,
+        };
         self.ending = Some(Ending {
             ledger: Ledger::of(entries),
             stage: Stage::Draining,
+            within,
+            sole_property,
             queue: VecDeque::new(),
             began: now,
             failing: None,
@@ -242,7 +264,7 @@ impl Client {
     fn begin(&mut self, machine: &mut Machine) -> bool {
         let scripts = &machine.supervisor.config.commands;
         let (operation, number) = if let Some(ending) = &mut self.ending {
-            (ending.next(&self.jobs, machine.now, scripts.contains_key(FAILED)), None)
+            (ending.next(machine.now, scripts.contains_key(FAILED)), None)
         } else {
             let drawn = || ledger::about(SUBMIT, JobId::of(self.index, self.work.next));
             (self.work.listed().cloned().unwrap_or_else(drawn), self.work.take())
@@ -288,9 +310,9 @@ impl Client {
 
 impl Ending {
     /// The next command. If no other one is due, that is a listing.
-    fn next(&mut self, jobs: &Jobs, now: u64, lists_failed: bool) -> Operation {
+    fn next(&mut self, now: u64, lists_failed: bool) -> Operation {
         if self.queue.is_empty() {
-            self.is_overdue = now - self.began >= jobs.within.as_ns();
+            self.is_overdue = now - self.began >= self.within.as_ns();
             let fields = [("f", DONE.into()), (OVERDUE, self.is_overdue.then_some(true).into())];
             self.queue.push_back(Operation::new(DONE.to_owned(), fields));
             if lists_failed {
@@ -305,9 +327,9 @@ impl Ending {
         let since = *self.failing.get_or_insert(machine.now);
         let config = &jobs.config;
         let failing = Span::from_ns(machine.now - since);
-        if failing >= jobs.within {
+        if failing >= self.within {
             let command = self.queue[0].function();
-            let within = jobs.within;
+            let within = self.within;
             let message = format!("`{command}` fails for {within} without faults:\n\n    {error}");
             let kind = FindingKind::NoProgress;
             let place = reason::with_status(format!("`{command}` fails"), error);
@@ -337,6 +359,9 @@ impl Ending {
 
         match self.stage {
             Stage::Draining if self.is_overdue || self.ledger.is_drained() && !lingers => {
+                if !self.needs_probes() {
+                    return None;
+                }
                 self.began = now;
                 self.probe(0, 0);
                 Some(Span::ZERO)
@@ -346,6 +371,16 @@ impl Ending {
             }
             Stage::Draining | Stage::Probing { .. } => Some(self.backoff(jobs, now)),
             Stage::Explaining => None,
+        }
+    }
+
+    /// Whether the rest of the run could still show a failure that matters. Only the jobs that are
+    /// missing or duplicated before the first probe can be reported as such.
+    fn needs_probes(&self) -> bool {
+        match self.sole_property {
+            Some(NO_LOSS) => !self.ledger.is_drained(),
+            Some(NO_DUPLICATE) => self.ledger.has_duplicates(),
+            Some(_) | None => true,
         }
     }
 
@@ -403,7 +438,7 @@ impl Ending {
     /// The pause before the next listing. It doubles, but ends when the time of the stage is up.
     fn backoff(&self, jobs: &Jobs, now: u64) -> Span {
         let waited = now - self.began;
-        let left = jobs.within.as_ns().saturating_sub(waited);
+        let left = self.within.as_ns().saturating_sub(waited);
         Span::from_ns(waited.max(jobs.config.timeout.as_ns()).min(left))
     }
 

@@ -137,6 +137,17 @@ impl Ledger {
             .collect()
     }
 
+    /// The jobs that are done more often than they were submitted.
+    fn duplicated(&self, lists: &Lists) -> Vec<JobId> {
+        let is_extra = |job, count| self.submitted.get(job).is_some_and(|most| count > most);
+        let extra = lists.done.iter().filter(|(job, count)| is_extra(*job, *count));
+        extra.map(|(job, _)| *job).collect()
+    }
+
+    pub(super) fn has_duplicates(&self) -> bool {
+        !self.duplicated(&self.latest).is_empty()
+    }
+
     pub(super) fn is_drained(&self) -> bool {
         self.open(&self.latest).is_empty()
     }
@@ -179,9 +190,7 @@ impl Ledger {
         }
 
         if delivery != Delivery::AtLeastOnce {
-            let is_extra = |job, count| self.submitted.get(job).is_some_and(|most| count > most);
-            let extra = drained.done.iter().filter(|(job, count)| is_extra(*job, *count));
-            problems.push((Problem::Duplicated, extra.map(|(job, _)| *job).collect()));
+            problems.push((Problem::Duplicated, self.duplicated(drained)));
         }
 
         let both = drained.failed.iter().filter(|job| drained.done.contains_key(job));

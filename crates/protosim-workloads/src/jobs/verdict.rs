@@ -22,8 +22,8 @@ use super::trail::Trail;
 /// The most IDs that a message lists.
 const LISTED: usize = 6;
 
-const NO_LOSS: &str = "no-lost-jobs";
-const NO_DUPLICATE: &str = "no-duplicate-jobs";
+pub(super) const NO_LOSS: &str = "no-lost-jobs";
+pub(super) const NO_DUPLICATE: &str = "no-duplicate-jobs";
 const ACCURATE_STATUS: &str = "accurate-job-status";
 const COMPLETION: &str = "jobs-complete";
 

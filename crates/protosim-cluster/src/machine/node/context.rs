@@ -34,6 +34,8 @@ pub(crate) struct RunContext {
     pub(crate) power_loss_draw: u32,
     /// The bug that the command `mutate` plants, to see whether the test notices it.
     pub(crate) mutation: Option<Mutation>,
+    /// While a failure shrinks: the longest wait for progress after the faults.
+    pub(crate) wait_max: Option<Span>,
     /// The code locations for which the triggers of the scenario wait.
     pub(crate) failpoints: Vec<&'static str>,
     /// The machines without power. The monitor keeps it up to date.
@@ -62,6 +64,7 @@ impl RunContext {
             splits_segments: false,
             power_loss_draw: 0,
             mutation: None,
+            wait_max: None,
             failpoints: Vec::new(),
             off: Cell::default(),
             core: RefCell::default(),

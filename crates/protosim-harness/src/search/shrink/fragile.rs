@@ -11,6 +11,7 @@
 
 use protosim_engine::engine::{Span, Time};
 use protosim_engine::faults::{Gate, Step, StepDuration};
+use protosim_engine::run::FindingKind;
 use protosim_engine::scenario::{Action, Scenario, UntypedStep};
 use protosim_engine::system::System;
 
@@ -82,7 +83,22 @@ pub(super) fn reduce(system: &System, search: &mut Search<'_, SameFailure>) {
     }
 
     simplify_triggers(system, search, &single_removals);
-    search.reduce_once(&[simplify(simplify::shorter_run)]);
+    shorten_run(search);
+}
+
+/// Ends the faults earlier. It assumes that if a duration is too short, all shorter ones are too.
+fn shorten_run(search: &mut Search<'_, SameFailure>) {
+    let mut too_short = Span::ZERO;
+    loop {
+        let mut candidates: Vec<_> = simplify::shorter_run(&search.best).collect();
+        candidates.retain(|candidate| candidate.duration > too_short);
+        if !search.reduce_once(&[each(|_| 1, |_, _| candidates.clone())]) {
+            return;
+        }
+        let durations = candidates.iter().map(|candidate| candidate.duration);
+        let rejected = durations.filter(|duration| *duration < search.best.duration);
+        too_short = rejected.max().unwrap_or(too_short);
+    }
 }
 
 /// Replaces triggers by round times where the failure allows it.
@@ -128,15 +144,23 @@ fn try_common_shapes(system: &System, search: &mut Search<'_, SameFailure>) {
     }
     // Without jitter, the removal of a request hardly moves the others.
     search.reduce_once(&[once(without_jitter)]);
+    let finding = &search.subject.finding;
+    let head_start = system.suspicion(&search.best).percent(10);
+    let evidence = if finding.kind == FindingKind::NotLinearizable {
+        once(|scenario| recorded::evidence(system, scenario))
+    } else {
+        Pass::Skip
+    };
     search.reduce_once(&[
         once(|scenario| recorded::packet_faults(system, scenario)),
         simplify(|scenario| recorded::times(system, scenario)),
         once(|scenario| recorded::requests(system, scenario)),
         // Most failures need one fault and the requests in their evidence.
         once(|scenario| Box::new(shortcuts::times_alone(scenario).take(1))),
-        once(|scenario| recorded::evidence(system, scenario)),
+        evidence,
         simplify(shortcuts::plain_power_losses),
         once(shortcuts::one_fault),
+        once(|scenario| shortcuts::named_request(scenario, finding, head_start)),
     ]);
 }
 

@@ -14,6 +14,7 @@
 //! - `remove`, `renumber`: drop steps, packets or nodes, and adjust what refers to later ones.
 //! - `simplify`, `shortcuts`: make one value plainer, or change several things at once.
 //! - `stalls`, `crash_points`: narrow down race conditions and power losses.
+//! - `short_waits`: makes the runs of `fragile` cheaper.
 //!
 //! `size` measures the result, and `without` serves `replay --without`.
 
@@ -23,6 +24,7 @@ mod recorded;
 mod remove;
 mod renumber;
 mod search;
+mod short_waits;
 mod shortcuts;
 mod simplify;
 mod size;
@@ -43,8 +45,8 @@ pub use self::size::Size;
 use crate::explain::Explanation;
 use crate::scenario::file;
 
-/// How often the shrunk scenario must fail in the same way.
-const CONFIRMATIONS: usize = 3;
+/// How often the shrunk scenario must repeat its run exactly, if runs are cheap.
+const REPETITIONS: u64 = 2;
 
 /// How many events all candidates may have together, in multiples of those of the original run. A
 /// slow protocol has few runs in a minute, so it has a limit of its own.
@@ -107,13 +109,14 @@ pub fn shrink(
     on_progress: OnProgress<'_, Scenario>,
 ) -> Result<Shrunk, NotShrunk> {
     let system = system.reusing();
-    let before = system.runner().run(scenario);
+    let (before, size) = Size::measure(&system, scenario);
     let Some(finding) = before.findings().find(|finding| is_wanted(finding)).cloned() else {
         return Err(NotShrunk::Passes(Box::new(before)));
     };
 
     let quick = SameFailure { system, finding, check_steps: QUICK_CHECK };
-    if let Ok(shrunk) = reduce(&quick, scenario, before.clone(), jobs, budget, on_progress) {
+    if let Ok(shrunk) = reduce(&quick, scenario, (before.clone(), size), jobs, budget, on_progress)
+    {
         let has_shrunk = shrunk.size != shrunk.size_before;
         if has_shrunk || shrunk.end == End::Stopped || quick.occurs_in(scenario) {
             return Ok(shrunk);
@@ -122,21 +125,20 @@ pub fn shrink(
 
     tracing::debug!("quick history checks do not show the failure: shrinking with full checks");
     let thorough = SameFailure { check_steps: u64::MAX, ..quick };
-    reduce(&thorough, scenario, before, jobs, budget, on_progress)
+    reduce(&thorough, scenario, (before, size), jobs, budget, on_progress)
 }
 
-/// Runs all passes for a scenario with this outcome.
+/// Runs all passes for a scenario with this outcome and size.
 fn reduce(
     subject: &SameFailure,
     scenario: &Scenario,
-    before: Outcome,
+    (before, size_before): (Outcome, Size),
     jobs: usize,
     budget: Budget<'_>,
     on_progress: OnProgress<'_, Scenario>,
 ) -> Result<Shrunk, NotShrunk> {
     let SameFailure { system, finding, .. } = subject;
     let events = before.counters.events;
-    let size_before = Size::of(system, scenario);
     let events_max = events.saturating_mul(EVENTS_FACTOR).max(EVENTS_MIN / system.run_cost);
     let budget = Budget { cost_max: budget.cost_max.min(events_max), ..budget };
 
@@ -144,7 +146,7 @@ fn reduce(
     search.on_progress = on_progress;
     let is_fragile = system.shrink_strategy == ShrinkStrategy::PreserveTiming;
     if is_fragile {
-        fragile::reduce(system, &mut search);
+        short_waits::reduce(&mut search, before.virtual_time);
     } else {
         search.reduce(&passes_with_random_faults(system));
         search.reduce_once(&recording_passes(system));
@@ -159,14 +161,12 @@ fn reduce(
 
     best.shrunk_from.get_or_insert(scenario.seed);
     system.record(&mut best);
-    // A user whose time is up waits for no more than the report needs.
-    let confirmations = if end == End::Stopped { 1 } else { CONFIRMATIONS };
-    let outcome = confirm(system, &best, finding, confirmations)?;
+    let (outcome, size) = confirm(system, &best, finding)?;
     let explanation = Explanation::of(system, &best, &outcome);
     best.description = explanation.sentences();
     best.title.clone_from(&explanation.title);
     Ok(Shrunk {
-        size: Size::of(system, &best),
+        size,
         size_before,
         scenario: best,
         outcome,
@@ -179,7 +179,7 @@ fn reduce(
 }
 
 /// Scenarios with the same failure.
-#[derive(Debug)]
+#[derive(Clone, Debug)]
 struct SameFailure {
     system: System,
     finding: Finding,
@@ -188,6 +188,12 @@ struct SameFailure {
 }
 
 impl SameFailure {
+    /// Whether `scenario` would be rejected, however it runs.
+    fn is_futile(&self, scenario: &Scenario) -> bool {
+        self.system.rules_out(scenario, self.finding.property)
+            || !file::is_readable(scenario, &self.system)
+    }
+
     /// Whether `scenario` has this failure, without a limit on its events.
     fn occurs_in(&self, scenario: &Scenario) -> bool {
         let (trial, _) = self.run(&mut self.runner(), scenario, u64::MAX);
@@ -208,7 +214,11 @@ impl Reducible for SameFailure {
     }
 
     fn run(&self, runner: &mut Self::Runner, case: &Scenario, cost_max: u64) -> (Trial, u64) {
+        if self.system.has_costly_runs() && self.is_futile(case) {
+            return (Trial::NoFailure, 0);
+        }
         runner.controls().events_max = Some(cost_max);
+        runner.controls().sole_property = Some(self.finding.property);
         runner.controls().check_steps = Some(self.check_steps);
         let outcome = runner.run(case);
         let trial = match outcome.finding() {
@@ -225,26 +235,23 @@ impl Reducible for SameFailure {
     }
 }
 
-/// Runs the scenario this many `times`. Returns the outcome if all runs are equal and fail by
-/// `finding`.
+/// Measures the scenario, if it fails by `finding` and repeats. The first run may reuse the work of
+/// the search, but the others really execute it again.
 fn confirm(
     system: &System,
     scenario: &Scenario,
     finding: &Finding,
-    times: usize,
-) -> Result<Outcome, NotShrunk> {
-    let run = || {
+) -> Result<(Outcome, Size), NotShrunk> {
+    let (outcome, size) = Size::measure(system, scenario);
+    for _ in 0..REPETITIONS.div_ceil(system.run_cost) {
         let mut runner = system.runner();
         runner.controls().may_reuse = false;
-        runner.run(scenario)
-    };
-    let outcome = run();
-    for _ in 1..times {
-        if !run().equals(&outcome) {
+        if !runner.run(scenario).equals(&outcome) {
             return Err(NotShrunk::Differs);
         }
     }
-    outcome.led_by(|found| found.is_form_of(finding)).ok_or(NotShrunk::Differs)
+    let outcome = outcome.led_by(|found| found.is_form_of(finding)).ok_or(NotShrunk::Differs)?;
+    Ok((outcome, size))
 }
 
 /// A pass that takes the first candidate that still fails, and repeats.

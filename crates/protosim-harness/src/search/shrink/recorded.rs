@@ -43,7 +43,13 @@ pub(super) fn packet_faults<'a>(
 /// The steps that happened, and no others.
 pub(super) fn fired<'a>(system: &System, scenario: &'a Scenario) -> Candidates<'a, Scenario> {
     let times = StepTimes::of(system, scenario);
-    let is_kept = |index, step: &_| is_expectation(step) || times.begun.contains_key(&index);
+    // A wait is never reported as begun, but the step that follows it needs it.
+    let is_wait =
+        |index: &usize| matches!(scenario.steps[*index].action.fault(), Some(Fault::Wait {}));
+    let is_kept = |index, step: &_| {
+        let action = (index..scenario.steps.len()).find(|index| !is_wait(index));
+        is_expectation(step) || action.is_some_and(|action| times.begun.contains_key(&action))
+    };
     Box::new(std::iter::once(keeping(scenario, is_kept)))
 }
 

@@ -132,16 +132,16 @@ pub type OnProgress<'a, C> = &'a dyn Fn(Progress<'_, C>);
 
 /// A running search.
 pub(super) struct Search<'a, S: Reducible> {
-    subject: &'a S,
-    budget: Budget<'a>,
-    jobs: usize,
+    pub(super) subject: &'a S,
+    pub(super) budget: Budget<'a>,
+    pub(super) jobs: usize,
     /// The smallest case.
     pub(super) best: S::Case,
     /// The cost of running `best`.
-    cost: u64,
+    pub(super) cost: u64,
     pub(super) runs: u64,
     /// The cost of all runs.
-    spent: u64,
+    pub(super) spent: u64,
     /// Hashes of cases that need no second run.
     seen: BTreeSet<u128>,
     /// The other ways in which candidates failed, with their numbers.
@@ -179,6 +179,18 @@ impl<'a, S: Reducible> Search<'a, S> {
     /// Lets earlier cases be candidates again.
     pub(super) fn forget(&mut self) {
         self.seen = [self.subject.key(&self.best)].into();
+    }
+
+    /// Runs one candidate whatever the budget says, and takes it if it fails in the same way.
+    pub(super) fn adopt(&mut self, case: &S::Case) -> bool {
+        let (trial, cost) = self.subject.run(&mut self.subject.runner(), case, u64::MAX);
+        if trial == Trial::Same {
+            self.best = case.clone();
+            self.cost = cost;
+            self.forget();
+            self.report(true);
+        }
+        trial == Trial::Same
     }
 
     fn report(&self, has_improved: bool) {

@@ -7,7 +7,7 @@ use std::fmt;
 
 use protosim_engine::engine::{NodeSet, Time};
 use protosim_engine::format::counted;
-use protosim_engine::run::{ClientEvent, Listener, Notice};
+use protosim_engine::run::{ClientEvent, Listener, Notice, Outcome};
 use protosim_engine::scenario::Scenario;
 use protosim_engine::system::System;
 
@@ -55,8 +55,7 @@ impl Listener for Counter {
 
 impl Size {
     /// Runs `scenario` and measures it.
-    #[must_use]
-    pub fn of(system: &System, scenario: &Scenario) -> Self {
+    pub(super) fn measure(system: &System, scenario: &Scenario) -> (Outcome, Self) {
         let mut runner = system.runner();
         runner.controls().recorded = Some(Vec::new());
         let (outcome, counter) = runner.run_watched(scenario, Counter::default);
@@ -66,12 +65,13 @@ impl Size {
         // Clients ask a cluster that is stuck again and again. That is the failure, not its cause.
         let is_stuck = outcome.finding().is_some_and(|finding| finding.kind.is_slowness());
         let requests = counter.requests + if is_stuck { 0 } else { counter.retries };
-        Self {
+        let size = Self {
             faults: counter.faults + packet_faults.len() as u64 + u64::from(by_chance),
             // One operation may be a batch of many commands.
             requests: if is_stuck { requests } else { requests.max(outcome.requests) },
             events: outcome.counters.events,
-        }
+        };
+        (outcome, size)
     }
 }
 
