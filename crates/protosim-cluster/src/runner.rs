@@ -22,7 +22,7 @@ use protosim_engine::scenario::Overrides;
 use protosim_engine::sut::{self, Cluster as _};
 use protosim_harness::report::event_at::SharedText;
 use protosim_harness::search::clock::Stopwatch;
-use protosim_linux::{Host, Survey};
+use protosim_linux::{CodeLocation, Host, Site, Survey};
 
 use crate::cluster::Cluster;
 use crate::pool::lock;
@@ -269,13 +269,14 @@ impl Cluster {
         // The lines of a change may be comments, or belong to a test.
         let Some(pattern) = self.survey().unmatched.iter().find(|pattern| !pattern.has_lines())
         else {
-            return Ok(Some(self.survey().sites.len()));
+            let is_code = |site: &&Site| !matches!(site.location, CodeLocation::Activation(_));
+            return Ok(Some(self.survey().sites.iter().filter(is_code).count()));
         };
-        Err(Diagnostic::new(format!("the focus `{pattern}` matches no compiled code of a server"))
+        Err(Diagnostic::new(format!("the focus `{pattern}` matches no compiled code that has run"))
             .hint("a function needs a symbol, and a file needs debug information"))
     }
 
-    fn survey(self: &Arc<Self>) -> &Survey {
+    pub(crate) fn survey(self: &Arc<Self>) -> &Survey {
         let cluster = Arc::clone(self);
         let task = move |worker: &mut Option<Worker>| {
             worker.get_or_insert_with(|| Worker::new(&cluster)).survey(&cluster)

@@ -52,19 +52,34 @@ pub(crate) fn failpoints<A>(step: &Step<A>) -> impl Iterator<Item = &str> {
 
 /// All code locations that a step names.
 pub(crate) fn code_locations<E>(step: &Step<Action<E>>) -> impl Iterator<Item = &str> {
-    let stalled =
-        if let Some(Fault::Stall { at, .. }) = step.action.fault() { at.as_deref() } else { None };
-    failpoints(step).chain(stalled)
+    failpoints(step).chain(preemption_points(step).iter().map(String::as_str))
+}
+
+/// The code locations at which the stall or the schedule of a step stops threads.
+pub(crate) fn preemption_points<E>(step: &Step<Action<E>>) -> &[String] {
+    match step.action.fault() {
+        Some(Fault::Stall { at, .. }) => at.as_slice(),
+        Some(Fault::Schedule { points, .. }) => points,
+        _ => &[],
+    }
 }
 
 /// Why the code locations of a step are invalid, if they are.
 pub(crate) fn invalid_code_location<E>(step: &Step<Action<E>>) -> Option<String> {
+    let is_activation = |point: &String| matches!(point.parse(), Ok(CodeLocation::Activation(_)));
     let message = match step.action.fault() {
         Some(Fault::Stall { places: Some(_), at: Some(_), .. }) => "use either `places` or `at`",
         Some(Fault::Stall { times: 0, .. }) => "`times` starts at 1",
         Some(Fault::Stall { times: 2.., at: None, .. }) => "`times` has no effect without `at`",
         Some(Fault::Stall { until_overtaken: true, at: None, .. }) => {
             "`until-overtaken` needs `at`"
+        }
+        Some(Fault::Stall { all_threads: true, at: None, .. }) => "`all-threads` needs `at`",
+        Some(Fault::Stall { all_threads: true, until_overtaken: true, .. }) => {
+            "use either `all-threads` or `until-overtaken`"
+        }
+        Some(Fault::Schedule { points, .. }) if points.iter().any(is_activation) => {
+            "a schedule always preempts where threads start and wake up: remove this point"
         }
         _ if failpoints(step).any(str::is_empty) => {
             "`Reached` needs a function or a line in `text`"
@@ -120,6 +135,9 @@ pub struct Section {
     /// The loops that wait without a system call. The simulator finds them, and adds them here.
     #[serde(skip_serializing_if = "Vec::is_empty")]
     pub(crate) spin_loops: Vec<SpinLoop>,
+    /// The code locations whose visits a report lists in its interleaving. The shrinker adds them.
+    #[serde(skip_serializing_if = "Vec::is_empty")]
+    pub(crate) traced: Vec<String>,
     #[serde(skip)]
     pub(crate) fixed: Fixed,
 }
@@ -234,6 +252,11 @@ impl Section {
         let mut section = Self::default();
         section.complete(config);
         section
+    }
+
+    /// What the seed was meant to inject.
+    pub const fn drawn(&self) -> Drawn {
+        self.fixed.drawn
     }
 
     /// Records what the seed was meant to inject.

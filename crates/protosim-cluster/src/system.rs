@@ -122,6 +122,10 @@ impl Search for Programs {
         cluster.workloads.iter().any(|workload| workload.rules_out(scenario, property))
     }
 
+    fn instrument(cluster: &Arc<Cluster>, scenario: &Scenario, section: &mut Section) {
+        section.traced = crate::simulation::interleaving::locations_to_trace(cluster, scenario);
+    }
+
     fn mutations() -> Vec<Mutation> {
         vec![
             Mutation::FileSyncIgnored,

@@ -21,6 +21,7 @@ use crate::value::{Result, Spanned, Text, within, without_effect};
 const PPM_PER_PERCENT: u32 = 10_000;
 
 const SECOND: Span = Span::from_secs(1);
+const STARVATION_MAX: Span = Span::from_secs(600);
 const TTL_MAX: Span = Span::from_secs(600);
 
 #[derive(Debug, Default, Deserialize, JsonSchema)]
@@ -44,6 +45,8 @@ pub(crate) struct FaultsTable {
     boot_percent: Option<Spanned<u32>>,
     /// The percentage of seeds that have only small delays, to find flaky tests. Defaults to 0.
     delay_percent: Option<Spanned<u32>>,
+    /// The longest time for which `delay` starves a thread of a suite. Defaults to 3s.
+    max_delay: Option<Spanned<Span>>,
     /// Whether seeds may split TCP segments, so that a read returns only part of a write.
     split_segments: Option<Spanned<bool>>,
     /// Whether seeds may shift the wall clock of one server by up to a day.
@@ -158,6 +161,7 @@ impl FaultsTable {
         }
         if !self.kinds().contains(&FaultKind::Delay) {
             without_effect("delay_percent", self.delay_percent.as_ref(), "`kinds` lacks `delay`")?;
+            without_effect("max_delay", self.max_delay.as_ref(), "`kinds` lacks `delay`")?;
         }
         Ok(())
     }
@@ -175,6 +179,7 @@ impl Builder<'_> {
         let table = &self.manifest.faults;
         without_effect("boot_percent", enabled(table.boot_percent.as_ref()), reason)?;
         without_effect("delay_percent", enabled(table.delay_percent.as_ref()), reason)?;
+        without_effect("max_delay", table.max_delay.as_ref(), reason)?;
         without_effect("split_segments", enabled(table.split_segments.as_ref()), reason)?;
         without_effect("clock_jumps", enabled(table.clock_jumps.as_ref()), reason)
     }
@@ -221,6 +226,11 @@ impl Builder<'_> {
             },
             focus: Vec::new(),
             boot_ppm,
+            max_delay: within(
+                table.max_delay.as_ref(),
+                Faults::ORDINARY_DELAY..=STARVATION_MAX,
+                Faults::default().max_delay,
+            )?,
             delay_ppm: within(table.delay_percent.as_ref(), 0..=100, 0)? * PPM_PER_PERCENT,
             split_segments: enabled(table.split_segments.as_ref()).is_some(),
             clock_jumps: enabled(table.clock_jumps.as_ref()).is_some(),

@@ -95,24 +95,14 @@ pub fn fault(fault: &Fault, affected: NodeSet, names: NodeNames) -> String {
         }
         Fault::MoveName { name, .. } => format!("move-name {name} to {affected}"),
         Fault::Sleep { .. } => format!("sleep {affected}, whose monotonic clock stands still"),
-        Fault::Stall { span, places: Some(group), .. } => {
-            format!(
-                "stall threads of {affected} for {} at rare system calls (group {group})",
-                seconds(*span)
-            )
-        }
-        Fault::Stall { after, span, at: Some(location), times, until_overtaken, .. } => {
-            let span = seconds(*span);
-            let visit = u64::from(*after) + 1;
-            let span = if *until_overtaken { format!("up to {span}") } else { span };
-            let again = if *times > 1 { format!(", {times} times") } else { String::new() };
-            format!(
-                "stall a thread of {affected} for {span} at visit {visit} of `{location}`{again}"
-            )
-        }
-        Fault::Stall { after, span, .. } => {
-            format!("stall a thread of {affected} for {}, after {after} calls", seconds(*span))
-        }
+        Fault::Stall { .. } => stall(fault, &affected.to_string()),
+        Fault::Schedule { points, .. } => match &points[..] {
+            [] => format!("schedule the threads of {affected}, preempting at system calls"),
+            [point] => format!("schedule the threads of {affected}, preempting at `{point}`"),
+            _ => {
+                format!("schedule the threads of {affected}, preempting at {} points", points.len())
+            }
+        },
         Fault::Lose { from, to, kind, identity, .. } => {
             format!("lose {kind} {identity} from {} to {}, {affected}", word(from), word(to))
         }
@@ -153,6 +143,29 @@ pub fn fault(fault: &Fault, affected: NodeSet, names: NodeNames) -> String {
             format!("{} in {zone}, {affected}", fault.name())
         }
     }
+}
+
+fn stall(fault: &Fault, affected: &str) -> String {
+    let Fault::Stall { after, span, places, at, times, until_overtaken, all_threads, .. } = fault
+    else {
+        unreachable!("the caller has matched a stall")
+    };
+    let span = seconds(*span);
+    if let Some(group) = places {
+        return format!(
+            "stall threads of {affected} for {span} at rare system calls (group {group})"
+        );
+    }
+    let Some(location) = at else {
+        return format!("stall a thread of {affected} for {span}, after {after} calls");
+    };
+    let visit = u64::from(*after) + 1;
+    let span = if *until_overtaken { format!("up to {span}") } else { span };
+    let again = if *times > 1 { format!(", {times} times") } else { String::new() };
+    let others = if *all_threads { ", and all that follow it there" } else { "" };
+    format!(
+        "stall a thread of {affected} for {span} at visit {visit} of `{location}`{others}{again}"
+    )
 }
 
 /// A moment in seconds, to the microsecond.

@@ -232,6 +232,9 @@ pub trait Interface: Debug + Send + Sync {
     /// Adds what another process needs to repeat the runs so far.
     fn record(&self, scenario: &mut Scenario);
 
+    /// Adds observers that explain the failure of a shrunk scenario, but are too slow for a search.
+    fn instrument(&self, scenario: &mut Scenario);
+
     /// Reports values of a scenario that make no sense together.
     fn validate(&self, scenario: &Scenario, validation: &mut Validation<'_>);
 
@@ -360,6 +363,11 @@ impl<G: Search + ScenarioRules + Reporting> Interface for Typed<G> {
 
     fn complete(&self, scenario: &mut Scenario) {
         scenario.cluster.edit(|cluster| G::complete(&self.service, cluster));
+    }
+
+    fn instrument(&self, scenario: &mut Scenario) {
+        let typed = scenario.typed();
+        scenario.cluster.edit(|cluster| G::instrument(&self.service, &typed, cluster));
     }
 
     fn record(&self, scenario: &mut Scenario) {

@@ -86,6 +86,8 @@ pub enum Event {
         /// How long the thread is paused, in nanoseconds.
         span: u64,
     },
+    /// A schedule has preempted a thread for the first time.
+    Preempted,
     /// A hold has ended early.
     Released {
         /// The thread that was held.

@@ -58,11 +58,13 @@ pub use fs::{
     Attributes, DiskFault, Image, Loss, Mount, Persistence, STRICT_ONLY, SharedChange, Source,
     Storage,
 };
-pub use machine::{Hold, Machine, Stall};
+pub use machine::{Census, Hold, Machine, Stall};
 pub use net::resource::Resource;
 pub use net::{ConnectionStatus, Control, Header, Packet, Transport};
 pub use platform::Platform;
 pub use process::inspection::Inspection;
+pub use process::interleaving::{Burst, ThreadAction, ThreadStep};
+pub use process::schedule::Strategy;
 pub use process::scheduler::ContextSwitches;
 pub use process::waits::{BlockedCall, ProcessStatus, ThreadStatus, WaitTarget};
 pub use process::{Core, HeldThread, Overtaker, Signal, TracedThread, Tracee, Tracer, TurnRecord};

@@ -13,7 +13,7 @@ mod disk;
 mod stalls;
 mod waits;
 
-pub use self::stalls::{Hold, Stall};
+pub use self::stalls::{Census, Hold, Stall};
 use crate::clock::Clocks;
 use crate::config::{Command, Config};
 use crate::event::{Event, Exit, Job};

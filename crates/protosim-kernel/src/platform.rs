@@ -14,7 +14,7 @@ mod probe;
 use std::fmt::Debug;
 use std::ops::Range;
 
-pub use self::places::{Frame, Location, PlaceId, SurveyedThread, Tripwire};
+pub use self::places::{Activation, Frame, Location, PlaceId, SurveyedThread, Tripwire};
 pub use self::probe::{Access, Breakpoints, Pace, Probe};
 pub use crate::abi::vdso_image;
 pub use crate::arch::{ELF_MACHINE, MACHINE, Registers};

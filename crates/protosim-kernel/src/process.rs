@@ -36,6 +36,7 @@ pub(crate) mod groups;
 pub(crate) mod holds;
 pub(crate) mod identity;
 pub(crate) mod inspection;
+pub(crate) mod interleaving;
 pub(crate) mod limits;
 pub(crate) mod memory;
 mod operand;
@@ -47,6 +48,7 @@ pub(crate) mod priority;
 pub(crate) mod procfs;
 mod python;
 mod run_queue;
+pub(crate) mod schedule;
 pub(crate) mod scheduler;
 pub(crate) mod segments;
 mod signal;
@@ -82,7 +84,7 @@ use crate::clock::Nanos;
 use crate::descriptors::{Descriptors, FileId};
 use crate::event::{Exit, Job};
 use crate::fs::Directory;
-use crate::platform::{Registers, Space};
+use crate::platform::{Activation, Registers, Space};
 use crate::tracked::Tracked;
 use crate::wait_queues::Channel;
 
@@ -169,6 +171,8 @@ pub(crate) struct Thread {
     may_spin: bool,
     /// Faults that pause threads repeatedly leave it alone until this time.
     spared_until: Nanos,
+    /// Why its next turn follows a pause, if it does.
+    activation: Option<Activation>,
     cpu_time: Nanos,
 }
 
@@ -231,6 +235,7 @@ impl Thread {
             repeats: Repeats { syscall: Sysno::execve, count: 0 },
             may_spin: false,
             spared_until: 0,
+            activation: Some(Activation::Start),
             cpu_time: 0,
         }
     }

@@ -6,6 +6,8 @@
 use std::fmt;
 use std::str::FromStr;
 
+use protosim_kernel::platform::Activation;
+
 use crate::{Pattern, PatternError};
 
 /// Instructions at which a thread can be stopped.
@@ -13,6 +15,8 @@ use crate::{Pattern, PatternError};
 pub enum CodeLocation {
     /// The start of these functions or lines, in any program.
     Named(Pattern),
+    /// Wherever a thread starts or wakes up. This needs no breakpoint.
+    Activation(Activation),
     /// One instruction: `server!append+0x1f`, or `server+0x4a01f` if its function has no name.
     /// If the code has changed, it is the first instruction from there on.
     Exact {
@@ -29,6 +33,9 @@ impl FromStr for CodeLocation {
     type Err = PatternError;
 
     fn from_str(text: &str) -> Result<Self, PatternError> {
+        if let Some(activation) = Activation::named(text) {
+            return Ok(Self::Activation(activation));
+        }
         let Some((base, digits)) = text.rsplit_once("+0x") else {
             return text.parse().map(Self::Named);
         };
@@ -48,6 +55,7 @@ impl fmt::Display for CodeLocation {
     fn fmt(&self, formatter: &mut fmt::Formatter<'_>) -> fmt::Result {
         match self {
             Self::Named(pattern) => pattern.fmt(formatter),
+            Self::Activation(activation) => formatter.write_str(activation.name()),
             Self::Exact { program, function: None, offset } => {
                 write!(formatter, "{program}+{offset:#x}")
             }
@@ -70,7 +78,7 @@ pub struct Survey {
 /// An instruction that a thread has executed during a survey.
 #[derive(Clone, Debug)]
 pub struct Site {
-    /// Always [`CodeLocation::Exact`].
+    /// Never [`CodeLocation::Named`].
     pub location: CodeLocation,
     /// The machines that have visited it, by the numbers that they got for the survey.
     pub machines: Vec<u8>,
@@ -82,6 +90,16 @@ pub struct Site {
     pub visits: u32,
     /// The number of sites within a few instructions, including this one.
     pub crowd: u32,
+    /// Numbers for the words of memory on which it has conflicted with another thread.
+    pub variables: Vec<usize>,
+}
+
+impl Site {
+    /// Whether both were seen to use the same contended memory.
+    #[must_use]
+    pub fn shares_memory_with(&self, other: &Self) -> bool {
+        self.variables.iter().any(|variable| other.variables.contains(variable))
+    }
 }
 
 /// What a [`Site`] has to do with other threads. Later variants are stronger evidence.

@@ -10,8 +10,8 @@
 //! (ppm).
 
 use protosim_cluster::config::{Config, FaultKind};
-use protosim_cluster::scenario::{Scenario, Section};
-use protosim_engine::engine::{NodeIndex, Span, Time};
+use protosim_cluster::scenario::{Drawn, Scenario, Section};
+use protosim_engine::engine::{NodeIndex, Seed, Span, Time};
 use protosim_engine::faults::plan::REACHED;
 use protosim_engine::faults::{Fault, Gate, Selector, Step, Trigger};
 use protosim_engine::scenario::Action;
@@ -27,11 +27,20 @@ const INSTEAD_PPM: u32 = 750_000;
 /// Of the seeds that have stalls among other faults, the share that has them at sites too.
 const BESIDES_PPM: u32 = 200_000;
 
+/// Of the runs for races, the share that goes to the suite if servers have sites too.
+const SUITE_PPM: u32 = 250_000;
+
+/// The share of a server's runs for races that search its schedules. With many sites, stalls at
+/// dozens of them cover more in each run. With few, those stalls would shield each other.
+const SEARCH_FEW_PPM: u32 = 750_000;
+const SEARCH_MANY_PPM: u32 = 200_000;
+const FEW_SITES: usize = 64;
+
 /// The numbers of sites at which a run has stalls.
 const SITE_COUNTS: [usize; 4] = [6, 12, 18, 36];
 
 /// How many threads each of them holds.
-const TIMES: u32 = 24;
+pub(crate) const TIMES: u32 = 24;
 
 /// Between these numbers of visits, a site is drawn the more often the rarer it is. Common code
 /// meets other threads all the time in production, so its races were found long ago.
@@ -49,7 +58,7 @@ const MAINTENANCE_PPM: u32 = 750_000;
 const OVERTAKEN_PPM: u32 = 700_000;
 
 /// A thread of CPython asks for the interpreter's lock only after it has waited for 5 ms.
-const INTERPRETER_SPAN: Span = Span::from_ms(8);
+pub(crate) const INTERPRETER_SPAN: Span = Span::from_ms(8);
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 enum Change {
@@ -72,10 +81,17 @@ pub(crate) fn add<'a>(config: &Config, scenario: &mut Scenario, survey: impl Fn(
         duration: scenario.duration.min(config.load.duration),
         steps: Vec::new(),
     };
+    if scenario.cluster.drawn() == Drawn::Delays && plan.search_suites(scenario, &survey) {
+        return;
+    }
     let change = plan.change(scenario);
+    if plan.stalls_suite(change, scenario, &survey) && plan.search_suites(scenario, &survey) {
+        return;
+    }
     match change {
         Change::None => {}
-        Change::Races | Change::MoreStalls => plan.stalls_at(survey()),
+        Change::Races => plan.races(scenario.seed, survey()),
+        Change::MoreStalls => plan.stalls_at(survey()),
         Change::Failpoints => plan.stops_at(survey()),
     }
     // A server with one thread has no races.
@@ -96,7 +112,7 @@ pub(crate) fn add<'a>(config: &Config, scenario: &mut Scenario, survey: impl Fn(
 }
 
 /// How likely a stall at a site is to show a race condition.
-fn weight(site: &Site) -> u32 {
+pub(crate) fn weight(site: &Site) -> u32 {
     let evidence = match site.sharing {
         Sharing::Private => 0,
         Sharing::Possible | Sharing::Interpreter => 1,
@@ -138,6 +154,34 @@ impl Plan<'_> {
             (BESIDES_PPM, Change::MoreStalls)
         };
         if self.stream.chance_ppm(ppm) { change } else { Change::None }
+    }
+
+    /// Whether a seed that was asked to look for races looks for them in the suite.
+    fn stalls_suite<'a>(
+        &mut self,
+        change: Change,
+        scenario: &Scenario,
+        survey: &impl Fn() -> &'a [Site],
+    ) -> bool {
+        let is_asked = featured_kind(self.config, scenario.seed) == Some(FaultKind::Stall)
+            || change == Change::Races && !self.config.faults.focus.is_empty();
+        if !is_asked || self.config.scheduled_clients().next().is_none() {
+            return false;
+        }
+        let mut machines = survey().iter().flat_map(|site| &site.machines);
+        machines.all(|machine| *machine >= self.names.servers) || self.stream.chance_ppm(SUITE_PPM)
+    }
+
+    /// Searches the schedules of one server, or stalls it at many sites.
+    fn races(&mut self, seed: Seed, sites: &[Site]) {
+        let shared: Vec<_> = sites.iter().filter(|site| weight(site) > 0).collect();
+        let share = if shared.len() <= FEW_SITES { SEARCH_FEW_PPM } else { SEARCH_MANY_PPM };
+        if !seed.stream("search").chance_ppm(share) {
+            return self.stalls_at(sites);
+        }
+        if let Some((node, sites)) = self.server_with(&[FaultKind::Stall], &shared) {
+            self.search_server(seed, &node, &sites);
+        }
     }
 
     /// Large values cost time, and add no interleavings.
@@ -197,6 +241,7 @@ impl Plan<'_> {
                 at,
                 times: TIMES,
                 until_overtaken,
+                all_threads: false,
             };
             let start = Time::from_ns(self.stream.below(self.duration.as_ns() / 8 + 1));
             self.push(Step::at(start, fault));

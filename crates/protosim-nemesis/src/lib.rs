@@ -12,7 +12,7 @@
 //!
 //! `standard` draws a whole scenario, with the building blocks of `plan` and the request rhythm of
 //! `pacing`. The faults come from `patterns` for databases, `operations` for applications, `code`
-//! at code locations, `dns`, and `delays` for flaky tests.
+//! at code locations, `dns`, `delays` for flaky tests, and `schedules` for the order of threads.
 
 mod code;
 mod delays;
@@ -22,6 +22,7 @@ mod operations;
 pub mod pacing;
 mod patterns;
 mod plan;
+mod schedules;
 mod serverless;
 mod standard;
 

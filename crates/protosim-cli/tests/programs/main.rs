@@ -29,6 +29,7 @@ mod places;
 mod properties;
 mod questions;
 mod report;
+mod schedules;
 mod settings;
 mod signatures;
 mod simulation;

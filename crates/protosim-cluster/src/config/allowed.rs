@@ -21,6 +21,19 @@ impl Config {
         machine.faults.contains(&kind)
     }
 
+    /// The clients whose thread schedules some seeds search. They run the user's own tests, unlike
+    /// those that send drawn requests.
+    pub fn scheduled_clients(&self) -> impl Iterator<Item = NodeIndex> {
+        let is_asked = self.faults.delay_ppm > 0
+            || self.faults.kinds == [FaultKind::Delay]
+            || !self.faults.focus.is_empty()
+            || self.flags.faults.contains(&FaultKind::Delay)
+            || self.flags.faults.contains(&FaultKind::Stall);
+        let clients = if is_asked && self.load.is_self_paced { self.names.clients } else { 0 };
+        let first = self.names.servers + self.load.requesting_clients;
+        (first..self.names.servers + clients).map(NodeIndex::new)
+    }
+
     /// Whether this kind of fault may strike anywhere.
     ///
     /// # Errors

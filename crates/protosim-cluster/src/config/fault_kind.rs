@@ -110,7 +110,7 @@ impl FaultKind {
             Fault::Upgrade { .. } => Self::Upgrade,
             Fault::PowerLoss { .. } => Self::PowerLoss,
             Fault::Pause { .. } | Fault::Sleep { .. } | Fault::SlowProcess { .. } => Self::Pause,
-            Fault::Stall { .. } => Self::Stall,
+            Fault::Stall { .. } | Fault::Schedule { .. } => Self::Stall,
             Fault::Partition { .. } | Fault::Cut { .. } | Fault::Isolate { .. } => Self::Partition,
             Fault::Rates { .. }
             | Fault::Hold { .. }

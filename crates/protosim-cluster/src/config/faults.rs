@@ -6,6 +6,7 @@
 
 use std::fmt;
 
+use protosim_engine::engine::Span;
 use protosim_engine::scenario::Profile;
 use protosim_linux::Pattern;
 
@@ -50,10 +51,17 @@ pub struct Faults {
     pub boot_ppm: u32,
     /// The share of seeds that have only small delays, under which a failing test is flaky.
     pub delay_ppm: u32,
+    /// The longest time for which such a seed starves a thread of a suite.
+    pub max_delay: Span,
     /// Whether seeds may split TCP segments, so that a read returns only part of a write.
     pub split_segments: bool,
     /// Whether seeds may shift the wall clock of one server by up to a day.
     pub clock_jumps: bool,
+}
+
+impl Faults {
+    /// Any busy computer delays threads for this long. A longer delay is a *starvation*.
+    pub const ORDINARY_DELAY: Span = Span::from_ms(50);
 }
 
 impl Default for Faults {
@@ -66,6 +74,7 @@ impl Default for Faults {
             // Each of these runs may cost as much as twenty others.
             boot_ppm: 25_000,
             delay_ppm: 0,
+            max_delay: Span::from_secs(3),
             split_segments: false,
             clock_jumps: false,
         }

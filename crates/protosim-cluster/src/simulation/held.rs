@@ -6,9 +6,11 @@
 use protosim_engine::engine::Span;
 use protosim_engine::faults::Fault;
 use protosim_engine::format;
+use protosim_kernel::platform::Activation;
 use protosim_kernel::{HeldAt, HeldThread, Overtaker};
 use protosim_linux::CodeLocation;
 
+use crate::config::Faults;
 use crate::machine::Node;
 use crate::scenario::Scenario;
 
@@ -33,15 +35,26 @@ pub(super) fn are_recorded(scenario: &Scenario) -> bool {
 }
 
 /// A paragraph for each of the last holds on a machine.
-pub(super) fn paragraphs(node: &Node) -> String {
+pub(super) fn paragraphs(node: &Node, scenario: &Scenario) -> String {
     let kernel = &node.machine.kernel;
     let machine = &node.supervisor().config.name;
     let mut text = String::new();
     for HeldThread { thread, at, span, stack, script, others, .. } in kernel.held_threads() {
         let span = format::seconds(Span::from_ns(*span));
-        let call = if let HeldAt::Call(_) = at { format!(" {at}") } else { String::new() };
-        text += &format!("\n\nOn {machine}, {thread} was held for {span}{call} in:\n");
-        text.extend(frames(kernel.describe(stack), script).map(|frame| format!("\n    {frame}")));
+        text += &format!("\n\nOn {machine}, {thread} was held for {span}");
+        if *at == HeldAt::Place(Activation::Start.name()) {
+            text += " before its first instruction.";
+        } else {
+            if let HeldAt::Call(_) = at {
+                text += &format!(" {at}");
+            } else if *at == HeldAt::Place(Activation::Wakeup.name()) {
+                text += " when it woke up";
+            }
+            text += " in:\n";
+            text.extend(
+                frames(kernel.describe(stack), script).map(|frame| format!("\n    {frame}")),
+            );
+        }
 
         // A thread that has changed the contested value is the most likely culprit.
         let mut others: Vec<_> = others.iter().collect();
@@ -56,11 +69,27 @@ pub(super) fn paragraphs(node: &Node) -> String {
             text += &format!("\n    and {} more", others.len() - MAX_OVERTAKERS);
         }
     }
-    text
+    text + &starvation(node, scenario)
+}
+
+/// Points out a hold of a test's thread that is so long that a user may accept the failure.
+fn starvation(node: &Node, scenario: &Scenario) -> String {
+    let spans = node.machine.kernel.held_threads().iter().map(|held| held.span);
+    let longest = Span::from_ns(spans.max().unwrap_or(0));
+    if longest <= Faults::ORDINARY_DELAY || !node.supervisor().config.is_client() {
+        return String::new();
+    }
+    // Only the shrinker has tried shorter holds.
+    let verb = if scenario.shrunk_from.is_some() { "needs" } else { "follows" };
+    let milliseconds = longest.as_ns() / 1_000_000;
+    format!(
+        "\n\nThis failure {verb} a long starvation: a thread did not run for {milliseconds} ms, as \
+         on an overloaded computer. To accept that, lower `faults.max_delay`."
+    )
 }
 
 /// The frames that say most. Those of a script replace those of its interpreter.
-fn frames(mut native: Vec<String>, script: &[String]) -> impl Iterator<Item = String> {
+pub(super) fn frames(mut native: Vec<String>, script: &[String]) -> impl Iterator<Item = String> {
     let is_interpreter =
         |frame: &String| !script.is_empty() && frame.to_lowercase().contains("python");
     native.truncate(native.iter().position(is_interpreter).unwrap_or(usize::MAX));
@@ -74,9 +103,6 @@ fn frames(mut native: Vec<String>, script: &[String]) -> impl Iterator<Item = St
 }
 
 fn describe(Overtaker { thread, calls, change, .. }: &Overtaker) -> String {
-    // A large value is probably an address.
-    let number =
-        |value: u64| if value < 1 << 20 { value.to_string() } else { format!("{value:#x}") };
     let mut actions = Vec::new();
     if let Some((old, new)) = *change {
         let [old, new] = [old, new].map(number);
@@ -90,4 +116,9 @@ fn describe(Overtaker { thread, calls, change, .. }: &Overtaker) -> String {
     } else {
         format!("{thread}, which {}", actions.join(", and "))
     }
+}
+
+/// A large value is probably an address.
+pub(super) fn number(value: u64) -> String {
+    if value < 1 << 20 { value.to_string() } else { format!("{value:#x}") }
 }

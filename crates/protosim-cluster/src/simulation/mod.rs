@@ -23,6 +23,7 @@ mod exec;
 mod hang;
 mod held;
 mod inspection;
+pub(crate) mod interleaving;
 mod meter;
 mod monitor;
 mod phases;

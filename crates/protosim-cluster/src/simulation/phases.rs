@@ -334,8 +334,9 @@ pub(super) fn end_faults(run: &mut Run<'_>, config: &Config) {
     set_client_latency(run, config);
 
     let mut faults = run.scenario.steps.iter().filter_map(|step| step.action.fault());
-    if faults.any(|fault| matches!(fault, Fault::Stall { .. }))
+    if faults.any(|fault| matches!(fault, Fault::Stall { .. } | Fault::Schedule { .. }))
         || run.progress.has_injected("stall")
+        || run.progress.has_injected("schedule")
     {
         for node in run.world.nodes() {
             run.world.command(node, NodeCommand::EndHolds);

@@ -355,6 +355,9 @@ fn prepare(
     if held::are_recorded(scenario) {
         kernel.record_holds();
     }
+    if scenario.shrunk_from.is_some() || !section.traced.is_empty() {
+        kernel.record_interleaving(&section.traced);
+    }
     // A real cluster has mostly run for long enough to write its first files back.
     if !section.fresh {
         kernel.sync();

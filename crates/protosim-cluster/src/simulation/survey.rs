@@ -1,7 +1,7 @@
 //! The survey: a few runs that find code locations for faults to aim at.
 //!
-//! These are where the threads of servers share memory, or the code of the user's focus. The runs
-//! have fixed seeds, so a scenario stays a function of its own seed.
+//! These are where the threads of servers and suites share memory, or the code of the user's focus.
+//! The runs have fixed seeds, so a scenario stays a function of its own seed.
 //!
 //! It runs at most once for a cluster, when its result is first needed. The *focus* is a list of
 //! functions or lines that the user wants tested. A *turn* is what a thread executes between two
@@ -14,7 +14,9 @@ use protosim_engine::engine::{Seed, Time};
 use protosim_engine::run::Controls;
 use protosim_engine::scenario::{Overrides, Profile};
 use protosim_engine::sut::Cluster as _;
-use protosim_linux::{Host, Survey};
+use protosim_kernel::platform::Activation;
+use protosim_kernel::{Census, Strategy};
+use protosim_linux::{CodeLocation, Host, Sharing, Site, Survey};
 
 use super::boot::Booted;
 use super::run::{Observers, Simulation};
@@ -40,6 +42,15 @@ pub(crate) fn survey(cluster: &Arc<Cluster>, host: &Rc<Host>, mut booted: Booted
         }
     }
 
+    for client in config.scheduled_clients() {
+        if let Some(node) = booted.nodes.get_mut(client.index()) {
+            node.machine.kernel.join_survey(client.number());
+            // Priorities vary the order of threads more than time slices, so more branches are taken.
+            node.machine.kernel.schedule(&[], Strategy::Priorities);
+        }
+    }
+
+    let mut activations = Vec::new();
     let before: u64 = booted.nodes.iter().map(|node| node.machine.kernel.turns()).sum();
     let factor = if has_focus { FOCUS_FACTOR } else { 1 };
     let mut turns = 0;
@@ -58,16 +69,45 @@ pub(crate) fn survey(cluster: &Arc<Cluster>, host: &Rc<Host>, mut booted: Booted
             Simulation::start(cluster, host, fork, &scenario, &Controls::default(), observers);
         run.world.monitor_mut().meter.purpose = Some("survey");
         run.run_until(Time::MAX);
+        if seed == 0 {
+            for client in config.scheduled_clients() {
+                let Some(census) = run.world.view().latest(client).machine.kernel.census() else {
+                    continue;
+                };
+                // A sequential client races only with its servers, and late packets cover that.
+                if !census.multithreaded.is_empty() || config.servers().is_empty() {
+                    activations.extend(activation_sites(client.number(), census));
+                }
+            }
+        }
         let after =
             run.world.nodes().map(|node| run.world.view().latest(node).machine.kernel.turns());
         turns += after.sum::<u64>().saturating_sub(before);
     }
 
     let mut survey = host.end_survey();
+    survey.sites.extend(activations);
+    for Site { location, sharing, is_own, visits, crowd, variables, .. } in &survey.sites {
+        tracing::trace!(%location, ?sharing, is_own, visits, crowd, ?variables, "a preemption point");
+    }
     // The runs of the sweep will say why nothing has started.
     if booted.failure.is_some() {
         tracing::debug!("the boot fails, so the survey finds no code locations");
         survey.unmatched.clear();
     }
     survey
+}
+
+/// The starts and the wakeups of a machine's threads, which any program has in any language.
+fn activation_sites(machine: u8, census: &Census) -> [Site; 2] {
+    let counts = [(Activation::Start, census.starts), (Activation::Wakeup, census.wakeups)];
+    counts.map(|(activation, visits)| Site {
+        location: CodeLocation::Activation(activation),
+        machines: vec![machine],
+        sharing: Sharing::Possible,
+        is_own: false,
+        visits,
+        crowd: 1,
+        variables: Vec::new(),
+    })
 }

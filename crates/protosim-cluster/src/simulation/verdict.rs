@@ -19,7 +19,7 @@ use protosim_linux::{CodeLocation, Host};
 use super::monitor::World;
 use super::properties::{self, Extent};
 use super::run::{Observers, Simulation};
-use super::{effects, hang, held, transcript};
+use super::{effects, hang, held, interleaving, transcript};
 use crate::machine::Counters;
 use crate::scenario::{self, Programs, Scenario};
 use crate::tap::warn_incomplete;
@@ -66,7 +66,9 @@ impl Simulation {
             suspects = notes.transcript.suspects(&cluster.config, finding);
             if extent.has_booted {
                 for node in run.world.nodes() {
-                    finding.message += &held::paragraphs(run.world.view().latest(node));
+                    let node = run.world.view().latest(node);
+                    finding.message += &held::paragraphs(node, &scenario);
+                    finding.message += &interleaving::paragraph(node);
                 }
             }
             finding.message += &transcript::settings(&cluster, &scenario.cluster);

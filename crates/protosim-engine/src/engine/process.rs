@@ -80,6 +80,15 @@ pub enum Intervention {
         times: u32,
         /// Whether they may go on early.
         until_overtaken: bool,
+        /// Whether the threads that arrive meanwhile stall too.
+        all_threads: bool,
+    },
+    /// Its threads run in a random order.
+    Schedule {
+        /// The code locations at which threads may be preempted.
+        points: Arc<[String]>,
+        /// Whether threads have random rates, instead of random priorities.
+        random_walk: bool,
     },
     /// The faults of its disk change.
     Disk {
@@ -116,6 +125,7 @@ impl Intervention {
             Self::Outage { silent } => Some(Self::EndOutage { silent }),
             Self::Start
             | Self::Stall { .. }
+            | Self::Schedule { .. }
             | Self::Disk { .. }
             | Self::FailFlush
             | Self::Decay { .. }

@@ -284,6 +284,22 @@ pub enum Fault {
         /// use, and has then begun to wait.
         #[serde(default, skip_serializing_if = "std::ops::Not::not")]
         until_overtaken: bool,
+        /// Whether the threads that reach the location meanwhile wait there too.
+        #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+        all_threads: bool,
+    },
+    /// Until the faults stop, a machine draws the order of its ready threads, and may switch at
+    /// system calls and at preemption points. No thread waits while the machine is idle. Instant.
+    Schedule {
+        /// The machine.
+        node: Selector,
+        /// The preemption points: code locations, as in `stall`.
+        #[serde(default, skip_serializing_if = "Vec::is_empty")]
+        points: Vec<String>,
+        /// Whether each thread advances at its own random rate. By default, each of its steps gets
+        /// a random priority.
+        #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+        random_walk: bool,
     },
     /// One sector of a file that the programs of a machine have written becomes corrupt. Instant.
     BitRot {
@@ -394,6 +410,7 @@ macro_rules! selectors {
             | Fault::Terminate { node }
             | Fault::Upgrade { node }
             | Fault::Stall { node, .. }
+            | Fault::Schedule { node, .. }
             | Fault::BitRot { node, .. }
             | Fault::Outage { node, .. }
             | Fault::SlowDns { node, .. }
@@ -424,11 +441,20 @@ impl Fault {
     /// A stall at a system call, or at a group of them.
     #[must_use]
     pub const fn stall(node: Selector, after: u32, span: Span, places: Option<u8>) -> Self {
-        Self::Stall { node, after, span, places, at: None, times: 1, until_overtaken: false }
+        Self::Stall {
+            node,
+            after,
+            span,
+            places,
+            at: None,
+            times: 1,
+            until_overtaken: false,
+            all_threads: false,
+        }
     }
 
     /// The names of all faults, in the order of [`Self::index`].
-    pub const NAMES: [&'static str; 43] = [
+    pub const NAMES: [&'static str; 44] = [
         "crash",
         "restart",
         "power-loss",
@@ -472,6 +498,7 @@ impl Fault {
         "fail-dns",
         "move-name",
         "wait",
+        "schedule",
     ];
 
     /// Former names, each with its replacement, for error messages.
@@ -525,6 +552,7 @@ impl Fault {
             Self::FailDns { .. } => 40,
             Self::MoveName { .. } => 41,
             Self::Wait {} => 42,
+            Self::Schedule { .. } => 43,
         }
     }
 
@@ -575,6 +603,7 @@ impl Fault {
             | Self::Terminate { .. }
             | Self::Upgrade { .. }
             | Self::Stall { .. }
+            | Self::Schedule { .. }
             | Self::BitRot { .. }
             | Self::Outage { .. }
             | Self::SlowDns { .. }
@@ -604,6 +633,7 @@ impl Fault {
                 | Self::Terminate { .. }
                 | Self::Upgrade { .. }
                 | Self::Stall { .. }
+                | Self::Schedule { .. }
                 | Self::BitRot { .. }
                 | Self::Outage { .. }
                 | Self::SlowDns { .. }
@@ -650,6 +680,7 @@ impl Fault {
             | Self::Terminate { .. }
             | Self::Upgrade { .. }
             | Self::Stall { .. }
+            | Self::Schedule { .. }
             | Self::BitRot { .. }
             | Self::Outage { .. }
             | Self::SlowDns { .. }

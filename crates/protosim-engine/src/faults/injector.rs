@@ -350,6 +350,7 @@ impl<P: Process, O: Observer<P>, R: Resolver<P, O>> Injection<'_, P, O, R> {
             | Fault::Terminate { .. }
             | Fault::Upgrade { .. }
             | Fault::Stall { .. }
+            | Fault::Schedule { .. }
             | Fault::BitRot { .. }
             | Fault::Outage { .. }
             | Fault::SlowDns { .. }
@@ -479,10 +480,8 @@ impl Injector {
             Fault::Kill { node } => injection.intervene(node, Intervention::Kill)?,
             Fault::Terminate { node } => injection.intervene(node, Intervention::Terminate)?,
             Fault::Upgrade { node } => injection.intervene(node, Intervention::Upgrade)?,
-            &Fault::Stall { ref node, after, span, places, ref at, times, until_overtaken } => {
-                let at = at.as_deref().map(Arc::from);
-                let stall = Intervention::Stall { after, span, places, at, times, until_overtaken };
-                injection.intervene(node, stall)?
+            Fault::Stall { node, .. } | Fault::Schedule { node, .. } => {
+                injection.intervene(node, on_threads(fault))?
             }
             Fault::BitRot { node, seed } => {
                 injection.intervene(node, Intervention::Decay { seed: *seed })?
@@ -753,4 +752,18 @@ fn kind_mask<P: Process>(names: &[String]) -> u64 {
         mask |= 1 << kind;
     }
     mask
+}
+
+/// The intervention for a stall or a schedule.
+fn on_threads(fault: &Fault) -> Intervention {
+    if let Fault::Schedule { points, random_walk, .. } = fault {
+        return Intervention::Schedule { points: points[..].into(), random_walk: *random_walk };
+    }
+    let Fault::Stall { after, span, places, ref at, times, until_overtaken, all_threads, .. } =
+        *fault
+    else {
+        unreachable!("no other fault strikes single threads")
+    };
+    let at = at.as_deref().map(Arc::from);
+    Intervention::Stall { after, span, places, at, times, until_overtaken, all_threads }
 }

@@ -55,6 +55,11 @@ pub trait Search: Operations {
         false
     }
 
+    /// Adds observers to the `cluster` of a shrunk scenario. They explain its failure, but are too
+    /// slow for a search.
+    fn instrument(service: &Self::Service, scenario: &Scenario<Self>, cluster: &mut Self::Cluster) {
+    }
+
     /// The deliberate bugs that `mutate` tries, in order.
     fn mutations() -> Vec<Mutation>;
 }

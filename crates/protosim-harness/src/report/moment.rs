@@ -62,6 +62,7 @@ impl Effect {
             | Fault::ReadError { .. }
             | Fault::Misread { .. }
             | Fault::FullDisk { .. }
+            | Fault::Schedule { .. }
             | Fault::Stall { places: Some(_), .. } => Some(Self::Impaired),
             Fault::Stall { places: None, .. }
             | Fault::Heal {}

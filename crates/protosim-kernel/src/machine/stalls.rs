@@ -4,10 +4,14 @@
 //! location, such as a function or a source line. A *failpoint* is a place at which the machine
 //! returns to the simulator, so that a fault can be injected exactly there.
 
+use std::collections::BTreeSet;
+
 use super::Machine;
 use crate::platform::Location;
 use crate::process::HeldThread;
 use crate::process::holds::Holds;
+use crate::process::interleaving::{Burst, Recorder};
+use crate::process::schedule::{Schedule, Strategy};
 use crate::process::scheduler::ContextSwitches;
 
 /// A fault that stops one thread, while all others go on.
@@ -19,8 +23,7 @@ pub struct Hold {
     pub span: u64,
 }
 
-/// A fault that holds threads at a place in their code. Other threads pass that place meanwhile,
-/// and their visits do not count.
+/// A fault that holds threads at a place in their code. Visits during a hold do not count.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct Stall {
     /// The platform defines the names of places.
@@ -32,6 +35,21 @@ pub struct Stall {
     /// Whether a hold ends early when another thread has changed the memory that the held one is
     /// about to use, and then waits for anything but its disk.
     pub until_overtaken: bool,
+    /// Whether threads that reach the place during a hold wait for its end, instead of passing.
+    pub all_threads: bool,
+}
+
+/// What the threads of a machine have done since it has joined a survey.
+#[derive(Clone, Debug, Default)]
+pub struct Census {
+    /// The machine's number in the survey.
+    pub(crate) machine: u8,
+    /// The processes that have had several threads.
+    pub multithreaded: BTreeSet<u32>,
+    /// The number of threads and processes that have started.
+    pub starts: u32,
+    /// The number of blocking calls that have returned.
+    pub wakeups: u32,
 }
 
 impl Machine {
@@ -53,6 +71,12 @@ impl Machine {
         self.kernel.scheduler.holds.preemption.add(place, stall);
     }
 
+    /// Runs the threads in a random order from now on, with these places as preemption points.
+    pub fn schedule(&mut self, points: &[String], strategy: Strategy) {
+        let points = points.iter().map(|name| (name.as_str(), self.platform.place(name)));
+        self.kernel.scheduler.holds.schedule = Some(Schedule::new(points, strategy));
+    }
+
     /// Replaces the places at which each visit ends the step with
     /// [`Event::Reached`](crate::Event::Reached).
     pub fn set_failpoints(&mut self, places: impl Iterator<Item = &'static str>) {
@@ -69,6 +93,18 @@ impl Machine {
     /// Holds no further thread. A power loss has the same effect.
     pub fn end_holds(&mut self) {
         self.kernel.scheduler.holds = Holds::default();
+    }
+
+    /// Fills [`interleaving`](Self::interleaving) while a schedule or a stall is active. It
+    /// includes the visits of the `traced` places, which is slow.
+    pub fn record_interleaving(&mut self, traced: &[String]) {
+        let traced = traced.iter().map(|name| self.platform.place(name)).collect();
+        self.kernel.scheduler.recorder = Some(Recorder::new(traced));
+    }
+
+    /// What the threads have done, in order.
+    pub fn interleaving(&self) -> impl Iterator<Item = &Burst> {
+        self.kernel.scheduler.recorder.iter().flat_map(|recorder| &recorder.bursts)
     }
 
     /// Fills [`held_threads`](Self::held_threads) from now on. That makes holds slower.
@@ -90,7 +126,13 @@ impl Machine {
 
     /// Lets the platform sample the memory that this machine's threads use, under this number. Such
     /// a *survey* finds the places at which a stall may expose a race.
-    pub const fn join_survey(&mut self, number: u8) {
-        self.kernel.scheduler.survey = Some(number);
+    pub fn join_survey(&mut self, number: u8) {
+        self.kernel.scheduler.survey = Some(Census { machine: number, ..Census::default() });
+    }
+
+    /// `None` unless the machine has joined a survey.
+    #[must_use]
+    pub const fn census(&self) -> Option<&Census> {
+        self.kernel.scheduler.survey.as_ref()
     }
 }

@@ -14,6 +14,36 @@ use std::ops::Range;
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Hash)]
 pub struct PlaceId(pub usize);
 
+/// A moment at which a thread needs a processor, and may have to wait for one. A stall can name it
+/// instead of a code location, so it also works in interpreted and JIT-compiled code.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum Activation {
+    /// Before the first instruction of a thread or a process.
+    Start,
+    /// After a system call that has blocked.
+    Wakeup,
+}
+
+impl Activation {
+    /// Both kinds.
+    pub const ALL: [Self; 2] = [Self::Start, Self::Wakeup];
+
+    /// Its name in scenarios.
+    #[must_use]
+    pub const fn name(self) -> &'static str {
+        match self {
+            Self::Start => "thread-start",
+            Self::Wakeup => "thread-wakeup",
+        }
+    }
+
+    /// The kind with this name.
+    #[must_use]
+    pub fn named(name: &str) -> Option<Self> {
+        Self::ALL.into_iter().find(|activation| activation.name() == name)
+    }
+}
+
 /// A breakpoint with a count, which ends a turn with [`Trap::Reached`](super::Trap::Reached).
 #[derive(Clone, Copy, Debug, Hash)]
 pub struct Tripwire {
@@ -71,7 +101,7 @@ pub struct SurveyedThread {
     pub pid: u32,
     /// Its own ID.
     pub tid: u32,
-    /// Whether its process has other threads.
+    /// Whether its process has other threads, or has had some during the survey.
     pub has_siblings: bool,
     /// Its writable mappings of the machine's shared memory, each with its offset there.
     pub shared: Vec<(Range<u64>, u64)>,

@@ -10,6 +10,7 @@ use xxhash_rust::xxh3::xxh3_64;
 
 use super::overtaking;
 use super::preemption::Preemption;
+use super::schedule::Schedule;
 use crate::abi::*;
 use crate::call::Call;
 use crate::clock::Nanos;
@@ -33,6 +34,8 @@ const STACK_ALIGNMENT: u64 = 2048;
 pub(crate) struct Holds {
     /// The holds at code locations other than syscalls.
     pub(crate) preemption: Preemption,
+    /// Replaces the random time slices of the scheduler.
+    pub(crate) schedule: Option<Schedule>,
     /// A single hold, which strikes after a number of calls.
     pub(crate) once: Option<Hold>,
     /// How long each group of call sites holds a thread.

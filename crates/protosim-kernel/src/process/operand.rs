@@ -8,7 +8,7 @@
 //! value is attributed to that thread.
 
 use crate::call::Call;
-use crate::platform::Space;
+use crate::platform::{Access, Registers, Space};
 
 /// Up to eight bytes of guest memory, with the value that they last had.
 #[derive(Clone, Debug)]
@@ -16,7 +16,7 @@ pub(super) struct Operand {
     space: Space,
     address: u64,
     size: usize,
-    value: u64,
+    pub(super) value: u64,
 }
 
 impl Operand {
@@ -50,5 +50,26 @@ impl Operand {
             None => call.platform.read(self.space, self.address, &mut bytes[..self.size]),
         }
         Some(u64::from_le_bytes(bytes))
+    }
+}
+
+/// What an instruction at a preemption point works on.
+pub(super) enum Target {
+    Memory(Access),
+    /// The first argument of a function call, which is usually a lock or an atomic variable.
+    Argument(u64),
+}
+
+impl Target {
+    /// The target of the caller's next instruction.
+    pub(super) fn of(call: &mut Call<'_>) -> Self {
+        let registers = call.thread().registers;
+        let accesses = call.platform.accesses(call.space, &registers);
+        // A call pushes its return address on x86-64, and uses no memory on ARM64.
+        let pushes = accesses.iter().any(|access| access.range.end == registers[Registers::SP]);
+        match accesses.into_iter().next() {
+            Some(access) if !pushes => Self::Memory(access),
+            Some(_) | None => Self::Argument(registers.arguments()[0]),
+        }
     }
 }

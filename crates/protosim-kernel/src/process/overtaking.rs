@@ -13,7 +13,7 @@ use crate::abi::*;
 use crate::call::Call;
 use crate::clock::Nanos;
 use crate::event::{Event, HeldAt};
-use crate::platform::Location;
+use crate::platform::{Activation, Location};
 use crate::syscalls as table;
 
 /// The most holds that are kept. Holds with equal stacks count once.
@@ -54,7 +54,7 @@ pub struct Overtaker {
     tid: Pid,
 }
 
-fn name(call: &mut Call<'_>) -> String {
+pub(super) fn name(call: &mut Call<'_>) -> String {
     let tid = call.tid;
     format!("thread {tid} (`{}`)", call.thread().name.escape_ascii())
 }
@@ -66,7 +66,10 @@ pub(super) fn begin(call: &mut Call<'_>, at: HeldAt, span: Nanos) {
     let Some(mut held) = call.kernel.scheduler.held.take() else { return };
     let space = call.space;
     let registers = call.thread().registers;
-    let operand = if let HeldAt::Place(_) = at { Operand::of(call) } else { None };
+    let operand = match at {
+        HeldAt::Place(name) if Activation::named(name).is_none() => Operand::of(call),
+        HeldAt::Place(_) | HeldAt::Call(_) => None,
+    };
     let script: Vec<_> = python::stack(call).iter().map(ToString::to_string).collect();
     let stack = call.platform.stack(space, &registers);
 

@@ -10,13 +10,13 @@
 //! A *turn* is one such run of a thread, up to its next entry into the kernel.
 
 use super::operand::Operand;
-use super::{Pid, State, overtaking};
+use super::{Pid, State, interleaving, overtaking};
 use crate::abi::*;
 use crate::call::Call;
 use crate::clock::Nanos;
 use crate::event::{Event, HeldAt};
 use crate::machine::Stall;
-use crate::platform::{PlaceId, SurveyedThread, Tripwire};
+use crate::platform::{Activation, PlaceId, SurveyedThread, Tripwire};
 
 /// A stall that has begun.
 #[derive(Clone, Debug)]
@@ -45,8 +45,31 @@ impl ActiveStall {
     /// Repeated stalls leave a thread alone for a while after a hold. Otherwise they would add up,
     /// and look like a hang.
     const fn is_armed(&self, now: Nanos, spared_until: Nanos) -> bool {
+        if now < self.busy_until {
+            return self.stall.all_threads;
+        }
         let times = self.stall.times;
-        self.done < times && self.busy_until <= now && (times == 1 || spared_until <= now)
+        self.done < times && (times == 1 || spared_until <= now)
+    }
+
+    /// During a hold, the very next visit joins it.
+    const fn tripwire(&self, now: Nanos) -> Tripwire {
+        if now < self.busy_until { Tripwire { visits: 1, ..self.tripwire } } else { self.tripwire }
+    }
+
+    /// Takes back the count of its tripwire. Returns whether the thread must be held.
+    fn strikes(&mut self, visits_left: u64, now: Nanos) -> bool {
+        if now < self.busy_until {
+            return visits_left == 0;
+        }
+        if visits_left > 0 {
+            self.tripwire.visits = visits_left;
+            return false;
+        }
+        self.tripwire.visits = u64::from(self.stall.hold.after) + 1;
+        self.done += 1;
+        self.busy_until = now.saturating_add(self.stall.hold.span);
+        true
     }
 }
 
@@ -61,6 +84,10 @@ pub(crate) struct Preemption {
 }
 
 impl Preemption {
+    pub(super) const fn has_stalls(&self) -> bool {
+        !self.stalls.is_empty()
+    }
+
     pub(crate) fn add(&mut self, place: PlaceId, stall: Stall) {
         let tripwire = Tripwire { place, visits: u64::from(stall.hold.after) + 1 };
         self.stalls.push(ActiveStall { stall, tripwire, done: 0, busy_until: 0 });
@@ -74,7 +101,7 @@ pub(super) fn tripwires(call: &mut Call<'_>) -> Vec<Tripwire> {
     let Preemption { stalls, failpoints, .. } = &call.kernel.scheduler.holds.preemption;
     let failpoints = failpoints.iter().map(|(_, place)| Tripwire { place: *place, visits: 1 });
     let armed = stalls.iter().filter(|stall| stall.is_armed(now, spared_until));
-    failpoints.chain(armed.map(|stall| stall.tripwire)).collect()
+    failpoints.chain(armed.map(|stall| stall.tripwire(now))).collect()
 }
 
 /// Takes back the tripwires with their new counts, and holds the caller if it has hit one.
@@ -98,13 +125,8 @@ pub(super) fn end_turn(call: &mut Call<'_>, tripwires: &[Tripwire]) {
     let stalls = preemption.stalls.iter_mut().enumerate();
     let armed = stalls.filter(|(_, stall)| stall.is_armed(now, spared_until));
     for ((index, active), tripwire) in armed.zip(of_stalls) {
-        active.tripwire = *tripwire;
-        if tripwire.visits == 0 {
-            let hold = active.stall.hold;
-            active.tripwire.visits = u64::from(hold.after) + 1;
-            active.done += 1;
-            active.busy_until = now.saturating_add(hold.span);
-            longest = longest.max(Some((hold.span, index)));
+        if active.strikes(tripwire.visits, now) {
+            longest = longest.max(Some((active.busy_until, index)));
         }
     }
 
@@ -115,13 +137,42 @@ pub(super) fn end_turn(call: &mut Call<'_>, tripwires: &[Tripwire]) {
     }
 }
 
+/// Counts the start or the wakeup of the caller as a visit. Returns whether a stall holds it.
+pub(super) fn holds_activation(call: &mut Call<'_>) -> bool {
+    let thread = call.thread();
+    let Some(activation) = thread.activation.take() else { return false };
+    let spared_until = thread.spared_until;
+    if let Some(census) = &mut call.kernel.scheduler.survey {
+        match activation {
+            Activation::Start => census.starts += 1,
+            Activation::Wakeup => census.wakeups += 1,
+        }
+    }
+
+    let now = call.kernel.now();
+    let mut longest = None;
+    for (index, active) in call.kernel.scheduler.holds.preemption.stalls.iter_mut().enumerate() {
+        let applies = active.stall.place == activation.name() && active.is_armed(now, spared_until);
+        if applies && active.strikes(active.tripwire(now).visits - 1, now) {
+            longest = longest.max(Some((active.busy_until, index)));
+        }
+    }
+    let Some((until, index)) = longest else { return false };
+    hold(call, index);
+    // Unlike at a breakpoint, a signal handler must run before the next instruction.
+    call.thread().state = State::Running { from: until };
+    true
+}
+
 /// Pauses the caller for the stall with this index.
 fn hold(call: &mut Call<'_>, index: usize) {
     let ActiveStall { stall, busy_until: until, .. } =
         call.kernel.scheduler.holds.preemption.stalls[index];
     call.thread().state = State::Preempted { until };
     call.thread().spared_until = until.saturating_add(stall.hold.span);
-    overtaking::begin(call, HeldAt::Place(stall.place), stall.hold.span);
+    let span = until - call.kernel.now();
+    overtaking::begin(call, HeldAt::Place(stall.place), span);
+    interleaving::note_hold(call);
     if stall.until_overtaken
         && let Some(operand) = Operand::of(call)
     {
@@ -173,7 +224,14 @@ pub(super) fn release_overtaken(call: &mut Call<'_>) {
 /// Describes the caller, if the platform samples this machine's memory accesses to find shared
 /// data.
 pub(super) fn surveyed(call: &mut Call<'_>) -> Option<SurveyedThread> {
-    let machine = call.kernel.scheduler.survey?;
+    let census = call.kernel.scheduler.survey.as_mut()?;
+    if call.kernel.tasks.tids(call.pid).len() > 1 {
+        census.multithreaded.insert(call.pid);
+    }
+    // A thread that has outlived its siblings in this run may meet them in another one.
+    let has_siblings = census.multithreaded.contains(&call.pid);
+    let machine = census.machine;
+
     let areas = call.kernel.tasks.memory(call.space).areas();
     let writable = areas.filter(|area| area.protection & PROT_WRITE != 0);
     let shared = writable
@@ -181,6 +239,5 @@ pub(super) fn surveyed(call: &mut Call<'_>) -> Option<SurveyedThread> {
     let shared = shared.collect();
     let pid = call.pid;
     let tid = call.tid;
-    let has_siblings = call.kernel.tasks.tids(pid).len() > 1;
     Some(SurveyedThread { machine, pid, tid, has_siblings, shared })
 }

@@ -19,17 +19,19 @@ use xxhash_rust::xxh3::xxh3_64_with_seed;
 
 use super::delivery::SignalOutcome;
 use super::holds::{self, Holds};
+use super::interleaving::{self, Recorder};
 use super::signal::Info;
 use super::{
     Blocked, Core, HeldThread, Pid, Repeats, Signal, State, Thread, Tracer, overtaking, preemption,
-    time, tracing,
+    schedule, time,
 };
 use crate::abi::*;
 use crate::call::{Attempt, Call, OnSignal, Stop};
 use crate::clock::{MICROSECOND, MILLISECOND, Nanos};
 use crate::event::{Event, RunError, TracedCall};
 use crate::kernel::Kernel;
-use crate::platform::{Platform, Registers, Trap, Turn};
+use crate::machine::Census;
+use crate::platform::{Activation, Platform, Registers, Trap, Turn};
 use crate::wait_queues::{self, Channel, Waiter};
 use crate::{fs, net, poll, syscalls as table};
 
@@ -83,8 +85,10 @@ pub(crate) struct Scheduler {
     pub(crate) holds: Holds,
     /// The last holds, if they are recorded.
     pub(crate) held: Option<Vec<HeldThread>>,
-    /// The machine's number, if the platform samples its memory accesses.
-    pub(crate) survey: Option<u8>,
+    /// Present if a report needs the interleaving.
+    pub(crate) recorder: Option<Recorder>,
+    /// Present if the platform samples the machine's memory accesses.
+    pub(crate) survey: Option<Census>,
     /// Whether each finished syscall is reported as an event.
     pub(crate) is_tracing: bool,
     /// The running hash of all syscalls, which reveals nondeterminism.
@@ -209,6 +213,11 @@ fn choose(kernel: &mut Kernel) -> Option<Slice> {
     let ready = kernel.tasks.ready(kernel.clocks.monotonic);
     let count = NonZero::new(ready.len() as u64)?;
 
+    if let Some(schedule) = &mut scheduler.holds.schedule {
+        let tid = schedule.choose(ready, kernel.seed, &mut kernel.events);
+        return Some(Slice { tid, steps_left: schedule::SLICE_STEPS });
+    }
+
     // Separate bits of one draw select the thread and the length.
     let draw = kernel.seed.draw("schedule", &[period, scheduler.choices]);
     let tid = ready[((draw >> 32) % count) as usize];
@@ -301,6 +310,9 @@ fn count_switch(kernel: &mut Kernel, next: Pid) {
 /// Lets the thread execute instructions until its next trap. `is_resuming` means that its last turn
 /// ended at a breakpoint.
 fn execute(call: &mut Call<'_>, is_resuming: bool) {
+    if preemption::holds_activation(call) {
+        return;
+    }
     if !is_resuming && !call.deliver_signals() {
         return;
     }
@@ -315,10 +327,15 @@ fn execute(call: &mut Call<'_>, is_resuming: bool) {
         ..Turn::new(call.kernel.clocks, call.kernel.seed)
     };
 
-    let trap = tracing::run(call, &mut turn);
+    let first_point = turn.tripwires.len();
+    schedule::add_tripwires(call, &mut turn.tripwires);
+    let trap = interleaving::run(call, &mut turn);
     let syscall = if trap == Trap::Call { call.thread().registers.syscall() } else { None };
     overtaking::note_turn(call, syscall);
     preemption::end_turn(call, &turn.tripwires);
+    if schedule::end_turn(call, &trap, &turn.tripwires[first_point..]) {
+        call.kernel.scheduler.current = None;
+    }
 
     let thread = call.thread();
     thread.may_spin = turn.may_spin;
@@ -344,7 +361,7 @@ fn execute(call: &mut Call<'_>, is_resuming: bool) {
         Trap::Fault { signal, code, address, exception } => {
             call.fault(Info { signal: Signal(signal), code, fields: [address, 0] }, exception);
         }
-        // `preemption::end_turn` has set the thread's state already.
+        // A stall, a failpoint or the schedule has set the thread's state already.
         Trap::Reached => {}
         Trap::Preempted => {
             call.thread().state = State::Running { from: now + call.thread().back_off() }
@@ -416,6 +433,9 @@ fn serve(call: &mut Call<'_>) {
     let now = call.kernel.now();
     let Some(thread) = call.kernel.tasks.threads.get_mut(&call.tid) else { return };
     thread.registers[Registers::RESULT] = encode(result);
+    if call.attempt.is_retry {
+        thread.activation = Some(Activation::Wakeup);
+    }
 
     // A call that succeeds does not let a signal through that only its own mask allows.
     if result != Err(Errno::EINTR)
@@ -437,7 +457,7 @@ fn serve(call: &mut Call<'_>) {
         }
     }
 
-    if call.number == Sysno::sched_yield {
+    if schedule::end_call(call) || call.number == Sysno::sched_yield {
         call.kernel.scheduler.current = None;
     }
 }

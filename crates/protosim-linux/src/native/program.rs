@@ -157,6 +157,7 @@ impl Program {
             CodeLocation::Named(pattern) => {
                 self.find(pattern).iter().map(|(_, offset)| *offset).collect()
             }
+            CodeLocation::Activation(_) => Vec::new(),
             CodeLocation::Exact { program, .. } if program != self.file_name() => Vec::new(),
             CodeLocation::Exact { function: None, offset, .. } => {
                 Vec::from_iter(self.elf().and_then(|elf| elf.offset_of(*offset)))

@@ -26,6 +26,9 @@ use crate::{CodeLocation, Pattern, Sharing, Site, Survey};
 /// The most visits that one candidate records.
 const VISITS_MAX: u8 = 8;
 
+/// From this visit on, a candidate that uses its thread's own stack is dropped.
+const LOCAL_VISITS_MAX: u8 = 2;
+
 /// After this many visits in all, ordinary uses of memory record only their first one.
 const BUDGET: usize = 20_000;
 
@@ -36,8 +39,21 @@ const NEARBY: u64 = 40;
 const WORD: u64 = 8;
 
 /// The name of a function that synchronizes has one of the first, and none of the second.
-const SYNCHRONIZES: [&str; 7] =
-    ["lock", "mutex", "atomic", "sem_", "cond_", "sync.", "runtime.chan"];
+const SYNCHRONIZES: [&str; 13] = [
+    "lock",
+    "mutex",
+    "atomic",
+    "sem_",
+    "cond_",
+    "sync.",
+    "runtime.chan",
+    "condvar",
+    "condition_variable",
+    "cnd_",
+    "barrier",
+    "mpsc",
+    "pthread_once",
+];
 const ONLY_RELEASES: [&str; 7] = ["unlock", "release", "guard", "drop", "clock", "block", "pool"];
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -61,6 +77,7 @@ struct Candidate {
     /// The machines that have executed it, by their numbers in the survey.
     machines: Vec<u8>,
     sharing: Sharing,
+    variables: Vec<usize>,
 }
 
 /// A word of a machine's memory.
@@ -79,6 +96,18 @@ struct Use {
     /// The thread, or the goroutine.
     thread_id: u64,
     writes: bool,
+    /// Whether the word is on that thread's own stack.
+    is_local: bool,
+}
+
+impl Use {
+    const fn conflicts_with(&self, other: &Self) -> bool {
+        // A new thread may get the stack of one that has ended.
+        if self.is_local && other.is_local {
+            return false;
+        }
+        self.thread_id != other.thread_id && (self.writes || other.writes)
+    }
 }
 
 /// A module that a surveyed thread has mapped.
@@ -226,6 +255,7 @@ impl Surveyor {
                 retired: None,
                 machines: Vec::new(),
                 sharing: Sharing::Private,
+                variables: Vec::new(),
             };
             self.candidates.insert(start + offset, candidate);
             modules.set(start + offset, Purpose::Sample);
@@ -265,10 +295,13 @@ impl Surveyor {
 
         let Some((address, writes)) = access else { return false };
         let is_ordinary = candidate.kind == Kind::Access;
+        let is_local = is_ordinary && sites::is_on_stack(registers, address);
         let (process, address, sharing) = match thread.shared_offset(address) {
             Some(offset) => (None, offset, Sharing::Intended),
-            None if !thread.has_siblings => return false,
-            None if is_ordinary && sites::is_on_stack(registers, address) => return false,
+            // The same code may run again when the process has started its threads.
+            None if !thread.has_siblings => return candidate.sharing > Sharing::Private,
+            // A test often passes one of its local variables to its threads.
+            None if is_local => (Some(thread.pid), address, Sharing::Private),
             None if is_ordinary => (Some(thread.pid), address, Sharing::Possible),
             None => (Some(thread.pid), address, Sharing::Intended),
         };
@@ -278,21 +311,20 @@ impl Surveyor {
             if candidate.is_go { sites::goroutine(registers) } else { thread.tid.into() };
         let word = Word { machine: thread.machine, process, index: address / WORD };
         let uses = self.uses.entry(word).or_default();
-        uses.push(Use { position, thread_id, writes });
-        true
+        uses.push(Use { position, thread_id, writes, is_local });
+        !is_local || candidate.visits < LOCAL_VISITS_MAX
     }
 
     /// Clears all breakpoints, and returns the sites that were visited.
     pub(super) fn finish(mut self, modules: &mut Modules) -> Survey {
-        for uses in self.uses.values() {
-            let conflicts = |one: &&Use| {
-                uses.iter()
-                    .any(|other| other.thread_id != one.thread_id && (other.writes || one.writes))
-            };
+        for (variable, uses) in self.uses.values().enumerate() {
+            let conflicts = |one: &&Use| uses.iter().any(|other| one.conflicts_with(other));
             for Use { position, .. } in uses.iter().filter(conflicts) {
-                self.candidates
-                    .entry(*position)
-                    .and_modify(|candidate| candidate.sharing = Sharing::Observed);
+                let candidate = self.candidates.get_mut(position).expect("it has been sampled");
+                candidate.sharing = Sharing::Observed;
+                if candidate.variables.last() != Some(&variable) {
+                    candidate.variables.push(variable);
+                }
             }
         }
 
@@ -322,6 +354,10 @@ impl Surveyor {
         let elf = program.elf();
         let site = |(position, candidate): (&u64, &Candidate)| {
             let function = program.function_at(position - start)?;
+            let origin = Origin::of_function(function);
+            if origin == Origin::Runtime && self.focus.is_empty() {
+                return None;
+            }
             let (name, offset) = match function.name() {
                 "" => (None, elf.as_ref()?.address_of(position - start)?),
                 name => (Some(name.to_owned()), position - start - function.range.start),
@@ -337,7 +373,8 @@ impl Surveyor {
                 },
                 machines: candidate.machines.clone(),
                 sharing: candidate.sharing,
-                is_own: Origin::of_function(function) == Origin::Own,
+                variables: candidate.variables.clone(),
+                is_own: origin == Origin::Own,
                 // Extrapolate from the part of the survey in which it had a breakpoint.
                 visits: u32::from(candidate.visits).saturating_mul(self.switches)
                     / candidate.retired.unwrap_or(self.switches).max(1),

@@ -479,6 +479,7 @@ fn swarms_draw_all_faults_and_crashes_meet_work() {
             "slow-dns",
             "fail-dns",
             "move-name",
+            "schedule",
         ];
         let is_drawn = !others.contains(name) && !of_programs.contains(name);
         assert_eq!(done.contains_key(name), is_drawn, "{name} {done:?}");

@@ -29,6 +29,10 @@ pub(super) const SUITE_PASSES: &str = "suite-passes";
 /// Shells use this exit code and higher ones for commands that are missing or were killed.
 const FIRST_SHELL_ERROR: u8 = 126;
 
+/// The suite starts after the faults of time zero have begun. A short test would otherwise be over
+/// by then.
+const START_NS: u64 = 1;
+
 /// The message that answers the oldest control request: with success, or with the reason for a 400.
 #[derive(Debug)]
 pub(super) struct Respond(pub(super) Result<(), String>);
@@ -159,7 +163,10 @@ impl SuiteRunner {
 }
 
 impl Agent for SuiteRunner {
-    fn poll(&mut self, Machine { kernel, supervisor, .. }: &mut Machine) -> bool {
+    fn poll(&mut self, Machine { kernel, supervisor, now, .. }: &mut Machine) -> bool {
+        if *now < START_NS {
+            return false;
+        }
         if self.running.is_some() || !supervisor.is_ready() {
             return false;
         }
@@ -176,6 +183,10 @@ impl Agent for SuiteRunner {
         self.running =
             Some(Running { launch, console: Console::default(), plugin: Plugin::default() });
         supervisor.start(kernel, Purpose::Main, program)
+    }
+
+    fn deadline(&self) -> Option<u64> {
+        (!self.has_started).then_some(START_NS)
     }
 
     /// From its start on, the running command keeps the machine busy.

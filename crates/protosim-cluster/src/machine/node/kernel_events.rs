@@ -9,7 +9,7 @@ use protosim_engine::run::NOT_SIMULATED;
 use protosim_kernel::{self as kernel, Packet, Stream};
 
 use super::Node;
-use crate::config::address;
+use crate::config::{FaultKind, address};
 use crate::machine::agent::Machine;
 use crate::machine::assertions;
 use crate::machine::event::Event;
@@ -78,6 +78,7 @@ impl Node {
             kernel::Event::Held { thread, at, span } => {
                 machine.supervisor.on_hold(thread, at, span);
             }
+            kernel::Event::Preempted => machine.supervisor.encountered.push(FaultKind::Stall),
             kernel::Event::Released { thread, overtaker } => {
                 let note = format!("releases thread {thread}, overtaken by {overtaker}");
                 machine.emit(Event::Noted(note));

@@ -8,7 +8,7 @@ use protosim_engine::engine::disk::{HUNG, ORDINARY};
 use protosim_engine::engine::{DiskFailureMode, Intervention, Span, WriteFault};
 use protosim_engine::format;
 use protosim_engine::run::intern;
-use protosim_kernel::{DiskFault, HeldAt, Hold, Machine, Signal, Stall};
+use protosim_kernel::{DiskFault, HeldAt, Hold, Machine, Signal, Stall, Strategy};
 
 use super::{AFTER_KILL, Purpose, Stage, Supervisor};
 use crate::config::FaultKind;
@@ -47,13 +47,30 @@ impl Supervisor {
                 kernel.hold_at_call_sites(group, span.as_ns());
             }
             Intervention::Stall {
-                after, span, at: Some(place), times, until_overtaken, ..
+                after,
+                span,
+                at: Some(place),
+                times,
+                until_overtaken,
+                all_threads,
+                ..
             } => {
                 let hold = Hold { after, span: span.as_ns() };
-                kernel.stall(Stall { place: intern(&place), hold, times, until_overtaken });
+                kernel.stall(Stall {
+                    place: intern(&place),
+                    hold,
+                    times,
+                    until_overtaken,
+                    all_threads,
+                });
             }
             Intervention::Stall { after, span, .. } => {
                 kernel.hold(Hold { after, span: span.as_ns() });
+            }
+            Intervention::Schedule { points, random_walk } => {
+                let strategy =
+                    if random_walk { Strategy::RandomWalk } else { Strategy::Priorities };
+                kernel.schedule(&points, strategy);
             }
             Intervention::Disk { percent, failure } => set_disk(kernel, percent, failure),
             Intervention::FailFlush => kernel.set_disk_fault(DiskFault::OneWriteError, true),

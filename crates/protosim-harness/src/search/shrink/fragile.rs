@@ -18,7 +18,7 @@ use protosim_engine::system::System;
 use super::remove::{self, modified, node_number};
 use super::search::{Candidates, Search};
 use super::{Pass, SameFailure, client_count, packet_faults, requests, servers, steps, thin};
-use super::{crash_points, recorded, shortcuts, simplify, stalls};
+use super::{crash_points, recorded, schedules, shortcuts, simplify, stalls};
 
 const MICROSECOND: u64 = 1_000;
 const MILLISECOND: u64 = 1_000_000;
@@ -136,6 +136,16 @@ fn try_common_shapes(system: &System, search: &mut Search<'_, SameFailure>) {
             simplify(simplify::fewer_commands),
             simplify(shortcuts::one_fault),
             simplify(simplify::earlier),
+        ]);
+    }
+    if schedules::exist(&search.best) {
+        search.reduce_once(&[
+            steps(),
+            thin(schedules::point_count, |scenario, part| {
+                Some(schedules::without_points(scenario, part))
+            }),
+            simplify(schedules::single_preemption),
+            simplify(schedules::milder_stalls),
         ]);
     }
     // While requests wait for each other, a race survives the loss of the holds before it.

@@ -13,8 +13,8 @@
 //! - `recorded`: replaces chance by lists.
 //! - `remove`, `renumber`: drop steps, packets or nodes, and adjust what refers to later ones.
 //! - `simplify`, `shortcuts`: make one value plainer, or change several things at once.
-//! - `stalls`, `crash_points`: narrow down race conditions and power losses.
 //! - `short_waits`: makes the runs of `fragile` cheaper.
+//! - `schedules`, `stalls`, `crash_points`: narrow down race conditions and power losses.
 //!
 //! `size` measures the result, and `without` serves `replay --without`.
 
@@ -23,6 +23,7 @@ mod fragile;
 mod recorded;
 mod remove;
 mod renumber;
+mod schedules;
 mod search;
 mod short_waits;
 mod shortcuts;
@@ -157,6 +158,12 @@ fn reduce(
     let Search { mut best, runs, end, others, .. } = search;
     if is_fragile {
         crash_points::anchor(system, &mut best, |case| subject.occurs_in(case));
+    }
+
+    // Observers can shift the timing, for example that of a spin loop.
+    let instrumented = remove::modified(&best, |scenario| system.instrument(scenario));
+    if subject.key(&instrumented) != subject.key(&best) && subject.occurs_in(&instrumented) {
+        best = instrumented;
     }
 
     best.shrunk_from.get_or_insert(scenario.seed);

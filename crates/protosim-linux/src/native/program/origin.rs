@@ -36,6 +36,12 @@ const GO_PACKAGES: &str = "archive bufio bytes cmp compress container context cr
 /// An array, because a survey compares it with every function of a program.
 const ALLOCATORS: [&str; 4] = ["je_", "_rjem_", "mi_", "_mi_"];
 
+/// Rust's libtest, and the common frameworks for C++. A user's crate may be called `test` too, so
+/// libtest is listed by its parts.
+const TEST_FRAMEWORKS: &str = "test::console:: test::formatters:: test::run_test test::test_main \
+    test::helpers:: test::test_result:: test::term:: test::cli:: test::time:: test::types:: \
+    test::event:: test::__rust getopts:: testing:: Catch:: doctest:: boost::unit_test::";
+
 /// The standard libraries of Rust and C++ are no runtimes here, because a user's code is inlined
 /// into their generic functions.
 const LIBRARIES: &str = "std:: core:: alloc:: hashbrown:: tokio:: mio:: hyper h2:: futures_ \
@@ -56,7 +62,7 @@ impl Origin {
     }
 
     pub(crate) fn of_function(function: &Function) -> Self {
-        if Self::is_runtime(function) {
+        if Self::is_runtime(function) || Self::is_test_framework(function) {
             return Self::Runtime;
         }
         let name = function.name().trim_start_matches('<');
@@ -65,6 +71,11 @@ impl Origin {
         } else {
             Self::Own
         }
+    }
+
+    fn is_test_framework(function: &Function) -> bool {
+        let name = function.name().trim_start_matches('<');
+        TEST_FRAMEWORKS.split(' ').any(|prefix| name.starts_with(prefix))
     }
 
     /// This needs no demangling.

@@ -30,7 +30,15 @@ pub(crate) fn next_instruction(bytes: &[u8], function: &Range<u64>, offset: u64)
 
 /// The offsets of the instructions of a function that have an effect.
 pub(crate) fn find(bytes: &[u8], function: &Range<u64>) -> Vec<(u64, Effect)> {
+    const PROLOGUE_LENGTH: usize = 3;
+    let has_frame_pointer = decode(bytes, function).take(PROLOGUE_LENGTH).any(|instruction| {
+        instruction.mnemonic() == Mnemonic::Mov
+            && instruction.op0_register() == Register::RBP
+            && instruction.op1_register() == Register::RSP
+    });
+    // Most accesses of unoptimized code are to local variables.
     decode(bytes, function)
+        .filter(|instruction| !has_frame_pointer || instruction.memory_base() != Register::RBP)
         .filter_map(|instruction| Some((instruction.ip(), effect(&instruction)?)))
         .collect()
 }

@@ -1,0 +1,153 @@
+//! Shows the interleaving of a shrunk race condition as source lines.
+//!
+//! The kernel records *bursts*: what one thread has done until another one ran. A shrunk scenario
+//! stops threads at very few code locations, so it also *traces* those that use the same memory.
+//! These come from the *survey*, a few runs that sample the memory accesses of all threads.
+
+use std::sync::Arc;
+
+use protosim_engine::faults::Fault;
+use protosim_kernel::{Burst, Machine, ThreadAction, ThreadStep};
+use protosim_linux::{Sharing, Site};
+
+use super::held;
+use crate::cluster::Cluster;
+use crate::machine::Node;
+use crate::scenario::{Scenario, preemption_points};
+
+const MAX_TRACED: usize = 48;
+const MAX_BURSTS: usize = 12;
+const MAX_STEPS: usize = 8;
+
+/// The number of bursts that are shown before a hold, and after its end.
+const CONTEXT: usize = 2;
+
+/// All contended accesses of a small program. In a large one, those that conflict with the accesses
+/// at which the scenario stops threads.
+pub(crate) fn locations_to_trace(cluster: &Arc<Cluster>, scenario: &Scenario) -> Vec<String> {
+    let mut faults = scenario.steps.iter().filter_map(|step| step.action.fault());
+    if !faults
+        .any(|fault| matches!(fault, Fault::Schedule { .. } | Fault::Stall { at: Some(_), .. }))
+    {
+        return Vec::new();
+    }
+    let points: Vec<_> = scenario.steps.iter().flat_map(preemption_points).collect();
+    let mut sites: Vec<&Site> = cluster.survey().sites.iter().collect();
+    sites.retain(|site| site.sharing == Sharing::Observed);
+    let mut stops = sites.clone();
+    stops.retain(|site| points.contains(&&site.location.to_string()));
+
+    let is_small = sites.iter().filter(|site| site.is_own).count() <= MAX_TRACED;
+    sites.retain(|site| {
+        is_small && site.is_own || stops.iter().any(|stop| stop.shares_memory_with(site))
+    });
+    sites.sort_by_key(|site| !site.is_own);
+    sites.iter().take(MAX_TRACED).map(|site| site.location.to_string()).collect()
+}
+
+/// The interleaving on a machine. Empty unless it has several threads.
+pub(super) fn paragraph(node: &Node) -> String {
+    let kernel = &node.machine.kernel;
+    let bursts = relevant_bursts(kernel);
+    if bursts.len() < 2 {
+        return String::new();
+    }
+
+    let is_alike = |one: &Burst, other: &Burst| one.steps == other.steps;
+    let groups: Vec<_> = around_last_hold(&bursts).chunk_by(is_alike).collect();
+    let mut text = format!("\n\nThe interleaving on {}:\n", node.supervisor().config.name);
+    for group in abridged(&groups, MAX_BURSTS) {
+        let Some([burst, others @ ..]) = group else {
+            text += "\n    ...";
+            continue;
+        };
+        text += &format!("\n    {}", burst.thread);
+        if !others.is_empty() {
+            text += &format!(", and then {} more", others.len());
+        }
+        let steps = abridged(&burst.steps, MAX_STEPS);
+        let mut lines: Vec<_> = steps.map(|step| step.map(|step| line(kernel, step))).collect();
+        lines.dedup();
+        for line in lines {
+            text += &format!("\n        {}", line.as_deref().unwrap_or("..."));
+        }
+    }
+    text
+}
+
+const fn is_switch(step: &ThreadStep) -> bool {
+    matches!(step.action, ThreadAction::IsPreempted | ThreadAction::Waits(_))
+}
+
+/// If memory accesses were recorded, a thread that has run without one is only noise.
+fn relevant_bursts(kernel: &Machine) -> Vec<Burst> {
+    let mut steps = kernel.interleaving().flat_map(|burst| &burst.steps);
+    let has_accesses = steps.any(|step| {
+        matches!(step.action, ThreadAction::Reads(_) | ThreadAction::Writes)
+            || step.variable.is_some()
+    });
+    let mut bursts: Vec<Burst> = Vec::new();
+    for burst in kernel.interleaving() {
+        if has_accesses && burst.steps.iter().all(is_switch) {
+            continue;
+        }
+        match bursts.last_mut() {
+            Some(last) if last.tid == burst.tid => last.steps.extend_from_slice(&burst.steps),
+            Some(_) | None => bursts.push(burst.clone()),
+        }
+    }
+    // A switch explains something only if the next line belongs to another thread.
+    for burst in &mut bursts {
+        let last = burst.steps.pop();
+        burst.steps.retain(|step| !is_switch(step));
+        burst.steps.extend(last);
+    }
+    bursts
+}
+
+/// A server may run for long after the race, so the end of its record says little.
+fn around_last_hold(bursts: &[Burst]) -> &[Burst] {
+    let is_held =
+        |burst: &Burst| burst.steps.iter().any(|step| step.action == ThreadAction::IsHeld);
+    let Some(held) = bursts.iter().rposition(is_held) else { return bursts };
+    let resumed = (held + 1..bursts.len()).find(|index| bursts[*index].tid == bursts[held].tid);
+    let end = resumed.map_or(bursts.len(), |index| bursts.len().min(index + 1 + CONTEXT));
+    &bursts[held.saturating_sub(CONTEXT)..end]
+}
+
+/// At most `limit` items, mostly from the end. `None` stands for those in between.
+fn abridged<T>(items: &[T], limit: usize) -> impl Iterator<Item = Option<&T>> {
+    let omitted = items.len().saturating_sub(limit);
+    let (head, rest) = items.split_at(items.len().min(limit / 3));
+    let gap = (omitted > 0).then_some(None);
+    head.iter().map(Some).chain(gap).chain(rest[omitted..].iter().map(Some))
+}
+
+fn line(kernel: &Machine, step: &ThreadStep) -> String {
+    let frames: Vec<_> = held::frames(kernel.describe(&step.stack), &step.script).collect();
+    // A frame without a source line, or in Python's own library, is seldom the user's.
+    let is_own = |frame: &&String| !frame.contains("+0x") && !frame.contains("/lib/python");
+    let frame = frames.iter().find(is_own).or_else(|| frames.first()).map_or("??", String::as_str);
+    let frame = without_directory(frame);
+
+    let object =
+        step.variable.as_ref().map_or_else(|| "memory".to_owned(), |name| format!("`{name}`"));
+    match step.action {
+        ThreadAction::Reads(Some(value)) => {
+            format!("{frame} reads {} from {object}", held::number(value))
+        }
+        ThreadAction::Reads(None) => format!("{frame} reads {object}"),
+        ThreadAction::Writes => format!("{frame} writes {object}"),
+        ThreadAction::Passes if step.variable.is_some() => format!("{frame} uses {object}"),
+        ThreadAction::Passes => frame,
+        ThreadAction::IsPreempted => format!("is preempted in {frame}"),
+        ThreadAction::IsHeld => format!("is held in {frame}"),
+        ThreadAction::Waits(call) => format!("{frame} blocks in `{call}`"),
+    }
+}
+
+/// Shortens `serve (/src/bank.c:24)` to `serve (bank.c:24)`.
+fn without_directory(frame: &str) -> String {
+    let Some((function, path)) = frame.rsplit_once(" (") else { return frame.to_owned() };
+    format!("{function} ({}", path.rsplit('/').next().unwrap_or(path))
+}

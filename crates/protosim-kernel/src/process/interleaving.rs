@@ -1,0 +1,169 @@
+//! Records the order in which threads have used shared memory, for the report of a race condition.
+//!
+//! The record is a list of *bursts*: what one thread has done until another one ran. It has the
+//! instructions at which faults have stopped threads, and those at the *traced* code locations.
+//! These have breakpoints that the scheduler never sees, so they cost no simulated time.
+//!
+//! A *turn* is what a thread executes between two entries into the kernel, a *tripwire* is a
+//! breakpoint that ends it, and a *hold* is a fault that pauses one thread.
+
+use std::collections::VecDeque;
+
+use super::operand::{Operand, Target};
+use super::{Pid, State, overtaking, python, tracing};
+use crate::call::Call;
+use crate::platform::{Location, PlaceId, Trap, Tripwire, Turn};
+
+/// Unwinding stacks is slow. So tracing pauses after this many steps, until the next hold.
+const BUDGET: u32 = 2_000;
+
+/// A hot loop must not use up that budget.
+const TRACED_PER_TURN: u32 = 200;
+
+/// Older bursts are dropped.
+const BURSTS_MAX: usize = 4_096;
+
+/// What a thread has done without another one running in between.
+#[derive(Clone, Debug)]
+pub struct Burst {
+    /// The ID of the thread.
+    pub tid: u32,
+    /// Such as ``thread 101 (`worker`)``.
+    pub thread: String,
+    /// There is at least one.
+    pub steps: Vec<ThreadStep>,
+}
+
+/// One line of an interleaving.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub struct ThreadStep {
+    /// What has happened.
+    pub action: ThreadAction,
+    /// The global variable that it concerns, if that has a symbol.
+    pub variable: Option<String>,
+    /// For [`Machine::describe`](crate::Machine::describe).
+    pub stack: Vec<Location>,
+    /// The Python frames, innermost first.
+    pub script: Vec<String>,
+}
+
+/// What a thread does in a [`ThreadStep`].
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum ThreadAction {
+    /// It reads this value, which is `None` in read-only memory.
+    Reads(Option<u64>),
+    /// It writes memory, and may also read it.
+    Writes,
+    /// It executes any other instruction, usually the call of a function that synchronizes.
+    Passes,
+    /// It could go on, but another thread runs.
+    IsPreempted,
+    /// A stall pauses it.
+    IsHeld,
+    /// It blocks in the system call with this name.
+    Waits(&'static str),
+}
+
+#[derive(Clone, Debug)]
+pub(crate) struct Recorder {
+    traced: Vec<PlaceId>,
+    pub(crate) bursts: VecDeque<Burst>,
+    budget: u32,
+    /// The thread of the last turn, unless the record already says why it has stopped.
+    running: Option<Pid>,
+}
+
+impl Recorder {
+    pub(crate) const fn new(traced: Vec<PlaceId>) -> Self {
+        Self { traced, bursts: VecDeque::new(), budget: BUDGET, running: None }
+    }
+}
+
+/// Runs one turn of the caller.
+pub(super) fn run(call: &mut Call<'_>, turn: &mut Turn) -> Trap {
+    let scheduler = &mut call.kernel.scheduler;
+    let Some(recorder) = &mut scheduler.recorder else { return tracing::run(call, turn) };
+    if scheduler.holds.schedule.is_none() && !scheduler.holds.preemption.has_stalls() {
+        return tracing::run(call, turn);
+    }
+    let traced = recorder.traced.clone();
+    let mut stops_left = recorder.budget.min(TRACED_PER_TURN);
+    if let Some(previous) = recorder.running.replace(call.tid)
+        && previous != call.tid
+    {
+        note_switch(call, previous, stops_left);
+    }
+
+    let of_faults = turn.tripwires.len();
+    loop {
+        if turn.is_resuming {
+            note_instruction(call);
+        }
+        if stops_left > 0 {
+            stops_left -= 1;
+            turn.tripwires.extend(traced.iter().map(|&place| Tripwire { place, visits: 1 }));
+        }
+        let trap = tracing::run(call, turn);
+        turn.tripwires.truncate(of_faults);
+        if trap != Trap::Reached || turn.tripwires.iter().any(|tripwire| tripwire.visits == 0) {
+            return trap;
+        }
+        turn.is_resuming = true;
+    }
+}
+
+/// Records that a stall pauses the caller.
+pub(super) fn note_hold(call: &mut Call<'_>) {
+    let Some(recorder) = &mut call.kernel.scheduler.recorder else { return };
+    recorder.budget = BUDGET;
+    if let Some(previous) = recorder.running.take()
+        && previous != call.tid
+    {
+        note_switch(call, previous, BUDGET);
+    }
+    note(call, ThreadAction::IsHeld, None);
+}
+
+/// Records why the thread `previous` no longer runs, unless it has ended.
+fn note_switch(call: &mut Call<'_>, previous: Pid, budget: u32) {
+    let Some(thread) = call.kernel.tasks.threads.get(&previous) else { return };
+    let action = match &thread.state {
+        State::Preempted { .. } => ThreadAction::IsPreempted,
+        State::Running { .. } | State::Entering { .. } | State::Blocked(_) if budget == 0 => return,
+        State::Running { .. } | State::Entering { .. } => ThreadAction::IsPreempted,
+        State::Blocked(blocked) => ThreadAction::Waits(blocked.number.name()),
+    };
+    note(&mut Call::idle(call.kernel, call.platform, previous), action, None);
+}
+
+/// Records the instruction that the caller is about to execute.
+fn note_instruction(call: &mut Call<'_>) {
+    let (action, address) = match Target::of(call) {
+        Target::Memory(access) if access.writes => (ThreadAction::Writes, access.range.start),
+        Target::Memory(access) => {
+            let value = Operand::of(call).map(|operand| operand.value);
+            (ThreadAction::Reads(value), access.range.start)
+        }
+        Target::Argument(address) => (ThreadAction::Passes, address),
+    };
+    let variable = call.platform.variable(call.space, address);
+    note(call, action, variable);
+}
+
+fn note(call: &mut Call<'_>, action: ThreadAction, variable: Option<String>) {
+    let registers = call.thread().registers;
+    let stack = call.platform.stack(call.space, &registers);
+    let script = python::stack(call).iter().map(ToString::to_string).collect();
+    let step = ThreadStep { action, variable, stack, script };
+    let thread = overtaking::name(call);
+
+    let recorder = call.kernel.scheduler.recorder.as_mut().expect("the caller has checked it");
+    recorder.budget = recorder.budget.saturating_sub(1);
+    if let Some(burst) = recorder.bursts.back_mut().filter(|burst| burst.tid == call.tid) {
+        return burst.steps.push(step);
+    }
+    if recorder.bursts.len() == BURSTS_MAX {
+        recorder.bursts.pop_front();
+    }
+    recorder.bursts.push_back(Burst { tid: call.tid, thread, steps: vec![step] });
+}
