@@ -1,9 +1,9 @@
 #!/usr/bin/env python3
 """Compares the CPU time of two builds of `protosim` on the same seeds, in turns.
 
-Each build reads the examples of its own commit, and draws its own scenario files, because their
-formats change. The builds do the same work only as long as their seeds draw the same scenarios.
-This needs the packages that the examples name.
+Each build reads the examples of its own commit, and draws its own scenarios, because their formats
+change. So the tables also show how much work each build has done. This installs Celery, pytest and
+BullMQ, and needs the Debian packages that the examples name.
 """
 
 import argparse
@@ -14,16 +14,29 @@ import os
 import re
 import resource
 import shutil
-import statistics
 import subprocess
+import sys
 import tempfile
 import time
 from pathlib import Path
 
-from common import ROOT, log
+from common import NPM, PACKAGES, ROOT, install_once, log
 
-PASSING = ["etcd", "sentinel", "orders idempotent=yes", "systems/postgres", "stores/etcd",
-           "stores/sqlite", "systems/node"]
+# For each row: the number of seeds, and the test with its parameters.
+SWEEPS = {
+    "stores/postgres": (4, "stores/postgres"),
+    "postgres-without-jit": (6, "postgres-without-jit"),
+    "shell": (8, "shell"),
+    "celery": (24, "celery outbox=yes"),
+    "suite": (20, "suite"),
+    "stores/sqlite": (24, "stores/sqlite"),
+    "bullmq": (20, "bullmq idempotent=yes"),
+    "stores/etcd": (10, "stores/etcd"),
+    "etcd": (20, "etcd"),
+    "systems/node": (10, "systems/node"),
+    "systems/zookeeper": (5, "systems/zookeeper"),
+}
+REPORTS = ["init-jobs", "celery"]
 FAILING = ["etcd reads=serializable", "sentinel", "orders"]
 IDLE = {
     "redis": 'run = "redis-server"\nready = { port = 6379 }',
@@ -37,8 +50,12 @@ OLD_SPELLINGS = {
     "shrink": {"--shrink-limit": "--budget", "--out": "--to"},
 }
 
-# How often a sweep runs each regression, to test that it repeats.
-REPEATS = 2
+# The same for the files in workloads/, and builds with a single `[workload]` table.
+OLD_KEYS = {
+    "[workload.store]": "[workload]",
+    "[workload.suite]\ncommand": "[workload]\nsuite",
+    'faults.mix = "application"\n': "",
+}
 
 
 def cpu_so_far():
@@ -49,27 +66,118 @@ def cpu_so_far():
     return sum(resource.getrusage(resource.RUSAGE_CHILDREN)[:2])
 
 
+def descendants(pid):
+    with contextlib.suppress(OSError):
+        for children in Path(f"/proc/{pid}/task").glob("*/children"):
+            with contextlib.suppress(OSError):
+                for child in children.read_text().split():
+                    yield child
+                    yield from descendants(child)
+
+
+def cpu_now():
+    """As `cpu_so_far`, while descendants are still running."""
+    ticks = 0
+    for pid in descendants(os.getpid()):
+        with contextlib.suppress(OSError):
+            fields = Path(f"/proc/{pid}/stat").read_text().rpartition(")")[2].split()
+            ticks += sum(map(int, fields[11:15]))  # utime, stime, cutime and cstime
+    return ticks / os.sysconf("SC_CLK_TCK") + sum(resource.getrusage(resource.RUSAGE_CHILDREN)[:2])
+
+
+def resident():
+    """The megabytes of all descendants. Shared pages count once."""
+    total = 0
+    for pid in descendants(os.getpid()):
+        with contextlib.suppress(OSError, TypeError):
+            total += int(re.search(r"Pss: +(\d+)", Path(f"/proc/{pid}/smaps_rollup").read_text())[1])
+    return total // 1024
+
+
+def packages(test):
+    """Installs what a test needs from PyPI or npm, and returns the parameters that name it."""
+    if test in ("celery", "suite"):
+        venv = PACKAGES / "speed-venv"
+        if not (venv / "bin/pytest").exists():
+            subprocess.run([sys.executable, "-m", "venv", venv], check=True)
+            subprocess.run([venv / "bin/pip", "install", "-q", "celery[redis]", "pytest", "requests"],
+                           check=True)
+        return [f"venv={venv.resolve()}"]
+    if test == "bullmq":
+        directory = PACKAGES / "speed-bullmq"
+        wanted = json.loads((ROOT / "examples/bullmq/package.json").read_text())["dependencies"]
+        install_once(NPM, directory, *(f"{name}@{version}" for name, version in wanted.items()))
+        return [f"modules={directory.resolve()}/node_modules"]
+    return []
+
+
+def edit(path, replacements):
+    text = path.read_text()
+    for old, new in replacements.items():
+        text = text.replace(old, new)
+    path.write_text(text)
+
+
 class Build:
-    """An executable without a name, so that a sweep cannot repeat its seeds in another process."""
+    """An executable with its own copy of the tests, and its own cache."""
 
     def __init__(self, path, checkout):
-        self.examples = checkout / "examples"
         # Its working directory. A relative path names another file for each build.
         self.directory = Path(tempfile.mkdtemp(dir=".")).resolve()
+        self.path = shutil.copy(path, self.directory / "protosim")
+        self.cache = self.directory / "cache"
         self.is_old = b"--shrink-limit" not in subprocess.check_output([path, "sweep", "--help"])
-        self.file = os.open(shutil.copy(path, "protosim"), os.O_RDONLY)
-        os.unlink("protosim")
+        self.examples = self.directory / "examples"
+        shutil.copytree(checkout / "examples", self.examples,
+                        ignore=shutil.ignore_patterns("target", "venv", "node_modules"))
+        self.add_workloads()
+        self.add_postgres_without_jit()
+        (self.examples / "init-jobs").mkdir()
+        subprocess.run([self.path, "init", "jobs"], cwd=self.examples / "init-jobs", check=True,
+                       capture_output=True)
 
-    def start(self, example, *words):
+    def add_workloads(self):
+        """Adds the tests that are not among the examples, in the format of this build."""
+        celery = (self.examples / "celery/protosim.toml").read_text()
+        for source in (ROOT / "bench/workloads").iterdir():
+            config = shutil.copytree(source, self.examples / source.name) / "protosim.toml"
+            if "[workload]" in celery:
+                edit(config, OLD_KEYS)
+            if "warm_start" not in celery:
+                edit(config, {"warm_start = true\n": ""})
+
+        suite = self.examples / "suite"
+        for name in ("app", "tests"):
+            shutil.copytree(ROOT / "examples/compose" / name, suite / name)
+        # Like most suites, it imports a library. Its bug is fixed, so that no run ends early.
+        edit(suite / "tests/conftest.py", {'"localhost", 8080': '"web", 8000',
+                                           "import pytest": "import pytest, requests"})
+        edit(suite / "app/worker.py", {"BLPOP orders 2": "BLMOVE orders orders LEFT LEFT 2"})
+
+    def add_postgres_without_jit(self):
+        """Gives both builds today's queries and `jit=off`, so that only the simulators differ."""
+        copy = shutil.copytree(self.examples / "stores/postgres", self.examples / "postgres-without-jit")
+        config = copy / "protosim.toml"
+        query = re.compile(r"^by-index = .*?^relations", re.M | re.S)
+        current = query.search((ROOT / "examples/stores/postgres/protosim.toml").read_text())[0]
+        edit(config, {query.search(config.read_text())[0]: current,
+                      "exec postgres": "exec postgres -c jit=off"})
+
+    def clear_cache(self):
+        shutil.rmtree(self.cache, ignore_errors=True)
+
+    def start(self, example, *words, errors=subprocess.PIPE):
         directory, *settings = example.split()
         config = self.examples / directory / "protosim.toml"
         if self.is_old:
             words = [OLD_SPELLINGS.get(words[0], {}).get(word, word) for word in words]
-        command = ["protosim", *map(str, words), "--config", config, "--format", "json"]
-        command += [f"--set={setting}" for setting in settings]
-        return subprocess.Popen(command, executable=f"/proc/self/fd/{self.file}", text=True,
-                                cwd=self.directory, pass_fds=[self.file],
-                                stdout=subprocess.PIPE, stderr=subprocess.PIPE)
+        command = [self.path, *map(str, words), "--config", config]
+        if words[0] != "hashes" and "--format" not in words:
+            command += ["--format", "json"]
+        command += [f"--set={setting}" for setting in settings + packages(directory)]
+        return subprocess.Popen(command, text=True, cwd=self.directory,
+                                env=os.environ | {"XDG_CACHE_HOME": str(self.cache)},
+                                stdout=subprocess.PIPE, stderr=errors)
 
     def run(self, example, *words):
         """Returns the CPU time and the last record."""
@@ -79,9 +187,30 @@ class Build:
             raise SystemExit(f"{example}: {errors}")
         return cpu_so_far() - before, json.loads(output.splitlines()[-1])
 
-    def replay_all(self, example, directory):
-        return self.run(example, "sweep", "--jobs", 1, "--seeds", "0..1", "--profile", "calm",
-                        "--shrink-limit", "0s", "--regressions", directory)
+    def boot(self, example):
+        """Returns the CPU time until a run begins. A slow boot is in the cache afterwards."""
+        (self.directory / "empty.json").write_text('{"format": 1}')
+        return self.run(example, "replay", "empty.json", "--until", "1ns")[0]
+
+    def sweep(self, example, seeds):
+        """Returns the CPU time, the record, and samples of the memory."""
+        before = cpu_so_far()
+        process = self.start(example, "sweep", "--count-failures", "--jobs", 1, "--seeds", seeds)
+        sizes = []
+        while True:
+            began = time.process_time()
+            sizes.append(resident())
+            # Walking the page tables of many processes must not compete with them.
+            pause = max(0.1, 10 * (time.process_time() - began))
+            with contextlib.suppress(subprocess.TimeoutExpired):
+                output, errors = process.communicate(timeout=pause)
+                break
+        if not output:
+            raise SystemExit(f"{example}: {errors}")
+        record = json.loads(output.splitlines()[-1])
+        if record["unknown"]:
+            log(f"{example}: {record['unknown']} runs have no verdict, so this row is unreliable")
+        return cpu_so_far() - before, record, sizes
 
 
 def new_directory(builds):
@@ -110,31 +239,92 @@ def table(*names):
     row(*["---"] * len(names))
 
 
+def chosen(names, args):
+    return [name for name in names if not args.only or name in args.only]
+
+
 def sweeps(old, new, args):
-    """Explaining a failure takes further runs, so only files that pass in both builds count."""
-    table("sweep", "files", "old, ms a run", "new", "speedup")
-    ratios = []
-    for example in PASSING:
-        files, empty = new_directory([old, new]), new_directory([old, new])
-        for seed in range(args.seeds):
-            draw([old, new], example, seed, files)
-        old.replay_all(example, empty)
-        new.replay_all(example, empty)
-        times = {old: [], new: []}
-        while len(times[new]) < args.rounds:
-            results = {build: build.replay_all(example, files) for build in times}
-            unmet = set(re.findall(r"\d{3}\.json", str([it["regressions_unmet"] for _, it in results.values()])))
-            for name in unmet:
-                for build in times:
-                    (build.directory / files / name).unlink()
-            for build, (cpu, _) in {} if unmet else results.items():
-                times[build].append(cpu - build.replay_all(example, empty)[0])
-        count = len(os.listdir(new.directory / files))
-        before = statistics.mean(times[old]) * 1000 / (REPEATS * count)
-        after = statistics.mean(times[new]) * 1000 / (REPEATS * count)
-        ratios.append(before / after)
-        row(example, count, round(before), round(after), before / after)
-    row("geometric mean without Node", "", "", "", statistics.geometric_mean(ratios[:-1]))
+    """Sweeps seeds that no cache has seen, as a user does. Only the boot is subtracted.
+
+    The survey and the filling of caches count, so a longer sweep gains more from these caches.
+    """
+    table("sweep", "seeds", "old, ms a run", "new", "speedup", "requests", "faults", "comparisons",
+          "passed", "peak MiB", "ratio")
+    for name in chosen(SWEEPS, args):
+        count, example = SWEEPS[name]
+        count = args.seeds or count
+        times, records, peaks = [], [], []
+        for build in (old, new):
+            build.clear_cache()
+            build.boot(example)
+            cached_boot = build.boot(example)
+            cpu, record, sizes = build.sweep(example, f"1..{1 + count}")
+            # Each sweep repeats its first seed and every 64th.
+            times.append((cpu - cached_boot) * 1000 / (count + 1 + count // 64))
+            records.append(record)
+            peaks.append(max(sizes))
+        work = [(record["requests"], sum(record["faults"].values()),
+                 sum(times for mark, times in record["coverage"].items() if "comparison" in mark),
+                 record["passed"], peak) for record, peak in zip(records, peaks)]
+        row(name, count, *map(round, times), times[0] / times[1],
+            *(f"{before} → {after}" for before, after in zip(*work)), peaks[1] / peaks[0])
+
+
+def first_report(build, example):
+    """Returns the CPU time until the shrunk report and until the exit, and what was found."""
+    packages(example)
+    build.clear_cache()
+    out = build.directory / new_directory([build]) / "out"
+    before = cpu_so_far()
+    process = build.start(example, "sweep", "--jobs", 1, "--format", "human", "--out", out,
+                          "--shrink-limit", "1h", errors=subprocess.STDOUT)
+    text, reported = "", None
+    for line in process.stdout:
+        text += line
+        if reported is None and "Shrunk from" in line:
+            reported = cpu_now() - before
+    process.wait()
+    if reported is None:
+        raise SystemExit(f"{example} has no shrunk failure:\n{text}")
+    shrunk = json.loads(next(out.glob("failures/*/shrunk.json")).read_text())
+    # The report's own count includes the final requests, which are not up to the shrinker.
+    listed = sum("request" in step["do"] for step in shrunk["steps"])
+    jobs = listed + shrunk.get("workload", {}).get("requests", 0)
+    faults = re.search(r"Shrunk from .* to .* (\d+) fault", text)[1]
+    return reported, cpu_so_far() - before, f"{shrunk['shrunk_from']}: {faults}, {jobs}"
+
+
+def reports(old, new, args):
+    """A newcomer's first sweep, with an empty cache."""
+    table("first report", "old, s", "new", "speedup", "new, until the exit",
+          "old seed: faults, jobs", "new")
+    for example in chosen(REPORTS, args):
+        before, _, theirs = first_report(old, example)
+        after, total, ours = first_report(new, example)
+        row(example, before, after, before / after, total, theirs, ours)
+
+
+def caches(_, new, args):
+    """Compares the hashes of one seed. `--cold` uses no cache and no snapshot."""
+    def last_hash(example, *words):
+        output, errors = new.start(example, "hashes", *words).communicate()
+        if not output or "unknown" in output:
+            raise SystemExit(f"{example}: {output}{errors}")
+        return output.splitlines()[-1].split()[1]
+
+    table("hash of seed 2", "cold", "after other seeds", "from a cached boot", "equal")
+    differing = []
+    for name in chosen(SWEEPS, args):
+        _, example = SWEEPS[name]
+        new.boot(example)
+        hashes = [last_hash(example, "--seeds", "2..3", "--cold"),
+                  last_hash(example, "--seeds", "0..3"),
+                  new.run(example, "run", "--seed", 2)[1]["trace_hash"]]
+        if len(set(hashes)) > 1:
+            differing.append(name)
+        row(name, *(digits[:8] for digits in hashes), "NO" if name in differing else "yes")
+    if differing:
+        raise SystemExit(f"a cache changes the runs of {', '.join(differing)}")
 
 
 def failures(old, new, example):
@@ -198,31 +388,9 @@ def jobs(_, new, args):
         row(one, two, apart, two / apart)
 
 
-def resident(pid):
-    """The megabytes of a process and its children. Shared pages count once."""
-    total = 0
-    with contextlib.suppress(OSError, TypeError):
-        total = int(re.search(r"Pss: +(\d+)", Path(f"/proc/{pid}/smaps_rollup").read_text())[1]) / 1024
-        for children in Path(f"/proc/{pid}/task").glob("*/children"):
-            total += sum(map(resident, children.read_text().split()))
-    return total
-
-
-def memory(old, new, _):
-    def samples(build, example, count):
-        process = build.start(example, "sweep", "--count-failures", "--jobs", 1, "--seeds", f"0..{count}")
-        sizes = []
-        while process.poll() is None:
-            sizes.append(round(resident(process.pid)))
-            with contextlib.suppress(subprocess.TimeoutExpired):
-                process.communicate(timeout=0.2)
-        return sizes
-
-    table("peak of 20 runs", "old, MiB", "new", "ratio")
-    for example in PASSING:
-        before, after = (max(samples(build, example, 20)) for build in (old, new))
-        row(example, before, after, after / before)
-    sizes = samples(new, "sentinel", 2000)
+def memory(_, new, __):
+    """Looks for leaks. `sweeps` compares the peaks of two builds."""
+    *_, sizes = new.sweep("sentinel", "0..2000")
     table("peak of 2,000 runs, by quarter", 1, 2, 3, 4)
     row("sentinel", *(max(sizes[len(sizes) * n // 4:len(sizes) * (n + 1) // 4]) for n in range(4)))
 
@@ -231,7 +399,7 @@ def boot(old, new, args):
     table("start of a replay", "old, s", "new, at first", "again", "speedup")
     for example in args.boot or ["systems/postgres"]:
         words = ["replay", draw([old, new], example, 0, "."), "--until", "1ms"]
-        shutil.rmtree(Path(os.environ["XDG_CACHE_HOME"]) / "protosim/boots", ignore_errors=True)
+        new.clear_cache()
         before, first, second = (build.run(example, *words)[0] for build in (old, new, new))
         row(example, before, first, second, before / second)
 
@@ -255,12 +423,14 @@ def executable(name):
 
 
 def main():
-    parts = {part.__name__: part for part in (sweeps, shrinking, idle, jobs, memory, boot)}
+    parts = {part.__name__: part for part in (sweeps, reports, caches, shrinking, idle, jobs, memory, boot)}
     parser = argparse.ArgumentParser(description=__doc__)
     parser.add_argument("parts", nargs="*", help=f"some of: {' '.join(parts)}")
     parser.add_argument("--old", default="716df162", help="a commit or an executable")
     parser.add_argument("--new", default="HEAD", help="the same")
-    parser.add_argument("--seeds", type=int, default=12, help="the files of each sweep")
+    parser.add_argument("--only", action="append", choices=sorted({*SWEEPS, *REPORTS}),
+                        help="a row of sweeps, reports or caches")
+    parser.add_argument("--seeds", type=int, help="the seeds of each sweep, instead of its default")
     parser.add_argument("--rounds", type=int, default=2)
     parser.add_argument("--boot", action="append", help="an example, and any NAME=VALUE")
     args = parser.parse_args()
@@ -271,7 +441,6 @@ def main():
     ctypes.CDLL(None).prctl(PR_SET_CHILD_SUBREAPER, 1, 0, 0, 0)
     with tempfile.TemporaryDirectory() as scratch:
         os.chdir(scratch)
-        os.environ["XDG_CACHE_HOME"] = scratch
         old, new = (Build(path, checkout) for path, checkout in paths)
         for name in args.parts or parts:
             parts[name](old, new, args)
