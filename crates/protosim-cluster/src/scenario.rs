@@ -14,6 +14,7 @@ use protosim_engine::scenario::Action;
 use protosim_engine::scenario::source_location::Path;
 use protosim_engine::scenario::validate::Validation;
 use protosim_engine::sut;
+use protosim_kernel::{Machine, Persistence};
 use protosim_linux::CodeLocation;
 use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
@@ -182,7 +183,7 @@ impl std::fmt::Debug for Fixed {
 }
 
 /// What survives a power loss, apart from what was synced.
-#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 #[serde(rename_all = "kebab-case")]
 pub(crate) enum Keeps {
     /// Random changes. Each number is another draw.
@@ -197,6 +198,9 @@ pub(crate) enum Keeps {
     Contents,
     /// All changes.
     Everything,
+    /// For each power loss of a machine, the index of one of the states that `explore --durability`
+    /// tries at that moment. State 0, and any further power loss, keeps everything.
+    Listed(Vec<usize>),
 }
 
 impl Default for Keeps {
@@ -211,20 +215,25 @@ impl Keeps {
     }
 
     /// The number that seeds the random outcome of a power loss.
-    pub(crate) const fn draw(self) -> u32 {
-        if let Self::Drawn(number) = self { number } else { 0 }
+    pub(crate) const fn draw(&self) -> u32 {
+        if let Self::Drawn(number) = self { *number } else { 0 }
     }
-}
 
-impl From<Keeps> for protosim_kernel::Persistence {
-    fn from(keeps: Keeps) -> Self {
-        match keeps {
-            Keeps::Drawn(_) => Self::Random,
-            Keeps::Nothing => Self::Nothing,
-            Keeps::Names => Self::Names,
-            Keeps::Sizes => Self::Sizes,
-            Keeps::Contents => Self::Contents,
-            Keeps::Everything => Self::Everything,
+    /// The outcome of a power loss of `machine`, which has had `earlier` ones.
+    pub(crate) fn persistence(&self, machine: &Machine, earlier: usize) -> Persistence {
+        match self {
+            Self::Drawn(_) => Persistence::Random,
+            Self::Nothing => Persistence::Nothing,
+            Self::Names => Persistence::Names,
+            Self::Sizes => Persistence::Sizes,
+            Self::Contents => Persistence::Contents,
+            Self::Everything => Persistence::Everything,
+            Self::Listed(indexes) => {
+                let mut states = machine.crash_states(&|_| true);
+                // The list can be shorter after shrinking, or after a change of the program.
+                let index = indexes.get(earlier).map_or(0, |index| index % states.len());
+                Persistence::Chosen(states.swap_remove(index))
+            }
         }
     }
 }
@@ -308,16 +317,13 @@ impl sut::Cluster for Section {
         self.clients = Some(count);
     }
 
-    fn crash_states(&self) -> Vec<Self> {
-        let fixed =
-            [Keeps::Nothing, Keeps::Names, Keeps::Sizes, Keeps::Contents, Keeps::Everything];
-        let all = fixed.into_iter().chain([0, 1].map(Keeps::Drawn));
-        all.map(|keeps| Self { keeps, ..self.clone() }).collect()
+    fn with_crash_states(&self, states: &[usize]) -> Option<Self> {
+        Some(Self { keeps: Keeps::Listed(states.to_vec()), ..self.clone() })
     }
 
     /// Replaces a random power loss by fixed ones. Those that are easiest to explain come first.
     fn plainer(&self) -> Vec<Self> {
-        if !matches!(self.keeps, Keeps::Drawn(_)) {
+        if !matches!(self.keeps, Keeps::Drawn(_) | Keeps::Listed(_)) {
             return Vec::new();
         }
         let plain = [Keeps::Everything, Keeps::Names, Keeps::Nothing];

@@ -431,6 +431,13 @@ impl NodeView for Node {
         Some(supervisor.state().to_owned() + &facts.collect::<String>())
     }
 
+    fn crash_states(&self) -> usize {
+        if self.crash_point.is_none() && !self.has_replied {
+            return 0;
+        }
+        self.machine.kernel.crash_states(&|_| true).len()
+    }
+
     fn programs(&self) -> Vec<RunningProgram<'_>> {
         self.supervisor().programs().collect()
     }

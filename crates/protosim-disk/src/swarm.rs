@@ -324,7 +324,8 @@ impl<'a> PlanGenerator<'a> {
         match self.stream.below(3) {
             0 => self.push(Step::on(on, Fault::FailFlush { node }), "a flush fails"),
             1 => self.push_lasting(Step::on(on, Fault::WriteError { node }), "writes fail"),
-            _ => self.push_lasting(Step::on(on, Fault::FullDisk { node }), "a disk is full"),
+            _ => self
+                .push_lasting(Step::on(on, Fault::FullDisk { node, free: None }), "a disk is full"),
         }
     }
 

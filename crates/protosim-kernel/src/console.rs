@@ -35,6 +35,7 @@ impl Console {
 struct Input {
     bytes: VecDeque<u8>,
     is_closed: bool,
+    was_read: bool,
     /// Counts writes and the close, for edge-triggered epoll.
     arrivals: u64,
 }
@@ -49,6 +50,10 @@ pub(crate) struct Consoles {
 }
 
 impl Consoles {
+    pub(crate) fn has_read_input(&self, job: Job) -> bool {
+        self.inputs.get(&job).is_some_and(|input| input.was_read)
+    }
+
     /// Appends to the standard input of a job.
     pub(crate) fn write_input(&mut self, job: Job, bytes: &[u8]) {
         let input = self.inputs.entry(job).or_default();
@@ -72,6 +77,7 @@ pub(crate) fn read(
 ) -> Outcome<Vec<u8>> {
     let Console::Input(job) = console else { return Err(Errno::EBADF.into()) };
     let input = call.kernel.consoles.inputs.entry(job).or_default();
+    input.was_read = true;
     if input.bytes.is_empty() && !input.is_closed && size > 0 {
         return Err(poll::would_block(call, id));
     }

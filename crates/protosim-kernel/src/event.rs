@@ -74,7 +74,7 @@ pub enum Event {
     /// A thread has begun to wait until the file or directory with this path is durable.
     Syncing(String),
     /// The step has ended at a crash point.
-    CrashPoint(CrashPoint),
+    CrashPoint(Box<CrashPoint>),
     /// The step has ended because a thread is at the failpoint with this name.
     Reached(&'static str),
     /// A fault has stopped a thread.
@@ -141,21 +141,37 @@ pub struct TracedCall {
 /// ``after `rename` of /data/log``.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct CrashPoint {
-    /// How far the syscall has come.
-    pub phase: Phase,
+    /// What the syscall does.
+    pub change: FileChange,
     /// The syscall that changes or syncs the file.
     pub syscall: Sysno,
     /// The path of the file. For a rename, it is the old one.
     pub path: String,
+    /// Identifies the file across renames.
+    pub inode: u64,
+    /// The number of changes of contents and names on this machine, including this one.
+    pub sequence: u64,
+    /// The calling thread. An asynchronous request has none.
+    pub thread: Option<u32>,
 }
 
-/// The position of a [`CrashPoint`] in its syscall.
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub enum Phase {
-    /// The last moment of a sync, when the program may have replied too early.
-    During,
-    /// Right after a change of a file or a name on the disk.
-    After,
+/// The effect of the syscall at a [`CrashPoint`].
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub enum FileChange {
+    /// A file, a directory or a symbolic link was created.
+    Create,
+    /// These bytes were written or zeroed.
+    Write(std::ops::Range<u64>),
+    /// The file was truncated or extended to this size.
+    Resize(u64),
+    /// The file has got this further path.
+    Link(String),
+    /// The file has moved to this path.
+    Rename(String),
+    /// This path of the file was removed.
+    Remove(String),
+    /// A sync is at its last moment, when nothing is durable yet.
+    Sync,
 }
 
 impl CrashPoint {
@@ -168,7 +184,7 @@ impl CrashPoint {
 
 impl fmt::Display for CrashPoint {
     fn fmt(&self, formatter: &mut fmt::Formatter<'_>) -> fmt::Result {
-        let phase = if self.phase == Phase::During { "during" } else { "after" };
+        let phase = if self.change == FileChange::Sync { "during" } else { "after" };
         write!(formatter, "{phase} `{}` of {}", self.syscall, self.path)
     }
 }

@@ -9,6 +9,8 @@
 //!
 //! - Storage: `tree` has the inodes, `image` the pages of a file, `extents` its reserved space, and
 //!   `disk` the latency and the faults.
+//! - Crash testing: `crash_states` lists the outcomes of a power loss, and `comparison` finds the
+//!   files that differ between two machines.
 //! - Where files come from: `layout` builds the first tree, `host` reads the real computer,
 //!   `overlay` copies container images lazily, `mount` and `sharing` add volumes, and `proc`
 //!   generates files.
@@ -17,6 +19,8 @@
 //! - Syscalls on contents: `data`, `mapping`, `aio`, `locks` and `seals`.
 
 pub(crate) mod aio;
+pub(crate) mod comparison;
+pub(crate) mod crash_states;
 mod data;
 mod disk;
 mod extents;
@@ -55,12 +59,14 @@ use crate::kernel::Kernel;
 use crate::platform::Platform;
 use crate::process::Pid;
 
+pub use comparison::{Contents, Difference};
+pub use crash_states::{CrashState, Landed, LostContents};
 pub(crate) use data::{
     advise, copy_file_range, fallocate, ftruncate, ioctl, is_spliceable, lseek, read, readahead,
     sendfile, truncate, write,
 };
 pub use disk::DiskFault;
-pub(crate) use disk::{decay, set_fault};
+pub(crate) use disk::{decay, limit_space, set_fault};
 pub use image::Image;
 pub(crate) use layout::{complete_image, create_directories, export, install, protect_root};
 pub(crate) use locks::{descriptor_closed, flock, lock_holders, lock_range};

@@ -53,10 +53,10 @@ mod wait_queues;
 pub use clock::Clocks;
 pub use config::{Command, Config, Forward, Owner, User};
 pub use error::Error;
-pub use event::{CrashPoint, Event, Exit, HeldAt, Job, Phase, RunError, Stream, TracedCall};
+pub use event::{CrashPoint, Event, Exit, FileChange, HeldAt, Job, RunError, Stream, TracedCall};
 pub use fs::{
-    Attributes, DiskFault, Image, Loss, Mount, Persistence, STRICT_ONLY, SharedChange, Source,
-    Storage,
+    Attributes, Contents, CrashState, Difference, DiskFault, Image, Landed, Loss, LostContents,
+    Mount, Persistence, STRICT_ONLY, SharedChange, Source, Storage,
 };
 pub use machine::{Census, Hold, Machine, Stall};
 pub use net::resource::Resource;

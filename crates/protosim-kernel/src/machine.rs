@@ -8,6 +8,7 @@
 //! its descendants.
 
 mod container;
+mod crashes;
 mod debugging;
 mod disk;
 mod stalls;

@@ -271,6 +271,10 @@ pub(crate) struct Tasks {
 }
 
 impl Tasks {
+    pub(crate) fn skip_ids(&mut self, count: u32) {
+        self.created = self.created.max(count);
+    }
+
     pub(crate) fn process(&mut self, pid: Pid) -> &mut Process {
         self.processes.get_mut(&pid).expect("the process exists")
     }

@@ -149,7 +149,11 @@ impl Plan<'_> {
             let fault = match self.stream.below(5) {
                 0 => Fault::ReadError { node: node.clone() },
                 1 => Fault::WriteError { node: node.clone() },
-                2 => Fault::FullDisk { node: node.clone() },
+                // With one free block, the disk fills up in the middle of a write.
+                2 => Fault::FullDisk {
+                    node: node.clone(),
+                    free: at.is_multiple_of(3).then_some(4096),
+                },
                 _ => Fault::FailFlush { node: node.clone() },
             };
             self.push_for(Step::at(Time::from_ns(at), fault), 10, 300, "a disk fails");

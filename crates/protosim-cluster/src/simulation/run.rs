@@ -134,7 +134,7 @@ impl Simulation {
             nodes: setup.nodes,
             age,
             splits_segments: scenario.cluster.split,
-            power_loss_draw: scenario.cluster.keeps.draw(),
+            keeps: scenario.cluster.keeps.clone(),
             mutation: controls.mutation,
             wait_max: controls.wait_max,
             ..RunContext::new(host, &cluster.config)
@@ -348,7 +348,6 @@ fn prepare(
     let Controls { mutation, sole_property, wait_max, .. } = *controls;
     let kernel = &mut node.machine.kernel;
     kernel.set_strict(section.strict);
-    kernel.set_persistence(section.keeps.into());
     kernel.set_disk_fault(DiskFault::IgnoresFiles, mutation == Some(Mutation::FileSyncIgnored));
     let ignores_directories = mutation == Some(Mutation::DirectorySyncIgnored);
     kernel.set_disk_fault(DiskFault::IgnoresDirectories, ignores_directories);

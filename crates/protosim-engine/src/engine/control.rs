@@ -154,6 +154,10 @@ impl<P: Process, O: Observer<P>> World<P, O> {
     /// Schedules an intervention for this moment. Returns false if the node isn't up, or if its
     /// process does not support interventions.
     pub fn intervene(&mut self, node: NodeIndex, intervention: Intervention) -> bool {
+        // A disk outlives the processes, so the next boot must find it in this condition.
+        if let Intervention::Disk { percent, failure } = intervention {
+            self.nodes[node.index()].disk = Some((percent, failure));
+        }
         if self.state(node) != NodeState::Up {
             return false;
         }

@@ -225,6 +225,7 @@ impl<P: Process, O: Observer<P>> World<P, O> {
             incarnation: node.incarnation,
             seed,
             now: node.clock.local(self.now),
+            disk: node.disk,
         };
 
         self.stepping = Some(index);

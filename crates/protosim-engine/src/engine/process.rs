@@ -229,6 +229,8 @@ pub struct Boot {
     pub seed: Seed,
     /// The node's monotonic clock.
     pub now: LocalTime,
+    /// The arguments of the latest [`Intervention::Disk`], even if the node was down at the time.
+    pub disk: Option<(u64, DiskFailureMode)>,
 }
 
 /// Identifies a read or write to the process that requested it.

@@ -17,7 +17,7 @@ use slab::Slab;
 
 use super::breakpoint::{BreakpointHit, BreakpointId, Breakpoints, Pattern};
 use super::clock::{Clock, ORIGIN, SKEW_PPM_MAX};
-use super::disk::{DiskEvent, DiskRates, Disks};
+use super::disk::{DiskEvent, DiskFailureMode, DiskRates, Disks};
 use super::mutation::Mutation;
 use super::network::{Dropped, LinkRates, Network};
 use super::node::{Incarnation, NodeIndex, NodeSet};
@@ -216,6 +216,8 @@ pub(super) struct Node<P> {
     pub(super) busy_until: Time,
     /// The virtual time that a fault adds to each step.
     pub(super) step_cost: Span,
+    /// The latency in percent and the failures of its disk, once a fault has set them.
+    pub(super) disk: Option<(u64, DiskFailureMode)>,
     /// The inputs that wait while the node is paused or busy, oldest first.
     pub(super) backlog: VecDeque<Scheduled>,
 }
@@ -472,6 +474,7 @@ impl<P> Node<P> {
             pauses: 0,
             busy_until: Time::ZERO,
             step_cost: Span::ZERO,
+            disk: None,
             backlog: VecDeque::new(),
         }
     }

@@ -215,10 +215,15 @@ pub enum Fault {
         /// The target: a name such as `r0`, a role such as `primary`, or a group.
         node: Selector,
     },
-    /// A disk is full. All writes fail without an effect.
+    /// A disk is full. Programs get `ENOSPC` for calls that need more space than is free. On the
+    /// disk of a protocol, all writes fail without an effect.
     FullDisk {
         /// The target: a name such as `r0`, a role such as `primary`, or a group.
         node: Selector,
+        /// The bytes that are still free for programs, rounded down to blocks of 4,096. The default
+        /// is none.
+        #[serde(default, skip_serializing_if = "Option::is_none")]
+        free: Option<u32>,
     },
     /// The disk of a node that is down is replaced by an empty one. Instant.
     WipeDisk {
@@ -402,7 +407,7 @@ macro_rules! selectors {
             | Fault::WriteError { node }
             | Fault::ReadError { node }
             | Fault::Misread { node }
-            | Fault::FullDisk { node }
+            | Fault::FullDisk { node, .. }
             | Fault::WipeDisk { node }
             | Fault::ReplaceDisk { node }
             | Fault::CopyDisk { node }

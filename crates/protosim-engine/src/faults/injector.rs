@@ -320,8 +320,9 @@ impl<P: Process, O: Observer<P>, R: Resolver<P, O>> Injection<'_, P, O, R> {
             Fault::WriteError { node } => {
                 failing(node, DiskFailureMode { writes: Some(WriteFault::Failed), ..mode })
             }
-            Fault::FullDisk { node } => {
-                failing(node, DiskFailureMode { writes: Some(WriteFault::Full), ..mode })
+            Fault::FullDisk { node, free } => {
+                let free = free.unwrap_or(0);
+                failing(node, DiskFailureMode { writes: Some(WriteFault::Full), free, ..mode })
             }
             Fault::ReadError { node } => failing(node, DiskFailureMode { reads: true, ..mode }),
             Fault::Misread { node } => failing(node, DiskFailureMode { misreads: true, ..mode }),

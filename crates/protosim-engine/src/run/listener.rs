@@ -88,6 +88,12 @@ pub trait NodeView {
         fields
     }
 
+    /// The number of outcomes of a power loss right now that an exploration tries. Zero unless
+    /// the last step has reached a crash point, or has replied to a client.
+    fn crash_states(&self) -> usize {
+        0
+    }
+
     /// The programs that run on a machine.
     fn programs(&self) -> Vec<RunningProgram<'_>> {
         Vec::new()

@@ -73,10 +73,11 @@ pub trait Cluster: Section + Default {
         Box::new(std::iter::empty())
     }
 
-    /// Clusters that differ in what a power loss leaves of their files. An exploration tries each
-    /// of them at each [crash point](crate::faults::plan::CRASH_POINT).
-    fn crash_states(&self) -> Vec<Self> {
-        Vec::new()
+    /// This cluster, in which the power losses of a machine have these outcomes in turn. Each is an
+    /// index below [`NodeView::crash_states`](crate::run::NodeView::crash_states). `None` if its
+    /// nodes have no files.
+    fn with_crash_states(&self, _states: &[usize]) -> Option<Self> {
+        None
     }
 }
 

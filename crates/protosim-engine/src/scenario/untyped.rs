@@ -172,8 +172,8 @@ pub trait AnyCluster: AnySection + HasNodes {
     fn smaller(&self) -> Vec<Opaque<dyn AnyCluster>>;
     /// See [`Cluster::with_fewer_commands`].
     fn with_fewer_commands(&self) -> Box<dyn Iterator<Item = Opaque<dyn AnyCluster>> + '_>;
-    /// See [`Cluster::crash_states`].
-    fn crash_states(&self) -> Vec<Opaque<dyn AnyCluster>>;
+    /// See [`Cluster::with_crash_states`].
+    fn with_crash_states(&self, states: &[usize]) -> Option<Opaque<dyn AnyCluster>>;
 }
 
 /// A [`Workload`] as an object.
@@ -266,8 +266,8 @@ impl<C: Cluster> AnyCluster for C {
         Box::new(Cluster::with_fewer_commands(self).map(any_cluster))
     }
 
-    fn crash_states(&self) -> Vec<Opaque<dyn AnyCluster>> {
-        Cluster::crash_states(self).into_iter().map(any_cluster).collect()
+    fn with_crash_states(&self, states: &[usize]) -> Option<Opaque<dyn AnyCluster>> {
+        Cluster::with_crash_states(self, states).map(any_cluster)
     }
 }
 

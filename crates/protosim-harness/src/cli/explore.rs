@@ -47,8 +47,8 @@ pub(super) struct ExploreArgs {
     /// The maximum number of faults in one run.
     #[arg(long, value_name = "N", default_value_t = 1, value_parser = clap::value_parser!(u32).range(1..=8))]
     faults: u32,
-    /// Inject only power losses: after each system call that changes a file, and with different
-    /// unsynced changes surviving. With `--faults 2`, the power also fails during the recovery.
+    /// Inject only power losses: after each system call that changes a file and after each reply,
+    /// with different unsynced changes surviving. With `--faults 2`, also during the recovery.
     #[arg(long, conflicts_with = "everywhere")]
     durability: bool,
     /// Start from these scenarios, without their random faults. By default, the base runs are
@@ -247,7 +247,7 @@ pub(super) fn run(
 }
 
 fn check_durability(args: &ExploreArgs, bases: &[Scenario]) -> Result<(), CliError> {
-    if args.durability && bases.iter().any(|base| base.cluster.crash_states().is_empty()) {
+    if args.durability && bases.iter().any(|base| base.cluster.with_crash_states(&[]).is_none()) {
         let error = CliError::usage("--durability needs machines with files");
         return Err(error.hint("leave it out: servers then crash during each write"));
     }
@@ -265,10 +265,7 @@ fn nothing_to_explore(args: &ExploreArgs, system: &System) -> CliError {
             .hint("allow `power-loss` in `faults.kinds` and in `--only-faults`");
     }
     CliError::usage("after the boot, no server that may lose power changes a file outside of /tmp")
-        .hint(
-            "add a workload that writes, or let one command wait until the boot is over: \
-             `run = \"VERIFY || exit 1; sleep 2; COMMAND; exec sleep inf\"`",
-        )
+        .hint("add a workload that writes, or test one command with `protosim crash -- COMMAND`")
 }
 
 /// The runs from which the exploration starts.

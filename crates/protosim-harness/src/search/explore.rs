@@ -8,9 +8,10 @@
 //! The number of schedules grows quickly with the number of faults. So a [`Stage`] with several
 //! faults has fewer fault points and fewer kinds of faults.
 //!
-//! An exploration of durability has only power losses: one at each crash point of each machine, for
-//! each of several states of its files. A further one strikes at each later crash point of that
-//! machine, and so during its recovery. ALICE (Pillai et al., OSDI 2014) finds bugs this way.
+//! An exploration of durability has only power losses: one at each crash point of each machine and
+//! after each of its replies, for each state of its files that the machine lists. A further one
+//! strikes at each later such moment, and so during its recovery. ALICE (Pillai et al., OSDI 2014)
+//! finds bugs this way.
 //!
 //! A *base* is one of the fault-free runs, and a *schedule* is a base with a list of faults. The
 //! command `explore` and `Sweep::explore` call [`explore`] with the bases.
@@ -25,7 +26,7 @@ use protosim_engine::run::{Outcome, Unfired, Verdict};
 use protosim_engine::scenario::{Action, Expect, NamedPacketFault, Overrides, Profile, Scenario};
 use protosim_engine::system::{Runner, System};
 
-use super::moments::{CrashPoint, Granularity, Moments, StepTimes};
+use super::moments::{Granularity, Moments, PowerCut, StepTimes};
 use super::parallel::in_order;
 
 /// How many later inputs of the receiver a packet may fall behind, one input at a time.
@@ -58,9 +59,9 @@ impl ScheduledFault {
 
 #[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord)]
 enum Change {
-    /// `state` is an index into the crash states of the cluster.
+    /// `state` is an index into the crash states of that moment.
     PowerLoss {
-        point: CrashPoint,
+        cut: PowerCut,
         state: usize,
     },
     Packet(PacketName, PacketFault),
@@ -297,8 +298,8 @@ impl<'a> Schedules<'a> {
     fn is_allowed(self, change: &Change) -> bool {
         let names = self.base.names();
         match change {
-            Change::PowerLoss { point, .. } => {
-                self.system.allows(&Fault::PowerLoss { nodes: names.name(point.node) })
+            Change::PowerLoss { cut, .. } => {
+                self.system.allows(&Fault::PowerLoss { nodes: names.name(cut.node) })
             }
             // A test allows either all faults of single packets, or none.
             Change::Packet(..) => self.system.allows(&Fault::DelayPacket {}),
@@ -310,16 +311,25 @@ impl<'a> Schedules<'a> {
 
     /// Runs `prefix`, and lists the faults that may follow it.
     fn successors(self, prefix: &[ScheduledFault]) -> Vec<ScheduledFault> {
-        let scenario = with_faults(self.system, self.base, prefix);
-        let moments = || Moments::new(&scenario, self.granularity);
+        let mut scenario = with_faults(self.system, self.base, prefix);
+        let is_about_durability = self.stage.target == Target::CrashPoints;
+        if is_about_durability && prefix.is_empty() {
+            // The base's own power losses must end as they will in the schedules.
+            set_crash_states(&mut scenario, &[]);
+        }
+        let moments = || {
+            let mut moments = Moments::new(&scenario, self.granularity);
+            moments.power_cuts = is_about_durability.then(Vec::new);
+            moments
+        };
         let (outcome, moments) = self.system.runner().run_watched(&scenario, moments);
         if outcome.finding().is_some() {
             return Vec::new();
         }
 
         let last = prefix.last();
-        if self.stage.target == Target::CrashPoints {
-            return power_losses(&moments, scenario.cluster.crash_states().len(), last);
+        if let Some(cuts) = &moments.power_cuts {
+            return power_losses(cuts, last);
         }
 
         let timeout = self.system.suspicion(&scenario);
@@ -341,29 +351,27 @@ impl<'a> Schedules<'a> {
     }
 }
 
-/// All power losses in a run, or those that may follow `last`. A scenario has one state for all.
-fn power_losses(
-    moments: &Moments,
-    states: usize,
-    last: Option<&ScheduledFault>,
-) -> Vec<ScheduledFault> {
-    let follows = |point: &CrashPoint, state| match last.map(|last| &last.change) {
-        Some(Change::PowerLoss { point: last, state: kept }) => {
-            (point.node, state) == (last.node, *kept) && point.at > last.at
-        }
+/// All power losses in a run, or those that may follow `last`.
+fn power_losses(cuts: &[PowerCut], last: Option<&ScheduledFault>) -> Vec<ScheduledFault> {
+    let follows = |cut: &&PowerCut| match last.map(|last| &last.change) {
+        Some(Change::PowerLoss { cut: last, .. }) => cut.node == last.node && cut.at > last.at,
         _ => true,
     };
 
     let mut faults = Vec::new();
-    for point in &moments.crash_points {
-        for state in 0..states {
-            if follows(point, state) {
-                let change = Change::PowerLoss { point: point.clone(), state };
-                faults.push(ScheduledFault { at: point.at, change });
-            }
+    for cut in cuts.iter().filter(follows) {
+        for state in 0..cut.states {
+            let change = Change::PowerLoss { cut: cut.clone(), state };
+            faults.push(ScheduledFault { at: cut.at, change });
         }
     }
     faults
+}
+
+fn set_crash_states(scenario: &mut Scenario, states: &[usize]) {
+    if let Some(cluster) = scenario.cluster.with_crash_states(states) {
+        scenario.cluster = cluster;
+    }
 }
 
 /// All faults of packets in a run.
@@ -425,18 +433,21 @@ fn with_faults(system: &System, base: &Scenario, faults: &[ScheduledFault]) -> S
     let mut scenario = base.clone();
     let names = scenario.names();
     let kinds = system.names().kinds;
+    let mut crash_states = Vec::new();
     for ScheduledFault { at, change } in faults {
         let (node, what, lasts) = match change {
             Change::Packet(name, fault) => {
                 scenario.packet_faults.push(NamedPacketFault::of(names, kinds, name, *fault));
                 continue;
             }
-            Change::PowerLoss { point, state } => {
+            Change::PowerLoss { cut, state } => {
                 let timeout = system.suspicion(base);
-                scenario.cluster = base.cluster.crash_states().swap_remove(*state);
+                crash_states.resize(cut.earlier, 0);
+                crash_states.push(*state);
+                set_crash_states(&mut scenario, &crash_states);
                 // The next power loss needs time to come.
                 scenario.duration = scenario.duration.plus(timeout.times(RECOVERY_TIMEOUTS));
-                let step = power_loss(point, names.name(point.node), timeout.percent(20));
+                let step = power_loss(cut, names.name(cut.node), timeout.percent(20));
                 scenario.steps.push(step.map(Action::Fault));
                 continue;
             }
@@ -462,8 +473,11 @@ fn with_faults(system: &System, base: &Scenario, faults: &[ScheduledFault]) -> S
     scenario
 }
 
-fn power_loss(point: &CrashPoint, node: Selector, lasts: Span) -> Step {
-    let on = point.trigger(node.clone());
-    let why = format!("power fails {}", point.words);
-    Step { lasts: StepDuration::For(lasts), why, ..Step::on(on, Fault::PowerLoss { nodes: node }) }
+fn power_loss(cut: &PowerCut, node: Selector, lasts: Span) -> Step {
+    let fault = Fault::PowerLoss { nodes: node.clone() };
+    let (step, moment) = match &cut.point {
+        Some(point) => (Step::on(point.trigger(node), fault), &*point.words),
+        None => (Step::at(cut.at.plus(Span::from_ns(1)), fault), "after a reply"),
+    };
+    Step { lasts: StepDuration::For(lasts), why: format!("power fails {moment}"), ..step }
 }

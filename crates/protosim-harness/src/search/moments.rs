@@ -66,6 +66,20 @@ impl CrashPoint {
     }
 }
 
+/// A moment at which an exploration of durability cuts the power: a step of a server that has ended
+/// at a crash point, or has replied to a client.
+#[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord)]
+pub(super) struct PowerCut {
+    pub(super) at: Time,
+    pub(super) node: NodeIndex,
+    /// `None` after a reply.
+    pub(super) point: Option<CrashPoint>,
+    /// The number of outcomes to try.
+    pub(super) states: usize,
+    /// The number of power losses that the node has had.
+    pub(super) earlier: usize,
+}
+
 /// When a step of a scenario began, and which nodes it affected.
 #[derive(Clone, Copy, Debug)]
 pub(super) struct StepStart {
@@ -95,6 +109,7 @@ impl Listener for StepTimes {
 struct Server {
     /// The number of writes in flight.
     writes: u32,
+    boots: usize,
     state: Option<String>,
     inputs: Vec<Time>,
     /// How often each description of a crash point has occurred.
@@ -111,6 +126,8 @@ pub(super) struct Moments {
     by_name: BTreeMap<PacketName, usize>,
     fault_points: Vec<FaultPoint>,
     pub(super) crash_points: Vec<CrashPoint>,
+    /// Counting their states is costly, so they are recorded only if this is `Some`.
+    pub(super) power_cuts: Option<Vec<PowerCut>>,
     have_faults_stopped: bool,
 }
 
@@ -147,6 +164,12 @@ impl Moments {
     fn after_step(&mut self, now: Time, node: NodeIndex, process: &dyn NodeView) {
         let server = &mut self.servers[node.index()];
         server.inputs.push(now);
+        if let Some(cuts) = &mut self.power_cuts
+            && let states @ 1.. = process.crash_states()
+        {
+            let earlier = server.boots.saturating_sub(1);
+            cuts.push(PowerCut { at: now, node, point: None, states, earlier });
+        }
         if self.granularity == Granularity::Changes {
             let state = process.state_text();
             if state == server.state {
@@ -187,12 +210,20 @@ impl Listener for Moments {
                 let server = &mut self.servers[write.node.index()];
                 server.writes = server.writes.saturating_sub(1);
             }
-            Notice::NodeBooted(node, _) if is_server(node) => self.servers[node.index()].writes = 0,
+            Notice::NodeBooted(node, _) if is_server(node) => {
+                self.servers[node.index()].writes = 0;
+                self.servers[node.index()].boots += 1;
+            }
             Notice::Event(node, event) if is_server(node) => {
                 let Some(words) = event.crash_point().map(Arc::<str>::from) else { return };
                 let nth = self.servers[node.index()].crash_points.entry(words.clone()).or_default();
                 *nth += 1;
-                self.crash_points.push(CrashPoint { at: now, node, words, nth: *nth });
+                let point = CrashPoint { at: now, node, words, nth: *nth };
+                // The events of a step are reported after the step itself.
+                if let Some(cut) = self.power_cuts.as_mut().and_then(|cuts| cuts.last_mut()) {
+                    cut.point = Some(point.clone());
+                }
+                self.crash_points.push(point);
             }
             // A node has handled one event. This is not a step of the scenario.
             Notice::AfterStep(node, process) if is_server(node) => {

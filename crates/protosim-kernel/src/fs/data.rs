@@ -18,6 +18,7 @@ use super::{disk, handle, host, is_assertions, mapping, node_of, usable};
 use crate::abi::*;
 use crate::call::{Call, Outcome};
 use crate::descriptors::FileId;
+use crate::event::FileChange;
 use crate::io;
 use crate::kernel::Kernel;
 use crate::process::Signal;
@@ -56,10 +57,15 @@ fn change(call: &mut Call<'_>, ino: Ino, edit: Edit) -> Result<(), Errno> {
     call.kernel.fs.tree.file(ino).check_edit(&edit)?;
     call.kernel.fs.notify(ino, IN_MODIFY);
     Vfs::of(call).mirror(ino, &edit);
-    record(call.kernel, ino, call.number, edit);
+    let syscall = call.number;
     if call.kernel.fs.tree[ino].is_on_disk() {
-        disk::crash_point(call.kernel, call.number, crate::Phase::After, ino);
+        let change = match edit {
+            Edit::Write(..) | Edit::Zero(_) => FileChange::Write(edit.range()),
+            Edit::Shrink(size) | Edit::Grow(size) => FileChange::Resize(size),
+        };
+        disk::crash_point(&mut Vfs::of(call), syscall, change, ino);
     }
+    record(call.kernel, ino, syscall, edit);
     Ok(())
 }
 

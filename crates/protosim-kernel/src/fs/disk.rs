@@ -7,15 +7,15 @@
 use std::collections::BTreeSet;
 use std::ops::Range;
 
-use super::FileSystem;
 use super::file::File;
 use super::image::{SECTOR, pieces};
 use super::power::Persistence;
 use super::tree::Ino;
+use super::{FileSystem, Vfs};
 use crate::abi::*;
 use crate::call::Call;
 use crate::clock::{MICROSECOND, MILLISECOND, Nanos};
-use crate::event::{CrashPoint, Event, Phase};
+use crate::event::{CrashPoint, Event, FileChange};
 use crate::kernel::Kernel;
 use crate::random::Seed;
 use crate::wait_queues::Channel;
@@ -34,9 +34,6 @@ pub enum DiskFault {
     WriteError,
     /// The next write-back fails as under [`WriteError`](Self::WriteError). That ends this fault.
     OneWriteError,
-    /// Up to three pages are free, and what programs free later. A write that does not fit is
-    /// partial, and then `ENOSPC` follows. Overwrites and renames still work.
-    Full,
     /// No sync and no write-back finishes.
     Hang,
     /// A sync of a file succeeds and does nothing. No program survives that, so it shows whether a
@@ -57,8 +54,8 @@ pub(crate) struct Disk {
     /// The time that a sync takes, in percent of the usual one.
     pub(crate) latency: u32,
     faults: BTreeSet<DiskFault>,
-    /// The number of used pages at which the disk is full under [`DiskFault::Full`].
-    limit: u64,
+    /// The number of used pages at which the disk is full, while a fault limits it.
+    limit: Option<u64>,
     /// The calls that the disk has failed, in phrases for a report.
     pub(crate) errors: BTreeSet<String>,
     /// Counts the power losses.
@@ -75,7 +72,7 @@ impl Default for Disk {
             spared: BTreeSet::new(),
             latency: 100,
             faults: BTreeSet::new(),
-            limit: CAPACITY,
+            limit: None,
             errors: BTreeSet::new(),
             boots: 0,
             is_at_crash_point: false,
@@ -92,8 +89,10 @@ impl Disk {
 impl FileSystem {
     /// The number of free pages in the volume of a node.
     pub(super) fn room(&self, ino: Ino) -> u64 {
-        let is_full = self.disk.has(DiskFault::Full) && self.tree[ino].is_on_disk();
-        let capacity = if is_full { self.disk.limit } else { CAPACITY };
+        let capacity = match self.disk.limit {
+            Some(limit) if self.tree[ino].is_on_disk() => limit,
+            Some(_) | None => CAPACITY,
+        };
         capacity.saturating_sub(self.tree.used)
     }
 }
@@ -101,16 +100,16 @@ impl FileSystem {
 pub(crate) fn set_fault(kernel: &mut Kernel, fault: DiskFault, is_on: bool) {
     let fs = &mut kernel.fs;
     kernel.wait_queues.notify(Channel::Anything);
-    if !is_on {
+    if is_on {
+        fs.disk.faults.insert(fault);
+    } else {
         fs.disk.faults.remove(&fault);
-        return;
     }
+}
 
-    let is_new = fs.disk.faults.insert(fault);
-    if is_new && fault == DiskFault::Full {
-        // Leave up to three pages free, so that the disk can also fill up in the middle of a write.
-        fs.disk.limit = fs.tree.used + kernel.seed.below(4, "room on disk", &[fs.tree.used]);
-    }
+pub(crate) fn limit_space(kernel: &mut Kernel, free_bytes: Option<u64>) {
+    let FileSystem { disk, tree, .. } = &mut kernel.fs;
+    disk.limit = free_bytes.map(|free| disk.limit.unwrap_or(tree.used + free / PAGE));
 }
 
 /// Notes that a call about a node fails because of the disk, and returns the error.
@@ -124,10 +123,15 @@ pub(super) fn fail(kernel: &mut Kernel, syscall: Sysno, ino: Ino, error: Errno) 
 
 /// Marks a moment at which a power loss has new possible outcomes. The machine then returns to the
 /// simulator, which may cut the power.
-pub(super) fn crash_point(kernel: &mut Kernel, syscall: Sysno, phase: Phase, ino: Ino) {
-    kernel.fs.disk.is_at_crash_point = true;
-    let point = CrashPoint { phase, syscall, path: kernel.fs.tree.display(ino) };
-    kernel.events.push(Event::CrashPoint(point));
+pub(super) fn crash_point(vfs: &mut Vfs<'_>, syscall: Sysno, change: FileChange, inode: Ino) {
+    let fs = &mut vfs.kernel.fs;
+    fs.disk.is_at_crash_point = true;
+    // A change is announced just before it is logged, while the file still has its old name.
+    let sequence = fs.tree.sequence + u64::from(change != FileChange::Sync);
+    let thread = vfs.caller.map(|caller| caller.tid);
+    let path = fs.tree.display(inode);
+    let point = CrashPoint { change, syscall, path, inode, sequence, thread };
+    vfs.kernel.events.push(Event::CrashPoint(Box::new(point)));
 }
 
 /// The key of the next random decision about a node: the hash of its first path, and a counter.

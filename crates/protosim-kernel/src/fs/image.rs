@@ -13,6 +13,8 @@ use crate::abi::*;
 /// The unit that a disk writes atomically.
 pub(super) const SECTOR: u64 = 512;
 
+const ZEROS: &[u8] = &[0; PAGE as usize];
+
 /// The contents of a regular file. Holes take no memory.
 #[derive(Clone, Debug, Default)]
 pub struct Image {
@@ -37,7 +39,35 @@ pub(super) const fn within(range: &Range<u64>, start: u64) -> Range<usize> {
     (range.start - start) as usize..(range.end - start) as usize
 }
 
+/// A hole equals a page of zeros.
+impl PartialEq for Image {
+    fn eq(&self, other: &Self) -> bool {
+        let is_equal = |number: &u64| {
+            let own = self.page(*number);
+            std::ptr::eq(own, other.page(*number)) || own == other.page(*number)
+        };
+        self.size == other.size && self.pages.keys().chain(other.pages.keys()).all(is_equal)
+    }
+}
+
+impl Eq for Image {}
+
 impl Image {
+    pub(super) fn page(&self, number: u64) -> &[u8] {
+        self.pages.get(&number).map_or(ZEROS, |page| &page[..])
+    }
+
+    pub(super) fn nonzero_pages(&self) -> impl Iterator<Item = (u64, &[u8])> {
+        let all = self.pages.iter().map(|(number, page)| (*number, &page[..]));
+        all.filter(|(_, page)| *page != ZEROS)
+    }
+
+    /// The number of bytes that are not zero.
+    #[must_use]
+    pub fn nonzero_bytes(&self) -> u64 {
+        self.parts().map(|(_, part)| part.iter().filter(|byte| **byte != 0).count() as u64).sum()
+    }
+
     /// The size in bytes, holes included.
     #[must_use]
     pub const fn size(&self) -> u64 {

@@ -28,6 +28,11 @@ impl Link {
     pub(super) fn new(directory: Ino, name: &[u8], node: Option<Ino>) -> Self {
         Self { directory, name: name.into(), node }
     }
+
+    pub(super) fn path(&self, tree: &Tree) -> String {
+        let directory = tree.display(self.directory);
+        format!("{}/{}", directory.trim_end_matches('/'), String::from_utf8_lossy(&self.name))
+    }
 }
 
 /// What one call has done to names. It reaches the disk as a whole, or not at all.

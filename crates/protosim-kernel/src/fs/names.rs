@@ -12,13 +12,24 @@ use super::{Node, Vfs, disk, handle, permissions, proc, sharing, status, usable}
 use crate::abi::*;
 use crate::call::{Call, Outcome};
 use crate::descriptors::Object;
+use crate::event::FileChange;
 
 /// Changes the names of the inode `subject`. Programs see that at once, but it reaches the disk
 /// later, so the simulator gets a chance to cut the power first.
 fn relink(call: &mut Call<'_>, subject: Ino, links: Vec<Link>) {
     // The observers come first, because they need the old names.
     if call.kernel.fs.tree[links[0].directory].is_on_disk() {
-        disk::crash_point(call.kernel, call.number, crate::Phase::After, subject);
+        let tree = &call.kernel.fs.tree;
+        let change = match &links[..] {
+            [_, new] => FileChange::Rename(new.path(tree)),
+            [old] if old.node.is_none() => FileChange::Remove(old.path(tree)),
+            [new] if matches!(call.number, Sysno::link | Sysno::linkat) => {
+                FileChange::Link(new.path(tree))
+            }
+            _ => FileChange::Create,
+        };
+        let syscall = call.number;
+        disk::crash_point(&mut Vfs::of(call), syscall, change, subject);
     }
     call.kernel.fs.publish_links(subject, &links);
     call.kernel.fs.notify_links(subject, &links);

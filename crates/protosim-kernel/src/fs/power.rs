@@ -14,10 +14,11 @@ use std::ops::Range;
 use xxhash_rust::xxh3::xxh3_64;
 
 use super::Vfs;
+use super::crash_states::{self, CrashState, Landed};
 use super::file::{Change, Edit, File, SIZE_MAX};
 use super::image::{Image, SECTOR, pieces, within};
 use super::journal::Operation;
-use super::tree::{Kind, ROOT, Tree};
+use super::tree::{Ino, Kind, ROOT, Tree};
 use crate::abi::*;
 use crate::clock::Nanos;
 use crate::kernel::Kernel;
@@ -40,7 +41,7 @@ pub struct Loss {
 }
 
 /// Which unsynced changes survive a power loss. Real file systems can show each of these.
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+#[derive(Clone, Debug, PartialEq, Eq)]
 pub enum Persistence {
     /// Those that the seed of the power loss draws.
     Random,
@@ -54,26 +55,34 @@ pub enum Persistence {
     Contents,
     /// All changes.
     Everything,
-}
-
-/// The kinds of unsynced changes that survive.
-#[derive(Clone, Copy, Debug)]
-struct Survivors {
-    names: bool,
-    sizes: bool,
-    bytes: bool,
+    /// One of the states that [`Machine::crash_states`](crate::Machine::crash_states) lists.
+    Chosen(CrashState),
 }
 
 impl Persistence {
-    /// `None` if the seed decides.
-    const fn survivors(self) -> Option<Survivors> {
+    /// The decisions about one file.
+    fn of_file(&self, ino: Ino, file: &File, seed: Seed, is_strict: bool) -> Draws {
+        let landed = match self {
+            Self::Random => return Draws::random(seed, file, is_strict),
+            Self::Nothing | Self::Names => Some(Landed::Nothing),
+            Self::Sizes => Some(Landed::Size),
+            Self::Contents | Self::Everything => None,
+            Self::Chosen(state) => {
+                state.files.iter().find(|lost| lost.inode == ino).map(|lost| lost.landed.clone())
+            }
+        };
+        Draws::fixed(seed, file, landed)
+    }
+
+    /// The number of changes of names that land.
+    fn of_journal(&self, journal: &[Operation], seed: Seed) -> usize {
         match self {
-            Self::Random => None,
-            Self::Nothing => Some(Survivors { names: false, sizes: false, bytes: false }),
-            Self::Names => Some(Survivors { names: true, sizes: false, bytes: false }),
-            Self::Sizes => Some(Survivors { names: true, sizes: true, bytes: false }),
-            Self::Contents => Some(Survivors { names: false, sizes: true, bytes: true }),
-            Self::Everything => Some(Survivors { names: true, sizes: true, bytes: true }),
+            Self::Random => cut(seed, journal.len(), "cut of journal", &[]),
+            Self::Nothing | Self::Contents => 0,
+            Self::Chosen(CrashState { undone_from: Some(first), .. }) => {
+                journal.partition_point(|operation| operation.sequence < *first)
+            }
+            Self::Names | Self::Sizes | Self::Everything | Self::Chosen(_) => journal.len(),
         }
     }
 }
@@ -117,7 +126,7 @@ impl Tear {
     }
 }
 
-/// The random decisions about one file.
+/// The decisions about one file.
 #[derive(Debug)]
 struct Draws {
     seed: Seed,
@@ -127,6 +136,10 @@ struct Draws {
     common: Option<usize>,
     /// Otherwise, the number of bytes that share one.
     unit: u64,
+    /// The sectors in this range have this cut instead.
+    exception: Option<(Range<u64>, usize)>,
+    /// The size at which a torn append ends.
+    torn_end: Option<u64>,
     /// The cut of the file's size.
     size: usize,
     tear: Option<Tear>,
@@ -135,15 +148,45 @@ struct Draws {
 }
 
 impl Draws {
-    fn new(seed: Seed, file: &File, persistence: Persistence, is_strict: bool) -> Self {
+    /// With `None`, all changes land.
+    fn fixed(seed: Seed, file: &File, landed: Option<Landed>) -> Self {
         let count = file.changes.len();
-        if let Some(survivors) = persistence.survivors() {
-            let size = if survivors.sizes { count } else { 0 };
-            let common = Some(if survivors.bytes { count } else { 0 });
-            let tear = None;
-            return Self { seed, count, common, unit: PAGE, size, tear, is_short: false };
+        let all = Self {
+            seed,
+            count,
+            common: Some(count),
+            unit: PAGE,
+            exception: None,
+            torn_end: None,
+            size: count,
+            tear: None,
+            is_short: false,
+        };
+        match landed {
+            None => all,
+            Some(Landed::Nothing) => Self { common: Some(0), size: 0, ..all },
+            Some(Landed::Size) => Self { common: Some(0), ..all },
+            Some(Landed::AllBut(range)) => Self { exception: Some((range, 0)), ..all },
+            Some(Landed::Only(range)) => {
+                Self { common: Some(0), exception: Some((range, count)), ..all }
+            }
+            Some(Landed::TornAt(offset)) => Self {
+                exception: Some((offset..SIZE_MAX, count - 1)),
+                torn_end: offset.is_multiple_of(PAGE).then_some(offset),
+                ..all
+            },
+        }
+    }
+
+    fn random(seed: Seed, file: &File, is_strict: bool) -> Self {
+        // The more blocks have changed, the less likely independent draws are to single one out.
+        if seed.below(3, "chosen state", &[]) == 0 && crash_states::changed_blocks(file).len() > 2 {
+            let mut states = crash_states::torn_states(file);
+            let index = seed.below(states.len() as u64, "torn state", &[]);
+            return Self::fixed(seed, file, Some(states.swap_remove(index as usize)));
         }
 
+        let count = file.changes.len();
         let point = cut(seed, count, "cut of file", &[]);
         // Prefer a late size, because an early one would cut off most appended data.
         let size = cut(seed, count, "cut of size", &[0]).max(cut(seed, count, "cut of size", &[1]));
@@ -169,13 +212,18 @@ impl Draws {
             }
         }
         let is_short = seed.below(3, "short append", &[]) == 0;
-        Self { seed, count, common, unit, size, tear, is_short }
+        Self { common, unit, size, tear, is_short, ..Self::fixed(seed, file, None) }
     }
 
     /// Splits a range into parts that each have one cut.
     fn parts(&self, range: Range<u64>) -> impl Iterator<Item = (Range<u64>, usize)> {
         let split = self.tear.map_or(0, |tear| tear.offset).clamp(range.start, range.end);
         pieces(range.start..split, SECTOR).chain(pieces(split..range.end, SECTOR)).map(|piece| {
+            if let Some((range, cut)) = &self.exception
+                && range.contains(&piece.start)
+            {
+                return (piece, *cut);
+            }
             let cut = match self.tear {
                 Some(tear) if tear.offset / SECTOR == piece.start / SECTOR => {
                     let is_new_side = (piece.start < tear.offset) == tear.has_start;
@@ -198,6 +246,9 @@ impl Draws {
         let before =
             earlier.iter().fold(file.disk.size, |size, change| change.edit.size_after(size));
         let after = last.edit.size_after(before);
+        if let Some(end) = self.torn_end {
+            return end.max(before);
+        }
         if !matches!(last.edit, Edit::Write(..)) || !self.is_short {
             return after;
         }
@@ -302,12 +353,7 @@ fn describe_loss(
 
 /// The paths that an operation changes. The last one of a rename is the new name.
 fn changed_paths(tree: &Tree, operation: &Operation) -> Vec<String> {
-    let paths = operation.links.iter().map(|link| {
-        let directory =
-            if link.directory == ROOT { String::new() } else { tree.display(link.directory) };
-        format!("{directory}/{}", String::from_utf8_lossy(&link.name))
-    });
-    paths.collect()
+    operation.links.iter().map(|link| link.path(tree)).collect()
 }
 
 /// The report's phrase for a lost change of names.
@@ -322,15 +368,11 @@ fn describe_undone(tree: &Tree, operation: &Operation) -> String {
 fn recover_names(
     tree: &mut Tree,
     seed: Seed,
-    persistence: Persistence,
+    persistence: &Persistence,
     is_strict: bool,
     spared: &BTreeSet<String>,
 ) -> Vec<Loss> {
-    let point = match persistence.survivors() {
-        Some(Survivors { names: true, .. }) => tree.journal.len(),
-        Some(Survivors { names: false, .. }) => 0,
-        None => cut(seed, tree.journal.len(), "cut of journal", &[]),
-    };
+    let point = persistence.of_journal(&tree.journal, seed);
     let kept = tree.with_dependencies(|index, operation| {
         if changed_paths(tree, operation).last().is_some_and(|path| spared.contains(path)) {
             return true;
@@ -437,13 +479,13 @@ pub(crate) fn lose_power(
 
         if !file.changes.is_empty() {
             let (image, phrase) =
-                recover(file, &Draws::new(seed, file, disk.persistence, is_strict));
+                recover(file, &disk.persistence.of_file(ino, file, seed, is_strict));
             tree.update(ino, |file| file.disk = image);
             damaged.extend(phrase.map(|phrase| (ino, path, phrase)));
         }
     }
 
-    let undone = recover_names(tree, seed, disk.persistence, is_strict, &disk.spared);
+    let undone = recover_names(tree, seed, &disk.persistence, is_strict, &disk.spared);
     remount(tree);
 
     let mut losses = Vec::new();

@@ -16,7 +16,7 @@ use crate::abi::*;
 use crate::call::{Call, OnSignal, Outcome, Stop};
 use crate::clock::{Nanos, SECOND};
 use crate::descriptors::FileId;
-use crate::event::Event;
+use crate::event::{Event, FileChange};
 use crate::kernel::Kernel;
 use crate::platform::Platform;
 use crate::process::Pid;
@@ -26,7 +26,7 @@ const DIRTY_EXPIRE: Nanos = 30 * SECOND;
 const WRITE_BACK_PERIOD: Nanos = 5 * SECOND;
 
 /// Beyond this many unsynced bytes in a file, or operations in the journal, changes are written
-/// back early. Linux does so too when its memory or its journal fills.
+/// back early, unless the disk hangs. Linux does so too when its memory or its journal fills.
 const WEIGHT_MAX: u64 = 1 << 26;
 const JOURNAL_MAX: usize = 4096;
 
@@ -112,7 +112,7 @@ impl Flush {
         // durable yet.
         self.is_ending = true;
         self.until = vfs.kernel.now() + 1;
-        disk::crash_point(vfs.kernel, self.syscall, crate::Phase::During, self.ino);
+        disk::crash_point(vfs, self.syscall, FileChange::Sync, self.ino);
         None
     }
 
@@ -159,7 +159,7 @@ pub(super) fn schedule(kernel: &mut Kernel) {
     let now = kernel.now();
     let fs = &mut kernel.fs;
     fs.syncs.next_write_back.get_or_insert(now + DIRTY_EXPIRE);
-    if fs.tree.journal.len() > JOURNAL_MAX {
+    if fs.tree.journal.len() > JOURNAL_MAX && !fs.disk.has(DiskFault::Hang) {
         fs.tree.commit(|index, _| index < JOURNAL_MAX / 2);
     }
 }
@@ -169,7 +169,7 @@ pub(super) fn mark_dirty(kernel: &mut Kernel, ino: Ino) {
     let now = kernel.now();
     kernel.fs.syncs.dirty.entry(ino).or_insert(now);
     schedule(kernel);
-    if kernel.fs.tree.file(ino).weight > WEIGHT_MAX {
+    if kernel.fs.tree.file(ino).weight > WEIGHT_MAX && !kernel.fs.disk.has(DiskFault::Hang) {
         disk::write_back(kernel, ino, u64::MAX);
     }
 }

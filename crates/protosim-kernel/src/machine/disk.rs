@@ -16,7 +16,7 @@ impl Machine {
     }
 
     /// Sets what power losses keep of the unsynced changes.
-    pub const fn set_persistence(&mut self, persistence: Persistence) {
+    pub fn set_persistence(&mut self, persistence: Persistence) {
         self.kernel.fs.disk.persistence = persistence;
     }
 
@@ -28,6 +28,15 @@ impl Machine {
     /// Starts or ends a fault of the disk.
     pub fn set_disk_fault(&mut self, fault: DiskFault, is_on: bool) {
         fs::set_fault(&mut self.kernel, fault, is_on);
+    }
+
+    /// Fills the disk up to `free_bytes`, rounded down to whole pages, unless it is limited already.
+    /// `None` ends the limit.
+    ///
+    /// A write that does not fit is partial, and then `ENOSPC` follows. Overwrites and renames
+    /// still work, and programs can use the space that they free.
+    pub fn limit_disk_space(&mut self, free_bytes: Option<u64>) {
+        fs::limit_space(&mut self.kernel, free_bytes);
     }
 
     /// Takes the phrases about the calls that the disk has failed, such as

@@ -68,9 +68,9 @@ fn full_disk_takes_a_part_of_an_append_as_on_linux() {
     let (mut guest, file) = with_file(0, 100);
     let (log, reserved) = (guest.open("a", O_APPEND), guest.open("b", 0));
     guest.call(Sysno::fallocate, &[reserved, 0, 0, 1 << 16]);
-    guest.machine.set_disk_fault(DiskFault::Full, true);
+    guest.machine.limit_disk_space(Some(8192));
     let count = guest.write(log, 0, 1 << 16, b'n').unwrap();
-    assert!(count < 1 << 16 && (100 + count).is_multiple_of(4096));
+    assert_eq!(100 + count, 3 * 4096);
     assert_eq!(guest.write(log, 0, 1, b'n'), Err(Errno::ENOSPC));
     assert_eq!(guest.try_call(Sysno::fallocate, &[file, 0, 0, 1 << 20]), Err(Errno::ENOSPC));
     let path = guest.place(0, b"d");
@@ -132,4 +132,23 @@ fn slow_disk_stretches_the_same_sync() {
         guest.machine.clocks().monotonic - start
     });
     assert!((50..=100).contains(&(slow / usual)), "{usual} and {slow}");
+}
+
+#[test]
+fn hanging_disk_writes_nothing_back_early() {
+    let (mut guest, file) = with_file(0, 100);
+    guest.machine.sync();
+    guest.machine.set_disk_fault(DiskFault::Hang, true);
+    // Both exceed what a working disk leaves unsynced.
+    for _ in 0..1100 {
+        guest.write(file, 0, 1 << 16, b'n').unwrap();
+    }
+    guest.name(Sysno::rename, &["a", "b"], &[]);
+    for _ in 0..2100 {
+        guest.name(Sysno::rename, &["b", "c"], &[]);
+        guest.name(Sysno::rename, &["c", "b"], &[]);
+    }
+    guest.machine.set_persistence(protosim_kernel::Persistence::Nothing);
+    guest.lose_power(0);
+    assert_eq!(files(&mut guest.machine), [("/data/a".to_owned(), vec![b'o'; 100])]);
 }

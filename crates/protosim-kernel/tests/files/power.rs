@@ -96,6 +96,32 @@ fn outcomes(old: &str, steps: &str, is_strict: bool) -> Vec<(String, Vec<String>
     (0..if is_strict { 100 } else { 200 }).map(outcome).collect()
 }
 
+/// The result of each state that a systematic search tries.
+fn chosen_outcomes(old: &str, steps: &str) -> BTreeSet<String> {
+    let mut snapshot = prepare(old, steps).machine;
+    let states = snapshot.crash_states(&|_| true);
+    let outcome = |state| {
+        let mut machine = snapshot.fork();
+        machine.set_persistence(Persistence::Chosen(state));
+        machine.lose_power(0);
+        describe(&files(&mut machine))
+    };
+    states.into_iter().map(outcome).collect()
+}
+
+#[test]
+fn searches_and_seeds_single_out_one_block_and_tear_long_writes() {
+    let chosen = chosen_outcomes("a 49152", "write a 0 49152");
+    for state in ["a[4096n 4096o 40960n]", "a[4096o 4096n 40960o]", "a[24576n 24576o]"] {
+        assert!(chosen.contains(state), "{state} is not in {chosen:?}");
+    }
+    assert!(chosen_outcomes("a 0", "write a 0 49152").contains("a[24576n]"));
+
+    let drawn = outcomes("a 49152", "write a 0 49152", false);
+    let drawn: BTreeSet<_> = drawn.into_iter().map(|(state, _)| state).collect();
+    assert!(drawn.intersection(&chosen).count() > chosen.len() / 2);
+}
+
 #[test]
 fn power_losses_leave_exactly_the_listed_states() {
     let mut differences = Vec::new();
@@ -113,6 +139,8 @@ fn power_losses_leave_exactly_the_listed_states() {
             assert!(listed("linux").all(|state| usual.contains(&state)), "{steps}: {usual:?}");
             continue;
         }
+        let chosen = chosen_outcomes(old, steps);
+        assert!(chosen.is_subset(&expected), "{steps}: {chosen:?}");
         let mut added = BTreeSet::new();
         for (state, losses) in
             outcomes(old, steps, true).into_iter().filter(|it| !usual.contains(&it.0))
@@ -237,6 +265,6 @@ fn a_power_loss_at_the_end_of_a_sync_keeps_what_it_is_told() {
         (Persistence::Contents, Vec::new()),
         (Persistence::Everything, file(b"xy")),
     ] {
-        assert_eq!(replace(4, persistence).1, expected, "{persistence:?}");
+        assert_eq!(replace(4, persistence.clone()).1, expected, "{persistence:?}");
     }
 }

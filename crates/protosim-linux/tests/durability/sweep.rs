@@ -94,19 +94,23 @@ impl Run {
         Ok(job)
     }
 
+    fn set_fault(&mut self, number: u64, is_on: bool) {
+        match number {
+            0 => self.machine.set_disk_fault(DiskFault::OneWriteError, is_on),
+            1 => self.machine.set_disk_fault(DiskFault::WriteError, is_on),
+            2 => self.machine.limit_disk_space(is_on.then_some(self.crash_points % 4 * 4096)),
+            3 => self.machine.set_disk_fault(DiskFault::ReadError, is_on),
+            _ => {}
+        }
+    }
+
     fn live_and_die(&mut self) -> Result<(), String> {
-        let faults = [
-            DiskFault::OneWriteError,
-            DiskFault::WriteError,
-            DiskFault::Full,
-            DiskFault::ReadError,
-        ];
-        let fault = faults.get(self.below(12) as usize).copied();
+        let fault = self.below(12);
         self.crash_points = 1 + self.below(20);
         let requests = self.below(6);
-        fault.inspect(|fault| self.machine.set_disk_fault(*fault, true));
+        self.set_fault(fault, true);
         let job = self.live(requests)?;
-        fault.inspect(|fault| self.machine.set_disk_fault(*fault, false));
+        self.set_fault(fault, false);
         self.report.extend(self.machine.disk_errors());
         let moment = self.stopped.take().unwrap_or_else(|| "at rest".to_owned());
         if self.below(2) == 0 {

@@ -17,6 +17,7 @@ use protosim_linux::Host;
 use crate::config::{Config, MachineConfig};
 use crate::dns::Zone;
 use crate::machine::provision;
+use crate::scenario::Keeps;
 
 /// What all nodes of one world share.
 #[derive(Clone, Debug)]
@@ -30,8 +31,8 @@ pub(crate) struct RunContext {
     pub(crate) age: Span,
     /// Whether each segment with data travels in two parts.
     pub(crate) splits_segments: bool,
-    /// Selects one of the random outcomes of each power loss.
-    pub(crate) power_loss_draw: u32,
+    /// Selects the outcome of each power loss.
+    pub(crate) keeps: Keeps,
     /// The bug that the command `mutate` plants, to see whether the test notices it.
     pub(crate) mutation: Option<Mutation>,
     /// While a failure shrinks: the longest wait for progress after the faults.
@@ -62,7 +63,7 @@ impl RunContext {
             nodes: config.names.servers + config.names.clients,
             age: Span::ZERO,
             splits_segments: false,
-            power_loss_draw: 0,
+            keeps: Keeps::default(),
             mutation: None,
             wait_max: None,
             failpoints: Vec::new(),

@@ -121,6 +121,7 @@ impl Node {
         let config = &self.run_context.config;
         let clients = address(config.names.servers)..address(self.run_context.nodes);
         let is_reply = !packet.data().is_empty() && clients.contains(&packet.to);
+        self.has_replied |= is_reply;
         if !config.load.reports_unsynced_replies || !is_reply {
             return None;
         }

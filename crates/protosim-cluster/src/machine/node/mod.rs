@@ -55,6 +55,8 @@ pub struct Node {
     /// Set if the last step has ended early, so that a fault can strike at a file operation or a
     /// code location. It describes that moment.
     pub(crate) crash_point: Option<String>,
+    /// Whether the last step has sent data to a client.
+    pub(crate) has_replied: bool,
     /// How often it has received [`NodeCommand::Exec`].
     pub executions: u32,
     /// The result of the last one.
@@ -104,6 +106,7 @@ impl Node {
             in_flight: Vec::new(),
             syscalls: RefCell::default(),
             crash_point: None,
+            has_replied: false,
             executions: 0,
             exec_job: None,
             execution: Execution::default(),
@@ -135,6 +138,7 @@ impl Node {
             in_flight: self.in_flight.clone(),
             syscalls: RefCell::default(),
             crash_point: self.crash_point.clone(),
+            has_replied: self.has_replied,
             execution: self.execution.clone(),
             screen: RefCell::default(),
             outages: self.outages.clone(),

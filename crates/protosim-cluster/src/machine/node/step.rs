@@ -8,7 +8,9 @@
 //! for which the scenario waits.
 
 use protosim_engine::engine::process::{Context, Input, MessageInfo, Process};
-use protosim_engine::engine::{Boot, Intervention, LocalTime, Mutation, NodeIndex, Span};
+use protosim_engine::engine::{
+    Boot, Incarnation, Intervention, LocalTime, Mutation, NodeIndex, Span,
+};
 use protosim_kernel::{Clocks, Packet};
 
 use super::{Blueprint, Message, Node, NodeCommand};
@@ -66,7 +68,10 @@ impl Process for Node {
     /// The engine calls this after a crash, which is a power loss of the machine.
     fn reboot(&mut self, _: &Blueprint, boot: &Boot) {
         let Machine { kernel, supervisor, .. } = &mut self.machine;
-        let seed = boot.seed.derive("power loss", self.run_context.power_loss_draw.into());
+        let keeps = &self.run_context.keeps;
+        let seed = boot.seed.derive("power loss", keeps.draw().into());
+        let earlier_losses = boot.incarnation.number() - Incarnation::FIRST.next().number();
+        kernel.set_persistence(keeps.persistence(kernel, earlier_losses as usize));
         supervisor.lose_power(kernel, seed.number());
         if self.run_context.mutation == Some(Mutation::DiskLost) {
             match self.run_context.kernel(boot.node, &supervisor.config, boot.seed) {
@@ -74,6 +79,9 @@ impl Process for Node {
                 Err(error) => supervisor.events.push(Event::Aborted(error.to_string())),
             }
             supervisor.lose_disk();
+        }
+        if let Some((percent, failure)) = boot.disk {
+            supervisor.intervene(kernel, UPTIME.as_ns(), Intervention::Disk { percent, failure });
         }
         kernel.reseed(boot.seed.number());
         self.local_replies.clear();
@@ -96,6 +104,7 @@ impl Process for Node {
         }
         self.set_clocks(now, context);
         self.crash_point = None;
+        self.has_replied = false;
         self.machine.supervisor.encountered.clear();
         self.share_volumes(context.node());
 

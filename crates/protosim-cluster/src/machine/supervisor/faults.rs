@@ -4,7 +4,7 @@
 //! The engine turns the start and the end of a fault into an `Intervention` for each target. Faults
 //! can overlap, so `stops` counts those that keep the *services*, the long-running programs, down.
 
-use protosim_engine::engine::disk::{HUNG, ORDINARY};
+use protosim_engine::engine::disk::HUNG;
 use protosim_engine::engine::{DiskFailureMode, Intervention, Span, WriteFault};
 use protosim_engine::format;
 use protosim_engine::run::intern;
@@ -110,12 +110,11 @@ impl Supervisor {
         }
     }
 
-    /// Cuts the power. That ends all programs, and all faults of the disk.
+    /// Cuts the power. That ends all programs. The faults of the disk last.
     pub(crate) fn lose_power(&mut self, kernel: &mut Machine, seed: u64) {
         // The most important loss comes first, but a report shows the last events of a step.
         let losses = kernel.lose_power(seed).into_iter().rev();
         self.events.extend(losses.map(Event::Lost));
-        set_disk(kernel, ORDINARY, DiskFailureMode::default());
         self.tasks.clear();
         self.facts.clear();
         self.stage = Stage::Stopped;
@@ -199,5 +198,6 @@ fn set_disk(kernel: &mut Machine, percent: u64, failure: DiskFailureMode) {
     kernel.set_disk_fault(DiskFault::Hang, percent == HUNG);
     kernel.set_disk_fault(DiskFault::ReadError, failure.reads);
     kernel.set_disk_fault(DiskFault::WriteError, failure.writes == Some(WriteFault::Failed));
-    kernel.set_disk_fault(DiskFault::Full, failure.writes == Some(WriteFault::Full));
+    let is_full = failure.writes == Some(WriteFault::Full);
+    kernel.limit_disk_space(is_full.then_some(failure.free.into()));
 }

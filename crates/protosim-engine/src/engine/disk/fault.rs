@@ -99,6 +99,8 @@ pub enum Corruption {
 pub struct DiskFailureMode {
     /// The fault of all writes.
     pub writes: Option<WriteFault>,
+    /// The bytes that programs can still allocate under [`WriteFault::Full`].
+    pub free: u32,
     /// Whether all reads fail.
     pub reads: bool,
     /// Whether reads of sectors that may become corrupt return one sector from the wrong place.
@@ -111,6 +113,7 @@ impl DiskFailureMode {
     pub fn and(self, other: Self) -> Self {
         Self {
             writes: other.writes.or(self.writes),
+            free: if other.writes.is_some() { other.free } else { self.free },
             reads: self.reads || other.reads,
             misreads: self.misreads || other.misreads,
         }
