@@ -14,6 +14,7 @@ use linearizability_cli::{CheckArgs, CheckRecord};
 use protosim_cluster::Cluster;
 use protosim_cluster::config::Flags;
 use protosim_cluster::scenario::Programs;
+use protosim_crash::{CrashArgs, CrashRecord};
 use protosim_diagnostic::Diagnostic;
 use protosim_engine::command;
 use protosim_engine::system::System;
@@ -33,6 +34,8 @@ const MAELSTROM: &str = "maelstrom";
 enum OwnCommand {
     /// Check a recorded history for linearizability or an isolation level.
     Check(Box<CheckArgs>),
+    /// Test the crash consistency of a command under kills, power losses and disk errors.
+    Crash(Box<CrashArgs>),
     /// Write a first protosim.toml, for a Compose file or a sample.
     Init {
         /// A sample to start from. Without a Compose file, the default is `store`.
@@ -119,6 +122,7 @@ fn protosim(words: Vec<OsString>) -> Result<ExitCode, CliError> {
 
     match cli::arguments(&matches) {
         OwnCommand::Check(args) => return check::run(&args),
+        OwnCommand::Crash(args) => return crate::crash::run(&args),
         OwnCommand::Init { kind } => init::run(kind)?,
         OwnCommand::Maelstrom => return Err(CliError::usage("`maelstrom` must be the first word")),
         OwnCommand::Schema { subject, config } => print(&schema_of(subject, config)?)?,
@@ -134,9 +138,10 @@ fn protosim(words: Vec<OsString>) -> Result<ExitCode, CliError> {
 fn schema_of(subject: SchemaSubject, config: ConfigArgs) -> Result<String, CliError> {
     Ok(match subject {
         SchemaSubject::Config => protosim_config::schema(REGISTRY),
-        SchemaSubject::Records => {
-            schema::records(&[|generator| generator.subschema_for::<CheckRecord>()])
-        }
+        SchemaSubject::Records => schema::records(&[
+            |generator| generator.subschema_for::<CheckRecord>(),
+            |generator| generator.subschema_for::<CrashRecord>(),
+        ]),
         SchemaSubject::Scenario => {
             // The schema lists the names of the cluster's machines.
             let flags = Flags { parameters: config.parameters, ..Flags::default() };

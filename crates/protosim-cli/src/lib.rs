@@ -11,6 +11,7 @@
 mod check;
 mod command;
 mod coverage;
+mod crash;
 mod environment;
 mod init;
 mod options;

@@ -24,6 +24,7 @@ use protosim_engine::engine::{Span, Time};
 use protosim_kernel::{Job, Machine};
 
 use self::graph::Graph;
+pub use self::runtime::call_site;
 
 /// A running machine to examine.
 #[derive(Debug)]

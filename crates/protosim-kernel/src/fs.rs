@@ -9,8 +9,8 @@
 //!
 //! - Storage: `tree` has the inodes, `image` the pages of a file, `extents` its reserved space, and
 //!   `disk` the latency and the faults.
-//! - Crash testing: `crash_states` lists the outcomes of a power loss, and `comparison` finds the
-//!   files that differ between two machines.
+//! - Crash testing: `crash_states` lists the outcomes of a power loss, `comparison` finds the
+//!   files that differ between two machines, and `footprint` the pages that programs depend on.
 //! - Where files come from: `layout` builds the first tree, `host` reads the real computer,
 //!   `overlay` copies container images lazily, `mount` and `sharing` add volumes, and `proc`
 //!   generates files.
@@ -25,6 +25,7 @@ mod data;
 mod disk;
 mod extents;
 mod file;
+mod footprint;
 mod host;
 mod image;
 pub(crate) mod inotify;
@@ -67,6 +68,7 @@ pub(crate) use data::{
 };
 pub use disk::DiskFault;
 pub(crate) use disk::{decay, limit_space, set_fault};
+pub use footprint::Footprint;
 pub use image::Image;
 pub(crate) use layout::{complete_image, create_directories, export, install, protect_root};
 pub(crate) use locks::{descriptor_closed, flock, lock_holders, lock_range};
@@ -100,6 +102,8 @@ pub(crate) struct FileSystem {
     /// Syncs in progress, and the files that await write-back.
     syncs: sync::Syncs,
     aio: aio::Aio,
+    /// It is empty unless the simulator has begun a recording.
+    footprint: Footprint,
     locks: locks::Locks,
     /// The inotify instances.
     watchers: inotify::Watchers,
@@ -123,6 +127,7 @@ impl FileSystem {
             disk: disk::Disk::default(),
             syncs: sync::Syncs::default(),
             aio: aio::Aio::default(),
+            footprint: Footprint::default(),
             locks: locks::Locks::default(),
             watchers: inotify::Watchers::default(),
             shares: sharing::Shares::default(),

@@ -90,7 +90,7 @@ fn hints_lead_to_a_test_of_one_command() {
     let file = "machines.m = { setup = 'echo old >f', run = 'echo new >f; exec sleep inf' }";
     let project = Project::new("server", file);
     let explore = "explore --durability --seeds 0..1 --max-failures 1 --jobs 1";
-    project.run(explore).has(exit::BAD_INPUT, &["wait until the boot is over"]);
+    project.run(explore).has(exit::BAD_INPUT, &["protosim crash -- COMMAND"]);
     project.edit_config("echo new", "test -s f || exit 1; sleep 2; echo new");
     project.run(explore).has(exit::CRASH, &["power loss", "exits with code 1"]);
 }

@@ -211,6 +211,11 @@ fn explore_cuts_the_power_after_each_call_and_during_the_recovery() {
         .has(exit::BAD_HISTORY, &["(power loss after `rename` of /data/new)"]);
     explore("rewrite", 1).exits(exit::OK);
     explore("rewrite", 2).has(exit::BAD_HISTORY, &["(power loss after `openat` of /data/k0)"]);
+
+    // With a single write, no call changes a file after the reply.
+    let steps = write("1ms", 1);
+    project.write("base.json", format!(r#"{{"format": 1, {workload}, "steps": [{steps}]}}"#));
+    explore("no", 1).has(exit::BAD_HISTORY, &["is undone"]);
 }
 
 #[test]

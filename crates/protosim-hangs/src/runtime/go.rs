@@ -47,6 +47,16 @@ pub(super) fn is_used_by(process: &ProcessStatus) -> bool {
     has_handlers && process.threads.len() > 1
 }
 
+/// Classifies a frame of machine code, which may lack its file, by the package of its function.
+pub(super) fn origin_by_name(frame: &Frame) -> Origin {
+    let root = frame.function.split(['/', '.']).next().unwrap_or_default();
+    if root == "golang" || STANDARD_PACKAGES.split(' ').any(|package| package == root) {
+        Origin::Runtime
+    } else {
+        Origin::Own
+    }
+}
+
 pub(super) fn goroutines(inspection: &mut Inspection, process: &ProcessStatus) -> Vec<Thread> {
     // `SIGQUIT` gives the same dump, but many servers use it for a graceful shutdown.
     let dump = inspection.output_after(process.pid, Signal::ABRT);

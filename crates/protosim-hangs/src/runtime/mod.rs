@@ -8,8 +8,10 @@ mod java;
 mod native;
 mod python;
 
+use protosim_kernel::platform::Frame;
 use protosim_kernel::{Inspection, ProcessStatus};
 
+use crate::stack::Stack;
 use crate::thread::{Thread, Wait};
 
 /// Whether the process may be stuck although none of its syscalls has been blocked for long.
@@ -37,6 +39,20 @@ pub(crate) fn threads(inspection: &mut Inspection, process: &ProcessStatus) -> V
         }
     }
     threads
+}
+
+/// The frame that best shows where a thread has made its current syscall: the innermost one of the
+/// program's own code, or else of a third-party library.
+pub fn call_site(inspection: &mut Inspection, tid: u32) -> Option<Frame> {
+    let script = Stack::new(inspection.python_stack(tid), python::origin);
+    if let Some((innermost, _)) = script.frames.first() {
+        return Some(script.site().unwrap_or(innermost).clone());
+    }
+
+    let frames = inspection.native_stack(tid);
+    let is_go = frames.iter().any(|frame| frame.function.starts_with("syscall."));
+    let stack = Stack::new(frames, if is_go { go::origin_by_name } else { native::origin });
+    stack.site().cloned()
 }
 
 fn read_u32(inspection: &mut Inspection, process: &ProcessStatus, address: u64) -> Option<u32> {

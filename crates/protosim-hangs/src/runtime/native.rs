@@ -145,7 +145,7 @@ fn infer_holders(
     }
 }
 
-fn origin(frame: &Frame) -> Origin {
+pub(super) fn origin(frame: &Frame) -> Origin {
     let function = frame.function.trim_start_matches('<');
     let has_prefix = |prefixes: &[&str]| prefixes.iter().any(|prefix| function.starts_with(prefix));
     if contains_any(&frame.file, RUNTIME_FILES) || has_prefix(RUNTIME_PREFIXES) {

@@ -52,11 +52,12 @@ use protosim_engine::system::System;
 
 pub use self::error::CliError;
 pub use self::flaky_search::flaky_search;
-use self::options::{ADVANCED, Jobs, SearchArgs, find_scenario};
-use self::output::Output;
-pub use self::output::{print, print_diagnostic};
+pub use self::options::Jobs;
+use self::options::{ADVANCED, SearchArgs, find_scenario};
+pub use self::output::{Output, print, print_diagnostic};
 use self::overrides::{OverrideArgs, ProfileName};
 pub use self::parse::parse;
+pub use self::seeds::parse_duration;
 
 /// How an executable presents the shared subcommands.
 #[derive(Clone, Copy, Debug)]

@@ -18,14 +18,16 @@ pub(super) const ADVANCED: &str = "Advanced";
 
 /// The number of threads.
 #[derive(Clone, Copy, Debug, Args)]
-pub(super) struct Jobs {
+pub struct Jobs {
     /// The number of threads. Defaults to the number of cores.
     #[arg(long, value_name = "N", value_parser = clap::value_parser!(u16).range(1..=1024))]
     jobs: Option<u16>,
 }
 
 impl Jobs {
-    pub(super) fn count(self) -> usize {
+    /// The number of threads.
+    #[must_use]
+    pub fn count(self) -> usize {
         self.jobs.map_or_else(parallel::cores, usize::from)
     }
 }

@@ -18,7 +18,7 @@ enum Format {
 
 /// The option `--format`.
 #[derive(Clone, Copy, Debug, Args)]
-pub(super) struct Output {
+pub struct Output {
     /// Print text, or one JSON object per line.
     #[arg(long, value_name = "FORMAT", default_value = "human")]
     format: Format,
@@ -26,7 +26,11 @@ pub(super) struct Output {
 
 impl Output {
     /// Writes a result to stdout, as a record or as text.
-    pub(super) fn print(self, record: &impl serde::Serialize, text: &str) -> Result<(), CliError> {
+    ///
+    /// # Errors
+    ///
+    /// If that fails.
+    pub fn print(self, record: &impl serde::Serialize, text: &str) -> Result<(), CliError> {
         match self.format {
             Format::Human => print(text),
             Format::Json => {

@@ -144,8 +144,12 @@ pub(super) fn parse_slice(text: &str) -> Result<Slice, String> {
     Err("expected auto, or slice:1/4 for the first of four slices".to_owned())
 }
 
-/// Parses a duration into nanoseconds of wall time.
-pub(super) fn parse_duration(text: &str) -> Result<u64, String> {
+/// Parses a duration into nanoseconds.
+///
+/// # Errors
+///
+/// If it is not a positive number with a unit.
+pub fn parse_duration(text: &str) -> Result<u64, String> {
     const UNITS: [(char, u64); 3] = [('s', 1), ('m', 60), ('h', 3_600)];
     let read = |(unit, seconds): (char, u64)| {
         let number: u64 = text.strip_suffix(unit)?.parse().ok()?;

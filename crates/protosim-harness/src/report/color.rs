@@ -54,7 +54,8 @@ impl Palette {
     }
 
     /// Paints the word that begins a report, such as `PASS`.
-    pub(crate) fn verdict(self, tone: Tone, word: &str) -> String {
+    #[must_use]
+    pub fn verdict(self, tone: Tone, word: &str) -> String {
         self.apply(tone.color().map(|color| color.on_default().bold()), word)
     }
 

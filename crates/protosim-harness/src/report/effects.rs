@@ -91,8 +91,7 @@ pub fn hint(effects: &Effects) -> Vec<Row> {
         "The workload never contacted a server. Check its command and its addresses.\n\
          If the servers generate their own load, remove the workload.\n\
          To look for flaky tests that need no server, pass `--only-faults delay`.\n\
-         Clients never crash. To crash one command, remove the workload, and give a machine\n\
-         `run = \"VERIFY || exit 1; sleep 2; COMMAND; exec sleep inf\"`."
+         Clients never crash. To crash one command, use `protosim crash -- COMMAND`."
     } else {
         "Run more seeds, or name kinds with `--only-faults`, so that every seed has one.\n\
          If the workload ends early, set `duration` to its length.\n\

@@ -168,7 +168,9 @@ impl Moments {
             && let states @ 1.. = process.crash_states()
         {
             let earlier = server.boots.saturating_sub(1);
-            cuts.push(PowerCut { at: now, node, point: None, states, earlier });
+            let last = self.crash_points.last();
+            let point = last.filter(|point| point.at == now && point.node == node).cloned();
+            cuts.push(PowerCut { at: now, node, point, states, earlier });
         }
         if self.granularity == Granularity::Changes {
             let state = process.state_text();
@@ -218,12 +220,7 @@ impl Listener for Moments {
                 let Some(words) = event.crash_point().map(Arc::<str>::from) else { return };
                 let nth = self.servers[node.index()].crash_points.entry(words.clone()).or_default();
                 *nth += 1;
-                let point = CrashPoint { at: now, node, words, nth: *nth };
-                // The events of a step are reported after the step itself.
-                if let Some(cut) = self.power_cuts.as_mut().and_then(|cuts| cuts.last_mut()) {
-                    cut.point = Some(point.clone());
-                }
-                self.crash_points.push(point);
+                self.crash_points.push(CrashPoint { at: now, node, words, nth: *nth });
             }
             // A node has handled one event. This is not a step of the scenario.
             Notice::AfterStep(node, process) if is_server(node) => {

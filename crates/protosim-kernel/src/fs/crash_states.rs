@@ -39,6 +39,18 @@ pub enum Landed {
     TornAt(u64),
 }
 
+impl Landed {
+    /// Whether only some sectors of a block have landed.
+    #[must_use]
+    pub const fn splits_block(&self) -> bool {
+        match self {
+            Self::Nothing | Self::Size => false,
+            Self::AllBut(range) | Self::Only(range) => range.end - range.start < PAGE,
+            Self::TornAt(offset) => !offset.is_multiple_of(PAGE),
+        }
+    }
+}
+
 /// A file that loses some of its unsynced changes.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct LostContents {
@@ -131,7 +143,10 @@ pub(super) fn torn_states(file: &File) -> Vec<Landed> {
         let first = start / unit + 1;
         let last = (end - 1) / unit;
         if first <= last {
-            let boundaries = BTreeSet::from([first, first.midpoint(last), last]);
+            let mut boundaries = BTreeSet::from([first.midpoint(last)]);
+            if unit == PAGE {
+                boundaries.extend([first, last]);
+            }
             states.extend(boundaries.iter().map(|boundary| Landed::TornAt(boundary * unit)));
             states.push(Landed::AllBut((first - 1) * unit..first * unit));
         }

@@ -42,6 +42,7 @@ pub(super) fn edit_cache(kernel: &mut Kernel, ino: Ino, edit: &Edit) {
 pub(super) fn record(kernel: &mut Kernel, ino: Ino, call: Sysno, edit: Edit) {
     edit_cache(kernel, ino, &edit);
     kernel.fs.publish_edit(ino, &edit);
+    kernel.fs.footprint.note_edit(ino, &edit);
     let tree = &mut kernel.fs.tree;
     if tree[ino].is_on_disk() {
         tree.sequence += 1;
@@ -123,6 +124,7 @@ pub(crate) fn read(
                     check_direct(call, id, ino, start, size)?;
                     disk::check_read(call, ino, &range)?;
                     call.kernel.fs.notify(ino, IN_ACCESS);
+                    call.kernel.fs.footprint.note_read(ino, &range);
                 }
                 mapping::read(call.platform, call.kernel.fs.tree.file(ino), range)
             }
@@ -242,6 +244,7 @@ pub(crate) fn lseek(call: &mut Call<'_>, descriptor: u64, offset: i64, whence: u
         && let Some(ino) = call.kernel.fs.tree.regular(&node)
     {
         Vfs::of(call).absorb_stores(ino, &(offset as u64..SIZE_MAX));
+        call.kernel.fs.footprint.expose(ino);
     }
 
     let tree = &call.kernel.fs.tree;

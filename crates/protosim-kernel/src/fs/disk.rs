@@ -34,6 +34,8 @@ pub enum DiskFault {
     WriteError,
     /// The next write-back fails as under [`WriteError`](Self::WriteError). That ends this fault.
     OneWriteError,
+    /// The same, except that no page at all is written.
+    OneTotalWriteError,
     /// No sync and no write-back finishes.
     Hang,
     /// A sync of a file succeeds and does nothing. No program survives that, so it shows whether a
@@ -170,6 +172,9 @@ pub(super) fn write_back(kernel: &mut Kernel, ino: Ino, sequence: u64) {
         return;
     }
 
+    if fs.disk.faults.remove(&DiskFault::OneTotalWriteError) {
+        return fs.tree.update(ino, |file| file.fail_write_back(sequence, |_| false));
+    }
     let fails =
         fs.disk.faults.remove(&DiskFault::OneWriteError) || fs.disk.has(DiskFault::WriteError);
     if !fails {

@@ -46,6 +46,7 @@ pub(crate) fn map(
         return Ok(Backing::Anonymous);
     }
 
+    call.kernel.fs.footprint.expose(ino);
     let file = call.kernel.fs.tree[ino].file().ok_or(Errno::ENODEV)?;
     if let Some(path) = &file.host_path {
         return Ok(Backing::Host(path.to_string(), offset));

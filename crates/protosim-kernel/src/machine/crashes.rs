@@ -3,7 +3,7 @@
 
 use super::Machine;
 use crate::event::Job;
-use crate::fs::{Contents, CrashState, Difference, comparison, crash_states};
+use crate::fs::{Contents, CrashState, Difference, Footprint, comparison, crash_states};
 
 impl Machine {
     /// The outcomes of a power loss at this moment that are worth trying, if only the files that
@@ -35,6 +35,16 @@ impl Machine {
     /// `visit`, parents first. This includes the unchanged files of an overlay.
     pub fn read_tree(&mut self, path: &str, visit: &mut dyn FnMut(&str, &Contents, u32)) {
         comparison::read_tree((&mut self.kernel, &mut *self.platform), path, visit);
+    }
+
+    /// Starts to record which pages of the existing files programs use.
+    pub fn begin_footprint(&mut self) {
+        self.kernel.fs.begin_footprint();
+    }
+
+    /// Ends that recording.
+    pub fn end_footprint(&mut self) -> Footprint {
+        self.kernel.fs.end_footprint()
     }
 
     /// Assigns further process IDs as if at least `count` processes had been created.

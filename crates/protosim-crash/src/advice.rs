@@ -1,0 +1,142 @@
+//! The words for each cause: what is wrong, how to fix it, and where it can happen.
+//!
+//! The claims about file systems follow the recordings of ext4, xfs and btrfs that `docs/linux.md`
+//! describes.
+
+use protosim_kernel::{CrashPoint, FileChange, Landed};
+
+use crate::diagnosis::{Cause, Diagnosis, Group};
+use crate::options::Test;
+use crate::oracle::Problem;
+use crate::scope::Scope;
+use crate::trial::Fault;
+
+const ATOMIC_REPLACEMENT: &str = "Write a temporary file in the same directory, `fsync` it, and";
+
+/// The explanation of a cause, and its fix. Calls are numbered from 1, as in the window.
+pub(crate) fn explain(diagnosis: &Diagnosis, points: &[CrashPoint], scope: &Scope) -> [String; 2] {
+    let path = scope.short(&diagnosis.path);
+    let directory = match diagnosis.path.rsplit_once('/').map(|(above, _)| scope.short(above)) {
+        Some(".") | None => "the working directory".to_owned(),
+        Some(other) => format!("the directory {other}"),
+    };
+    let [origin, opening] =
+        [diagnosis.origin, diagnosis.opening].map(|index| match points.get(index) {
+            Some(point) => format!("`{}` (call {})", point.syscall, index + 1),
+            None => "the exit".to_owned(),
+        });
+    match diagnosis.cause {
+        Cause::WriteInPlace => [
+            format!("{path} is changed in place, so for a while no complete version exists."),
+            format!("{ATOMIC_REPLACEMENT} rename it over {path}."),
+        ],
+        Cause::RemovedBeforeReplaced => [
+            format!("{opening} takes {path} away before its replacement is in place."),
+            format!("{ATOMIC_REPLACEMENT} rename it over {path}. For a backup, use a hard link."),
+        ],
+        Cause::IncompleteNewFile => [
+            format!("{path} has its final name before the work is complete."),
+            "Build it under a temporary name, `fsync` it, and rename it last.".to_owned(),
+        ],
+        Cause::Leftover => [
+            format!("{path} stays behind, and the next run does not cope with it."),
+            "If it is a lock, use `flock`, which ends with its process. Otherwise, discard it at \
+             the start, or give it a unique name."
+                .to_owned(),
+        ],
+        Cause::SeveralSteps => [
+            format!("{opening} commits a part of the work, and the rest follows separately."),
+            "Commit all of it in one transaction or with one rename, or let the next run detect \
+             and finish a partial change."
+                .to_owned(),
+        ],
+        Cause::NoSyncBeforeRename => [
+            format!("The name {path} can reach the disk before the file's contents do."),
+            format!("`fsync` the file after {origin}, and before {opening}."),
+        ],
+        Cause::NoFileSync => [
+            format!("{path} is not synced, although {opening} relies on its contents."),
+            format!("`fsync` {path} after writing it, and before {opening}."),
+        ],
+        Cause::NoDirectorySync => [
+            format!("{origin} can be undone, because its directory is not synced."),
+            format!("Open and `fsync` {directory} after {origin}, and before {opening}."),
+        ],
+        Cause::TornWrite => [
+            format!("Until {path} is synced, any part of the writes to it can be missing."),
+            "Never overwrite data that is still needed, `fsync` new data before writing what \
+             refers to it, and let recovery discard what fails a checksum. For a small file, \
+             rename a synced copy over it."
+                .to_owned(),
+        ],
+        Cause::IgnoredError => [
+            format!("{opening} does not complete, but the command reports success."),
+            "Check the result of every write, flush, `fsync` and `close`, and continue a short \
+             write. Never retry a failed `fsync`: Linux has already dropped the data."
+                .to_owned(),
+        ],
+        Cause::MishandledError => [
+            format!(
+                "The command notices that {opening} fails, but does not restore the old state."
+            ),
+            "After an error, undo partial writes, and do not rename, remove or commit anything \
+             that depends on them."
+                .to_owned(),
+        ],
+    }
+}
+
+/// The file systems on which the example of a group can happen.
+pub(crate) fn file_systems(group: &Group<'_>) -> &'static str {
+    let Diagnosis { cause, origin, opening, .. } = group.diagnosis;
+    let state = match &group.example.trial.fault {
+        Fault::PowerLoss(state) => state,
+        Fault::Kill | Fault::FullDisk(_) | Fault::IoError { .. } => return "Any file system.",
+    };
+    let mut between = group.example.points.iter().take(opening).skip(origin);
+    match (cause, state.files.first().map(|file| &file.landed)) {
+        (Cause::NoSyncBeforeRename, _) => {
+            "ext4, xfs and btrfs. ext4 starts writing when a rename replaces a file, which \
+             narrows the window but does not close it."
+        }
+        (Cause::NoDirectorySync, _) if between.any(|point| point.change == FileChange::Sync) => {
+            "btrfs. On ext4 and xfs, the later sync of another file may save the name too."
+        }
+        (_, Some(Landed::Size)) => "ext4, which can save a file's size before its contents.",
+        (_, Some(landed)) if landed.splits_block() => {
+            "ext4 and xfs, on a disk that writes only 512 bytes atomically."
+        }
+        (_, Some(Landed::TornAt(_) | Landed::AllBut(_) | Landed::Only(_))) => {
+            "ext4 and xfs, and less often btrfs."
+        }
+        (_, Some(Landed::Nothing) | None) => "ext4, xfs and btrfs.",
+    }
+}
+
+/// How to tell the test that the tool does not promise what has failed.
+pub(crate) fn hint(group: &Group<'_>, test: &Test) -> Option<&'static str> {
+    let Diagnosis { cause, path, .. } = &group.diagnosis;
+    let problem = group.example.problem;
+    if *cause == Cause::Leftover {
+        return Some("If users are meant to remove it, pass that command as `--recover`.");
+    }
+    if test.args.state.is_some() {
+        let is_partial = problem == Problem::NeitherOldNorNew && *cause == Cause::SeveralSteps;
+        return is_partial.then_some("If a second try is meant to finish it, pass `--partial`.");
+    }
+
+    // A program that empties a file cannot repair it, unless it has synced a copy.
+    let points = &group.example.points;
+    let is_emptied =
+        points.iter().any(|point| point.path == *path && point.change == FileChange::Resize(0));
+    let has_sync = points.iter().any(|point| point.change == FileChange::Sync);
+    let may_recover = matches!(
+        cause,
+        Cause::WriteInPlace | Cause::TornWrite | Cause::SeveralSteps | Cause::NoFileSync
+    ) && (has_sync || !is_emptied);
+    (may_recover && !matches!(problem, Problem::SecondTryFails | Problem::OriginalLost)).then_some(
+        "Files were compared byte for byte. If the tool repairs them when it opens them, as \
+         databases do, pass `--state` with a command that prints the data. To leave out a log, \
+         pass `--ignore PATH`.",
+    )
+}

@@ -1,0 +1,100 @@
+//! The files of a machine, as their differences from the state before the command.
+
+use std::collections::{BTreeMap, BTreeSet};
+use std::path::Path;
+
+use protosim_engine::format::counted;
+use protosim_kernel::{Contents, Difference, Machine};
+
+use crate::scope::{Role, Scope};
+
+#[derive(Clone, Debug, Default)]
+pub(crate) struct Disk {
+    /// The paths with data that have changed.
+    pub(crate) changes: BTreeMap<String, Difference>,
+    /// All new paths, including temporary ones.
+    pub(crate) created: BTreeSet<String>,
+    /// Disks with the same hash get the same verdict. It is zero if nothing has changed.
+    pub(crate) hash: u128,
+    /// The part of that hash that covers temporary files.
+    pub(crate) scratch_hash: u128,
+}
+
+impl Disk {
+    pub(crate) fn of(machine: &mut Machine, baseline: &mut Machine, scope: &Scope) -> Self {
+        let mut disk = Self::default();
+        let is_ignored = |path: &str| scope.role(path) == Role::Ignored;
+        for mut difference in machine.fork().differences(baseline, &is_ignored) {
+            if difference.before.is_none() {
+                disk.created.insert(difference.path.clone());
+            }
+            if scope.role(&difference.path) == Role::Data {
+                disk.hash ^= difference.digest();
+                disk.changes.insert(difference.path.clone(), difference);
+            } else {
+                // A PID file may be empty or complete. Other contents of scratch files do not count.
+                difference.after.take_if(|after| size(after) > 0);
+                disk.scratch_hash ^= difference.digest();
+            }
+        }
+        disk.hash ^= disk.scratch_hash;
+        disk
+    }
+
+    /// A file that is removed although its successor in `new`, such as a compressed or moved copy,
+    /// is incomplete. The two have the same name up to the first dot.
+    pub(crate) fn lost_original(&self, new: &Self) -> Option<&str> {
+        let incomplete = new
+            .changes
+            .values()
+            .filter(|file| file.before.is_none() && self.at(file) != file.after.as_ref());
+        let prefixes: BTreeSet<_> =
+            incomplete.map(|file| Path::new(&file.path).file_prefix()).collect();
+        let lost = self.changes.values().find(|file| {
+            matches!((&file.before, &file.after), (Some(Contents::File(_)), None))
+                && prefixes.contains(&Path::new(&file.path).file_prefix())
+                && self.changes.values().all(|other| other.after != file.before)
+        })?;
+        Some(&lost.path)
+    }
+
+    /// What this disk has at the path of another disk's `change`.
+    pub(crate) fn at<'a>(&'a self, change: &'a Difference) -> Option<&'a Contents> {
+        self.changes.get(&change.path).map_or(change.before.as_ref(), |own| own.after.as_ref())
+    }
+}
+
+const fn size(contents: &Contents) -> u64 {
+    if let Contents::File(image) = contents { image.size() } else { 0 }
+}
+
+/// Whether `found` can be a third result of a command that has produced `one` and `other`, which
+/// differ in timestamps or random bytes. Truncated and zeroed files cannot.
+pub(crate) fn resembles(found: &Contents, one: &Contents, other: &Contents) -> bool {
+    let (Contents::File(found), Contents::File(one), Contents::File(other)) = (found, one, other)
+    else {
+        return std::mem::discriminant(found) == std::mem::discriminant(one);
+    };
+    // A full disk cuts a file at the end of a block.
+    if found.size() < one.size().min(other.size()) && found.size().is_multiple_of(4096) {
+        return false;
+    }
+    let [found, one, other] = [found, one, other].map(protosim_kernel::Image::nonzero_bytes);
+    let tolerance = 2 * one.abs_diff(other) + one / 16 + 8;
+    found > 0 && found + tolerance >= one.min(other)
+}
+
+/// A few words about contents, such as `12 bytes`.
+pub(crate) fn describe(contents: Option<&Contents>) -> String {
+    match contents {
+        None => "missing".to_owned(),
+        Some(Contents::File(image)) if image.size() == 0 => "empty".to_owned(),
+        Some(Contents::File(image)) if image.nonzero_bytes() == 0 => {
+            counted(image.size(), "zero byte")
+        }
+        Some(Contents::File(image)) => counted(image.size(), "byte"),
+        Some(Contents::Directory) => "a directory".to_owned(),
+        Some(Contents::Link(target)) => format!("a link to {target}"),
+        Some(Contents::Special) => "a special file".to_owned(),
+    }
+}

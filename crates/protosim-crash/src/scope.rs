@@ -1,0 +1,99 @@
+//! Decides which paths hold the user's data, and which are scratch space or caches.
+
+use std::path::{Component, Path, PathBuf};
+
+use protosim_kernel::Command;
+
+const TEMPORARY: [&str; 4] = ["/tmp", "/var/tmp", "/run", "/dev"];
+
+/// The role of a path.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(crate) enum Role {
+    /// Faults damage it, and its contents are checked.
+    Data,
+    /// Only its existence matters, because it may be a lock that blocks a second try.
+    Temporary,
+    /// It has no crash points, and is never compared.
+    Ignored,
+}
+
+#[derive(Clone, Debug)]
+pub(crate) struct Scope {
+    /// The working directory.
+    pub(crate) directory: String,
+    /// Directories with their roles. The longest one that contains a path decides.
+    roots: Vec<(String, Role)>,
+}
+
+impl Scope {
+    /// `overlays` are the directories of the host, which hold data even below `/tmp`.
+    pub(crate) fn new(command: &Command, overlays: &[String], ignored: &[PathBuf]) -> Self {
+        let directory = command.directory.clone();
+        let variable = |name: &str| {
+            let (_, value) = command.environment.iter().find(|(key, _)| key == name)?;
+            value.starts_with('/').then(|| absolute(&directory, Path::new(value)))
+        };
+
+        let mut roots: Vec<_> = overlays.iter().map(|path| (path.clone(), Role::Data)).collect();
+        roots.extend(TEMPORARY.map(|path| (path.to_owned(), Role::Temporary)));
+        roots.extend(variable("TMPDIR").map(|path| (path, Role::Temporary)));
+        roots.extend(variable("XDG_CACHE_HOME").map(|path| (path, Role::Ignored)));
+        roots.extend(variable("HOME").map(|path| (path, Role::Data)));
+        // The `go` command counts each of its runs there.
+        roots.extend(variable("HOME").map(|home| (home + "/.config/go/telemetry", Role::Ignored)));
+        roots.push((directory.clone(), Role::Data));
+        roots.extend(ignored.iter().map(|path| (absolute(&directory, path), Role::Ignored)));
+        // The sort is stable, so the later one of two equal paths wins.
+        roots.sort_by_key(|(path, _)| path.len());
+        Self { directory, roots }
+    }
+
+    pub(crate) fn role(&self, path: &str) -> Role {
+        let mut roots = self.roots.iter().rev();
+        let found = roots.find_map(|(root, role)| Some((below(root, path)?, *role)));
+        let (rest, role) = found.unwrap_or((path, Role::Data));
+        if role != Role::Ignored && !rest.split('/').any(is_cache) {
+            return role;
+        }
+        // Ignoring a directory above the working directory would hide that one too.
+        if below(path, &self.directory).is_some() { Role::Temporary } else { Role::Ignored }
+    }
+
+    /// Whether a path is in the working directory.
+    pub(crate) fn is_local(&self, path: &str) -> bool {
+        below(&self.directory, path).is_some()
+    }
+
+    /// A path as the user would write it.
+    pub(crate) fn short<'a>(&self, path: &'a str) -> &'a str {
+        match below(&self.directory, path) {
+            Some("") => ".",
+            Some(rest) => rest,
+            None => path,
+        }
+    }
+}
+
+/// Such as `.cache`, `.ruff_cache` and `__pycache__`, and the debug logs of npm.
+fn is_cache(name: &str) -> bool {
+    matches!(name, "__pycache__" | "_logs") || name.starts_with('.') && name.ends_with("cache")
+}
+
+/// The rest of `path`, if it is `directory` or lies below it.
+fn below<'a>(directory: &str, path: &'a str) -> Option<&'a str> {
+    let rest = path.strip_prefix(directory.trim_end_matches('/'))?;
+    if rest.is_empty() { Some(rest) } else { rest.strip_prefix('/') }
+}
+
+/// Resolves `.` and `..` without the file system, because the path may not exist yet.
+fn absolute(directory: &str, path: &Path) -> String {
+    let mut result = PathBuf::new();
+    for component in Path::new(directory).join(path).components() {
+        if component == Component::ParentDir {
+            result.pop();
+        } else {
+            result.push(component);
+        }
+    }
+    result.to_string_lossy().into_owned()
+}
