@@ -105,6 +105,10 @@ pub(crate) struct Group {
     pub(crate) grace: Option<Spanned<Span>>,
     /// Whether a deploy starts the new programs while the old ones still finish their work.
     pub(crate) overlap: Option<Spanned<bool>>,
+    /// Whether restarts may resume a saved process. It sees an earlier time until it first uses the
+    /// network or waits.
+    #[serde(default)]
+    pub(crate) warm_start: bool,
     /// How to know that the machine is ready. All conditions must hold.
     #[serde(default)]
     pub(crate) ready: Ready,

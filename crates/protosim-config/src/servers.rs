@@ -75,6 +75,7 @@ impl<'a> Builder<'a> {
             run: services(server, &mut scope)?,
             upgrade: scope.programs(table.upgrade.as_ref())?,
             ready: readiness(table, &scope)?,
+            starts_warm: table.warm_start,
             restarts: table.restart,
             may_panic: table.restart,
             children_may_crash: table.children_may_crash,

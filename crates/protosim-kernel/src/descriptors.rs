@@ -75,7 +75,7 @@ impl OpenFile {
 pub(crate) struct OpenFiles {
     files: Tracked<FileId, OpenFile>,
     /// The number of files ever opened, which is also the latest ID.
-    opened: u64,
+    pub(crate) opened: u64,
 }
 
 impl OpenFiles {

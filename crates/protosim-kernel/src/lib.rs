@@ -67,4 +67,5 @@ pub use process::interleaving::{Burst, ThreadAction, ThreadStep};
 pub use process::schedule::Strategy;
 pub use process::scheduler::ContextSwitches;
 pub use process::waits::{BlockedCall, ProcessStatus, ThreadStatus, WaitTarget};
+pub use process::warm_start::WarmStart;
 pub use process::{Core, HeldThread, Overtaker, Signal, TracedThread, Tracee, Tracer, TurnRecord};

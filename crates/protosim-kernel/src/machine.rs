@@ -21,6 +21,7 @@ use crate::event::{Event, Exit, Job};
 use crate::kernel::Kernel;
 use crate::net::{self, Packet};
 use crate::platform::Platform;
+use crate::process::warm_start::{self, WarmStart};
 use crate::process::{self, Signal, exec, exit, scheduler};
 use crate::random::Seed;
 use crate::wait_queues::Channel;
@@ -133,6 +134,22 @@ impl Machine {
         Ok(job)
     }
 
+    /// As [`start`](Self::start), but the program does not depend on the seed or on the time until
+    /// it first uses the network, waits, or opens a newer file. Its clocks then jump ahead.
+    ///
+    /// # Errors
+    ///
+    /// If the program cannot be loaded.
+    pub fn start_warm(&mut self, command: &Command, origin: WarmStart) -> Result<Job, Error> {
+        self.jobs += 1;
+        let job = Job(self.jobs);
+        warm_start::begin(&mut self.kernel, job, origin);
+        warm_start::within(&mut self.kernel, job, |kernel| {
+            exec::start(kernel, &mut *self.platform, job, command)
+        })?;
+        Ok(job)
+    }
+
     /// Appends bytes to the standard input of a job.
     pub fn write_input(&mut self, job: Job, bytes: &[u8]) {
         self.kernel.wait_queues.notify(Channel::Input(job));
@@ -162,6 +179,7 @@ impl Machine {
     /// Ends all processes of a job with `SIGKILL`. The kernel closes their sockets, and keeps the
     /// data that they have not synced.
     pub fn kill(&mut self, job: Job) {
+        self.kernel.tasks.warm_starts.remove(&job);
         for pid in self.kernel.tasks.of_job(job) {
             exit::end_process(
                 &mut self.kernel,

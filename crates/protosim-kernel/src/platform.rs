@@ -218,6 +218,10 @@ pub trait Platform: Debug {
     /// Makes an empty address space.
     fn create(&mut self) -> Space;
 
+    /// Says that later requests for a [new](Self::create) address space are unlikely to repeat
+    /// those for an earlier one. This is a hint for caches, and changes no reply.
+    fn end_start(&mut self, _: Space) {}
+
     /// Makes a copy of an address space, as `fork` does.
     fn fork(&mut self, space: Space) -> Space;
 

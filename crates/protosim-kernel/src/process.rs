@@ -8,7 +8,8 @@
 //!
 //! - Running: `scheduler` is the main loop, and picks from the `run_queue`, which `audit` checks.
 //!   `futex` and `time` put threads to sleep.
-//! - Life cycle: `fork`, `exec` with the loader `elf`, `exit`, `groups` and `pidfd`.
+//! - Life cycle: `fork`, `exec` with the loader `elf`, `exit`, `groups` and `pidfd`. `linking` and
+//!   `warm_start` make the starts of a program equal, so that the platform can skip them.
 //! - Memory: `memory` has the syscalls, `address_space` the table of mappings, and `segments`
 //!   System V shared memory.
 //! - Signals: `signal` queues them, `delivery` acts on them, and `signal_calls` has the syscalls.
@@ -38,6 +39,7 @@ pub(crate) mod identity;
 pub(crate) mod inspection;
 pub(crate) mod interleaving;
 pub(crate) mod limits;
+mod linking;
 pub(crate) mod memory;
 mod operand;
 mod overtaking;
@@ -58,6 +60,7 @@ pub(crate) mod time;
 mod tracee;
 mod tracing;
 pub(crate) mod waits;
+pub(crate) mod warm_start;
 
 use std::collections::BTreeMap;
 use std::ops::Range;
@@ -110,6 +113,8 @@ pub(crate) struct Process {
     environment: Range<u64>,
     /// The auxiliary vector that its program has started with.
     auxiliary: Vec<u8>,
+    /// Present while its dynamic linker runs with placeholders.
+    linking: Option<Box<linking::Linking>>,
     /// Whether it has called `execve` since it was forked.
     has_executed: bool,
     space: Space,
@@ -264,6 +269,8 @@ pub(crate) struct Tasks {
     created: u32,
     /// The threads that wait on futexes.
     futex_queues: BTreeMap<Waiter, Pid>,
+    /// The jobs that are in a warm start.
+    pub(crate) warm_starts: BTreeMap<Job, warm_start::Starting>,
     /// Counts futex waits, so that waiters can be woken in FIFO order.
     waits: u64,
     /// The threads that futex wakeups have reached. Only the analysis of a hang records them.

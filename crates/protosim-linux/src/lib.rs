@@ -73,6 +73,8 @@ pub struct Options {
     pub coverage: Option<Arc<Coverage>>,
     /// See [`Host::cached`].
     pub boot_cache: Option<BootCache>,
+    /// Whether a start that repeats an earlier one resumes a saved process. It changes no run.
+    pub saves_starts: bool,
 }
 
 /// Where boots are kept for later commands.
@@ -105,6 +107,7 @@ impl Default for Options {
             compute_limit: Duration::from_secs(20),
             coverage: None,
             boot_cache: None,
+            saves_starts: true,
         }
     }
 }

@@ -65,7 +65,7 @@ pub(crate) use self::arch::migration;
 use self::code::Code;
 use self::files::HostFiles;
 use self::key::Key;
-use self::memo::{Archive, Memo, Memoized};
+use self::memo::{Archive, Memo, Memoized, Replies};
 use self::platform::Processes;
 use self::pool::Pool;
 use self::shared_memory::SharedMemory;
@@ -77,6 +77,9 @@ use crate::{DeterminismWarning, Error, HostView, Options, Pattern, SpinLoop, Sur
 /// The executable that `build.rs` has compiled from `stub/`.
 const STUB: &[u8] = include_bytes!(concat!(env!("OUT_DIR"), "/stub"));
 
+/// The bytes of one generation of the replies of starts. A large Python program needs 3 MB.
+const START_REPLIES: usize = 16 << 20;
+
 #[derive(Debug)]
 pub(crate) struct Host {
     options: Rc<Options>,
@@ -84,6 +87,8 @@ pub(crate) struct Host {
     files: Rc<RefCell<HostFiles>>,
     code: Rc<RefCell<Code>>,
     memo: Rc<RefCell<Memo>>,
+    /// What programs have done during their starts.
+    start_replies: Rc<RefCell<Replies>>,
     /// A memory file with [`STUB`].
     executable: File,
     /// Only machines keep this alive, so the thread is free to move while there are none.
@@ -109,6 +114,7 @@ impl Host {
             files: Rc::new(RefCell::new(HostFiles::new(Arc::clone(&view)))),
             code: Rc::new(RefCell::new(Code::new(options.coverage.clone())?)),
             memo: Rc::new(RefCell::new(Memo::new())),
+            start_replies: Rc::new(RefCell::new(Replies::new(START_REPLIES))),
             options: Rc::new(options),
             view,
             executable,
@@ -132,7 +138,13 @@ impl Host {
 
     pub(crate) fn platform(&self) -> Result<Box<dyn Platform>, Error> {
         let (stub, shared) = self.first_stub()?;
-        let processes = Processes::new(stub, shared, Rc::clone(&self.files), Rc::clone(&self.code));
+        let processes = Processes::new(
+            stub,
+            shared,
+            Rc::clone(&self.files),
+            Rc::clone(&self.code),
+            Rc::clone(&self.start_replies),
+        );
         Ok(Box::new(Memoized::new(&self.memo, processes)))
     }
 

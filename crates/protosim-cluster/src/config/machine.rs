@@ -61,6 +61,8 @@ pub struct MachineConfig {
     pub grace: Option<Span>,
     /// Whether new programs may start while the old ones use their grace period.
     pub overlaps: bool,
+    /// Whether its restarts, or its suite, may begin in the same way in many runs.
+    pub starts_warm: bool,
     /// The conditions that it meets when it is ready.
     pub ready: Readiness,
     /// The user's checks that run on it.

@@ -175,6 +175,7 @@ impl Config {
         self.host.coverage.clone_from(&flags.coverage);
         self.host.unlisted = flags.outputs.iter().flat_map(std::path::absolute).collect();
         self.host.unlisted_tag = Some(OUTPUT_TAG);
+        self.host.saves_starts = !flags.is_cold;
         self.host.boot_cache = flags.caches_boots.then(|| BootCache {
             directory: protosim_containers::cache_directory().join("boots"),
             slow: Duration::from_secs(1),

@@ -29,7 +29,9 @@ struct Segment {
 /// An executable that has been checked, so that loading it cannot fail. Addresses are the linker's.
 #[derive(Debug)]
 pub(super) struct Elf {
-    file: FileId,
+    pub(super) file: FileId,
+    /// Whether the dynamic linker write-protects some of its pages after relocating them.
+    pub(super) has_relro: bool,
     /// Whether it is position-independent, so that the loader chooses its base address.
     pub(super) is_relocatable: bool,
     pub(super) entry: u64,
@@ -70,6 +72,7 @@ impl Elf {
 
         let mut elf = Self {
             file,
+            has_relro: false,
             is_relocatable: kind == ET_DYN,
             entry,
             headers_address: 0,
@@ -85,6 +88,10 @@ impl Elf {
             if kind == PT_INTERP {
                 let path = read_exact(call, file, offset, file_size.min(PAGE) as usize)?;
                 elf.interpreter = path.split(|byte| *byte == 0).next().map(<[u8]>::to_vec);
+            }
+            if kind == PT_GNU_RELRO {
+                // The linker rounds both ends down.
+                elf.has_relro = address / PAGE < address.saturating_add(memory_size) / PAGE;
             }
             if kind != PT_LOAD {
                 continue;

@@ -13,6 +13,7 @@ use super::address_space::{Area, STACK_TOP};
 use super::credentials::{Credentials, GrantedIds};
 use super::elf::Elf;
 use super::limits::Limits;
+use super::linking::{self, Linking, PLACEHOLDER_RANDOM};
 use super::signal::SIG_IGN;
 use super::{AddressSpace, INIT, Process, Settings, Signal, Thread, exit, memory, time};
 use crate::abi::*;
@@ -225,7 +226,7 @@ fn joined(strings: &Strings) -> Vec<u8> {
     strings.iter().flat_map(|string| string.iter().copied().chain([0])).collect()
 }
 
-/// Maps the program and builds its first stack, as section 3.4 of the System V ABI describes it.
+/// Maps the program and its first stack.
 fn load(
     call: &mut Call<'_>,
     program: &Elf,
@@ -253,34 +254,72 @@ fn load(
     let stack = STACK_TOP - call.process().limits.stack()..STACK_TOP;
     memory::map(call, Area::anonymous(stack, PROT_READ | PROT_WRITE));
 
-    // The top of the stack has the data that the tables below it point to. It ends with the
-    // terminator of the path and a null word.
-    let command_line = joined(arguments);
-    let variables = joined(environment);
-    let machine = Record::new(MACHINE.into()).padded(PLATFORM_SIZE as usize).into_bytes();
-    let entropy = call.entropy(RANDOM_SIZE as usize);
-    let text = [&entropy, &machine[..], &command_line, &variables, path, &[0; 9]].concat();
-    let random = STACK_TOP - text.len() as u64;
-
-    // The tables are `argc`, `argv`, `envp`, and the auxiliary vector of `getauxval(3)`.
-    let mut words = vec![arguments.len() as u64];
-    let mut next = random + RANDOM_SIZE + PLATFORM_SIZE;
-    for strings in [arguments, environment] {
-        for string in strings {
-            words.push(next);
-            next += string.len() as u64 + 1;
-        }
-        words.push(0);
-    }
-
-    let credentials = call.credentials();
-    let auxiliary = [
+    let layout = [
         [AT_PHDR.into(), base + program.headers_address],
         [AT_PHENT.into(), ElfSegment::SIZE as u64],
         [AT_PHNUM.into(), program.header_count],
         [AT_PAGESZ.into(), PAGE],
         [AT_BASE.into(), linker_base],
         [AT_ENTRY.into(), base.wrapping_add(program.entry)],
+    ];
+    let stack = build_stack(call, &layout, path, arguments, environment);
+    let Registers(registers) = &mut call.thread().registers;
+    registers[Registers::PC] = entry;
+    registers[Registers::SP] = stack.pointer;
+
+    let FirstStack { command_line, writes, .. } = stack;
+    let linking = Linking { program: base..base + program.end, command_line, writes };
+    if linker
+        .is_some_and(|linker| linking::accepts_placeholders(call, program, linker, environment))
+    {
+        call.process().linking = Some(Box::new(linking));
+    } else {
+        linking.finish(call);
+    }
+}
+
+/// A stack with placeholders, and the values that replace them. See [`Linking`].
+struct FirstStack {
+    pointer: u64,
+    command_line: Vec<u8>,
+    writes: [(u64, Vec<u8>); 2],
+}
+
+/// The addresses of strings that are [`joined`] at `address`.
+fn pointers(strings: &Strings, mut address: u64) -> Vec<u64> {
+    let mut pointers = Vec::new();
+    for string in strings {
+        pointers.push(address);
+        address += string.len() as u64 + 1;
+    }
+    pointers
+}
+
+/// Builds the first stack, as section 3.4 of the System V ABI describes it. `layout` is the part of
+/// the auxiliary vector that describes the executable.
+fn build_stack(
+    call: &mut Call<'_>,
+    layout: &[[u64; 2]],
+    path: &[u8],
+    arguments: &Strings,
+    environment: &Strings,
+) -> FirstStack {
+    // The top of the stack has the data that the tables below it point to. It ends with the
+    // terminator of the path and a null word. The arguments get whole pages, so that their lengths
+    // rarely change another address.
+    let command_line = joined(arguments);
+    let variables = joined(environment);
+    let machine = Record::new(MACHINE.into()).padded(PLATFORM_SIZE as usize).into_bytes();
+    let room = vec![0; 1 + command_line.len().next_multiple_of(PAGE as usize)];
+    let lower = [&PLACEHOLDER_RANDOM[..], &machine, &arguments[0], &room].concat();
+    let text = [&lower[..], &variables, path, &[0; 9]].concat();
+    let random = STACK_TOP - text.len() as u64;
+    let boundary = random + lower.len() as u64;
+    let first_argument = boundary - command_line.len() as u64;
+    let path = boundary + variables.len() as u64;
+
+    let credentials = call.credentials();
+    let auxiliary = [
         [AT_UID.into(), credentials.user.real.into()],
         [AT_EUID.into(), credentials.user.effective.into()],
         [AT_GID.into(), credentials.group.real.into()],
@@ -289,29 +328,36 @@ fn load(
         [AT_CLKTCK.into(), SECOND / time::CLOCK_TICK],
         [AT_SECURE.into(), credentials.is_elevated().into()],
         [AT_RANDOM.into(), random],
-        [AT_EXECFN.into(), next],
+        [AT_EXECFN.into(), path],
         [AT_SYSINFO_EHDR.into(), VDSO],
         // A signal frame needs room for the vector registers and for the rest of the context.
         [AT_MINSIGSTKSZ.into(), MINSIGSTKSZ.max(call.platform.vector_size() + 1024)],
     ];
-    let auxiliary = [&auxiliary, CAPABILITIES, &[[0; 2]]].concat();
-    words.extend(auxiliary.as_flattened());
+    let auxiliary = [layout, &auxiliary, CAPABILITIES, &[[0; 2]]].concat();
+
+    // The tables are `argc`, `argv`, `envp`, and the auxiliary vector of `getauxval(3)`. At first,
+    // each argument is a copy of the program's name, which the linker needs for its errors.
+    let argc = [arguments.len() as u64];
+    let names = vec![random + RANDOM_SIZE + PLATFORM_SIZE; arguments.len()];
+    let envp = pointers(environment, boundary);
+    let words = [&argc[..], &names, &[0], &envp, &[0], auxiliary.as_flattened()].concat();
 
     // The ABI requires a 16-byte aligned stack.
-    let stack_pointer = (random - 8 * words.len() as u64) & !15;
-    let words: Vec<u8> = words.into_iter().flat_map(u64::to_le_bytes).collect();
+    let pointer = (random - 8 * words.len() as u64) & !15;
+    let bytes = |words: Vec<u64>| Vec::from_iter(words.into_iter().flat_map(u64::to_le_bytes));
     call.platform.write(call.space, random, &text);
-    call.platform.write(call.space, stack_pointer, &words);
-
-    let Registers(registers) = &mut call.thread().registers;
-    registers[Registers::PC] = entry;
-    registers[Registers::SP] = stack_pointer;
+    call.platform.write(call.space, pointer, &bytes(words));
 
     // `/proc/PID/cmdline` and `environ` read these ranges.
-    let boundary = next - variables.len() as u64;
-    call.process().arguments = boundary - command_line.len() as u64..boundary;
-    call.process().environment = boundary..next;
+    call.process().arguments = first_argument..boundary;
+    call.process().environment = boundary..path;
     call.process().auxiliary = auxiliary.into_iter().flat_map(Layout::to_bytes).collect();
+
+    let writes = [
+        (random, call.entropy(RANDOM_SIZE as usize)),
+        (pointer + 8, bytes(pointers(arguments, first_argument))),
+    ];
+    FirstStack { pointer, command_line, writes }
 }
 
 /// Starts the first process of a job.
@@ -337,6 +383,7 @@ pub(crate) fn start(
         arguments: 0..0,
         environment: 0..0,
         auxiliary: Vec::new(),
+        linking: None,
         has_executed: false,
         space,
         parent: INIT,

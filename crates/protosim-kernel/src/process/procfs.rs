@@ -136,6 +136,9 @@ impl Task<'_> {
     /// A program may overwrite its arguments with a title, which can reach into its environment.
     fn command_line(&self, platform: &mut dyn Platform) -> Vec<u8> {
         let Some(process) = self.process else { return b"init\0".to_vec() };
+        if let Some(linking) = &process.linking {
+            return linking.command_line.clone();
+        }
         let arguments = self.read(platform, process.arguments.clone());
         if arguments.ends_with(&[0]) {
             return arguments;

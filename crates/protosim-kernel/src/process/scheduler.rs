@@ -22,16 +22,17 @@ use super::holds::{self, Holds};
 use super::interleaving::{self, Recorder};
 use super::signal::Info;
 use super::{
-    Blocked, Core, HeldThread, Pid, Repeats, Signal, State, Thread, Tracer, overtaking, preemption,
-    schedule, time,
+    Blocked, Core, HeldThread, Pid, Repeats, Signal, State, Thread, Tracer, linking, overtaking,
+    preemption, schedule, time, warm_start,
 };
 use crate::abi::*;
 use crate::call::{Attempt, Call, OnSignal, Stop};
-use crate::clock::{MICROSECOND, MILLISECOND, Nanos};
+use crate::clock::{Clocks, MICROSECOND, MILLISECOND, Nanos};
 use crate::event::{Event, RunError, TracedCall};
 use crate::kernel::Kernel;
 use crate::machine::Census;
 use crate::platform::{Activation, Platform, Registers, Trap, Turn};
+use crate::random::Seed;
 use crate::wait_queues::{self, Channel, Waiter};
 use crate::{fs, net, poll, syscalls as table};
 
@@ -250,7 +251,10 @@ pub(crate) fn run(kernel: &mut Kernel, platform: &mut dyn Platform) {
         let Some(slice) = &mut kernel.scheduler.current else { return };
         slice.steps_left -= 1;
         let tid = slice.tid;
-        step(&mut Call::idle(kernel, platform, tid));
+        match warm_start::job_of(kernel, tid) {
+            Some(job) => warm_start::step(kernel, platform, job),
+            None => step(&mut Call::idle(kernel, platform, tid)),
+        }
         wake_waiters(kernel);
 
         // Give the simulator the chance to inject a fault at exactly this point.
@@ -263,7 +267,7 @@ pub(crate) fn run(kernel: &mut Kernel, platform: &mut dyn Platform) {
     kernel.tasks.refresh(kernel.clocks.monotonic);
 }
 
-fn step(call: &mut Call<'_>) {
+pub(super) fn step(call: &mut Call<'_>) {
     if call.process().pending.iter().any(|info| info.signal == Signal::KILL) {
         let killed = crate::event::Exit::Signal(Signal::KILL);
         return super::exit::end_process(call.kernel, call.platform, call.pid, killed);
@@ -324,11 +328,13 @@ fn execute(call: &mut Call<'_>, is_resuming: bool) {
         tripwires: preemption::tripwires(call),
         is_resuming,
         surveyed: preemption::surveyed(call),
-        ..Turn::new(call.kernel.clocks, call.kernel.seed)
+        ..plain_turn(call)
     };
 
     let first_point = turn.tripwires.len();
-    schedule::add_tripwires(call, &mut turn.tripwires);
+    if !warm_start::includes(call) {
+        schedule::add_tripwires(call, &mut turn.tripwires);
+    }
     let trap = interleaving::run(call, &mut turn);
     let syscall = if trap == Trap::Call { call.thread().registers.syscall() } else { None };
     overtaking::note_turn(call, syscall);
@@ -381,11 +387,21 @@ fn execute(call: &mut Call<'_>, is_resuming: bool) {
     }
 }
 
+/// A turn with the clocks and the seed that the caller sees.
+fn plain_turn(call: &mut Call<'_>) -> Turn {
+    // The dynamic linker reads the CPU's counter only for its statistics.
+    if call.process().linking.is_some() {
+        return Turn::new(Clocks::default(), Seed::default());
+    }
+    Turn::new(warm_start::clocks(call).unwrap_or(call.kernel.clocks), call.kernel.seed)
+}
+
 /// Makes the first attempt at the syscall that the thread has trapped with.
 fn enter(call: &mut Call<'_>) {
     call.attempt.started = call.kernel.now();
     if let Some(number) = call.thread().registers.syscall() {
         call.number = number;
+        linking::before_call(call);
         return serve(call);
     }
     let Registers(registers) = &mut call.thread().registers;

@@ -16,20 +16,19 @@
 
 mod archive;
 mod platform;
-mod request;
+mod replies;
+pub(super) mod request;
 
 use std::collections::{BTreeMap, VecDeque};
 
 pub(super) use self::archive::{Archive, Blob};
 pub(super) use self::platform::Memoized;
-use super::key::{Key, Table};
+pub(super) use self::replies::Replies;
+use super::key::Key;
 use super::platform::Processes;
 
 /// The size of one generation of replies, in bytes.
 const GENERATION: usize = 24 << 20;
-
-/// What a table needs for an entry, apart from its reply.
-const OVERHEAD: usize = 64;
 
 /// The most checkpoints to keep. Each holds the pages that its machine has changed since the one
 /// before.
@@ -42,12 +41,7 @@ pub(super) struct Memo {
     is_on: bool,
     /// While there is one, they go there instead.
     pub(super) archive: Option<Archive>,
-    /// Two generations approximate a least-recently-used cache. An old reply that is used becomes a
-    /// recent one again.
-    recent_replies: Table<Vec<u8>>,
-    old_replies: Table<Vec<u8>>,
-    /// The bytes of `recent_replies`, including their overhead.
-    recent_size: usize,
+    replies: Replies,
     /// Stopped processes with their states. The most recently used ones come last.
     checkpoints: VecDeque<(Key, Processes)>,
     /// The versions of the host's files that programs have mapped.
@@ -64,9 +58,7 @@ impl Memo {
         Self {
             is_on: false,
             archive: None,
-            recent_replies: Table::default(),
-            old_replies: Table::default(),
-            recent_size: 0,
+            replies: Replies::new(GENERATION),
             checkpoints: VecDeque::new(),
             files: BTreeMap::new(),
             host,
@@ -80,9 +72,7 @@ impl Memo {
 
     /// Frees all that is in memory.
     pub(super) fn clear(&mut self) {
-        self.recent_replies = Table::default();
-        self.old_replies = Table::default();
-        self.recent_size = 0;
+        self.replies.clear();
         self.checkpoints.clear();
     }
 
@@ -96,24 +86,14 @@ impl Memo {
         if let Some(archive) = &mut self.archive {
             return archive.get(key);
         }
-        if let Some(reply) = self.recent_replies.get(&key) {
-            return Some(reply.clone());
-        }
-        let reply = self.old_replies.remove(&key)?;
-        self.insert(key, &reply);
-        Some(reply)
+        self.replies.get(key)
     }
 
     fn insert(&mut self, key: Key, reply: &[u8]) {
         if let Some(archive) = &mut self.archive {
             return archive.insert(key, reply);
         }
-        if self.recent_size > GENERATION {
-            self.old_replies = std::mem::take(&mut self.recent_replies);
-            self.recent_size = 0;
-        }
-        self.recent_size += reply.len() + OVERHEAD;
-        self.recent_replies.insert(key, reply.into());
+        self.replies.insert(key, reply);
     }
 
     /// A copy of the processes in this state.

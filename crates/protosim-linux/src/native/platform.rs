@@ -7,9 +7,12 @@
 //!
 //! A *stub* is a real process that executes the simulator's requests. A *turn* is what a thread
 //! executes between two entries into the kernel. The submodule `image` saves all processes in the
-//! boot cache, and restores them.
+//! boot cache, and restores them. `starts` skips the start of a program that has started in the
+//! same way before, with a process from `saved`.
 
 mod image;
+mod saved;
+mod starts;
 
 use std::cell::RefCell;
 use std::collections::BTreeMap;
@@ -21,20 +24,24 @@ use std::rc::Rc;
 use nix::libc;
 use protosim_kernel::Platform;
 use protosim_kernel::platform::{
-    self, Access, Argument, Change, Failure, Frame, HostFile, Location, PlaceId, Probe, Registers,
-    Space, Trap, Turn, VDSO, VECTOR_AREAS,
+    self, Access, Argument, Backing, Change, Failure, Frame, HostFile, Location, PlaceId, Probe,
+    Registers, Space, Trap, Turn, VDSO, VECTOR_AREAS,
 };
 use tracing::debug;
 
+use self::starts::Starts;
 use super::arch;
 use super::code::Code;
 use super::execute::{self, Thread};
 use super::files::HostFiles;
+use super::key::Key;
 use super::mailbox::{
     CLOCK_GETTIME, GETTIMEOFDAY, PREFETCH_TABLE, PrefetchTable, TIME_OR_SIGRETURN, operation,
     prefetch_rule as rule,
 };
 use super::mapping::{self, Sources};
+use super::memo::Replies;
+use super::memo::request::Request;
 use super::pool::Pool;
 use super::shared_memory::{SharedFile, SharedMemory};
 use super::stub::{Stub, refused};
@@ -53,6 +60,8 @@ pub(super) struct Processes {
     /// nothing for the processes of its snapshot that never wake up.
     spaces: BTreeMap<Space, Rc<RefCell<Stub>>>,
     last_space: u32,
+    /// The spaces whose processes may lag behind the kernel's requests.
+    starts: Starts,
     /// The only space that can have waiting requests. So their effects on shared memory keep their
     /// order.
     current: Option<Space>,
@@ -70,6 +79,7 @@ impl Processes {
         shared: SharedMemory,
         files: Rc<RefCell<HostFiles>>,
         code: Rc<RefCell<Code>>,
+        start_replies: Rc<RefCell<Replies>>,
     ) -> Self {
         let vector_size = empty.mailbox().vector_size.get().max(arch::VECTOR_SIZE);
         let prepared = map_fixed_areas(&mut empty);
@@ -80,6 +90,7 @@ impl Processes {
             empty: Rc::new(RefCell::new(empty)),
             spaces: BTreeMap::new(),
             last_space: 0,
+            starts: Starts::new(start_replies),
             current: None,
             is_prefetch_valid: false,
             vector_size,
@@ -90,6 +101,7 @@ impl Processes {
 
     /// See [`Platform::duplicate`].
     pub(super) fn copy(&mut self) -> Self {
+        self.finish_starts();
         self.flush();
         // The memory of dropped copies should be free before the next one needs its own.
         self.pool.reap(None);
@@ -101,6 +113,7 @@ impl Processes {
             code: Rc::clone(&self.code),
             empty: Rc::clone(&self.empty),
             spaces: self.spaces.clone(),
+            starts: self.starts.fork(),
             shared,
             failure: self.failure.clone(),
             ..*self
@@ -140,11 +153,16 @@ impl Processes {
         Space(self.last_space)
     }
 
+    /// The parts of a range that map the code of files, as an address and its positions.
+    fn mapped_code(&mut self, space: Space, range: Range<u64>) -> Vec<(u64, Range<u64>)> {
+        self.with_real_process(space, |this| this.spaces[&space].borrow().code_map.copies(&range))
+    }
+
     /// Carries out all waiting requests.
     fn flush(&mut self) {
         self.is_prefetch_valid = false;
         if let Some(space) = self.current {
-            self.with_stub(space, Stub::flush);
+            self.with_current(space, Stub::flush);
             self.current = None;
         }
     }
@@ -155,11 +173,20 @@ impl Processes {
         space: Space,
         work: impl FnOnce(&mut Stub) -> Result<T, Failure>,
     ) -> Option<T> {
+        // The state of a start cannot account for arbitrary work.
+        self.finish_start(space);
         if self.current != Some(space) {
             self.flush();
             self.current = Some(space);
         }
+        self.with_current(space, work)
+    }
 
+    fn with_current<T>(
+        &mut self,
+        space: Space,
+        work: impl FnOnce(&mut Stub) -> Result<T, Failure>,
+    ) -> Option<T> {
         self.or_fail(self.shared.swap_in().map(drop));
         if self.failure.is_some() {
             return None;
@@ -249,20 +276,41 @@ fn prefetch_table() -> Vec<u8> {
 
 impl Platform for Processes {
     fn create(&mut self) -> Space {
-        self.add(Rc::clone(&self.empty))
+        let space = self.add(Rc::clone(&self.empty));
+        if self.pool.options.saves_starts {
+            self.starts.begin(space);
+        }
+        space
+    }
+
+    fn end_start(&mut self, space: Space) {
+        self.finish_start(space);
     }
 
     fn fork(&mut self, space: Space) -> Space {
-        self.flush();
+        self.with_real_process(space, Self::flush);
         self.add(Rc::clone(&self.spaces[&space]))
     }
 
     fn destroy(&mut self, space: Space) {
         self.flush();
+        self.starts.discard(space);
         self.spaces.remove(&space);
     }
 
     fn change(&mut self, space: Space, range: Range<u64>, change: Change) {
+        // Shared memory changes without any request, so mapping it ends a start.
+        let is_private = !matches!(change, Change::Map { backing: Backing::Shared(_), .. });
+        if self.starts.contains(space) && is_private {
+            let state = self.starts.key(space, ("change", &range, &change));
+            return self.starts.defer(
+                space,
+                state,
+                Request::Change(space, Box::new((range, change))),
+            );
+        }
+        self.finish_start(space);
+
         let files = Rc::clone(&self.files);
         let code = Rc::clone(&self.code);
         let shared = self.shared.file();
@@ -272,6 +320,9 @@ impl Platform for Processes {
     }
 
     fn read(&mut self, space: Space, address: u64, bytes: &mut [u8]) {
+        if self.starts.contains(space) {
+            return self.read_in_start(space, address, bytes);
+        }
         let is_prefetch_valid = self.is_prefetch_valid && self.current == Some(space);
         self.with_stub(space, |stub| {
             let is_done = is_prefetch_valid && stub.read_prefetched(address, bytes);
@@ -280,6 +331,10 @@ impl Platform for Processes {
     }
 
     fn write(&mut self, space: Space, address: u64, bytes: &[u8]) {
+        if self.starts.contains(space) {
+            let state = self.starts.key(space, ("write", address, Key::of_bytes(bytes)));
+            return self.starts.defer(space, state, Request::Write(space, address, bytes.into()));
+        }
         self.modify(space, |stub| stub.write(address, bytes));
     }
 
@@ -288,14 +343,25 @@ impl Platform for Processes {
     }
 
     fn save_vectors(&mut self, space: Space, address: u64) {
+        if self.starts.contains(space) {
+            let state = self.starts.key(space, ("save vectors", address));
+            return self.starts.defer(space, state, Request::SaveVectors(space, address));
+        }
         self.modify(space, |stub| stub.push(operation::SAVE_VECTORS, [address]));
     }
 
     fn load_vectors(&mut self, space: Space, address: Option<u64>) {
+        if self.starts.contains(space) {
+            let state = self.starts.key(space, ("load vectors", address));
+            return self.starts.defer(space, state, Request::LoadVectors(space, address));
+        }
         self.with_stub(space, |stub| stub.push(operation::LOAD_VECTORS, [address.unwrap_or(0)]));
     }
 
     fn run(&mut self, space: Space, registers: &mut Registers, turn: &mut Turn) -> Trap {
+        if self.starts.contains(space) {
+            return self.run_in_start(space, registers, turn);
+        }
         let trap =
             self.execute(space, |stub, code| Thread::new(stub, registers, turn, code)?.run());
         trap.expect("only a probe stops within a turn")
@@ -338,16 +404,15 @@ impl Platform for Processes {
 
     fn variable(&mut self, space: Space, address: u64) -> Option<String> {
         // The data of a file follows its code, at the distance that the linker has chosen.
-        let (code_address, positions) =
-            self.spaces[&space].borrow().code_map.copies(&(0..address.max(1))).pop()?;
+        let (code_address, positions) = self.mapped_code(space, 0..address.max(1)).pop()?;
         let code = self.code.borrow();
         let (module, code_offset) = code.modules.at(positions.start);
         module.program.variable(code_offset, address - code_address)
     }
 
     fn export(&mut self, space: Space, name: &str) -> Option<u64> {
+        let copies = self.mapped_code(space, 0..u64::MAX);
         let code = self.code.borrow();
-        let copies = self.spaces[&space].borrow().code_map.copies(&(0..u64::MAX));
         copies.into_iter().find_map(|(address, positions)| {
             let (module, start) = code.modules.at(positions.start);
             let distance = module.program.elf()?.export(name)?.checked_sub(start)?;

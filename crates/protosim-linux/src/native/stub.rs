@@ -338,6 +338,12 @@ impl Stub {
         format!("/proc/{}/{name}", self.pid)
     }
 
+    /// The resident bytes that no file backs.
+    pub(super) fn private_memory(&self) -> ProcResult<u64> {
+        let sizes = StatM::from_file(self.proc_file("statm"))?;
+        Ok(sizes.resident.saturating_sub(sizes.shared) * PAGE)
+    }
+
     /// Fails if the process has more memory than it may.
     pub(super) fn check_memory(&self) -> Result<(), Failure> {
         let limit = self.pool.options.memory_limit;

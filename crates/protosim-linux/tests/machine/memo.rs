@@ -49,7 +49,7 @@ fn accumulate(arguments: &[String]) {
 }
 
 /// The number of real processes of this thread's machines, with those that have just ended.
-fn processes() -> usize {
+pub(crate) fn processes() -> usize {
     std::fs::read_to_string("/proc/thread-self/children").unwrap().split_whitespace().count()
 }
 

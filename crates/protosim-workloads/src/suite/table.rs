@@ -49,6 +49,10 @@ struct SuiteTable {
     service: Option<Text>,
     /// How long the suite may go on after the faults have stopped. Defaults to 5m.
     within: Option<Spanned<Span>>,
+    /// Whether the command may resume a saved process. Until it first uses the network or waits,
+    /// most seeds give it the same random numbers and the same schedule.
+    #[serde(default)]
+    warm_start: bool,
 }
 
 /// The machines have all settings of a suite.
@@ -99,6 +103,7 @@ impl SuiteTable {
             .command
             .environment
             .push(("PROTOSIM_URL".to_owned(), format!("http://{CONTROL_HOST}")));
+        client.starts_warm = self.warm_start;
         client.agent_host = Some(CONTROL_HOST);
         client.commands.insert(COMMAND.to_owned(), Arc::new(program));
         Ok(())

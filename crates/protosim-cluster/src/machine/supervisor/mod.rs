@@ -9,19 +9,21 @@
 //! - `faults`: applies kills, power losses, stalls and disk errors.
 //! - `logs`: interprets what programs print.
 //! - `status`: explains why a machine is stuck.
+//! - `warm_starts`: decides which programs may resume a saved start.
 
 mod exits;
 mod faults;
 mod logs;
 mod startup;
 mod status;
+mod warm_starts;
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 
 use protosim_engine::engine::Span;
 use protosim_engine::run::{NOT_SIMULATED, RunningProgram};
-use protosim_kernel::{Exit, Job};
+use protosim_kernel::{Exit, Job, WarmStart};
 
 pub use self::exits::Exited;
 pub(crate) use self::exits::{Crash, exit_text};
@@ -162,6 +164,8 @@ pub struct Supervisor {
     steps_done: usize,
     stage: Stage,
     is_upgraded: bool,
+    /// The basis of the next warm start. `None` if all starts of this run are cold.
+    next_warm_start: Option<WarmStart>,
     tasks: BTreeMap<Job, Task>,
     /// The number of faults that keep the services stopped.
     stops: u32,
@@ -202,6 +206,7 @@ impl Supervisor {
             steps_done: 0,
             stage: Stage::Stopped,
             is_upgraded: false,
+            next_warm_start: None,
             tasks: BTreeMap::new(),
             stops: 0,
             wait_until: None,

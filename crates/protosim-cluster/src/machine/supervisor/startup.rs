@@ -142,7 +142,11 @@ impl Supervisor {
         purpose: Purpose,
         program: Arc<Program>,
     ) -> Option<Job> {
-        let job = match kernel.start(&program.command) {
+        let started = match self.take_warm_start(purpose, kernel.clocks()) {
+            Some(origin) => kernel.start_warm(&program.command, origin),
+            None => kernel.start(&program.command),
+        };
+        let job = match started {
             Ok(job) => job,
             Err(error) => {
                 let message =

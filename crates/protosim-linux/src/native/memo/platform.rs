@@ -262,6 +262,10 @@ impl Platform for Memoized {
         self.add_space(Request::Create)
     }
 
+    fn end_start(&mut self, space: Space) {
+        self.send(Request::EndStart(space));
+    }
+
     fn fork(&mut self, space: Space) -> Space {
         self.add_space(Request::Fork(space))
     }

@@ -18,8 +18,9 @@ use crate::native::platform::Processes;
 /// A call of a method of the platform that changes its processes. A number is an address in the
 /// given address space, or else an offset in the machine's shared memory.
 #[derive(Debug, Hash)]
-pub(super) enum Request {
+pub(in crate::native) enum Request {
     Create,
+    EndStart(Space),
     Fork(Space),
     Destroy(Space),
     Change(Space, Box<(Range<u64>, Change)>),
@@ -33,7 +34,7 @@ pub(super) enum Request {
 
 impl Request {
     /// About the bytes that it takes in a backlog.
-    pub(super) fn size(&self) -> usize {
+    pub(in crate::native) fn size(&self) -> usize {
         const OVERHEAD: usize = 256;
         match self {
             Self::Write(_, _, bytes) | Self::WriteShared(_, bytes) => OVERHEAD + bytes.len(),
@@ -42,9 +43,10 @@ impl Request {
     }
 
     /// Makes the call. If it runs a thread, returns how that turn has ended.
-    pub(super) fn execute(self, processes: &mut Processes) -> Option<Ending> {
+    pub(in crate::native) fn execute(self, processes: &mut Processes) -> Option<Ending> {
         match self {
             Self::Create => _ = processes.create(),
+            Self::EndStart(space) => processes.end_start(space),
             Self::Fork(space) => _ = processes.fork(space),
             Self::Destroy(space) => processes.destroy(space),
             Self::Change(space, arguments) => {
@@ -68,14 +70,14 @@ impl Request {
 
 /// What must repeat of a turn. The other registers hold leftovers, which may depend on the host.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(super) struct Ending {
+pub(in crate::native) struct Ending {
     address: u64,
     stack_pointer: u64,
     /// The monotonic clock, in nanoseconds.
     time: u64,
 }
 
-pub(super) const fn ending(Registers(registers): &Registers, turn: &Turn) -> Ending {
+pub(in crate::native) const fn ending(Registers(registers): &Registers, turn: &Turn) -> Ending {
     Ending {
         address: registers[Registers::PC],
         stack_pointer: registers[Registers::SP],
@@ -85,7 +87,7 @@ pub(super) const fn ending(Registers(registers): &Registers, turn: &Turn) -> End
 
 /// All effects of a turn outside its processes.
 #[derive(Debug, Serialize, Deserialize)]
-pub(super) struct Effects {
+pub(in crate::native) struct Effects {
     #[serde(with = "StoredTrap")]
     trap: Trap,
     /// The XOR of each register's old and new value. Most are zero, and encode in one byte.
@@ -121,7 +123,11 @@ enum StoredTrap {
 }
 
 impl Effects {
-    pub(super) fn new(trap: Trap, [before, after]: [&Registers; 2], turn: &Turn) -> Self {
+    pub(in crate::native) fn new(
+        trap: Trap,
+        [before, after]: [&Registers; 2],
+        turn: &Turn,
+    ) -> Self {
         Self {
             trap,
             registers: before.0.iter().zip(after.0).map(|(old, new)| old ^ new).collect(),
@@ -135,7 +141,7 @@ impl Effects {
         }
     }
 
-    pub(super) fn apply(self, registers: &mut Registers, turn: &mut Turn) -> Trap {
+    pub(in crate::native) fn apply(self, registers: &mut Registers, turn: &mut Turn) -> Trap {
         for (old, bits) in registers.0.iter_mut().zip(self.registers) {
             *old ^= bits;
         }
@@ -160,10 +166,10 @@ enum StoredLocation {
     Generated(u64),
 }
 
-pub(super) fn encode(value: &impl Serialize) -> Vec<u8> {
+pub(in crate::native) fn encode(value: &impl Serialize) -> Vec<u8> {
     postcard::to_extend(value, Vec::with_capacity(128)).expect("a vector has room")
 }
 
-pub(super) fn decode<'a, T: Deserialize<'a>>(bytes: &'a [u8]) -> T {
+pub(in crate::native) fn decode<'a, T: Deserialize<'a>>(bytes: &'a [u8]) -> T {
     postcard::from_bytes(bytes).expect("this executable has written it")
 }

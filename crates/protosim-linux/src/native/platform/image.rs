@@ -96,6 +96,7 @@ impl Processes {
         archive: &mut Archive,
         files: impl Iterator<Item = &'a String>,
     ) -> io::Result<Image> {
+        self.finish_starts();
         let files: BTreeSet<_> = files.flat_map(fs::canonicalize).collect();
         let mut shared = Vec::new();
 
