@@ -46,7 +46,7 @@ fn service_can_be_the_suite_and_its_failure_records_the_image() {
         .run("sweep --shrink-limit 0s --jobs 1")
         .has(exit::SAFETY, &["on c0 exits with code 4", "/seed/a"]);
     project
-        .shell("grep -r $(ls target/cache/*/images) target/protosim")
+        .shell("grep -r $(ls target/cache/*/images | cut -d. -f1) target/protosim")
         .has(exit::OK, &["the image of app"]);
 }
 
