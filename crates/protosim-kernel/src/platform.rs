@@ -285,9 +285,13 @@ pub trait Platform: Debug {
     /// Sets a range of shared memory to zero, and frees its pages.
     fn clear_shared(&mut self, range: Range<u64>);
 
-    /// The parts of a range of shared memory that may differ from zero, in order. The result may
-    /// depend on the host, so it must not influence a run.
-    fn used_shared(&mut self, range: Range<u64>) -> Vec<Range<u64>>;
+    /// The parts of a range of shared memory that may have been written through a mapping since
+    /// [`acknowledge_dirty`](Self::acknowledge_dirty), in order. The result may include any other parts,
+    /// depending on the host, so it must not influence a run.
+    fn dirty_shared(&mut self, range: Range<u64>) -> Vec<Range<u64>>;
+
+    /// Tells the platform that the kernel has seen all writes to a range of shared memory.
+    fn acknowledge_dirty(&mut self, range: Range<u64>);
 
     /// Looks up an absolute path of the host, in which no directory is a symbolic link. Devices,
     /// sockets and pipes don't exist. Results are cached, so this is cheap.

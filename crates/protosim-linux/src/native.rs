@@ -8,7 +8,7 @@
 //! the simulator. The other modules, by purpose:
 //!
 //! - Processes: `pool` tracks them, `mailbox` carries requests to them, and `mapping` and
-//!   `shared_memory` manage their memory.
+//!   `shared_memory` manage their memory, whose dirty pages `write_tracker` finds.
 //! - Execution: `execute` runs a thread, `spin` detects busy waiting, and `arch` knows the CPU.
 //! - Code: `elf` and `program` read an executable, `module` patches it, `code_map` records where a
 //!   process has mapped it, and `unwind` walks stacks.
@@ -44,6 +44,7 @@ mod stub;
 mod survey;
 mod unwind;
 mod visits;
+mod write_tracker;
 
 use std::cell::RefCell;
 use std::fs::File;

@@ -1,14 +1,13 @@
 //! Mapped files. While a file is mapped, a region of shared memory mirrors its cache.
 //!
-//! The kernel does not see a write to a mapping. It compares the mirror with the cache before
-//! anything depends on the difference, and treats that as a write of this moment.
+//! The kernel does not see a write to a mapping. It compares the mirror's dirty pages with the
+//! cache before anything depends on the difference, and treats that as a write of this moment.
 //!
 //! That region, the *mirror*, is what the real processes map. The *cache* is the kernel's own copy
 //! of the file's contents, whose changes are logged so that a power loss can undo them. Ordinary
 //! writes go to both. *Absorbing* copies the stores of programs from the mirror to the cache and
 //! its log.
 
-use std::collections::BTreeSet;
 use std::ops::Range;
 
 use super::file::{Edit, File, Mirror, SIZE_MAX};
@@ -110,16 +109,10 @@ fn stores(platform: &mut dyn Platform, file: &File, range: &Range<u64>) -> Vec<E
         return Vec::new();
     }
 
-    // A page can differ only if one side has data there. The platform's answer depends on the host,
-    // but the comparison below removes that influence.
-    let mut candidates: BTreeSet<_> =
-        file.cache.pages.range(wanted.clone()).map(|(page, _)| *page).collect();
-    for used in platform.used_shared(region + wanted.start * PAGE..region + wanted.end * PAGE) {
-        let used = pages(&(used.start.saturating_sub(region)..used.end - region));
-        candidates.extend(used.filter(|page| wanted.contains(page)));
-    }
-
-    let edits = candidates.into_iter().filter_map(|page| {
+    // The platform's answer depends on the host, but the comparison below removes that influence.
+    let dirty = platform.dirty_shared(region + wanted.start * PAGE..region + wanted.end * PAGE);
+    let candidates = dirty.iter().flat_map(|part| pages(&(part.start - region..part.end - region)));
+    let edits = candidates.filter_map(|page| {
         let range = page * PAGE..size.min((page + 1) * PAGE);
         let old = file.cache.read(range.clone());
         let new = read(platform, file, range);
@@ -148,6 +141,9 @@ impl Vfs<'_> {
     pub(super) fn absorb_stores(&mut self, ino: Ino, range: &Range<u64>) {
         for edit in stores(self.platform, self.kernel.fs.tree.file(ino), range) {
             data::record(self.kernel, ino, Sysno::mmap, edit);
+        }
+        if let Some(Mirror { region, is_writable: true }) = self.kernel.fs.tree.file(ino).mirror {
+            self.platform.acknowledge_dirty(region + range.start..region + range.end.min(SIZE_MAX));
         }
     }
 

@@ -130,7 +130,9 @@ impl Platform for Puppet {
         self.0.borrow_mut().shared.0.retain(|page, _| !range.contains(&(page * 4096)));
     }
 
-    fn used_shared(&mut self, range: Range<u64>) -> Vec<Range<u64>> {
+    fn acknowledge_dirty(&mut self, _: Range<u64>) {}
+
+    fn dirty_shared(&mut self, range: Range<u64>) -> Vec<Range<u64>> {
         let state = self.0.borrow();
         let pages = state.shared.0.range(range.start / 4096..range.end / 4096);
         pages.map(|(page, _)| page * 4096..(page + 1) * 4096).collect()

@@ -8,7 +8,7 @@
 //! | `run` | spin loops, tripwires, and patched instructions such as `cpuid` |
 //! | `advance` | the inspection of JIT-compiled code |
 //! | `resume_probed` | a debugger's breakpoints and watchpoints, which are called a *probe* |
-//! | `resume` | the breakpoints of coverage and surveys, which only observe |
+//! | `resume` | the breakpoints of coverage and surveys, and the faults that find dirty pages |
 //! | `exchange` | one round trip to the stub |
 //!
 //! A *tripwire* ends the turn at a given visit of a code location. A *position* identifies an
@@ -36,6 +36,7 @@ use super::mapping::mprotect;
 use super::module::Purpose;
 use super::spin::{BreakpointHits, Cycle, CycleFinder, Repetition, Verdict};
 use super::stub::Stub;
+use super::write_tracker;
 use crate::{DeterminismWarning, SpinLoop, coarse_time};
 
 const _: () = assert!(CLOCK_READ == Turn::CLOCK_READ);
@@ -402,11 +403,17 @@ impl<'a> Thread<'a> {
         Ok(next)
     }
 
-    /// As [`Self::exchange`], but hides the breakpoints that only observe the thread.
+    /// As [`Self::exchange`], but hides the breakpoints and faults that only observe the thread.
     fn resume(&mut self) -> Result<Stop, Failure> {
         let is_step = arch::is_stepping(self.registers);
         loop {
             let mut stop = if is_step { self.exchange_without_jump() } else { self.exchange() }?;
+            if stop.signal == SIGSEGV && write_tracker::unprotect(self.stub, stop.address, 1)? {
+                if is_step {
+                    arch::start_step(self.registers);
+                }
+                continue;
+            }
             // The thread is about to make a system call, so it does not spin.
             if stop.signal == SIGALRM && self.is_on_detour() {
                 continue;

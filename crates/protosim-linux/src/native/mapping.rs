@@ -26,6 +26,7 @@ use super::migration;
 use super::module::STRIDE;
 use super::shared_memory::SharedFile;
 use super::stub::{Stub, refused};
+use super::write_tracker::{self, SharedMapping};
 
 /// The flags of `mmap` for each kind of mapping.
 pub(super) const PRIVATE: u64 = (libc::MAP_FIXED | libc::MAP_NORESERVE | libc::MAP_PRIVATE) as u64;
@@ -127,6 +128,7 @@ pub(super) fn apply(
             let is_code = protection & libc::PROT_EXEC as u32 != 0 && !is_shared;
             let copy = if is_code { sources.copy(&backing, length, file) } else { Ok(None) };
             stub.code_map.remove(range);
+            stub.writes.remove(range);
             match (copy.map_err(refused("copy the code of a program"))?, backing) {
                 (Some(position), _) => {
                     stub.code_map.add_copy(range, position);
@@ -136,9 +138,11 @@ pub(super) fn apply(
                     sources.files.depend_on(&path);
                     map_file(stub, range, protection, path, offset)
                 }
+                (None, Backing::Shared(offset)) if is_shared => {
+                    map_shared(stub, range.clone(), protection, offset)
+                }
                 (None, Backing::Shared(offset)) => {
-                    let flags = if is_shared { SHARED } else { PRIVATE };
-                    stub.push(libc::SYS_mmap as u64, args(flags, SHARED_FD, offset))
+                    stub.push(libc::SYS_mmap as u64, args(PRIVATE, SHARED_FD, offset))
                 }
                 (None, Backing::Anonymous) => stub.push(libc::SYS_mmap as u64, args(ZEROS, 0, 0)),
             }?;
@@ -146,24 +150,55 @@ pub(super) fn apply(
         }
         Change::Unmap => {
             stub.code_map.remove(range);
+            stub.writes.remove(range);
             stub.push(libc::SYS_munmap as u64, [address, length])
         }
         Change::Protect(protection) => {
             mprotect(stub, range, protection)?;
+            write_tracker::change_protection(stub, range, protection)?;
             note_protection(stub, sources.code, range, protection)
         }
         Change::Discard => {
             stub.push(libc::SYS_madvise as u64, [address, length, libc::MADV_DONTNEED as u64])
         }
-        Change::Resize(new) => {
-            migration::evict(stub, &new)?;
-            stub.code_map.resize(range, &new);
-            let moves = libc::MREMAP_MAYMOVE | libc::MREMAP_FIXED;
-            let flags = if new.start == address { 0 } else { moves as u64 };
-            let args = [address, length, new.end - new.start, flags, new.start];
-            stub.push(libc::SYS_mremap as u64, args)
-        }
+        Change::Resize(new) => resize(stub, range, new),
     }
+}
+
+fn map_shared(
+    stub: &mut Stub,
+    range: Range<u64>,
+    protection: u32,
+    offset: u64,
+) -> Result<(), Failure> {
+    let args = [range.start, range.end - range.start, protection.into(), SHARED, SHARED_FD, offset];
+    stub.push(libc::SYS_mmap as u64, args)?;
+    let mapping = SharedMapping::new(range.start, offset, protection);
+    write_tracker::track(stub, range, mapping)
+}
+
+fn resize(stub: &mut Stub, old: &Range<u64>, new: Range<u64>) -> Result<(), Failure> {
+    migration::evict(stub, &new)?;
+    stub.code_map.resize(old, &new);
+    let shared = stub.writes.mappings.get(&old.start).copied();
+    stub.writes.remove(old);
+    stub.writes.remove(&new);
+
+    let length = old.end - old.start;
+    if let Some(mapping) = shared {
+        let offset = mapping.offsets(old).start;
+        if !mapping.is_code() {
+            // Write protection has split the real mapping, and `mremap` moves only a single one.
+            stub.push(libc::SYS_munmap as u64, [old.start, length])?;
+            return map_shared(stub, new, mapping.protection, offset);
+        }
+        let moved = SharedMapping::new(new.start, offset, mapping.protection);
+        write_tracker::track(stub, new.clone(), moved)?;
+    }
+
+    let moves = libc::MREMAP_MAYMOVE | libc::MREMAP_FIXED;
+    let flags = if new.start == old.start { 0 } else { moves as u64 };
+    stub.push(libc::SYS_mremap as u64, [old.start, length, new.end - new.start, flags, new.start])
 }
 
 /// Guards generated code. A copy counts as such once the program may write to it: a page that it

@@ -45,6 +45,7 @@ use super::memo::request::Request;
 use super::pool::Pool;
 use super::shared_memory::{SharedFile, SharedMemory};
 use super::stub::{Stub, refused};
+use super::write_tracker;
 
 const _: () =
     assert!(matches!(platform::VDSO_FUNCTIONS, [CLOCK_GETTIME, GETTIMEOFDAY, TIME_OR_SIGRETURN]));
@@ -199,7 +200,11 @@ impl Processes {
                 let copy = stub.borrow_mut().fork()?;
                 *stub = Rc::new(RefCell::new(copy));
             }
-            work(&mut stub.borrow_mut())
+            let stub = &mut stub.borrow_mut();
+            write_tracker::protect_clean(stub, &self.shared)?;
+            let result = work(stub);
+            write_tracker::report(stub, &mut self.shared);
+            result
         };
 
         match attempt() {
@@ -347,7 +352,11 @@ impl Platform for Processes {
             let state = self.starts.key(space, ("save vectors", address));
             return self.starts.defer(space, state, Request::SaveVectors(space, address));
         }
-        self.modify(space, |stub| stub.push(operation::SAVE_VECTORS, [address]));
+        let size = self.vector_size;
+        self.modify(space, |stub| {
+            write_tracker::unprotect(stub, address, size)?;
+            stub.push(operation::SAVE_VECTORS, [address])
+        });
     }
 
     fn load_vectors(&mut self, space: Space, address: Option<u64>) {
@@ -429,15 +438,22 @@ impl Platform for Processes {
     }
 
     fn write_shared(&mut self, offset: u64, bytes: &[u8]) {
-        self.with_shared(|shared| shared.file.write_all_at(bytes, offset));
+        self.with_shared(|shared| shared.write(offset, bytes));
     }
 
     fn clear_shared(&mut self, range: Range<u64>) {
+        self.acknowledge_dirty(range.clone());
         self.with_shared(|shared| shared.clear(range));
     }
 
-    fn used_shared(&mut self, range: Range<u64>) -> Vec<Range<u64>> {
-        self.with_shared(|shared| Ok(shared.used(range)))
+    fn dirty_shared(&mut self, range: Range<u64>) -> Vec<Range<u64>> {
+        self.flush();
+        self.or_fail(self.shared.written_within(&range))
+    }
+
+    fn acknowledge_dirty(&mut self, range: Range<u64>) {
+        self.flush();
+        self.shared.forget_writes(&range);
     }
 
     fn host_file(&mut self, path: &str) -> Option<HostFile> {

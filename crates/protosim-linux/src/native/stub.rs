@@ -33,6 +33,7 @@ use super::mailbox::{self, CODE_SIZE, DATA_HALF, Mailbox, PAGE, Semaphore, opera
 use super::migration;
 use super::pool::{Pool, Slot};
 use super::shared_memory::SharedMemory;
+use super::write_tracker::{self, WriteTracker};
 use crate::Error;
 
 /// How often the simulator checks on a stub that does not reply.
@@ -66,6 +67,7 @@ pub(super) struct Stub {
     /// When its memory may be measured again.
     pub(super) next_check: Duration,
     pub(super) code_map: CodeMap,
+    pub(super) writes: WriteTracker,
     /// The addresses that stay free for the simulator's executable, if this process can host a
     /// migrating worker.
     pub(super) reserved_range: Option<Range<u64>>,
@@ -121,6 +123,7 @@ impl Stub {
             turns: 0,
             next_check: Duration::ZERO,
             code_map,
+            writes: WriteTracker::default(),
             reserved_range: None,
         }
     }
@@ -131,6 +134,7 @@ impl Stub {
         self.flush()?;
         let pid = self.pool.adopt(self.mailbox().result.get()).ok_or_else(|| self.corrupted())?;
         let mut copy = Self::new(Rc::clone(&self.pool), pid, slot, self.code_map.clone());
+        copy.writes.clone_from(&self.writes);
         copy.reserved_range.clone_from(&self.reserved_range);
         Ok(copy)
     }
@@ -196,6 +200,7 @@ impl Stub {
     }
 
     pub(super) fn write(&mut self, address: u64, bytes: &[u8]) -> Result<(), Failure> {
+        write_tracker::unprotect(self, address, bytes.len() as u64)?;
         for (address, chunk) in (address..).step_by(DATA_HALF).zip(bytes.chunks(DATA_HALF)) {
             self.push_with(operation::WRITE, chunk, |at| [at, address, chunk.len() as u64])?;
         }
@@ -252,6 +257,10 @@ impl Stub {
             }
         }
         false
+    }
+
+    pub(super) const fn has_requests(&self) -> bool {
+        !self.requests.is_empty()
     }
 
     /// Has the stub execute all queued requests.

@@ -12,9 +12,9 @@ use nix::libc::{PROT_NONE, PROT_WRITE, SIGSEGV, SIGTRAP};
 use protosim_kernel::platform::{Failure, Pace, Probe, Registers, Trap};
 
 use super::{Stop, Thread, Watchdog};
-use crate::native::arch;
 use crate::native::mailbox::PAGE;
 use crate::native::mapping::mprotect;
+use crate::native::{arch, write_tracker};
 
 /// The signal of a stop at a debugger's breakpoint. No real one has this number.
 pub(super) const HIT: i32 = 0;
@@ -64,6 +64,8 @@ impl<'a> Thread<'a> {
         let watches_reads = probe.breakpoints.data.iter().any(|watched| watched.reads);
         let allowed = if watches_reads { PROT_NONE } else { !PROT_WRITE } as u32;
         for (page, protection) in &self.probe.insert(probe).pages {
+            // `disarm` makes the page writable.
+            write_tracker::unprotect(self.stub, *page, PAGE)?;
             mprotect(self.stub, &(*page..page + PAGE), protection & allowed)?;
         }
         Ok(())

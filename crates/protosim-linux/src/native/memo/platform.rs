@@ -414,8 +414,12 @@ impl Platform for Memoized {
         self.send(Request::ClearShared(range));
     }
 
-    fn used_shared(&mut self, range: Range<u64>) -> Vec<Range<u64>> {
-        self.query(("used", range.clone()), |processes| processes.used_shared(range))
+    fn dirty_shared(&mut self, range: Range<u64>) -> Vec<Range<u64>> {
+        self.query(("dirty", range.clone()), |processes| processes.dirty_shared(range))
+    }
+
+    fn acknowledge_dirty(&mut self, range: Range<u64>) {
+        self.send(Request::AcknowledgeDirty(range));
     }
 
     fn host_file(&mut self, path: &str) -> Option<HostFile> {

@@ -29,6 +29,7 @@ pub(in crate::native) enum Request {
     LoadVectors(Space, Option<u64>),
     WriteShared(u64, Box<[u8]>),
     ClearShared(Range<u64>),
+    AcknowledgeDirty(Range<u64>),
     Run(Space, Box<(Registers, Turn)>),
 }
 
@@ -57,6 +58,7 @@ impl Request {
             Self::SaveVectors(space, address) => processes.save_vectors(space, address),
             Self::LoadVectors(space, address) => processes.load_vectors(space, address),
             Self::WriteShared(offset, bytes) => processes.write_shared(offset, &bytes),
+            Self::AcknowledgeDirty(range) => processes.acknowledge_dirty(range),
             Self::ClearShared(range) => processes.clear_shared(range),
             Self::Run(space, start) => {
                 let (mut registers, mut turn) = *start;

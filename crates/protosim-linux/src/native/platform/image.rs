@@ -19,7 +19,8 @@ use nix::libc::{self, PROT_EXEC, PROT_READ, PROT_WRITE};
 use procfs_core::FromRead as _;
 use procfs_core::process::{MMPermissions, MMapPath, MemoryMap, MemoryMaps, MemoryPageFlags};
 use protosim_kernel::Platform as _;
-use protosim_kernel::platform::{Failure, SHARED_SIZE, Space, VECTOR_AREAS};
+use protosim_kernel::platform::{Failure, Space, VECTOR_AREAS};
+use rangemap::RangeSet;
 use serde::{Deserialize, Serialize};
 
 use super::Processes;
@@ -28,7 +29,9 @@ use crate::native::mailbox::{CODE_FD, PAGE, SHARED_FD, STUB};
 use crate::native::mapping::{self, PRIVATE, SHARED, ZEROS};
 use crate::native::memo::{Archive, Blob};
 use crate::native::module::STRIDE;
+use crate::native::shared_memory::SharedFile;
 use crate::native::stub::{Stub, refused};
+use crate::native::write_tracker::WriteTracker;
 
 /// Memory is stored in aligned parts of at most this size.
 const CHUNK: u64 = 16 * PAGE;
@@ -54,6 +57,8 @@ struct SavedModule {
 pub(in crate::native) struct Image {
     modules: Vec<SavedModule>,
     shared: Vec<Chunk>,
+    /// The parts of it that the kernel has yet to compare with their files.
+    written: RangeSet<u64>,
     /// Each process with the number of its address space.
     spaces: Vec<(u32, Process)>,
     last_space: u32,
@@ -63,6 +68,7 @@ pub(in crate::native) struct Image {
 struct Process {
     mappings: Vec<Mapping>,
     code_map: CodeMap,
+    writes: WriteTracker,
     vectors: Blob,
 }
 
@@ -100,12 +106,8 @@ impl Processes {
         let files: BTreeSet<_> = files.flat_map(fs::canonicalize).collect();
         let mut shared = Vec::new();
 
-        for part in self.used_shared(0..SHARED_SIZE) {
-            for start in part.clone().step_by(CHUNK as usize) {
-                let mut bytes = vec![0; CHUNK.min(part.end - start) as usize];
-                self.read_shared(start, &mut bytes);
-                shared.push(Chunk { start, contents: archive.add_blob(&bytes)? });
-            }
+        for (&start, bytes) in self.with_shared(SharedFile::snapshot).iter() {
+            shared.push(Chunk { start, contents: archive.add_blob(bytes)? });
         }
 
         let mut spaces = Vec::new();
@@ -124,12 +126,19 @@ impl Processes {
         if !self.is_repeatable() {
             return Err(io::Error::other("the machine has failed, or may not be deterministic"));
         }
-        Ok(Image { modules, shared, spaces, last_space: self.last_space })
+        Ok(Image {
+            modules,
+            shared,
+            written: self.shared.written.clone(),
+            spaces,
+            last_space: self.last_space,
+        })
     }
 
     /// Makes the processes and the shared memory of a new machine.
     pub(in crate::native) fn restore(&mut self, image: Image, archive: &Archive) -> io::Result<()> {
         self.last_space = image.last_space;
+        self.shared.written = image.written;
         for chunk in image.shared {
             self.write_shared(chunk.start, &archive.blob(chunk.contents)?);
         }
@@ -151,7 +160,7 @@ impl Processes {
             copy.map_err(refused("copy the code of a program"))
         };
 
-        for (space, Process { mappings, code_map, vectors }) in image.spaces {
+        for (space, Process { mappings, code_map, writes, vectors }) in image.spaces {
             self.spaces.insert(Space(space), Rc::clone(&self.empty));
             self.modify(Space(space), |stub| {
                 for mut mapping in mappings {
@@ -161,6 +170,7 @@ impl Processes {
                     mapping.restore(stub, archive)?;
                 }
                 stub.code_map = code_map;
+                stub.writes = writes;
                 for (address, old) in stub.code_map.copies(&(0..u64::MAX)) {
                     let range = address..address + (old.end - old.start);
                     stub.code_map.add_copy(&range, locate(old.start, 0)?);
@@ -201,7 +211,7 @@ impl Process {
             }
             mappings.push(mapping);
         }
-        Ok(Self { mappings, code_map: stub.code_map.clone(), vectors })
+        Ok(Self { mappings, code_map: stub.code_map.clone(), writes: stub.writes.clone(), vectors })
     }
 }
 
