@@ -106,6 +106,7 @@ impl Processes {
         self.flush();
         // The memory of dropped copies should be free before the next one needs its own.
         self.pool.reap(None);
+        self.pool.affinity.rebalance();
         let (shared, result) = self.shared.fork();
         self.or_fail(result);
         Self {

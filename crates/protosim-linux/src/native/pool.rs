@@ -75,7 +75,7 @@ pub(super) struct Pool {
     members: RefCell<BTreeSet<Pid>>,
     /// Killed processes. Their mailboxes are free when they are gone.
     dying: RefCell<Vec<(Pid, Rc<Slot>)>>,
-    _affinity: Rc<Affinity>,
+    pub(super) affinity: Rc<Affinity>,
 }
 
 impl Pool {
@@ -92,7 +92,7 @@ impl Pool {
             leader: OnceCell::new(),
             members: RefCell::default(),
             dying: RefCell::default(),
-            _affinity: affinity,
+            affinity,
         })
     }
 

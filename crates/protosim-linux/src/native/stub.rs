@@ -27,6 +27,7 @@ use procfs_core::{FromRead as _, ProcResult};
 use protosim_kernel::platform::Failure;
 use tracing::debug;
 
+use super::affinity;
 use super::code::Code;
 use super::code_map::CodeMap;
 use super::mailbox::{self, CODE_SIZE, DATA_HALF, Mailbox, PAGE, Semaphore, operation};
@@ -53,6 +54,8 @@ type OnTick<'a> = &'a mut dyn FnMut(&Stub) -> Result<(), Failure>;
 pub(super) struct Stub {
     pub(super) pool: Rc<Pool>,
     pid: Pid,
+    /// The CPU to which it is pinned.
+    processor: Option<usize>,
     /// Keeps this process's mailbox mapped.
     slot: Rc<Slot>,
     /// The queued requests. The guest can overwrite the mailbox, so this is the simulator's copy.
@@ -114,6 +117,7 @@ impl Stub {
 
     fn new(pool: Rc<Pool>, pid: Pid, slot: Rc<Slot>, code_map: CodeMap) -> Self {
         Self {
+            processor: pool.affinity.processor(),
             pool,
             pid,
             slot,
@@ -270,6 +274,7 @@ impl Stub {
 
     /// As [`Self::flush`], and calls `on_tick` now and then until the stub replies.
     pub(super) fn exchange(&mut self, on_tick: OnTick<'_>) -> Result<(), Failure> {
+        self.follow_simulator();
         self.data_end = DATA_HALF;
         self.ticket = (self.ticket + 1) & !Semaphore::POSTED;
         let mailbox = self.slot.mailbox();
@@ -310,6 +315,16 @@ impl Stub {
             _ => "change the memory of a process",
         };
         Err(Failure::Refused { action, errno })
+    }
+
+    /// Moves the process if the simulator's thread has moved to another CPU.
+    fn follow_simulator(&mut self) {
+        if let Some(processor) = self.pool.affinity.processor()
+            && self.processor.replace(processor) != Some(processor)
+            && let Err(error) = affinity::restrict(self.pid, processor)
+        {
+            debug!(%error, "cannot move a process to another CPU: its system calls are slower");
+        }
     }
 
     fn wait(&self, on_tick: OnTick<'_>) -> Result<(), Failure> {
