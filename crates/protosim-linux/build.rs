@@ -1,7 +1,7 @@
 //! Compiles the stub: a static executable without libc, which the library embeds.
 //!
 //! Every simulated process starts as this executable, which passes its system calls to the
-//! simulator. It is linked at fixed addresses, above those that a program can map. The script also
+//! simulator. It is linked at fixed addresses, which a program cannot map. The script also
 //! sets `cfg(native)` on the targets that can run programs, and builds nothing on the others.
 
 #![expect(clippy::disallowed_methods, reason = "Cargo passes its settings in the environment")]

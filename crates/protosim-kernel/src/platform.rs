@@ -22,11 +22,18 @@ use crate::clock::Clocks;
 use crate::random::Seed;
 pub use crate::syscalls::{Argument, arguments};
 
-/// Programs get addresses below this one. The platform owns all others.
-pub const ADDRESS_END: u64 = 0x6000_0000_0000;
+/// Programs get addresses below this one.
+pub const ADDRESS_END: u64 = 0x7fff_ffff_f000;
+
+/// The addresses that belong to the platform.
+///
+/// Sanitizers claim most of the address space for themselves. All of them leave the range from
+/// `0x5500_0000_0000` to `0x5680_0000_0000` to the program, so it holds everything that has no fixed
+/// address. From the bottom, these are mappings, this range, the executable and the stack.
+pub const RESERVED: Range<u64> = 0x5550_0000_0000..0x5552_0000_0000;
 
 /// The address of the platform's vDSO in each address space.
-pub const VDSO: u64 = ADDRESS_END;
+pub const VDSO: u64 = RESERVED.start;
 
 /// Where the platform has the functions of the vDSO: `clock_gettime`, `gettimeofday`, and `time` on
 /// x86-64 or `rt_sigreturn` on ARM64.
@@ -34,7 +41,7 @@ pub const VDSO_FUNCTIONS: [u64; 3] = [VDSO + 0x10_1e80, VDSO + 0x10_1de0, VDSO +
 
 /// The address of a private region in each address space, where the kernel keeps the vector
 /// registers of threads that are not running.
-pub const VECTOR_AREAS: Range<u64> = ADDRESS_END + (1 << 32)..ADDRESS_END + (1 << 32) + (1 << 27);
+pub const VECTOR_AREAS: Range<u64> = VDSO + (1 << 32)..VDSO + (1 << 32) + (1 << 27);
 
 /// The size of a machine's shared memory, in bytes.
 pub const SHARED_SIZE: u64 = 1 << 62;

@@ -18,7 +18,7 @@
 //! - Faults that pause a thread: `holds` at syscalls, and `preemption` at code locations.
 //!   `operand`, `overtaking` and `python` observe such a pause.
 //! - Debugging: `tracing` hooks into the scheduler, `tracee` copies a process, and `core_dump`
-//!   saves one.
+//!   saves one. `ptrace` serves the leak checker of the sanitizers.
 //!
 //! A *turn* is what a thread executes between two entries into the kernel.
 
@@ -48,6 +48,7 @@ pub(crate) mod prctl;
 mod preemption;
 pub(crate) mod priority;
 pub(crate) mod procfs;
+pub(crate) mod ptrace;
 mod python;
 mod run_queue;
 pub(crate) mod schedule;
@@ -156,6 +157,8 @@ pub(crate) struct Thread {
     /// The index of its slot in [`VECTOR_AREAS`](crate::platform::VECTOR_AREAS).
     vector_area: u64,
     state: State,
+    /// The process that has attached to it with `ptrace`.
+    stopped_by: Option<Pid>,
     /// The signals that it blocks.
     mask: SignalSet,
     /// The mask to restore when the current call has ended.
@@ -228,6 +231,7 @@ impl Thread {
             registers: Registers([0; _]),
             vector_area,
             state: State::Running { from: 0 },
+            stopped_by: None,
             mask: SignalSet::EMPTY,
             saved_mask: None,
             pending: Vec::new(),

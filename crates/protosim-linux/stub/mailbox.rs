@@ -18,20 +18,20 @@ use core::sync::atomic::{self, AtomicU64, Ordering};
 
 pub(crate) use self::semaphore::Semaphore;
 
-/// The address of the stub's executable, beyond all addresses of the guest.
-pub(crate) const STUB: u64 = 0x6000_0008_0000;
+/// The address of the stub's executable, in a range that the guest cannot map.
+pub(crate) const STUB: u64 = 0x5550_0008_0000;
 
 /// The addresses of the functions of the vDSO. They end up in the guest's registers, and so in
 /// trace hashes, which must not depend on the linker.
-pub(crate) const GETTIMEOFDAY: u64 = 0x6000_0010_1de0;
-pub(crate) const CLOCK_GETTIME: u64 = 0x6000_0010_1e80;
-pub(crate) const TIME_OR_SIGRETURN: u64 = 0x6000_0010_2030;
+pub(crate) const GETTIMEOFDAY: u64 = 0x5550_0010_1de0;
+pub(crate) const CLOCK_GETTIME: u64 = 0x5550_0010_1e80;
+pub(crate) const TIME_OR_SIGRETURN: u64 = 0x5550_0010_2030;
 
 /// Where a patched system call jumps to. It leaves the guest's stack within [`CODE_SIZE`] bytes.
-pub(crate) const DIRECT_CALL: u64 = 0x6000_0010_2100;
+pub(crate) const DIRECT_CALL: u64 = 0x5550_0010_2100;
 
 /// The address of the mailbox in the stub's process.
-pub(crate) const MAILBOX: u64 = 0x6000_0100_0000;
+pub(crate) const MAILBOX: u64 = 0x5550_0100_0000;
 
 /// The memory of migrating workers, and its protection key. It begins with the addresses of the
 /// simulator's two entry points, `on_reply` and `on_fault`.
@@ -99,7 +99,7 @@ pub(crate) mod operation {
 }
 
 /// The address of the [`PrefetchTable`], in the pages after the vDSO.
-pub(crate) const PREFETCH_TABLE: u64 = 0x6000_0000_1000;
+pub(crate) const PREFETCH_TABLE: u64 = 0x5550_0000_1000;
 
 /// A [`prefetch_rule`] and its size for each argument of each syscall.
 pub(crate) type PrefetchTable = [[[u16; 2]; 6]; 512];

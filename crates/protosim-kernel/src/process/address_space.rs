@@ -10,13 +10,18 @@ use std::ops::Range;
 use super::Pid;
 use crate::abi::*;
 use crate::descriptors::FileId;
-use crate::platform::{ADDRESS_END, Backing};
+use crate::platform::{ADDRESS_END, Backing, RESERVED};
 
 /// The lowest address that a program can map.
 pub(super) const ADDRESS_START: u64 = 0x1_0000;
-pub(super) const STACK_TOP: u64 = ADDRESS_END - 0x1000;
+pub(super) const STACK_TOP: u64 = 0x567f_ffff_f000;
 /// Mappings without a fixed address grow downwards from here.
-const MAPPINGS_TOP: u64 = ADDRESS_END - (1 << 36);
+const MAPPINGS_TOP: u64 = RESERVED.start - (1 << 32);
+
+/// Whether a range neither leaves user space nor overlaps the platform's addresses.
+pub(super) const fn is_available(range: &Range<u64>) -> bool {
+    range.end <= RESERVED.start || (RESERVED.end <= range.start && range.end <= ADDRESS_END)
+}
 
 /// The file behind an [`Area`].
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -131,7 +136,7 @@ impl AddressSpace {
     }
 
     pub(super) fn is_free(&self, range: &Range<u64>) -> bool {
-        let is_inside = range.start >= ADDRESS_START && range.end <= ADDRESS_END;
+        let is_inside = range.start >= ADDRESS_START && is_available(range);
         is_inside && self.overlapping(range).next().is_none()
     }
 

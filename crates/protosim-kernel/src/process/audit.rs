@@ -30,9 +30,9 @@ fn assert_still_blocks(call: &mut Call<'_>) {
     let tid = call.tid;
     let thread = &call.kernel.tasks.threads[&tid];
     let State::Blocked(blocked) = &thread.state else { return };
-    // These would succeed, and wait only for their slack or for `SIGCONT`.
+    // These would succeed, and wait only for their slack or to be resumed.
     let is_due = blocked.until.is_some_and(|until| until <= call.kernel.now() + TIMER_SLACK);
-    if is_due || call.kernel.tasks.processes[&call.pid].is_stopped {
+    if is_due || thread.stopped_by.is_some() || call.kernel.tasks.processes[&call.pid].is_stopped {
         return;
     }
 

@@ -91,6 +91,7 @@ pub(crate) fn end_process(kernel: &mut Kernel, platform: &mut dyn Platform, pid:
 
     let name = kernel.tasks.threads[&kernel.tasks.tids(pid)[0]].name.clone();
     let stopped_groups = kernel.tasks.stopped_groups();
+    kernel.tasks.detach_all(pid);
     terminal::end_session(kernel, pid);
     forget_threads(kernel, platform, pid);
     for number in kernel.tasks.process(pid).descriptors.by_number.clone().into_keys() {
@@ -191,6 +192,12 @@ enum Children {
 /// Finds a child that has exited, stopped or continued, or blocks until there is one.
 /// Returns `None` if no child has changed its state, and `WNOHANG` is set.
 fn wait(call: &mut Call<'_>, children: Children, flags: u64) -> Outcome<Option<Change>> {
+    if let Children::Process(pid) = children
+        && let Some(status) = call.kernel.tasks.ptrace_status(call.pid, pid)
+    {
+        return Ok(Some(Change { pid, status, cpu_time: 0 }));
+    }
+
     let is_match = |pid: Pid, child: &Process| {
         // `wait(2)` calls a child a "clone" if it does not send `SIGCHLD` when it exits.
         let is_clone = child.exit_signal != Some(Signal::CHLD);

@@ -25,6 +25,9 @@ const FOR_ALL: u64 = CLONE_SYSVSEM
 /// The optional flags of processes only.
 const FOR_PROCESSES: u64 =
     CLONE_VM | CLONE_VFORK | CLONE_CLEAR_SIGHAND | CLONE_PIDFD | CLONE_PARENT;
+/// The flags of the sanitizers' leak checker. It gets copies of the descriptors and of the working
+/// directory, which makes no difference to it: it changes neither for its parent.
+const LEAK_CHECKER: u64 = CLONE_VM | CLONE_FS | CLONE_FILES | CLONE_UNTRACED as u64;
 
 /// The most threads and processes of a machine. They bound what a run can take from the host.
 pub(crate) const THREADS_MAX: usize = 4096;
@@ -107,7 +110,7 @@ fn create(call: &mut Call<'_>, request: Request) -> Outcome {
 fn create_once(call: &mut Call<'_>, request: Request) -> Outcome<Pid> {
     let flags = request.flags & !CSIGNAL;
     let is_thread = flags & !FOR_ALL == THREAD;
-    if !is_thread && flags & !FOR_ALL & !FOR_PROCESSES != 0 {
+    if !is_thread && flags != LEAK_CHECKER && flags & !FOR_ALL & !FOR_PROCESSES != 0 {
         return Err(call.unsupported(format_args!("with the flags {flags:#x}"), Errno::EINVAL));
     }
 

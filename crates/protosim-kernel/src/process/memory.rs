@@ -6,7 +6,7 @@
 
 use std::ops::Range;
 
-use super::address_space::{ADDRESS_START, Area, MappedFile};
+use super::address_space::{ADDRESS_START, Area, MappedFile, is_available};
 use crate::abi::*;
 use crate::call::{Call, Outcome};
 use crate::descriptors::{FileId, Object, release};
@@ -27,7 +27,7 @@ fn pages(address: u64, length: u64) -> Result<Range<u64>, Errno> {
         return Err(Errno::EINVAL);
     }
     let end = length.checked_next_multiple_of(PAGE).and_then(|length| length.checked_add(address));
-    end.filter(|end| *end <= ADDRESS_END).map(|end| address..end).ok_or(Errno::ENOMEM)
+    end.map(|end| address..end).filter(is_available).ok_or(Errno::ENOMEM)
 }
 
 /// Takes the areas of a range out of the kernel's table, with their references.

@@ -73,6 +73,9 @@ impl Tasks {
         if process.pending.iter().any(|info| info.signal == Signal::KILL) {
             return Some(0);
         }
+        if thread.stopped_by.is_some() {
+            return None;
+        }
 
         // This runs at every step, so the cheap test comes first.
         let has_pending = !(thread.pending.is_empty() && process.pending.is_empty());

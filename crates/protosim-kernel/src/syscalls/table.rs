@@ -18,7 +18,9 @@ use crate::poll::{epoll, eventfd, milliseconds, select, timerfd};
 use crate::process::capabilities;
 use crate::process::credentials::{self, Class};
 use crate::process::{exec, exit, fork, futex, identity, limits, memory, segments};
-use crate::process::{groups, pidfd, prctl, priority, signal_calls as signals, system, time};
+use crate::process::{
+    groups, pidfd, prctl, priority, ptrace, signal_calls as signals, system, time,
+};
 use crate::{abi, descriptors, io};
 
 /// The type of an argument: what it is, and the integer that a handler gets.
@@ -344,6 +346,8 @@ syscalls! { |call|
         => exit::wait4(call, pid, status, flags.into(), usage);
     Full waitid(kind: Uint, id: Int, info: Ptr, flags: Flags, usage: Ptr)
         => exit::waitid(call, kind, id, info, flags.into(), usage);
+    Partial ptrace(request: Long, tid: Uint, address: Ptr, data: Ptr)
+        => ptrace::ptrace(call, request, tid, address, data);
     Full pidfd_open(pid: Uint, flags: Flags) => pidfd::open(call, pid, flags);
     Full pidfd_getfd(fd: Fd, wanted: Fd, flags: Flags) => pidfd::getfd(call, fd, wanted, flags);
     Full pidfd_send_signal(fd: Fd, signal: Long, info: Ptr, flags: Flags)

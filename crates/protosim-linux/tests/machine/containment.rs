@@ -300,8 +300,13 @@ fn raw_calls_are_refused_and_named() {
     let mut machine = machine_with(Options::default(), 0);
     start(&mut machine, &["call_raw"]);
     let events = common::run_until(&mut machine, |_| false);
-    let names =
-        ["ptrace", "io_uring_setup", "unshare", "system call 999", "system call 1073741863"];
+    let names = [
+        "ptrace request 0",
+        "io_uring_setup",
+        "unshare",
+        "system call 999",
+        "system call 1073741863",
+    ];
     assert_eq!(events[..5], names.map(|name| Event::Unsupported(name.to_owned())));
     assert_eq!(events.len(), 6, "{events:?}");
 }

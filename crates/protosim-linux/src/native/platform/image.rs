@@ -19,13 +19,13 @@ use nix::libc::{self, PROT_EXEC, PROT_READ, PROT_WRITE};
 use procfs_core::FromRead as _;
 use procfs_core::process::{MMPermissions, MMapPath, MemoryMap, MemoryMaps, MemoryPageFlags};
 use protosim_kernel::Platform as _;
-use protosim_kernel::platform::{Failure, Space, VECTOR_AREAS};
+use protosim_kernel::platform::{ADDRESS_END, Failure, Space, VECTOR_AREAS};
 use rangemap::RangeSet;
 use serde::{Deserialize, Serialize};
 
 use super::Processes;
 use crate::native::code_map::CodeMap;
-use crate::native::mailbox::{CODE_FD, PAGE, SHARED_FD, STUB};
+use crate::native::mailbox::{ARENA, CODE_FD, PAGE, SHARED_FD, STUB};
 use crate::native::mapping::{self, PRIVATE, SHARED, ZEROS};
 use crate::native::memo::{Archive, Blob};
 use crate::native::module::STRIDE;
@@ -217,8 +217,12 @@ impl Process {
 
 /// All other memory belongs to the stub or to the simulator, and a new process has its own.
 fn belongs_to_guest(stub: &Stub, address: u64) -> bool {
-    let is_reserved = stub.reserved_range.as_ref().is_some_and(|range| range.contains(&address));
-    (address < STUB && !is_reserved) || VECTOR_AREAS.contains(&address)
+    if let Some(executable) = &stub.reserved_range
+        && (executable.contains(&address) || address >= ARENA)
+    {
+        return false;
+    }
+    address < ADDRESS_END && !(STUB..VECTOR_AREAS.start).contains(&address)
 }
 
 impl Mapping {

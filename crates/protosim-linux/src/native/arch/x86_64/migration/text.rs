@@ -17,7 +17,7 @@ use std::os::unix::fs::FileExt as _;
 use nix::libc::{self, MAP_ANONYMOUS, MAP_FIXED_NOREPLACE, MAP_PRIVATE, PROT_NONE};
 use procfs_core::FromRead as _;
 use procfs_core::process::{MMPermissions, MemoryMap, MemoryMaps};
-use protosim_kernel::platform::{ADDRESS_END, VECTOR_AREAS};
+use protosim_kernel::platform::RESERVED;
 
 use super::heap::Heap;
 use super::{Unavailable, arena, builtins, fork};
@@ -57,7 +57,7 @@ impl Text {
 
         let start = addresses(&maps[0]).start;
         let reserved_range = start..addresses(&maps[maps.len() - 1]).end + BRK_MAX;
-        if reserved_range.start < VECTOR_AREAS.end && ADDRESS_END < reserved_range.end {
+        if reserved_range.start < RESERVED.end && RESERVED.start < reserved_range.end {
             return Err(Unavailable::Layout("the executable is at the addresses of the stub"));
         }
         limit_brk(reserved_range.end)?;
