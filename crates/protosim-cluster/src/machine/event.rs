@@ -11,9 +11,10 @@
 use std::any::Any;
 use std::sync::Arc;
 
+use protosim_engine::engine::Time;
 use protosim_engine::engine::process::{self, identity_of_text};
 use protosim_engine::faults::plan::{CRASH_POINT, REACHED};
-use protosim_engine::run::{ClientEvent, FindingKind, Relevance};
+use protosim_engine::run::{ClientEvent, Finding, FindingKind, Relevance};
 
 use super::output;
 use crate::history::{Answer, Operation};
@@ -113,13 +114,20 @@ pub enum Event {
     Aborted(String),
 }
 
-/// A [`Finding`](protosim_engine::run::Finding) without its time.
+/// A [`Finding`] without its time.
 #[derive(Clone, Debug)]
 pub struct Violation {
     pub(crate) kind: FindingKind,
     pub(crate) property: &'static str,
     pub(crate) place: String,
     pub(crate) message: String,
+}
+
+impl Violation {
+    pub(crate) fn at(self, at: Time) -> Finding {
+        let Self { kind, property, place, message } = self;
+        Finding { kind, property, place, message, at }
+    }
 }
 
 impl Event {

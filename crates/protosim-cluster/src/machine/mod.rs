@@ -6,7 +6,7 @@
 //! - `lifecycle`: Docker's rules, for a machine that runs a container.
 //! - `agent`: the trait through which a workload acts on this machine.
 //! - `event`: what the machine reports to the trace and the checkers.
-//! - `output`, `assertions`: find errors and reported violations in what programs print.
+//! - `output`, `assertions`, `sanitizer`: find errors and reported violations in what programs print.
 //! - `outage`: the fault that cuts a running machine off the network.
 
 mod agent;
@@ -18,6 +18,7 @@ mod outage;
 pub mod output;
 mod provision;
 pub mod reason;
+pub(crate) mod sanitizer;
 mod supervisor;
 
 pub use self::agent::{Agent, ClientSettings, Counters, Machine, Work};

@@ -30,7 +30,7 @@ use super::transcript::{LineKind, Transcript};
 use crate::cluster::Cluster;
 use crate::config::FaultKind;
 use crate::history::{Answer, History, Operation, Outages};
-use crate::machine::{Event, Message, Node, NodeCommand, RunContext, Violation, is_assertion_mark};
+use crate::machine::{Event, Message, Node, NodeCommand, RunContext, is_assertion_mark};
 use crate::oracle::{Facts, Memory, Servers};
 use crate::scenario::Programs;
 use crate::tap::Tap;
@@ -503,9 +503,8 @@ impl Observer<Node> for Monitor {
                 *self.notes.marks.entry(intern(name)).or_default() += u64::from(*is_reached);
             }
             Event::Violated(violation) => {
-                let Violation { kind, property, place, message } = *violation.clone();
                 self.notes.core = self.notes.core.take().or_else(|| self.run_context.core.take());
-                self.record.report(Finding { kind, property, place, message, at: now });
+                self.record.report(violation.clone().at(now));
             }
             Event::Shown(_, facts) => self.update_facts(now, node, facts),
             Event::Aborted(reason) => {

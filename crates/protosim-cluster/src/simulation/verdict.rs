@@ -20,7 +20,7 @@ use super::monitor::World;
 use super::properties::{self, Extent};
 use super::run::{Observers, Simulation};
 use super::{effects, hang, held, interleaving, transcript};
-use crate::machine::Counters;
+use crate::machine::{Counters, sanitizer};
 use crate::scenario::{self, Programs, Scenario};
 use crate::tap::warn_incomplete;
 use crate::workload::Judgement;
@@ -202,6 +202,9 @@ fn judge(
     extent.is_judged = unknown.is_none();
     unknown = unknown.or_else(|| missing_location(run.scenario, &monitor.run_context.host));
     findings.extend(monitor.record.findings.iter().cloned());
+    findings.extend(unfinished_sanitizer_reports(run.world));
+    // A sanitizer names the cause, of which a failed test or a wrong answer is only a symptom.
+    findings.sort_by_key(|finding| finding.property != sanitizer::PROPERTY);
     match ended {
         None => findings.extend(run.unmet_end_state()),
         Some(Ended::Budget(budget)) => unknown = unknown.or(Some(budget)),
@@ -218,6 +221,18 @@ fn judge(
         Some(first) => (Verdict::Fail(Box::new(first)), findings.collect()),
         None => (unknown.map_or(Verdict::Pass, Verdict::Unknown), Vec::new()),
     }
+}
+
+/// The reports that the end of the run has cut short.
+fn unfinished_sanitizer_reports(world: &World) -> Vec<Finding> {
+    let mut findings = Vec::new();
+    for index in world.nodes() {
+        let node = world.view().latest(index);
+        for report in node.sanitizer_reports.unfinished() {
+            findings.push(report.violation(&node.supervisor().config.name).at(world.now()));
+        }
+    }
+    findings
 }
 
 /// Describes a function or a line that the scenario names, but that no program has. Exact locations

@@ -13,15 +13,17 @@ use crate::config::{FaultKind, address};
 use crate::machine::agent::Machine;
 use crate::machine::assertions;
 use crate::machine::event::Event;
+use crate::machine::sanitizer::Report;
 use crate::machine::supervisor::Crash;
 
 impl Node {
     /// Handles a kernel event. A packet is returned, for the caller to send.
     pub(super) fn on_event(&mut self, mut event: kernel::Event) -> Option<Packet> {
-        let Self { machine, agents, execution, .. } = self;
         if let kernel::Event::Line { text, .. } | kernel::Event::Syncing(text) = &mut event {
-            machine.supervisor.config.secrets.redact(text);
+            self.supervisor().config.secrets.redact(text);
         }
+        self.collect_sanitizer_reports(&event);
+        let Self { machine, agents, execution, .. } = self;
         match event {
             kernel::Event::Packet(packet) => {
                 for agent in agents {
@@ -90,6 +92,31 @@ impl Node {
             }
         }
         None
+    }
+
+    /// This sees the output of all programs, and comes before the verdict on an exit or a crash.
+    fn collect_sanitizer_reports(&mut self, event: &kernel::Event) {
+        if let kernel::Event::Line { job, stream, text } = event {
+            let report = self.sanitizer_reports.push(self.machine.uptime, (*job, *stream), text);
+            self.fail_with(report);
+        } else if let kernel::Event::Exited { job, .. } | kernel::Event::Crashed { job, .. } = event
+        {
+            let reports = self.sanitizer_reports.take_of(*job);
+            self.fail_with(reports);
+        }
+    }
+
+    /// Stops waiting for the rest of the reports whose deadline is at most `uptime`.
+    pub(super) fn expire_sanitizer_reports(&mut self, uptime: u64) {
+        let reports = self.sanitizer_reports.take_due(uptime);
+        self.fail_with(reports);
+    }
+
+    fn fail_with(&mut self, reports: impl IntoIterator<Item = Report>) {
+        for report in reports {
+            let violation = report.violation(&self.supervisor().config.name);
+            self.machine.emit(Event::Violated(Box::new(violation)));
+        }
     }
 
     /// The machine is at a moment at which a power loss can leave new file contents.

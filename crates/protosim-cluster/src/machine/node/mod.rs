@@ -33,6 +33,7 @@ use crate::config::MachineConfig;
 use crate::dns::Queries;
 use crate::machine::agent::{Agent, Counters, Machine};
 use crate::machine::outage::Outages;
+use crate::machine::sanitizer;
 use crate::machine::supervisor::{Purpose, Supervisor};
 
 /// The nodes that have not booted yet. Each is taken out when the engine boots it.
@@ -68,6 +69,7 @@ pub struct Node {
     /// The number of the latest change of a file that `Event::Unsynced` has reported.
     unsynced: u64,
     outages: Outages,
+    pub(crate) sanitizer_reports: sanitizer::Reports,
     /// Its DNS lookups that wait for an answer.
     queries: Queries,
     /// Packets for its own kernel that bypass the network, each with the uptime at which it is due:
@@ -112,6 +114,7 @@ impl Node {
             execution: Execution::default(),
             screen: RefCell::default(),
             unsynced: 0,
+            sanitizer_reports: sanitizer::Reports::default(),
             outages: Outages::default(),
             queries: Queries::default(),
             local_replies: VecDeque::new(),
@@ -141,6 +144,7 @@ impl Node {
             has_replied: self.has_replied,
             execution: self.execution.clone(),
             screen: RefCell::default(),
+            sanitizer_reports: self.sanitizer_reports.clone(),
             outages: self.outages.clone(),
             queries: self.queries.clone(),
             local_replies: self.local_replies.clone(),

@@ -87,6 +87,7 @@ impl Process for Node {
             supervisor.intervene(kernel, UPTIME.as_ns(), Intervention::Disk { percent, failure });
         }
         kernel.reseed(boot.seed.number());
+        self.expire_sanitizer_reports(u64::MAX);
         self.local_replies.clear();
         self.exec_job = None;
         self.outages = Outages::default();
@@ -122,6 +123,7 @@ impl Process for Node {
         let failpoints = self.run_context.failpoints.iter().copied();
         let awaited = failpoints.filter(|location| context.is_awaited(&Event::Reached(location)));
         self.machine.kernel.set_failpoints(awaited);
+        self.expire_sanitizer_reports(self.machine.uptime);
         self.run_programs(context);
 
         self.share_volumes(context.node());
@@ -132,8 +134,13 @@ impl Process for Node {
     fn deadline(&self) -> Option<LocalTime> {
         let Machine { kernel, supervisor, .. } = &self.machine;
         let next_reply = self.local_replies.front().map(|(due, _)| *due);
-        let uptimes =
-            [kernel.deadline(), supervisor.deadline(), next_reply, self.queries.deadline()];
+        let uptimes = [
+            kernel.deadline(),
+            supervisor.deadline(),
+            next_reply,
+            self.queries.deadline(),
+            self.sanitizer_reports.deadline(),
+        ];
         let own = uptimes.into_iter().flatten().min().map(|uptime| {
             self.booted_at.plus(Span::from_ns(uptime.saturating_sub(self.uptime_at_boot)))
         });
