@@ -2,7 +2,7 @@
 
 #![cfg(target_arch = "x86_64")]
 
-use crate::support::{Project, exit};
+use crate::support::{CALM, Project, exit};
 
 /// Its argument selects a mistake. One thread still runs when the leak checker starts.
 const PROGRAM: &str = r"#include <pthread.h>
@@ -31,23 +31,21 @@ const SERVER: &str = "parameters.mistake = 'none'
     machines.app.run = '{dir}/app {mistake} forever'
     workload.suite.command = 'sleep 5'";
 
-const RUN: &str = "run --seed 0 --profile calm";
-
 /// Builds the program, which must pass without a mistake and repeat.
 fn build(config: &str, compiler: &str, sanitizer: &str) -> Project {
     let project = Project::new(&format!("{compiler}-{sanitizer}"), config);
     project.write("app.c", PROGRAM);
     let compile = format!("{compiler} -g -pthread -fsanitize={sanitizer} app.c -o app");
     project.shell(&compile).exits(exit::OK);
-    project.run(RUN).exits(exit::OK).lacks("not simulated");
-    let hash = || project.run(&format!("{RUN} --format json")).trace_hash();
+    project.run(CALM).exits(exit::OK).lacks("not simulated");
+    let hash = || project.run(&format!("{CALM} --format json")).trace_hash();
     assert_eq!(hash(), hash());
     project
 }
 
 fn assert_reports(project: &Project, mistake: &str, parts: &[&str]) {
-    let output = project.run(&format!("{RUN} --set mistake={mistake}"));
-    output.has(exit::SAFETY, &["no-sanitizer-report"]).has_in_order(parts);
+    let output = project.run(&format!("{CALM} --set mistake={mistake}"));
+    output.has(exit::SAFETY, &["no-sanitizer-report"]).has(exit::SAFETY, parts);
 }
 
 fn check_address_and_thread(compiler: &str) {

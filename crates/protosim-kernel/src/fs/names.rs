@@ -371,7 +371,13 @@ pub(crate) fn getdents(call: &mut Call<'_>, descriptor: u64, address: u64, size:
 
         // The `DT_` constants are the type bits of the mode.
         let file_type = (mode >> 12) as u8;
-        bytes.extend(record.bytes(&[file_type]).bytes(name).padded(length).into_bytes());
+        let record = if call.number == Sysno::getdents64 {
+            record.bytes(&[file_type]).bytes(name).padded(length)
+        } else {
+            // The older call, which the sanitizers use, has the type in the last byte.
+            record.bytes(name).padded(length - 1).bytes(&[file_type])
+        };
+        bytes.extend(record.into_bytes());
     }
 
     call.write(address, &bytes)?;

@@ -266,7 +266,7 @@ syscalls! { |call|
         => fs::readlink(call, At::path(path), to, size);
     Full readlinkat(at: Fd, path: Path, to: Output, size: Long)
         => fs::readlink(call, At::new(at, path), to, size);
-    Full getdents64(fd: Fd, to: Ptr, size: Uint) => fs::getdents(call, fd, to, size);
+    Full getdents | getdents64(fd: Fd, to: Ptr, size: Uint) => fs::getdents(call, fd, to, size);
     Full chdir(path: Path) => fs::chdir(call, At::path(path));
     Full fchdir(fd: Fd) => fs::chdir(call, At::descriptor(fd));
     Full getcwd(to: Output, size: Long) => fs::getcwd(call, to, size);

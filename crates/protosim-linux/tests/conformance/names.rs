@@ -206,6 +206,11 @@ fn listings() -> Result {
     }
     let (directory, mut buffer) = (open(c"d", O_RDONLY)?, [0_u8; 999]);
     note("sizes", [8, 999, 999].map(|size| sys!(SYS_getdents64, &directory, &mut buffer, size)));
+    #[cfg(target_arch = "x86_64")]
+    {
+        let size = sys!(SYS_getdents, &open(c"d", O_RDONLY)?, &mut buffer, 999);
+        note("old format: size, first letter and type", (size, buffer[18], buffer[23]));
+    }
     (0..1500).try_for_each(|number| fs::write(format!("d/{number:030}"), ""))?;
     let removed = fs::read_dir("d")?.map(|entry| fs::remove_file(entry?.path()));
     note("removed while listing", (removed.collect::<Result<Vec<_>>>()?.len(), listing("d")?));
