@@ -404,6 +404,37 @@ def boot(old, new, args):
         row(example, before, first, second, before / second)
 
 
+def growth(_, new, args):
+    """Compares calm runs with and without things that no request touches. Boots do not count."""
+    tests = Path(shutil.copytree(ROOT / "bench/growth", "growth")).resolve()
+    subprocess.run(["cc", "-O1", "-pthread", "ballast.c", "-o", "ballast"], cwd=tests / "ballast",
+                   check=True)
+
+    def total(test, seeds):
+        before = cpu_so_far()
+        process = new.start(f"{tests}/{test}", "hashes", "--seeds", f"0..{seeds}", "--profile", "calm",
+                            "--requests", 100)
+        output, errors = process.communicate()
+        if output.count("pass") != seeds:
+            raise SystemExit(f"{test}: {output}{errors}")
+        return cpu_so_far() - before
+
+    table("ballast", "without, ms a run", "with", "ratio")
+    for name, seeds, *pair in [
+        ("1,000 blocked threads", 60, "ballast", "ballast kind=threads size=1000"),
+        ("4,000 idle sockets", 60, "ballast", "ballast kind=sockets size=4000"),
+        ("200 MB mapped writable", 60, "ballast size=200", "ballast kind=mapping size=200"),
+        ("90 idle PostgreSQL connections", 30, "postgres", "postgres idle=90"),
+    ]:
+        times = dict.fromkeys(pair, 0.0)
+        for test in pair:
+            total(test, 1)  # Fills the caches.
+        for test in pair * args.rounds:
+            times[test] += (total(test, 1 + seeds) - total(test, 1)) * 1000 / seeds / args.rounds
+        without, with_ballast = times.values()
+        row(name, without, with_ballast, with_ballast / without)
+
+
 def executable(name):
     """Takes a commit, or an executable inside a checkout. Returns the executable and the checkout."""
     if Path(name).is_file():
@@ -423,7 +454,7 @@ def executable(name):
 
 
 def main():
-    parts = {part.__name__: part for part in (sweeps, reports, caches, shrinking, idle, jobs, memory, boot)}
+    parts = {part.__name__: part for part in (sweeps, reports, caches, shrinking, idle, jobs, memory, growth, boot)}
     parser = argparse.ArgumentParser(description=__doc__)
     parser.add_argument("parts", nargs="*", help=f"some of: {' '.join(parts)}")
     parser.add_argument("--old", default="716df162", help="a commit or an executable")
