@@ -65,7 +65,8 @@ final class Reporter {
         json.append('"');
         for (char letter : text.toCharArray()) {
             if (letter < ' ') {
-                json.append(letter < 16 ? "\\u000" : "\\u001").append(Integer.toHexString(letter % 16));
+                json.append(letter < 16 ? "\\u000" : "\\u001");
+                json.append(Integer.toHexString(letter % 16));
             } else if (letter == '"' || letter == '\\') {
                 json.append('\\').append(letter);
             } else {

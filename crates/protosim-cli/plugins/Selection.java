@@ -23,7 +23,7 @@ final class Selection {
         }
     }
 
-    /** The classes whose names look like those of tests. */
+    /** The classes that may have tests. */
     List<Class<?>> classes() throws ClassNotFoundException {
         TreeSet<String> names = new TreeSet<>();
         for (String key : settings.stringPropertyNames()) {
@@ -47,8 +47,30 @@ final class Selection {
         return value.isEmpty() ? new String[0] : value.split("\\s*,\\s*");
     }
 
-    /** Applies the patterns of `-Dtest`, such as `QueueTest#put*+take, !QueueTest#putSlowly`. */
     boolean includes(String className, String method) {
+        for (String key : new String[] {"includes", "commandLineIncludes"}) {
+            if (list(key).length > 0 && !matchesGradleFilter(key, className, method)) {
+                return false;
+            }
+        }
+        return !matchesGradleFilter("excludes", className, method)
+                && matchesMavenFilter(className, method);
+    }
+
+    /** Applies patterns such as those of `--tests`: `org.example.*` or `QueueTest.put*`. */
+    private boolean matchesGradleFilter(String key, String className, String method) {
+        String simpleName = className.substring(className.lastIndexOf('.') + 1);
+        for (String pattern : list(key)) {
+            String name = Character.isUpperCase(pattern.charAt(0)) ? simpleName : className;
+            if (matches(pattern, name) || matches(pattern, name + "." + method)) {
+                return true;
+            }
+        }
+        return false;
+    }
+
+    /** Applies the patterns of `-Dtest`, such as `QueueTest#put*+take, !QueueTest#putSlowly`. */
+    private boolean matchesMavenFilter(String className, String method) {
         boolean isRestricted = false;
         boolean isNamed = false;
         for (String pattern : list("requestedTest")) {

@@ -82,7 +82,7 @@ pub(super) fn with_plugin(
             fs::write(&file, source).map_err(cache_error)?;
             compiler.arg(file);
         }
-        let hint = "protosim's JUnit plugin needs a JDK, and JUnit on the class path";
+        let hint = "protosim's JUnit plugin needs a JDK, and JUnit 4 or `junit-platform-launcher`";
         build::run(compiler).map_err(|error| error.hint(hint))?;
         fs::create_dir_all(&services).map_err(cache_error)?;
         fs::write(services.join(SERVICE), "protosim.Platform\n").map_err(cache_error)?;

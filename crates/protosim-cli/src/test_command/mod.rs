@@ -4,14 +4,16 @@
 //! `--test 'COMMAND'`, or from a scenario, which records its command.
 //!
 //! `plan` decides which processes to simulate. Compilers are not among them: `build` runs `cargo`,
-//! `go` and `maven` on the host, and `recorder` intercepts the test processes that they start.
-//! `scripts` and `java` make test runners report each test.
+//! `go`, `maven` and `gradle` on the host, and `recorder` intercepts the test processes that they
+//! start. `scripts` and `java` add the files in `plugins/` to test runners.
 
 mod args;
 mod build;
 mod cargo;
 mod go;
+mod gradle;
 mod java;
+mod jvm_build;
 mod maven;
 mod mirror;
 mod plan;
@@ -49,6 +51,7 @@ pub(crate) fn run(
         command: args.line(),
         launches: plan.launches(&host).map_err(CliError::usage)?,
         files: plan.files,
+        pauses: plan.pauses,
         within: args.within(),
     };
     let into_system = |cluster, options| {

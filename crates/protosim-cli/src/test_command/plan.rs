@@ -11,7 +11,7 @@ use protosim_workloads::suite::{Launch, Reporting};
 use serde::{Deserialize, Serialize};
 use tempfile::{NamedTempFile, TempPath};
 
-use super::{cargo, go, java, maven, scripts};
+use super::{cargo, go, gradle, java, maven, scripts};
 
 /// The directory on the simulated machine for the [files](Plan::files) of a plan.
 pub(super) const GUEST_DIRECTORY: &str = "/run/protosim/plugins";
@@ -32,13 +32,16 @@ pub(super) struct Process {
 pub(super) struct Plan {
     pub(super) processes: Vec<Process>,
     pub(super) reporting: Reporting,
+    /// Whether a plugin pauses the first process before its first test.
+    pub(super) pauses: bool,
     /// The paths and contents of files that exist only on the simulated machine.
     pub(super) files: Vec<(String, String)>,
 }
 
 impl Plan {
     pub(super) const fn new(processes: Vec<Process>, reporting: Reporting) -> Self {
-        Self { processes, reporting, files: Vec::new() }
+        let pauses = matches!(reporting, Reporting::Plugin);
+        Self { processes, reporting, pauses, files: Vec::new() }
     }
 
     /// The plan for a command. Compiles its tests, if it would do so itself.
@@ -54,8 +57,7 @@ impl Plan {
             "cargo" => cargo::plan(words, host),
             "go" => go::plan(words, host),
             "mvn" | "mvnw" => maven::plan(words, host),
-            "gradle" | "gradlew" => Err(Diagnostic::new("Gradle is not supported")
-                .hint("run `gradle testClasses`, and then test JUnit's console launcher")),
+            "gradle" | "gradlew" => gradle::plan(words, host),
             "java" => java::plan(process, host),
             "node" | "nodejs" if has("--test") => Ok(scripts::node(process)),
             // This includes `python -m pytest` and `poetry run pytest`.

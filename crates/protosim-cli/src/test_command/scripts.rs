@@ -7,6 +7,7 @@ use super::plan::{GUEST_DIRECTORY, Plan, Process};
 
 const PYTEST_MODULE: &str = "protosim_pytest";
 const PYTEST_PLUGIN: &str = include_str!("../../plugins/protosim_pytest.py");
+const NODE_PLUGIN: &str = include_str!("../../plugins/pause.cjs");
 
 /// Adds the plugin through variables, which also reach pytest behind a wrapper.
 pub(super) fn pytest(mut process: Process, host: &HostEnvironment) -> Plan {
@@ -24,7 +25,7 @@ pub(super) fn pytest(mut process: Process, host: &HostEnvironment) -> Plan {
     plan
 }
 
-/// Replaces the reporters by that for the Test Anything Protocol.
+/// Replaces the reporters by that for the Test Anything Protocol, and adds the plugin.
 pub(super) fn node(mut process: Process) -> Plan {
     let words = &mut process.words;
     while let Some(index) = words.iter().position(|word| word.starts_with("--test-reporter")) {
@@ -34,5 +35,13 @@ pub(super) fn node(mut process: Process) -> Plan {
         }
     }
     words.insert(1, "--test-reporter=tap".to_owned());
-    Plan::new(vec![process], Reporting::Output)
+    // The plugin needs a process for each file, and access to the simulator's files.
+    if words.iter().any(|word| word.contains("test-isolation") || word.ends_with("-permission")) {
+        return Plan::new(vec![process], Reporting::Output);
+    }
+
+    let plugin = format!("{GUEST_DIRECTORY}/pause.cjs");
+    words.insert(1, format!("--require={plugin}"));
+    let files = vec![(plugin, NODE_PLUGIN.to_owned())];
+    Plan { files, pauses: true, ..Plan::new(vec![process], Reporting::Output) }
 }

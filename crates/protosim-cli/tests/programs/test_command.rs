@@ -188,3 +188,45 @@ fn runner_node() {
     );
     check_runner(&project, "node --test", ["broken", "coin"], "--test-name-pattern=nothing");
 }
+
+const JAVA_TESTS: [&str; 2] = ["ShopTest#broken", "ShopTest#coin"];
+
+/// A project whose tests use this annotation.
+fn java_project(annotation: &str) -> Project {
+    let project = Project::empty("project");
+    let class = "public class ShopTest {
+        @Test public void fine() {}
+        @Test public void broken() { assert false; }
+        @Test public void coin() { assert new java.security.SecureRandom().nextBoolean(); }
+    }";
+    project.write("src/test/java/ShopTest.java", format!("import {annotation}; {class}"));
+    project
+}
+
+#[test]
+#[ignore = "needs Java and Debian's junit5"]
+fn runner_junit_console() {
+    let project = java_project("org.junit.jupiter.api.Test");
+    let jar = "/usr/share/java/junit-platform-console-standalone.jar";
+    project.shell(&format!("javac -cp {jar} -d classes src/test/java/*")).exits(exit::OK);
+    let command = format!("java -ea -jar {jar} -cp classes -c ShopTest");
+    check_runner(&project, &command, JAVA_TESTS, "-t nothing");
+}
+
+#[test]
+#[ignore = "needs Maven, with Debian's plugins and junit4"]
+fn runner_maven() {
+    let project = java_project("org.junit.Test");
+    project.write(
+        "pom.xml",
+        "<project><modelVersion>4.0.0</modelVersion>
+        <groupId>example</groupId><artifactId>shop</artifactId><version>1</version>
+        <dependencies><dependency>
+            <groupId>junit</groupId><artifactId>junit</artifactId><version>4.x</version>
+        </dependency></dependencies></project>",
+    );
+    project.shell("mkdir -p target/cache; cp -rs /usr/share/maven-repo target/cache/m2");
+    let repository = project.directory.join("target/cache/m2");
+    let command = format!("mvn -o -Dmaven.repo.local={} test", repository.display());
+    check_runner(&project, &command, JAVA_TESTS, "-Dtest=ShopTest#nothing");
+}

@@ -90,7 +90,7 @@ pub fn hint(effects: &Effects) -> Vec<Row> {
     } else if effects.disconnected_runs >= effects.fault_runs {
         "The workload never contacted a server. Check its command and its addresses.\n\
          If the servers generate their own load, remove the workload.\n\
-         To look for flaky tests that need no server, pass `--only-faults delay`.\n\
+         To look for flaky tests that need no server, use `protosim test -- COMMAND`.\n\
          Clients never crash. To crash one command, use `protosim crash -- COMMAND`."
     } else {
         "Run more seeds, or name kinds with `--only-faults`, so that every seed has one.\n\

@@ -66,9 +66,7 @@ pub(super) fn rows(summary: &Summary) -> Vec<Row> {
     if is_unexplained {
         let evidence = match summary.coverage.not_simulated() {
             Some(calls) => format!("The simulator may be the cause: it lacks {calls}."),
-            None => {
-                "All system calls were simulated, so the simulator is an unlikely cause.".into()
-            }
+            None => "Nothing points to the simulator: it has all the system calls used.".into(),
         };
         rows.push(("hint", evidence));
         rows.push(("", "To be sure, run what always fails without protosim.".to_owned()));

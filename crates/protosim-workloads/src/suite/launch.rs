@@ -13,7 +13,7 @@ pub enum Reporting {
     Unknown,
     /// From the output, which must name at least one test.
     Output,
-    /// From a plugin in the test runner, which also pauses it before the first test.
+    /// From a plugin in the test runner.
     Plugin,
 }
 

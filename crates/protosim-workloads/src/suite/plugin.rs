@@ -1,4 +1,4 @@
-//! Reads the reports of protosim's plugins for pytest and JUnit.
+//! Reads the reports of protosim's plugins for pytest, JUnit and Node.js.
 //!
 //! A plugin writes JSON lines to `/dev/assertions`, which no test runner captures. After it has
 //! reported `collected`, it waits until [`RESUME_FILE`] exists. All seeds start from a snapshot of

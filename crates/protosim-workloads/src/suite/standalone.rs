@@ -9,7 +9,7 @@ use protosim_diagnostic::Diagnostic;
 use protosim_engine::engine::Span;
 use protosim_nemesis::StandardNemesis;
 
-use super::launch::{Launch, Reporting};
+use super::launch::Launch;
 use super::workload::{NAME, Suite};
 
 /// Without servers, this only sets how often the simulation looks at the machine.
@@ -30,6 +30,8 @@ pub struct Standalone {
     pub launches: Vec<Launch>,
     /// The paths and contents of the files that they need, such as a plugin.
     pub files: Vec<(String, String)>,
+    /// Whether a plugin pauses the first launch before its first test. All runs then start there.
+    pub pauses: bool,
     /// The simulated time after which they count as stuck.
     pub within: Span,
 }
@@ -57,8 +59,7 @@ impl Standalone {
         config.load.warmup = Span::ZERO;
         config.load.is_self_paced = true;
         config.load.drain_timeout = Some(self.within);
-        config.load.boots_clients =
-            self.launches.first().is_some_and(|launch| launch.reporting == Reporting::Plugin);
+        config.load.boots_clients = self.pauses;
 
         // Lengths decide the layout of a program's memory. A hash would give a weak password away.
         let lengths = host.variables.iter().map(|(name, value)| format!("{name}[{}]", value.len()));
