@@ -29,6 +29,8 @@ fn failure_replays_shrinks_and_becomes_a_regression_without_a_file() {
     project.run_with(&other_terminal, "replay latest --exact").has(exit::SAFETY, &["as recorded"]);
     project.run_with(&[("NEW", Path::new("1"))], "replay latest").text.find("NEW[1]").unwrap();
 
+    project.run("scenario show latest").exits(exit::OK);
+
     project.shell("mkdir regressions");
     project.run("shrink latest --jobs 1 --runs 10 --out regressions/race.json").exits(exit::SAFETY);
     test(&project, 1, "sh suite").has(exit::SAFETY, &["regression regressions/race.json"]);

@@ -30,6 +30,9 @@ impl Secrets {
     pub fn add(&mut self, variable: &str, value: &str, public: &str) {
         // Output is redacted line by line.
         let mut texts: Vec<&str> = value.lines().map(str::trim).collect();
+        // Test runners quote strings, and their plugins report in JSON.
+        let quoted = serde_json::Value::from(value).to_string();
+        texts.push(&quoted[1..quoted.len() - 1]);
         texts.extend(password_of_url(value));
         let is_separator =
             |letter: char| !letter.is_ascii_alphanumeric() && !"+-_".contains(letter);

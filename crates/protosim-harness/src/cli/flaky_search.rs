@@ -9,7 +9,7 @@ use clap::{Arg, ArgMatches, Command};
 use protosim_engine::engine::Span;
 
 use crate::report::flakiness;
-use crate::report::summary::Summary;
+use crate::report::summary::{Known, Summary};
 
 /// The hidden option that marks such a sweep.
 const MARKER: &str = "flaky-search";
@@ -52,15 +52,19 @@ impl FlakySearch {
     }
 
     /// Takes the results after each seed.
-    pub(super) fn update(&self, summary: &Summary) {
+    pub(super) fn update(&self, summary: &Summary, known: &Known) {
+        // A known failure must not end the search for new ones.
+        let has_known_failure =
+            summary.failures.keys().any(|signature| known.contains_key(signature));
+        let has_finding = !has_known_failure && flakiness::has_flaky_test(summary);
         let limit = if !self.has_default_limits {
             u64::MAX
-        } else if flakiness::has_flaky_test(summary) || summary.effects.has_one_schedule() {
+        } else if has_finding || summary.effects.has_one_schedule() {
             FEW_SEEDS
         } else {
             DEFAULT_SEEDS
         };
-        if summary.seeds >= limit || flakiness::is_decided(summary) {
+        if summary.seeds >= limit || !has_known_failure && flakiness::is_decided(summary) {
             self.is_done.store(true, Ordering::Relaxed);
         }
     }

@@ -355,7 +355,7 @@ impl<'a> RunningSweep<'a> {
             }
             self.count(&outcome, wall_ns, plan);
             if let Some(search) = search {
-                search.update(&self.shards.current.summary);
+                search.update(&self.shards.current.summary, plan.known);
             }
             self.save_failures(&outcome);
             if news.is_some() || self.since_save.ns() >= SAVE_INTERVAL.as_ns() {
