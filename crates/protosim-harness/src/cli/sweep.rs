@@ -130,7 +130,8 @@ impl Length {
     /// Whether the sweep has few seeds and stops at failures, as it does by default.
     fn is_short(&self) -> bool {
         let count = self.seeds.as_ref().and_then(seed_count);
-        self.max_failures.is_some() && count.is_some_and(|count| count <= FIRST_SEEDS.end)
+        self.flaky_search.is_some()
+            || self.max_failures.is_some() && count.is_some_and(|count| count <= FIRST_SEEDS.end)
     }
 
     /// A sweep with only a duration mixes all profiles by default, if the system supports them.
