@@ -48,7 +48,7 @@ pub struct CrashArgs {
     /// Copy the damaged directory of each failure to DIR/1, DIR/2 and so on.
     #[arg(long, value_name = "DIR")]
     pub(crate) export: Option<PathBuf>,
-    /// Stop after this time, such as 90s or 1h. By default, the search ends when it is complete, or
+    /// Stop after this time, such as 90s or 1h. By default, the search ends after 15 minutes, or
     /// one minute after its first failure.
     #[arg(long, value_name = "TIME", value_parser = parse_duration)]
     pub(crate) duration: Option<u64>,

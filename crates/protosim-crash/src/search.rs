@@ -18,7 +18,7 @@ use std::thread::{self, JoinHandle};
 use std::time::Duration;
 
 use protosim_engine::engine::Span;
-use protosim_engine::format::counted;
+use protosim_engine::format::{counted, wall};
 use protosim_harness::cli::{CliError, interrupt, print_diagnostic};
 use protosim_harness::search::clock::{PROGRESS, Stopwatch};
 use protosim_linux::{Host, HostView, SpinLoop};
@@ -33,7 +33,9 @@ use crate::worker::{Ledger, Worker, lock};
 const POLL_INTERVAL: Duration = Duration::from_millis(100);
 /// The leader works alone for at least this long.
 const HELP_AFTER: Span = Span::from_secs(1);
-/// How long a search looks for further causes after its first failure.
+/// Without `--duration`, no search lasts longer.
+const DURATION: Span = Span::from_secs(900);
+/// How long such a search looks for further causes after its first failure.
 const AFTER_FAILURE: Span = Span::from_secs(60);
 
 /// What the threads of one attempt at a search share.
@@ -138,7 +140,7 @@ fn supervise(
 ) -> Vec<Thread<()>> {
     let args = &shared.test.args;
     let mut helpers: Vec<Thread<()>> = Vec::new();
-    let mut deadline = args.duration;
+    let mut deadline = args.duration.unwrap_or(DURATION.as_ns());
     let mut help_at = None;
     let mut since_progress = Stopwatch::start();
     loop {
@@ -151,15 +153,15 @@ fn supervise(
 
         let now = stopwatch.ns();
         let ledger = lock(&shared.ledger);
-        if !ledger.failures.is_empty() {
-            deadline.get_or_insert_with(|| now + AFTER_FAILURE.as_ns());
+        if args.duration.is_none() && !ledger.failures.is_empty() {
+            deadline = deadline.min(now + AFTER_FAILURE.as_ns());
         }
         let is_complete = ledger.done > 0 && ledger.done == ledger.tasks.len();
-        if is_complete || interrupt::is_interrupted() || deadline.is_some_and(|end| now >= end) {
+        if is_complete || interrupt::is_interrupted() || now >= deadline {
             return helpers;
         }
         if since_progress.lap(PROGRESS) {
-            print_diagnostic(&progress(&ledger));
+            print_diagnostic(&progress(&ledger, now));
         }
 
         // The trials must first take as long as the reference run has.
@@ -171,13 +173,15 @@ fn supervise(
     }
 }
 
-fn progress(ledger: &Ledger) -> String {
+fn progress(ledger: &Ledger, elapsed_ns: u64) -> String {
     let Some(position) = report::position(ledger) else {
         return "running the command without faults".to_owned();
     };
     let failures = ledger.failures.values().map(Vec::len).sum::<usize>() as u64;
+    let left = (ledger.tasks.len() - ledger.done) as u64;
+    let estimate = wall((elapsed_ns / ledger.done.max(1) as u64).saturating_mul(left));
     format!(
-        "{position}: {}, {}",
+        "{position}: {}, {}, roughly {estimate} to go",
         counted(ledger.disks(), "disk"),
         counted(failures, "failed trial")
     )

@@ -88,7 +88,7 @@ impl Ledger {
 
 /// Lists the tasks. A long run is divided, so that all common faults strike early in the search.
 fn tasks(exit: usize, args: &CrashArgs) -> Vec<(Round, usize)> {
-    const MOMENTS_PER_PART: usize = 64;
+    const MOMENTS_PER_PART: usize = 16;
 
     let moments: Vec<_> = (0..=exit).collect();
     let mut tasks = Vec::new();

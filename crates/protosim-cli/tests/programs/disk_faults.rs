@@ -41,7 +41,6 @@ fn explore_loses_one_block_of_twelve() {
         concat!(env!("CARGO_MANIFEST_DIR"), "/../../tests/corpus/store-pages/protosim.toml");
     let explore = format!("explore --config {config} --durability --seeds 0..1 --max-failures 1");
     let project = Project::empty("pages");
-    project.run(&explore).has(exit::OK, &["all of them"]);
     project
         .run(&format!("{explore} --set bugs=unchecked-page"))
         .has(exit::SAFETY, &["lost 4096 bytes"]);

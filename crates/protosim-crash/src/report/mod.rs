@@ -126,7 +126,9 @@ pub(crate) fn compile(worker: &mut Worker<'_>, ledger: Ledger) -> Result<CrashRe
     let touches_data =
         worker.cursor.points.iter().any(|point| test.scope.role(&point.path) == Role::Data);
     if let Some(position) = position(&ledger) {
-        record.incomplete.push(format!("stopped at {position}: allow more time with `--duration`"));
+        record
+            .incomplete
+            .push(format!("stopped at {position}: use less input, or raise `--duration`"));
     } else if new.changes.is_empty() {
         let how = if touches_data { "leaves all files as they were" } else { "changes no file" };
         record.incomplete.push(format!(

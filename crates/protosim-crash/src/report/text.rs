@@ -97,10 +97,11 @@ impl CrashFinding {
             let source = source.unwrap_or_default();
             lines.push(format!("{mark} {:digits$}  {:width$}   {source}", call.number, call.text));
         }
-        lines.push(format!(
-            "! marks the unsafe window ({})",
-            counted(self.points as u64, "crash point")
-        ));
+        let points = counted(self.points as u64, "crash point");
+        let marked = self.window.iter().filter(|call| call.is_unsafe).count();
+        let shown =
+            if marked < self.points { format!(" in all, {marked} shown") } else { String::new() };
+        lines.push(format!("! marks the unsafe window ({points}{shown})"));
         lines
     }
 }
