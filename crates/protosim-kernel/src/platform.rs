@@ -28,8 +28,8 @@ pub const ADDRESS_END: u64 = 0x7fff_ffff_f000;
 /// The addresses that belong to the platform.
 ///
 /// Sanitizers claim most of the address space for themselves. All of them leave the range from
-/// `0x5500_0000_0000` to `0x5680_0000_0000` to the program, so it holds everything that has no fixed
-/// address. From the bottom, these are mappings, this range, the executable and the stack.
+/// `0x5500_0000_0000` to `0x5680_0000_0000` to the program, so it holds everything that has no
+/// fixed address. From the bottom, these are mappings, this range, the executable and the stack.
 pub const RESERVED: Range<u64> = 0x5550_0000_0000..0x5552_0000_0000;
 
 /// The address of the platform's vDSO in each address space.
@@ -293,8 +293,8 @@ pub trait Platform: Debug {
     fn clear_shared(&mut self, range: Range<u64>);
 
     /// The parts of a range of shared memory that may have been written through a mapping since
-    /// [`acknowledge_dirty`](Self::acknowledge_dirty), in order. The result may include any other parts,
-    /// depending on the host, so it must not influence a run.
+    /// [`acknowledge_dirty`](Self::acknowledge_dirty), in order. The result may include any other
+    /// parts, depending on the host, so it must not influence a run.
     fn dirty_shared(&mut self, range: Range<u64>) -> Vec<Range<u64>>;
 
     /// Tells the platform that the kernel has seen all writes to a range of shared memory.

@@ -6,7 +6,8 @@
 //! - `lifecycle`: Docker's rules, for a machine that runs a container.
 //! - `agent`: the trait through which a workload acts on this machine.
 //! - `event`: what the machine reports to the trace and the checkers.
-//! - `output`, `assertions`, `sanitizer`: find errors and reported violations in what programs print.
+//! - `output`, `assertions`, `sanitizer`: find errors and reported violations in what programs
+//!   print.
 //! - `outage`: the fault that cuts a running machine off the network.
 
 mod agent;

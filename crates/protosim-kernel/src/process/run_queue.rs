@@ -2,7 +2,8 @@
 //!
 //! [`Tasks::ready_at`] defines when a thread can run, and the queue is an index of its answers.
 //! Nothing else has to maintain it. Threads and processes live in tracked maps, and
-//! [`Tasks::refresh`] looks again at the ones that were borrowed mutably. Idle threads cost nothing.
+//! [`Tasks::refresh`] looks again at the ones that were borrowed mutably. Idle threads cost
+//! nothing.
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -22,8 +23,8 @@ pub(super) struct RunQueue {
     signal_states: BTreeMap<Pid, SignalState>,
 }
 
-/// All that [`Tasks::ready_at`] reads outside of the thread itself. A process changes at every step,
-/// but its idle threads need another look only if this does.
+/// All that [`Tasks::ready_at`] reads outside of the thread itself. A process changes at every
+/// step, but its idle threads need another look only if this does.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 struct SignalState {
     is_stopped: bool,

@@ -4,7 +4,8 @@
 //! The thread and its processes never run at the same time, and waking a process on an idle CPU
 //! costs several times as much as a switch on the same one. To spread out, all simulators on the
 //! host claim numbered places on CPUs, called *ranks*: rank 1 is tried only when rank 0 is taken on
-//! every CPU. Other programs claim nothing, so between runs Linux may move the thread away from them.
+//! every CPU. Other programs claim nothing, so between runs Linux may move the thread away from
+//! them.
 
 use std::cell::{Cell, RefCell};
 use std::io;

@@ -169,8 +169,9 @@ impl SharedFile {
         Ok(())
     }
 
-    /// The parts of a range that may have data, one for each chunk. `SEEK_HOLE` would be more exact,
-    /// but it walks through all pages up to the next hole, however far beyond the range that is.
+    /// The parts of a range that may have data, one for each chunk. `SEEK_HOLE` would be more
+    /// exact, but it walks through all pages up to the next hole, however far beyond the range that
+    /// is.
     fn used(&self, range: Range<u64>) -> Vec<Range<u64>> {
         let mut next = range.start;
         let mut parts = Vec::new();
