@@ -14,6 +14,7 @@ import os
 import re
 import resource
 import shutil
+import signal
 import subprocess
 import sys
 import tempfile
@@ -75,13 +76,17 @@ def descendants(pid):
                     yield from descendants(child)
 
 
-def cpu_now():
+def cpu_now(simulator):
     """As `cpu_so_far`, while descendants are still running."""
+    # A child that it reaps meanwhile would be counted neither with it nor by itself.
+    simulator.send_signal(signal.SIGSTOP)
+    time.sleep(0.2)
     ticks = 0
     for pid in descendants(os.getpid()):
         with contextlib.suppress(OSError):
             fields = Path(f"/proc/{pid}/stat").read_text().rpartition(")")[2].split()
             ticks += sum(map(int, fields[11:15]))  # utime, stime, cutime and cstime
+    simulator.send_signal(signal.SIGCONT)
     return ticks / os.sysconf("SC_CLK_TCK") + sum(resource.getrusage(resource.RUSAGE_CHILDREN)[:2])
 
 
@@ -282,7 +287,7 @@ def first_report(build, example):
     for line in process.stdout:
         text += line
         if reported is None and "Shrunk from" in line:
-            reported = cpu_now() - before
+            reported = cpu_now(process) - before
     process.wait()
     if reported is None:
         raise SystemExit(f"{example} has no shrunk failure:\n{text}")
