@@ -373,6 +373,7 @@ const CALLS: &[c_long] = &[
     SYS_bind,
     SYS_brk,
     SYS_clock_gettime,
+    SYS_clock_nanosleep,
     SYS_clone,
     SYS_close,
     SYS_close_range,
