@@ -55,7 +55,7 @@ const POINT_COUNTS: [usize; 4] = [4, 12, 32, 96];
 const SHARED_ONLY_PPM: u32 = 800_000;
 
 /// A tour visits all sites within this many rounds, unless a run would need too many holds for that.
-const TOUR_ROUNDS: usize = 16;
+const TOUR_ROUNDS: usize = 8;
 const HOLDS_MAX: usize = 12;
 
 /// The share of seeds that ignore libraries. The others matter because an optimizer inlines the
@@ -77,10 +77,12 @@ fn shared<'a>(sites: &[&'a Site]) -> Vec<&'a Site> {
     if shared.is_empty() { sites.to_vec() } else { shared }
 }
 
-/// The sites of one round of a tour through all of them. They lie far apart in the code.
+/// The sites of one round of a tour through all of them.
 fn tour<'a>(sites: &[&'a Site], round: u64) -> Vec<&'a Site> {
-    let sites = shared(sites);
+    let mut sites = shared(sites);
     let rounds = sites.len().clamp(1, TOUR_ROUNDS).max(sites.len().div_ceil(HOLDS_MAX));
+    // One hold can hide the race of a later one, so each tour combines the sites differently.
+    Seed::new(round / rounds as u64).stream("tour").shuffle(&mut sites);
     let first = small(round % rounds as u64) as usize;
     sites.into_iter().skip(first).step_by(rounds).collect()
 }
@@ -185,15 +187,14 @@ impl Plan<'_> {
         sites
     }
 
-    /// Adds a random schedule. Beside holds, it preempts only at system calls.
+    /// Adds a random schedule. Beside the holds of a tour, it preempts only at system calls.
     fn schedule(&mut self, node: &Selector, tactic: Tactic, sites: &[&Site]) {
         let (points, random_walk) = match tactic {
             Tactic::Priorities | Tactic::RandomWalk => {
                 (self.points(sites), tactic == Tactic::RandomWalk)
             }
-            Tactic::HoldOne | Tactic::HoldAll | Tactic::Late | Tactic::Starve => {
-                (Vec::new(), self.stream.chance_ppm(EVEN_PPM))
-            }
+            Tactic::Late | Tactic::Starve => (self.points(sites), self.stream.chance_ppm(EVEN_PPM)),
+            Tactic::HoldOne | Tactic::HoldAll => (Vec::new(), self.stream.chance_ppm(EVEN_PPM)),
         };
         let fault = Fault::Schedule { node: node.clone(), points, random_walk };
         self.steps.push(Step::at(Time::ZERO, fault));

@@ -53,6 +53,9 @@ const RATES: u64 = 5;
 /// One in this many schedules treats all events alike.
 const UNSELECTIVE_ONE_IN: u64 = 5;
 
+/// In one of this many schedules with priorities, threads at the same point have unrelated ones.
+const INDEPENDENT_ONE_IN: u64 = 3;
+
 /// How a schedule orders the threads that are ready.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub enum Strategy {
@@ -162,6 +165,12 @@ impl Schedule {
         let draw = seed.draw("rank", &[tid.into(), key, *visit]);
         contender.class = Class::Ordinary;
         contender.rank = match strategy {
+            // Threads in the same code often share their priorities. Otherwise, one of many would
+            // nearly always get through, and finish what another one has left half done.
+            Strategy::Priorities if seed.below(INDEPENDENT_ONE_IN, "shared", &[]) > 0 => {
+                let tie_breaker = draw >> 32;
+                seed.draw("shared rank", &[key, *visit]) ^ tie_breaker
+            }
             Strategy::Priorities => draw,
             Strategy::RandomWalk => {
                 let slowness = seed.below(RATES, "rate", &[tid.into(), contender.period]);
