@@ -90,6 +90,8 @@ pub struct Site {
     pub visits: u32,
     /// The number of sites within a few instructions, including this one.
     pub crowd: u32,
+    /// The number of threads that were seen to use memory here.
+    pub threads: usize,
     /// Numbers for the words of memory on which it has conflicted with another thread.
     pub variables: Vec<usize>,
 }

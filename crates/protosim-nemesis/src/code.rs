@@ -33,7 +33,7 @@ const SUITE_PPM: u32 = 250_000;
 /// The share of a server's runs for races that search its schedules. With many sites, stalls at
 /// dozens of them cover more in each run. With few, those stalls would shield each other.
 const SEARCH_FEW_PPM: u32 = 750_000;
-const SEARCH_MANY_PPM: u32 = 200_000;
+const SEARCH_MANY_PPM: u32 = 100_000;
 const FEW_SITES: usize = 64;
 
 /// The numbers of sites at which a run has stalls.

@@ -49,7 +49,7 @@ const SERVER_ROUND: [Tactic; 5] =
     [Tactic::HoldAll, Tactic::Priorities, Tactic::HoldOne, Tactic::HoldAll, Tactic::RandomWalk];
 
 /// The numbers of preemption points in a schedule. Fewer points make each order of them likelier.
-const POINT_COUNTS: [usize; 4] = [4, 12, 32, 96];
+const POINT_COUNTS: [usize; 4] = [4, 8, 16, 64];
 
 /// The share of schedules without the sites at which no sharing was seen.
 const SHARED_ONLY_PPM: u32 = 800_000;
@@ -61,6 +61,9 @@ const HOLDS_MAX: usize = 12;
 /// The share of seeds that ignore libraries. The others matter because an optimizer inlines the
 /// user's code into generic functions.
 const OWN_CODE_PPM: u32 = 750_000;
+
+/// Holding all threads is of little use once one of them has passed.
+const ALL_FROM_FIRST_PPM: u32 = 900_000;
 
 const SHORTEST_HOLD: Span = Span::from_ms(1);
 
@@ -78,8 +81,11 @@ fn shared<'a>(sites: &[&'a Site]) -> Vec<&'a Site> {
 }
 
 /// The sites of one round of a tour through all of them.
-fn tour<'a>(sites: &[&'a Site], round: u64) -> Vec<&'a Site> {
+fn tour<'a>(sites: &[&'a Site], tactic: Tactic, round: u64) -> Vec<&'a Site> {
     let mut sites = shared(sites);
+    if tactic == Tactic::HoldAll && sites.iter().any(|site| site.threads > 1) {
+        sites.retain(|site| site.threads > 1);
+    }
     let rounds = sites.len().clamp(1, TOUR_ROUNDS).max(sites.len().div_ceil(HOLDS_MAX));
     // One hold can hide the race of a later one, so each tour combines the sites differently.
     Seed::new(round / rounds as u64).stream("tour").shuffle(&mut sites);
@@ -136,7 +142,7 @@ impl Plan<'_> {
         match tactic {
             Tactic::Priorities | Tactic::RandomWalk => {}
             Tactic::HoldOne | Tactic::HoldAll => {
-                let sites = tour(&code, round);
+                let sites = tour(&code, tactic, round);
                 // Together, the holds must not look like a starvation.
                 let longest = Faults::ORDINARY_DELAY.as_ns() / sites.len() as u64;
                 for site in sites {
@@ -153,7 +159,7 @@ impl Plan<'_> {
             Tactic::Starve => {
                 let mut sites = activations.to_vec();
                 if !code.is_empty() {
-                    sites.push(*self.stream.pick(&tour(&code, round)));
+                    sites.push(*self.stream.pick(&tour(&code, tactic, round)));
                 }
                 let site = *self.stream.pick(&sites);
                 // The longest hold outlasts the most timers, and the shrinker finds what is needed.
@@ -172,7 +178,7 @@ impl Plan<'_> {
             return self.schedule(node, tactic, &sites);
         }
         let timeout = self.config.timeout.as_ns();
-        for site in tour(&sites, round) {
+        for site in tour(&sites, tactic, round) {
             let span = Span::from_ns(self.stream.magnitude(timeout / 200, timeout / 3));
             self.hold(node, tactic, site, span, TIMES);
         }
@@ -216,7 +222,7 @@ impl Plan<'_> {
         let all_threads = tactic == Tactic::HoldAll;
         let visits = u64::from(site.visits.max(1));
         // Many races concern the first use of something.
-        let first_visit_ppm = if all_threads { 750_000 } else { EVEN_PPM };
+        let first_visit_ppm = if all_threads { ALL_FROM_FIRST_PPM } else { EVEN_PPM };
         let after = if let CodeLocation::Activation(_) = site.location {
             self.stream.below(visits)
         } else if self.stream.chance_ppm(first_visit_ppm) {

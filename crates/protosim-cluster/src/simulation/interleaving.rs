@@ -20,7 +20,7 @@ const MAX_BURSTS: usize = 12;
 const MAX_STEPS: usize = 8;
 
 /// The number of bursts that are shown before a hold, and after its end.
-const CONTEXT: usize = 2;
+const CONTEXT: usize = 3;
 
 /// All contended accesses of a small program. In a large one, those that conflict with the accesses
 /// at which the scenario stops threads.

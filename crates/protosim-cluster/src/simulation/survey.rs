@@ -108,6 +108,7 @@ fn activation_sites(machine: u8, census: &Census) -> [Site; 2] {
         is_own: false,
         visits,
         crowd: 1,
+        threads: 0,
         variables: Vec::new(),
     })
 }

@@ -32,6 +32,11 @@ const LOCAL_VISITS_MAX: u8 = 2;
 /// After this many visits in all, ordinary uses of memory record only their first one.
 const BUDGET: usize = 20_000;
 
+/// A loop uses other memory in each round. So a candidate also records this many *repeats* before
+/// another thread runs, up to a total that costs about a tenth of a second.
+const REPEATS_MAX: u8 = 3;
+const REPEATS_BUDGET: usize = 4_000;
+
 /// Sites within this many bytes count towards each other's [`Site::crowd`].
 const NEARBY: u64 = 40;
 
@@ -72,6 +77,11 @@ struct Candidate {
     kind: Kind,
     is_go: bool,
     visits: u8,
+    /// The number of switches at its last visit, and its repeats since then.
+    last_visit: Option<u32>,
+    repeats: u8,
+    /// The threads or goroutines that have used memory there.
+    threads: BTreeSet<u64>,
     /// The number of switches at which it has lost its breakpoint for good.
     retired: Option<u32>,
     /// The machines that have executed it, by their numbers in the survey.
@@ -139,6 +149,9 @@ pub(super) struct Surveyor {
     last_tid: u32,
     /// The positions that get their breakpoints back when another thread runs.
     disarmed: Vec<u64>,
+    /// The position that gets its breakpoint back as soon as the thread has passed it.
+    repeatable: Option<u64>,
+    repeats: usize,
 }
 
 impl Surveyor {
@@ -152,6 +165,7 @@ impl Surveyor {
             self.last_machine = thread.machine;
             self.last_tid = thread.tid;
             self.switches += 1;
+            self.repeatable = None;
             for position in self.disarmed.drain(..) {
                 modules.set(position, Purpose::Sample);
             }
@@ -219,11 +233,26 @@ impl Surveyor {
         let wants_more =
             thread.is_none_or(|thread| self.sample(position, thread, registers, modules));
         let candidate = self.candidates.get_mut(&position).expect("it has had a breakpoint");
+        if let Some(passed) = self.repeatable.take() {
+            modules.set(passed, Purpose::Sample);
+        }
+        let is_repeat = candidate.last_visit.replace(self.switches) == Some(self.switches);
+        candidate.repeats = if is_repeat { candidate.repeats + 1 } else { 0 };
+        let may_repeat = candidate.kind == Kind::Access && candidate.repeats < REPEATS_MAX;
+        let repeatable =
+            (wants_more && may_repeat && self.repeats < REPEATS_BUDGET).then_some(position);
+        if is_repeat {
+            self.repeats += 1;
+            self.repeatable = repeatable;
+            return true;
+        }
+
         candidate.visits += 1;
         self.visits += 1;
         let is_cheap = self.visits < BUDGET || candidate.sharing >= Sharing::Intended;
         if wants_more && is_cheap && candidate.visits < VISITS_MAX {
             self.disarmed.push(position);
+            self.repeatable = repeatable;
         } else {
             candidate.retired = Some(self.switches);
         }
@@ -252,6 +281,9 @@ impl Surveyor {
                 kind,
                 is_go: function.is_go,
                 visits: 0,
+                last_visit: None,
+                repeats: 0,
+                threads: BTreeSet::new(),
                 retired: None,
                 machines: Vec::new(),
                 sharing: Sharing::Private,
@@ -309,6 +341,7 @@ impl Surveyor {
         candidate.sharing = candidate.sharing.max(sharing);
         let thread_id =
             if candidate.is_go { sites::goroutine(registers) } else { thread.tid.into() };
+        candidate.threads.insert(thread_id);
         let word = Word { machine: thread.machine, process, index: address / WORD };
         let uses = self.uses.entry(word).or_default();
         uses.push(Use { position, thread_id, writes, is_local });
@@ -374,6 +407,7 @@ impl Surveyor {
                 machines: candidate.machines.clone(),
                 sharing: candidate.sharing,
                 variables: candidate.variables.clone(),
+                threads: candidate.threads.len(),
                 is_own: origin == Origin::Own,
                 // Extrapolate from the part of the survey in which it had a breakpoint.
                 visits: u32::from(candidate.visits).saturating_mul(self.switches)
