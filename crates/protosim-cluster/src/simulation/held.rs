@@ -79,8 +79,9 @@ fn starvation(node: &Node, scenario: &Scenario) -> String {
     if longest <= Faults::ORDINARY_DELAY || !node.supervisor().config.is_client() {
         return String::new();
     }
-    // Only the shrinker has tried shorter holds.
-    let verb = if scenario.shrunk_from.is_some() { "needs" } else { "follows" };
+    // While other faults remain, the shrinker may have been interrupted before it came to this one.
+    let is_only_cause = scenario.shrunk_from.is_some() && scenario.steps.len() == 1;
+    let verb = if is_only_cause { "needs" } else { "follows" };
     let milliseconds = longest.as_ns() / 1_000_000;
     format!(
         "\n\nThis failure {verb} a long starvation: a thread did not run for {milliseconds} ms, as \

@@ -7,12 +7,12 @@
 //! A *turn* is what a thread executes between two entries into the kernel, a *tripwire* is a
 //! breakpoint that ends it, and a *hold* is a fault that pauses one thread.
 
-use std::collections::VecDeque;
+use std::collections::{BTreeMap, VecDeque};
 
 use super::operand::{Operand, Target};
 use super::{Pid, State, overtaking, python, tracing};
 use crate::call::Call;
-use crate::platform::{Location, PlaceId, Trap, Tripwire, Turn};
+use crate::platform::{Location, PlaceId, Space, Trap, Tripwire, Turn};
 
 /// Unwinding stacks is slow. So tracing pauses after this many steps, until the next hold.
 const BUDGET: u32 = 2_000;
@@ -69,13 +69,21 @@ pub(crate) struct Recorder {
     traced: Vec<PlaceId>,
     pub(crate) bursts: VecDeque<Burst>,
     budget: u32,
+    /// The names of addresses, because each lookup scans a symbol table.
+    variables: BTreeMap<(Space, u64), Option<String>>,
     /// The thread of the last turn, unless the record already says why it has stopped.
     running: Option<Pid>,
 }
 
 impl Recorder {
     pub(crate) const fn new(traced: Vec<PlaceId>) -> Self {
-        Self { traced, bursts: VecDeque::new(), budget: BUDGET, running: None }
+        Self {
+            traced,
+            bursts: VecDeque::new(),
+            budget: BUDGET,
+            variables: BTreeMap::new(),
+            running: None,
+        }
     }
 }
 
@@ -146,7 +154,9 @@ fn note_instruction(call: &mut Call<'_>) {
         }
         Target::Argument(address) => (ThreadAction::Passes, address),
     };
-    let variable = call.platform.variable(call.space, address);
+    let recorder = call.kernel.scheduler.recorder.as_mut().expect("the caller has checked it");
+    let cached = recorder.variables.entry((call.space, address));
+    let variable = cached.or_insert_with(|| call.platform.variable(call.space, address)).clone();
     note(call, action, variable);
 }
 
