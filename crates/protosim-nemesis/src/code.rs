@@ -204,8 +204,11 @@ impl Plan<'_> {
         nodes.retain(|node| faults.iter().any(|kind| servers[node.index()].faults.contains(kind)));
         self.stream.shuffle(&mut nodes);
         nodes.into_iter().find_map(|node| {
-            let is_alike =
-                |other: &u8| servers[usize::from(*other)].group == servers[node.index()].group;
+            let is_alike = |other: &u8| {
+                // The site may belong to a suite, whose machine is no server.
+                let other = servers.get(usize::from(*other));
+                other.is_some_and(|other| other.group == servers[node.index()].group)
+            };
             let own: Vec<_> =
                 sites.iter().copied().filter(|site| site.machines.iter().any(is_alike)).collect();
             (!own.is_empty()).then(|| (self.names.name(node), own))

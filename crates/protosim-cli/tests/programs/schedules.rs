@@ -81,3 +81,10 @@ fn preemption_counts_as_a_hit() {
     let step = r#"{"at": "0s", "do": {"schedule": {"node": "c0", "points": ["test.c:33"]}}}"#;
     suite("writers fixed").run_steps(step, "").has(exit::OK, &["stall"]);
 }
+
+#[test]
+fn stalls_of_a_server_ignore_the_points_of_the_suite() {
+    let file =
+        suite_file("seats fixed") + "faults = { kinds = ['stall', 'delay'], delay_percent = 15 }";
+    build(&file).run("hashes --seeds 0..20").exits(exit::OK);
+}
