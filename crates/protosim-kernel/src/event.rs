@@ -111,6 +111,8 @@ pub enum HeldAt {
     Call(&'static str),
     /// At the code location with this name.
     Place(&'static str),
+    /// In the interpreter of Python or Java.
+    Bytecode,
 }
 
 impl fmt::Display for HeldAt {
@@ -118,6 +120,7 @@ impl fmt::Display for HeldAt {
         match self {
             Self::Call(name) => write!(formatter, "before `{name}`"),
             Self::Place(name) => write!(formatter, "at `{name}`"),
+            Self::Bytecode => formatter.write_str("between two bytecodes"),
         }
     }
 }

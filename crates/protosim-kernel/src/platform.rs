@@ -10,12 +10,14 @@
 
 mod places;
 mod probe;
+mod runtime;
 
 use std::fmt::Debug;
 use std::ops::Range;
 
 pub use self::places::{Activation, Frame, Location, PlaceId, SurveyedThread, Tripwire};
 pub use self::probe::{Access, Breakpoints, Pace, Probe};
+pub use self::runtime::{Dispatches, Runtime};
 pub use crate::abi::vdso_image;
 pub use crate::arch::{ELF_MACHINE, MACHINE, Registers};
 use crate::clock::Clocks;
@@ -277,8 +279,11 @@ pub trait Platform: Debug {
     /// The name of the global variable that contains an address, if its file has symbols.
     fn variable(&mut self, space: Space, address: u64) -> Option<String>;
 
-    /// The address of a function that an executable or a library of an address space exports.
+    /// The address of a symbol that an executable or a library of an address space exports.
     fn export(&mut self, space: Space, name: &str) -> Option<u64>;
+
+    /// The language runtime that an address space has loaded.
+    fn runtime(&mut self, space: Space) -> Option<Runtime>;
 
     /// Looks up a named code location. It may be in a program that is loaded later.
     fn place(&mut self, name: &str) -> PlaceId;

@@ -17,6 +17,7 @@
 //!   `procfs` shows them, and `system` describes the machine.
 //! - Faults that pause a thread: `holds` at syscalls, and `preemption` at code locations.
 //!   `operand`, `overtaking` and `python` observe such a pause.
+//! - `runtime` extends the search for race conditions to Go, Python and Java.
 //! - Debugging: `tracing` hooks into the scheduler, `tracee` copies a process, and `core_dump`
 //!   saves one. `ptrace` serves the leak checker of the sanitizers.
 //!
@@ -51,6 +52,7 @@ pub(crate) mod procfs;
 pub(crate) mod ptrace;
 mod python;
 mod run_queue;
+mod runtime;
 pub(crate) mod schedule;
 pub(crate) mod scheduler;
 pub(crate) mod segments;

@@ -23,6 +23,11 @@ impl Seed {
         ((u128::from(self.draw(purpose, subject)) * u128::from(bound)) >> 64) as u64
     }
 
+    /// One of `choices`, which must not be empty.
+    pub(crate) fn pick<T: Copy>(self, choices: &[T], purpose: &str, subject: &[u64]) -> T {
+        choices[self.below(choices.len() as u64, purpose, subject) as usize]
+    }
+
     pub(crate) fn bytes(self, count: usize, purpose: &str, subject: &[u64]) -> Vec<u8> {
         let key = self.draw(purpose, subject);
         let word = |index: u64| xxh3_64_with_seed(&index.to_le_bytes(), key).to_le_bytes();

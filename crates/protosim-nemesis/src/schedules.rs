@@ -211,6 +211,8 @@ impl Plan<'_> {
     fn points(&mut self, sites: &[&Site]) -> Vec<String> {
         let mut sites =
             if self.stream.chance_ppm(SHARED_ONLY_PPM) { shared(sites) } else { sites.to_vec() };
+        // No other thread could run there, and the kernel has better points for Python.
+        sites.retain(|site| site.sharing != Sharing::Interpreter);
         sites.sort_by_cached_key(|site| self.stream.below(1 << 32) / u64::from(weight(site)));
         let Some(&first) = sites.first() else { return Vec::new() };
         sites.sort_by_cached_key(|site| Reverse(site.shares_memory_with(first)));

@@ -31,6 +31,7 @@ mod places;
 mod properties;
 mod questions;
 mod report;
+mod runtimes;
 mod sanitizers;
 mod schedules;
 mod settings;

@@ -51,12 +51,16 @@ impl Bank {
     fn has_its_race_explained(&self, project: &Project) {
         // A hold within the first lock shows the race too: the others then wait right behind it.
         let frame = format!("{}:", self.file);
-        project.run(RACES).has(exit::SAFETY, &["1 fault and", "serve (", &frame, "overtaken by"]);
+        project
+            .run(RACES)
+            .has(exit::SAFETY, &["1 fault and", "serve (", &frame, "The interleaving"]);
         let window = format!("{}:{}", self.file, self.line("window"));
         let stall = format!(r#""node": "bank", "at": "{window}", "span": "30ms", "times": 9"#);
         let step = format!(r#"{{"at": "0s", "do": {{"stall": {{{stall}}}}}}}"#);
         project.run("replay latest --exact --set mode=racy").has(exit::SAFETY, &["as recorded"]);
-        project.run_steps(&step, "--set mode=racy").has(exit::SAFETY, &[&format!("{window})")]);
+        project
+            .run_steps(&step, "--set mode=racy")
+            .has(exit::SAFETY, &[&format!("{window})"), "overtaken by"]);
         project.run("sweep --only-faults stall --seeds 0..20").exits(exit::OK);
     }
 

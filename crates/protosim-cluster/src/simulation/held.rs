@@ -91,8 +91,10 @@ fn starvation(node: &Node, scenario: &Scenario) -> String {
 
 /// The frames that say most. Those of a script replace those of its interpreter.
 pub(super) fn frames(mut native: Vec<String>, script: &[String]) -> impl Iterator<Item = String> {
-    let is_interpreter =
-        |frame: &String| !script.is_empty() && frame.to_lowercase().contains("python");
+    // Java's interpreter is generated code, whose frames are bare addresses.
+    let is_interpreter = |frame: &String| {
+        !script.is_empty() && (frame.starts_with("0x") || frame.to_lowercase().contains("python"))
+    };
     native.truncate(native.iter().position(is_interpreter).unwrap_or(usize::MAX));
     let is_informative = |frame: &String| {
         !frame.starts_with("??") && !LIBRARY_SOURCES.iter().any(|source| frame.contains(source))

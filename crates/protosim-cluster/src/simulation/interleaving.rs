@@ -19,6 +19,21 @@ const MAX_TRACED: usize = 48;
 const MAX_BURSTS: usize = 12;
 const MAX_STEPS: usize = 8;
 
+/// The packages of Go that lie between a user's code and a system call.
+const GO_LIBRARY: [&str; 11] = [
+    "bufio.",
+    "fmt.",
+    "internal/",
+    "log.",
+    "net.",
+    "os.",
+    "runtime.",
+    "runtime/",
+    "sync.",
+    "syscall.",
+    "testing.",
+];
+
 /// The number of bursts that are shown before a hold, and after its end.
 const CONTEXT: usize = 3;
 
@@ -85,6 +100,7 @@ fn relevant_bursts(kernel: &Machine) -> Vec<Burst> {
     let has_accesses = steps.any(|step| {
         matches!(step.action, ThreadAction::Reads(_) | ThreadAction::Writes)
             || step.variable.is_some()
+            || step.action == ThreadAction::Passes && !step.script.is_empty()
     });
     let mut bursts: Vec<Burst> = Vec::new();
     for burst in kernel.interleaving() {
@@ -125,8 +141,12 @@ fn abridged<T>(items: &[T], limit: usize) -> impl Iterator<Item = Option<&T>> {
 
 fn line(kernel: &Machine, step: &ThreadStep) -> String {
     let frames: Vec<_> = held::frames(kernel.describe(&step.stack), &step.script).collect();
-    // A frame without a source line, or in Python's own library, is seldom the user's.
-    let is_own = |frame: &&String| !frame.contains("+0x") && !frame.contains("/lib/python");
+    // A frame without a source line, or in the library of Python or Go, is seldom the user's.
+    let is_own = |frame: &&String| {
+        !frame.contains("+0x")
+            && !frame.contains("/lib/python")
+            && !GO_LIBRARY.iter().any(|package| frame.starts_with(package))
+    };
     let frame = frames.iter().find(is_own).or_else(|| frames.first()).map_or("??", String::as_str);
     let frame = without_directory(frame);
 

@@ -70,6 +70,13 @@ pub(crate) fn survey(cluster: &Arc<Cluster>, host: &Rc<Host>, mut booted: Booted
         run.world.monitor_mut().meter.purpose = Some("survey");
         run.run_until(Time::MAX);
         if seed == 0 {
+            for node in run.world.nodes().take(config.servers().len()) {
+                // A server without any site would never get a schedule.
+                let census = run.world.view().latest(node).machine.kernel.census();
+                if let Some(census) = census.filter(|census| census.has_java) {
+                    activations.extend(activation_sites(node.number(), census));
+                }
+            }
             for client in config.scheduled_clients() {
                 let Some(census) = run.world.view().latest(client).machine.kernel.census() else {
                     continue;

@@ -123,6 +123,8 @@ pub struct Registers(pub [u64; 35]);
 /// Indices of registers. `NUMBER`, `ARGUMENTS` and `RESULT` are the convention of `syscall(2)`.
 #[expect(missing_docs, reason = "these are the usual names")]
 impl Registers {
+    /// Go keeps the current goroutine here.
+    pub const GOROUTINE: usize = 28;
     pub const FP: usize = 29;
     pub const LR: usize = 30;
     pub const SP: usize = 31;
@@ -131,6 +133,7 @@ impl Registers {
     pub const TLS: usize = 34;
     pub const NUMBER: usize = 8;
     pub const ARGUMENTS: [usize; 6] = [0, 1, 2, 3, 4, 5];
+    pub const C_ARGUMENTS: [usize; 4] = [0, 1, 2, 3];
     pub const RESULT: usize = 0;
 
     pub(crate) const fn set_thread_storage(&mut self, address: u64) -> Result<(), Errno> {
@@ -138,7 +141,14 @@ impl Registers {
         Ok(())
     }
 
-    /// Enters a function that never returns, with a null pointer as its argument.
+    /// Makes a function that has just been entered return to address zero. Unlike on x86-64, the
+    /// caller has no word of the stack to clear.
+    pub(crate) const fn return_to_null(&mut self) -> Option<u64> {
+        self.0[Self::LR] = 0;
+        None
+    }
+
+    /// Enters a function, with a null pointer as its argument.
     pub(crate) const fn enter_function(&mut self, function: u64) {
         self.0[Self::SP] &= !15;
         self.0[Self::PC] = function;

@@ -155,6 +155,8 @@ impl Registers {
     pub const R9: usize = 1;
     pub const R10: usize = 2;
     pub const R11: usize = 3;
+    /// Go keeps the current goroutine in `r14`, from version 1.17 on.
+    pub const GOROUTINE: usize = 6;
     pub const RDI: usize = 8;
     pub const RSI: usize = 9;
     pub const FP: usize = 10;
@@ -170,6 +172,7 @@ impl Registers {
     pub const NUMBER: usize = Self::RAX;
     pub const ARGUMENTS: [usize; 6] =
         [Self::RDI, Self::RSI, Self::RDX, Self::R10, Self::R8, Self::R9];
+    pub const C_ARGUMENTS: [usize; 4] = [Self::RDI, Self::RSI, Self::RDX, Self::RCX];
     pub const RESULT: usize = Self::RAX;
 
     pub(crate) fn set_thread_storage(&mut self, address: u64) -> Result<(), Errno> {
@@ -177,7 +180,14 @@ impl Registers {
         Ok(())
     }
 
-    /// Enters a function that never returns, with a null pointer as its argument.
+    /// Makes a function that has just been entered return to address zero. Returns the address of
+    /// a word that the caller must clear for that.
+    #[expect(clippy::unnecessary_wraps, reason = "ARM64 has a link register instead")]
+    pub(crate) const fn return_to_null(&mut self) -> Option<u64> {
+        Some(self.0[Self::SP])
+    }
+
+    /// Enters a function, with a null pointer as its argument.
     pub(crate) const fn enter_function(&mut self, function: u64) {
         // Skip the red zone, and align the stack as if `call` had pushed a return address.
         self.0[Self::SP] = (self.0[Self::SP].wrapping_sub(RED_ZONE) & !15).wrapping_sub(8);

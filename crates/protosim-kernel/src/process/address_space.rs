@@ -8,6 +8,7 @@ use std::collections::BTreeMap;
 use std::ops::Range;
 
 use super::Pid;
+use super::runtime::RuntimeState;
 use crate::abi::*;
 use crate::descriptors::FileId;
 use crate::platform::{ADDRESS_END, Backing, RESERVED};
@@ -89,6 +90,7 @@ pub(crate) struct AddressSpace {
     pub(super) heap: Range<u64>,
     /// The thread whose vector registers the CPU has. Those of the others are in memory.
     pub(super) vectors_of: Option<Pid>,
+    pub(super) runtime: RuntimeState,
 }
 
 impl AddressSpace {

@@ -150,7 +150,9 @@ fn create_once(call: &mut Call<'_>, request: Request) -> Outcome<Pid> {
     if flags & CLONE_CHILD_CLEARTID != 0 {
         child.clear_tid = request.child_tid;
     }
-    if !is_thread {
+    if is_thread {
+        super::runtime::note_new_thread(call);
+    } else {
         child.alternate_stack = call.thread().alternate_stack;
         copy_process(call, pid, request.flags);
     }

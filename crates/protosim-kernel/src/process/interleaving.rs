@@ -10,9 +10,10 @@
 use std::collections::{BTreeMap, VecDeque};
 
 use super::operand::{Operand, Target};
-use super::{Pid, State, overtaking, python, tracing};
+use super::runtime::{self, Actor};
+use super::{Pid, State, overtaking, tracing};
 use crate::call::Call;
-use crate::platform::{Location, PlaceId, Space, Trap, Tripwire, Turn};
+use crate::platform::{Location, PlaceId, Registers, Space, Trap, Tripwire, Turn};
 
 /// Unwinding stacks is slow. So tracing pauses after this many steps, until the next hold.
 const BUDGET: u32 = 2_000;
@@ -20,13 +21,19 @@ const BUDGET: u32 = 2_000;
 /// A hot loop must not use up that budget.
 const TRACED_PER_TURN: u32 = 200;
 
+/// Keeps the IDs of goroutines apart from those of threads.
+const GOROUTINE_BIT: u32 = 1 << 31;
+
+/// Most frames of Go functions are smaller than this.
+const GO_FRAME_SIZE: u64 = 256;
+
 /// Older bursts are dropped.
 const BURSTS_MAX: usize = 4_096;
 
 /// What a thread has done without another one running in between.
 #[derive(Clone, Debug)]
 pub struct Burst {
-    /// The ID of the thread.
+    /// Identifies the thread or the goroutine.
     pub tid: u32,
     /// Such as ``thread 101 (`worker`)``.
     pub thread: String,
@@ -43,7 +50,7 @@ pub struct ThreadStep {
     pub variable: Option<String>,
     /// For [`Machine::describe`](crate::Machine::describe).
     pub stack: Vec<Location>,
-    /// The Python frames, innermost first.
+    /// The Python or Java frames, innermost first.
     pub script: Vec<String>,
 }
 
@@ -89,9 +96,14 @@ impl Recorder {
 
 /// Runs one turn of the caller.
 pub(super) fn run(call: &mut Call<'_>, turn: &mut Turn) -> Trap {
+    // A goroutine or a thread of Python may still be overtaken when the schedule has ended.
+    let has_runtime = call.kernel.scheduler.recorder.is_some() && runtime::is_attached(call);
     let scheduler = &mut call.kernel.scheduler;
     let Some(recorder) = &mut scheduler.recorder else { return tracing::run(call, turn) };
-    if scheduler.holds.schedule.is_none() && !scheduler.holds.preemption.has_stalls() {
+    if scheduler.holds.schedule.is_none()
+        && !scheduler.holds.preemption.has_stalls()
+        && !has_runtime
+    {
         return tracing::run(call, turn);
     }
     let traced = recorder.traced.clone();
@@ -132,6 +144,13 @@ pub(super) fn note_hold(call: &mut Call<'_>) {
     note(call, ThreadAction::IsHeld, None);
 }
 
+/// Records that the caller's goroutine lets others run.
+pub(super) fn note_yield(call: &mut Call<'_>) {
+    if call.kernel.scheduler.recorder.is_some() {
+        note(call, ThreadAction::IsPreempted, None);
+    }
+}
+
 /// Records why the thread `previous` no longer runs, unless it has ended.
 fn note_switch(call: &mut Call<'_>, previous: Pid, budget: u32) {
     let Some(thread) = call.kernel.tasks.threads.get(&previous) else { return };
@@ -146,7 +165,20 @@ fn note_switch(call: &mut Call<'_>, previous: Pid, budget: u32) {
 
 /// Records the instruction that the caller is about to execute.
 fn note_instruction(call: &mut Call<'_>) {
+    let is_go = match runtime::actor(call) {
+        Actor::Runtime => return,
+        Actor::Script => return note(call, ThreadAction::Passes, None),
+        Actor::Thread => false,
+        Actor::Goroutine(_) => true,
+    };
+    let stack_pointer = call.thread().registers[Registers::SP];
     let (action, address) = match Target::of(call) {
+        // The first instruction of a goroutine may save a register in its own frame.
+        Target::Memory(access)
+            if is_go && access.range.start.wrapping_sub(stack_pointer) < GO_FRAME_SIZE =>
+        {
+            (ThreadAction::Passes, access.range.start)
+        }
         Target::Memory(access) if access.writes => (ThreadAction::Writes, access.range.start),
         Target::Memory(access) => {
             let value = Operand::of(call).map(|operand| operand.value);
@@ -161,19 +193,23 @@ fn note_instruction(call: &mut Call<'_>) {
 }
 
 fn note(call: &mut Call<'_>, action: ThreadAction, variable: Option<String>) {
+    let (tid, thread) = match runtime::actor(call) {
+        Actor::Runtime if action != ThreadAction::IsHeld => return,
+        Actor::Goroutine(id) => (GOROUTINE_BIT | id as u32, format!("goroutine {id}")),
+        Actor::Thread | Actor::Script | Actor::Runtime => (call.tid, overtaking::name(call)),
+    };
     let registers = call.thread().registers;
     let stack = call.platform.stack(call.space, &registers);
-    let script = python::stack(call).iter().map(ToString::to_string).collect();
+    let script = runtime::stack(call).iter().map(ToString::to_string).collect();
     let step = ThreadStep { action, variable, stack, script };
-    let thread = overtaking::name(call);
 
     let recorder = call.kernel.scheduler.recorder.as_mut().expect("the caller has checked it");
     recorder.budget = recorder.budget.saturating_sub(1);
-    if let Some(burst) = recorder.bursts.back_mut().filter(|burst| burst.tid == call.tid) {
+    if let Some(burst) = recorder.bursts.back_mut().filter(|burst| burst.tid == tid) {
         return burst.steps.push(step);
     }
     if recorder.bursts.len() == BURSTS_MAX {
         recorder.bursts.pop_front();
     }
-    recorder.bursts.push_back(Burst { tid: call.tid, thread, steps: vec![step] });
+    recorder.bursts.push_back(Burst { tid, thread, steps: vec![step] });
 }

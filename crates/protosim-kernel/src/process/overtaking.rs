@@ -68,7 +68,7 @@ pub(super) fn begin(call: &mut Call<'_>, at: HeldAt, span: Nanos) {
     let registers = call.thread().registers;
     let operand = match at {
         HeldAt::Place(name) if Activation::named(name).is_none() => Operand::of(call),
-        HeldAt::Place(_) | HeldAt::Call(_) => None,
+        HeldAt::Place(_) | HeldAt::Call(_) | HeldAt::Bytecode => None,
     };
     let script: Vec<_> = python::stack(call).iter().map(ToString::to_string).collect();
     let stack = call.platform.stack(space, &registers);

@@ -110,6 +110,8 @@ pub(crate) struct Schedule {
     /// The rank up to which a random walk has come.
     progress: u64,
     has_preempted: bool,
+    /// Whether an interpreter has points of its own.
+    has_bytecodes: bool,
     stops: u64,
     calls: u64,
 }
@@ -188,7 +190,7 @@ impl Schedule {
         }
         if number == Sysno::exit_group {
             self.contender(tid).class = Class::Exiting;
-        } else if !self.points.is_empty() {
+        } else if !self.points.is_empty() || self.has_bytecodes {
             self.contender(tid).class = Class::Approaching;
         }
     }
@@ -262,7 +264,8 @@ pub(super) fn end_call(call: &mut Call<'_>) -> bool {
 /// Leaves the caller at a preemption point, ready to go on.
 fn reach(call: &mut Call<'_>, place: PlaceId) {
     // A stall may hold it at the same instruction.
-    if !matches!(call.thread().state, State::Preempted { .. }) {
+    let is_held = matches!(call.thread().state, State::Preempted { .. });
+    if !is_held {
         call.thread().state = State::Preempted { until: 0 };
     }
 
@@ -274,4 +277,18 @@ fn reach(call: &mut Call<'_>, place: PlaceId) {
     schedule.arrive(call.tid, schedule.points[index].key, seed);
     let stops = &mut schedule.contender(call.tid).stops[index];
     *stops = stops.saturating_add(1);
+
+    let key = schedule.points[index].key;
+    if !is_held {
+        super::runtime::at_point(call, key);
+    }
+}
+
+/// As [`reach`], for a point in an interpreter.
+pub(super) fn reach_bytecode(call: &mut Call<'_>, key: u64) {
+    call.thread().state = State::Preempted { until: 0 };
+    let seed = call.kernel.seed;
+    let Some(schedule) = &mut call.kernel.scheduler.holds.schedule else { return };
+    schedule.arrive(call.tid, key, seed);
+    schedule.has_bytecodes = true;
 }

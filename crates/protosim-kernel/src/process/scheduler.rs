@@ -19,11 +19,11 @@ use xxhash_rust::xxh3::xxh3_64_with_seed;
 
 use super::delivery::SignalOutcome;
 use super::holds::{self, Holds};
-use super::interleaving::{self, Recorder};
+use super::interleaving::Recorder;
 use super::signal::Info;
 use super::{
     Blocked, Core, HeldThread, Pid, Repeats, Signal, State, Thread, Tracer, linking, overtaking,
-    preemption, schedule, time, warm_start,
+    preemption, runtime, schedule, time, warm_start,
 };
 use crate::abi::*;
 use crate::call::{Attempt, Call, OnSignal, Stop};
@@ -335,11 +335,11 @@ fn execute(call: &mut Call<'_>, is_resuming: bool) {
     if !warm_start::includes(call) {
         schedule::add_tripwires(call, &mut turn.tripwires);
     }
-    let trap = interleaving::run(call, &mut turn);
+    let (trap, pause) = runtime::run(call, &mut turn);
     let syscall = if trap == Trap::Call { call.thread().registers.syscall() } else { None };
     overtaking::note_turn(call, syscall);
     preemption::end_turn(call, &turn.tripwires);
-    if schedule::end_turn(call, &trap, &turn.tripwires[first_point..]) {
+    if schedule::end_turn(call, &trap, &turn.tripwires[first_point..]) || pause.is_some() {
         call.kernel.scheduler.current = None;
     }
 
@@ -384,6 +384,9 @@ fn execute(call: &mut Call<'_>, is_resuming: bool) {
             call.kernel.events.push(Event::Failed(RunError { program, thread: call.tid, failure }));
             call.kernel.scheduler.has_failed = true;
         }
+    }
+    if let Some(pause) = pause {
+        runtime::apply(call, pause);
     }
 }
 

@@ -179,6 +179,10 @@ impl Platform for Puppet {
         Vec::new()
     }
 
+    fn runtime(&mut self, _: Space) -> Option<protosim_kernel::platform::Runtime> {
+        None
+    }
+
     fn export(&mut self, _: Space, _: &str) -> Option<u64> {
         None
     }

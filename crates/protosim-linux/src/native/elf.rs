@@ -142,12 +142,16 @@ impl<'a> Elf<'a> {
         all.into_iter().filter_map(in_file).collect()
     }
 
-    /// The data symbol that lies `distance` bytes after a mapping of the code at `code_offset`.
-    pub(super) fn variable(&self, code_offset: u64, distance: u64) -> Option<&'a str> {
+    /// The address at which a mapping of the code at `code_offset` starts.
+    pub(super) fn address_of_mapping(&self, code_offset: u64) -> Option<u64> {
         // A mapping starts at a page boundary, which may be before its segment.
         let code = self.code_segments().find(|segment| code_offset < segment.offsets.end)?;
-        let shift = code.address.wrapping_sub(code.offsets.start);
-        let address = (code_offset + distance).wrapping_add(shift);
+        Some(code_offset.wrapping_add(code.address).wrapping_sub(code.offsets.start))
+    }
+
+    /// The data symbol that lies `distance` bytes after a mapping of the code at `code_offset`.
+    pub(super) fn variable(&self, code_offset: u64, distance: u64) -> Option<&'a str> {
+        let address = self.address_of_mapping(code_offset)?.wrapping_add(distance);
         let symbol = self.file.symbols().chain(self.file.dynamic_symbols()).find(|symbol| {
             symbol.kind() == SymbolKind::Data
                 && address.wrapping_sub(symbol.address()) < symbol.size()
@@ -159,10 +163,10 @@ impl<'a> Elf<'a> {
         self.file.symbol_table().is_some()
     }
 
-    /// The offset of a symbol that the file exports.
+    /// The address of a symbol that the file exports.
     pub(super) fn export(&self, name: &str) -> Option<u64> {
         let mut defined = self.file.dynamic_symbols().filter(|symbol| symbol.is_definition());
-        self.offset_of(defined.find(|symbol| symbol.name_bytes() == Ok(name.as_bytes()))?.address())
+        Some(defined.find(|symbol| symbol.name_bytes() == Ok(name.as_bytes()))?.address())
     }
 
     /// The entries of the global offset table, each with the offset that it would have if the file

@@ -11,15 +11,22 @@
 
 use std::collections::BTreeMap;
 
-use protosim_kernel::platform::PlaceId;
+use protosim_kernel::platform::{Dispatches, PlaceId};
 
 use super::module::{Modules, Purpose, STRIDE};
 use crate::CodeLocation;
 
 #[derive(Debug)]
+enum Target {
+    Code(CodeLocation),
+    /// The kernel names these itself, to preempt Python code.
+    Bytecodes(Dispatches),
+}
+
+#[derive(Debug)]
 struct Entry {
     /// `None` if the name is invalid.
-    location: Option<CodeLocation>,
+    location: Option<Target>,
     /// The number of modules that have been searched.
     searched: usize,
     /// In order.
@@ -40,7 +47,10 @@ impl Locations {
     pub(super) fn id(&mut self, name: &str) -> PlaceId {
         *self.ids.entry(name.to_owned()).or_insert_with(|| {
             self.entries.push(Entry {
-                location: name.parse().ok(),
+                location: match Dispatches::from_name(name) {
+                    Some(dispatches) => Some(Target::Bytecodes(dispatches)),
+                    None => name.parse().ok().map(Target::Code),
+                },
                 searched: 0,
                 positions: Vec::new(),
                 armed: 0,
@@ -58,8 +68,11 @@ impl Locations {
                 && !module.checks_itself
             {
                 let start = *searched as u64 * STRIDE;
-                positions
-                    .extend(module.program.resolve(location).iter().map(|offset| start + offset));
+                let offsets = match location {
+                    Target::Code(location) => module.program.resolve(location),
+                    Target::Bytecodes(dispatches) => module.program.dispatches(*dispatches),
+                };
+                positions.extend(offsets.iter().map(|offset| start + offset));
             }
             *searched += 1;
         }

@@ -425,9 +425,18 @@ impl Platform for Processes {
         let code = self.code.borrow();
         copies.into_iter().find_map(|(address, positions)| {
             let (module, start) = code.modules.at(positions.start);
-            let distance = module.program.elf()?.export(name)?.checked_sub(start)?;
-            (distance < positions.end - positions.start).then_some(address + distance)
+            let elf = module.program.elf()?;
+            let distance = elf.export(name)?.wrapping_sub(elf.address_of_mapping(start)?);
+            Some(address.wrapping_add(distance))
         })
+    }
+
+    fn runtime(&mut self, space: Space) -> Option<platform::Runtime> {
+        let copies = self.mapped_code(space, 0..u64::MAX);
+        let code = self.code.borrow();
+        copies
+            .iter()
+            .find_map(|(_, positions)| code.modules.module(positions.start).program.runtime())
     }
 
     fn place(&mut self, name: &str) -> PlaceId {

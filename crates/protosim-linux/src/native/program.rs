@@ -11,12 +11,13 @@ mod function;
 mod go;
 mod lines;
 mod origin;
+mod runtime;
 
 use std::fmt;
 use std::sync::OnceLock;
 
 use memchr::memmem::Finder;
-use protosim_kernel::platform::Frame;
+use protosim_kernel::platform::{Dispatches, Frame, Runtime};
 use tracing::debug;
 use xxhash_rust::xxh3::xxh3_64;
 
@@ -43,6 +44,8 @@ pub(super) struct Program {
     bytes: Box<dyn Contents>,
     functions: OnceLock<Vec<Function>>,
     lines: OnceLock<Lines>,
+    runtime: OnceLock<Option<Runtime>>,
+    dispatches: OnceLock<Vec<u64>>,
 }
 
 impl Program {
@@ -53,6 +56,8 @@ impl Program {
             bytes: Box::new(bytes),
             functions: OnceLock::new(),
             lines: OnceLock::new(),
+            runtime: OnceLock::new(),
+            dispatches: OnceLock::new(),
         }
     }
 
@@ -74,7 +79,21 @@ impl Program {
     }
 
     pub(super) fn origin(&self) -> Origin {
+        // These are the C modules of Python's standard library.
+        if self.name.contains("/lib-dynload/") {
+            return Origin::Runtime;
+        }
         self.elf().map_or(Origin::Runtime, |elf| Origin::of_program(self.file_name(), &elf))
+    }
+
+    pub(super) fn runtime(&self) -> Option<Runtime> {
+        *self.runtime.get_or_init(|| runtime::detect(self))
+    }
+
+    /// The offsets of some of CPython's jumps to the next bytecode. Other programs have none.
+    pub(super) fn dispatches(&self, Dispatches { first, stride }: Dispatches) -> Vec<u64> {
+        let all = self.dispatches.get_or_init(|| runtime::bytecode_dispatches(self));
+        all.iter().copied().skip(first).step_by(stride).collect()
     }
 
     /// In order, and without overlaps.

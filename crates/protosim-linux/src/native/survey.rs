@@ -61,12 +61,21 @@ const SYNCHRONIZES: [&str; 13] = [
 ];
 const ONLY_RELEASES: [&str; 7] = ["unlock", "release", "guard", "drop", "clock", "block", "pool"];
 
+/// The function behind Go's `go` statement.
+const SPAWNS_GOROUTINE: &str = "runtime.newproc";
+
+/// The prefixes of further functions by which goroutines interact.
+const GO_INTERACTS: [&str; 4] =
+    ["runtime.closechan", "runtime.select", "time.(*Timer).", "time.(*Ticker)."];
+
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 enum Kind {
     Access,
     Atomic,
     /// A call that synchronizes on its first argument.
     Lock,
+    /// The instruction after a `go` statement, or the entry of a function that it may have started.
+    GoroutineStart,
     /// The entry of a function, or any other call.
     Call,
 }
@@ -129,6 +138,8 @@ struct SurveyedModule {
     slots: CallSlots,
     /// Whether the code at each offset that it calls synchronizes.
     callees: BTreeMap<u64, bool>,
+    /// The functions with a `go` statement that have run.
+    spawners: BTreeSet<String>,
 }
 
 #[derive(Debug, Default)]
@@ -185,6 +196,7 @@ impl Surveyor {
                         is_covered: false,
                         slots: CallSlots::default(),
                         callees: BTreeMap::new(),
+                        spawners: BTreeSet::new(),
                     }
                 });
             let least = if thread.has_siblings { Origin::Interpreter } else { Origin::Library };
@@ -267,15 +279,25 @@ impl Surveyor {
         let function = program.function_at(byte.start).expect("only functions are covered");
         module.clear(&function.range, Purpose::Discovery);
         let surveyed = self.modules.get_mut(&start).expect("it is covered");
-        let mut found = vec![(function.entry, Kind::Call)];
+        let mut found = vec![(function.entry, surveyed.kind_of_entry(function))];
         if surveyed.origin != Origin::Interpreter {
             let effects = sites::find(program.bytes(), &function.range).into_iter();
+            for (offset, effect) in effects.as_slice() {
+                if function.is_go && spawns(&program, effect) {
+                    surveyed.spawners.insert(function.symbol.clone());
+                    let next =
+                        sites::next_instruction(program.bytes(), &function.range, offset + 1);
+                    found.extend(next.map(|offset| (offset, Kind::GoroutineStart)));
+                }
+            }
             found.extend(effects.map(|(offset, effect)| (offset, surveyed.kind(&program, effect))));
             if self.focus.is_empty() {
                 found.retain(|(_, kind)| *kind != Kind::Call);
             }
         }
 
+        // Of two kinds for one instruction, the later one wins.
+        found.sort_by_key(|(_, kind)| *kind == Kind::GoroutineStart);
         for (offset, kind) in found {
             let candidate = Candidate {
                 kind,
@@ -315,6 +337,10 @@ impl Surveyor {
                 return !thread.has_siblings;
             }
             Kind::Call => None,
+            Kind::GoroutineStart => {
+                candidate.sharing = Sharing::Intended;
+                return true;
+            }
             Kind::Lock => Some((sites::first_argument(registers, candidate.is_go), true)),
             Kind::Access | Kind::Atomic => {
                 let mut code = [0; CODE_SIZE];
@@ -419,6 +445,16 @@ impl Surveyor {
 }
 
 impl SurveyedModule {
+    /// Go wraps the call of a `go` statement in a closure, which is named after its parent.
+    fn kind_of_entry(&self, Function { symbol, .. }: &Function) -> Kind {
+        let mut parents = symbol.match_indices('.').map(|(end, _)| &symbol[..end]);
+        if parents.any(|parent| self.spawners.contains(parent)) {
+            Kind::GoroutineStart
+        } else {
+            Kind::Call
+        }
+    }
+
     fn kind(&mut self, program: &Program, effect: Effect) -> Kind {
         let is_lock = match effect {
             Effect::Access => return Kind::Access,
@@ -436,7 +472,15 @@ impl SurveyedModule {
     }
 }
 
+fn spawns(program: &Program, effect: &Effect) -> bool {
+    let Effect::Call(callee) = effect else { return false };
+    program.function_at(*callee).is_some_and(|function| function.symbol == SPAWNS_GOROUTINE)
+}
+
 fn synchronizes(symbol: &str) -> bool {
+    if GO_INTERACTS.iter().any(|prefix| symbol.starts_with(prefix)) {
+        return true;
+    }
     let symbol = symbol.to_ascii_lowercase();
     let has = |words: &[&str]| {
         words.iter().any(|word| memmem::find(symbol.as_bytes(), word.as_bytes()).is_some())

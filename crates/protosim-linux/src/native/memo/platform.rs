@@ -19,8 +19,8 @@ use std::time::Duration;
 
 use protosim_kernel::Platform;
 use protosim_kernel::platform::{
-    self, Access, Backing, Change, Failure, HostFile, Location, PlaceId, Probe, Registers, Space,
-    Trap, Turn,
+    self, Access, Backing, Change, Failure, HostFile, Location, PlaceId, Probe, Registers, Runtime,
+    Space, Trap, Turn,
 };
 
 use serde::Serialize;
@@ -58,6 +58,18 @@ struct Deferred {
     /// Only for a request that runs a thread.
     outcome: Option<Outcome>,
 }
+
+/// The kernel does not depend on `serde`.
+#[derive(Serialize, serde::Deserialize)]
+#[serde(remote = "Runtime")]
+enum RuntimeDef {
+    Go { preempt_flag: u64 },
+    Python,
+    Java,
+}
+
+#[derive(Serialize, serde::Deserialize)]
+struct StoredRuntime(#[serde(with = "RuntimeDef")] Runtime);
 
 #[derive(Debug)]
 pub(in crate::native) struct Memoized {
@@ -394,6 +406,11 @@ impl Platform for Memoized {
 
     fn export(&mut self, space: Space, name: &str) -> Option<u64> {
         self.query(("export", space, name), |processes| processes.export(space, name))
+    }
+
+    fn runtime(&mut self, space: Space) -> Option<Runtime> {
+        let ask = |processes: &mut Processes| processes.runtime(space).map(StoredRuntime);
+        self.query(("runtime", space), ask).map(|StoredRuntime(runtime)| runtime)
     }
 
     fn place(&mut self, name: &str) -> PlaceId {

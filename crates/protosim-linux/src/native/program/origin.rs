@@ -7,6 +7,7 @@
 //! A *survey* watches a few runs to find the instructions at which threads share memory.
 
 use super::function::Function;
+use super::runtime::PYTHON_INTERPRETER;
 use crate::native::elf::Elf;
 
 /// Where code comes from. Later variants are more likely to have the bug.
@@ -22,16 +23,24 @@ pub(crate) enum Origin {
 
 const RUNTIME_FILES: &str = "ld- libc. libcrypto libdl. libgcc_s. libjemalloc libm. libmimalloc \
     libpthread. librt. libssl libstdc++ libc++ libtcmalloc libz. libjava. libjli. libnet. libnio. \
-    libclrjit. libcoreclr. beam.smp";
+    libjimage. libmanagement. libverify. libclrjit. libcoreclr. beam.smp";
 
-/// The JVM and Node.js define one of these.
-const RUNTIME_SYMBOLS: [&str; 2] = ["JNI_CreateJavaVM", "napi_create_function"];
-const INTERPRETER_SYMBOL: &str = "_PyEval_EvalFrameDefault";
+/// The JVM, its `libzip` and Node.js define one of these.
+const RUNTIME_SYMBOLS: [&str; 3] = ["JNI_CreateJavaVM", "ZIP_Open", "napi_create_function"];
 
 const GO_PACKAGES: &str = "archive bufio bytes cmp compress container context crypto database \
-    debug encoding errors expvar flag fmt go hash html internal io iter log maps math mime net os \
-    path reflect regexp runtime slices sort strconv strings sync syscall text time type unicode \
-    unique vendor weak";
+    debug embed encoding errors expvar flag fmt go hash html image index internal io iter log maps \
+    math mime net os path plugin reflect regexp runtime slices sort strconv strings sync syscall \
+    testing text time type unicode unique vendor weak";
+
+const GO_TEST_FRAMEWORKS: [&str; 6] = [
+    "github.com/davecgh/go-spew/",
+    "github.com/google/go-cmp/",
+    "github.com/onsi/",
+    "github.com/stretchr/testify/",
+    "go.uber.org/goleak",
+    "gotest.tools/",
+];
 
 /// An array, because a survey compares it with every function of a program.
 const ALLOCATORS: [&str; 4] = ["je_", "_rjem_", "mi_", "_mi_"];
@@ -58,7 +67,7 @@ impl Origin {
         {
             return Self::Runtime;
         }
-        if exports(INTERPRETER_SYMBOL) { Self::Interpreter } else { Self::Own }
+        if exports(PYTHON_INTERPRETER) { Self::Interpreter } else { Self::Own }
     }
 
     pub(crate) fn of_function(function: &Function) -> Self {
@@ -88,6 +97,7 @@ impl Origin {
         let root = symbol.split_once('/').or_else(|| symbol.split_once('.'));
         let is_generated = symbol.starts_with("type.") || symbol.starts_with("type:");
         is_generated
+            || GO_TEST_FRAMEWORKS.iter().any(|prefix| symbol.starts_with(prefix))
             || root.is_none_or(|(root, _)| GO_PACKAGES.split(' ').any(|package| package == root))
     }
 

@@ -14,9 +14,6 @@ use super::instruction::{EXCLUSIVE_MAX, Flow, Instruction};
 use crate::native::arch::Effect;
 use crate::native::mailbox::PAGE;
 
-/// The register in which Go keeps the current goroutine.
-const GOROUTINE: usize = 28;
-
 /// The instructions that can have a breakpoint. That leaves out the constants of the function, and
 /// what follows an exclusive load: a stop there would make its store fail forever.
 fn decode(bytes: &[u8], function: &Range<u64>) -> impl Iterator<Item = (u64, Instruction)> {
@@ -66,6 +63,20 @@ fn slot(bytes: &[u8], offset: u64) -> Option<u64> {
     Some((offset - offset % PAGE).wrapping_add_signed(distance + within))
 }
 
+/// The offsets of a function's jumps to computed addresses.
+pub(crate) fn computed_jumps(bytes: &[u8], function: &Range<u64>) -> Vec<u64> {
+    let offsets = decode(bytes, function).map(|(offset, _)| offset);
+    offsets.filter(|offset| super::is_dispatch(&bytes[*offset as usize..])).collect()
+}
+
+/// The offset, within its structure, of the first one-byte field that a function writes.
+pub(crate) fn first_byte_store(bytes: &[u8], function: &Range<u64>) -> Option<u64> {
+let (_, store) = decode(bytes, function).find(|(_, instruction)| {
+ // `strb` with an unsigned offset.
+ instruction.bits(22, 10) == 0b00_1110_0100 && instruction.base() != Registers::SP })?;
+ u64::try_from(operand(store)?.offset?).ok()
+}
+
 /// If the code at `offset` is an entry of the PLT, the offset of the address to which it jumps. It
 /// may begin with a landing pad.
 pub(crate) fn plt_slot(bytes: &[u8], offset: u64) -> Option<u64> {
@@ -79,7 +90,7 @@ pub(crate) const fn first_argument(Registers(registers): &Registers, _is_go: boo
 
 /// Identifies the goroutine that a thread runs.
 pub(crate) const fn goroutine(Registers(registers): &Registers) -> u64 {
-    registers[GOROUTINE]
+    registers[Registers::GOROUTINE]
 }
 
 /// Whether an address is in one of the innermost frames of a thread.

@@ -63,6 +63,19 @@ fn effect(instruction: &Instruction) -> Option<Effect> {
     }
 }
 
+/// The offsets of a function's jumps to computed addresses.
+pub(crate) fn computed_jumps(bytes: &[u8], function: &Range<u64>) -> Vec<u64> {
+    let offsets = decode(bytes, function).map(|instruction| instruction.ip());
+    offsets.filter(|offset| super::is_dispatch(&bytes[*offset as usize..])).collect()
+}
+
+/// The offset, within its structure, of the first one-byte field that a function writes.
+pub(crate) fn first_byte_store(bytes: &[u8], function: &Range<u64>) -> Option<u64> {
+let store = decode(bytes, function).find(|instruction| {
+ instruction.mnemonic() == Mnemonic::Mov && instruction.op0_kind() == OpKind::Memory && instruction.op1_kind() == OpKind::Immediate8 && instruction.memory_base() != Register::RSP })?;
+ Some(store.memory_displacement64())
+}
+
 /// If the code at `offset` is an entry of the PLT, the offset of the address to which it jumps.
 pub(crate) fn plt_slot(bytes: &[u8], offset: u64) -> Option<u64> {
     const ENTRY_SIZE: u64 = 16;
@@ -79,8 +92,8 @@ pub(crate) const fn first_argument(Registers(registers): &Registers, is_go: bool
 }
 
 /// Identifies the goroutine that a thread runs, from Go 1.17 on.
-pub(crate) fn goroutine(Registers(registers): &Registers) -> u64 {
-    registers[super::index(Register::R14)]
+pub(crate) const fn goroutine(Registers(registers): &Registers) -> u64 {
+    registers[Registers::GOROUTINE]
 }
 
 /// Whether an address is in one of the innermost frames of a thread.

@@ -1,0 +1,72 @@
+//! Race conditions in Go, Python and Java, whose runtimes stand between threads and the user's code.
+
+use crate::support::{Project, exit};
+
+fn suite(name: &str, command: &str) -> Project {
+    let config = format!(
+        "parameters.mode = ''\nmachines.idle.run = 'sleep infinity'\n\
+         workload.suite.command = '{command} {{mode}}'"
+    );
+    Project::new(name, &config)
+}
+
+fn sweep(mode: &str, seeds: u32) -> String {
+    format!(
+        "sweep --only-faults delay --jobs 1 --no-regressions --max-failures 1 \
+         --set mode={mode} --seeds 0..{seeds}"
+    )
+}
+
+fn python() -> Project {
+    let project = suite("python-seats", "python3 -S seats.py");
+    project.write("seats.py", include_str!("runtimes/seats.py"));
+    project
+}
+
+fn java() -> Project {
+    let project = suite("java-seats", "java Seats");
+    project.write("Seats.java", include_str!("runtimes/Seats.java"));
+    project.shell("javac Seats.java").exits(exit::OK);
+    project
+}
+
+#[test]
+fn python_thread_loses_the_interpreter_lock_within_a_statement() {
+    python().run(&sweep("racy", 300)).has(exit::SAFETY, &["racy (", "seats.py:13)"]);
+}
+
+#[test]
+#[ignore = "slow, and needs Python 3.10 or later"]
+fn python_statement_that_is_atomic_on_linux_stays_atomic() {
+    python().run(&sweep("atomic", 30)).exits(exit::OK);
+}
+
+#[test]
+#[ignore = "needs Go"]
+fn goroutines_of_a_single_thread_run_in_every_order() {
+    let project = suite("go-order", "GOMAXPROCS=1 ./order");
+    project.write("order.go", include_str!("runtimes/order.go"));
+    project.shell("GOCACHE=$PWD/target/go go build -ldflags='-s -w' order.go").exits(exit::OK);
+    // Go itself runs them in the order `cab`.
+    for order in ["abc", "acb", "bac", "cba"] {
+        project.run(&format!("{} --shrink-limit 0s", sweep(order, 1000))).exits(exit::SAFETY);
+    }
+    let parts = ["    goroutine ", "is preempted in main.", "order.go:"];
+    project.run(&sweep("bca", 1000)).has(exit::SAFETY, &parts);
+    project.run(&sweep("none", 40)).exits(exit::OK);
+}
+
+#[test]
+#[cfg(target_arch = "x86_64")]
+#[ignore = "needs a JDK"]
+fn java_thread_is_preempted_between_two_atomic_operations() {
+    let project = java();
+    project.run(&sweep("racy", 300)).has(exit::SAFETY, &["in Seats.racy (Seats.java:22)"]);
+    project.run("replay latest --exact --set mode=racy").has(exit::SAFETY, &["as recorded"]);
+}
+
+#[test]
+#[ignore = "needs a JDK"]
+fn java_monitor_still_excludes_other_threads() {
+    java().run(&sweep("locked", 14)).exits(exit::OK);
+}

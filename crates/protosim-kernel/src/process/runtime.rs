@@ -1,0 +1,179 @@
+//! Extends the search for race conditions to Go, Python and Java.
+//!
+//! A *schedule* stops threads at *preemption points* in machine code, and picks the next thread by
+//! random priorities. Each of these runtimes needs more than that:
+//!
+//! | module | the problem | the remedy |
+//! |---|---|---|
+//! | `go` | goroutines share a few threads | they yield at the points |
+//! | `python` | the stopped thread has the interpreter's lock | it stays until another one asks for it |
+//! | `java` | the machine code is generated | the interpreter traps in the user's classes |
+//!
+//! The runtime always makes the switch itself, so each resulting order is possible on Linux.
+//! Without a schedule, nothing here changes a process. A *turn* is what a thread executes between
+//! two entries into the kernel.
+
+mod budget;
+mod go;
+mod java;
+mod peek;
+mod python;
+
+use self::budget::Budget;
+use self::go::Go;
+use self::java::Jvm;
+use self::python::Python;
+use super::{State, interleaving, warm_start};
+use crate::call::Call;
+use crate::clock::Nanos;
+use crate::event::{Event, HeldAt};
+use crate::platform::{Frame, Runtime, Trap, Turn};
+
+/// What the kernel knows about the runtime in one address space.
+#[derive(Clone, Debug, Default)]
+pub(super) struct RuntimeState {
+    /// A runtime is recognized only after it has started a thread.
+    has_new_thread: bool,
+    driver: Option<Box<Driver>>,
+    budget: Budget,
+}
+
+#[derive(Clone, Debug)]
+enum Driver {
+    Go(Go),
+    Python(Python),
+    Java(Jvm),
+}
+
+/// How a thread gives way to others after its turn.
+#[derive(Clone, Copy, Debug)]
+pub(super) enum Pause {
+    /// It is at the bytecode with this key, which is a preemption point.
+    Point { key: u64 },
+    /// It is held at a bytecode for this long.
+    Hold(Nanos),
+    /// Its syscall begins this much later.
+    LateCall(Nanos),
+}
+
+fn state<'a>(call: &'a mut Call<'_>) -> &'a mut RuntimeState {
+    &mut call.kernel.tasks.memory(call.space).runtime
+}
+
+fn budget<'a>(call: &'a mut Call<'_>) -> &'a mut Budget {
+    let now = call.kernel.now();
+    let budget = &mut state(call).budget;
+    budget.refill(now);
+    budget
+}
+
+/// Takes the driver out of the kernel for a while, because it needs the whole kernel.
+fn with_driver<T>(
+    call: &mut Call<'_>,
+    work: impl FnOnce(&mut Driver, &mut Call<'_>) -> Option<T>,
+) -> Option<T> {
+    let mut driver = state(call).driver.take()?;
+    let result = work(&mut driver, call);
+    state(call).driver = Some(driver);
+    result
+}
+
+pub(super) fn note_new_thread(call: &mut Call<'_>) {
+    state(call).has_new_thread = true;
+    budget(call).add_thread();
+}
+
+fn attach(call: &mut Call<'_>) -> Option<Driver> {
+    Some(match call.platform.runtime(call.space)? {
+        Runtime::Go { preempt_flag } => Driver::Go(Go::new(preempt_flag)),
+        Runtime::Python => Driver::Python(Python::attach(call)?),
+        Runtime::Java => Driver::Java(Jvm::attach(call)?),
+    })
+}
+
+pub(super) fn is_attached(call: &mut Call<'_>) -> bool {
+    state(call).driver.is_some()
+}
+
+const fn is_searching(call: &Call<'_>) -> bool {
+    call.kernel.scheduler.holds.schedule.is_some()
+}
+
+/// Runs one turn of the caller. If that ends at a bytecode, the trap is [`Trap::Reached`]. The
+/// scheduler must [`apply`] the pause after it has handled the trap.
+pub(super) fn run(call: &mut Call<'_>, turn: &mut Turn) -> (Trap, Option<Pause>) {
+    // A start that is equal in many runs must not depend on the schedule.
+    if warm_start::includes(call) {
+        return (interleaving::run(call, turn), None);
+    }
+    let is_wanted = is_searching(call) || call.kernel.scheduler.survey.is_some();
+    let has_new_thread = is_wanted && std::mem::take(&mut state(call).has_new_thread);
+    if has_new_thread && state(call).driver.is_none() {
+        state(call).driver = attach(call).map(Box::new);
+    }
+    match state(call).driver.as_deref() {
+        Some(Driver::Python(_)) => python::run(call, turn),
+        Some(Driver::Java(_)) => java::run(call, turn, has_new_thread),
+        Some(Driver::Go(_)) | None => (interleaving::run(call, turn), None),
+    }
+}
+
+pub(super) fn apply(call: &mut Call<'_>, pause: Pause) {
+    match pause {
+        Pause::Point { key } => super::schedule::reach_bytecode(call, key),
+        Pause::Hold(span) => {
+            call.thread().state = State::Preempted { until: call.kernel.now() + span };
+            call.kernel.events.push(Event::Held { thread: call.tid, at: HeldAt::Bytecode, span });
+        }
+        Pause::LateCall(span) => {
+            if let State::Entering { from } = &mut call.thread().state {
+                *from += span;
+            }
+        }
+    }
+}
+
+/// Lets a goroutine yield, if the caller runs one and has stopped at a preemption point.
+pub(super) fn at_point(call: &mut Call<'_>, key: u64) {
+    let yields = with_driver(call, |driver, call| match driver {
+        Driver::Go(go) => Some(go.at_point(call, key)),
+        Driver::Python(_) | Driver::Java(_) => None,
+    });
+    if yields == Some(true) {
+        interleaving::note_yield(call);
+    }
+}
+
+/// What a stopped thread stands for in an interleaving.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(super) enum Actor {
+    /// A thread that executes the program's own machine code.
+    Thread,
+    /// A thread in an interpreter, whose machine code would mean nothing to a user.
+    Script,
+    Goroutine(u64),
+    /// It is busy with the internals of a runtime, such as scheduling or compiling.
+    Runtime,
+}
+
+pub(super) fn actor(call: &mut Call<'_>) -> Actor {
+    let actor = with_driver(call, |driver, call| {
+        Some(match driver {
+            Driver::Go(go) => go.goroutine(call).map_or(Actor::Runtime, Actor::Goroutine),
+            Driver::Java(jvm) if jvm.current_class(call).is_none() => Actor::Runtime,
+            Driver::Java(_) => Actor::Script,
+            Driver::Python(python) => python.actor(call),
+        })
+    });
+    actor.unwrap_or(Actor::Thread)
+}
+
+/// The caller's frames in Java or Python, innermost first. Empty for other programs.
+pub(super) fn stack(call: &mut Call<'_>) -> Vec<Frame> {
+    let frames = with_driver(call, |driver, call| match driver {
+        Driver::Java(jvm) => Some(jvm.stack(call)),
+        Driver::Go(_) => Some(Vec::new()),
+        Driver::Python(_) => None,
+    });
+    frames.unwrap_or_else(|| super::python::stack(call))
+}
