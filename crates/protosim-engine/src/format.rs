@@ -95,7 +95,7 @@ pub fn fault(fault: &Fault, affected: NodeSet, names: NodeNames) -> String {
         }
         Fault::MoveName { name, .. } => format!("move-name {name} to {affected}"),
         Fault::Sleep { .. } => format!("sleep {affected}, whose monotonic clock stands still"),
-        Fault::Stall { .. } => stall(fault, &affected.to_string()),
+        Fault::Stall { .. } => stall(fault, &affected),
         Fault::Schedule { points, .. } => match &points[..] {
             [] => format!("schedule the threads of {affected}, preempting at system calls"),
             [point] => format!("schedule the threads of {affected}, preempting at `{point}`"),

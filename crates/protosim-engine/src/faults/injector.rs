@@ -288,15 +288,14 @@ impl<P: Process, O: Observer<P>, R: Resolver<P, O>> Injection<'_, P, O, R> {
 
     /// Starts a disk fault.
     fn on_disk(&mut self, fault: &Fault) -> Result<Started, Skipped> {
-        let context = self.context;
+        let dice = self.context.dice;
         let mode = DiskFailureMode::default();
         let mut failing =
             |node, mode| self.lasting(node, |nodes| Undo::DiskFailureMode(nodes, mode));
         match fault {
             Fault::Rot { node, zone, target, how } => {
                 self.on_disks(node, zone, |world, node, zone| {
-                    let fault =
-                        DiskFault::Corrupt { zone, target: *target, how: *how, dice: context.dice };
+                    let fault = DiskFault::Corrupt { zone, target: *target, how: *how, dice };
                     world.inject_disk_fault(node, fault)
                 })
             }

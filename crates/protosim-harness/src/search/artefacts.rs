@@ -76,7 +76,9 @@ pub fn entries(directory: &Path) -> Vec<PathBuf> {
 }
 
 /// Finds the scenario at `path`: a file, the directory of a failure, the directory of a command, or
-/// [`LATEST`]. In a directory, it has one of these `names`. The first name that exists wins.
+/// [`LATEST`].
+///
+/// In a directory, it has one of these `names`. The first name that exists wins.
 /// `system` is the name of the system under test.
 #[must_use]
 pub fn resolve(system: &str, path: &Path, names: &[&str]) -> Option<PathBuf> {
