@@ -5,7 +5,7 @@
 //! *hold* lets time pass, so it also finds those with a thread that sleeps or has yet to start.
 //!
 //! The candidates for preemption are *sites*, which a few earlier runs have found: instructions at
-//! shared memory and locks, and *activations*, where threads start or wake up.
+//! shared memory and locks, and *activations*, where threads start, wake up or leave the kernel.
 
 use std::cmp::Reverse;
 

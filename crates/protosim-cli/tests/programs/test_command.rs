@@ -38,6 +38,16 @@ fn failure_replays_shrinks_and_becomes_a_regression_without_a_file() {
 }
 
 #[test]
+fn thread_that_never_waits_can_miss_its_deadline() {
+    let project = with_script(
+        "start=$SECONDS; for _ in {1..100}; do : </dev/null; done; ((SECONDS - start < 2))",
+    );
+    project
+        .run("test --jobs 1 --seeds 0..200 --max-failures 1 --shrink-limit 0s -- bash suite")
+        .has(exit::SAFETY, &["after a system call", "starvation"]);
+}
+
+#[test]
 fn broken_tests_do_not_hide_a_flaky_one() {
     let project = with_script(&format!(
         "echo 'not ok 1 - broken'

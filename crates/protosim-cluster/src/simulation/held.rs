@@ -49,6 +49,8 @@ pub(super) fn paragraphs(node: &Node, scenario: &Scenario) -> String {
                 text += &format!(" {at}");
             } else if *at == HeldAt::Place(Activation::Wakeup.name()) {
                 text += " when it woke up";
+            } else if *at == HeldAt::Place(Activation::SyscallExit.name()) {
+                text += " after a system call";
             }
             text += " in:\n";
             text.extend(

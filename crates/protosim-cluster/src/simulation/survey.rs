@@ -105,9 +105,13 @@ pub(crate) fn survey(cluster: &Arc<Cluster>, host: &Rc<Host>, mut booted: Booted
     survey
 }
 
-/// The starts and the wakeups of a machine's threads, which any program has in any language.
-fn activation_sites(machine: u8, census: &Census) -> [Site; 2] {
-    let counts = [(Activation::Start, census.starts), (Activation::Wakeup, census.wakeups)];
+/// The starts, wakeups and system calls of a machine's threads, which exist in any language.
+fn activation_sites(machine: u8, census: &Census) -> [Site; 3] {
+    let counts = [
+        (Activation::Start, census.starts),
+        (Activation::Wakeup, census.wakeups),
+        (Activation::SyscallExit, census.syscall_exits),
+    ];
     counts.map(|(activation, visits)| Site {
         location: CodeLocation::Activation(activation),
         machines: vec![machine],

@@ -50,6 +50,8 @@ pub struct Census {
     pub starts: u32,
     /// The number of blocking calls that have returned.
     pub wakeups: u32,
+    /// The number of calls that have returned without blocking.
+    pub syscall_exits: u32,
     /// Whether a JVM has run. It has preemption points that the platform cannot see.
     pub has_java: bool,
 }

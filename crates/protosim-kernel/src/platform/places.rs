@@ -22,11 +22,13 @@ pub enum Activation {
     Start,
     /// After a system call that has blocked.
     Wakeup,
+    /// After any other system call, where Linux may preempt the thread.
+    SyscallExit,
 }
 
 impl Activation {
-    /// Both kinds.
-    pub const ALL: [Self; 2] = [Self::Start, Self::Wakeup];
+    /// All kinds.
+    pub const ALL: [Self; 3] = [Self::Start, Self::Wakeup, Self::SyscallExit];
 
     /// Its name in scenarios.
     #[must_use]
@@ -34,6 +36,7 @@ impl Activation {
         match self {
             Self::Start => "thread-start",
             Self::Wakeup => "thread-wakeup",
+            Self::SyscallExit => "syscall-exit",
         }
     }
 

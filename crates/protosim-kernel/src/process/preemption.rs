@@ -137,7 +137,7 @@ pub(super) fn end_turn(call: &mut Call<'_>, tripwires: &[Tripwire]) {
     }
 }
 
-/// Counts the start or the wakeup of the caller as a visit. Returns whether a stall holds it.
+/// Counts the activation of the caller as a visit. Returns whether a stall holds it.
 pub(super) fn holds_activation(call: &mut Call<'_>) -> bool {
     let thread = call.thread();
     let Some(activation) = thread.activation.take() else { return false };
@@ -146,6 +146,7 @@ pub(super) fn holds_activation(call: &mut Call<'_>) -> bool {
         match activation {
             Activation::Start => census.starts += 1,
             Activation::Wakeup => census.wakeups += 1,
+            Activation::SyscallExit => census.syscall_exits += 1,
         }
     }
 

@@ -452,9 +452,8 @@ fn serve(call: &mut Call<'_>) {
     let now = call.kernel.now();
     let Some(thread) = call.kernel.tasks.threads.get_mut(&call.tid) else { return };
     thread.registers[Registers::RESULT] = encode(result);
-    if call.attempt.is_retry {
-        thread.activation = Some(Activation::Wakeup);
-    }
+    thread.activation =
+        Some(if call.attempt.is_retry { Activation::Wakeup } else { Activation::SyscallExit });
 
     // A call that succeeds does not let a signal through that only its own mask allows.
     if result != Err(Errno::EINTR)
