@@ -132,7 +132,11 @@ pub(crate) fn hint(group: &Group<'_>, test: &Test) -> Option<&'static str> {
     let has_sync = points.iter().any(|point| point.change == FileChange::Sync);
     let may_recover = matches!(
         cause,
-        Cause::WriteInPlace | Cause::TornWrite | Cause::SeveralSteps | Cause::NoFileSync
+        Cause::WriteInPlace
+            | Cause::IncompleteNewFile
+            | Cause::TornWrite
+            | Cause::SeveralSteps
+            | Cause::NoFileSync
     ) && (has_sync || !is_emptied);
     (may_recover && !matches!(problem, Problem::SecondTryFails | Problem::OriginalLost)).then_some(
         "Files were compared byte for byte. If the tool repairs them when it opens them, as \

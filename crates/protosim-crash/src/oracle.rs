@@ -194,10 +194,12 @@ impl<'a> Oracle<'a> {
     fn files_not_new(&mut self, disk: &Disk, lineage: Lineage) -> Result<Vec<Difference>, Abort> {
         let scope = &self.reference.launcher.test.scope;
         let new = Rc::clone(&self.reference.new);
-        // A tool that works in this directory often leaves a log or a history in the home too.
-        let works_here = new.disk.changes.keys().any(|path| scope.is_local(path));
+        // A tool often starts a log or a history in the home, besides its real work. But if it
+        // removes a file, the new one may be the only copy, as in a trash directory.
+        let exempts_dotfiles = new.disk.changes.keys().any(|path| !scope.is_dotfile(path))
+            && new.disk.changes.values().all(|change| change.after.is_some());
         let expected = new.disk.changes.values().filter(|change| {
-            change.before.is_some() || !works_here || scope.is_local(&change.path)
+            change.before.is_some() || !exempts_dotfiles || !scope.is_dotfile(&change.path)
         });
         let collateral = disk.changes.values().filter(|change| {
             change.before.is_some() && !new.disk.changes.contains_key(&change.path)
@@ -250,15 +252,20 @@ impl<'a> Oracle<'a> {
             self.compare_state(&mut run.machine, &result, Lineage::OtherRun)?.evidence
         } else {
             let mut wrong = self.files_not_new(&result, Lineage::OtherRun)?;
-            // Files are judged one by one, so the second try may build on those that the first one
-            // has completed or created.
-            let new = &self.reference.new.disk;
-            wrong.retain(|file| {
-                let is_rewritten = disk.at(file) != file.after.as_ref();
-                let was_done =
-                    new.changes.contains_key(&file.path) && disk.at(file) == new.at(file);
-                !(has_succeeded && is_rewritten && (was_done || file.before.is_none()))
-            });
+            if has_succeeded && !wrong.is_empty() {
+                // Files are judged one by one, so those that were done may now be done twice.
+                let twice = self.reference.repetition()?;
+                let new = &self.reference.new.disk;
+                wrong.retain(|file| {
+                    let is_done_twice = match (&file.after, twice.disk.at(file)) {
+                        (Some(found), Some(expected)) if new.at(file) != Some(expected) => {
+                            disk::resembles(found, expected, expected)
+                        }
+                        (found, expected) => found.as_ref() == expected,
+                    };
+                    !(disk.at(file) == new.at(file) && is_done_twice)
+                });
+            }
             self.describe(&wrong)
         };
         // A command such as `rm a b` complains about the part that is done, and does the rest.

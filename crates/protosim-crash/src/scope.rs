@@ -21,6 +21,7 @@ pub(crate) enum Role {
 pub(crate) struct Scope {
     /// The working directory.
     pub(crate) directory: String,
+    home: Option<String>,
     /// Directories with their roles. The longest one that contains a path decides.
     roots: Vec<(String, Role)>,
 }
@@ -45,7 +46,7 @@ impl Scope {
         roots.extend(ignored.iter().map(|path| (absolute(&directory, path), Role::Ignored)));
         // The sort is stable, so the later one of two equal paths wins.
         roots.sort_by_key(|(path, _)| path.len());
-        Self { directory, roots }
+        Self { home: variable("HOME"), directory, roots }
     }
 
     pub(crate) fn role(&self, path: &str) -> Role {
@@ -62,6 +63,12 @@ impl Scope {
     /// Whether a path is in the working directory.
     pub(crate) fn is_local(&self, path: &str) -> bool {
         below(&self.directory, path).is_some()
+    }
+
+    /// Whether a path is below a hidden name in the home, and not in the working directory.
+    pub(crate) fn is_dotfile(&self, path: &str) -> bool {
+        let rest = self.home.as_ref().and_then(|home| below(home, path));
+        rest.is_some_and(|rest| rest.starts_with('.')) && !self.is_local(path)
     }
 
     /// A path as the user would write it.

@@ -70,8 +70,14 @@ fn second_try_must_finish_the_work() {
 }
 
 #[test]
+fn second_try_must_not_build_on_an_incomplete_file() {
+    let script = "test -s h || { echo head >h; echo body >>h; }; echo end >>h";
+    assert_eq!(findings("--only-faults kill", script), ["second-try-differs incomplete-new-file"]);
+}
+
+#[test]
 fn copy_must_be_synced_before_its_original_is_removed() {
-    let found = findings("--only-faults power-loss", "read line <f; echo $line >f.copy; rm f");
+    let found = findings("--only-faults power-loss", "read line <f; echo $line >../f.copy; rm f");
     assert_eq!(found, ["original-lost no-file-sync"]);
 }
 
