@@ -155,9 +155,10 @@ pub(super) fn note_yield(call: &mut Call<'_>) {
 fn note_switch(call: &mut Call<'_>, previous: Pid, budget: u32) {
     let Some(thread) = call.kernel.tasks.threads.get(&previous) else { return };
     let action = match &thread.state {
-        State::Preempted { .. } => ThreadAction::IsPreempted,
         State::Running { .. } | State::Entering { .. } | State::Blocked(_) if budget == 0 => return,
-        State::Running { .. } | State::Entering { .. } => ThreadAction::IsPreempted,
+        State::Preempted { .. } | State::Running { .. } | State::Entering { .. } => {
+            ThreadAction::IsPreempted
+        }
         State::Blocked(blocked) => ThreadAction::Waits(blocked.number.name()),
     };
     note(&mut Call::idle(call.kernel, call.platform, previous), action, None);
