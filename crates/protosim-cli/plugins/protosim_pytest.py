@@ -53,7 +53,8 @@ outcomes = {}
 
 
 def pytest_runtest_logreport(report):
-    if report.failed:
+    # pytest-rerunfailures renames the outcome of each failed attempt but the last.
+    if report.failed or report.outcome == "rerun":
         send("failed", report.nodeid, report.longreprtext)
     elif report.when == "call" and report.passed:
         outcomes[report.nodeid] = "passed"

@@ -126,7 +126,8 @@ impl HostEnvironment {
         Err(Diagnostic::new(format!("cannot find the program `{program}`")).hint(hint))
     }
 
-    /// The values that must not be stored. Paths are exempt, because reports are full of them.
+    /// The values that must not be stored. Reports are full of paths, so those are exempt, and so
+    /// are the version numbers in them.
     #[must_use]
     pub fn secrets(&self) -> Secrets {
         // A key in Base64 may begin with a slash, but not with a directory of this computer.
@@ -136,12 +137,19 @@ impl HostEnvironment {
         };
         let mut secrets = Secrets::default();
         for (name, value) in &self.variables {
-            if !is_listed(PUBLIC_VARIABLES, name) && !value.split(':').all(is_path) {
+            let is_public = value.split(':').all(|part| is_path(part) || is_version(part));
+            if !is_listed(PUBLIC_VARIABLES, name) && !is_public {
                 secrets.add(name, value, &self.directory);
             }
         }
         secrets
     }
+}
+
+/// Such as `3.11.7` or `v20.11.0`, but neither a PIN nor an IP address.
+fn is_version(text: &str) -> bool {
+    let parts: Vec<_> = text.strip_prefix('v').unwrap_or(text).split('.').collect();
+    parts.len() == 3 && parts.iter().all(|part| part.parse::<u16>().is_ok())
 }
 
 fn is_listed(list: &str, name: &str) -> bool {

@@ -85,6 +85,11 @@ pub(super) fn run(mut tool: Command) -> Result<String, Diagnostic> {
     if result.status.success() { Ok(output) } else { Err(build_error(&output)) }
 }
 
+pub(super) fn output_option_error(option: &str) -> Diagnostic {
+    Diagnostic::new(format!("`{option}` would make the build write to your files"))
+        .hint("remove that option")
+}
+
 pub(super) fn build_error(output: &str) -> Diagnostic {
     Diagnostic::new(format!("the tests do not build\n{output}").trim_end())
         .hint("the command must work without protosim first")

@@ -8,7 +8,7 @@ use protosim_diagnostic::Diagnostic;
 use protosim_harness::cli::print_diagnostic;
 use protosim_workloads::suite::Reporting;
 
-use super::build::BuildDirectory;
+use super::build::{BuildDirectory, output_option_error};
 use super::plan::{Plan, file_name};
 use super::recorder::Recorder;
 
@@ -17,6 +17,10 @@ pub(super) fn plan(words: &[String], host: &HostEnvironment) -> Result<Plan, Dia
     if !subcommand.is_some_and(|word| word == "test" || word == "t") {
         return Err(Diagnostic::new("this command of Cargo is not supported")
             .hint("use `cargo test`, or name an executable that you have built"));
+    }
+    let mut options = words.iter().take_while(|word| *word != "--");
+    if let Some(option) = options.find(|word| word.starts_with("--target-dir")) {
+        return Err(output_option_error(option));
     }
 
     let build = BuildDirectory::open("cargo", &host.directory)?;

@@ -10,7 +10,7 @@ use protosim_engine::engine::process::identity_of_text;
 use protosim_workloads::suite::Reporting;
 use tempfile::TempDir;
 
-use super::build::{BuildDirectory, cache_error};
+use super::build::{BuildDirectory, cache_error, output_option_error};
 use super::mirror::copy_if_changed;
 use super::plan::{Plan, Process, file_name};
 use super::recorder::Recorder;
@@ -18,14 +18,24 @@ use super::recorder::Recorder;
 /// `go test` omits the symbols that gdb needs.
 const KEEP_SYMBOLS: &str = "-ldflags=-s=false -w=false -compressdwarf=false";
 
+/// With these, `go` itself creates a file or leaves the test executable in the project.
+const OUTPUT_OPTIONS: [&str; 8] = [
+    "blockprofile",
+    "c",
+    "coverprofile",
+    "cpuprofile",
+    "memprofile",
+    "mutexprofile",
+    "o",
+    "pkgdir",
+];
+
 pub(super) fn plan(words: &[String], host: &HostEnvironment) -> Result<Plan, Diagnostic> {
     if words.get(1).is_none_or(|word| word != "test") {
         return Err(Diagnostic::new("this command of Go is not supported")
             .hint("use `go test`, or name an executable that you have built"));
     }
-    if words.iter().any(|word| word.split('=').next() == Some("-exec")) {
-        return Err(Diagnostic::new("protosim needs `-exec` itself").hint("remove that option"));
-    }
+    check_options(words, host)?;
 
     let build = BuildDirectory::open("go", &format!("{} {words:?}", host.directory))?;
     let work = TempDir::new_in(&build.path).map_err(cache_error)?;
@@ -49,6 +59,25 @@ pub(super) fn plan(words: &[String], host: &HostEnvironment) -> Result<Plan, Dia
         process.label = Some(package.unwrap_or_else(|| file_name(&process.directory)).to_owned());
     }
     Ok(Plan::new(processes, Reporting::Output))
+}
+
+fn check_options(words: &[String], host: &HostEnvironment) -> Result<(), Diagnostic> {
+    let defaults = host.variables.get("GOFLAGS").map_or("", String::as_str).split_whitespace();
+    let words = defaults.chain(words.iter().map(String::as_str));
+    for option in words.filter(|word| word.starts_with('-')) {
+        let name = option.trim_start_matches('-').trim_start_matches("test.");
+        match name.split('=').next().unwrap_or_default() {
+            // The rest is for the tests.
+            "args" => break,
+            "exec" => {
+                let error = Diagnostic::new("protosim needs `-exec` itself");
+                return Err(error.hint("remove that option"));
+            }
+            name if OUTPUT_OPTIONS.contains(&name) => return Err(output_option_error(option)),
+            _ => {}
+        }
+    }
+    Ok(())
 }
 
 /// Gives the executable a path that is the same after each build, so that its runs repeat.

@@ -16,6 +16,10 @@ const INIT_SCRIPT: &str = include_str!("../../plugins/record.gradle");
 const OPTIONS: [&str; 4] =
     ["--quiet", "--no-daemon", "--no-build-cache", "--no-configuration-cache"];
 
+/// The options whose value is the path of what is built.
+const PROJECT_OPTIONS: [&str; 7] =
+    ["-b", "--build-file", "-c", "--settings-file", "-p", "--project-dir", "--include-build"];
+
 pub(super) fn plan(words: &[String], host: &HostEnvironment) -> Result<Plan, Diagnostic> {
     let directory = Path::new(&host.directory);
     let root = directory.ancestors().find(|path| has_script(path, "settings"));
@@ -33,7 +37,7 @@ pub(super) fn plan(words: &[String], host: &HostEnvironment) -> Result<Plan, Dia
     let script = build.directory.path.join("record.gradle");
     fs::write(&script, INIT_SCRIPT).map_err(cache_error)?;
 
-    let mut gradle = build.command(words, host)?;
+    let mut gradle = build.command(words, &PROJECT_OPTIONS, host)?;
     gradle.args(OPTIONS).arg("--init-script").arg(script);
     let built = build.directory.record(gradle)?;
     build.into_plan(built)

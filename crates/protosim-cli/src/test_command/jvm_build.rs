@@ -7,7 +7,7 @@
 
 use std::collections::BTreeMap;
 use std::fs;
-use std::path::{Path, PathBuf};
+use std::path::Path;
 use std::process::Command;
 
 use protosim_config::HostEnvironment;
@@ -18,7 +18,7 @@ use tempfile::TempDir;
 
 use super::build::{BuildDirectory, Built, cache_error};
 use super::java::{self, JUNIT4, PLATFORM};
-use super::mirror::mirror;
+use super::mirror::Mirror;
 use super::plan::{GUEST_DIRECTORY, Plan, Process};
 use super::recorder::Recorder;
 
@@ -39,8 +39,7 @@ const COPY: &str = "project";
 
 pub(super) struct JvmBuild {
     pub(super) directory: BuildDirectory,
-    /// The original project.
-    root: PathBuf,
+    mirror: Mirror,
     descriptions: TempDir,
 }
 
@@ -53,15 +52,17 @@ impl JvmBuild {
     ) -> Result<Self, Diagnostic> {
         let directory = BuildDirectory::open(tool, &root.to_string_lossy())?;
         let is_output = |path: &Path| is_output(path) || path.ends_with("target/protosim");
-        mirror(root, &directory.path.join(COPY), &is_output).map_err(cache_error)?;
+        let mirror = Mirror { original: root.to_owned(), copy: directory.path.join(COPY) };
+        mirror.update(&is_output).map_err(cache_error)?;
         let descriptions = TempDir::new_in(&directory.path).map_err(cache_error)?;
-        Ok(Self { directory, root: root.to_owned(), descriptions })
+        Ok(Self { directory, mirror, descriptions })
     }
 
-    /// The user's command, moved to the copy.
+    /// The user's command, moved to the copy along with the values of its `project_options`.
     pub(super) fn command(
         &self,
         words: &[String],
+        project_options: &[&str],
         host: &HostEnvironment,
     ) -> Result<Command, Diagnostic> {
         let publishes =
@@ -70,15 +71,28 @@ impl JvmBuild {
             let message = format!("`{goal}` would publish artifacts before any test has run");
             return Err(Diagnostic::new(message).hint("use `test`"));
         }
-        let moved = |path: &Path| match path.strip_prefix(&self.root) {
-            Ok(inner) => self.directory.path.join(COPY).join(inner),
-            Err(_) => path.to_owned(),
-        };
-        let mut tool = Command::new(moved(&host.find(&words[0])?));
-        tool.args(&words[1..]).current_dir(moved(host.directory.as_ref()));
+        let mut tool = Command::new(self.mirror.moved(&host.find(&words[0])?));
+        for (previous, word) in words.iter().zip(&words[1..]) {
+            match project_options.iter().find_map(|option| split_value(option, previous, word)) {
+                Some((prefix, path)) => tool.arg(format!("{prefix}{}", self.project(path, host)?)),
+                None => tool.arg(word),
+            };
+        }
+        tool.current_dir(self.mirror.moved(host.directory.as_ref()));
         tool.env("PROTOSIM_DESCRIPTIONS", self.descriptions.path());
         tool.env("PROTOSIM_RECORDER", Recorder::command());
         Ok(tool)
+    }
+
+    /// The copy of the project or build file that the user has named.
+    fn project(&self, path: &str, host: &HostEnvironment) -> Result<String, Diagnostic> {
+        let real = Path::new(&host.directory).join(path).canonicalize();
+        let real = real.map_err(|error| format!("cannot read {path}: {error}"))?;
+        if !real.starts_with(&self.mirror.original) {
+            let message = format!("{path} is outside of this project");
+            return Err(Diagnostic::new(message).hint("change to its directory"));
+        }
+        Ok(self.mirror.moved(&real).display().to_string())
     }
 
     pub(super) fn into_plan(self, built: Built) -> Result<Plan, Diagnostic> {
@@ -92,6 +106,18 @@ impl JvmBuild {
         plan.files.sort();
         self.descriptions.close().map_err(cache_error)?;
         Ok(plan)
+    }
+}
+
+/// Splits `word` before the value of `option`, in the forms `-f PATH`, `-f=PATH` and `-f/PATH`.
+fn split_value<'a>(option: &str, previous: &str, word: &'a str) -> Option<(&'a str, &'a str)> {
+    if previous == option {
+        return Some(("", word));
+    }
+    match word.strip_prefix(option)?.chars().next()? {
+        '=' => Some(word.split_at(option.len() + 1)),
+        '/' | '.' => Some(word.split_at(option.len())),
+        _ => None,
     }
 }
 

@@ -35,6 +35,9 @@ done
 exec $PROTOSIM_RECORDER "$PROTOSIM_DESCRIPTIONS/$$" "$PROTOSIM_JAVA" "$@"
 "#;
 
+/// The options whose value is the path of what is built.
+const PROJECT_OPTIONS: [&str; 2] = ["-f", "--file"];
+
 pub(super) fn plan(words: &[String], host: &HostEnvironment) -> Result<Plan, Diagnostic> {
     let directory = Path::new(&host.directory);
     let projects = directory.ancestors().filter(|path| path.join("pom.xml").exists());
@@ -51,7 +54,7 @@ pub(super) fn plan(words: &[String], host: &HostEnvironment) -> Result<Plan, Dia
         None => host.find("java")?,
     };
 
-    let mut maven = build.command(words, host)?;
+    let mut maven = build.command(words, &PROJECT_OPTIONS, host)?;
     maven.args(OPTIONS).arg(format!("-Djvm={}", fake_java.display())).env("PROTOSIM_JAVA", java);
     let built = build.directory.record(maven)?;
 

@@ -97,8 +97,96 @@ fn stored_failures_lack_the_values_of_variables() {
 }
 
 #[test]
+fn values_of_variables_do_not_hide_failures() {
+    let variables = [
+        ("LEVEL", "WARNING"),
+        ("A", "failed"),
+        ("B", "failure"),
+        ("C", "violation"),
+        ("TOKEN", "swordfish"),
+        ("PYENV_VERSION", "3.11.7"),
+    ]
+    .map(|(name, value)| (name, Path::new(value)));
+    for (output, file) in [
+        ("WARNING: DATA RACE\nTEXT", "&2"),
+        (r#"{"event": "failed", "test": "TEXT", "text": "TEXT"}"#, "/dev/assertions"),
+        (r#"{"violation": "swordfish", "message": "TEXT"}"#, "&1"),
+        (r#"<testcase name="TEXT"><failure>TEXT</failure></testcase>"#, "junit.xml"),
+    ] {
+        let output = output.replace("TEXT", "/3.11.7/swordfish");
+        let project = with_script(&format!("echo '{output}' >{file}"));
+        // That word makes protosim listen to its plugin.
+        let runner = if file == "/dev/assertions" { " pytest" } else { "" };
+        let command = format!("test --jobs 1 --seeds 3..4 --shrink-limit 0s -- sh suite{runner}");
+        project.run_with(&variables, &command).has(exit::SAFETY, &["/3.11.7/${TOKEN}"]);
+        assert_eq!(project.shell("grep -rl swordfish target").text, "");
+    }
+}
+
+#[test]
+fn options_that_write_to_the_project_are_rejected() {
+    let project = with_script("");
+    project.shell("ln -s /bin/true go; ln -s /bin/true cargo");
+    for command in [
+        "./go test -coverprofile=c.out",
+        "./go test . --test.cpuprofile cpu",
+        "./cargo test --target-dir out",
+    ] {
+        test(&project, 1, command).has(exit::BAD_INPUT, &["write to your files"]);
+    }
+}
+
+#[test]
+fn build_cannot_write_through_its_copy_of_the_project() {
+    let project = Project::empty("project");
+    project.write("pom.xml", "old");
+    project.write_executable(
+        "mvnw",
+        r#"#!/bin/sh
+        for file in relative absolute .git/hook tree/.git/hook "$2" "${3#*=}"; do
+            echo new >"$file"
+        done
+        git log --format=%s; git -C tree branch --show-current"#,
+    );
+    let setup = "ln -s pom.xml relative; ln -s $PWD/pom.xml absolute; git init -q
+        git -c user.name=a -c user.email=a@b commit --allow-empty -m first-commit
+        git worktree add -b other-branch tree";
+    project.shell(setup).exits(exit::OK);
+
+    let java = [("JAVA_HOME", Path::new("/usr"))];
+    let pom = project.directory.join("pom.xml");
+    project
+        .run_with(&java, &format!("test -- ./mvnw -f {0} --file={0}", pom.display()))
+        .has(exit::BAD_INPUT, &["starts no tests", "first-commit", "other-branch"])
+        .lacks("cannot create");
+    assert_eq!(project.read("pom.xml"), "old");
+    assert!(!project.directory.join(".git/hook").exists());
+    project.run_with(&java, "test -- ./mvnw -f /usr").has(exit::BAD_INPUT, &["outside of this"]);
+}
+
+#[test]
+fn one_test_that_runs_is_enough_for_a_verdict() {
+    for output in [
+        "Ran 2 tests\n\nOK (skipped=1)",
+        "s.\nRan 1 test\n\nOK (skipped=1)",
+        "1 passed, 1 skipped in 0.01s\n1 skipped in 0.01s",
+        "--- PASS: TestA (0.00s)\nPASS\ntesting: warning: no tests to run",
+    ] {
+        let project = with_script(&format!("echo '{output}'"));
+        project.run("test --jobs 1 --seeds 0..1 --profile calm -- sh suite").exits(exit::OK);
+    }
+}
+
+#[test]
 fn run_without_a_test_has_no_verdict() {
-    for line in ["ok 1 - a # SKIP\n# pass 0", "testing: warning: no tests to run", "Ran 0 tests"] {
+    for line in [
+        "ok 1 - a # SKIP\n# pass 0",
+        "--- PASS: TestParent (0.00s)\ntesting: warning: no tests to run\nPASS",
+        "--- SKIP: TestA (0.00s)\nPASS",
+        "Ran 0 tests",
+        "s\nRan 1 test in 0.000s\n\nOK (skipped=1)",
+        "=== 2 skipped in 0.01s ===",
+    ] {
         let project = with_script(&format!("echo '{line}'"));
         project.run("test --jobs 1 -- sh suite").has(exit::UNKNOWN, &["no test ran"]);
     }
@@ -151,6 +239,20 @@ fn runner_pytest() {
 }
 
 #[test]
+#[ignore = "needs pytest"]
+fn attempt_that_pytest_reruns_is_a_failure() {
+    let project = Project::empty("project");
+    project.write("test_a.py", "def test_retried(): assert False");
+    // This is how pytest-rerunfailures reports an attempt.
+    project.write(
+        "conftest.py",
+        "def pytest_runtest_logreport(report):\n  if report.failed: report.outcome = 'rerun'\n\
+         import pytest; pytest.hookimpl(tryfirst=True)(pytest_runtest_logreport)",
+    );
+    test(&project, 1, "/usr/bin/python3 -m pytest -q").has(exit::SAFETY, &["test_retried` fails"]);
+}
+
+#[test]
 #[ignore = "runs Cargo"]
 fn runner_cargo() {
     let project = Project::empty("project");
@@ -177,7 +279,8 @@ fn runner_go() {
     project.write("go.mod", "module example\n");
     project.write(
         "a/a_test.go",
-        r#"package a; import "testing"; func TestBroken(t *testing.T) { t.Fatal("no") }"#,
+        r#"package a; import "testing"
+        func TestBroken(t *testing.T) { t.Run("sub", func(t *testing.T) { t.Fatal("no") }) }"#,
     );
     project.write(
         "b/b_test.go",
@@ -185,7 +288,12 @@ fn runner_go() {
         func TestFine(t *testing.T) { if _, e := os.Stat("b_test.go"); e != nil { t.Fatal(e) } }
         func TestCoin(t *testing.T) { b := []byte{0}; rand.Read(b); if b[0] < 128 { t.Fail() } }"#,
     );
-    check_runner(&project, "go test ./...", ["a TestBroken", "b TestCoin"], "-run Nothing");
+    check_runner(
+        &project,
+        "go test ./...",
+        ["a TestBroken/sub", "b TestCoin"],
+        "-run TestBroken/typo",
+    );
 }
 
 #[test]

@@ -64,11 +64,13 @@ pub trait Agent: Any + Debug + DynClone {
     fn on_sent(&mut self, now: u64, packet: &Packet) {}
 
     /// Sees a line of a program. Returns whether it has taken it from the log.
+    ///
+    /// The line is not redacted, so the agent must hide the secrets in whatever it reports.
     fn on_line(&mut self, machine: &mut Machine, job: Job, stream: Stream, line: &str) -> bool {
         false
     }
 
-    /// Sees a line that a program has written through an assertion SDK.
+    /// Sees a line that a program has written through an assertion SDK. It is not redacted.
     fn on_assertion(&mut self, line: &str) {}
 
     /// A program that an agent has started has exited.

@@ -11,19 +11,22 @@ use protosim_engine::run::{FindingKind, intern};
 use serde_json::Value;
 
 use super::event::Event;
+use crate::config::MachineConfig;
 
-/// The violation that the client `name` reports with a line such as
+/// The violation that a client reports with a line such as
 /// `{"violation": "balance", "message": "..."}`. The name of the property is its signature.
-pub(super) fn verdict(name: &str, line: &str) -> Option<Event> {
+pub(super) fn verdict(config: &MachineConfig, line: &str) -> Option<Event> {
     // Most lines are ordinary replies, which need not be parsed twice.
     if !line.contains("violation") {
         return None;
     }
     let line: Value = serde_json::from_str(line).ok()?;
-    let property = intern(line.get("violation")?.as_str().filter(|text| !text.is_empty())?);
+    let mut property = line.get("violation")?.as_str().filter(|text| !text.is_empty())?.to_owned();
+    config.secrets.redact(&mut property);
+    let name = &config.name;
     let message = line["message"].as_str().map(|text| format!(":\n\n    {text}"));
     let message = format!("{name} reports a violation{}", message.as_deref().unwrap_or("."));
-    Some(Event::violated(FindingKind::Safety, property, String::new(), message))
+    Some(Event::violated(FindingKind::Safety, intern(&property), String::new(), message))
 }
 
 /// Translates an SDK line from the machine `name` into a violation or a coverage mark. A sweep uses

@@ -17,6 +17,7 @@ use protosim_engine::faults::plan::{CRASH_POINT, REACHED};
 use protosim_engine::run::{ClientEvent, Finding, FindingKind, Relevance};
 
 use super::output;
+use crate::config::Secrets;
 use crate::history::{Answer, Operation};
 use crate::oracle::Facts;
 
@@ -124,6 +125,12 @@ pub struct Violation {
 }
 
 impl Violation {
+    pub(super) fn redacted(mut self, secrets: &Secrets) -> Self {
+        secrets.redact(&mut self.place);
+        secrets.redact(&mut self.message);
+        self
+    }
+
     pub(crate) fn at(self, at: Time) -> Finding {
         let Self { kind, property, place, message } = self;
         Finding { kind, property, place, message, at }
@@ -139,6 +146,17 @@ impl Event {
         message: String,
     ) -> Self {
         Self::Violated(Box::new(Violation { kind, property, place, message }))
+    }
+
+    /// Hides the secrets in a violation or a mark that a program has reported.
+    pub(super) fn redacted(mut self, secrets: &Secrets) -> Self {
+        if let Self::Violated(violation) = self {
+            return Self::Violated(Box::new(violation.redacted(secrets)));
+        }
+        if let Self::Mark { name, .. } = &mut self {
+            secrets.redact(name);
+        }
+        self
     }
 
     /// The text that follows the name of the machine.

@@ -10,6 +10,7 @@ use protosim_engine::run::FindingKind;
 use protosim_kernel::{Job, Stream};
 
 use super::event::Violation;
+use crate::config::MachineConfig;
 
 pub(crate) const PROPERTY: &str = "no-sanitizer-report";
 
@@ -149,7 +150,8 @@ impl Report {
         self.updated + if self.heading.location.is_some() { SHORT_TIMEOUT } else { TIMEOUT }
     }
 
-    pub(crate) fn violation(&self, machine: &str) -> Violation {
+    pub(crate) fn violation(&self, config: &MachineConfig) -> Violation {
+        let machine = &config.name;
         let Heading { tool, error, .. } = &self.heading;
         let locations = self.locations().join(" and ");
         let place =
@@ -160,6 +162,7 @@ impl Report {
             message += format!("    {line}").trim_end();
         }
         Violation { kind: FindingKind::Safety, property: PROPERTY, place, message }
+            .redacted(&config.secrets)
     }
 
     fn locations(&self) -> Vec<String> {

@@ -229,7 +229,7 @@ fn unfinished_sanitizer_reports(world: &World) -> Vec<Finding> {
     for index in world.nodes() {
         let node = world.view().latest(index);
         for report in node.sanitizer_reports.unfinished() {
-            findings.push(report.violation(&node.supervisor().config.name).at(world.now()));
+            findings.push(report.violation(&node.supervisor().config).at(world.now()));
         }
     }
     findings

@@ -9,6 +9,7 @@ use std::any::Any;
 use std::collections::VecDeque;
 use std::sync::Arc;
 
+use protosim_cluster::config::MachineConfig;
 use protosim_cluster::machine::{Agent, Event, Exited, Machine, Purpose};
 use protosim_kernel::{Exit, Job, Packet, Stream};
 
@@ -45,6 +46,7 @@ pub(super) struct Resume;
 #[derive(Clone, Debug)]
 struct Running {
     launch: Launch,
+    config: Arc<MachineConfig>,
     console: Console,
     plugin: Plugin,
 }
@@ -56,6 +58,7 @@ impl Running {
             Reporting::Output | Reporting::Unknown => self.console.tests(),
         };
         for test in &mut tests {
+            test.redact(&self.config.secrets);
             test.name.insert_str(0, &self.launch.prefix);
         }
         tests
@@ -131,8 +134,9 @@ impl SuiteRunner {
             tests = written;
             is_complete = true;
         }
-        self.names_tests |= is_complete || running.console.has_run_nothing();
-        self.has_run_tests |= running.console.has_run_tests()
+        self.names_tests |=
+            is_complete || !tests.is_empty() || running.console.summaries.has_empty_run;
+        self.has_run_tests |= running.console.summaries.has_run_tests()
             || tests.iter().any(|test| test.status != TestStatus::Skipped);
 
         let all = if is_complete { &tests[..] } else { &[] };
@@ -180,8 +184,12 @@ impl Agent for SuiteRunner {
         self.has_started = true;
         let Some(launch) = self.waiting.pop_front() else { return false };
         let program = Arc::clone(&launch.program);
-        self.running =
-            Some(Running { launch, console: Console::default(), plugin: Plugin::default() });
+        self.running = Some(Running {
+            launch,
+            config: Arc::clone(&supervisor.config),
+            console: Console::default(),
+            plugin: Plugin::default(),
+        });
         supervisor.start(kernel, Purpose::Main, program)
     }
 

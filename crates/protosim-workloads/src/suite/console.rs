@@ -9,6 +9,7 @@ use std::sync::Arc;
 use serde_json::Value;
 
 use super::results::{Results, Test, TestStatus};
+use super::summaries::{NO_GO_TESTS, NO_TAP_PASS, Summaries};
 
 /// The most lines that are kept of one test's output.
 const MAX_LINES: usize = 200;
@@ -24,21 +25,15 @@ const ABORTS: [&str; 7] = [
     "process didn't exit successfully",
 ];
 
-/// Go, Rust, `unittest` and Node.js begin a line with one of these if no test has passed.
-const EMPTY_RUNS: [&str; 4] =
-    ["testing: warning: no tests to run", "test result: ok. 0 passed", "Ran 0 tests", NO_TAP_PASS];
-
-const NO_TAP_PASS: &str = "# pass 0";
-
 /// What a suite has printed about its tests.
 #[derive(Clone, Debug, Default)]
 pub(super) struct Console {
     failed: Vec<String>,
     /// The tests that have not failed.
     others: Results,
-    /// A command may start several runners, of which only some have tests.
-    has_empty_run: bool,
-    has_other_run: bool,
+    /// The tests that the current Go executable has reported as passed.
+    go_passes: Vec<String>,
+    pub(super) summaries: Summaries,
     /// The lines below each heading. Forks of a run share them.
     sections: BTreeMap<String, Vec<Arc<str>>>,
     heading: Option<String>,
@@ -57,6 +52,7 @@ impl Console {
         // Go reports a panic as the failure of a test only if that test's goroutine recovers it.
         self.has_aborted |= line.starts_with("panic: ") && !line.contains("[recovered");
 
+        self.summaries.read(line);
         self.read_progress(line);
 
         // Rust ends with an indented list of the failed tests, whatever its options are.
@@ -91,13 +87,15 @@ impl Console {
 
     /// Notes the tests that begin, pass or are skipped.
     fn read_progress(&mut self, line: &str) {
-        if EMPTY_RUNS.iter().any(|start| line.starts_with(start)) {
-            self.has_empty_run = true;
-        } else if ["test result: ", "Ran ", "ok  \t"].iter().any(|start| line.starts_with(start)) {
-            self.has_other_run |= !line.ends_with("[no tests to run]");
-        }
-
-        if line == NO_TAP_PASS {
+        self.go_passes.extend(between(line.trim_start(), "--- PASS: ", " (").map(str::to_owned));
+        if line == "PASS" || line == "FAIL" {
+            self.go_passes.clear();
+        } else if line == NO_GO_TESTS {
+            // With `-run TestName/typo`, the parent passes although nothing matches.
+            for name in self.go_passes.drain(..) {
+                self.others.forget(&name);
+            }
+        } else if line == NO_TAP_PASS {
             // Node.js reports a group as `ok` even if it has skipped all its tests.
             self.others = Results::default();
         } else if let Some(name) = line.strip_prefix("=== PAUSE ") {
@@ -105,16 +103,6 @@ impl Console {
         } else if let Some((name, status)) = progress(line.trim_start()) {
             self.others.record(name, status);
         }
-    }
-
-    /// Whether the runner has said that it had no test to run.
-    pub(super) const fn has_run_nothing(&self) -> bool {
-        self.has_empty_run && !self.has_other_run
-    }
-
-    /// Whether a summary shows that tests have run, even if the output does not name them.
-    pub(super) const fn has_run_tests(&self) -> bool {
-        self.has_other_run
     }
 
     pub(super) fn tests(&self) -> Vec<Test> {

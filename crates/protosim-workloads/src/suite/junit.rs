@@ -17,11 +17,13 @@ pub(super) fn collect(machine: &mut Machine) -> Option<Vec<Test>> {
     let mut tests: Option<Vec<_>> = None;
     for (_, file) in machine.kernel.files().iter().filter(|(path, _)| path.ends_with(".xml")) {
         let bytes = Vec::from_iter(file.parts().map(|(_, part)| part)).concat();
-        let mut text = String::from_utf8_lossy(&bytes).into_owned();
+        let text = String::from_utf8_lossy(&bytes);
         if text.contains("<testsuite") || text.contains("<testcase") {
-            machine.supervisor.config.secrets.redact(&mut text);
             tests.get_or_insert_default().extend(parse(&text));
         }
+    }
+    for test in tests.iter_mut().flatten() {
+        test.redact(&machine.supervisor.config.secrets);
     }
     tests
 }

@@ -5,7 +5,7 @@
 //!
 //! `table` reads the keys in `protosim.toml`, and `standalone` builds a cluster without that file.
 //! `client` starts each `launch`. `junit`, `console` and `plugin` read the `results`, which
-//! `failure` and `limitation` explain.
+//! `failure` and `limitation` explain. `summaries` tells whether any test has run.
 //!
 //! `control` is the HTTP server, and `injection` carries out its requests. `workload`
 //! connects these to the phases of a run.
@@ -21,6 +21,7 @@ mod limitation;
 mod plugin;
 mod results;
 mod standalone;
+mod summaries;
 mod table;
 mod workload;
 

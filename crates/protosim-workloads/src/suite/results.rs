@@ -2,6 +2,8 @@
 
 use std::collections::BTreeMap;
 
+use protosim_cluster::config::Secrets;
+
 #[derive(Clone, Debug)]
 pub(super) struct Test {
     pub(super) name: String,
@@ -18,6 +20,13 @@ pub(super) enum TestStatus {
 }
 
 impl Test {
+    pub(super) fn redact(&mut self, secrets: &Secrets) {
+        secrets.redact(&mut self.name);
+        if let TestStatus::Failed(output) = &mut self.status {
+            secrets.redact(output);
+        }
+    }
+
     pub(super) const fn has_failed(&self) -> bool {
         matches!(self.status, TestStatus::Failed(_))
     }

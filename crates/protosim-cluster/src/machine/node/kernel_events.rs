@@ -4,6 +4,8 @@
 //! The supervisor is the machine's init system, and an agent is a workload's code on this machine.
 //! A *job* is a started program with its children. The output of `exec_job`, a check or a command
 //! of the user, is kept for its caller instead of being logged.
+//!
+//! Output is parsed before its secrets are redacted: a variable may have a value such as `WARNING`.
 
 use protosim_engine::run::NOT_SIMULATED;
 use protosim_kernel::{self as kernel, Packet, Stream};
@@ -18,10 +20,7 @@ use crate::machine::supervisor::Crash;
 
 impl Node {
     /// Handles a kernel event. A packet is returned, for the caller to send.
-    pub(super) fn on_event(&mut self, mut event: kernel::Event) -> Option<Packet> {
-        if let kernel::Event::Line { text, .. } | kernel::Event::Syncing(text) = &mut event {
-            self.supervisor().config.secrets.redact(text);
-        }
+    pub(super) fn on_event(&mut self, event: kernel::Event) -> Option<Packet> {
         self.collect_sanitizer_reports(&event);
         let Self { machine, agents, execution, .. } = self;
         match event {
@@ -35,10 +34,13 @@ impl Node {
                 for agent in agents {
                     agent.on_assertion(&text);
                 }
-                let supervisor = &mut machine.supervisor;
-                supervisor.events.extend(assertions::read(&supervisor.config.name, &text));
+                let config = &machine.supervisor.config;
+                if let Some(event) = assertions::read(&config.name, &text) {
+                    machine.emit(event.redacted(&config.secrets));
+                }
             }
-            kernel::Event::Line { job, stream, text } if self.exec_job == Some(job) => {
+            kernel::Event::Line { job, stream, mut text } if self.exec_job == Some(job) => {
+                machine.supervisor.config.secrets.redact(&mut text);
                 execution.push_line(stream, text);
             }
             kernel::Event::Line { job, stream, text } => {
@@ -69,7 +71,10 @@ impl Node {
                 let name = format!("{NOT_SIMULATED}{what}");
                 machine.emit(Event::Mark { name, is_reached: true });
             }
-            kernel::Event::Syncing(path) => machine.emit(Event::Syncing(path)),
+            kernel::Event::Syncing(mut path) => {
+                machine.supervisor.config.secrets.redact(&mut path);
+                machine.emit(Event::Syncing(path));
+            }
             kernel::Event::CrashPoint(point) => {
                 self.on_crash_point(&point);
             }
@@ -114,7 +119,7 @@ impl Node {
 
     fn fail_with(&mut self, reports: impl IntoIterator<Item = Report>) {
         for report in reports {
-            let violation = report.violation(&self.supervisor().config.name);
+            let violation = report.violation(&self.supervisor().config);
             self.machine.emit(Event::Violated(Box::new(violation)));
         }
     }
@@ -131,14 +136,15 @@ impl Node {
     }
 
     /// A line is a client's report of a violation, a message for an agent, or else a log line.
-    fn on_line(&mut self, job: kernel::Job, stream: Stream, text: String) {
+    fn on_line(&mut self, job: kernel::Job, stream: Stream, mut text: String) {
         let Self { machine, agents, .. } = self;
         let config = &machine.supervisor.config;
         if config.is_client()
-            && let Some(event) = assertions::verdict(&config.name, &text)
+            && let Some(event) = assertions::verdict(config, &text)
         {
-            machine.emit(event);
+            machine.emit(event.redacted(&config.secrets));
         } else if !agents.iter_mut().any(|agent| agent.on_line(machine, job, stream, &text)) {
+            machine.supervisor.config.secrets.redact(&mut text);
             machine.supervisor.on_line(machine.uptime, job, text);
         }
     }
