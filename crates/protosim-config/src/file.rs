@@ -69,6 +69,7 @@ pub(crate) struct Manifest {
 /// A group of equal machines.
 #[derive(Debug, Default, Deserialize, JsonSchema)]
 #[serde(deny_unknown_fields)]
+#[expect(clippy::struct_excessive_bools, reason = "these are keys of the file")]
 pub(crate) struct Group {
     /// A container image: a name, `oci:DIRECTORY`, `oci-archive:FILE` or `docker-archive:FILE`.
     pub(crate) image: Option<Text>,

@@ -43,9 +43,7 @@ impl Node {
                 machine.supervisor.config.secrets.redact(&mut text);
                 execution.push_line(stream, text);
             }
-            kernel::Event::Line { job, stream, text } => {
-                self.on_line(job, stream, text);
-            }
+            kernel::Event::Line { job, stream, text } => self.on_line(job, stream, text),
             kernel::Event::Exited { job, exit } => {
                 if self.exec_job == Some(job) {
                     self.exec_job = None;
@@ -59,13 +57,7 @@ impl Node {
                 }
             }
             kernel::Event::Crashed { job, program, signal, has_parent, backtrace } => {
-                let Machine { kernel, supervisor, uptime, .. } = machine;
-                let core = kernel.take_core();
-                let crash = Crash { job, program, has_parent, signal, backtrace };
-                // A core file has the environment of its process.
-                if supervisor.on_crash(*uptime, crash) && supervisor.config.secrets.is_empty() {
-                    self.run_context.core.replace(core);
-                }
+                self.on_program_crash(Crash { job, program, has_parent, signal, backtrace });
             }
             kernel::Event::Unsupported(what) => {
                 let name = format!("{NOT_SIMULATED}{what}");
@@ -75,9 +67,7 @@ impl Node {
                 machine.supervisor.config.secrets.redact(&mut path);
                 machine.emit(Event::Syncing(path));
             }
-            kernel::Event::CrashPoint(point) => {
-                self.on_crash_point(&point);
-            }
+            kernel::Event::CrashPoint(point) => self.on_crash_point(&point),
             kernel::Event::Reached(location) => {
                 self.crash_point = Some(format!("at `{location}`"));
                 machine.emit(Event::Reached(location));
@@ -97,6 +87,15 @@ impl Node {
             }
         }
         None
+    }
+
+    fn on_program_crash(&mut self, crash: Crash) {
+        let Machine { kernel, supervisor, uptime, .. } = &mut self.machine;
+        let core = kernel.take_core();
+        // A core file has the environment of its process.
+        if supervisor.on_crash(*uptime, crash) && supervisor.config.secrets.is_empty() {
+            self.run_context.core.replace(core);
+        }
     }
 
     /// This sees the output of all programs, and comes before the verdict on an exit or a crash.
