@@ -3,6 +3,7 @@
 use std::path::PathBuf;
 
 use clap::{Arg, ArgMatches, Args, Command};
+use protosim_cluster::config::Faults;
 use protosim_cluster::scenario::Programs;
 use protosim_diagnostic::Diagnostic;
 use protosim_engine::command::argument;
@@ -53,6 +54,9 @@ pub(crate) struct TestArgs {
     /// The simulated time after which a test command counts as stuck [default: 5m].
     #[arg(long, value_name = "TIME", global = true)]
     within: Option<Span>,
+    /// The longest time for which a thread of a test command is starved [default: 1500ms].
+    #[arg(long, value_name = "TIME", global = true)]
+    max_delay: Option<Span>,
     /// The result of a build that another process has just done.
     #[arg(long, hide = true)]
     pub(super) plan: Option<PathBuf>,
@@ -79,7 +83,7 @@ impl TestArgs {
 
     /// Whether the user means a test command, and not the cluster of a file.
     pub(crate) const fn has_command(&self) -> bool {
-        self.line.is_some() || self.within.is_some()
+        self.line.is_some() || self.within.is_some() || self.max_delay.is_some()
     }
 
     pub(super) fn line(&self) -> String {
@@ -88,8 +92,8 @@ impl TestArgs {
 
     pub(super) fn words(&self) -> Result<Vec<String>, Diagnostic> {
         let Some(line) = &self.line else {
-            let error = Diagnostic::new("--within applies only to `protosim test`");
-            return Err(error.hint("set `within` in protosim.toml"));
+            let error = Diagnostic::new("--within and --max-delay apply only to `protosim test`");
+            return Err(error.hint("set `within` or `faults.max_delay` in protosim.toml"));
         };
         let words = shlex::split(line).ok_or("the test command has an unclosed quote")?;
         if words.is_empty() {
@@ -102,6 +106,16 @@ impl TestArgs {
         self.within.unwrap_or(DEFAULT_WITHIN)
     }
 
+    pub(super) fn max_delay(&self) -> Result<Span, Diagnostic> {
+        let max_delay = self.max_delay.unwrap_or_else(|| Faults::default().max_delay);
+        if max_delay < Faults::ORDINARY_DELAY {
+            let error =
+                Diagnostic::new("--max-delay is shorter than the delays of a busy computer");
+            return Err(error.hint(format!("use at least {}", Faults::ORDINARY_DELAY)));
+        }
+        Ok(max_delay)
+    }
+
     /// The options that recommended commands must repeat.
     pub(crate) fn to_repeat(&self) -> Vec<String> {
         let mut words = Vec::new();
@@ -110,6 +124,9 @@ impl TestArgs {
         }
         if let Some(within) = self.within {
             words.extend(["--within".to_owned(), within.to_string()]);
+        }
+        if let Some(max_delay) = self.max_delay {
+            words.extend(["--max-delay".to_owned(), max_delay.to_string()]);
         }
         words
     }

@@ -43,6 +43,7 @@ pub(crate) fn run(
     matches: &ArgMatches,
 ) -> Result<ExitCode, CliError> {
     let args = TestArgs::read(matches);
+    let max_delay = args.max_delay().map_err(CliError::usage)?;
     let (plan, host) = prepare(&args).map_err(CliError::usage)?;
     // A sweep repeats its first seed in a second process, which must not build again.
     let plan_file = plan.save()?;
@@ -53,6 +54,7 @@ pub(crate) fn run(
         files: plan.files,
         pauses: plan.pauses,
         within: args.within(),
+        max_delay,
     };
     let into_system = |cluster, options| {
         let mut system = System::with_options::<Programs>(cluster, options);

@@ -40,11 +40,15 @@ fn failure_replays_shrinks_and_becomes_a_regression_without_a_file() {
 #[test]
 fn thread_that_never_waits_can_miss_its_deadline() {
     let project = with_script(
-        "start=$SECONDS; for _ in {1..100}; do : </dev/null; done; ((SECONDS - start < 2))",
+        "start=${EPOCHREALTIME/[.,]}
+        for _ in {1..100}; do : </dev/null; done
+        ((${EPOCHREALTIME/[.,]} - start < 1400000))",
     );
     project
         .run("test --jobs 1 --seeds 0..200 --max-failures 1 --shrink-limit 0s -- bash suite")
         .has(exit::SAFETY, &["after a system call", "starvation"]);
+    project.run("test --jobs 1 --seeds 0..70 --max-delay 500ms -- bash suite").exits(exit::OK);
+    project.run("test --max-delay 1ms -- true").has(exit::USAGE, &["at least 50ms"]);
 }
 
 #[test]

@@ -74,7 +74,8 @@ impl Default for Faults {
             // Each of these runs may cost as much as twenty others.
             boot_ppm: 25_000,
             delay_ppm: 0,
-            max_delay: Span::from_secs(3),
+            // This outlasts the usual timeout of a second, but not Mocha's limit for each test.
+            max_delay: Span::from_ms(1500),
             split_segments: false,
             clock_jumps: false,
         }

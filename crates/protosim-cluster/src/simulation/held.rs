@@ -87,7 +87,8 @@ fn starvation(node: &Node, scenario: &Scenario) -> String {
     let milliseconds = longest.as_ns() / 1_000_000;
     format!(
         "\n\nThis failure {verb} a long starvation: a thread did not run for {milliseconds} ms, as \
-         on an overloaded computer. To accept that, lower `faults.max_delay`."
+         on an overloaded computer. To accept that, lower `--max-delay` of `protosim test`, or \
+         `faults.max_delay` in a file."
     )
 }
 

@@ -34,6 +34,8 @@ pub struct Standalone {
     pub pauses: bool,
     /// The simulated time after which they count as stuck.
     pub within: Span,
+    /// The longest time for which a seed starves a thread.
+    pub max_delay: Span,
 }
 
 impl Standalone {
@@ -55,6 +57,7 @@ impl Standalone {
         let mut config = Config::new(REMEDIES, vec![machine], TIMEOUT);
         config.command = Some(self.command);
         config.faults.kinds = vec![FaultKind::Delay];
+        config.faults.max_delay = self.max_delay;
         config.host.shared.clone_from(&host.overlays);
         config.load.warmup = Span::ZERO;
         config.load.is_self_paced = true;
