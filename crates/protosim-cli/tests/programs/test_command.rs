@@ -48,7 +48,7 @@ fn thread_that_never_waits_can_miss_its_deadline() {
         .run("test --jobs 1 --seeds 0..200 --max-failures 1 --shrink-limit 0s -- bash suite")
         .has(exit::SAFETY, &["after a system call", "starvation"]);
     project.run("test --jobs 1 --seeds 0..70 --max-delay 500ms -- bash suite").exits(exit::OK);
-    project.run("test --max-delay 1ms -- true").has(exit::USAGE, &["at least 50ms"]);
+    project.run("test --max-delay 1ms -- true").has(exit::BAD_INPUT, &["at least 50ms"]);
 }
 
 #[test]
