@@ -54,9 +54,7 @@ fn all_writers_of_a_server_are_held_at_their_second_store() {
 
 #[test]
 fn starvation_is_measured_and_can_be_accepted() {
-    suite("sleep")
-        .run(SWEEP)
-        .has(exit::CRASH, &["needs a long starvation: a thread did not run for 2"]);
+    suite("sleep").run(SWEEP).has(exit::CRASH, &["a long starvation: a thread did not run for 2"]);
     let tolerant = build(&(suite_file("sleep") + "faults.max_delay = '50ms'"));
     tolerant.run("sweep --only-faults delay --seeds 0..35").exits(exit::OK);
 }

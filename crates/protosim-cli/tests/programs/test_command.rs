@@ -45,8 +45,8 @@ fn thread_that_never_waits_can_miss_its_deadline() {
         ((${EPOCHREALTIME/[.,]} - start < 1400000))",
     );
     project
-        .run("test --jobs 1 --seeds 0..200 --max-failures 1 --shrink-limit 0s -- bash suite")
-        .has(exit::SAFETY, &["after a system call", "starvation"]);
+        .run("test --jobs 1 --seeds 0..200 --max-failures 1 -- bash suite")
+        .has(exit::SAFETY, &["after a system call", "needs a long starvation"]);
     project.run("test --jobs 1 --seeds 0..70 --max-delay 500ms -- bash suite").exits(exit::OK);
     project.run("test --max-delay 1ms -- true").has(exit::BAD_INPUT, &["at least 50ms"]);
 }
