@@ -182,7 +182,11 @@ impl Registers {
 
     /// Makes a function that has just been entered return to address zero. Returns the address of
     /// a word that the caller must clear for that.
-    #[expect(clippy::unnecessary_wraps, clippy::needless_pass_by_ref_mut, reason = "ARM64 has a link register instead")]
+    #[expect(
+        clippy::unnecessary_wraps,
+        clippy::needless_pass_by_ref_mut,
+        reason = "ARM64 has a link register instead"
+    )]
     pub(crate) const fn return_to_null(&mut self) -> Option<u64> {
         Some(self.0[Self::SP])
     }

@@ -71,10 +71,11 @@ pub(crate) fn computed_jumps(bytes: &[u8], function: &Range<u64>) -> Vec<u64> {
 
 /// The offset, within its structure, of the first one-byte field that a function writes.
 pub(crate) fn first_byte_store(bytes: &[u8], function: &Range<u64>) -> Option<u64> {
-let (_, store) = decode(bytes, function).find(|(_, instruction)| {
- // `strb` with an unsigned offset.
- instruction.bits(22, 10) == 0b00_1110_0100 && instruction.base() != Registers::SP })?;
- u64::try_from(operand(store)?.offset?).ok()
+    let (_, store) = decode(bytes, function).find(|(_, instruction)| {
+        // `strb` with an unsigned offset.
+        instruction.bits(22, 10) == 0b00_1110_0100 && instruction.base() != Registers::SP
+    })?;
+    u64::try_from(operand(store)?.offset?).ok()
 }
 
 /// If the code at `offset` is an entry of the PLT, the offset of the address to which it jumps. It

@@ -71,9 +71,13 @@ pub(crate) fn computed_jumps(bytes: &[u8], function: &Range<u64>) -> Vec<u64> {
 
 /// The offset, within its structure, of the first one-byte field that a function writes.
 pub(crate) fn first_byte_store(bytes: &[u8], function: &Range<u64>) -> Option<u64> {
-let store = decode(bytes, function).find(|instruction| {
- instruction.mnemonic() == Mnemonic::Mov && instruction.op0_kind() == OpKind::Memory && instruction.op1_kind() == OpKind::Immediate8 && instruction.memory_base() != Register::RSP })?;
- Some(store.memory_displacement64())
+    let store = decode(bytes, function).find(|instruction| {
+        instruction.mnemonic() == Mnemonic::Mov
+            && instruction.op0_kind() == OpKind::Memory
+            && instruction.op1_kind() == OpKind::Immediate8
+            && instruction.memory_base() != Register::RSP
+    })?;
+    Some(store.memory_displacement64())
 }
 
 /// If the code at `offset` is an entry of the PLT, the offset of the address to which it jumps.

@@ -284,7 +284,9 @@ fn map_with_key(
 /// there by chance, or if they reach the arena or the libraries above it, the guest wins. This stub
 /// then no longer hosts the worker.
 pub(in crate::native) fn evict(stub: &mut Stub, wanted: &Range<u64>) -> Result<(), Failure> {
-    let overlaps = |range: &mut Range<u64>| (range.start < wanted.end && wanted.start < range.end) || wanted.end > ARENA;
+    let overlaps = |range: &mut Range<u64>| {
+        (range.start < wanted.end && wanted.start < range.end) || wanted.end > ARENA
+    };
     let Some(reserved) = stub.reserved_range.take_if(overlaps) else { return Ok(()) };
 
     debug!("a process maps the simulator's addresses: it gets no more in-process system calls");
