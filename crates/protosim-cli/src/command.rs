@@ -22,7 +22,7 @@ use protosim_harness::cli::{self, CliError, Subcommand, print, print_diagnostic,
 use protosim_workloads::REGISTRY;
 use protosim_workloads::maelstrom::{Invocation, Maelstrom};
 
-use crate::init::Starter;
+use crate::init::InitArgs;
 use crate::options::{self, ClusterSource, ConfigArgs, Options};
 use crate::simulate::simulate;
 use crate::{check, init, test_command};
@@ -37,12 +37,15 @@ enum OwnCommand {
     /// Test the crash consistency of a command under kills, power losses and disk errors.
     Crash(Box<CrashArgs>),
     /// Write a first protosim.toml, for a Compose file or a sample.
-    Init {
-        /// A sample to start from. Without a Compose file, the default is `store`.
-        kind: Option<Starter>,
-    },
+    Init(InitArgs),
     /// Test a node for Maelstrom, with the options of `maelstrom test`.
     Maelstrom,
+    /// Remove cached images, boots and builds that were not used for two weeks.
+    Prune {
+        /// Remove the newer ones too.
+        #[arg(long)]
+        all: bool,
+    },
     /// Print a JSON Schema, for editors and other tools.
     Schema {
         /// The format to describe.
@@ -123,8 +126,9 @@ fn protosim(words: Vec<OsString>) -> Result<ExitCode, CliError> {
     match cli::arguments(&matches) {
         OwnCommand::Check(args) => return check::run(&args),
         OwnCommand::Crash(args) => return crate::crash::run(&args),
-        OwnCommand::Init { kind } => init::run(kind)?,
+        OwnCommand::Init(args) => return init::run(&args),
         OwnCommand::Maelstrom => return Err(CliError::usage("`maelstrom` must be the first word")),
+        OwnCommand::Prune { all } => crate::prune::run(all)?,
         OwnCommand::Schema { subject, config } => print(&schema_of(subject, config)?)?,
         OwnCommand::Completions { shell } => {
             let mut script = Vec::new();

@@ -6,7 +6,8 @@
 //! `command` parses the line and dispatches it. `run`, `sweep` and the other commands of
 //! `protosim-harness` go through `simulate`, with the further flags of `options` and `coverage`.
 //! `test_command` builds a cluster from a command line instead of a file.
-//! `init` and `check` simulate nothing. `environment` reads the variables for troubleshooting.
+//! `init` writes a first configuration, and `recorded` finds the images of a saved failure.
+//! `check` and `prune` simulate nothing. `environment` reads the variables for troubleshooting.
 
 mod check;
 mod command;
@@ -15,6 +16,8 @@ mod crash;
 mod environment;
 mod init;
 mod options;
+mod prune;
+mod recorded;
 mod simulate;
 mod test_command;
 

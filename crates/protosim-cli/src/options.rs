@@ -14,6 +14,7 @@ use protosim_engine::engine::Span;
 use protosim_harness::cli::{Frontend, Subcommand, arguments};
 
 use crate::coverage::CoverageArgs;
+use crate::recorded::ImageArgs;
 use crate::test_command::TestArgs;
 
 pub(crate) const CONFIG_FILE: &str = "protosim.toml";
@@ -44,6 +45,7 @@ pub(crate) enum ClusterSource {
 #[derive(Clone, Copy, Debug)]
 enum Group {
     Config,
+    Images,
     Test,
     Faults,
     Focus,
@@ -57,6 +59,9 @@ impl Group {
         let mut groups = Vec::new();
         if source == ClusterSource::ConfigFile {
             groups.push(Self::Config);
+            if matches!(subcommand, Subcommand::Run | Subcommand::Shrink) {
+                groups.push(Self::Images);
+            }
         }
         if matches!(source, ClusterSource::ConfigFile | ClusterSource::TestCommand) {
             groups.push(Self::Test);
@@ -99,6 +104,7 @@ pub(crate) fn definition(subcommand: Subcommand, source: ClusterSource) -> Comma
     for group in Group::all_of(subcommand, source) {
         command = match group {
             Group::Config => ConfigArgs::augment_args(command),
+            Group::Images => ImageArgs::augment_args(command),
             Group::Test => TestArgs::augment_args(command),
             Group::Faults => FaultArgs::augment_args(command),
             Group::Focus => FocusArgs::augment_args(command),
@@ -114,6 +120,7 @@ pub(crate) fn definition(subcommand: Subcommand, source: ClusterSource) -> Comma
 #[derive(Debug, Default)]
 pub(crate) struct Options {
     pub(crate) config: ConfigArgs,
+    pub(crate) images: Option<ImageArgs>,
     pub(crate) test: TestArgs,
     pub(crate) faults: FaultArgs,
     pub(crate) focus: FocusArgs,
@@ -133,6 +140,7 @@ impl Options {
         for group in Group::all_of(subcommand, source) {
             match group {
                 Group::Config => options.config = arguments(matches),
+                Group::Images => options.images = Some(arguments(matches)),
                 Group::Test => options.test = TestArgs::read(matches),
                 Group::Faults => options.faults = arguments(matches),
                 Group::Focus => options.focus = arguments(matches),

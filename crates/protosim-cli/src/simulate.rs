@@ -47,7 +47,9 @@ pub(crate) fn simulate(
 
     // Not every subcommand has `--jobs`.
     let jobs = matches.try_get_one::<u16>("jobs").ok().flatten();
+    let recorded = options.images.as_ref().and_then(|images| images.recorded(matches));
     let flags = Flags {
+        recorded: recorded.unwrap_or_default(),
         parameters: options.config.parameters.clone(),
         faults: options.faults.only_faults.clone(),
         focus: options.focus.patterns.clone(),

@@ -101,7 +101,7 @@ impl Cluster {
     /// A cluster without workloads, oracles and marks.
     #[must_use]
     pub fn new(config: Arc<Config>, nemesis: Arc<dyn Nemesis>) -> Self {
-        let cache = protosim_containers::cache_directory();
+        let cache = protosim_containers::cache::directory();
         Self {
             host_view: Arc::new(HostView::new(config.host.clone(), Some(cache))),
             config,

@@ -254,7 +254,19 @@ impl Cluster {
     /// which find those locations.
     #[must_use]
     pub fn draw(self: &Arc<Self>, seed: Seed, overrides: &Overrides) -> Scenario {
-        self.draw_with(seed, overrides, || self.survey())
+        let mut scenario = self.draw_with(seed, overrides, || self.survey());
+        for workload in &self.workloads {
+            workload.aim(self, &mut scenario);
+        }
+        scenario
+    }
+
+    /// Runs a scenario on a worker, from the snapshot that the runs of a sweep use too.
+    pub fn run_tapped(self: &Arc<Self>, scenario: &Scenario, tap: Box<dyn Tap>) -> Outcome {
+        let mut runner: Runner = sut::Runner::new(self);
+        let observers = Observers { watch: Watch::default(), tap: Some(tap) };
+        let (outcome, _) = runner.run_on_worker(scenario, observers);
+        outcome
     }
 
     /// Counts the code locations that the focus matches. `None` if there is no focus.

@@ -9,11 +9,11 @@ use std::io::{self, Write as _};
 use std::sync::Arc;
 
 use protosim_diagnostic::Diagnostic;
-use protosim_engine::engine::{Span, Time};
+use protosim_engine::engine::{NodeIndex, Span, Time};
 use protosim_kernel::{Packet, TracedCall};
 
 use crate::machine::Machine;
-use crate::simulation::Simulation;
+use crate::simulation::{Simulation, World};
 
 /// Records a boot and the run that follows it, without changing them.
 ///
@@ -39,13 +39,16 @@ pub trait Tap: Debug + Send {
     fn line(&mut self, now: Time, machine: &str, line: &str) {}
 
     /// A machine has sent a packet, which may still be lost.
-    fn packet(&mut self, now: Time, packet: &Packet) {}
+    fn packet(&mut self, now: Time, from: NodeIndex, to: NodeIndex, packet: &Packet) {}
 
     /// A fault begins.
     fn fault(&mut self, now: Time, description: &str) {}
 
     /// A machine loses power.
     fn lose_power(&mut self, machine: &str) {}
+
+    /// Shows the final state of a run that has booted, just before [`Self::finish`].
+    fn end_run(&mut self, world: &World) {}
 
     /// The run or a failed boot has ended, and will not start again.
     fn finish(self: Box<Self>, machines: Vec<Machine>) {}

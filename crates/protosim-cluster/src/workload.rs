@@ -26,6 +26,7 @@ use protosim_engine::scenario::validate::Validation;
 use protosim_kernel::Packet;
 use serde_json::Value;
 
+use crate::cluster::Cluster;
 use crate::history::{History, Operation};
 use crate::machine::{Agent, ClientSettings, Counters, Event};
 use crate::oracle::Property;
@@ -65,6 +66,10 @@ pub trait Workload: Debug + Send + Sync {
     fn prepare(&self, world: &mut World) -> Option<Finding> {
         None
     }
+
+    /// Adapts a drawn scenario to what calm runs of `cluster` show about the load. The result must
+    /// stay a function of the seed.
+    fn aim(&self, cluster: &Arc<Cluster>, scenario: &mut Scenario) {}
 
     /// Whether its coordinator calls [`Simulation::twin`]. That costs one more fork in each run.
     fn needs_twins(&self) -> bool {

@@ -161,6 +161,11 @@ impl<'a> Builder<'a> {
         count(self.servers.len())
     }
 
+    /// The number of tables in `[workload]`.
+    pub const fn workload_count(&self) -> usize {
+        self.manifest.workloads.len()
+    }
+
     pub(crate) fn machine_count(&self) -> u8 {
         count(self.machines.len())
     }

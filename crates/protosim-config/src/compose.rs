@@ -8,12 +8,13 @@
 //! claim a service for its clients instead.
 
 use std::collections::BTreeMap;
+use std::io::{self, Write as _};
 use std::path::Path;
 use std::sync::Arc;
 
-use protosim_cluster::config::MACHINES_MAX;
-use protosim_containers::compose::{Condition, Project, Service, Variables};
-use protosim_containers::image::{Image, Store};
+use protosim_cluster::config::{Flags, MACHINES_MAX};
+use protosim_containers::compose::{Condition, Options, Project, Service, Variables};
+use protosim_containers::image::{Image, Request, Store};
 use protosim_diagnostic::Diagnostic;
 
 use crate::container::Definition;
@@ -21,6 +22,9 @@ use crate::file::Manifest;
 use crate::layout::check_machine_name;
 use crate::placeholders::Values;
 use crate::value::{OneOrMany, Result, Spanned, Text, Word, without_effect};
+
+/// Stands for the group of a workload's machines in the record of a failure.
+const CLIENTS: &str = "the clients";
 
 /// Adds the path and the text of `protosim.toml` to an error.
 type Locate<'a> = &'a dyn Fn(Diagnostic) -> Diagnostic;
@@ -53,7 +57,22 @@ pub fn check_size(project: &Project) -> Result<()> {
     }
     let message =
         format!("the Compose file has {count} containers, and a cluster at most {MACHINES_MAX}");
-    Err(Diagnostic::new(message).hint("give the services that the test does not need a profile"))
+    Err(Diagnostic::new(message)
+        .hint("list those that the test needs in `services` of protosim.toml"))
+}
+
+/// The name under which a failure records the image of a machine group.
+fn image_key(group: &str) -> String {
+    format!("the image of {group}")
+}
+
+/// A service as `docker compose run --entrypoint` changes it.
+fn with_entrypoint(service: &Service, entrypoint: Option<&Text>) -> Result<Service> {
+    let Some(line) = entrypoint else { return Ok(service.clone()) };
+    let Some(words) = shlex::split(line.get_ref()) else {
+        return line.refuse("the entrypoint has an unclosed quote");
+    };
+    Ok(Service { entrypoint: Some(words), command: None, ..service.clone() })
 }
 
 /// Gets each image once.
@@ -64,38 +83,66 @@ struct Images<'a> {
     /// The parameters with one value. Only these can be a part of the name of an image.
     values: Values,
     locate: Locate<'a>,
+    flags: &'a Flags,
+    /// Whether a saved failure has chosen any of the images.
+    has_recorded: bool,
 }
 
 impl Images<'_> {
     /// `image` replaces that of the service.
-    fn define(&mut self, mut service: Service, image: Option<&Text>) -> Result<Definition> {
+    fn define(
+        &mut self,
+        group: &str,
+        mut service: Service,
+        image: Option<&Text>,
+    ) -> Result<Definition> {
+        let key = image_key(group);
+        let mut recorded = self.flags.recorded.iter().find(|(name, _)| *name == key);
         if let Some(image) = image {
             service.image = image.fill(&self.values).map_err(self.locate)?;
             service.build = None;
+            // With `--set`, the user asks for this very image.
+            let mut parameters = self.flags.parameters.iter();
+            if parameters.any(|(name, _)| image.get_ref().contains(&format!("{{{name}}}"))) {
+                recorded = None;
+            }
         }
+        self.has_recorded |= recorded.is_some();
+        let request = Request {
+            name: &service.image,
+            build: service.build.as_ref(),
+            never_pulls: service.never_pulls,
+            recorded: recorded.map(|(_, id)| id.as_str()),
+        };
 
         // An error points at the file that has named the image.
         let place = service.place.clone().unwrap_or_default();
-        let result = self.get(&service).and_then(|image| Definition::new(service, image));
+        let result = self.get(request).and_then(|image| Definition::new(service, image));
         result.map_err(|error| match image {
             Some(image) => (self.locate)(error.at(image.span())),
             None => place.locate(error),
         })
     }
 
-    fn get(&mut self, Service { image, build, .. }: &Service) -> Result<Arc<Image>> {
-        if let Some(known) = self.known.get(image) {
+    fn get(&mut self, request: Request<'_>) -> Result<Arc<Image>> {
+        let key = request.recorded.unwrap_or(request.name);
+        if let Some(known) = self.known.get(key) {
             return Ok(Arc::clone(known));
         }
-        let fetched = Arc::new(self.store.image(image, build.as_ref(), self.directory)?);
-        self.known.insert(image.clone(), Arc::clone(&fetched));
+        let fetched = Arc::new(self.store.image(request, self.directory)?);
+        self.known.insert(key.to_owned(), Arc::clone(&fetched));
         Ok(fetched)
     }
 }
 
 impl Manifest {
     /// Adds the services of `compose`, and loads the images of all machines.
-    pub(crate) fn load_containers(&mut self, directory: &Path, locate: Locate<'_>) -> Result<()> {
+    pub(crate) fn load_containers(
+        &mut self,
+        directory: &Path,
+        flags: &Flags,
+        locate: Locate<'_>,
+    ) -> Result<()> {
         let mut values = Values::new();
         for (name, choices) in &self.parameters {
             let OneOrMany(choices) = choices.get_ref();
@@ -109,22 +156,14 @@ impl Manifest {
             directory,
             values,
             locate,
+            flags,
+            has_recorded: false,
         };
 
-        // The service of a workload is loaded even if none of its profiles is active.
-        let runner =
-            self.workloads.iter().find_map(|entry| Some(entry.table.service()?.name.clone()));
-        if let Some(files) = &self.compose {
-            let paths: Vec<_> = files.get_ref().0.iter().map(|file| directory.join(file)).collect();
-            let profiles: Vec<_> =
-                self.profiles.iter().map(|text| text.get_ref().clone()).collect();
-            let wanted = runner.as_ref().map(|name| &**name.get_ref());
-            let project = Project::load(&paths, &variables(), &profiles, wanted)?;
+        if let Some(options) = self.compose_options(directory).map_err(locate)? {
+            let project = Project::load(&options)?;
             self.add_services(&project, images)?;
             self.compose_files.extend(project.files);
-        } else {
-            without_effect("profiles", self.profiles.first(), "there is no `compose`")
-                .map_err(locate)?;
         }
 
         for entry in &self.workloads {
@@ -139,21 +178,54 @@ impl Manifest {
         }
 
         // A table with an `image` and no service is a container with default settings.
-        for table in self.machines.values_mut() {
+        for (group, table) in &mut self.machines {
             if table.image.is_some() && table.container.is_none() {
-                table.container = Some(images.define(Service::default(), table.image.as_ref())?);
+                let image = table.image.as_ref();
+                table.container =
+                    Some(images.define(group.get_ref(), Service::default(), image)?);
             }
         }
+        if images.has_recorded {
+            let note = "note: using the recorded images. To test a fix in one, add `--rebuild`";
+            writeln!(io::stderr(), "{note}").ok();
+        }
         Ok(())
+    }
+
+    /// The keys that stand for a command line of Compose. `None` without a Compose file.
+    fn compose_options(&self, directory: &Path) -> Result<Option<Options>> {
+        let Some(files) = &self.compose else {
+            let reason = "there is no `compose`";
+            without_effect("profiles", self.profiles.first(), reason)?;
+            without_effect("services", self.services.as_ref(), reason)?;
+            without_effect("env_file", self.env_file.as_ref(), reason)?;
+            without_effect("compose_variables", self.compose_variables.values().next(), reason)?;
+            without_effect("project_directory", self.project_directory.as_ref(), reason)?;
+            return Ok(None);
+        };
+        let paths = |names: &Spanned<OneOrMany<String>>| {
+            Vec::from_iter(names.get_ref().0.iter().map(|name| directory.join(name)))
+        };
+        let mut environment = variables();
+        for (name, value) in &self.compose_variables {
+            environment.insert(name.clone(), value.get_ref().clone());
+        }
+        let runner = self.workloads.iter().find_map(|entry| entry.table.service());
+        Ok(Some(Options {
+            files: paths(files),
+            env_files: self.env_file.as_ref().map(paths).unwrap_or_default(),
+            directory: self.project_directory.as_ref().map(|path| directory.join(path.get_ref())),
+            environment,
+            profiles: self.profiles.iter().map(|text| text.get_ref().clone()).collect(),
+            services: self.services.as_ref().map(|names| names.get_ref().clone()),
+            runner: runner.map(|service| service.name.get_ref().clone()),
+        }))
     }
 
     fn add_services(&mut self, project: &Project, images: &mut Images<'_>) -> Result<()> {
         check_size(project)?;
         let span = self.compose.as_ref().map(|files| files.span()).unwrap_or_default();
-        let mut services: Vec<_> = project.services.iter().collect();
-        // A service may use the image that another one builds.
-        services.sort_by_key(|(_, service)| service.build.is_none());
-        for (name, service) in services {
+        for (name, service) in &project.services {
             let group = Spanned::new(span.clone(), group_name(name));
             let mut table = self.machines.remove(&group).unwrap_or_default();
             let workload = self.workloads.iter_mut().find(|entry| {
@@ -163,16 +235,23 @@ impl Manifest {
                 continue;
             }
 
-            let mut definition = images.define(service.clone(), table.image.as_ref())?;
-            if let Some(workload) = workload {
-                workload.clients.container = Some(definition.clone());
-                let is_replaced =
-                    workload.table.service().is_some_and(|service| service.replaces_server);
-                if service.replicas == 0 || is_replaced {
+            let image = table.image.as_ref();
+            if let Some(workload) = workload
+                && let Some(usage) = workload.table.service()
+            {
+                let own = with_entrypoint(service, usage.entrypoint).map_err(images.locate)?;
+                workload.clients.container = Some(images.define(CLIENTS, own, image)?);
+                if service.replicas == 0 || usage.replaces_server {
                     continue;
                 }
             }
 
+            let mut definition = images.define(group.get_ref(), service.clone(), image)?;
+            if is_awaited(project, name, Condition::Healthy) && definition.health_check.is_none() {
+                let error = Diagnostic::new(format!("`{name}` has no health check to wait for"))
+                    .hint("add a `healthcheck`, or replace `service_healthy` by `service_started`");
+                return Err(service.place.clone().unwrap_or_default().locate(error));
+            }
             definition.settings.is_one_shot = is_awaited(project, name, Condition::Completed);
             definition.settings.health.is_awaited = is_awaited(project, name, Condition::Healthy);
             definition.service.aliases.insert(name.clone());
@@ -190,14 +269,14 @@ impl Manifest {
     pub(crate) fn container_sources(&self) -> BTreeMap<String, String> {
         let servers =
             self.machines.iter().map(|(group, table)| (&**group.get_ref(), &table.container));
-        let clients = self.workloads.iter().map(|entry| ("the clients", &entry.clients.container));
+        let clients = self.workloads.iter().map(|entry| (CLIENTS, &entry.clients.container));
         let mut sources = BTreeMap::new();
         for (group, definition) in servers.chain(clients) {
             let Some(Definition { service, image, .. }) = definition else { continue };
             let settings =
                 format!("{:?}", (&service.entrypoint, &service.command, &service.environment));
             let hash = protosim_engine::engine::process::identity_of_text(&settings);
-            sources.insert(format!("the image of {group}"), image.id.clone());
+            sources.insert(image_key(group), image.id.clone());
             sources.insert(format!("the command and variables of {group}"), format!("{hash:016x}"));
         }
         sources

@@ -38,6 +38,15 @@ pub(crate) struct Manifest {
     /// The profiles of that file to activate.
     #[serde(default)]
     pub(crate) profiles: Vec<Text>,
+    /// The services to start, with their dependencies and those of the suite. The default is all.
+    pub(crate) services: Option<Spanned<Vec<String>>>,
+    /// The files that replace `.env`, like Compose's `--env-file`.
+    pub(crate) env_file: Several<String>,
+    /// Variables for the Compose file. They override your environment and `.env`.
+    #[serde(default)]
+    pub(crate) compose_variables: BTreeMap<String, Text>,
+    /// Where the paths in the Compose file start, like Compose's `--project-directory`.
+    pub(crate) project_directory: Option<Text>,
     /// Directories of programs, which are searched first. One `*` selects the highest version.
     #[serde(default)]
     pub(crate) path: Vec<Text>,

@@ -42,7 +42,7 @@ struct Source {
 ///
 /// If the file cannot be read or has a mistake, or if this computer cannot run programs.
 pub fn load(path: &Path, registry: &[Registration], flags: Flags) -> Result<Arc<Cluster>> {
-    let source = Source::read(path, registry, &flags.parameters)?;
+    let source = Source::read(path, registry, &flags)?;
     let manifest = &source.manifest;
     let Resolved { mut config, workloads } = source.resolve_all()?;
 
@@ -82,8 +82,9 @@ pub fn load(path: &Path, registry: &[Registration], flags: Flags) -> Result<Arc<
 }
 
 impl Source {
-    /// Parses the file, and gives each of the parameters in `fixed` one value.
-    fn read(path: &Path, registry: &[Registration], fixed: &[(String, String)]) -> Result<Self> {
+    /// Parses the file, and gives each of the parameters in `flags` one value.
+    fn read(path: &Path, registry: &[Registration], flags: &Flags) -> Result<Self> {
+        let fixed = &flags.parameters;
         let unreadable = |error| {
             Diagnostic::new(format!("cannot read {}: {error}", path.display()))
                 .hint("`protosim init` writes one")
@@ -96,7 +97,7 @@ impl Source {
 
         // Images depend on parameters, and workloads derive further parameters from images.
         manifest.fix_parameters(fixed);
-        manifest.load_containers(&directory, &locate)?;
+        manifest.load_containers(&directory, flags, &locate)?;
         manifest.discover(registry).map_err(locate)?;
         manifest.fix_parameters(fixed);
         if let Some((name, _)) =

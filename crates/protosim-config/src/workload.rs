@@ -66,6 +66,8 @@ pub trait WorkloadSettings: Any {
 pub struct ServiceUse<'a> {
     /// The name of the service.
     pub name: &'a Text,
+    /// The command line that replaces its entrypoint and its command. It may be empty.
+    pub entrypoint: Option<&'a Text>,
     /// Whether they run its own command, so that it is no server.
     pub replaces_server: bool,
 }

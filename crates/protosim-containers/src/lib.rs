@@ -5,10 +5,9 @@
 //!
 //! This crate knows nothing about simulation, and makes no promise of stability.
 
+pub mod cache;
 pub mod compose;
 pub mod image;
-
-use std::path::PathBuf;
 
 use protosim_diagnostic::Diagnostic;
 
@@ -16,13 +15,4 @@ type Result<T> = std::result::Result<T, Diagnostic>;
 
 fn parse_json<T: serde::de::DeserializeOwned>(bytes: &[u8]) -> Result<T> {
     serde_json::from_slice(bytes).map_err(|error| Diagnostic::new(error).within("invalid JSON"))
-}
-
-/// `protosim` in the user's cache directory.
-#[must_use]
-pub fn cache_directory() -> PathBuf {
-    match std::env::var_os("XDG_CACHE_HOME") {
-        Some(cache) if !cache.is_empty() => PathBuf::from(cache).join("protosim"),
-        _ => std::env::home_dir().unwrap_or_default().join(".cache/protosim"),
-    }
 }

@@ -11,21 +11,17 @@
 //! - `suite`: an existing test command must pass.
 //! - `antithesis`, `maelstrom`: run tests that were written for those tools.
 //!
-//! `shared` has their common parts, and `starter` guesses a first configuration for
-//! `protosim init`.
+//! `shared` has their common parts.
 
 mod antithesis;
 mod jobs;
 pub mod maelstrom;
 pub mod model;
 mod shared;
-mod starter;
 mod store;
 pub mod suite;
 
 use protosim_config::Registration;
-
-pub use self::starter::starter;
 
 /// The tables that `[workload]` may contain. Maelstrom's tests have options instead of a file.
 pub const REGISTRY: &[Registration] = &[

@@ -39,12 +39,13 @@ pub(super) struct Built {
 impl BuildDirectory {
     /// The directory for this `key`, with the output of earlier builds.
     pub(super) fn open(tool: &str, key: &str) -> Result<Self, Diagnostic> {
-        let builds = protosim_containers::cache_directory().join("builds");
+        let builds = protosim_containers::cache::open()?.join("builds");
         let path = builds.join(format!("{tool}-{:016x}", identity_of_text(key)));
         let open = || {
             fs::create_dir_all(&path)?;
             let lock = File::create(path.join(LOCK))?;
             lock.lock()?;
+            protosim_containers::cache::mark_used(&path);
             Ok(Self { path: path.canonicalize()?, _lock: lock })
         };
         let directory = open().map_err(cache_error)?;
@@ -97,7 +98,7 @@ pub(super) fn build_error(output: &str) -> Diagnostic {
 
 #[expect(clippy::needless_pass_by_value, reason = "the signature for `map_err`")]
 pub(super) fn cache_error(error: io::Error) -> Diagnostic {
-    let cache = protosim_containers::cache_directory();
+    let cache = protosim_containers::cache::directory();
     Diagnostic::new(format!("cannot prepare the tests in {}: {error}", cache.display()))
         .hint("`XDG_CACHE_HOME` selects another directory")
 }

@@ -1,27 +1,17 @@
 //! The test runners that need no build: pytest and `node --test`.
 
 use protosim_config::HostEnvironment;
-use protosim_workloads::suite::Reporting;
+use protosim_workloads::suite::{Reporting, pytest};
 
 use super::plan::{GUEST_DIRECTORY, Plan, Process};
 
-const PYTEST_MODULE: &str = "protosim_pytest";
-const PYTEST_PLUGIN: &str = include_str!("../../plugins/protosim_pytest.py");
 const NODE_PLUGIN: &str = include_str!("../../plugins/pause.cjs");
 
-/// Adds the plugin through variables, which also reach pytest behind a wrapper.
+/// Adds the plugin.
 pub(super) fn pytest(mut process: Process, host: &HostEnvironment) -> Plan {
-    for (name, separator, item) in
-        [("PYTHONPATH", ':', GUEST_DIRECTORY), ("PYTEST_PLUGINS", ',', PYTEST_MODULE)]
-    {
-        let value = match host.variables.get(name) {
-            Some(list) if !list.is_empty() => format!("{list}{separator}{item}"),
-            Some(_) | None => item.to_owned(),
-        };
-        process.variables.insert(name.to_owned(), value);
-    }
+    process.variables.extend(pytest::variables(&host.variables));
     let mut plan = Plan::new(vec![process], Reporting::Plugin);
-    plan.files.push((format!("{GUEST_DIRECTORY}/{PYTEST_MODULE}.py"), PYTEST_PLUGIN.to_owned()));
+    plan.files.push(pytest::file());
     plan
 }
 

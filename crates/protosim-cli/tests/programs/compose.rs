@@ -131,7 +131,7 @@ fn init_names_the_line_and_the_remedy_of_a_mistake() {
     let mut errors = String::new();
     for line in [
         "network_mode: host",
-        "pid: host",
+        "pid: service:app",
         "volumes: ['/run/docker.sock:/s']",
         "volumes: ['data:/data']",
         "comand: x",
@@ -139,6 +139,9 @@ fn init_names_the_line_and_the_remedy_of_a_mistake() {
         "env_file: missing",
         "ports: [70000]",
         "depends_on: [app]",
+        "ports: ['$NO_SUCH_PORT:$NO_SUCH_PORT']",
+        "ports: ['80:80']\n  other: {image: x, ports: ['80:81']}",
+        "command: [!x, y]",
     ] {
         let project = Project::empty("mistake");
         project.write("compose.yaml", format!("services:\n  app:\n    image: x\n    {line}\n"));
@@ -159,4 +162,13 @@ fn unhealthy_dependency_is_not_overlooked() {
     };
     run("true").has(exit::CRASH, &["which it never was"]);
     run("sleep 9; : >/up; sleep 999").has(exit::OK, &["`retries`, which db has exceeded"]);
+}
+
+#[test]
+fn healthy_dependency_needs_a_health_check() {
+    let services = "
+  app: {<<: *sh, depends_on: {db: {condition: service_healthy}}}
+  db: {<<: *sh}";
+    let output = Project::compose(services, "").run_calm_with_logs();
+    output.has(exit::BAD_INPUT, &["`db` has no health check"]);
 }

@@ -137,7 +137,7 @@ fn init_overwrites_nothing() {
     let project = Project::empty("init");
     project.run("init").has(exit::OK, &["wrote protosim.toml"]);
     project.write("protosim.toml", "mine");
-    project.run("init").has(exit::BAD_INPUT, &["protosim.toml exists\nhint: run this in"]);
+    project.run("init").has(exit::BAD_INPUT, &["protosim.toml exists\nhint: edit it"]);
     assert_eq!(project.read("protosim.toml"), "mine");
 }
 

@@ -1,4 +1,4 @@
-//! Container images and their cache. The ignored test needs Buildah, curl and `docker-registry`.
+//! Container images and their cache. Its last test needs Buildah, Skopeo and `docker-registry`.
 //!
 //! In the scripts that build images, `programs` copies programs of the host into `files/`, `layer`
 //! turns that directory into the next layer, and `commit` writes the image with its settings.

@@ -5,9 +5,13 @@ echo {} >config.json
 runtime=$(mktemp -d)
 printf '[storage]\ndriver="vfs"\ngraphroot="%s/store"\nrunroot="%s"\n' "$PWD" $runtime >storage.conf
 
+# A Docker daemon on this computer must not take part.
+mkdir tools
+ln -s $(command -v buildah) $(command -v skopeo) $(command -v newuidmap) $(command -v newgidmap) tools
+
 # expect IMAGE OUTPUT
 expect() {
-  $PROTOSIM run --seed 0 --profile calm --logs - --set image=$1 >output 2>&1 || true
+  PATH=$PWD/tools $PROTOSIM run --seed 0 --profile calm --logs - --set image=$1 >output 2>&1 || true
   grep "$2" output || { cat output; exit 1; }
 }
 
@@ -19,7 +23,7 @@ runs() {
 printf 'FROM scratch\nCOPY files /\nCMD ["echo", "hello"]\n' >Dockerfile
 buildah build --quiet --tag greeter .
 runs greeter
-for target in oci:layout:v1 oci-archive:oci.tar docker-archive:docker.tar:greeter:v1; do
+for target in oci:layout:v1 oci-archive:oci.tar docker-archive:docker.tar:greeter; do
   buildah push --quiet greeter $target
   runs $target
 done
@@ -45,20 +49,21 @@ $push docker://$host/app:v1
 buildah rm --all
 buildah rmi --all --force
 
-expect $host/app:v1 'needs a login'
-printf '{"auths": {"%s": {"auth": "%s"}}}' $host $(printf me:pw | base64) >config.json
-expect $host/app:foreign 'built for linux/s390x'
-expect $host/app:v2 'does not have it (404'
-runs $host/app@$(cat digest)
-rm -rf "$XDG_CACHE_HOME"
-layer=$(find registry -name data -size +100k)
-mv $layer intact
-head -c 99999 intact >$layer
-expect $host/app:v1 'layer 1: wrong digest'
-mv intact $layer
-expect $host/app:v1 'box hello'
+expect $host/app:v1 'authentication required'
+printf '{"auths": {"https://%s": {"auth": "%s"}}}' $host $(printf me:pw | base64) >config.json
+expect $host/app:foreign 'no image found'
+runs $host/app:v1@$(cat digest)
+
+# Without an engine, Skopeo pulls. This time, a credential helper has the password.
+rm tools/buildah
+printf '#!/bin/sh\necho %s\n' "'"'{"Username": "me", "Secret": "pw"}'"'" >tools/docker-credential-me
+chmod +x tools/docker-credential-me
+printf '{"credHelpers": {"%s": "me"}}' $host >config.json
+expect $host/app:v2 'manifest unknown'
+runs $host/app:v1
 
 kill $!
 wait
 expect $host/app:v1 'box hello'
-expect $host/app:v3 "the pull from $host failed"
+rm tools/skopeo
+expect $host/app:v3 'a pull needs'

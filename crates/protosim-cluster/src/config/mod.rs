@@ -94,6 +94,8 @@ pub struct Remedies {
 pub struct Flags {
     /// Values that replace those of the file's parameters.
     pub parameters: Vec<(String, String)>,
+    /// The [`Config::sources`] of the failure that is replayed. Its images are used again.
+    pub recorded: Vec<(String, String)>,
     /// If there are any, seeds draw only these of the cluster's faults.
     pub faults: Vec<FaultKind>,
     /// If there are any, these words replace the cluster's focus.
@@ -119,6 +121,7 @@ impl Default for Flags {
     fn default() -> Self {
         Self {
             parameters: Vec::new(),
+            recorded: Vec::new(),
             faults: Vec::new(),
             focus: Vec::new(),
             coverage: None,
@@ -176,10 +179,15 @@ impl Config {
         self.host.unlisted = flags.outputs.iter().flat_map(std::path::absolute).collect();
         self.host.unlisted_tag = Some(OUTPUT_TAG);
         self.host.saves_starts = !flags.is_cold;
-        self.host.boot_cache = flags.caches_boots.then(|| BootCache {
-            directory: protosim_containers::cache_directory().join("boots"),
-            slow: Duration::from_secs(1),
-        });
+        if flags.caches_boots {
+            match protosim_containers::cache::open() {
+                Ok(cache) => {
+                    let slow = Duration::from_secs(1);
+                    self.host.boot_cache = Some(BootCache { directory: cache.join("boots"), slow });
+                }
+                Err(error) => tracing::debug!(%error, "boots are not cached"),
+            }
+        }
         // A slow computer would take long computations for spin loops.
         let share = Duration::from_nanos(flags.run_limit.as_ns() / 15);
         self.host.compute_limit = self.host.compute_limit.max(share);

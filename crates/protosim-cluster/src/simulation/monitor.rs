@@ -411,7 +411,7 @@ impl Observer<Node> for Monitor {
     fn packet_sent(&mut self, now: Time, packet: &Packet<Message>) {
         self.track(|tracker| tracker.packet_sent(now, packet));
         if let Some(tap) = &mut self.tap {
-            tap.packet(now, &packet.message.packet);
+            tap.packet(now, packet.name.from, packet.name.to, &packet.message.packet);
         }
         for recorder in &mut self.record.recorders {
             recorder.packet_sent(now, packet.name.from, packet.name.to, &packet.message.packet);

@@ -5,6 +5,7 @@
 
 use std::path::PathBuf;
 
+use super::variables::Variables;
 use super::yaml::Node;
 use super::{keys, volumes};
 use crate::Result;
@@ -19,7 +20,7 @@ const ACCEPTED_KEYS: &str = "additional_contexts args cache_from cache_to contex
 const REMEDY: &str = "run `docker compose build`, and replace `build` by the name of the `image`";
 
 /// Reads the section `node`. `document` is the whole merged file, which defines the secrets.
-pub(super) fn read(node: &Node, document: &Node) -> Result<Build> {
+pub(super) fn read(node: &Node, document: &Node, variables: &Variables) -> Result<Build> {
     keys::refuse(node, "entitlements isolation privileged ulimits", REMEDY)?;
     keys::allow_only(node, ACCEPTED_KEYS)?;
 
@@ -49,17 +50,24 @@ pub(super) fn read(node: &Node, document: &Node) -> Result<Build> {
         options.push(format!("--build-context={name}={}", url_or_path(value)?.display()));
     }
 
+    let mut secrets = Variables::new();
     for item in node.list("secrets") {
         let name = item.get("source").unwrap_or(item).text()?;
         let secret = volumes::definition(document, "secrets", name, item)?;
         let source = match secret.read("environment", Node::text)? {
-            Some(variable) => format!("env={variable}"),
+            Some(variable) => {
+                // The engine does not read `.env`.
+                if let Some(value) = variables.get(variable) {
+                    secrets.insert(variable.to_owned(), value.clone());
+                }
+                format!("env={variable}")
+            }
             None => format!("src={}", secret.require("file")?.path()?.display()),
         };
         let id = item.read("target", Node::text)?.unwrap_or(name);
         options.push(format!("--secret=id={id},{source}"));
     }
-    Ok(Build { context, inline: node.read("dockerfile_inline", Node::string)?, options })
+    Ok(Build { context, inline: node.read("dockerfile_inline", Node::string)?, options, secrets })
 }
 
 /// A URL, or an absolute path.

@@ -13,11 +13,11 @@ const SIMULATED: &str = "build cap_add cap_drop command configs container_name d
     domainname entrypoint env_file environment expose extends extra_hosts group_add healthcheck \
     hostname image init links network_mode networks platform ports privileged profiles read_only \
     restart scale secrets security_opt stdin_open stop_grace_period stop_signal tmpfs ulimits user \
-    volumes volumes_from working_dir";
+    volumes volumes_from working_dir pull_policy";
 
 /// These concern only the engine, or the world outside the project.
 const IRRELEVANT: &str = "annotations attach cgroup_parent develop dns dns_opt dns_search \
-    label_file labels logging pull_policy pull_refresh_after";
+    label_file labels logging pull_refresh_after";
 
 /// These limit or tune resources. The result of each run lists them as not simulated.
 const UNENFORCED: &str = "blkio_config cpu_count cpu_percent cpu_period cpu_quota cpu_rt_period \
@@ -25,8 +25,8 @@ const UNENFORCED: &str = "blkio_config cpu_count cpu_percent cpu_period cpu_quot
     oom_kill_disable oom_score_adj pids_limit shm_size storage_opt tty";
 
 /// These are not simulated, and ignoring them would change what the service does.
-const REFUSED: &str = "cgroup credential_spec device_cgroup_rules devices external_links gpus ipc \
-    isolation mac_address models pid post_start pre_start pre_stop provider runtime use_api_socket \
+const REFUSED: &str = "cgroup credential_spec device_cgroup_rules devices external_links gpus \
+    isolation mac_address models post_start pre_start pre_stop provider runtime use_api_socket \
     userns_mode uts";
 
 /// The kernel parameters that only lift a limit which simulations do not reach.
@@ -69,11 +69,23 @@ pub(super) fn refuse(node: &Node, keys: &str, remedy: &str) -> Result<()> {
 
 /// Checks the keys of a service, and returns those that are not enforced.
 pub(super) fn check_service(service: &Node) -> Result<Vec<String>> {
-    allow_only(service, &[SIMULATED, IRRELEVANT, UNENFORCED, REFUSED, "sysctls"].join(" "))?;
+    allow_only(
+        service,
+        &[SIMULATED, IRRELEVANT, UNENFORCED, REFUSED, "ipc pid sysctls"].join(" "),
+    )?;
     refuse(service, REFUSED, "remove it")?;
 
     let mut unenforced: Vec<_> =
         service.map()?.keys().filter(|key| is_listed(UNENFORCED, key)).cloned().collect();
+    for key in ["ipc", "pid"] {
+        let Some(mode) = service.get(key) else { continue };
+        match mode.text()? {
+            "" | "private" | "shareable" => {}
+            // The simulated host has no processes of its own to share.
+            "host" => unenforced.push(format!("{key}: host")),
+            _ => return Err(not_simulated(mode, &format!("this `{key}`"), "remove it")),
+        }
+    }
     for (name, value) in service.table("sysctls")? {
         if !is_listed(HARMLESS_SYSCTLS, name) {
             return Err(not_simulated(value, &format!("`{name}`"), "remove it"));

@@ -1,8 +1,8 @@
 //! Reads Compose files. `docker compose config` is the reference for what they mean.
 //!
-//! [`Project::load`] works in three stages. `yaml` parses each file into a tree, and `variables`
-//! interpolates it. `merge` joins the trees into one *document*. Finally, `service` and its helpers
-//! convert each service of that document to a [`Service`].
+//! [`Project::load`] works in three stages. `yaml` and `scalar` parse each file into a tree, and
+//! `variables` interpolates it. `merge` joins the trees into one *document*. Finally, `service` and
+//! its helpers convert each service of that document to a [`Service`].
 //!
 //! Those helpers are `build`, `network` and `volumes`, and `keys` rejects what is unknown or not
 //! simulated. `project` drives the stages and orders the services, and `model` has the resulting
@@ -14,6 +14,7 @@ mod merge;
 mod model;
 mod network;
 mod project;
+mod scalar;
 mod service;
 #[cfg(test)]
 mod tests;
@@ -22,6 +23,6 @@ mod volumes;
 mod yaml;
 
 pub use self::model::{Condition, Mount, MountSource, Port, Restart, Service};
-pub use self::project::{Project, find_files};
-pub use self::variables::Variables;
+pub use self::project::{Options, Project, find_files};
+pub use self::variables::{Variables, expand};
 pub use self::yaml::SourceLocation;

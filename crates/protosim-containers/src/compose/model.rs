@@ -18,6 +18,8 @@ pub struct Service {
     pub image: String,
     /// How to build the image.
     pub build: Option<Build>,
+    /// Whether the image must not come from a registry.
+    pub never_pulls: bool,
     /// The number of containers. It is zero if no active profile has the service.
     pub replicas: u8,
     /// The start of its command line.

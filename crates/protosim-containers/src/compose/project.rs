@@ -10,7 +10,8 @@ use std::path::{Path, PathBuf};
 use super::model::{Condition, MountSource, Service};
 use super::variables::{self, Variables};
 use super::yaml::{self, Node};
-use super::{keys, merge, service};
+use super::{build, keys, merge, service};
+use crate::image::Build;
 use crate::{Diagnostic, Result};
 
 /// The default file names, in order of preference.
@@ -30,6 +31,59 @@ pub fn find_files(directory: &Path) -> Vec<String> {
     files
 }
 
+/// What a command line of Compose says about a project. All paths are absolute.
+#[derive(Clone, Debug, Default)]
+pub struct Options {
+    /// The Compose files. Later ones override the first.
+    pub files: Vec<PathBuf>,
+    /// The files that replace `.env`.
+    pub env_files: Vec<PathBuf>,
+    /// Where relative paths start, unless that is the directory of the first file.
+    pub directory: Option<PathBuf>,
+    /// The variables that take precedence over those in files.
+    pub environment: Variables,
+    /// The profiles to activate.
+    pub profiles: Vec<String>,
+    /// The services to start with their dependencies. `None` starts all active ones.
+    pub services: Option<Vec<String>>,
+    /// The service of `docker compose run`. Its dependencies start, even if it does not.
+    pub runner: Option<String>,
+}
+
+impl Options {
+    /// The variables of the environment files, and of `environment`. `.env` is in `directory`.
+    ///
+    /// # Errors
+    ///
+    /// If a file is missing or invalid.
+    pub fn variables(&self, directory: &Path) -> Result<Variables> {
+        merge::with_files(&self.environment, &self.env_files, directory)
+    }
+
+    /// The names of all services, even of inactive ones and of those that cannot be simulated.
+    ///
+    /// # Errors
+    ///
+    /// If a file is missing or invalid.
+    pub fn service_names(&self) -> Result<Vec<String>> {
+        let (document, _) = self.merge()?;
+        Ok(document.table("services")?.keys().cloned().collect())
+    }
+
+    /// The merged files, and their variables with the name of the project.
+    fn merge(&self) -> Result<(Node, Variables)> {
+        let first = self.files.first().ok_or("expected a Compose file")?;
+        let directory =
+            yaml::clean(self.directory.as_deref().unwrap_or_else(|| merge::parent(first)));
+        let mut variables = self.variables(&directory)?;
+        let name = project_name(&self.files, &directory, &variables)?;
+        variables.insert(PROJECT_NAME.to_owned(), name);
+        let document = merge::load(&self.files, &directory, &variables, 0)?;
+        keys::allow_only(&document, keys::TOP)?;
+        Ok((document, variables))
+    }
+}
+
 /// What `docker compose up` would start.
 #[derive(Debug)]
 pub struct Project {
@@ -42,57 +96,65 @@ pub struct Project {
 }
 
 impl Project {
-    /// Reads files with absolute paths, of which the later ones override the first. `wanted` names
-    /// a service to read even if none of its profiles is active.
+    /// Reads the services that `options` select.
     ///
     /// # Errors
     ///
     /// If a file is invalid, or needs something that is not simulated.
-    pub fn load(
-        files: &[PathBuf],
-        environment: &Variables,
-        profiles: &[String],
-        wanted: Option<&str>,
-    ) -> Result<Self> {
-        let first =
-            yaml::clean(files.first().ok_or_else(|| Diagnostic::new("expected a Compose file"))?);
-        let directory = merge::parent(&first);
-        let mut variables = merge::with_files(environment, &[], directory)?;
-        let name = project_name(files, directory, &variables)?;
-        variables.insert(PROJECT_NAME.to_owned(), name.clone());
-        let document = merge::load(files, directory, &variables, 0)?;
-        keys::allow_only(&document, keys::TOP)?;
-
-        let mut profiles = profiles.to_vec();
+    pub fn load(options: &Options) -> Result<Self> {
+        let (document, variables) = options.merge()?;
+        let mut profiles = options.profiles.clone();
         if profiles.is_empty()
             && let Some(list) = variables.get("COMPOSE_PROFILES")
         {
             profiles.extend(list.split(',').map(|profile| profile.trim().to_owned()));
         }
 
-        let project = Self { name, services: Vec::new(), files: all_files(files, &document)? };
+        let mut files = all_files(&options.files, &document)?;
+        files.extend(options.env_files.iter().cloned());
+        let project = Self { name: variables[PROJECT_NAME].clone(), services: Vec::new(), files };
         let mut reader =
             Reader { document: &document, variables, profiles, project, visited: Vec::new() };
-        for (name, node) in document.table("services")? {
-            if reader.is_active(node)? {
-                reader.add(name, node)?;
+        if let Some(names) = &options.services {
+            for name in names {
+                reader.add_by_name(name)?;
+            }
+        } else {
+            for (name, node) in document.table("services")? {
+                if reader.is_active(node)? {
+                    reader.add(name, node)?;
+                }
             }
         }
-        if let Some(name) = wanted
-            && let Some(node) = document.table("services")?.get(name)
-            && !reader.is_active(node)?
+        if let Some(name) = &options.runner
+            && !reader.visited.contains(&name.as_str())
         {
-            // Its dependencies may be in the same profiles. They start, but it does not.
-            reader.profiles.extend(node.strings("profiles")?);
-            reader.add(name, node)?.replicas = 0;
+            reader.add_by_name(name)?.replicas = 0;
         }
 
         if reader.project.services.is_empty() {
-            let hint =
-                "if its services have profiles, choose some with `profiles` in protosim.toml";
-            return Err(Diagnostic::new("no service is active").within(first.display()).hint(hint));
+            let error = Diagnostic::new("no service is active").within(options.files[0].display());
+            return Err(error.hint("choose some with `services` or `profiles` in protosim.toml"));
         }
+        reader.project.refuse_port_conflicts()?;
         Ok(reader.project)
+    }
+
+    /// Docker fails to start the second service that publishes a port.
+    fn refuse_port_conflicts(&self) -> Result<()> {
+        let mut owners = BTreeMap::new();
+        for (name, service) in self.services.iter().filter(|(_, service)| service.replicas > 0) {
+            for port in &service.ports {
+                let Some(number) = port.published else { continue };
+                let owner = *owners.entry((number, port.is_udp)).or_insert(name);
+                if owner != name {
+                    let error = Diagnostic::new(format!("`{owner}` also publishes port {number}"))
+                        .hint("change one of the ports, or choose `services` in protosim.toml");
+                    return Err(service.place.clone().unwrap_or_default().locate(error));
+                }
+            }
+        }
+        Ok(())
     }
 }
 
@@ -161,6 +223,36 @@ impl<'a> Reader<'a> {
         }
     }
 
+    /// The name of the image of a service with `build`, but without `image`.
+    fn built_name(&self, service: &str) -> String {
+        format!("{}-{}", self.project.name, service.to_lowercase())
+    }
+
+    /// How any service builds this image. Even if that service does not start, the image is the
+    /// project's own, and a registry could only have a stranger's under this name.
+    fn build_of(&self, image: &str) -> Result<Option<Build>> {
+        for (name, node) in self.document.table("services")? {
+            let Some(section) = node.get("build") else { continue };
+            let built = node.read("image", Node::string)?.unwrap_or_else(|| self.built_name(name));
+            if built.trim_end_matches(":latest") == image.trim_end_matches(":latest") {
+                return build::read(section, self.document, &self.variables).map(Some);
+            }
+        }
+        Ok(None)
+    }
+
+    /// Adds a service that the user has named. That activates its profiles, for its dependencies.
+    fn add_by_name(&mut self, name: &str) -> Result<&mut Service> {
+        let services = self.document.table("services")?;
+        let Some((name, node)) = services.get_key_value(name) else {
+            let names = Vec::from_iter(services.keys().map(String::as_str)).join(", ");
+            let error = self.document.error(format!("there is no service `{name}`"));
+            return Err(error.hint(format!("use one of: {names}")));
+        };
+        self.profiles.extend(node.strings("profiles")?);
+        self.add(name, node)
+    }
+
     /// Adds the service that `reference` names, after those that it depends on.
     fn add(&mut self, name: &'a str, reference: &Node) -> Result<&mut Service> {
         if let Some(known) = self.project.services.iter().position(|(other, _)| other == name) {
@@ -175,8 +267,11 @@ impl<'a> Reader<'a> {
         self.visited.push(name);
 
         let node = self.find(name, reference)?;
-        let built_name = format!("{}-{}", self.project.name, name.to_lowercase());
-        let mut service = service::read(node, self.document, &self.variables, built_name)?;
+        let mut service =
+            service::read(node, self.document, &self.variables, self.built_name(name))?;
+        if service.build.is_none() {
+            service.build = self.build_of(&service.image)?;
+        }
         service.dependencies = self.dependencies(node)?;
 
         // `links` and `volumes_from` imply a dependency.

@@ -23,7 +23,8 @@ pub(super) fn read(
     built_name: String,
 ) -> Result<Service> {
     let unenforced = keys::check_service(node)?;
-    let build = node.get("build").map(|build| build::read(build, document)).transpose()?;
+    let build =
+        node.get("build").map(|build| build::read(build, document, variables)).transpose()?;
     let string =
         |key| node.read(key, Node::string).map(|text| text.filter(|text| !text.is_empty()));
     let image = match string("image")? {
@@ -39,6 +40,7 @@ pub(super) fn read(
         place: Some(node.location.clone()),
         image,
         build,
+        never_pulls: string("pull_policy")?.as_deref() == Some("never"),
         replicas: replicas.map_or(Ok(1), Node::number)?,
         entrypoint: node.read("entrypoint", command)?,
         command: node.read("command", command)?,

@@ -12,17 +12,48 @@ use crate::{Diagnostic, Result};
 /// Environment variables by name.
 pub type Variables = BTreeMap<String, String>;
 
-/// Replaces the variables in all values.
-pub(super) fn interpolate(node: &mut Node, variables: &Variables) -> Result<()> {
-    match &mut node.value {
-        Value::Null => {}
+/// The most bytes in one value, and in all values of a file. A variable can repeat earlier ones, so
+/// a few lines could otherwise fill the memory.
+const VALUE_BYTES_MAX: usize = 1 << 20;
+const FILE_BYTES_MAX: usize = 16 << 20;
+
+/// Replaces the variables in all values. Returns the size of the results.
+pub(super) fn interpolate(node: &mut Node, variables: &Variables) -> Result<usize> {
+    let children: Vec<_> = match &mut node.value {
+        Value::Null => Vec::new(),
         Value::Text(text) => {
-            *text = expand(text, variables).map_err(|error| node.location.locate(error))?;
+            let expanded = expand(text, variables).map_err(|error| node.location.locate(error))?;
+            node.location.unset = first_unset(text, variables).map(Into::into);
+            *text = expanded;
+            return Ok(text.len());
         }
-        Value::List(items) => items.iter_mut().try_for_each(|item| interpolate(item, variables))?,
-        Value::Map(map) => map.values_mut().try_for_each(|item| interpolate(item, variables))?,
+        Value::List(items) => items.iter_mut().collect(),
+        Value::Map(map) => map.values_mut().collect(),
+    };
+    let mut size = 0;
+    for child in children {
+        size += interpolate(child, variables)?;
+        if size > FILE_BYTES_MAX {
+            return Err(child.location.locate(too_large()));
+        }
     }
-    Ok(())
+    Ok(size)
+}
+
+/// The first variable in `text` that has neither a value nor a default.
+fn first_unset<'a>(text: &'a str, variables: &Variables) -> Option<&'a str> {
+    for reference in text.split("$$").flat_map(|part| part.split('$').skip(1)) {
+        let (name, rest) = split_name(reference.trim_start_matches('{'));
+        let has_default = reference.starts_with('{') && !rest.starts_with('}');
+        if !name.is_empty() && !has_default && !variables.contains_key(name) {
+            return Some(name);
+        }
+    }
+    None
+}
+
+fn too_large() -> Diagnostic {
+    Diagnostic::new("the variables expand to too much text").hint("move large values to files")
 }
 
 /// Splits off the name at the start of a string. It may be empty.
@@ -53,7 +84,11 @@ fn closing_brace(text: &str) -> Option<usize> {
 }
 
 /// Replaces `$NAME`, `${...}` and `$$`. An unset variable is empty.
-fn expand(mut text: &str, variables: &Variables) -> Result<String> {
+///
+/// # Errors
+///
+/// If the syntax is invalid, or a required variable is not set.
+pub fn expand(mut text: &str, variables: &Variables) -> Result<String> {
     let mut expanded = String::new();
     while let Some((before, after)) = text.split_once('$') {
         expanded += before;
@@ -69,6 +104,9 @@ fn expand(mut text: &str, variables: &Variables) -> Result<String> {
             expanded.extend(variables.get(name).cloned());
             rest
         };
+        if expanded.len() > VALUE_BYTES_MAX {
+            return Err(too_large());
+        }
     }
     Ok(expanded + text)
 }
@@ -109,6 +147,7 @@ pub(super) fn read_file(path: &Path, outer: &Variables, own: &mut Variables) -> 
     let whole = read_text(path)?;
     let mut known: Variables = own.clone().into_iter().chain(outer.clone()).collect();
     let mut text = whole.trim_start();
+    let mut size = 0;
     while !text.is_empty() {
         let (line, mut rest) = text.split_once('\n').unwrap_or((text, ""));
         let end = line.find(['=', ':']);
@@ -126,6 +165,10 @@ pub(super) fn read_file(path: &Path, outer: &Variables, own: &mut Variables) -> 
             // A quoted value can span several lines.
             let after_name = text[end + 1..].trim_start_matches([' ', '\t']);
             let (value, after_value) = read_value(after_name, &known).map_err(at_this_line)?;
+            size += value.len();
+            if size > FILE_BYTES_MAX {
+                return Err(at_this_line(too_large()));
+            }
             rest = after_value;
             known.insert(name.to_owned(), outer.get(name).unwrap_or(&value).clone());
             own.insert(name.to_owned(), value);
@@ -151,7 +194,13 @@ pub(super) fn read_raw_file(path: &Path, own: &mut Variables) -> Result<()> {
 
 fn read_text(path: &Path) -> Result<String> {
     let bytes = std::fs::read(path).map_err(|error| {
-        Diagnostic::new(format!("cannot read {}: {error}", path.display())).hint("create it")
+        let name = path.file_name().unwrap_or_default().display();
+        let copies = ["example", "sample", "dist", "template"].map(|end| format!("{name}.{end}"));
+        let hint = match copies.iter().find(|copy| path.with_file_name(copy).is_file()) {
+            Some(copy) => format!("create it, as a copy of {copy}"),
+            None => "create it".to_owned(),
+        };
+        Diagnostic::new(format!("cannot read {}: {error}", path.display())).hint(hint)
     })?;
     Ok(String::from_utf8_lossy(&bytes).trim_start_matches('\u{feff}').to_owned())
 }

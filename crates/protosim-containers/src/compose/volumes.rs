@@ -120,6 +120,8 @@ fn volume(
         return Err(keys::not_simulated(driver, "this driver", remedy));
     }
 
+    // Two entries with one `name` are the same volume.
+    let name = volume.read("name", Node::text)?.unwrap_or(name);
     // The local driver passes its options to `mount`, so a named volume can be a bind mount.
     match volume.get("driver_opts") {
         Some(options) if options.strings("o")?.concat().contains("bind") => {
@@ -137,6 +139,10 @@ fn volume(
 
 /// A bind mount of an ordinary file or directory. Sockets and devices lead out of the simulation.
 fn bind(item: &Node, path: PathBuf) -> Result<MountSource> {
+    // This is the usual way to hide a file of an image.
+    if path == Path::new("/dev/null") {
+        return Ok(MountSource::Text(String::new()));
+    }
     let is_special = path.extension().is_some_and(|extension| extension == "sock")
         || KERNEL_DIRECTORIES.iter().any(|special| path.starts_with(special))
         || path.metadata().is_ok_and(|metadata| !metadata.is_file() && !metadata.is_dir());

@@ -7,19 +7,24 @@
 use std::collections::{BTreeMap, BTreeSet};
 use std::fmt::{self, Display};
 use std::io::Read as _;
-use std::panic::{AssertUnwindSafe, catch_unwind};
 use std::path::{Component, Path, PathBuf};
 use std::str::FromStr;
-use std::sync::Arc;
+use std::sync::{Arc, Once};
 use std::time::Duration;
+use std::{panic, thread};
 
 use libyaml_safer::{Event, EventData, Mark, Parser, ScalarStyle};
 
+use super::scalar;
 use crate::{Diagnostic, Result};
 
-/// The limits of a file, with its aliases expanded.
+/// The limits of a file, and of the copies that its anchors and aliases need.
 const DEPTH_MAX: usize = 64;
-const NODES_MAX: usize = 1 << 20;
+const FILE_BYTES_MAX: u64 = 1 << 20;
+const COPIED_BYTES_MAX: usize = 16 << 20;
+
+/// Even the smallest `BTreeMap` allocates room for eleven entries.
+const MAP_BYTES: usize = 11 * size_of::<(String, Node)>();
 
 const DURATION_MAX: Duration = Duration::from_secs(365 * 86_400);
 
@@ -36,12 +41,18 @@ struct File {
 pub struct SourceLocation {
     file: Arc<File>,
     mark: Mark,
+    /// A variable in the value here that is not set. It is the likely cause of any error.
+    pub(super) unset: Option<Arc<str>>,
 }
 
 impl SourceLocation {
     /// Adds this position and its line to an error.
     #[must_use]
-    pub fn locate(&self, error: Diagnostic) -> Diagnostic {
+    pub fn locate(&self, mut error: Diagnostic) -> Diagnostic {
+        if let Some(name) = &self.unset {
+            error.message += &format!(": the variable {name} is not set");
+            error = error.hint("export it, add it to `.env`, or set `env_file` in protosim.toml");
+        }
         let current_directory = std::env::current_dir().unwrap_or_default();
         let path = self.file.path.strip_prefix(current_directory).unwrap_or(&self.file.path);
         let offset = usize::try_from(self.mark.index).unwrap_or(usize::MAX);
@@ -86,8 +97,14 @@ struct OpenCollection {
 
 /// Parses the documents of a file. Relative paths in them start at `directory`.
 pub(super) fn read(path: &Path, directory: &Path) -> Result<Vec<Node>> {
-    let text = std::fs::read_to_string(path)
+    let mut text = String::new();
+    let size = std::fs::File::open(path)
+        .and_then(|file| file.take(FILE_BYTES_MAX + 1).read_to_string(&mut text))
         .map_err(|error| format!("cannot read {}: {error}", path.display()))?;
+    if size as u64 > FILE_BYTES_MAX {
+        let error = Diagnostic::new(format!("{} is larger than 1 MiB", path.display()));
+        return Err(error.hint("move large values to files"));
+    }
     // Without a byte order mark, the parser's offsets are offsets into this string.
     let text = text.trim_start_matches('\u{feff}').to_owned();
     let file = Arc::new(File { path: path.to_owned(), text, directory: directory.to_owned() });
@@ -96,19 +113,20 @@ pub(super) fn read(path: &Path, directory: &Path) -> Result<Vec<Node>> {
     // The items of the innermost open collection, or the documents if none is open.
     let mut items = Vec::new();
     let mut anchors = BTreeMap::<String, Node>::new();
-    let mut copied_nodes = 0;
+    let mut copied_bytes = 0;
     for event in parse_events(&file)? {
-        let location = SourceLocation { file: Arc::clone(&file), mark: event.start_mark };
+        let location =
+            SourceLocation { file: Arc::clone(&file), mark: event.start_mark, unset: None };
         let mut node = Node { location, ..Node::default() };
-        if open.len() > DEPTH_MAX || copied_nodes > NODES_MAX {
-            return Err(node.error("the file is too complex"));
+        if open.len() > DEPTH_MAX || copied_bytes > COPIED_BYTES_MAX {
+            return Err(node.error("the file is too complex").hint("use fewer aliases and levels"));
         }
 
         let anchor = match event.data {
             EventData::Scalar { anchor, tag, value, style, .. } => {
                 node.tag = tag.unwrap_or_default();
                 let is_string = style != ScalarStyle::Plain || node.tag.ends_with(":str");
-                node.value = if is_string { Value::Text(value) } else { unquoted_scalar(&value) };
+                node.value = if is_string { Value::Text(value) } else { scalar::unquoted(&value) };
                 anchor
             }
             EventData::Alias { anchor } => {
@@ -116,7 +134,7 @@ pub(super) fn read(path: &Path, directory: &Path) -> Result<Vec<Node>> {
                     return Err(node.error("no earlier value has this anchor"));
                 };
                 node = original.clone();
-                copied_nodes += node.size();
+                copied_bytes += node.size();
                 None
             }
             EventData::SequenceStart { anchor, tag, .. }
@@ -142,6 +160,7 @@ pub(super) fn read(path: &Path, directory: &Path) -> Result<Vec<Node>> {
             | EventData::DocumentEnd { .. } => continue,
         };
         if let Some(anchor) = anchor {
+            copied_bytes += node.size();
             anchors.insert(anchor, node.clone());
         }
         items.push(node);
@@ -152,18 +171,20 @@ pub(super) fn read(path: &Path, directory: &Path) -> Result<Vec<Node>> {
 /// Runs the YAML parser over a whole file.
 fn parse_events(file: &Arc<File>) -> Result<Vec<Event>> {
     let invalid = |mark: Option<Mark>, problem: &str| {
-        let location = SourceLocation { file: Arc::clone(file), mark: mark.unwrap_or_default() };
+        let location =
+            SourceLocation { file: Arc::clone(file), mark: mark.unwrap_or_default(), unset: None };
         location.locate(Diagnostic::new(problem).within("invalid YAML"))
     };
 
     let text = &file.text;
-    let mut parser = Parser::new();
     let last_newline = if text.ends_with('\n') { "" } else { "\n" };
-    parser.set_input(text.as_bytes().chain(last_newline.as_bytes()));
-
     let mut events = Vec::new();
-    let parse = || parser.try_for_each(|event| event.map(|event| events.push(event)));
-    match catch_unwind(AssertUnwindSafe(parse)) {
+    let parse = || {
+        let mut parser = Parser::new();
+        parser.set_input(text.as_bytes().chain(last_newline.as_bytes()));
+        parser.try_for_each(|event| event.map(|event| events.push(event)))
+    };
+    match catch_quietly(parse) {
         Ok(Ok(())) => Ok(events),
         Ok(Err(error)) => Err(invalid(error.problem_mark(), error.problem())),
         Err(_) => {
@@ -172,34 +193,22 @@ fn parse_events(file: &Arc<File>) -> Result<Vec<Event>> {
     }
 }
 
-/// A scalar without quotes. Compose parses numbers and prints them again, so `1.10` becomes `1.1`.
-fn unquoted_scalar(text: &str) -> Value {
-    match text {
-        "" | "~" | "null" | "Null" | "NULL" => Value::Null,
-        "True" | "TRUE" | "False" | "FALSE" => Value::Text(text.to_ascii_lowercase()),
-        _ => Value::Text(canonical_number(text).unwrap_or_else(|| text.to_owned())),
-    }
-}
-
-/// The shortest decimal form of `text`, if it is a number.
-fn canonical_number(text: &str) -> Option<String> {
-    if !text.starts_with(|first: char| first.is_ascii_digit() || "+-.".contains(first)) {
-        return None;
-    }
-
-    let digits = text.replace('_', "");
-    for (prefix, radix) in [("0x", 16), ("0o", 8), ("0b", 2), ("0", 8), ("", 10)] {
-        let Some(rest) = digits.strip_prefix(prefix) else { continue };
-        // `from_str_radix` accepts a sign, but `0-3` is not a number.
-        if !prefix.is_empty() && rest.contains(['-', '+']) {
-            continue;
-        }
-        if let Ok(integer) = i128::from_str_radix(rest, radix) {
-            return Some(integer.to_string());
-        }
-    }
-    let float: f64 = digits.parse().ok()?;
-    float.is_finite().then(|| float.to_string())
+/// The parser panics on some invalid files. This catches that without the usual message.
+fn catch_quietly<T: Send>(work: impl FnOnce() -> T + Send) -> thread::Result<T> {
+    const THREAD: &str = "yaml-parser";
+    static HOOK: Once = Once::new();
+    HOOK.call_once(|| {
+        let previous = panic::take_hook();
+        panic::set_hook(Box::new(move |info| {
+            if thread::current().name() != Some(THREAD) {
+                previous(info);
+            }
+        }));
+    });
+    thread::scope(|scope| {
+        let thread = thread::Builder::new().name(THREAD.to_owned()).spawn_scoped(scope, work);
+        thread.expect("a thread can start").join()
+    })
 }
 
 /// Turns alternating keys and values into a mapping.
@@ -223,13 +232,17 @@ fn build_map(items: Vec<Node>) -> Result<Map> {
 }
 
 impl Node {
-    /// The number of nodes in this tree.
+    /// The memory that a copy of this tree takes, in bytes.
     fn size(&self) -> usize {
-        1 + match &self.value {
-            Value::Null | Value::Text(_) => 0,
+        let contents = match &self.value {
+            Value::Null => 0,
+            Value::Text(text) => text.len(),
             Value::List(items) => items.iter().map(Self::size).sum(),
-            Value::Map(map) => map.values().map(Self::size).sum(),
-        }
+            Value::Map(map) => {
+                MAP_BYTES + map.iter().map(|(key, value)| key.len() + value.size()).sum::<usize>()
+            }
+        };
+        size_of::<Self>() + self.tag.len() + contents
     }
 
     /// Another value at the same location.
@@ -321,9 +334,16 @@ impl Node {
 
     /// A duration in nanoseconds.
     pub(super) fn duration(&self) -> Result<u64> {
-        let duration = humantime::parse_duration(self.text()?)
-            .ok()
-            .filter(|duration| *duration <= DURATION_MAX);
+        // Go also accepts a fraction without a digit before its point, as in `.5s`.
+        let mut text = String::new();
+        for character in self.text()?.chars() {
+            if character == '.' && !text.ends_with(|last: char| last.is_ascii_digit()) {
+                text.push('0');
+            }
+            text.push(character);
+        }
+        let duration =
+            humantime::parse_duration(&text).ok().filter(|duration| *duration <= DURATION_MAX);
         let nanos = duration.and_then(|duration| duration.as_nanos().try_into().ok());
         nanos.ok_or_else(|| self.error("expected a duration such as `1m30s`"))
     }

@@ -101,9 +101,11 @@ impl Archive {
     }
 }
 
-/// The user may leave out leading components: `app:v1` selects `localhost/app:v1`.
+/// The user may leave out leading components: `app:v1` selects `localhost/app:v1`. The tag
+/// `latest` is optional too.
 fn is_wanted(name: &str, wanted: Option<&str>) -> bool {
-    wanted.is_none_or(|wanted| name == wanted || name.ends_with(&format!("/{wanted}")))
+    let whole = |name: &str| format!("/{}", name.trim_end_matches(":latest"));
+    wanted.is_none_or(|wanted| whole(name).ends_with(&whole(wanted)))
 }
 
 fn ambiguous(names: BTreeSet<String>) -> Diagnostic {
@@ -143,7 +145,7 @@ fn index_members(path: &Path, size: u64) -> Result<BTreeMap<String, Range<u64>>>
 impl Source for Archive {
     fn open(&self, blob: &Blob) -> Result<Box<dyn Read>> {
         let name = match blob {
-            Blob::Manifest(digest) | Blob::Data(digest) => format!("blobs/sha256/{}", digest.hex()),
+            Blob::Data(digest) => format!("blobs/sha256/{}", digest.hex()),
             Blob::Named(name) => normalize(name.as_ref()),
         };
         let missing = || Diagnostic::new(format!("it is incomplete: {name} is missing"));

@@ -33,7 +33,6 @@ pub(super) struct Cache {
 
 impl Cache {
     pub(super) fn open(directory: &Path) -> Result<Self> {
-        fs::create_dir_all(directory)?;
         let lock = File::create(directory.join("lock"))?;
         lock.lock()?;
         let cache = Self { directory: directory.canonicalize()?, _lock: lock };
@@ -73,8 +72,9 @@ impl Cache {
         Ok(image)
     }
 
-    fn load(&self, id: &Digest) -> Result<Image> {
+    pub(super) fn load(&self, id: &Digest) -> Result<Image> {
         let directory = self.entry("images", id);
+        crate::cache::mark_used(&directory);
         Ok(Image {
             id: id.to_string(),
             root: directory.join(ROOT).display().to_string(),

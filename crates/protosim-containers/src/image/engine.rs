@@ -1,6 +1,7 @@
 //! Runs Docker, Podman or Buildah for the image store, to build images and to export local ones.
 //! The engine never runs the containers of a simulation.
 
+use std::collections::BTreeMap;
 use std::path::{Path, PathBuf};
 use std::process::{Command, Stdio};
 
@@ -19,6 +20,16 @@ pub struct Build {
     pub inline: Option<String>,
     /// Further options of `docker build`, as `--name=value`.
     pub options: Vec<String>,
+    /// The variables that its `--secret` options name.
+    pub secrets: BTreeMap<String, String>,
+}
+
+#[derive(Debug, PartialEq, Eq)]
+pub(super) enum Status {
+    Missing,
+    /// It is installed, but fails with this message. Its daemon is probably not running.
+    Broken(String),
+    Usable,
 }
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -40,29 +51,19 @@ impl Engine {
         }
     }
 
-    /// Returns the standard output. An error quotes the end of all output.
     fn run(self, arguments: &[&str]) -> Result<String> {
-        let mut command = Command::new(self.name());
-        // An attestation has a time, so each build would get a new ID.
-        command.env("BUILDX_NO_DEFAULT_ATTESTATIONS", "1");
-        let output = command.args(arguments).stdin(Stdio::null()).output()?;
-        if output.status.success() {
-            return Ok(String::from_utf8_lossy(&output.stdout).trim().to_owned());
-        }
-
-        let text = String::from_utf8_lossy(&[output.stdout, output.stderr].concat()).into_owned();
-        let last = text.lines().skip(text.lines().count().saturating_sub(LAST_LINES));
-        let last: String = last.map(|line| format!("\n    {line}")).collect();
-        Err(Diagnostic::new(format!("`{} {}` failed:\n{last}", self.name(), arguments[0])))
+        output_of(Command::new(self.name()).args(arguments))
     }
 
-    /// Whether it is installed, and its daemon answers.
-    pub(super) fn is_usable(self) -> bool {
-        if let Err(error) = self.run(&["version"]) {
-            tracing::debug!(engine = self.name(), %error, "skipping this container engine");
-            return false;
+    pub(super) fn status(self) -> Status {
+        match Command::new(self.name()).arg("version").stdin(Stdio::null()).output() {
+            Ok(output) if output.status.success() => Status::Usable,
+            Ok(output) => Status::Broken(String::from_utf8_lossy(&output.stderr).trim().to_owned()),
+            Err(error) => {
+                tracing::debug!(engine = self.name(), %error, "skipping this container engine");
+                Status::Missing
+            }
         }
-        true
     }
 
     /// The ID of an image, if this engine has it.
@@ -105,8 +106,26 @@ impl Engine {
         }
         arguments.extend(build.options.iter().map(String::as_str).chain(["--", &*context]));
 
-        self.run(&arguments)
+        let mut command = Command::new(self.name());
+        // An attestation has a time, so each build would get a new ID.
+        command.env("BUILDX_NO_DEFAULT_ATTESTATIONS", "1").envs(&build.secrets);
+        output_of(command.args(arguments))
             .map(drop)
             .map_err(|error| error.hint("make `docker compose build` work first"))
     }
+}
+
+/// Runs a tool, and returns its standard output. An error quotes the end of all output.
+pub(super) fn output_of(command: &mut Command) -> Result<String> {
+    let output = command.stdin(Stdio::null()).output()?;
+    if output.status.success() {
+        return Ok(String::from_utf8_lossy(&output.stdout).trim().to_owned());
+    }
+
+    let text = String::from_utf8_lossy(&[output.stdout, output.stderr].concat()).into_owned();
+    let last = text.lines().skip(text.lines().count().saturating_sub(LAST_LINES));
+    let last: String = last.map(|line| format!("\n    {line}")).collect();
+    let program = command.get_program().display();
+    let subcommand = command.get_args().next().unwrap_or_default().display();
+    Err(Diagnostic::new(format!("`{program} {subcommand}` failed:\n{last}")))
 }

@@ -2,7 +2,7 @@
 //!
 //! An *index* lists one *manifest* for each platform. A manifest lists the layers of an image and
 //! its *configuration*, which says how to run it. They refer to each other by *descriptors*, which
-//! contain a digest. All of these are *blobs* of a [`Source`]: an archive or a registry.
+//! contain a digest. All of these are *blobs* of a [`Source`], such as an archive.
 
 use std::collections::BTreeMap;
 use std::io::Read;
@@ -28,7 +28,7 @@ pub(super) trait Source {
     fn read(&self, blob: &Blob) -> Result<Vec<u8>> {
         let mut bytes = Vec::new();
         self.open(blob)?.take(DOCUMENT_MAX).read_to_end(&mut bytes)?;
-        if let Blob::Manifest(digest) | Blob::Data(digest) = blob {
+        if let Blob::Data(digest) = blob {
             Verifier::new(&mut &*bytes).verify(digest)?;
         }
         Ok(bytes)
@@ -37,10 +37,9 @@ pub(super) trait Source {
 
 /// A part of an image.
 pub(super) enum Blob {
-    Manifest(Digest),
-    /// A layer or a configuration. Registries serve these under another URL than manifests.
+    /// A manifest, a layer or a configuration.
     Data(Digest),
-    /// A file of an archive, or a tag of a registry.
+    /// A file of an archive.
     Named(String),
 }
 
@@ -103,7 +102,7 @@ impl Manifest {
         for Descriptor { digest, platform, .. } in self.manifests {
             match platform.map(|platform| platform.name()) {
                 Some(name) if name != PLATFORM => other_platforms.push(name),
-                _ => return Self::read(source, &Blob::Manifest(digest))?.resolve(source),
+                _ => return Self::read(source, &Blob::Data(digest))?.resolve(source),
             }
         }
         if other_platforms.is_empty() {

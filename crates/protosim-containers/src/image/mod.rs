@@ -1,19 +1,18 @@
 //! Finds container images, verifies them, and unpacks them into a cache.
 //!
 //! [`Store::image`] is the entry point. It takes an image from an `archive`, a local `engine` or a
-//! `registry`. The `cache` unpacks each `layer` once, and `root` stacks the layers in a directory.
+//! `pull`. The `cache` unpacks each `layer` once, and `root` stacks the layers in a directory.
 //!
-//! `manifest` parses the JSON documents of an image, `digest` verifies its parts, and `http`
-//! downloads them. `unpacked` is the result, with the image's users and file owners.
+//! `manifest` parses the JSON documents of an image, and `digest` verifies its parts.
+//! `unpacked` is the result, with the image's users and file owners.
 
 mod archive;
 mod cache;
 mod digest;
 mod engine;
-mod http;
 mod layer;
 mod manifest;
-mod registry;
+mod pull;
 mod root;
 mod store;
 mod unpacked;
@@ -21,5 +20,5 @@ mod unpacked;
 pub use self::engine::Build;
 pub(crate) use self::manifest::PLATFORM;
 pub use self::manifest::{HealthCheck, Settings};
-pub use self::store::Store;
+pub use self::store::{Request, Store};
 pub use self::unpacked::{Account, Attributes, Image};

@@ -20,7 +20,7 @@ use std::sync::Arc;
 use protosim_cluster::machine::Machine;
 use protosim_cluster::tap::{Inspector, Tap, warn_incomplete};
 use protosim_engine::engine::clock::EPOCH;
-use protosim_engine::engine::{Span, Time};
+use protosim_engine::engine::{NodeIndex, Span, Time};
 use protosim_engine::format;
 use protosim_kernel::{Packet, TracedCall};
 
@@ -127,7 +127,7 @@ impl Tap for Recording {
         }
     }
 
-    fn packet(&mut self, now: Time, packet: &Packet) {
+    fn packet(&mut self, now: Time, _: NodeIndex, _: NodeIndex, packet: &Packet) {
         if !self.outputs.pcap.is_open() {
             return;
         }

@@ -11,9 +11,11 @@ use std::sync::Arc;
 
 use protosim_cluster::config::MachineConfig;
 use protosim_cluster::machine::{Agent, Event, Exited, Machine, Purpose};
+use protosim_engine::engine::Time;
 use protosim_kernel::{Exit, Job, Packet, Stream};
 
-use super::console::Console;
+use super::console::{self, Console};
+use super::contacts::Contacts;
 use super::control::Control;
 use super::failure::violation;
 use super::junit;
@@ -40,7 +42,10 @@ pub(super) struct Respond(pub(super) Result<(), String>);
 
 /// The message that lets a suite go on which has paused before its first test.
 #[derive(Debug)]
-pub(super) struct Resume;
+pub(super) struct Resume {
+    /// The tests to run. Empty for all.
+    pub(super) tests: Vec<String>,
+}
 
 /// A launch that has started, and what it has reported.
 #[derive(Clone, Debug)]
@@ -87,12 +92,15 @@ pub(super) struct SuiteRunner {
     names_tests: bool,
     has_run_tests: bool,
     pub(super) control: Control,
+    pub(super) contacts: Contacts,
+    /// How the [`COMMAND`] of the machine reports its tests.
+    reporting: Reporting,
 }
 
 impl SuiteRunner {
     /// Without `launches`, it runs the [`COMMAND`] of its machine.
-    pub(super) fn new(launches: &[Launch]) -> Self {
-        Self { waiting: launches.iter().cloned().collect(), ..Self::default() }
+    pub(super) fn new(launches: &[Launch], reporting: Reporting) -> Self {
+        Self { waiting: launches.iter().cloned().collect(), reporting, ..Self::default() }
     }
 
     /// Whether the suite has yet to reach its first test.
@@ -178,7 +186,7 @@ impl Agent for SuiteRunner {
             self.waiting.push_back(Launch {
                 program: Arc::clone(&supervisor.config.commands[COMMAND]),
                 prefix: String::new(),
-                reporting: Reporting::Unknown,
+                reporting: self.reporting,
             });
         }
         self.has_started = true;
@@ -220,11 +228,16 @@ impl Agent for SuiteRunner {
         {
             machine.kernel.receive(packet);
         }
-        if message.is::<Resume>()
-            && let Err(error) = machine.kernel.install(RESUME_FILE, Some(&[]), 0o644)
-        {
-            machine.emit(Event::Aborted(error.to_string()));
+        if let Some(Resume { tests }) = message.downcast_ref() {
+            let list = serde_json::to_vec(tests).expect("strings are valid JSON");
+            if let Err(error) = machine.kernel.install(RESUME_FILE, Some(&list), 0o644) {
+                machine.emit(Event::Aborted(error.to_string()));
+            }
         }
+    }
+
+    fn on_sent(&mut self, now: u64, packet: &Packet) {
+        self.contacts.on_sent(Time::from_ns(now), packet);
     }
 
     fn on_line(&mut self, machine: &mut Machine, job: Job, _: Stream, line: &str) -> bool {
@@ -233,13 +246,16 @@ impl Agent for SuiteRunner {
             && machine.supervisor.job(Purpose::Main) == Some(job)
         {
             running.console.read(line);
+            if let Some((test, status)) = console::progress(line.trim()) {
+                self.contacts.on_status(test, &status);
+            }
         }
         false
     }
 
     fn on_assertion(&mut self, line: &str) {
         if let Some(running) = &mut self.running {
-            running.plugin.read(line);
+            running.plugin.read(line, &mut self.contacts);
         }
     }
 

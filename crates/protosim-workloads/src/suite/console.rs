@@ -158,7 +158,7 @@ fn between<'a>(line: &'a str, start: &str, end: &str) -> Option<&'a str> {
 }
 
 /// The test that a line reports as running, passed or skipped.
-fn progress(line: &str) -> Option<(&str, TestStatus)> {
+pub(super) fn progress(line: &str) -> Option<(&str, TestStatus)> {
     let (word, rest) = line.split_once(' ')?;
     match word {
         // Go: `=== RUN   TestName`

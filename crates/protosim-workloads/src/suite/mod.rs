@@ -7,11 +7,16 @@
 //! `client` starts each `launch`. `junit`, `console` and `plugin` read the `results`, which
 //! `failure` and `limitation` explain. `summaries` tells whether any test has run.
 //!
+//! `calm_run` finds out which tests reach which servers, from their `contacts`. `targeting` uses
+//! that to choose the tests of a seed, through the plugin for `pytest`, and to time its faults.
+//!
 //! `control` is the HTTP server, and `injection` carries out its requests. `workload`
 //! connects these to the phases of a run.
 
+mod calm_run;
 mod client;
 mod console;
+mod contacts;
 mod control;
 mod failure;
 mod injection;
@@ -19,12 +24,15 @@ mod junit;
 mod launch;
 mod limitation;
 mod plugin;
+pub mod pytest;
 mod results;
 mod standalone;
 mod summaries;
 mod table;
+mod targeting;
 mod workload;
 
+pub use self::calm_run::{CalmRun, Reach};
 pub use self::launch::{Launch, Reporting};
 pub use self::standalone::Standalone;
 pub(crate) use self::table::REGISTRATION;

@@ -6,9 +6,11 @@
 
 use serde::Deserialize;
 
+use super::contacts::Contacts;
 use super::results::{Results, TestStatus};
 
-/// The file whose creation lets the tests begin.
+/// The file whose creation lets the tests begin. It has a JSON list of those to run, which is empty
+/// for all.
 pub(super) const RESUME_FILE: &str = "/run/protosim/resume";
 
 #[derive(Deserialize)]
@@ -38,7 +40,7 @@ pub(super) struct Plugin {
 }
 
 impl Plugin {
-    pub(super) fn read(&mut self, line: &str) {
+    pub(super) fn read(&mut self, line: &str, contacts: &mut Contacts) {
         // Assertion SDKs write to the same device.
         let Ok(Report { event, test, text }) = serde_json::from_str(line) else { return };
         let status = match event {
@@ -51,6 +53,7 @@ impl Plugin {
             Event::Skipped => TestStatus::Skipped,
             Event::Failed => TestStatus::Failed(text),
         };
+        contacts.on_status(&test, &status);
         self.results.record(&test, status);
     }
 }

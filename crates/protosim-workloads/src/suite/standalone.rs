@@ -72,7 +72,11 @@ impl Standalone {
         let flags = Flags { caches_boots: false, ..flags };
         let config = config.finish(flags, host.directory.as_ref())?;
         let mut cluster = Cluster::new(Arc::clone(&config), Arc::new(StandardNemesis));
-        cluster.workloads.push(Arc::new(Suite { config, launches: self.launches }));
+        cluster.workloads.push(Arc::new(Suite {
+            config,
+            launches: self.launches,
+            targeting: None,
+        }));
         Ok(Arc::new(cluster))
     }
 }

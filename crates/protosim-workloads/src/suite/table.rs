@@ -12,8 +12,8 @@ use std::sync::Arc;
 use protosim_cluster::Cluster;
 use protosim_cluster::config::{MachineConfig, Program};
 use protosim_config::{
-    Builder, ClientDefaults, Clients, Definition, Registration, Result, Role, Scope, ServiceUse,
-    Spanned, Text, WorkloadSettings, WorkloadTable, bind, duration,
+    Builder, ClientDefaults, Clients, Definition, Environment, Registration, Result, Role, Scope,
+    ServiceUse, Spanned, Text, WorkloadSettings, WorkloadTable, bind, duration, without_effect,
 };
 use protosim_diagnostic::Diagnostic;
 use protosim_engine::engine::Span;
@@ -22,6 +22,8 @@ use serde::Deserialize;
 
 use super::client::COMMAND;
 use super::control::CONTROL_HOST;
+use super::pytest;
+use super::targeting::Targeting;
 use super::workload::{NAME, Suite};
 use crate::shared::DEFAULT_WITHIN;
 
@@ -47,6 +49,11 @@ struct SuiteTable {
     command: Option<Text>,
     /// The Compose service in whose image it runs. Without `command`, it runs that of the service.
     service: Option<Text>,
+    /// Replaces the entrypoint of that service for the suite. An empty one removes it.
+    entrypoint: Option<Text>,
+    /// Whether seeds aim their faults at the traffic of a calm run. With pytest, most of them also
+    /// run only a few tests that use the network.
+    targeted: Option<Spanned<bool>>,
     /// How long the suite may go on after the faults have stopped. Defaults to 5m.
     within: Option<Spanned<Span>>,
     /// Whether the command may resume a saved process. Until it first uses the network or waits,
@@ -55,12 +62,18 @@ struct SuiteTable {
     warm_start: bool,
 }
 
-/// The machines have all settings of a suite.
-struct Settings;
+/// The machines have all other settings of a suite.
+struct Settings {
+    is_targeted: bool,
+}
 
 impl WorkloadTable for SuiteTable {
     fn service(&self) -> Option<ServiceUse<'_>> {
-        Some(ServiceUse { name: self.service.as_ref()?, replaces_server: self.command.is_none() })
+        Some(ServiceUse {
+            name: self.service.as_ref()?,
+            entrypoint: self.entrypoint.as_ref(),
+            replaces_server: self.runs_own_command(),
+        })
     }
 
     fn resolve(
@@ -68,6 +81,12 @@ impl WorkloadTable for SuiteTable {
         builder: &mut Builder<'_>,
         clients: &Clients,
     ) -> Result<Box<dyn WorkloadSettings>> {
+        if self.service.is_none() {
+            without_effect("entrypoint", self.entrypoint.as_ref(), "there is no `service`")?;
+        }
+        if self.is_targeted() && builder.workload_count() > 1 {
+            without_effect("targeted", self.targeted.as_ref(), "there is another workload")?;
+        }
         let defaults = ClientDefaults {
             directory: Some(builder.values["dir"].clone()),
             ..ClientDefaults::default()
@@ -79,15 +98,29 @@ impl WorkloadTable for SuiteTable {
         let within = duration(self.within.as_ref(), DEFAULT_WITHIN)?;
         builder.load.drain_timeout = builder.load.drain_timeout.max(Some(within));
         builder.load.is_self_paced = true;
-        Ok(Box::new(Settings))
+        let client = builder.machines.last().expect("a suite has a client");
+        builder.load.boots_clients = self.needs_plugin(&client.commands[COMMAND]);
+        Ok(Box::new(Settings { is_targeted: self.is_targeted() }))
     }
 }
 
 impl SuiteTable {
+    const fn runs_own_command(&self) -> bool {
+        self.command.is_none() && self.entrypoint.is_none()
+    }
+
+    fn is_targeted(&self) -> bool {
+        self.targeted.as_ref().is_some_and(|key| *key.get_ref())
+    }
+
+    fn needs_plugin(&self, program: &Program) -> bool {
+        self.is_targeted() && pytest::is_named_in(&program.command.arguments)
+    }
+
     fn equip(&self, clients: &Clients, scope: &Scope, client: &mut MachineConfig) -> Result<()> {
         let mut program =
             if let (Some(service), Some(definition)) = (&self.service, &clients.container) {
-                if self.command.is_none() {
+                if self.runs_own_command() {
                     client.aliases.push(service.get_ref().to_lowercase());
                 }
                 self.in_container(service, definition, scope)?
@@ -103,6 +136,12 @@ impl SuiteTable {
             .command
             .environment
             .push(("PROTOSIM_URL".to_owned(), format!("http://{CONTROL_HOST}")));
+        if self.needs_plugin(&program) {
+            let mut environment = Environment::from_iter(program.command.environment);
+            environment.extend(pytest::variables(&environment));
+            program.command.environment = environment.into_iter().collect();
+            client.files.push(pytest::file());
+        }
         client.starts_warm = self.warm_start;
         client.agent_host = Some(CONTROL_HOST);
         client.commands.insert(COMMAND.to_owned(), Arc::new(program));
@@ -121,8 +160,7 @@ impl SuiteTable {
             // The run would pass without any test.
             Some(command) if definition.ignores_command() => {
                 let message = "the entrypoint of the service would ignore this command";
-                return command
-                    .refuse(Diagnostic::new(message).hint("give the service `entrypoint: []`"));
+                return command.refuse(Diagnostic::new(message).hint("add `entrypoint = \"\"`"));
             }
             Some(command) if definition.takes_script() => Some(vec![command.fill(&scope.values)?]),
             Some(command) => Some(scope.program(command)?.command.arguments.clone()),
@@ -138,8 +176,10 @@ impl SuiteTable {
 
 impl WorkloadSettings for Settings {
     fn install(self: Box<Self>, cluster: &mut Cluster) {
-        cluster
-            .workloads
-            .push(Arc::new(Suite { config: Arc::clone(&cluster.config), launches: Vec::new() }));
+        cluster.workloads.push(Arc::new(Suite {
+            config: Arc::clone(&cluster.config),
+            launches: Vec::new(),
+            targeting: self.is_targeted.then(Targeting::default),
+        }));
     }
 }

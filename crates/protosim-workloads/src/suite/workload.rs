@@ -12,17 +12,21 @@ use protosim_cluster::machine::{Agent, ClientSettings, NodeCommand};
 use protosim_cluster::oracle::{Checked, Property};
 use protosim_cluster::scenario::Scenario;
 use protosim_cluster::workload::{Coordinator, Due, Judgement, Workload};
-use protosim_cluster::{Run, Simulation, World};
+use protosim_cluster::{Cluster, Run, Simulation, World};
 use protosim_engine::engine::{NodeSet, Span, Time};
 use protosim_engine::run::{
     Finding, FindingKind, Outcome, PropertyResult, PropertyStatus, TestCounts,
 };
+use protosim_engine::scenario::source_location::Path;
+use protosim_engine::scenario::validate::Validation;
+use serde_json::Value;
 
 use super::client::{Resume, SUITE_PASSES, SuiteRunner};
 use super::injection::Injector;
-use super::launch::Launch;
+use super::launch::{Launch, Reporting};
 use super::limitation;
 use super::results::{Test, TestStatus};
+use super::targeting::{Selection, Targeting};
 
 /// The name of this workload.
 pub(super) const NAME: &str = "suite";
@@ -35,6 +39,8 @@ pub(super) struct Suite {
     pub(super) config: Arc<Config>,
     /// Empty if each machine has its own command.
     pub(super) launches: Vec<Launch>,
+    /// Set by the key `targeted`.
+    pub(super) targeting: Option<Targeting>,
 }
 
 impl Workload for Suite {
@@ -63,7 +69,23 @@ impl Workload for Suite {
     }
 
     fn client(self: Arc<Self>, _: u8, _: ClientSettings) -> Option<Box<dyn Agent>> {
-        Some(Box::new(SuiteRunner::new(&self.launches)))
+        let has_plugin = self.config.load.boots_clients;
+        let reporting = if has_plugin { Reporting::Plugin } else { Reporting::Unknown };
+        Some(Box::new(SuiteRunner::new(&self.launches, reporting)))
+    }
+
+    fn aim(&self, cluster: &Arc<Cluster>, scenario: &mut Scenario) {
+        if let Some(targeting) = &self.targeting {
+            targeting.aim(cluster, scenario);
+        }
+    }
+
+    fn validate(&self, data: &Value, validation: &mut Validation<'_>, path: &Path) {
+        if let Err(error) = serde_json::from_value::<Selection>(data.clone()) {
+            validation.refuse(path, error.to_string());
+        } else if self.targeting.is_none() || !self.config.load.boots_clients {
+            validation.refuse(path, "only pytest with `targeted = true` can run single tests");
+        }
     }
 
     fn prepare(&self, world: &mut World) -> Option<Finding> {
@@ -92,7 +114,11 @@ impl Workload for Suite {
             injectors: clients.iter().map(Injector::new).collect(),
             calm_time: Span::ZERO,
             has_exited: false,
-            is_paused: self.config.load.boots_clients,
+            resume: self
+                .config
+                .load
+                .boots_clients
+                .then(|| Arc::new(Resume { tests: Selection::of(scenario).tests })),
         })
     }
 }
@@ -107,11 +133,11 @@ struct SuiteRun {
     calm_time: Span,
     /// Whether all of them were idle at the last poll.
     has_exited: bool,
-    /// Whether they still wait before their first test.
-    is_paused: bool,
+    /// Set while they wait before their first test.
+    resume: Option<Arc<Resume>>,
 }
 
-fn runners(clients: NodeSet, world: &World) -> impl Iterator<Item = &SuiteRunner> {
+pub(super) fn runners(clients: NodeSet, world: &World) -> impl Iterator<Item = &SuiteRunner> {
     clients.iter().filter_map(|node| world.process(node)?.agent())
 }
 
@@ -136,9 +162,9 @@ fn counts(tests: &[Test]) -> BTreeMap<String, TestCounts> {
 
 impl Coordinator for SuiteRun {
     fn during_faults(&mut self, run: &mut Run<'_>) -> Due {
-        if std::mem::take(&mut self.is_paused) {
+        if let Some(resume) = self.resume.take() {
             for client in self.clients.iter() {
-                run.world.command(client, NodeCommand::Message(Arc::new(Resume)));
+                run.world.command(client, NodeCommand::Message(Arc::<Resume>::clone(&resume)));
             }
         }
         Ok(None)

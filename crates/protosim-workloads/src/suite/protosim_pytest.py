@@ -6,7 +6,7 @@ PYTEST_DONT_REWRITE
 import random
 
 # Tests may patch these modules.
-from json import dumps
+from json import dumps, loads
 from os import F_OK, O_WRONLY, access, environ, write
 from os import open as open_file
 from time import sleep
@@ -30,10 +30,14 @@ def send(event, test="", text=""):
 
 
 @pytest.hookimpl(hookwrapper=True, tryfirst=True)
-def pytest_runtestloop():
+def pytest_runtestloop(session):
     send("collected")
     while not access(RESUME_FILE, F_OK):
         sleep(0.001)
+    with open(RESUME_FILE, "rb") as file:
+        selected = set(loads(file.read()))
+    if selected:
+        session.items[:] = [item for item in session.items if item.nodeid in selected]
     # Each run needs its own random numbers, unless the project has chosen a seed.
     if random.getstate() == INITIAL_RANDOM_STATE:
         random.seed()

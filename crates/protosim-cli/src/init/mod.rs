@@ -1,0 +1,142 @@
+//! `protosim init`: writes a first `protosim.toml` to the current directory, and tries it.
+//!
+//! It fills in a `draft` of the file. The best source is the command line with which the team runs
+//! its tests: `script` splits that into commands, and `command_line` interprets those of Compose.
+//! `guess` supplies the rest from the project's files. A run without faults then proves the draft,
+//! and `summary` describes that run. `needs_docker` warns of suites that cannot work here.
+//!
+//! An empty directory gets a `sample` instead.
+
+mod command_line;
+mod draft;
+mod guess;
+mod needs_docker;
+mod sample;
+mod script;
+mod summary;
+
+use std::path::Path;
+use std::process::ExitCode;
+use std::sync::Arc;
+
+use protosim_cluster::Cluster;
+use protosim_cluster::config::Flags;
+use protosim_cluster::scenario::Programs;
+use protosim_engine::run::Verdict;
+use protosim_engine::sut::SystemUnderTest as _;
+use protosim_harness::cli::{CliError, print, print_diagnostic};
+use protosim_workloads::REGISTRY;
+use protosim_workloads::suite::CalmRun;
+
+use self::draft::Draft;
+use self::sample::{Starter, write_starter};
+use crate::options::CONFIG_FILE;
+
+const SUITE_TABLE: &str = "[workload.suite]";
+
+#[derive(Debug, clap::Args)]
+pub(crate) struct InitArgs {
+    /// A sample to start from. In an empty directory, the default is `store`.
+    #[arg(conflicts_with = "command")]
+    kind: Option<Starter>,
+    /// How you run your tests, such as `docker compose run api pytest`, `make test`, or
+    /// `'docker compose up -d db && npm test'`.
+    #[arg(last = true)]
+    command: Vec<String>,
+}
+
+pub(crate) fn run(args: &InitArgs) -> Result<ExitCode, CliError> {
+    if args.kind.is_some() || args.command.is_empty() && guess::entries(".".as_ref()).is_empty() {
+        write_starter(args.kind.unwrap_or(Starter::Store))?;
+        return Ok(ExitCode::SUCCESS);
+    }
+    crate::environment::configure_system_calls(false)?;
+    if Path::new(CONFIG_FILE).exists() {
+        return check_existing(args);
+    }
+
+    needs_docker::warn();
+    let commands = script::commands(&args.command).map_err(CliError::usage)?;
+    let mut draft = command_line::interpret(&commands).map_err(CliError::usage)?;
+    guess::files(&mut draft).map_err(CliError::usage)?;
+    guess::suite(&mut draft).map_err(CliError::usage)?;
+
+    // The file is written even if it does not work yet: the remedy may belong in it.
+    let trial = prove(&mut draft);
+    write(CONFIG_FILE, &draft.to_string())?;
+    print(&format!("wrote {CONFIG_FILE}:\n\n{draft}\n"))?;
+    trial?.report()
+}
+
+/// Tries a file that the user may have corrected, and leaves it as it is.
+fn check_existing(args: &InitArgs) -> Result<ExitCode, CliError> {
+    let text = std::fs::read_to_string(CONFIG_FILE)?;
+    if !args.command.is_empty() || !text.lines().any(|line| line == SUITE_TABLE) {
+        return Err(CliError::usage(format!("{CONFIG_FILE} exists")).hint("edit it, or remove it"));
+    }
+    let trial = Trial::run()?;
+    for (key, value) in draft::measured_keys(&trial.calm) {
+        if !text.lines().any(|line| line.starts_with(&format!("{key} ="))) {
+            print(&format!("add to {SUITE_TABLE}: {key} = {value}\n"))?;
+        }
+    }
+    trial.report()
+}
+
+/// Runs the draft, and then its alternatives until one passes. Keeps that one, or else the first.
+fn prove(draft: &mut Draft) -> Result<Trial, CliError> {
+    let first = attempt(draft)?;
+    if first.calm.outcome.verdict == Verdict::Pass {
+        return Ok(first);
+    }
+    for (change, mut other) in draft.alternatives(&first) {
+        print_diagnostic(&format!("it does not pass, so trying it {change}"));
+        match attempt(&mut other) {
+            Ok(trial) if trial.calm.outcome.verdict == Verdict::Pass => {
+                *draft = other;
+                return Ok(trial);
+            }
+            Ok(_) | Err(_) => {}
+        }
+    }
+    Ok(first)
+}
+
+fn attempt(draft: &mut Draft) -> Result<Trial, CliError> {
+    guess::trusted(draft).map_err(CliError::usage)?;
+    if draft.suite.is_empty() {
+        let hint = format!("add their command to {CONFIG_FILE}, and run `protosim init` again");
+        return Err(CliError::usage("found no tests").hint(hint));
+    }
+    write(CONFIG_FILE, &draft.to_string())?;
+    let trial = Trial::run()?;
+    draft.measured = draft::measured_keys(&trial.calm);
+    Ok(trial)
+}
+
+/// A run of the file without faults.
+struct Trial {
+    cluster: Arc<Cluster>,
+    calm: CalmRun,
+}
+
+impl Trial {
+    fn run() -> Result<Self, CliError> {
+        let outputs = vec!["target".into(), Programs::REGRESSIONS.into()];
+        let flags = Flags { outputs, caches_boots: true, jobs: 1, ..Flags::default() };
+        let cluster = protosim_config::load(CONFIG_FILE.as_ref(), REGISTRY, flags)
+            .map_err(CliError::usage)?;
+        print_diagnostic("running the suite without faults");
+        Ok(Self { calm: CalmRun::of(&cluster, &[]), cluster })
+    }
+
+    fn report(&self) -> Result<ExitCode, CliError> {
+        let verdict = summary::verdict(&self.cluster.config, &self.calm);
+        print(&summary::text(&self.cluster.config, &self.calm, &verdict))?;
+        Ok(verdict.exit_code().into())
+    }
+}
+
+fn write(name: &str, contents: &str) -> Result<(), CliError> {
+    std::fs::write(name, contents).map_err(|error| CliError::usage(format!("{name}: {error}")))
+}

@@ -1,0 +1,115 @@
+//! Describes the calm run of `init`: whether the suite passes, and which tests reach which services.
+
+use std::collections::BTreeMap;
+
+use protosim_cluster::config::Config;
+use protosim_engine::engine::NodeSet;
+use protosim_engine::format::{counted, seconds};
+use protosim_engine::run::Verdict;
+use protosim_workloads::suite::{CalmRun, Reach};
+
+use super::needs_docker;
+
+/// How many tests, or files of tests, are named for one set of services.
+const NAMES_MAX: usize = 4;
+
+const AFTER_PASS: &str = "
+Next:
+
+  protosim sweep --only-faults delay      # to find flaky tests
+  protosim sweep                          # with all faults
+";
+
+const AFTER_FAILURE: &str = "
+The suite has no internet here, and none of your variables. Correct protosim.toml, with the help of:
+
+  protosim run --seed 0 --profile calm --logs -    # shows the output of all programs
+  protosim init                                    # tries the file again
+";
+
+/// A suite that passes without its services is probably not the one that the user means.
+pub(super) fn verdict(config: &Config, calm: &CalmRun) -> Verdict {
+    let verdict = &calm.outcome.verdict;
+    if *verdict == Verdict::Pass && calm.window().is_none() && !config.servers().is_empty() {
+        let reason = "no test reaches a service. Does the command run your integration tests?";
+        return Verdict::Unknown(reason.to_owned());
+    }
+    verdict.clone()
+}
+
+pub(super) fn text(config: &Config, calm: &CalmRun, verdict: &Verdict) -> String {
+    let length = seconds(calm.outcome.virtual_time);
+    let mut text = match verdict {
+        Verdict::Pass => format!("Without faults, the suite passes in {length} of virtual time.\n"),
+        Verdict::Fail(finding) => format!("Without faults, it fails:\n\n{}\n", finding.message),
+        Verdict::Unknown(reason) => format!("This file is not proven: {reason}\n"),
+    };
+    let [passed, failed, skipped] = calm.test_counts();
+    if passed + skipped > 0 || failed > 1 {
+        text += &format!("\n  {passed} passed, {failed} failed, {skipped} skipped\n");
+    }
+    if calm.window().is_some() {
+        text += &reach_table(config, calm);
+    }
+    let mut findings = calm.outcome.finding().into_iter().chain(&calm.outcome.further);
+    if findings.any(|finding| needs_docker::explains(&finding.message)) {
+        text += &format!("\nThe suite needs Docker itself: {}\n", needs_docker::REMEDY);
+    }
+    text + if *verdict == Verdict::Pass { AFTER_PASS } else { AFTER_FAILURE }
+}
+
+fn reach_table(config: &Config, calm: &CalmRun) -> String {
+    let tests = calm.network_tests();
+    let mut rows = BTreeMap::<String, Vec<&str>>::new();
+    for (test, reach) in &tests {
+        rows.entry(services(config, *reach)).or_default().push(test);
+    }
+
+    let mut text = "\n".to_owned();
+    for (services, tests) in rows {
+        text += &format!("  {} -> {services}\n", counted(tests.len() as u64, "test"));
+        text += &test_lines(tests);
+    }
+    let [passed, failed, _] = calm.test_counts();
+    if tests.is_empty() {
+        text += &format!("  the suite -> {}\n", services(config, calm.reach()));
+    } else if let others @ 1.. = (passed + failed).saturating_sub(tests.len()) {
+        text += &format!("  {} -> no service\n", counted(others as u64, "test"));
+    }
+
+    let mut unused = NodeSet::EMPTY;
+    for node in NodeSet::first(config.names.servers).difference(calm.reach().all).iter() {
+        let container = config.machines[node.index()].container.as_ref();
+        if !container.is_some_and(|container| container.is_one_shot) {
+            unused.insert(node);
+        }
+    }
+    if !unused.is_empty() {
+        text += &format!("  no test -> {}\n", names(config, unused));
+    }
+    text
+}
+
+/// Names a few tests, or else their files.
+fn test_lines(mut tests: Vec<&str>) -> String {
+    if tests.len() > NAMES_MAX {
+        tests = tests.iter().filter_map(|test| test.split("::").next()).collect();
+        tests.dedup();
+    }
+    if tests.len() > NAMES_MAX {
+        tests.truncate(NAMES_MAX);
+        tests.push("...");
+    }
+    tests.iter().map(|name| format!("      {name}\n")).collect()
+}
+
+fn services(config: &Config, Reach { direct, all }: Reach) -> String {
+    if direct == all {
+        return names(config, direct);
+    }
+    format!("{} -> {}", names(config, direct), names(config, all.difference(direct)))
+}
+
+fn names(config: &Config, nodes: NodeSet) -> String {
+    Vec::from_iter(nodes.iter().map(|node| config.name(node.number()))).join(", ")
+}

@@ -1,0 +1,90 @@
+//! `protosim init` in an existing project: what it writes, and how it proves that.
+
+use insta::assert_snapshot;
+
+use crate::support::{Output, Project, exit};
+
+fn init(project: &Project, arguments: &str) -> Output {
+    project.shell(&format!("rm -f protosim.toml; $PROTOSIM init {arguments}"))
+}
+
+/// No image exists, so each `init` stops before its run.
+#[test]
+fn file_follows_the_command_line() {
+    let project = Project::empty("lines");
+    let services = "services:
+  api: {image: 'oci:shop', build: ., depends_on: [db]}
+  db: {image: 'oci:x/postgres'}
+  cache: {image: 'oci:x/redis', build: cache}
+  replica: {image: 'oci:x/redis'}
+  web: {image: 'oci:x/node'}";
+    project.write("compose.yaml", services);
+    project.write("compose.test.yaml", "services: {e2e-tests: {image: 'oci:x', depends_on: [db]}}");
+    project.write("ci.env", "COMPOSE_FILE=compose.yaml:compose.test.yaml");
+    project.write("package.json", r#"{"scripts": {"test": "sh ci.sh -k 'a b'"}}"#);
+    project.write(
+        "ci.sh",
+        r#"compose="docker compose -p ${NO_SUCH_NAME:-ci}"  # it's used twice
+        stop() {
+            $compose down
+        }
+        $compose up -d --scale api=2 \
+            api >/dev/null 2>&1
+        until $compose exec db pg_isready; do sleep 1; done
+        $compose exec -T api migrate || exit 1
+        $compose exec -T api pytest "$@" | tee log"#,
+    );
+
+    let mut files = String::new();
+    for arguments in [
+        "",
+        "-- docker-compose run --rm --no-deps --entrypoint=pytest -e A=1 api /tests",
+        "-- docker compose --env-file ci.env up --exit-code-from e2e-tests",
+        "-- 'docker compose up db -d && PGHOST=localhost pytest -x; docker compose down; upload'",
+        "-- npm test",
+    ] {
+        init(&project, arguments).has(exit::BAD_INPUT, &["cannot use the image"]);
+        files += &format!("\n> {}\n", format!("init {arguments}").trim_end());
+        let constant = ["[faults]", "mix", "delay_percent", "targeted", "date"];
+        for line in project.read("protosim.toml").lines() {
+            if !line.is_empty() && !constant.iter().any(|start| line.starts_with(start)) {
+                files += &format!("{line}\n");
+            }
+        }
+    }
+    assert_snapshot!(files);
+}
+
+#[test]
+fn calm_run_proves_the_file() {
+    let services = "
+  broken: {<<: *sh, command: [exit 1]}
+  test: {<<: *sh, command: ['sleep 99; test $V = ci'], environment: {V: base}}";
+    let project = Project::compose(services, "");
+    init(&project, "").has(exit::SAFETY, &["Without faults, it fails", "exits with code 1"]);
+    init(&project, "-- docker compose run --entrypoint sleep test 1").exits(exit::OK);
+
+    project.write("ci.yaml", "services: {test: {environment: {V: ci}}}");
+    project.write(".env", "COMPOSE_FILE=compose.yaml:ci.yaml");
+    init(&project, "").has(exit::OK, &["the suite passes", "within = "]);
+    project.run("init").has(exit::OK, &["the suite passes"]).lacks("wrote");
+}
+
+#[test]
+fn suite_that_cannot_test_the_services_is_told_so() {
+    let project = Project::compose("\n  app: {<<: *sh, command: [sleep 999]}", "");
+    project.write("tests/db.py", "import os\nfrom testcontainers import postgres");
+    let output = init(&project, "-- ls");
+    output.has(exit::UNKNOWN, &["tests/db.py:2 needs Docker itself", "no test reaches a service"]);
+}
+
+#[test]
+fn existing_project_gets_no_sample() {
+    let project = Project::empty("existing");
+    project.write("main.c", "");
+    init(&project, "").has(exit::BAD_INPUT, &["no Compose file"]);
+    project.write("ci/compose.1.yml", "");
+    project.write("ci/compose.2.yml", "");
+    init(&project, "").has(exit::BAD_INPUT, &["ci/compose.1.yml, ci/compose.2.yml"]);
+    assert_eq!(project.shell("ls").text, "ci\nmain.c\n");
+}

@@ -1,0 +1,33 @@
+//! Loads protosim's plugin into pytest. It uses variables, which also reach pytest behind a wrapper.
+
+use protosim_config::Environment;
+
+const DIRECTORY: &str = "/run/protosim/plugins";
+const MODULE: &str = "protosim_pytest";
+
+/// The path and the contents of the plugin.
+#[must_use]
+pub fn file() -> (String, String) {
+    (format!("{DIRECTORY}/{MODULE}.py"), include_str!("protosim_pytest.py").to_owned())
+}
+
+/// The variables that must change in `environment`.
+#[must_use]
+pub fn variables(environment: &Environment) -> Environment {
+    let mut changed = Environment::new();
+    for (name, separator, item) in [("PYTHONPATH", ':', DIRECTORY), ("PYTEST_PLUGINS", ',', MODULE)]
+    {
+        let value = match environment.get(name) {
+            Some(list) if !list.is_empty() => format!("{list}{separator}{item}"),
+            Some(_) | None => item.to_owned(),
+        };
+        changed.insert(name.to_owned(), value);
+    }
+    changed
+}
+
+/// Whether a command names pytest, even within a shell line.
+pub(super) fn is_named_in(arguments: &[String]) -> bool {
+    let mut words = arguments.iter().flat_map(|argument| argument.split_whitespace());
+    words.any(|word| matches!(word.rsplit('/').next(), Some("pytest" | "py.test" | "pytest-3")))
+}
