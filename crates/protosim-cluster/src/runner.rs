@@ -25,6 +25,7 @@ use protosim_harness::search::clock::Stopwatch;
 use protosim_linux::{CodeLocation, Host, Site, Survey};
 
 use crate::cluster::Cluster;
+use crate::config::Date;
 use crate::pool::lock;
 use crate::scenario::{Programs, Scenario, Section, Settings};
 use crate::simulation::{self, Booted, Observers, Simulation};
@@ -46,6 +47,7 @@ const COSTLY_RESTART: Span = Span::from_secs(1);
 struct BootKey {
     ends_before_services: bool,
     settings: Settings,
+    date: Option<Date>,
 }
 
 struct Worker {
@@ -233,6 +235,7 @@ impl Worker {
 
         let key = BootKey {
             ends_before_services: section.boot,
+            date: section.date,
             settings: cluster.complete(&section.settings),
         };
         if let Some(position) = self.snapshots.iter().position(|(other, _)| *other == key) {

@@ -20,7 +20,7 @@ use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
 use serde_json::Value;
 
-use crate::config::{Config, FaultKind};
+use crate::config::{Config, Date, FaultKind};
 use crate::workload::Workload;
 
 /// The maximum number of bytes in a value.
@@ -115,6 +115,9 @@ pub struct Section {
     /// Values for the parameters of `protosim.toml` that have several. The default is the first.
     #[serde(skip_serializing_if = "Settings::is_empty")]
     pub(crate) settings: Settings,
+    /// The day on which the cluster boots. The default is the `date` of `protosim.toml`.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub(crate) date: Option<Date>,
     /// The size in bytes to which clients pad their values.
     #[serde(skip_serializing_if = "is_zero")]
     pub size: u32,
@@ -280,6 +283,7 @@ impl Section {
         }
         self.command.clone_from(&config.command);
         self.clients.get_or_insert(config.names.clients);
+        self.date = self.date.or(config.date);
         self.fixed.names = config.names;
         self.fixed.timeout = config.timeout;
         self.fixed.requesting_clients = config.load.requesting_clients;

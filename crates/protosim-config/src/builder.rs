@@ -12,7 +12,7 @@ use std::cell::RefCell;
 use std::path::Path;
 use std::rc::Rc;
 
-use protosim_cluster::config::{Config, FaultMix, Load, MachineConfig, Remedies, address};
+use protosim_cluster::config::{Config, Date, FaultMix, Load, MachineConfig, Remedies, address};
 use protosim_cluster::scenario::Settings;
 use protosim_engine::engine::Span;
 use regex::Regex;
@@ -145,6 +145,10 @@ impl<'a> Builder<'a> {
         // requests of another.
         if config.load.has_requests() {
             config.load.drain_timeout = Some(config.drain_timeout().max(config.recovery_timeout()));
+        }
+        if let Some(text) = &self.manifest.date {
+            let date = Date::try_from(text.fill(&self.values)?);
+            config.date = Some(date.or_else(|error| text.refuse(error))?);
         }
         config.faults = self.faults(&config)?;
         config.dns = self.dns(&config)?;

@@ -11,7 +11,9 @@ use protosim_containers::compose::{Port, Service};
 use protosim_containers::image::Image;
 use protosim_diagnostic::Diagnostic;
 use protosim_engine::engine::{NodeSet, Span};
-use protosim_kernel::{Attributes, Command, Owner, Signal, Source, User};
+use protosim_kernel::{
+    Attributes, Command, HardLinks, Metadata, Owner, Permissions, Signal, Source, User,
+};
 
 use crate::lookup::{Environment, program_in_image};
 
@@ -155,17 +157,20 @@ impl Definition {
     }
 }
 
-/// The root file system: the unpacked files, with the owners and modes that the image gives them.
+/// The root file system: the unpacked files, with the metadata that the image gives them.
 fn root(image: &Image) -> Source {
     let attributes = image.attributes.iter().map(|(path, file)| {
         let owner = Owner { user: file.user, group: file.group };
-        (format!("{}{path}", image.root), Attributes { owner, permissions: file.mode })
+        let attributes = Attributes {
+            permissions: Permissions { owner, mode: file.mode },
+            modified: file.modified,
+            is_fifo: file.is_fifo,
+            hard_links: file.hard_links.map(|links| HardLinks { id: links.id, count: links.count }),
+            extended: file.extended.clone(),
+        };
+        (format!("{}{path}", image.root), attributes)
     });
-    Source {
-        path: (*image.root).into(),
-        owner: Owner::ROOT,
-        attributes: Arc::new(attributes.collect()),
-    }
+    Source { path: (*image.root).into(), metadata: Metadata::Image(Arc::new(attributes.collect())) }
 }
 
 /// The user, environment, directory and limits of all programs in a container.

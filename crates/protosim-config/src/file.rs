@@ -27,6 +27,8 @@ pub(crate) struct Manifest {
     pub(crate) timeout: Option<Spanned<Span>>,
     /// How long the system may take to become ready or to answer, without faults.
     pub(crate) recovery: Option<Spanned<Span>>,
+    /// The day on which the cluster boots, at midnight UTC. Defaults to "2026-01-01".
+    pub(crate) date: Option<Text>,
     /// The faults that seeds inject.
     #[serde(default)]
     pub(crate) faults: FaultsTable,

@@ -48,6 +48,7 @@ pub use host::HostEnvironment;
 pub use load::load;
 pub use lookup::{Environment, Lookup, interpreter, program_in_image};
 pub use placeholders::{Values, fill};
+pub use protosim_cluster::config::tomorrow;
 pub use schema::schema;
 pub use scope::Scope;
 pub use servers::DEFAULT_GRACE;

@@ -125,9 +125,12 @@ impl Source {
             for Word(value) in values.get_ref().0.iter().skip(1) {
                 let other = self.resolve(&[(name.clone(), value.clone())].into())?;
                 let mut pairs = first.workloads.iter().zip(&other.workloads);
-                if !pairs.all(|(first, other)| first.equals(&**other)) {
-                    let error = Diagnostic::new("the workload must be equal for all seeds")
-                        .hint("give this parameter one value, and use `--set`");
+                if other.config.date != first.config.date
+                    || !pairs.all(|(first, other)| first.equals(&**other))
+                {
+                    let error =
+                        Diagnostic::new("the date and the workload must be equal for all seeds")
+                            .hint("give this parameter one value, and use `--set`");
                     return Err(self.locate(error.at(values.span())));
                 }
                 shared.extend(other.config.host.shared);

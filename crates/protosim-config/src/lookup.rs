@@ -263,8 +263,9 @@ fn host_path() -> Vec<PathBuf> {
 /// A program of an image, with the user, the environment and the directory of `base`.
 pub fn program_in_image(base: &Command, arguments: Vec<String>) -> Program {
     // `sh -c SCRIPT` is named after the program in its script.
+    let is_shell = |word: &str| word.ends_with("sh") && !word.ends_with(".sh");
     let name = match &arguments[..] {
-        [shell, flag, script, ..] if shell.ends_with("sh") && flag == "-c" => script_name(script),
+        [shell, flag, script, ..] if is_shell(shell) && flag == "-c" => script_name(script),
         _ => name(&arguments),
     };
     Program { name, command: Command { arguments, ..base.clone() } }

@@ -9,23 +9,28 @@
 
 use std::collections::BTreeMap;
 use std::path::Path;
-use std::sync::Arc;
 
 use protosim_cluster::config::MachineConfig;
-use protosim_containers::compose::{self, MountSource};
-use protosim_kernel::{Mount, Owner, Source, Storage};
+use protosim_containers::compose::{self, MountSource, Ownership, Tmpfs};
+use protosim_kernel::{Metadata, Mount, Source, Storage};
 
 use crate::container::Definition;
 
+/// Docker's default for `shm_size`.
+const SHARED_MEMORY: u64 = 64 << 20;
+
+/// Compose's default for the `mode` of a secret or a config.
+const SECRET_MODE: u32 = 0o444;
+
 /// A private copy of a path of the host. As in Docker, a missing one is an empty directory.
 pub fn bind(path: &Path, target: &str) -> Mount {
+    bind_with(path, target, Metadata::Uniform)
+}
+
+fn bind_with(path: &Path, target: &str, metadata: Metadata) -> Mount {
     let real = path.canonicalize().ok();
     let name = real.as_deref().unwrap_or(path).display().to_string();
-    let source = real.map(|_| Source {
-        path: (*name).into(),
-        owner: Owner::default(),
-        attributes: Arc::default(),
-    });
+    let source = real.map(|_| Source { path: (*name).into(), metadata });
     Mount { target: target.to_owned(), source, storage: Storage::Shared(name), is_read_only: false }
 }
 
@@ -40,6 +45,8 @@ pub(crate) fn bound_paths(definition: &Definition) -> impl Iterator<Item = Strin
 /// Adds the mounts of a container. All that could be shared are, until [`connect`] decides.
 pub(crate) fn add(definition: &Definition, machine: &mut MachineConfig) {
     let mut all = definition.service.mounts.clone();
+    let source = MountSource::Memory(Tmpfs { size: Some(SHARED_MEMORY), ..Tmpfs::default() });
+    all.entry("/dev/shm".to_owned()).or_insert(compose::Mount { source, is_read_only: false });
     // Each `VOLUME` of the image is an anonymous volume, unless the service mounts something there.
     for target in definition.image.settings.volumes.iter().flat_map(BTreeMap::keys) {
         let source = MountSource::Volume { name: None, copies: true };
@@ -50,20 +57,25 @@ pub(crate) fn add(definition: &Definition, machine: &mut MachineConfig) {
     for (target, compose::Mount { source, is_read_only }) in all {
         match source {
             MountSource::Bind(path) => {
-                machine.mounts.push(Mount { is_read_only, ..bind(&path, &target) });
+                machine
+                    .mounts
+                    .push(Mount { is_read_only, ..bind_with(&path, &target, Metadata::Host) });
             }
             MountSource::Volume { name, copies } => {
                 let source = if copies { directory_of_image(definition, &target) } else { None };
                 let storage = name.map_or(Storage::Disk, Storage::Shared);
                 machine.mounts.push(Mount { target, source, storage, is_read_only });
             }
-            MountSource::Memory => machine.mounts.push(Mount {
-                target,
-                source: None,
-                storage: Storage::Memory,
-                is_read_only,
-            }),
-            MountSource::Text(text) => machine.files.push((target, text)),
+            MountSource::Memory(Tmpfs { size, allows_exec, ownership }) => {
+                machine.ownerships.push((target.clone(), ownership));
+                let storage = Storage::Memory { size, allows_exec };
+                machine.mounts.push(Mount { target, source: None, storage, is_read_only });
+            }
+            MountSource::Text(text, ownership) => {
+                let mode = ownership.mode.or(Some(SECRET_MODE));
+                machine.ownerships.push((target.clone(), Ownership { mode, ..ownership }));
+                machine.files.push((target, text));
+            }
         }
     }
 }
@@ -71,17 +83,21 @@ pub(crate) fn add(definition: &Definition, machine: &mut MachineConfig) {
 /// The files of the image with which a new volume at this path starts.
 fn directory_of_image(definition: &Definition, path: &str) -> Option<Source> {
     let path = definition.image.locate(path).filter(|path| Path::new(path).is_dir())?;
-    let attributes = Arc::clone(&definition.settings.image.attributes);
-    let nearest = Path::new(&path).ancestors().find_map(|path| attributes.get(path.to_str()?));
-    Some(Source {
-        owner: nearest.map_or(Owner::ROOT, |file| file.owner),
-        path: path.into(),
-        attributes,
-    })
+    Some(Source { path: path.into(), metadata: definition.settings.image.metadata.clone() })
 }
 
 fn shared_path(mount: &Mount) -> Option<&Path> {
     if let Storage::Shared(path) = &mount.storage { Some(path.as_ref()) } else { None }
+}
+
+/// Whether two mounts of one container show a file at two paths, and either can change it.
+fn shows_twice(outer: &Mount, inner: &Mount) -> bool {
+    let Some((outer_path, inner_path)) = shared_path(outer).zip(shared_path(inner)) else {
+        return false;
+    };
+    let Ok(below) = inner_path.strip_prefix(outer_path) else { return false };
+    let is_same_path = Path::new(&outer.target).join(below) == Path::new(&inner.target);
+    !is_same_path && (!outer.is_read_only || !inner.is_read_only)
 }
 
 /// Gives all replicas of a volume the same first files, and puts it on the disk if it has no other.
@@ -93,11 +109,15 @@ pub(crate) fn connect(machines: &mut [MachineConfig]) {
     for (position, MachineConfig { mounts, directories, .. }) in machines.iter_mut().enumerate() {
         for mount in mounts {
             let Some(own) = shared_path(mount).map(Path::to_owned) else { continue };
-            // An image that has files for the volume wins over one with an empty directory.
-            let equal = before.iter().flatten().filter(|other| other.storage == mount.storage);
-            mount.source = equal.filter_map(|other| other.source.clone()).min_by_key(is_empty);
+            // An image that has files for a volume wins over one with an empty directory.
+            if own.is_relative() {
+                let equal = before.iter().flatten().filter(|other| other.storage == mount.storage);
+                mount.source = equal.filter_map(|other| other.source.clone()).min_by_key(is_empty);
+            }
 
-            let mut is_shared = false;
+            let mut is_shared = before[position]
+                .iter()
+                .any(|other| shows_twice(mount, other) || shows_twice(other, mount));
             for other in before[..position].iter().chain(&before[position + 1..]).flatten() {
                 let Some(path) = shared_path(other) else { continue };
                 let overlaps = path.starts_with(&own) || own.starts_with(path);

@@ -12,8 +12,8 @@
 //! - Crash testing: `crash_states` lists the outcomes of a power loss, `comparison` finds the
 //!   files that differ between two machines, and `footprint` the pages that programs depend on.
 //! - Where files come from: `layout` builds the first tree, `host` reads the real computer,
-//!   `overlay` copies container images lazily, `mount` and `sharing` add volumes, and `proc`
-//!   generates files.
+//!   `overlay` copies container images lazily from a `source`, `mount` and `sharing` add volumes,
+//!   and `proc` and `mount_table` generate files.
 //! - Syscalls on names and metadata: `path`, `open`, `names`, `status`, `permissions`, `xattr` and
 //!   `inotify`.
 //! - Syscalls on contents: `data`, `mapping`, `aio`, `locks` and `seals`.
@@ -34,6 +34,7 @@ mod layout;
 mod locks;
 mod mapping;
 mod mount;
+mod mount_table;
 mod names;
 mod open;
 mod overlay;
@@ -43,6 +44,7 @@ mod power;
 mod proc;
 pub(crate) mod seals;
 mod sharing;
+mod source;
 mod status;
 mod sync;
 mod tree;
@@ -74,18 +76,20 @@ pub(crate) use layout::{complete_image, create_directories, export, install, pro
 pub(crate) use locks::{descriptor_closed, flock, lock_holders, lock_range};
 pub(crate) use mapping::{map, mirror_of};
 pub use mount::{Mount, Storage};
-pub(crate) use mount::{clear_memory, mount};
+pub(crate) use mount::{clear_memory, is_noexec, mount};
 pub(crate) use names::{
     bind_socket, find_socket, getdents, link, mkdir, mknod, readlink, rename, symlink, unlink,
 };
 pub(crate) use open::{close, creat, memfd_create, open, open_executable, openat2};
-pub use overlay::{Attributes, Source};
 pub(crate) use path::{At, Directory, chdir, chroot, directory, getcwd, path_of};
-pub(crate) use permissions::{access, chmod, chown, granted_ids};
+pub(crate) use permissions::{access, chmod, chown, granted_ids, set_permissions};
 pub(crate) use power::lose_power;
 pub use power::{Loss, Persistence, STRICT_ONLY};
 pub use sharing::SharedChange;
-pub(crate) use sharing::{apply as apply_shared, take as take_shared};
+pub(crate) use sharing::{
+    apply as apply_shared, shared_nodes, take as take_shared, update_overlapping_mounts,
+};
+pub use source::{Attributes, HardLinks, Metadata, Permissions, Source};
 pub(crate) use status::{STAT_FLAGS, stat, statfs, statx, umask, utimes};
 pub(crate) use sync::{
     fdatasync, fsync, sync, sync_all, sync_file_range, sync_mapping, syncfs, unsynced_since,
@@ -109,8 +113,8 @@ pub(crate) struct FileSystem {
     watchers: inotify::Watchers,
     /// The volumes that are shared with other machines.
     shares: sharing::Shares,
-    /// The number of mounts that have been added.
-    mounts: u8,
+    /// The mounts that have been added, by their numbers.
+    mounts: Rc<Vec<mount::Mounted>>,
     /// Whether a system file that the container image lacks is taken from the host, for a debugging
     /// shell.
     pub(crate) has_host_tools: bool,
@@ -131,7 +135,7 @@ impl FileSystem {
             locks: locks::Locks::default(),
             watchers: inotify::Watchers::default(),
             shares: sharing::Shares::default(),
-            mounts: 0,
+            mounts: Rc::default(),
             has_host_tools: false,
         }
     }

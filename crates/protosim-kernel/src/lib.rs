@@ -55,10 +55,12 @@ pub use config::{Command, Config, Forward, Owner, User};
 pub use error::Error;
 pub use event::{CrashPoint, Event, Exit, FileChange, HeldAt, Job, RunError, Stream, TracedCall};
 pub use fs::{
-    Attributes, Contents, CrashState, Difference, DiskFault, Footprint, Image, Landed, Loss,
-    LostContents, Mount, Persistence, STRICT_ONLY, SharedChange, Source, Storage,
+    Attributes, Contents, CrashState, Difference, DiskFault, Footprint, HardLinks, Image, Landed,
+    Loss, LostContents, Metadata, Mount, Permissions, Persistence, STRICT_ONLY, SharedChange,
+    Source, Storage,
 };
 pub use machine::{Census, Hold, Machine, Stall};
+pub use net::SocketChange;
 pub use net::resource::Resource;
 pub use net::{ConnectionStatus, Control, Header, Packet, Transport};
 pub use platform::Platform;

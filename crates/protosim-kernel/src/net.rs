@@ -58,6 +58,8 @@ pub(crate) use pipe::{
     PipeEnd, close as close_pipe, open_fifo, readiness as pipe_readiness, size as pipe_size,
 };
 pub(crate) use tcp::{deadline, expire, listeners, reset_connections};
+pub(crate) use unix::tunnel;
+pub use unix::tunnel::SocketChange;
 
 // The `ioctl` requests of `netdevice(7)` lie between these.
 const FIRST_INTERFACE_REQUEST: u32 = 0x8910;

@@ -309,6 +309,9 @@ pub trait Platform: Debug {
     /// sockets and pipes don't exist. Results are cached, so this is cheap.
     fn host_file(&mut self, path: &str) -> Option<HostFile>;
 
+    /// The real owner and mode of a file of the host. Asking makes the run depend on them.
+    fn host_permissions(&mut self, path: &str) -> Option<crate::Permissions>;
+
     /// The names in a directory of the host, sorted.
     fn host_directory(&mut self, path: &str) -> Vec<String>;
 

@@ -20,6 +20,7 @@ use std::path::{Path, PathBuf};
 use std::sync::{Mutex, MutexGuard, PoisonError};
 use std::time::{Duration, Instant, SystemTime};
 
+use protosim_kernel::Permissions;
 use protosim_kernel::platform::HostFile;
 
 use self::entry::{Entry, Version, list};
@@ -83,6 +84,14 @@ impl HostView {
     /// The kind and the size of a file. `None` if programs cannot see it.
     pub(crate) fn file(&self, path: &str) -> Option<HostFile> {
         self.entry(&mut self.state(), path).file.clone()
+    }
+
+    /// The owner and the mode of a file, which then become a part of the manifest.
+    pub(crate) fn permissions(&self, path: &str) -> Option<Permissions> {
+        let state = &mut self.state();
+        let entry = self.entry(state, path);
+        entry.shown_permissions = entry.permissions;
+        entry.permissions
     }
 
     /// The sorted names in a directory.

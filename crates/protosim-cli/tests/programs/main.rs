@@ -12,6 +12,7 @@ mod checks;
 mod combined;
 mod command_line;
 mod compose;
+mod container_files;
 mod crash;
 mod debugger;
 mod disk_faults;

@@ -12,6 +12,7 @@ use std::collections::BTreeMap;
 use std::net::Ipv4Addr;
 use std::sync::Arc;
 
+use protosim_containers::compose::Ownership;
 use protosim_engine::engine::{NodeIndex, Span};
 use protosim_kernel::{Command, Mount};
 use regex::Regex;
@@ -47,6 +48,8 @@ pub struct MachineConfig {
     pub directories: Vec<String>,
     /// The paths and contents of its first files.
     pub files: Vec<(String, String)>,
+    /// The paths among its mounts and first files that get another owner or mode.
+    pub ownerships: Vec<(String, Ownership)>,
     /// The machines that must be ready before this one starts.
     pub after: Vec<NodeIndex>,
     /// Runs once, in order, before [`Self::run`].

@@ -6,11 +6,13 @@
 //! - `machine`, `container`: the programs of one machine; its settings if it runs an image.
 //! - `faults`, `fault_kind`, `dns`: which faults seeds may draw, and how often.
 //! - `focus`: parses the *focus*, the code at which the user wants faults aimed.
+//! - `date`: the day of the boot.
 //! - `load`: how much work the clients do, and for how long.
 //! - `secrets`: the inherited values that reports must not show.
 
 mod allowed;
 mod container;
+mod date;
 mod dns;
 mod fault_kind;
 mod faults;
@@ -32,6 +34,7 @@ use protosim_harness::search::artefacts::OUTPUT_TAG;
 use protosim_linux::{BootCache, Coverage, Host, Options};
 
 pub use self::container::{Container, Health};
+pub use self::date::{Date, tomorrow};
 pub use self::dns::Dns;
 pub use self::fault_kind::FaultKind;
 pub use self::faults::{FaultMix, Faults};
@@ -66,6 +69,8 @@ pub struct Config {
     pub timeout: Span,
     /// How long the system may take to become ready, or to answer, when there are no faults.
     pub recovery: Span,
+    /// The day of the boot, unless it is the default.
+    pub date: Option<Date>,
     /// The faults that seeds draw.
     pub faults: Faults,
     /// What machines see of the real computer.
@@ -150,6 +155,7 @@ impl Config {
             names,
             load: Load::new(names.servers, timeout),
             dns: None,
+            date: None,
             timeout,
             recovery: timeout.times(30).max(Span::from_secs(30)),
             faults: Faults::default(),

@@ -76,6 +76,10 @@ pub(super) fn add_files(
         let mode = if text.starts_with("#!") { 0o755 } else { 0o644 };
         kernel.install(path, Some(text.as_bytes()), mode)?;
     }
+    for (path, wanted) in &own.ownerships {
+        let owner = kernel::Owner { user: wanted.user, group: wanted.group };
+        kernel.set_permissions(path, owner, wanted.mode)?;
+    }
     if own.container.as_ref().is_some_and(|container| container.is_read_only) {
         kernel.protect_root();
     }

@@ -99,7 +99,14 @@ pub(crate) fn boot(
     let programs = Vec::from_iter(
         config.machines.iter().map(|machine| (&machine.name, &machine.setup, &machine.run)),
     );
-    let name = (&config.host.shared, &config.flags.parameters, settings, programs, section.boot);
+    let name = (
+        &config.host.shared,
+        &config.flags.parameters,
+        settings,
+        programs,
+        section.boot,
+        section.date,
+    );
     host.cached(&format!("{name:?} {}", config.flags.is_cross_check), || {
         let mut booted = simulate(cluster, host, section, tap);
         // After a new spin loop the boot starts again, and its processes are not needed.
@@ -177,7 +184,10 @@ fn world(
     section: &Section,
     tap: &mut Option<Box<dyn Tap>>,
 ) -> Result<Watched<Programs>, Diagnostic> {
-    let run_context = Rc::new(RunContext::new(host, &cluster.config));
+    let run_context = Rc::new(RunContext {
+        date: section.date.unwrap_or_default(),
+        ..RunContext::new(host, &cluster.config)
+    });
     let mut nodes = Vec::new();
     let machines = &cluster.config_with(&section.settings)?.machines;
     for (index, config) in (0..).map(NodeIndex::new).zip(machines) {

@@ -133,6 +133,7 @@ impl Simulation {
             failpoints: failpoints.into_iter().map(run::intern).collect(),
             nodes: setup.nodes,
             age,
+            date: scenario.cluster.date.unwrap_or_default(),
             splits_segments: scenario.cluster.split,
             keeps: scenario.cluster.keeps.clone(),
             mutation: controls.mutation,

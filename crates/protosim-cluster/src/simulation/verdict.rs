@@ -10,6 +10,7 @@
 use std::fs::File;
 
 use protosim_engine::engine::Time;
+use protosim_engine::engine::clock::EPOCH;
 use protosim_engine::model::HistoryVerdict;
 use protosim_engine::run::{
     Controls, Driver, Ended, Finding, Monitor as _, Outcome, ProgramDetails, RequestCounts, Verdict,
@@ -73,6 +74,9 @@ impl Simulation {
             }
             finding.message += &transcript::settings(&cluster, &scenario.cluster);
             finding.message += &notes.transcript.paragraph(&cluster.config, finding.at);
+            finding
+                .message
+                .extend(scenario.cluster.date.unwrap_or_default().hint(&finding.message));
             cluster.config.redact(&mut finding.message);
             cluster.config.redact(&mut finding.place);
         }
@@ -86,6 +90,7 @@ impl Simulation {
         let boot = monitor.run_context.age;
         outcome.programs = Some(Box::new(ProgramDetails {
             boot,
+            booted_at: Some(monitor.run_context.date.shift(EPOCH)),
             effects: effects::of(monitor, &scenario),
             requests: request_counts(&world, &scenario),
             skipped_tests: judgement.skipped_tests,

@@ -12,6 +12,7 @@ mod build;
 mod keys;
 mod merge;
 mod model;
+mod mount_options;
 mod network;
 mod project;
 mod scalar;
@@ -22,7 +23,7 @@ mod variables;
 mod volumes;
 mod yaml;
 
-pub use self::model::{Condition, Mount, MountSource, Port, Restart, Service};
+pub use self::model::{Condition, Mount, MountSource, Ownership, Port, Restart, Service, Tmpfs};
 pub use self::project::{Options, Project, find_files};
 pub use self::variables::{Variables, expand};
 pub use self::yaml::SourceLocation;

@@ -130,7 +130,29 @@ pub enum MountSource {
     /// An absolute path of the host.
     Bind(PathBuf),
     /// A `tmpfs`.
-    Memory,
+    Memory(Tmpfs),
     /// A file with these contents.
-    Text(String),
+    Text(String, Ownership),
+}
+
+/// The options of a `tmpfs`.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
+pub struct Tmpfs {
+    /// Its capacity in bytes, if it has a limit.
+    pub size: Option<u64>,
+    /// Whether its files can be executed.
+    pub allows_exec: bool,
+    /// The owner and the mode of its top directory.
+    pub ownership: Ownership,
+}
+
+/// The owner and the mode that a Compose file asks for.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
+pub struct Ownership {
+    /// The user ID.
+    pub user: u32,
+    /// The group ID.
+    pub group: u32,
+    /// The permissions, unless the default applies.
+    pub mode: Option<u32>,
 }

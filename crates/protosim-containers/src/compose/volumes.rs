@@ -5,10 +5,10 @@
 use std::collections::BTreeMap;
 use std::path::{Path, PathBuf};
 
-use super::keys;
-use super::model::{Mount, MountSource};
+use super::model::{Mount, MountSource, Ownership, Tmpfs};
 use super::variables::Variables;
 use super::yaml::{Node, Value, clean};
+use super::{keys, mount_options};
 use crate::Result;
 
 /// These cannot be bind-mounted, because they would expose the host's kernel to the simulation.
@@ -25,6 +25,10 @@ pub(super) fn read(
         mounts.insert(clean(&Path::new(directory).join(target)).display().to_string(), mount);
     };
 
+    if let Some(size) = service.read("shm_size", mount_options::size)?.flatten() {
+        let source = MountSource::Memory(Tmpfs { size: Some(size), ..Tmpfs::default() });
+        add("/", "/dev/shm", Mount { source, is_read_only: false });
+    }
     for item in service.list("volumes") {
         let (target, mount) = if let Value::Text(_) = item.value {
             short_syntax(item, document)
@@ -33,14 +37,16 @@ pub(super) fn read(
         }?;
         add("/", target, mount);
     }
-    for text in service.strings("tmpfs")? {
-        let target = text.split(':').next().unwrap_or_default();
-        add("/", target, Mount { source: MountSource::Memory, is_read_only: false });
+    for item in service.list("tmpfs") {
+        let (target, mount) = mount_options::short_tmpfs(item)?;
+        add("/", target, mount);
     }
     for (section, directory) in [("secrets", "/run/secrets"), ("configs", "/")] {
         for item in service.list(section) {
             let name = item.get("source").unwrap_or(item).text()?;
-            let source = contents(definition(document, section, name, item)?, variables)?;
+            let ownership = mount_options::ownership(item)?;
+            let source =
+                contents(definition(document, section, name, item)?, ownership, variables)?;
             let target = item.read("target", Node::text)?.unwrap_or(name);
             add(directory, target, Mount { source, is_read_only: true });
         }
@@ -95,7 +101,9 @@ fn long_syntax<'a>(item: &'a Node, document: &Node) -> Result<(&'a str, Mount)> 
             let subpath = options.read("subpath", Node::text)?.unwrap_or_default();
             volume(item, document, name, subpath, copies)?
         }
-        ("tmpfs", _) => MountSource::Memory,
+        ("tmpfs", _) => {
+            MountSource::Memory(item.read("tmpfs", mount_options::long_tmpfs)?.unwrap_or_default())
+        }
         _ => return Err(keys::not_simulated(kind, "this type", "use `volume`, `bind` or `tmpfs`")),
     };
     Ok((
@@ -141,7 +149,10 @@ fn volume(
 fn bind(item: &Node, path: PathBuf) -> Result<MountSource> {
     // This is the usual way to hide a file of an image.
     if path == Path::new("/dev/null") {
-        return Ok(MountSource::Text(String::new()));
+        return Ok(MountSource::Text(
+            String::new(),
+            Ownership { mode: Some(0o666), ..Ownership::default() },
+        ));
     }
     let is_special = path.extension().is_some_and(|extension| extension == "sock")
         || KERNEL_DIRECTORIES.iter().any(|special| path.starts_with(special))
@@ -153,8 +164,8 @@ fn bind(item: &Node, path: PathBuf) -> Result<MountSource> {
     Ok(MountSource::Bind(path))
 }
 
-/// The file of a secret or a config.
-fn contents(definition: &Node, variables: &Variables) -> Result<MountSource> {
+/// The file of a secret or a config. As in Compose, a `file` keeps its own owner and mode.
+fn contents(definition: &Node, ownership: Ownership, variables: &Variables) -> Result<MountSource> {
     if let Some(file) = definition.get("file") {
         let path = file.path()?;
         if !path.exists() {
@@ -162,12 +173,13 @@ fn contents(definition: &Node, variables: &Variables) -> Result<MountSource> {
         }
         bind(file, path)
     } else if let Some(name) = definition.get("environment") {
-        let value = variables.get(name.text()?).cloned().map(MountSource::Text);
+        let value =
+            variables.get(name.text()?).map(|text| MountSource::Text(text.clone(), ownership));
         value.ok_or_else(|| {
             name.error("this variable is not set").hint("export it, or add it to `.env`")
         })
     } else if let Some(content) = definition.get("content") {
-        content.string().map(MountSource::Text)
+        Ok(MountSource::Text(content.string()?, ownership))
     } else {
         Err(keys::not_simulated(definition, "an external secret or config", "give it a `file`"))
     }

@@ -19,7 +19,7 @@ use super::unpacked::Image;
 use crate::{Diagnostic, Result};
 
 /// Ends the name of each entry, so that runs do not depend on which version has unpacked an image.
-const FORMAT: &str = "v2";
+const FORMAT: &str = "v3";
 
 const CONFIG: &str = "config.json";
 const ATTRIBUTES: &str = "attributes.json";

@@ -21,4 +21,4 @@ pub use self::engine::Build;
 pub(crate) use self::manifest::PLATFORM;
 pub use self::manifest::{HealthCheck, Settings};
 pub use self::store::{Request, Store};
-pub use self::unpacked::{Account, Attributes, Image};
+pub use self::unpacked::{Account, Attributes, HardLinks, Image};

@@ -7,11 +7,12 @@
 //! writes that. Files become hard links into the layers, so images share their space.
 
 use std::collections::BTreeMap;
+use std::ffi::OsStr;
 use std::path::{Path, PathBuf};
 use std::{fs, io};
 
 use super::layer::{self, Entry, Kind};
-use super::unpacked::{Attributes, follow_links};
+use super::unpacked::{Attributes, HardLinks, follow_links};
 use crate::{Diagnostic, Result};
 
 /// An entry `.wh.NAME` in a layer deletes `NAME` from the layers below.
@@ -44,6 +45,15 @@ impl Tree {
     /// Puts an unpacked layer on top.
     pub(super) fn add(&mut self, layer: &Path) -> Result<()> {
         let entries = layer::entries(layer)?;
+        // A whiteout must not follow a link that this layer replaces with a directory.
+        for entry in entries.iter().filter(|entry| matches!(entry.kind, Kind::Directory)) {
+            let (parent, name) = self.split(&entry.path)?;
+            let path = format!("{parent}/{name}");
+            if let Some(Node { contents: Contents::Symlink(_), .. }) = self.nodes.get(&path) {
+                self.nodes.remove(&path);
+            }
+        }
+
         // Whiteouts hide only what lower layers have.
         for Entry { path, .. } in entries.iter().filter(|entry| entry.path.contains(WHITEOUT)) {
             let (parent, name) = self.split(path)?;
@@ -61,8 +71,9 @@ impl Tree {
             }
             let new_node = |contents| Node { contents, attributes };
             let node = match kind {
-                Kind::Special => {
-                    tracing::debug!(path, "leaving a device or FIFO out of the image");
+                Kind::Device => {
+                    tracing::debug!(path, "leaving a device out of the image");
+                    self.remove(&format!("{parent}/{name}"));
                     continue;
                 }
                 // An unpacked layer names each file by the index of its entry.
@@ -126,9 +137,22 @@ impl Tree {
         self.nodes.remove(path);
     }
 
+    /// The files with several names, by the paths of their contents.
+    fn hard_links(&self) -> BTreeMap<&OsStr, HardLinks> {
+        let mut files = BTreeMap::new();
+        for (id, node) in (0..).zip(self.nodes.values()) {
+            if let Contents::File(file) = &node.contents {
+                files.entry(file.as_os_str()).or_insert(HardLinks { id, count: 0 }).count += 1;
+            }
+        }
+        files.retain(|_, links| links.count > 1);
+        files
+    }
+
     /// Creates the directory `root`. Returns the attributes that its files do not show.
     pub(super) fn write(&self, root: &Path) -> Result<BTreeMap<&str, Attributes>> {
         let mut unusual = BTreeMap::new();
+        let hard_links = self.hard_links();
         create(root, &Contents::Directory, Attributes::ROOT.mode)?;
         for (path, Node { contents, attributes }) in &self.nodes {
             // On the host, everything must be readable, and nothing may be set-user-ID.
@@ -141,9 +165,18 @@ impl Tree {
                 .map_err(|error| Diagnostic::new(error).within(path))?;
 
             let parent = path.rsplit_once('/').and_then(|(parent, _)| self.nodes.get(parent));
-            let inherited = parent.map_or(Attributes::ROOT, |parent| parent.attributes);
-            if *attributes != (Attributes { mode, ..inherited }) {
-                unusual.insert(&**path, *attributes);
+            let root = Attributes::ROOT;
+            let Attributes { user, group, modified, .. } =
+                *parent.map_or(&root, |parent| &parent.attributes);
+            let mut implied = Attributes { user, group, mode, modified, ..root };
+            let mut attributes = attributes.clone();
+            if let Contents::File(file) = contents {
+                // Only a regular file has its own time in the cache.
+                implied.modified = attributes.modified;
+                attributes.hard_links = hard_links.get(file.as_os_str()).copied();
+            }
+            if attributes != implied {
+                unusual.insert(&**path, attributes);
             }
         }
         Ok(unusual)

@@ -23,13 +23,13 @@ pub struct Image {
     pub root: String,
     /// How to run it.
     pub settings: Settings,
-    /// By their paths in the image, the files whose owner is not that of their directory, or whose
-    /// mode differs from that in the cache.
+    /// By their paths in the image, the files with attributes that follow neither from their
+    /// directory nor from their copy in the cache.
     pub attributes: BTreeMap<String, Attributes>,
 }
 
-/// The owner and the mode of a file.
-#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
+/// The metadata of a file.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Attributes {
     /// The user ID.
     pub user: u32,
@@ -37,10 +37,38 @@ pub struct Attributes {
     pub group: u32,
     /// The permissions.
     pub mode: u32,
+    /// The modification time, in seconds since 1970.
+    pub modified: u64,
+    /// Whether the empty file in the cache stands for a FIFO.
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    pub is_fifo: bool,
+    /// Set if the file has several names.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub hard_links: Option<HardLinks>,
+    /// The extended attributes, by their names.
+    #[serde(default, skip_serializing_if = "BTreeMap::is_empty")]
+    pub extended: BTreeMap<String, Vec<u8>>,
+}
+
+/// What all names of one file have in common.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
+pub struct HardLinks {
+    /// Identifies the file within its image.
+    pub id: u32,
+    /// The number of its names.
+    pub count: u32,
 }
 
 impl Attributes {
-    pub(super) const ROOT: Self = Self { user: 0, group: 0, mode: 0o755 };
+    pub(super) const ROOT: Self = Self {
+        user: 0,
+        group: 0,
+        mode: 0o755,
+        modified: 0,
+        is_fifo: false,
+        hard_links: None,
+        extended: BTreeMap::new(),
+    };
 }
 
 /// The user of a container.

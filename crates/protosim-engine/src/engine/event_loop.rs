@@ -277,6 +277,11 @@ impl<P: Process, O: Observer<P>> World<P, O> {
             self.trace.add([node_word(tag::DIGEST, index, 0), digest]);
         }
 
+        while let Some((node, command, delay)) = self.effects.commands.pop() {
+            let command = self.commands.insert(command);
+            self.queue.push(self.now.plus(delay), Scheduled::Command { node, command });
+        }
+
         // The effects leave now, but a step that takes time makes later inputs wait.
         let cost = std::mem::take(&mut self.effects.cost).plus(node.step_cost);
         if cost > Span::ZERO {

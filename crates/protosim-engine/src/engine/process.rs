@@ -364,11 +364,13 @@ pub(super) struct Effects<P: Process> {
     pub(super) cost: Span,
     /// See [`Context::digest`].
     pub(super) digest: Option<u64>,
+    /// Commands for other nodes, each with its delay.
+    pub(super) commands: Vec<(NodeIndex, P::Command, Span)>,
 }
 
 impl<P: Process> Default for Effects<P> {
     fn default() -> Self {
-        Self { list: VecDeque::new(), cost: Span::ZERO, digest: None }
+        Self { list: VecDeque::new(), cost: Span::ZERO, digest: None, commands: Vec::new() }
     }
 }
 
@@ -409,6 +411,11 @@ impl<P: Process> Context<'_, P> {
     /// Sends `message` to the node `to`. It may be lost, late or duplicated.
     pub fn send(&mut self, to: NodeIndex, message: P::Message) {
         self.effects.list.push_back(Effect::Send { to, message });
+    }
+
+    /// Gives a node a command after `delay`. It bypasses the network and its faults.
+    pub fn command(&mut self, to: NodeIndex, command: P::Command, delay: Span) {
+        self.effects.commands.push((to, command, delay));
     }
 
     /// Starts a write. Several writes may be under way and may end in any order. A write survives a

@@ -316,7 +316,11 @@ impl<P: Process, O: Observer<P>> World<P, O> {
             network: self.network.clone(),
             disk: self.disk.clone(),
             commands: self.commands.clone(),
-            effects: Effects { list: self.effects.list.clone(), ..self.effects },
+            effects: Effects {
+                list: self.effects.list.clone(),
+                commands: Vec::new(),
+                ..self.effects
+            },
             pulse: Arc::default(),
             breakpoints: self.breakpoints.clone(),
             trace: self.trace.clone(),

@@ -14,6 +14,8 @@ use crate::engine::{NodeIndex, Span, Time};
 /// The details of a run of real programs.
 #[derive(Clone, Debug)]
 pub struct ProgramDetails {
+    /// The wall time at which the boot has begun.
+    pub booted_at: Option<crate::engine::WallTime>,
     /// How long the machines had been running at time zero. Their wall clocks include this time.
     pub boot: Span,
     /// What its faults have hit.

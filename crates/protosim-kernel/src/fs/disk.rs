@@ -91,6 +91,9 @@ impl Disk {
 impl FileSystem {
     /// The number of free pages in the volume of a node.
     pub(super) fn room(&self, ino: Ino) -> u64 {
+        if let Some(space) = self.tmpfs_space(ino) {
+            return space.free;
+        }
         let capacity = match self.disk.limit {
             Some(limit) if self.tree[ino].is_on_disk() => limit,
             Some(_) | None => CAPACITY,
@@ -117,6 +120,10 @@ pub(crate) fn limit_space(kernel: &mut Kernel, free_bytes: Option<u64>) {
 /// Notes that a call about a node fails because of the disk, and returns the error.
 pub(super) fn fail(kernel: &mut Kernel, syscall: Sysno, ino: Ino, error: Errno) -> Errno {
     let FileSystem { disk, tree, .. } = &mut kernel.fs;
+    // A full `tmpfs` is no fault, so it excuses no exit of a program.
+    if tree[ino].is_in_memory() {
+        return error;
+    }
     let name = syscall.name();
     let path = tree.display(ino);
     disk.errors.insert(format!("`{name}` of {path} fails with {}", error.name().unwrap_or("")));

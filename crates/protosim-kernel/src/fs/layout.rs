@@ -152,7 +152,7 @@ fn image_tree(image: &Source) -> Tree {
     let mut tree = Tree::new(EPOCH, Owner::ROOT);
     tree.add_directories(&[
         ("/dev", None, 0o755, Volume::Data),
-        ("/dev/shm", None, 0o1777, Volume::Memory),
+        ("/dev/shm", None, 0o1777, Volume::Memory(None)),
         ("/dev/antithesis", None, 0o1777, Volume::Data),
     ]);
     tree.add_special_files("/dev/antithesis/sdk.jsonl", "/dev/assertions");
@@ -181,7 +181,7 @@ fn host_tree(config: &Config) -> Tree {
         ("/etc", Some("/etc"), 0o755, Volume::ReadOnly),
         ("/boot", None, 0o755, Volume::ReadOnly),
         ("/dev", None, 0o755, Volume::ReadOnly),
-        ("/dev/shm", None, 0o1777, Volume::Memory),
+        ("/dev/shm", None, 0o1777, Volume::Memory(None)),
     ]);
     for (name, contents) in settings(config) {
         tree.provide(&format!("/etc/{name}"), &Kind::File(File::with(&contents)), 0o644);

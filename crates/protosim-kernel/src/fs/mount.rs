@@ -1,14 +1,17 @@
 //! The mounts of a container: volumes, bind mounts and `tmpfs`.
 //!
-//! The simulator adds them before any program runs. There is no mount table: a mount replaces the
-//! entry in its parent directory, and its inodes are tagged with their [`Volume`].
+//! The simulator adds them before any program runs. A mount replaces the entry in its parent
+//! directory, and its inodes are tagged with their [`Volume`].
+
+use std::rc::Rc;
 
 use super::journal::Link;
-use super::overlay::Source;
 use super::path::LastLink;
-use super::tree::{Entries, Kind, Volume};
-use super::{Node, Vfs};
+use super::source::Source;
+use super::tree::{Entries, Ino, Kind, Volume};
+use super::{FileSystem, Node, Vfs, node_of};
 use crate::abi::*;
+use crate::descriptors::FileId;
 use crate::kernel::Kernel;
 use crate::platform::Platform;
 
@@ -31,9 +34,55 @@ pub enum Storage {
     /// To the disk of the machine.
     Disk,
     /// To its memory.
-    Memory,
+    Memory {
+        /// The capacity in bytes, if there is a limit.
+        size: Option<u64>,
+        /// Whether its files can be executed.
+        allows_exec: bool,
+    },
     /// To this path of a file system that all machines share. It has no faults.
     Shared(String),
+}
+
+/// A mount that has been added.
+#[derive(Clone, Debug)]
+pub(super) struct Mounted {
+    /// The inode at its mount point.
+    pub(super) top: Ino,
+    pub(super) storage: Storage,
+}
+
+/// The capacity of a `tmpfs` and what is left of it, in pages.
+pub(super) struct Space {
+    pub(super) total: u64,
+    pub(super) free: u64,
+}
+
+impl FileSystem {
+    /// `None` unless the node is in a `tmpfs` with a limit.
+    pub(super) fn tmpfs_space(&self, ino: Ino) -> Option<Space> {
+        let Volume::Memory(Some(number)) = self.tree[ino].volume else { return None };
+        let Storage::Memory { size, .. } = self.mounts[usize::from(number)].storage else {
+            return None;
+        };
+        let total = size?.div_ceil(PAGE);
+        let used = self.tree.used_in_memory.get(&number).copied().unwrap_or(0);
+        Some(Space { total, free: total.saturating_sub(used) })
+    }
+
+    /// Whether the mount of a node forbids executing it.
+    pub(super) fn is_noexec(&self, node: &Node) -> bool {
+        let Some(ino) = self.tree.regular(node) else { return false };
+        let Volume::Memory(Some(number)) = self.tree[ino].volume else { return false };
+        matches!(
+            self.mounts[usize::from(number)].storage,
+            Storage::Memory { allows_exec: false, .. }
+        )
+    }
+}
+
+pub(crate) fn is_noexec(kernel: &Kernel, file: FileId) -> bool {
+    kernel.fs.is_noexec(&node_of(kernel, file))
 }
 
 pub(crate) fn mount(
@@ -42,8 +91,7 @@ pub(crate) fn mount(
     mount: &Mount,
 ) -> Result<(), Errno> {
     let clocks = kernel.clocks;
-    let number = kernel.fs.mounts;
-    kernel.fs.mounts = number.checked_add(1).ok_or(Errno::ENOSPC)?;
+    let number = u8::try_from(kernel.fs.mounts.len()).map_err(|_| Errno::ENOSPC)?;
     let mut vfs = Vfs::new(kernel, platform);
     let (above, name) = mount.target.rsplit_once('/').ok_or(Errno::EINVAL)?;
     let above = vfs.own_directory(above.as_bytes())?;
@@ -60,7 +108,12 @@ pub(crate) fn mount(
     let ino = if let Some(source) = &mount.source {
         vfs.import(parent, &lookup.name, source).ok_or(Errno::ENOENT)?
     } else {
-        let mode = if mount.storage == Storage::Memory { 0o1777 } else { 0o755 };
+        // Container runtimes give a `tmpfs` the mode of the directory that it covers.
+        let mode = match (&mount.storage, &lookup.node) {
+            (Storage::Memory { .. }, Some(covered)) => vfs.mode(covered)?,
+            (Storage::Memory { .. }, None) => 0o1777,
+            (Storage::Disk | Storage::Shared(_), _) => 0o755,
+        };
         let kind = Kind::Directory(Entries::default());
         vfs.tree().create(parent, &lookup.name, kind, mode, clocks.realtime)
     };
@@ -73,8 +126,9 @@ pub(crate) fn mount(
         }
         _ if mount.is_read_only => Volume::ReadOnly,
         Storage::Disk => Volume::Mounted(number),
-        Storage::Memory => Volume::Memory,
+        Storage::Memory { .. } => Volume::Memory(Some(number)),
     };
+    Rc::make_mut(&mut kernel.fs.mounts).push(Mounted { top: ino, storage: mount.storage.clone() });
     Ok(())
 }
 
@@ -83,8 +137,7 @@ pub(crate) fn mount(
 pub(crate) fn clear_memory(kernel: &mut Kernel) {
     let tree = &mut kernel.fs.tree;
     let mut removals = Vec::new();
-    for (directory, inode) in tree.nodes.iter().filter(|(_, inode)| inode.volume == Volume::Memory)
-    {
+    for (directory, inode) in tree.nodes.iter().filter(|(_, inode)| inode.is_in_memory()) {
         let names = inode.entries().into_iter().flat_map(|entries| &entries.cache);
         let volatile = names.filter(|(_, ino)| tree.is_volatile(**ino));
         removals.extend(volatile.map(|(name, ino)| (*ino, Link::new(*directory, name, None))));

@@ -7,7 +7,7 @@
 use super::file::File;
 use super::journal::Link;
 use super::path::{self, At, LastLink, Lookup, Target, WRITE};
-use super::tree::{Entries, Ino, Kind};
+use super::tree::{Entries, Ino, Kind, Volume};
 use super::{Node, Vfs, disk, handle, permissions, proc, sharing, status, usable};
 use crate::abi::*;
 use crate::call::{Call, Outcome};
@@ -58,13 +58,14 @@ pub(super) fn create(
     mode: u32,
 ) -> Result<Ino, Errno> {
     let parent = parent_for_new_name(call, at, matches!(kind, Kind::Directory(_)))?;
-    if matches!(kind, Kind::Socket | Kind::Fifo) {
+    if matches!(kind, Kind::Fifo) {
         // On a shared volume, tell the user that this works only within one machine.
-        sharing::report_local(call.kernel, &at.directory, "sockets and FIFOs");
+        sharing::report_local(call.kernel, &at.directory, "FIFOs");
     }
 
     let ino = permissions::create(call, parent, &at.name, kind, mode);
-    if call.kernel.fs.room(parent) == 0 {
+    // The names in a `tmpfs` take none of its space.
+    if call.kernel.fs.room(parent) == 0 && !call.kernel.fs.tree[parent].is_in_memory() {
         let error = disk::fail(call.kernel, call.number, ino, Errno::ENOSPC);
         call.kernel.fs.tree.free_if_unused(ino);
         return Err(error);
@@ -271,8 +272,17 @@ pub(crate) fn rename(call: &mut Call<'_>, old: At, new: At, flags: u32) -> Outco
     }
 
     let left = if is_exchange { other } else { None };
+    if is_image_directory(call, ino) || left.is_some_and(|left| is_image_directory(call, left)) {
+        return Err(Errno::EXDEV.into());
+    }
     relink(call, ino, vec![Link::new(from, &old.name, left), Link::new(to, &new.name, Some(ino))]);
     Ok(0)
+}
+
+/// Overlayfs cannot move a directory of a lower layer. `mv` then copies it.
+fn is_image_directory(call: &Call<'_>, ino: Ino) -> bool {
+    let inode = &call.kernel.fs.tree[ino];
+    inode.volume == Volume::Root && inode.entries().is_some_and(|entries| entries.source.is_some())
 }
 
 pub(crate) fn readlink(call: &mut Call<'_>, at: At, address: u64, size: u64) -> Outcome {

@@ -317,7 +317,7 @@ pub(crate) fn memfd_create(call: &mut Call<'_>, name: u64, flags: u32) -> Outcom
 
     let kind = Kind::File(File { seals, ..File::default() });
     let ino = permissions::create(call, ROOT, &name, kind, mode);
-    call.kernel.fs.tree[ino].volume = Volume::Memory;
+    call.kernel.fs.tree[ino].volume = Volume::Memory(None);
     let object = attach(call.kernel, Node::Own(ino), O_RDWR);
     call.open(object, O_RDWR | O_LARGEFILE | if flags & MFD_CLOEXEC == 0 { 0 } else { O_CLOEXEC })
 }

@@ -10,45 +10,20 @@ use std::sync::Arc;
 
 use super::file::File;
 use super::layout::SYSTEM;
-use super::tree::{Entries, Ino, Kind};
+use super::source::{Attributes, Metadata, Permissions, Source, unescape};
+use super::tree::{Entries, Ino, Inode, Kind, Volume};
 use super::{Node, Vfs, host};
 use crate::abi::*;
+use crate::clock::SECOND;
 use crate::config::Owner;
 use crate::platform::HostFile;
-
-/// The owner and mode of a file in an image, which an unprivileged user cannot store on the host.
-#[derive(Clone, Copy, Debug)]
-pub struct Attributes {
-    /// The owner of a file. Those below a directory inherit it.
-    pub owner: Owner,
-    /// The lowest 12 bits of its mode.
-    pub permissions: u32,
-}
-
-/// A file or a directory of the host, of which a machine gets a copy.
-#[derive(Clone, Debug)]
-pub struct Source {
-    /// Its absolute path, without symbolic links.
-    pub path: Arc<str>,
-    /// Its owner.
-    pub owner: Owner,
-    /// By their paths on the host, the files with another owner, or a mode other than 644 or 755.
-    pub attributes: Arc<BTreeMap<String, Attributes>>,
-}
-
-impl Source {
-    fn child(&self, name: &[u8]) -> Option<Self> {
-        let path = host::join(&self.path, name)?;
-        let owner = self.attributes.get(&*path).map_or(self.owner, |attributes| attributes.owner);
-        Some(Self { path, owner, attributes: Arc::clone(&self.attributes) })
-    }
-}
 
 impl Vfs<'_> {
     /// Makes the node for a source, without entering its name in `parent`.
     pub(super) fn import(&mut self, parent: Ino, name: &[u8], source: &Source) -> Option<Ino> {
         let mode = self.mode(&Node::Host(Arc::clone(&source.path))).ok()?;
-        let kind = match self.platform.host_file(&source.path)? {
+        let file = self.platform.host_file(&source.path)?;
+        let kind = match file {
             HostFile::Regular { size, .. } => Kind::File(File::on_host(&source.path, size)),
             HostFile::Forbidden { is_directory: false } => {
                 Kind::File(File::on_host(&source.path, PAGE))
@@ -56,14 +31,22 @@ impl Vfs<'_> {
             HostFile::Directory | HostFile::Forbidden { is_directory: true } => {
                 Kind::Directory(Entries { source: Some(source.clone()), ..Entries::default() })
             }
-            HostFile::Link(target) => Kind::Link(target.as_bytes().into()),
+            HostFile::Link(ref target) => Kind::Link(unescape(target.clone()).into()),
         };
 
-        let mode =
-            source.attributes.get(&*source.path).map_or(mode, |attributes| attributes.permissions);
+        if let Metadata::Image(table) = &source.metadata {
+            let ino = self.tree().create(parent, name, kind, mode, host::EPOCH);
+            restore_attributes(&mut self.tree()[ino], &source.path, &file, table);
+            return Some(ino);
+        }
+
+        let mut permissions = Permissions { owner: Owner::default(), mode };
+        if let Metadata::Host = source.metadata {
+            permissions = self.platform.host_permissions(&source.path)?;
+        }
         let modified = host::modified(self.platform, &source.path);
-        let ino = self.tree().create(parent, name, kind, mode, modified);
-        self.tree()[ino].owner = source.owner;
+        let ino = self.tree().create(parent, name, kind, permissions.mode, modified);
+        self.tree()[ino].owner = permissions.owner;
         Some(ino)
     }
 
@@ -94,7 +77,7 @@ impl Vfs<'_> {
         let source = self.kernel.fs.tree[ino].entries().and_then(|entries| entries.source.as_ref());
         let Some(source) = source else { return };
         for name in self.platform.host_directory(&source.path) {
-            self.adopt(ino, name.as_bytes());
+            self.adopt(ino, &unescape(name));
         }
     }
 
@@ -116,7 +99,40 @@ impl Vfs<'_> {
         {
             let contents = host::read(self.platform, path, 0, usize::MAX)?;
             tree.update(ino, |file| *file = File::with(&contents));
+            if tree[ino].image_links.take().is_some() && tree[ino].volume != Volume::Root {
+                self.kernel
+                    .unsupported("hard links that a volume has copied from its image".into());
+            }
         }
         Ok(())
+    }
+}
+
+/// Gives a new inode the metadata that its image has for `path`.
+fn restore_attributes(
+    inode: &mut Inode,
+    path: &str,
+    file: &HostFile,
+    table: &BTreeMap<String, Attributes>,
+) {
+    let mut ancestors = std::iter::successors(Some(path), |path| Some(path.rsplit_once('/')?.0));
+    let nearest = ancestors.find_map(|path| table.get(path));
+    inode.owner = nearest.map_or(Owner::ROOT, |nearest| nearest.permissions.owner);
+    let seconds = if let HostFile::Regular { modified, .. } = file {
+        *modified
+    } else {
+        nearest.map_or(0, |nearest| nearest.modified)
+    };
+    inode.modified = Timespec::new(seconds.saturating_mul(SECOND));
+    inode.accessed = inode.modified;
+
+    let Some(own) = table.get(path) else { return };
+    inode.permissions = own.permissions.mode;
+    inode.image_links = own.hard_links;
+    for (name, value) in &own.extended {
+        inode.attributes.insert(name.clone().into_bytes(), value.clone());
+    }
+    if own.is_fifo {
+        inode.kind = Kind::Fifo;
     }
 }

@@ -437,6 +437,9 @@ impl Vfs<'_> {
         {
             self.changeable(node)?;
         }
+        if wanted & EXECUTE != 0 && self.kernel.fs.is_noexec(node) {
+            return Err(Errno::EACCES);
+        }
         self.check_mode(node, mode, wanted)
     }
 

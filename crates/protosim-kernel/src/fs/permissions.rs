@@ -5,15 +5,16 @@
 //! always a sum of `READ`, `WRITE` and `EXECUTE`. An operation without a caller comes from the
 //! simulator itself, which may access all of the machine's own files.
 
-use super::path::{At, EXECUTE, READ, WRITE};
-use super::tree::{Ino, Kind};
+use super::path::{At, EXECUTE, LastLink, READ, WRITE};
+use super::tree::{Ino, Kind, ROOT};
 use super::{Node, Vfs, node_of};
 use crate::abi::*;
 use crate::call::{Call, Outcome};
 use crate::config::Owner;
 use crate::descriptors::FileId;
 use crate::kernel::Kernel;
-use crate::process::credentials::{Credentials, GrantedIds};
+use crate::platform::Platform;
+use crate::process::credentials::{Credentials, FileCapabilities, GrantedIds};
 
 /// Without the permission to execute, the set-group-ID bit has another meaning.
 const GRANTS_GROUP: u32 = S_ISGID | S_IXGRP;
@@ -92,7 +93,7 @@ pub(super) fn check_sticky(call: &Call<'_>, directory: Ino, ino: Ino) -> Result<
     check_owner(call, ino).or_else(|_| check_owner(call, directory))
 }
 
-/// The effective user and group that an executable sets.
+/// The effective user and group that an executable sets, and its capabilities.
 pub(crate) fn granted_ids(kernel: &Kernel, file: FileId) -> GrantedIds {
     let Node::Own(ino) = node_of(kernel, file) else { return GrantedIds::default() };
     let inode = &kernel.fs.tree[ino];
@@ -100,7 +101,28 @@ pub(crate) fn granted_ids(kernel: &Kernel, file: FileId) -> GrantedIds {
     GrantedIds {
         user: has(S_ISUID).then_some(inode.owner.user),
         group: has(GRANTS_GROUP).then_some(inode.owner.group),
+        capabilities: inode
+            .attributes
+            .get(&b"security.capability"[..])
+            .and_then(|value| FileCapabilities::parse(value)),
     }
+}
+
+/// Changes the owner of a file for the simulator, and its mode if one is given.
+pub(crate) fn set_permissions(
+    kernel: &mut Kernel,
+    platform: &mut dyn Platform,
+    path: &str,
+    owner: Owner,
+    mode: Option<u32>,
+) -> Result<(), Errno> {
+    let lookup =
+        Vfs::new(kernel, platform).resolve(Node::Own(ROOT), path.as_bytes(), LastLink::Follow)?;
+    let Some(Node::Own(ino)) = lookup.node else { return Err(Errno::ENOENT) };
+    let inode = &mut kernel.fs.tree[ino];
+    inode.owner = owner;
+    inode.permissions = mode.unwrap_or(inode.permissions) & 0o7777;
+    Ok(())
 }
 
 pub(crate) fn access(call: &mut Call<'_>, at: At, wanted: u32) -> Outcome {

@@ -413,6 +413,7 @@ fn remount(tree: &mut Tree) {
     let mut old = std::mem::take(&mut tree.nodes);
     let mut names = vec![(ROOT, b"".as_slice().into(), ROOT)];
     tree.used = 0;
+    tree.used_in_memory.clear();
     while let Some((parent, name, ino)) = names.pop() {
         // A file with hard links is reached once for each name, but is restored only the first
         // time.
@@ -436,7 +437,7 @@ fn remount(tree: &mut Tree) {
                 }
                 Kind::Link(_) | Kind::Fifo | Kind::Socket | Kind::Device(_) | Kind::Mount(_) => {}
             }
-            tree.used += tree[ino].file().map_or(0, |file| file.blocks);
+            tree.account(tree[ino].volume, 0, tree[ino].file().map_or(0, |file| file.blocks));
         }
         tree[ino].links += 1;
         tree[ino].durable_links += 1;

@@ -42,6 +42,14 @@ const MOUNTINFO: &str = "1 1 8:1 / / rw,noatime - ext4 /dev/sda1 rw\n\
     4 1 0:21 / /sys ro - sysfs sysfs ro\n5 1 0:23 / /dev/shm rw - tmpfs tmpfs rw\n\
     6 1 8:17 / /data rw,noatime - ext4 /dev/sdb1 rw\n";
 
+fn mounts(kernel: &Kernel) -> String {
+    super::mount_table::mounts(kernel).unwrap_or_else(|| MOUNTS.into())
+}
+
+fn mountinfo(kernel: &Kernel) -> String {
+    super::mount_table::mountinfo(kernel).unwrap_or_else(|| MOUNTINFO.into())
+}
+
 type Generator = fn(&Kernel) -> String;
 
 /// The files that belong to no process, with their contents.
@@ -55,7 +63,7 @@ const FILES: &[(&str, Generator)] = &[
         format!("0.00 0.00 0.00 {running}/{existing} {}\n", pids[pids.len() - 1])
     }),
     ("/proc/meminfo", meminfo),
-    ("/proc/mounts", |_| MOUNTS.into()),
+    ("/proc/mounts", mounts),
     ("/proc/net/if_inet6", |_| format!("{:032x} 01 80 10 80       lo\n", 1)),
     ("/proc/net/route", net::routes),
     ("/proc/net/tcp", |kernel| net::tcp(kernel, false)),

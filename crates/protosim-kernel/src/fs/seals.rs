@@ -5,7 +5,7 @@
 //! they change a file, and fail with `EPERM` if a seal forbids it.
 
 use super::file::{Edit, File};
-use super::tree::{Ino, Volume};
+use super::tree::Ino;
 use super::{Node, node_of};
 use crate::abi::*;
 use crate::call::Outcome;
@@ -40,7 +40,7 @@ impl File {
 /// The inode of an open file. Only regular files in memory support the two commands.
 fn in_memory(kernel: &Kernel, id: FileId) -> Result<Ino, Errno> {
     let ino = kernel.fs.tree.regular(&node_of(kernel, id));
-    ino.filter(|ino| kernel.fs.tree[*ino].volume == Volume::Memory).ok_or(Errno::EINVAL)
+    ino.filter(|ino| kernel.fs.tree[*ino].is_in_memory()).ok_or(Errno::EINVAL)
 }
 
 /// `F_GET_SEALS`.

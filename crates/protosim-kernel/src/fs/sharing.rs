@@ -4,7 +4,8 @@
 //! and gives it the changes of all others first. So programs see one consistent file system.
 //!
 //! Inode numbers differ between replicas, so changes name files by their paths in the shared file
-//! system. A machine may mount several subtrees of it.
+//! system. A machine may mount several subtrees of it. If these overlap, each is a replica too, and
+//! gets the changes of the others at the end of each syscall.
 
 use std::collections::BTreeMap;
 use std::net::Ipv4Addr;
@@ -65,19 +66,28 @@ pub(super) struct Shares {
     mounts: BTreeMap<u8, SharedMount>,
     /// The changes that the simulator has not taken yet.
     published: Vec<SharedChange>,
+    /// Whether two mounts show the same files.
+    has_overlap: bool,
+    /// The changes of the current syscall, each with the volume that has it already.
+    unmirrored: Vec<(Volume, SharedChange)>,
     /// The locks that the other machines know of.
     locks: Vec<(Path, Lock)>,
 }
 
 impl Shares {
     pub(super) fn add(&mut self, number: u8, path: &str, top: Ino) {
+        let new = path.as_bytes();
+        self.has_overlap |= self
+            .mounts
+            .values()
+            .any(|old| old.prefix.starts_with(new) || new.starts_with(&old.prefix));
         self.mounts.insert(number, SharedMount { prefix: path.into(), top });
     }
 }
 
 impl FileSystem {
     /// The path under which other machines know a node, if it is shared and has a name.
-    fn shared_path(&self, ino: Ino) -> Option<Path> {
+    pub(crate) fn shared_path(&self, ino: Ino) -> Option<Path> {
         let Volume::Shared { number, .. } = self.tree.get(ino)?.volume else { return None };
         if self.tree[ino].links == 0 {
             return None;
@@ -88,16 +98,23 @@ impl FileSystem {
         Some([&mount.prefix, below_mount].concat())
     }
 
+    fn publish(&mut self, subject: Ino, change: SharedChange) {
+        if self.shares.has_overlap {
+            self.shares.unmirrored.push((self.tree[subject].volume, change.clone()));
+        }
+        self.shares.published.push(change);
+    }
+
     pub(super) fn publish_edit(&mut self, ino: Ino, edit: &Edit) {
         let Some(path) = self.shared_path(ino) else { return };
-        self.shares.published.push(SharedChange { path, action: Action::Edit(edit.clone()) });
+        self.publish(ino, SharedChange { path, action: Action::Edit(edit.clone()) });
     }
 
     pub(super) fn publish_attributes(&mut self, ino: Ino) {
         let Some(path) = self.shared_path(ino) else { return };
         let Inode { owner, permissions, modified, .. } = self.tree[ino];
         let action = Action::Attributes { owner, permissions, modified };
-        self.shares.published.push(SharedChange { path, action });
+        self.publish(ino, SharedChange { path, action });
     }
 
     /// Publishes a change of names that is about to happen.
@@ -115,7 +132,7 @@ impl FileSystem {
             (_, Some(from)) => Action::Link { from },
             (_, None) => Action::Create(Box::new(self.tree[subject].clone())),
         };
-        self.shares.published.push(SharedChange { path: to, action });
+        self.publish(subject, SharedChange { path: to, action });
     }
 }
 
@@ -139,8 +156,11 @@ pub(crate) fn take(kernel: &mut Kernel) -> Vec<SharedChange> {
         fs.shares.locks.clone_from(&locks);
         let action = Action::Locks(kernel.config.address, locks);
         fs.shares.published.push(SharedChange { path: Path::new(), action });
+        if fs.shares.has_overlap {
+            kernel.unsupported("locks between two mounts of one volume in a container".into());
+        }
     }
-    std::mem::take(&mut fs.shares.published)
+    std::mem::take(&mut kernel.fs.shares.published)
 }
 
 /// Applies the change of another machine to each mount that shows its path.
@@ -152,6 +172,34 @@ pub(crate) fn apply(kernel: &mut Kernel, platform: &mut dyn Platform, change: &S
     for SharedMount { prefix, top } in kernel.fs.shares.mounts.clone().into_values() {
         Replica { vfs: Vfs::new(kernel, platform), prefix, top }.apply(change);
     }
+}
+
+/// Applies the machine's own changes to its other mounts of the same files.
+#[inline]
+pub(crate) fn update_overlapping_mounts(kernel: &mut Kernel, platform: &mut dyn Platform) {
+    if !kernel.fs.shares.has_overlap {
+        return;
+    }
+    for (origin, change) in std::mem::take(&mut kernel.fs.shares.unmirrored) {
+        for SharedMount { prefix, top } in kernel.fs.shares.mounts.clone().into_values() {
+            if kernel.fs.tree.get(top).is_some_and(|top| top.volume != origin) {
+                Replica { vfs: Vfs::new(kernel, platform), prefix, top }.apply(&change);
+            }
+        }
+    }
+}
+
+/// The inode of a shared path in each mount that shows it.
+pub(crate) fn shared_nodes(
+    kernel: &mut Kernel,
+    platform: &mut dyn Platform,
+    path: &[u8],
+) -> Vec<Ino> {
+    let mut nodes = Vec::new();
+    for SharedMount { prefix, top } in kernel.fs.shares.mounts.clone().into_values() {
+        nodes.extend(Replica { vfs: Vfs::new(kernel, platform), prefix, top }.find(path));
+    }
+    nodes
 }
 
 /// One [`SharedMount`], with the context to apply changes to it.

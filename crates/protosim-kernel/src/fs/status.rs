@@ -21,10 +21,13 @@ const DISK: u32 = 0x801;
 const HOST: u32 = 0x802;
 const DATA: u32 = 0x811;
 const UNNAMED: u32 = 0x0e;
-const PROC: u32 = 0x15;
+pub(super) const PROC: u32 = 0x15;
 const MEMORY: u32 = 0x17;
 /// The device number of the first mount. The others follow it.
 const MOUNTED: u32 = 0xfe00;
+
+/// The inode number of the first file of an image that has several names.
+const FIRST_LINKED_INODE: u64 = 1 << 31;
 
 /// `st_blocks` counts in units of 512 bytes.
 const BLOCKS_PER_PAGE: u64 = PAGE / 512;
@@ -61,10 +64,23 @@ pub(super) fn number(node: &Node) -> u64 {
     }
 }
 
+pub(super) fn device_of(volume: Volume) -> u32 {
+    match volume {
+        Volume::Root => DISK,
+        Volume::Data => DATA,
+        Volume::Memory(None) => MEMORY,
+        Volume::ReadOnly => HOST,
+        Volume::Mounted(number) | Volume::Memory(Some(number)) | Volume::Shared { number, .. } => {
+            MOUNTED + u32::from(number)
+        }
+    }
+}
+
 impl Vfs<'_> {
     /// Updates the change time, and notifies inotify and the machines that share the file.
     pub(super) fn attributes_changed(&mut self, ino: Ino) {
         self.kernel.fs.tree[ino].changed = self.kernel.clocks.realtime;
+        self.kernel.fs.tree[ino].image_links = None;
         self.kernel.fs.notify(ino, IN_ATTRIB);
         self.kernel.fs.publish_attributes(ino);
     }
@@ -121,16 +137,8 @@ impl Vfs<'_> {
     fn own_status(&self, ino: Ino) -> Status {
         let tree = &self.kernel.fs.tree;
         let inode = &tree[ino];
-        let device = match inode.volume {
-            Volume::Root => DISK,
-            Volume::Data => DATA,
-            Volume::Memory => MEMORY,
-            Volume::ReadOnly => HOST,
-            Volume::Mounted(number) | Volume::Shared { number, .. } => MOUNTED + u32::from(number),
-        };
-
-        let status = Status {
-            device,
+        let mut status = Status {
+            device: device_of(inode.volume),
             number: ino,
             mode: inode.mode(),
             links: inode.links,
@@ -143,6 +151,11 @@ impl Vfs<'_> {
             size: 0,
             blocks: 0,
         };
+
+        if let Some(links) = inode.image_links {
+            status.number = FIRST_LINKED_INODE + u64::from(links.id);
+            status.links = links.count;
+        }
 
         let warm_job = self.caller.and_then(|caller| warm_start::job_of(self.kernel, caller.pid));
         match &inode.kind {
@@ -271,12 +284,18 @@ pub(crate) fn statfs(call: &mut Call<'_>, at: At, address: u64) -> Outcome {
     const NODES: u64 = 1 << 24;
     const VALID_AND_NOATIME: u64 = 0x420;
 
-    let device = status(call, at)?.device;
+    let node = at.node(call)?;
+    let device = Vfs::of(call).device(&node)?;
     let fs = &call.kernel.fs;
     let (magic, blocks, free, is_read_only) = match device {
+        _ if let Node::Own(ino) = node
+            && fs.tree[ino].is_in_memory() =>
+        {
+            let total = fs.tmpfs_space(ino).map_or(CAPACITY, |space| space.total);
+            (TMPFS_MAGIC, total, fs.room(ino), false)
+        }
         DISK | DATA | MOUNTED.. => (EXT4_SUPER_MAGIC, CAPACITY, fs.room(ROOT), false),
         HOST => (EXT4_SUPER_MAGIC, CAPACITY, 0, true),
-        MEMORY => (TMPFS_MAGIC, CAPACITY, CAPACITY.saturating_sub(fs.tree.used), false),
         PROC => (PROC_SUPER_MAGIC, 0, 0, true),
         _ => (PIPEFS_MAGIC, 0, 0, false),
     };

@@ -13,7 +13,7 @@ use xxhash_rust::xxh3::xxh3_64_with_seed;
 use super::Node;
 use super::file::File;
 use super::journal::Operation;
-use super::overlay::Source;
+use super::source::{HardLinks, Source};
 use crate::abi::*;
 use crate::clock::Nanos;
 use crate::config::Owner;
@@ -38,8 +38,8 @@ pub(super) enum Volume {
         number: u8,
         is_read_only: bool,
     },
-    /// A `tmpfs`, which a power loss empties.
-    Memory,
+    /// A `tmpfs`, which a power loss empties. It has a number if it was added as a mount.
+    Memory(Option<u8>),
     /// Programs cannot change it.
     ReadOnly,
 }
@@ -110,6 +110,8 @@ pub(super) struct Inode {
     pub(super) links: u32,
     /// The number of names on the disk and in the journal. A power loss can bring these back.
     pub(super) durable_links: u32,
+    /// Its other names in the image, which are separate inodes here, until it changes.
+    pub(super) image_links: Option<HardLinks>,
     /// The number of its open files.
     pub(super) opens: u32,
 }
@@ -117,6 +119,10 @@ pub(super) struct Inode {
 impl Inode {
     pub(super) const fn is_on_disk(&self) -> bool {
         matches!(self.volume, Volume::Root | Volume::Data | Volume::Mounted(_))
+    }
+
+    pub(super) const fn is_in_memory(&self) -> bool {
+        matches!(self.volume, Volume::Memory(_))
     }
 
     pub(super) const fn is_shared(&self) -> bool {
@@ -162,6 +168,8 @@ pub(super) struct Tree {
     pub(super) sequence: u64,
     /// The number of pages that all files occupy.
     pub(super) used: u64,
+    /// The share of each `tmpfs` in them, by its mount number.
+    pub(super) used_in_memory: BTreeMap<u8, u64>,
     /// The latest inode number.
     last: Ino,
     /// The owner of the nodes that no program has made.
@@ -189,6 +197,7 @@ impl Tree {
             journal: Vec::new(),
             sequence: 0,
             used: 0,
+            used_in_memory: BTreeMap::new(),
             last: ROOT - 1,
             owner,
         };
@@ -236,10 +245,11 @@ impl Tree {
             is_written: false,
             links: 0,
             durable_links: 0,
+            image_links: None,
             opens: 0,
         };
 
-        self.used += inode.file().map_or(0, |file| file.blocks);
+        self.account(volume, 0, inode.file().map_or(0, |file| file.blocks));
         self.last += 1;
         self.nodes.insert(self.last, Arc::new(inode));
         self.last
@@ -261,8 +271,19 @@ impl Tree {
         let before = file.blocks;
         let result = change(file);
         let after = file.blocks;
-        self.used = self.used + after - before;
+        if after != before {
+            self.account(self[ino].volume, before, after);
+        }
         result
+    }
+
+    /// Notes that the number of a file's pages has changed.
+    pub(super) fn account(&mut self, volume: Volume, before: u64, after: u64) {
+        self.used = self.used + after - before;
+        if let Volume::Memory(Some(number)) = volume {
+            let used = self.used_in_memory.entry(number).or_default();
+            *used = *used + after - before;
+        }
     }
 
     pub(super) fn entries(&mut self, ino: Ino) -> &mut Entries {
@@ -297,7 +318,11 @@ impl Tree {
     pub(super) fn is_volatile(&self, ino: Ino) -> bool {
         let mut children =
             self[ino].entries().into_iter().flat_map(|entries| entries.cache.values());
-        self[ino].volume == Volume::Memory && children.all(|child| self.is_volatile(*child))
+        let is_mount_point =
+            self.get(self[ino].parent).is_some_and(|parent| parent.volume != self[ino].volume);
+        self[ino].is_in_memory()
+            && !is_mount_point
+            && children.all(|child| self.is_volatile(*child))
     }
 
     /// A node and the directories above it, without the root.

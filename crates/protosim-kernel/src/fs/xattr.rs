@@ -1,7 +1,8 @@
 //! Extended attributes, as `xattr(7)` describes them.
 //!
 //! Only the `user.` namespace is stored, and only for regular files and directories. The other
-//! namespaces look as they do to an unprivileged user.
+//! namespaces look as they do to an unprivileged user, who can read the file capabilities of an
+//! image.
 //!
 //! `get`, `list`, `set` and `remove` each serve three syscalls, which differ only in how they name
 //! the file (`At`). `name` and `address` are pointers into the caller's memory. Attributes live in
@@ -33,8 +34,9 @@ fn find(call: &mut Call<'_>, at: At, name: u64, wanted: u32) -> Result<(Ino, Vec
     let namespace = name.split_inclusive(|byte| *byte == b'.').next().unwrap_or_default();
     match namespace {
         b"user." if name == b"user." => Err(Errno::EINVAL),
+        b"security." if wanted == READ => Ok(()),
         b"user." if is_stored => vfs.check_access(&node, wanted),
-        b"user." | b"security." | b"trusted." | b"system." if wanted == READ => Err(Errno::ENODATA),
+        b"user." | b"trusted." | b"system." if wanted == READ => Err(Errno::ENODATA),
         b"user." | b"security." | b"trusted." => Err(Errno::EPERM),
         _ => Err(Errno::EOPNOTSUPP),
     }?;

@@ -5,8 +5,10 @@
 
 use super::Machine;
 use crate::Error;
+use crate::config::Owner;
 use crate::event::Job;
 use crate::fs::{self, Mount, SharedChange};
+use crate::net::{SocketChange, tunnel};
 use crate::process::Signal;
 
 impl Machine {
@@ -30,6 +32,21 @@ impl Machine {
             .map_err(|error| Error::Install(path.to_owned(), error))
     }
 
+    /// Changes the owner of a file, and its mode if one is given.
+    ///
+    /// # Errors
+    ///
+    /// If the machine has no such file of its own.
+    pub fn set_permissions(
+        &mut self,
+        path: &str,
+        owner: Owner,
+        mode: Option<u32>,
+    ) -> Result<(), Error> {
+        fs::set_permissions(&mut self.kernel, &mut *self.platform, path, owner, mode)
+            .map_err(|error| Error::Install(path.to_owned(), error))
+    }
+
     /// Makes the root file system read-only. Mounts stay as they are.
     pub fn protect_root(&mut self) {
         fs::protect_root(&mut self.kernel);
@@ -43,6 +60,17 @@ impl Machine {
     /// The changes of shared volumes since the last call.
     pub fn take_shared_changes(&mut self) -> Vec<SharedChange> {
         fs::take_shared(&mut self.kernel)
+    }
+
+    /// The same for the Unix sockets on those volumes. `own` is the number of this machine. Taking
+    /// data may unblock its sender, which then needs another run.
+    pub fn take_socket_changes(&mut self, own: u8) -> Vec<SocketChange> {
+        tunnel::take(&mut self.kernel, &mut *self.platform, own)
+    }
+
+    /// Applies a change of another machine's sockets, in order with those of its files.
+    pub fn apply_socket_change(&mut self, change: &SocketChange) {
+        tunnel::apply(&mut self.kernel, &mut *self.platform, change);
     }
 
     /// Applies a change of another machine. All of them must arrive in order, before the next run.

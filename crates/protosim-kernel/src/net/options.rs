@@ -329,7 +329,10 @@ fn value(kernel: &mut Kernel, socket: SocketId, level: u32, name: u32) -> Option
             } else {
                 None
             };
-            match peer.filter(|peer| peer.pid != 0) {
+            match peer.filter(|peer| peer.pid != 0 || peer.remote_owner.is_some()) {
+                Some(unix::Peer { remote_owner: Some(owner), .. }) => {
+                    record.u32(0).u32(owner.user).u32(owner.group)
+                }
                 Some(peer) => Record::new(unix::credentials(&kernel.tasks, peer.pid)),
                 // Without a peer, the process is 0, and the user and the group are -1.
                 None => record.u32(0).u64(u64::MAX),

@@ -4,6 +4,8 @@
 //! message is *charged* to the sender's buffer until it is read, which provides the flow control.
 //! Nothing here blocks: functions return `EAGAIN`, and the syscall layer decides whether to wait.
 
+pub(crate) mod tunnel;
+
 use std::collections::{BTreeMap, VecDeque};
 
 use super::address;
@@ -14,6 +16,7 @@ use super::socket::{
 use super::table::{Key, Table};
 use crate::abi::*;
 use crate::call::Call;
+use crate::config::Owner;
 use crate::descriptors::{self, FileId};
 use crate::fs;
 use crate::kernel::Kernel;
@@ -43,6 +46,7 @@ enum Address {
 pub(super) struct Layer {
     pub(super) sockets: Table<Socket>,
     by_address: BTreeMap<Address, Key>,
+    tunnels: tunnel::Tunnels,
 }
 
 #[derive(Clone, Debug)]
@@ -65,6 +69,8 @@ pub(super) struct Peer {
     pub(super) name: Vec<u8>,
     /// For `SO_PEERCRED`. It is zero after `connect` of a datagram socket.
     pub(super) pid: Pid,
+    /// The user of a peer in another container, whose process has no number here.
+    pub(super) remote_owner: Option<Owner>,
 }
 
 #[derive(Clone, Debug)]
@@ -160,7 +166,7 @@ impl Layer {
     pub(super) fn join(&mut self, ends: [(Key, Pid); 2]) {
         for [(own, _), (key, pid)] in [ends, [ends[1], ends[0]]] {
             let name = self.sockets[key].name.clone();
-            self.sockets[own].peer = Some(Peer { key, name, pid });
+            self.sockets[own].peer = Some(Peer { key, name, pid, remote_owner: None });
         }
     }
 
@@ -236,7 +242,7 @@ fn find(call: &mut Call<'_>, key: Key, name: &[u8]) -> Result<Key, Errno> {
         name @ [0, ..] => Address::Abstract(kind, name.to_vec()),
         path => Address::Node(fs::find_socket(call, path)?),
     };
-    let Layer { sockets, by_address } = &call.kernel.net.unix;
+    let Layer { sockets, by_address, .. } = &call.kernel.net.unix;
     let found = *by_address.get(&address).ok_or(Errno::ECONNREFUSED)?;
     if sockets[found].common.kind == kind { Ok(found) } else { Err(Errno::EPROTOTYPE) }
 }
@@ -270,7 +276,7 @@ pub(super) fn connect(call: &mut Call<'_>, key: Key, name: &[u8]) -> Result<(), 
         if server.peer.is_some() && !server.is_connected_to(key) {
             return Err(Errno::EPERM);
         }
-        layer.sockets[key].peer = Some(Peer { key: target, name, pid: 0 });
+        layer.sockets[key].peer = Some(Peer { key: target, name, pid: 0, remote_owner: None });
         return Ok(());
     }
 
@@ -292,6 +298,7 @@ pub(super) fn connect(call: &mut Call<'_>, key: Key, name: &[u8]) -> Result<(), 
     let pid = listener.pid;
     let child = layer.sockets.insert(Socket { name, ..Socket::new(server.common.inherit()) });
     layer.join([(key, call.pid), (child, pid)]);
+    layer.set_remote_owner(key, layer.tunnels.owner_of(target));
     layer.sockets[key].common.wake();
     let server = &mut layer.sockets[target];
     server.listener.as_mut().expect("it listens").waiting.push_back(child);

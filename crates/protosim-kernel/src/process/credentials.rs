@@ -46,6 +46,36 @@ impl Ids {
 pub(crate) struct GrantedIds {
     pub(crate) user: Option<u32>,
     pub(crate) group: Option<u32>,
+    pub(crate) capabilities: Option<FileCapabilities>,
+}
+
+/// The capabilities that `setcap` has given an executable.
+#[derive(Clone, Copy, Debug, Default)]
+pub(crate) struct FileCapabilities {
+    permitted: u64,
+    inheritable: u64,
+    is_effective: bool,
+}
+
+impl FileCapabilities {
+    /// Reads a `vfs_cap_data`: flags, the low halves of both sets, and then their high halves.
+    pub(crate) fn parse(bytes: &[u8]) -> Option<Self> {
+        let words = <[u32; 5]>::from_bytes(bytes.get(..<[u32; 5]>::SIZE)?).map(u64::from);
+        Some(Self {
+            permitted: words[1] | words[3] << 32,
+            inheritable: words[2] | words[4] << 32,
+            is_effective: words[0] & 1 != 0,
+        })
+    }
+
+    const fn granted(self, process: &Capabilities) -> u64 {
+        self.permitted & process.bounding | self.inheritable & process.inheritable
+    }
+
+    /// Linux refuses to start a program that would silently lack a capability that it relies on.
+    pub(super) const fn are_denied_to(self, process: &Credentials) -> bool {
+        self.is_effective && self.permitted & !self.granted(&process.capabilities) != 0
+    }
 }
 
 /// Sets of capabilities, with one bit for each.
@@ -141,16 +171,23 @@ impl Credentials {
             let effective = new.unwrap_or(ids.effective);
             *ids = Ids::new(ids.real, effective, effective);
         }
-        if self.is_elevated() {
+        if self.is_elevated() || granted.capabilities.is_some() {
             self.capabilities.ambient = 0;
         }
 
-        // Files have no capabilities here. So root gets all that it may have, and other users keep
-        // only the ambient ones.
+        // Root gets all that it may have. Other users get the file's, or keep the ambient ones.
+        let file = granted.capabilities.unwrap_or_default();
         let sets = &mut self.capabilities;
-        sets.permitted =
-            if self.user.contains(ROOT) { sets.inheritable | sets.bounding } else { sets.ambient };
-        sets.effective = if self.user.effective == ROOT { sets.permitted } else { sets.ambient };
+        sets.permitted = if self.user.contains(ROOT) {
+            sets.inheritable | sets.bounding
+        } else {
+            sets.ambient | file.granted(sets)
+        };
+        sets.effective = if self.user.effective == ROOT || file.is_effective {
+            sets.permitted
+        } else {
+            sets.ambient
+        };
     }
 }
 

@@ -164,6 +164,10 @@ fn resolve(
         let file = open(call, &path)?;
         let start = fs::read(call, file, SHEBANG_MAX, Some(0))?;
         let Some(line) = start.strip_prefix(b"#!") else {
+            let capabilities = fs::granted_ids(call.kernel, file).capabilities;
+            if capabilities.is_some_and(|wanted| wanted.are_denied_to(call.credentials())) {
+                return Err(Errno::EPERM.into());
+            }
             let program = Elf::read(call, file)?;
             let mut linker = None;
             if let Some(linker_path) = &program.interpreter {

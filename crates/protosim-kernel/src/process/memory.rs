@@ -190,6 +190,9 @@ pub(crate) fn mmap(
         if !matches!(file.object, Object::Node(_)) {
             return Err(Errno::ENODEV.into());
         }
+        if protection & PROT_EXEC != 0 && fs::is_noexec(call.kernel, id) {
+            return Err(Errno::EPERM.into());
+        }
 
         area.backing = fs::map(call, id, offset, may_write)?;
         // A mapping of `/dev/zero` is anonymous.

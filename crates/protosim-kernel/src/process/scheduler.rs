@@ -423,7 +423,9 @@ fn serve(call: &mut Call<'_>) {
     let progress = call.attempt.progress;
     // Copy the registers now, because `execve` and `rt_sigreturn` replace them.
     let Registers(caller) = call.thread().registers;
-    let result = match table::dispatch(call) {
+    let outcome = table::dispatch(call);
+    fs::update_overlapping_mounts(call.kernel, call.platform);
+    let result = match outcome {
         Ok(value) => Ok(value),
         Err(Stop::Failed(error)) => Err(error),
         Err(Stop::Blocked { until, on_signal }) => {

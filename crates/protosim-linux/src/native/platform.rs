@@ -470,6 +470,10 @@ impl Platform for Processes {
         self.files.borrow_mut().file(path)
     }
 
+    fn host_permissions(&mut self, path: &str) -> Option<protosim_kernel::Permissions> {
+        self.files.borrow().permissions(path)
+    }
+
     fn host_directory(&mut self, path: &str) -> Vec<String> {
         self.files.borrow_mut().directory(path)
     }

@@ -7,6 +7,7 @@ use std::path::Path;
 use std::time::SystemTime;
 
 use protosim_kernel::platform::HostFile;
+use protosim_kernel::{Owner, Permissions};
 use tracing::debug;
 use xxhash_rust::xxh3::Xxh3;
 
@@ -46,6 +47,9 @@ impl Version {
 #[derive(Debug)]
 pub(super) struct Entry {
     pub(super) file: Option<HostFile>,
+    pub(super) permissions: Option<Permissions>,
+    /// The same, once a bind mount has shown them to a program.
+    pub(super) shown_permissions: Option<Permissions>,
     /// The version that `file` describes.
     pub(super) version: Option<Version>,
     /// The version at the last check.
@@ -66,6 +70,8 @@ impl Entry {
         let metadata = fs::symlink_metadata(path).ok();
         let version = metadata.as_ref().map(Version::new);
         Self {
+            permissions: metadata.as_ref().map(permissions),
+            shown_permissions: None,
             file: metadata.and_then(|metadata| visible_file(Path::new(path), &metadata, options)),
             version,
             latest: version,
@@ -125,6 +131,9 @@ impl Entry {
                 format!("{} size={size}", if *is_executable { "executable" } else { "file" })
             }
         };
+        if let Some(Permissions { owner, mode }) = self.shown_permissions {
+            text += &format!(" owner={}:{} mode={mode:o}", owner.user, owner.group);
+        }
         // Few commands need hashes, so they are computed late. By then, the contents may be gone.
         if self.is_read && self.hash.is_none() && Version::of(path) == self.version {
             self.hash = hash(path).ok();
@@ -202,4 +211,16 @@ fn inode_and_mode(metadata: &Metadata) -> (u64, u32) {
 #[cfg(not(unix))]
 fn inode_and_mode(_: &Metadata) -> (u64, u32) {
     (0, 0)
+}
+
+#[cfg(unix)]
+fn permissions(metadata: &Metadata) -> Permissions {
+    use std::os::unix::fs::MetadataExt as _;
+    let owner = Owner { user: metadata.uid(), group: metadata.gid() };
+    Permissions { owner, mode: metadata.mode() & 0o7777 }
+}
+
+#[cfg(not(unix))]
+fn permissions(_: &Metadata) -> Permissions {
+    Permissions { owner: Owner::ROOT, mode: 0 }
 }

@@ -25,6 +25,8 @@ pub enum NodeCommand {
     Intervene(Intervention),
     /// The faults stop, so stalls suspend no further thread.
     EndHolds,
+    /// Take a step, because a socket on a shared volume has changed.
+    Wake,
     /// Tell a client's agents which operations to request.
     Work(Work),
     /// Pass a workload's own message to all agents. Each ignores types that it does not know.
@@ -71,6 +73,7 @@ impl Node {
         match command {
             NodeCommand::Reach(goal) => supervisor.goal = supervisor.goal.max(goal),
             NodeCommand::Intervene(what) => supervisor.intervene(kernel, *uptime, what),
+            NodeCommand::Wake => {}
             NodeCommand::EndHolds => kernel.end_holds(),
             NodeCommand::Work(work) => {
                 for agent in &mut self.agents {

@@ -11,10 +11,11 @@ use std::sync::Arc;
 
 use protosim_diagnostic::Diagnostic;
 use protosim_engine::engine::{Mutation, NodeIndex, NodeSet, Seed, Span};
-use protosim_kernel::{self as kernel, Core, SharedChange, Storage};
+use protosim_kernel::{self as kernel, Core, Storage};
 use protosim_linux::Host;
 
-use crate::config::{Config, MachineConfig};
+use super::volumes::VolumeChange;
+use crate::config::{Config, Date, MachineConfig};
 use crate::dns::Zone;
 use crate::machine::provision;
 use crate::scenario::Keeps;
@@ -27,6 +28,8 @@ pub(crate) struct RunContext {
     pub(crate) config: Arc<Config>,
     /// The number of machines that take part.
     pub(crate) nodes: u8,
+    /// The day on which the cluster has booted.
+    pub(crate) date: Date,
     /// How long the machines have run before this world.
     pub(crate) age: Span,
     /// Whether each segment with data travels in two parts.
@@ -48,7 +51,7 @@ pub(crate) struct RunContext {
     /// The records and the active faults of the name server.
     pub(crate) zone: RefCell<Zone>,
     /// For each machine with a shared volume, the changes of the others that it has not seen yet.
-    pub(crate) unseen: RefCell<BTreeMap<NodeIndex, Vec<SharedChange>>>,
+    pub(crate) unseen: RefCell<BTreeMap<NodeIndex, Vec<VolumeChange>>>,
 }
 
 impl RunContext {
@@ -61,6 +64,7 @@ impl RunContext {
             host: Rc::clone(host),
             config: Arc::clone(config),
             nodes: config.names.servers + config.names.clients,
+            date: Date::default(),
             age: Span::ZERO,
             splits_segments: false,
             keeps: Keeps::default(),

@@ -14,6 +14,7 @@ mod context;
 mod kernel_events;
 mod network;
 mod step;
+mod volumes;
 
 use std::any::Any;
 use std::cell::RefCell;

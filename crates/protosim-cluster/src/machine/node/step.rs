@@ -8,9 +8,7 @@
 //! for which the scenario waits.
 
 use protosim_engine::engine::process::{Context, Input, MessageInfo, Process};
-use protosim_engine::engine::{
-    Boot, Incarnation, Intervention, LocalTime, Mutation, NodeIndex, Span,
-};
+use protosim_engine::engine::{Boot, Incarnation, Intervention, LocalTime, Mutation, Span};
 use protosim_kernel::{Clocks, Packet};
 
 use super::{Blueprint, Message, Node, NodeCommand};
@@ -110,7 +108,7 @@ impl Process for Node {
         self.crash_point = None;
         self.has_replied = false;
         self.machine.supervisor.encountered.clear();
-        self.share_volumes(context.node());
+        self.sync_volumes(context);
 
         self.deliver_local_replies();
         if let Input::Message { message, .. } = input {
@@ -126,7 +124,7 @@ impl Process for Node {
         self.expire_sanitizer_reports(self.machine.uptime);
         self.run_programs(context);
 
-        self.share_volumes(context.node());
+        self.sync_volumes(context);
         self.screen.get_mut().extend(self.machine.kernel.take_screen());
         context.digest(self.machine.kernel.hash());
     }
@@ -157,7 +155,8 @@ impl Process for Node {
 impl Node {
     fn set_clocks(&mut self, now: LocalTime, context: &Context<'_, Self>) {
         let monotonic = self.uptime_at_boot + now.since(self.booted_at).as_ns();
-        let realtime = context.wall().plus(self.run_context.age).as_ns().min(WALL_MAX);
+        let wall = self.run_context.date.shift(context.wall());
+        let realtime = wall.plus(self.run_context.age).as_ns().min(WALL_MAX);
         self.machine.kernel.set_clocks(Clocks { monotonic, realtime });
         self.machine.now = now.since(self.began).as_ns();
         self.machine.uptime = monotonic;
@@ -210,20 +209,5 @@ impl Node {
             has_work |= agent.poll(&mut self.machine);
         }
         has_work
-    }
-
-    /// Passes on its changes of shared volumes, and applies those of the other machines.
-    pub(crate) fn share_volumes(&mut self, own: NodeIndex) {
-        let kernel = &mut self.machine.kernel;
-        let published = kernel.take_shared_changes();
-        for (node, unseen) in &mut *self.run_context.unseen.borrow_mut() {
-            if *node == own {
-                for change in unseen.drain(..) {
-                    kernel.apply_shared_change(&change);
-                }
-            } else {
-                unseen.extend_from_slice(&published);
-            }
-        }
     }
 }

@@ -85,7 +85,7 @@ pub fn run(
         // The moment of decision: a sentence, and the curve.
         "decision": decision.as_ref().map(|decision| (decision.sentence(), decision)),
         // The wall time at which the first node boots, in milliseconds since 1970.
-        "epoch_ms": EPOCH.as_ns() / 1_000_000,
+        "epoch_ms": outcome.programs.as_ref().and_then(|programs| programs.booted_at).unwrap_or(EPOCH).as_ns() / 1_000_000,
         "commands": context.commands().collect::<Vec<_>>(),
         "servers": names.servers,
         // The names of the lanes: servers first, then clients.

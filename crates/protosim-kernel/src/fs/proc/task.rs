@@ -4,7 +4,7 @@
 //! [`procfs`] generates the files that need the private state of a process, such as `stat` and
 //! `maps`.
 
-use super::{Entry, MOUNTINFO, MOUNTS, link, numbers};
+use super::{Entry, link, mountinfo, mounts, numbers};
 use crate::abi::*;
 use crate::config::Owner;
 use crate::descriptors::Object;
@@ -85,8 +85,8 @@ impl Vfs<'_> {
     pub(super) fn task_text(&mut self, path: &TaskPath<'_>) -> Option<Vec<u8>> {
         match path.names[..] {
             ["cgroup"] => Some("0::/\n".into()),
-            ["mounts"] => Some(MOUNTS.into()),
-            ["mountinfo"] => Some(MOUNTINFO.into()),
+            ["mounts"] => Some(mounts(self.kernel).into()),
+            ["mountinfo"] => Some(mountinfo(self.kernel).into()),
             ["fdinfo", number] if self.kernel.tasks.is_alive(path.pid) => {
                 self.descriptor_text(path.pid, number.parse().ok()?).map(Into::into)
             }

@@ -443,6 +443,10 @@ impl Platform for Memoized {
         self.processes.host_file(path)
     }
 
+    fn host_permissions(&mut self, path: &str) -> Option<protosim_kernel::Permissions> {
+        self.processes.host_permissions(path)
+    }
+
     fn host_directory(&mut self, path: &str) -> Vec<String> {
         self.processes.host_directory(path)
     }

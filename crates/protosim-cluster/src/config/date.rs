@@ -1,0 +1,79 @@
+//! The day on which a cluster boots. It is an input of each run, so it never follows the real clock.
+
+use std::fmt;
+use std::time::{Duration, UNIX_EPOCH};
+
+use protosim_engine::engine::clock::EPOCH;
+use protosim_engine::engine::{Span, WallTime};
+use schemars::JsonSchema;
+use serde::{Deserialize, Serialize};
+
+/// What TLS libraries say about a certificate from the future.
+const NOT_YET_VALID: [&str; 4] = ["not yet valid", "not valid yet", "NotYetValid", "NotValidYet"];
+
+/// A day from 2000 to 2099, as `YYYY-MM-DD`. It begins at midnight UTC.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
+#[serde(try_from = "String", into = "String")]
+pub struct Date {
+    since_1970: Span,
+}
+
+impl Default for Date {
+    fn default() -> Self {
+        Self { since_1970: Span::from_ns(EPOCH.as_ns()) }
+    }
+}
+
+impl Date {
+    /// Moves a reading of the engine's wall clock, which begins on the default day, to this one.
+    pub(crate) fn shift(self, wall: WallTime) -> WallTime {
+        wall.plus(self.since_1970).minus(Self::default().since_1970)
+    }
+
+    /// Advice for a failure whose text shows that this day is too early.
+    pub(crate) fn hint(self, text: &str) -> Option<String> {
+        if !NOT_YET_VALID.iter().any(|phrase| text.contains(phrase)) {
+            return None;
+        }
+        Some(format!(
+            "\n\nThe cluster boots on {self}. For a newer certificate, set a later `date` in \
+             protosim.toml."
+        ))
+    }
+}
+
+impl TryFrom<String> for Date {
+    type Error = &'static str;
+
+    fn try_from(text: String) -> Result<Self, Self::Error> {
+        const INVALID: &str = "expected a day from 2000 to 2099, such as \"2027-03-31\"";
+        if !text.starts_with("20") {
+            return Err(INVALID);
+        }
+        let time = humantime::parse_rfc3339(&format!("{text}T00:00:00Z")).map_err(|_| INVALID)?;
+        let since_1970 = time.duration_since(UNIX_EPOCH).map_err(|_| INVALID)?;
+        Ok(Self { since_1970: Span::from_secs(since_1970.as_secs()) })
+    }
+}
+
+impl fmt::Display for Date {
+    fn fmt(&self, formatter: &mut fmt::Formatter<'_>) -> fmt::Result {
+        let time = UNIX_EPOCH + Duration::from_nanos(self.since_1970.as_ns());
+        let text = humantime::format_rfc3339_seconds(time).to_string();
+        formatter.write_str(text.split('T').next().unwrap_or_default())
+    }
+}
+
+impl From<Date> for String {
+    fn from(date: Date) -> Self {
+        date.to_string()
+    }
+}
+
+/// The first day on which all certificates that exist now are valid, for a new `protosim.toml`.
+#[must_use]
+pub fn tomorrow() -> String {
+    const DAY: u64 = 24 * 60 * 60;
+    let today = UNIX_EPOCH.elapsed().unwrap_or_default().as_secs() / DAY;
+    Date { since_1970: Span::from_secs((today + 1) * DAY) }.to_string()
+}
