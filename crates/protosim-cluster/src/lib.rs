@@ -44,6 +44,7 @@
 //! The small modules: `dns` is the name server, `packet_text` describes payloads for reports, and
 //! `syscall_log` helps to find where two runs of one scenario diverge.
 
+mod bridges;
 mod cluster;
 pub mod config;
 mod dns;

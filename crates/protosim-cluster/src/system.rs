@@ -228,6 +228,15 @@ fn protected_target(config: &Config, fault: &Fault) -> Option<String> {
         return Some(format!("`{}` belongs to the simulator, and never fails", reliable.name));
     }
 
+    if let Fault::Terminate { node, recreate: true } = fault {
+        let mut targets = config.names.possible(node)?.iter().filter_map(machine);
+        let name = &targets.find(|machine| !machine.is_deployed())?.name;
+        return Some(format!(
+            "`{name}` cannot be recreated: that needs a Compose service without `trusted`, \
+             `setup` and `overlap`"
+        ));
+    }
+
     let kind = FaultKind::of(fault)?;
     let possible = fault.selectors().into_iter().filter_map(|word| config.names.possible(word));
     let mut targets = possible.flat_map(NodeSet::iter).filter_map(machine);

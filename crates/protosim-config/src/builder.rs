@@ -219,7 +219,7 @@ impl<'a> Builder<'a> {
             files.push((path.display().to_string(), contents.fill(&values)?));
         }
 
-        let base = machine.container.map(|definition| definition.base(machine.name, &environment));
+        let base = machine.container.map(|definition| definition.base(&environment));
         Ok(Scope {
             values,
             environment,

@@ -7,12 +7,12 @@
 //! gets a `Definition`: its service merged with its image. A workload, such as a test suite, can
 //! claim a service for its clients instead.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 use std::io::{self, Write as _};
 use std::path::Path;
 use std::sync::Arc;
 
-use protosim_cluster::config::{Flags, MACHINES_MAX};
+use protosim_cluster::config::{Endpoint, Flags, MACHINES_MAX};
 use protosim_containers::compose::{Condition, Options, Project, Service, Variables};
 use protosim_containers::image::{Image, Request, Store};
 use protosim_diagnostic::Diagnostic;
@@ -73,6 +73,22 @@ fn with_entrypoint(service: &Service, entrypoint: Option<&Text>) -> Result<Servi
         return line.refuse("the entrypoint has an unclosed quote");
     };
     Ok(Service { entrypoint: Some(words), command: None, ..service.clone() })
+}
+
+/// The interfaces of the service `name`.
+fn endpoints(project: &Project, name: &str, service: &Service) -> Vec<Endpoint> {
+    let all = project.services.iter().flat_map(|(_, other)| other.networks.values());
+    let networks: BTreeSet<_> = all.map(|membership| &membership.network).collect();
+    let mut endpoints = Vec::new();
+    for (subnet, network) in (0..=u8::MAX).zip(networks) {
+        if let Some(own) = service.networks.values().find(|own| own.network == *network) {
+            // The service's other names are valid in all of its networks.
+            let scoped = own.aliases.difference(&service.aliases).filter(|alias| *alias != name);
+            let aliases = scoped.map(|alias| alias.to_lowercase()).collect();
+            endpoints.push(Endpoint { network: network.to_lowercase(), subnet, aliases });
+        }
+    }
+    endpoints
 }
 
 /// Gets each image once.
@@ -240,7 +256,9 @@ impl Manifest {
                 && let Some(usage) = workload.table.service()
             {
                 let own = with_entrypoint(service, usage.entrypoint).map_err(images.locate)?;
-                workload.clients.container = Some(images.define(CLIENTS, own, image)?);
+                let mut definition = images.define(CLIENTS, own, image)?;
+                definition.settings.endpoints = endpoints(project, name, service);
+                workload.clients.container = Some(definition);
                 if service.replicas == 0 || usage.replaces_server {
                     continue;
                 }
@@ -252,6 +270,7 @@ impl Manifest {
                     .hint("add a `healthcheck`, or replace `service_healthy` by `service_started`");
                 return Err(service.place.clone().unwrap_or_default().locate(error));
             }
+            definition.settings.endpoints = endpoints(project, name, service);
             definition.settings.is_one_shot = is_awaited(project, name, Condition::Completed);
             definition.settings.health.is_awaited = is_awaited(project, name, Condition::Healthy);
             definition.service.aliases.insert(name.clone());

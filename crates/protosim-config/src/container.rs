@@ -17,12 +17,15 @@ use protosim_kernel::{
 
 use crate::lookup::{Environment, program_in_image};
 
+/// Without it, the last lines of a Python program would be missing from reports.
+const UNBUFFERED: &str = "PYTHONUNBUFFERED";
+
 /// The environment that an image and a service add to.
 const ENVIRONMENT: [(&str, &str); 4] = [
     ("ANTITHESIS_OUTPUT_DIR", "/dev/antithesis"),
     ("ANTITHESIS_SDK_LOCAL_OUTPUT", "/dev/assertions"),
     ("PATH", "/usr/local/sbin:/usr/local/bin:/usr/sbin:/usr/bin:/sbin:/bin"),
-    ("PYTHONUNBUFFERED", "1"),
+    (UNBUFFERED, "1"),
 ];
 
 /// Linux's capabilities and resource limits, each in the order of their numbers.
@@ -66,6 +69,8 @@ impl Definition {
             [check.interval, check.timeout, check.start_period].map(Span::from_ns);
         let health = Health {
             delay: if period.is_zero() { interval } else { Span::from_ns(check.start_interval) },
+            interval,
+            retries: check.retries,
             timeout,
             is_awaited: false,
             limit: period.plus(interval.times(check.retries)),
@@ -78,9 +83,10 @@ impl Definition {
         let settings = Container {
             image: root(&image),
             is_read_only: service.is_read_only,
-            hostname: String::new(),
+            name: String::new(),
+            hostname: None,
             hosts: Vec::new(),
-            networks: service.networks.clone(),
+            endpoints: Vec::new(),
             ports: exposed.chain(service.ports.clone()).collect(),
             after_start: NodeSet::EMPTY,
             is_one_shot: false,
@@ -89,6 +95,8 @@ impl Definition {
             stop_signal: stop_signal.map_or(Ok(Signal::TERM), |name| signal(name))?,
             has_init: service.has_init,
             keeps_input: service.keeps_input,
+            has_tty: service.has_tty,
+            unbuffers_python: !service.has_tty && !is_set(UNBUFFERED, &service, &image),
             unenforced: service.unenforced.clone(),
         };
         let command = command(&service, &image)?;
@@ -101,15 +109,23 @@ impl Definition {
             let address = if address == "host-gateway" { gateway } else { address.parse().ok()? };
             Some((name.clone(), address))
         });
-        let hostname = self.service.hostname.as_deref().unwrap_or(name).to_owned();
-        Container { hostname, hosts: hosts.collect(), ..self.settings.clone() }
+        let mut hostname = self.service.hostname.clone();
+        // A machine of `protosim.toml` keeps its name, even if it has an image.
+        if self.settings.endpoints.is_empty() {
+            hostname = Some(name.to_owned());
+        }
+        Container {
+            name: name.to_owned(),
+            hostname,
+            hosts: hosts.collect(),
+            ..self.settings.clone()
+        }
     }
 
-    /// What all programs of that container start with, apart from their arguments.
-    pub(crate) fn base(&self, name: &str, overrides: &Environment) -> Command {
-        let hostname = self.service.hostname.as_deref().unwrap_or(name);
-        let mut all = Environment::from([("HOSTNAME".to_owned(), hostname.to_owned())]);
-        all.extend(self.command.environment.iter().cloned().chain(overrides.clone()));
+    /// What all programs of a container start with, apart from their arguments and `HOSTNAME`.
+    pub(crate) fn base(&self, overrides: &Environment) -> Command {
+        let all: Environment =
+            self.command.environment.iter().cloned().chain(overrides.clone()).collect();
         Command { environment: all.into_iter().collect(), ..self.command.clone() }
     }
 
@@ -205,6 +221,12 @@ fn command(service: &Service, image: &Image) -> Result<Command, Diagnostic> {
         },
         ..Command::default()
     })
+}
+
+/// Whether the service or its image decides about a variable.
+fn is_set(variable: &str, service: &Service, image: &Image) -> bool {
+    let mut of_image = image.settings.env.iter().flatten().filter_map(|text| text.split_once('='));
+    service.environment.contains_key(variable) || of_image.any(|(name, _)| name == variable)
 }
 
 /// The index of `name` in a list of words.

@@ -8,6 +8,7 @@
 use std::collections::BTreeMap;
 
 use protosim_cluster::config::{Config, Dns, FaultKind, FaultMix, Faults, MACHINES_MAX};
+use protosim_containers::compose::MountSource;
 use protosim_diagnostic::Diagnostic;
 use protosim_engine::engine::{NodeIndex, Span};
 use protosim_engine::scenario::Profile;
@@ -121,6 +122,8 @@ impl FaultsTable {
             &[Outage, Pause, Terminate, Partition, Packets]
         } else if is_one_shot {
             &[]
+        } else if table.trusted && survives_restart(server) {
+            &[Outage, Pause, Terminate, Partition, Packets]
         } else if table.trusted {
             &[Outage, Pause, Partition, Packets]
         } else {
@@ -138,7 +141,7 @@ impl FaultsTable {
             return Vec::new();
         }
         let mut spared = vec![Kill, PowerLoss, Upgrade, Disk, BitRot];
-        if server.table.mock.is_none() {
+        if server.table.mock.is_none() && !survives_restart(server) {
             spared.push(Terminate);
         }
         if let Some(wanted) = self.machines.get(server.group) {
@@ -165,6 +168,15 @@ impl FaultsTable {
         }
         Ok(())
     }
+}
+
+/// Whether a trusted server can restart in good order. Only an image says how to stop its program,
+/// and a `tmpfs` often holds the files of a test database.
+fn survives_restart(server: &Server<'_>) -> bool {
+    let Some(definition) = &server.table.container else { return false };
+    let mut mounts = definition.service.mounts.iter();
+    !mounts
+        .any(|(path, mount)| matches!(mount.source, MountSource::Memory(_)) && path != "/dev/shm")
 }
 
 /// A key, unless it is absent, zero or `false`.

@@ -215,9 +215,11 @@ fn apply_service(
         };
         machine.run = vec![Arc::new(main)];
     }
-    if machine.ready.probe.is_none()
-        && let Some(words) = &definition.health_check
-    {
+    let container = Arc::make_mut(machine.container.as_mut().expect("it has an image"));
+    if machine.ready.probe.is_some() {
+        // The command in `ready` replaces the health check, and is not meant to be repeated.
+        container.health.interval = Span::ZERO;
+    } else if let Some(words) = &definition.health_check {
         machine.ready.probe = Some(Arc::new(program_in_image(base, words.clone())));
     }
     if server.table.grace.is_none()
@@ -226,10 +228,13 @@ fn apply_service(
         machine.grace = Some(Span::from_ns(period));
     }
 
-    // Compose also names each container `PROJECT-SERVICE-NUMBER`.
-    let numbered =
-        definition.prefix.as_ref().map(|prefix| format!("{prefix}-{}", server.index + 1));
-    for alias in definition.service.aliases.iter().chain(&numbered) {
+    if let Some(name) = &definition.service.container_name {
+        container.name.clone_from(name);
+    } else if let Some(prefix) = &definition.prefix {
+        container.name = format!("{prefix}-{}", server.index + 1);
+    }
+    let scoped = container.endpoints.iter().flat_map(|endpoint| &endpoint.aliases);
+    for alias in definition.service.aliases.iter().chain(scoped).chain([&container.name]) {
         let alias = alias.to_lowercase();
         if alias != machine.name && !machine.aliases.contains(&alias) {
             machine.aliases.push(alias);

@@ -93,6 +93,7 @@ pub fn fault(fault: &Fault, affected: NodeSet, names: NodeNames) -> String {
                 name.as_deref().unwrap_or("all names")
             )
         }
+        Fault::Terminate { recreate: true, .. } => format!("terminate and recreate {affected}"),
         Fault::MoveName { name, .. } => format!("move-name {name} to {affected}"),
         Fault::Sleep { .. } => format!("sleep {affected}, whose monotonic clock stands still"),
         Fault::Stall { .. } => stall(fault, &affected),

@@ -95,7 +95,7 @@ impl<'a> Graph<'a> {
         if address.is_loopback() {
             return Some(&self.machines[node.process.machine]);
         }
-        self.machines.iter().find(|machine| machine.address == address)
+        self.machines.iter().find(|machine| machine.addresses.iter().any(|own| *own == address))
     }
 
     /// Whether a thread waits on a half-open connection: one that its peer no longer has.

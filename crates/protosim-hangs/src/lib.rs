@@ -33,8 +33,8 @@ pub struct Subject<'a> {
     pub name: &'a str,
     /// The name that it shares with its replicas.
     pub group: &'a str,
-    /// Its address in the cluster.
-    pub address: Ipv4Addr,
+    /// The addresses under which its peers see it.
+    pub addresses: Vec<Ipv4Addr>,
     /// Whether its threads can explain the failure. If not, it only counts as a network peer.
     pub is_suspect: bool,
     /// The programs for which the test is waiting.

@@ -11,8 +11,14 @@ use crate::fs::Source;
 pub struct Config {
     /// The host name.
     pub name: String,
-    /// The address of the one network interface, in a network with a prefix of 24 bits.
+    /// The address that identifies the machine in its cluster. It never changes.
     pub address: Ipv4Addr,
+    /// The addresses of `eth0`, `eth1` and so on, at least one. Each network has a prefix of 24 bits.
+    pub interfaces: Vec<Ipv4Addr>,
+    /// The next hop of the default route, in the network of `eth0`.
+    pub gateway: Ipv4Addr,
+    /// An address of each network that lies behind the gateway. All others are unreachable.
+    pub routed: Vec<Ipv4Addr>,
     /// The names in `/etc/hosts`.
     pub hosts: Vec<(String, Ipv4Addr)>,
     /// The server in `/etc/resolv.conf`, which resolvers ask for all other names.
@@ -36,9 +42,13 @@ impl Config {
     pub fn new(name: &str, address: Ipv4Addr) -> Self {
         let hosts = vec![(name.to_owned(), address)];
         let name = name.to_owned();
+        let [a, b, c, _] = address.octets();
         Self {
             name,
             address,
+            interfaces: vec![address],
+            gateway: Ipv4Addr::new(a, b, c, 254),
+            routed: Vec::new(),
             hosts,
             name_server: Ipv4Addr::LOCALHOST,
             visible: Vec::new(),
@@ -62,10 +72,26 @@ pub struct Command {
     pub directory: String,
     /// The rows and columns of the user's terminal, if that replaces the standard streams.
     pub terminal: Option<[u16; 2]>,
+    /// Whether its standard streams are a terminal without a user, as with `docker run --tty`.
+    pub has_tty: bool,
+    /// Whether it starts a container.
+    pub namespace: PidNamespace,
     /// The user that the program runs as.
     pub user: User,
     /// The limits that differ from the default: the `RLIMIT_` number, and the soft and hard limit.
     pub limits: Vec<(usize, [u64; 2])>,
+}
+
+/// The place of a command among the processes of its machine. See `pid_namespaces(7)`.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
+pub enum PidNamespace {
+    /// It gets the next process ID.
+    #[default]
+    Existing,
+    /// Process IDs start over, and it is process 1.
+    New,
+    /// Process IDs start over. A built-in process 1 reaps orphans, and forwards signals to it.
+    NewWithInit,
 }
 
 /// A user ID and a group ID.

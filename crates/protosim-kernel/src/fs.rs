@@ -13,7 +13,7 @@
 //!   files that differ between two machines, and `footprint` the pages that programs depend on.
 //! - Where files come from: `layout` builds the first tree, `host` reads the real computer,
 //!   `overlay` copies container images lazily from a `source`, `mount` and `sharing` add volumes,
-//!   and `proc` and `mount_table` generate files.
+//!   and `proc` and `mount_table` generate files. `layer` resets the files of a container.
 //! - Syscalls on names and metadata: `path`, `open`, `names`, `status`, `permissions`, `xattr` and
 //!   `inotify`.
 //! - Syscalls on contents: `data`, `mapping`, `aio`, `locks` and `seals`.
@@ -30,6 +30,7 @@ mod host;
 mod image;
 pub(crate) mod inotify;
 mod journal;
+pub(crate) mod layer;
 mod layout;
 mod locks;
 mod mapping;
@@ -102,6 +103,7 @@ use tree::Ino;
 pub(crate) struct FileSystem {
     /// The machine's own inodes.
     tree: tree::Tree,
+    pristine: layer::Pristine,
     pub(crate) disk: disk::Disk,
     /// Syncs in progress, and the files that await write-back.
     syncs: sync::Syncs,
@@ -128,6 +130,7 @@ impl FileSystem {
         Self {
             last_built_in: tree.last(),
             tree,
+            pristine: layer::Pristine::default(),
             disk: disk::Disk::default(),
             syncs: sync::Syncs::default(),
             aio: aio::Aio::default(),

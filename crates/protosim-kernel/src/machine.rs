@@ -181,6 +181,7 @@ impl Machine {
     pub fn kill(&mut self, job: Job) {
         self.kernel.tasks.warm_starts.remove(&job);
         for pid in self.kernel.tasks.of_job(job) {
+            self.kernel.tasks.disown(pid);
             exit::end_process(
                 &mut self.kernel,
                 &mut *self.platform,

@@ -8,8 +8,9 @@
 //!
 //! - Running: `scheduler` is the main loop, and picks from the `run_queue`, which `audit` checks.
 //!   `futex` and `time` put threads to sleep.
-//! - Life cycle: `fork`, `exec` with the loader `elf`, `exit`, `groups` and `pidfd`. `linking` and
-//!   `warm_start` make the starts of a program equal, so that the platform can skip them.
+//! - Life cycle: `fork`, `exec` with the loader `elf`, `exit`, `ids`, `groups` and `pidfd`.
+//!   `linking` and `warm_start` make the starts of a program equal, so that the platform can skip
+//!   them.
 //! - Memory: `memory` has the syscalls, `address_space` the table of mappings, and `segments`
 //!   System V shared memory.
 //! - Signals: `signal` queues them, `delivery` acts on them, and `signal_calls` has the syscalls.
@@ -37,6 +38,7 @@ pub(crate) mod futex;
 pub(crate) mod groups;
 pub(crate) mod holds;
 pub(crate) mod identity;
+mod ids;
 pub(crate) mod inspection;
 pub(crate) mod interleaving;
 pub(crate) mod limits;
@@ -97,7 +99,7 @@ use crate::wait_queues::Channel;
 /// A process or thread ID. The main thread has the ID of its process.
 pub(crate) type Pid = u32;
 
-/// The parent of the first process of a job, and of orphans. It belongs to root, and never runs.
+/// The parent of orphans. Unless it is a container's command, it belongs to root and never runs.
 pub(crate) const INIT: Pid = 1;
 
 #[derive(Clone, Debug)]
@@ -126,6 +128,8 @@ pub(crate) struct Process {
     pub(crate) session: Pid,
     /// Whether it is the first process of its job, whose exit is reported to the simulator.
     leads_job: bool,
+    /// Whether it is process 1, which ignores the signals that it does not handle.
+    is_init: bool,
     /// The thread that waits in `vfork` until this process calls `execve` or ends.
     vfork_parent: Option<Pid>,
     /// The signal that its parent gets when it ends.
@@ -271,8 +275,10 @@ pub(crate) struct Tasks {
     spaces: BTreeMap<Space, AddressSpace>,
     /// System V shared memory.
     segments: Segments,
-    /// The number of threads and processes ever created.
+    /// The number of threads and processes that were created in this PID namespace.
     created: u32,
+    /// The job that has created the current PID namespace.
+    container: Option<Job>,
     /// The threads that wait on futexes.
     futex_queues: BTreeMap<Waiter, Pid>,
     /// The jobs that are in a warm start.
@@ -365,14 +371,5 @@ impl Tasks {
 
     pub(crate) fn spaces(&self) -> impl Iterator<Item = Space> {
         self.spaces.keys().copied()
-    }
-
-    /// Allocates an ID. IDs are not reused until a power loss.
-    const fn new_pid(&mut self) -> Pid {
-        // Low IDs belong to the system on a real machine too.
-        const FIRST_PID: Pid = 100;
-        let pid = FIRST_PID + self.created;
-        self.created += 1;
-        pid
     }
 }

@@ -20,7 +20,9 @@ pub(crate) use self::requests::ioctl;
 use crate::abi::*;
 use crate::call::{Call, OnSignal, Outcome, Stop};
 use crate::clock::{MILLISECOND, Nanos};
-use crate::descriptors::{FileId, Object};
+use crate::console::{self, Console};
+use crate::descriptors::{self, FileId, Object};
+use crate::event::{Job, Stream};
 use crate::kernel::Kernel;
 use crate::poll::{ERR, HUP, IN, OUT, Readiness, when, would_block};
 use crate::process::{Pid, Signal};
@@ -91,6 +93,8 @@ struct Terminal {
     edges: u64,
     /// Whether the user of the simulator is the master.
     is_users: bool,
+    /// The job whose log gets the output, if the container engine is the master.
+    log: Option<Job>,
     /// The latest read or poll. It is a `Cell` because polling has only shared access.
     reader: Cell<Option<Reader>>,
 }
@@ -130,11 +134,29 @@ impl Terminals {
             last_input: 0,
             edges: 0,
             is_users: false,
+            log: None,
             reader: Cell::default(),
         };
         self.by_index.insert(index, terminal);
         Some(index)
     }
+}
+
+/// Creates a terminal whose master is the simulator. The caller has no descriptors yet, so it gets
+/// the slave as 0, 1 and 2.
+fn attach(call: &mut Call<'_>, configure: impl FnOnce(&mut Terminal)) -> Outcome {
+    let index = call.kernel.terminals.create().ok_or(Errno::ENOSPC)?;
+    let terminal = End { index, is_master: true }.terminal(call.kernel);
+    terminal.is_locked = false;
+    configure(terminal);
+    let input = open(call, Device::Slave(index), O_RDWR)?;
+    descriptors::dup(call, input, 0, false)?;
+    descriptors::dup(call, input, 0, false)
+}
+
+/// Gives a new job a terminal on which nobody types, and whose output is the job's log.
+pub(crate) fn attach_log(call: &mut Call<'_>, job: Job) -> Outcome {
+    attach(call, |terminal| terminal.log = Some(job))
 }
 
 pub(crate) fn open(call: &mut Call<'_>, device: Device, flags: u32) -> Outcome {
@@ -170,7 +192,7 @@ pub(crate) fn close(kernel: &mut Kernel, end: End) {
     {
         *slaves -= 1;
     }
-    if terminal.is_hung_up && terminal.slaves.unwrap_or(0) == 0 {
+    if (terminal.is_hung_up || terminal.log.is_some()) && terminal.slaves.unwrap_or(0) == 0 {
         kernel.terminals.by_index.remove(&end.index);
     }
 }
@@ -239,6 +261,10 @@ pub(crate) fn write(call: &mut Call<'_>, id: FileId, end: End, bytes: &[u8]) -> 
     }
     if terminal.discipline.has(TOSTOP) && !end.is_master {
         control::require_foreground(call, end, Signal::TTOU)?;
+    }
+    if let Some(job) = end.terminal(call.kernel).log {
+        let log = Console::Output(job, Stream::Stdout);
+        return Ok(console::write(call.kernel, call.tid, log, bytes));
     }
 
     let now = call.kernel.now();

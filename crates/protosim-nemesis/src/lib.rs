@@ -12,9 +12,11 @@
 //!
 //! `standard` draws a whole scenario, with the building blocks of `plan` and the request rhythm of
 //! `pacing`. The faults come from `patterns` for databases, `operations` for applications, `code`
-//! at code locations, `dns`, `delays` for flaky tests, and `schedules` for the order of threads.
+//! at code locations, `containers`, `dns`, `delays` for flaky tests, and `schedules` for the order
+//! of threads.
 
 mod code;
+mod containers;
 mod delays;
 mod dns;
 mod named;

@@ -79,7 +79,7 @@ impl Plan<'_> {
         let coin = stream.chance_ppm(EVEN_PPM);
         Some(match kind {
             FaultKind::Kill => Fault::Kill { node },
-            FaultKind::Terminate => Fault::Terminate { node },
+            FaultKind::Terminate => Fault::terminate(node),
             FaultKind::PowerLoss => Fault::PowerLoss { nodes: node },
             FaultKind::Upgrade => Fault::Upgrade { node },
             FaultKind::Pause => Fault::Pause { node },

@@ -85,7 +85,7 @@ impl Plan<'_> {
         let upgrades = !own.upgrade.is_empty() && own.faults.contains(&FaultKind::Upgrade);
         let fault = |node| {
             let node = names.name(node);
-            if upgrades { Fault::Upgrade { node } } else { Fault::Terminate { node } }
+            if upgrades { Fault::Upgrade { node } } else { Fault::terminate(node) }
         };
         if own.is_trusted {
             let span = self.length();
@@ -160,7 +160,7 @@ impl Plan<'_> {
         let pause = Fault::Pause { node: self.names.name(slow) };
         let step = self.at_work(slow, WorldEventName::Delivered, pause);
         self.add(step, span, "a machine stands still");
-        let restart = Step::after(Span::ZERO, Fault::Terminate { node: self.names.name(peer) });
+        let restart = Step::after(Span::ZERO, Fault::terminate(self.names.name(peer)));
         self.add(restart, Span::from_ms(10), "another one restarts meanwhile");
     }
 

@@ -219,7 +219,7 @@ impl Plan<'_> {
         let mut ways = vec![
             (4, Fault::PowerLoss { nodes: node.clone() }),
             (3, Fault::Kill { node: node.clone() }),
-            (2, Fault::Terminate { node: node.clone() }),
+            (2, Fault::terminate(node.clone())),
         ];
         ways.retain(|(_, fault)| !self.allowed(fault).is_empty());
         if ways.is_empty() {

@@ -133,8 +133,8 @@ fn scenario(config: &Config, seed: Seed, overrides: &Overrides) -> Scenario {
     }
 }
 
-/// Adds the faults that no mix has: the featured kind, DNS faults and delays. Returns the new links
-/// and the new length of the run.
+/// Adds the faults that no mix has: the featured kind, those of DNS and of containers, and delays.
+/// Returns the new links and the new length of the run.
 fn add_last_faults(
     plan: &mut Plan<'_>,
     section: &mut Section,
@@ -147,6 +147,7 @@ fn add_last_faults(
         plan.feature(kind, NodeIndex::first(plan.names.servers));
     }
     let duration = duration.max(plan.dns(featured));
+    plan.containers(seed);
     let Some(delayed) = plan.delays(seed, duration) else { return (links, duration) };
     section.set_drawn(Drawn::Delays);
     delayed

@@ -1,5 +1,5 @@
 services:
-  db: {image: busybox, init: true, expose: [80], command: httpd -f}
+  db: {image: busybox, init: true, ports: ["8080:80"], command: httpd -f}
   worker:
     image: busybox
     init: true

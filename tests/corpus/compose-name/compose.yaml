@@ -2,7 +2,7 @@ services:
   db:
     image: busybox
     init: true
-    expose: [80]
+    ports: ["8080:80"]
     command: httpd -f
   worker:
     image: python:3-slim

@@ -30,9 +30,10 @@ networks: {other: }";
     Project::compose(services, "").run_calm_with_logs().has_in_order(&[
         "db up",
         "migrate 0::/",
-        "database: 10.0.0.2",
-        "shop-db-1: 10.0.0.2",
-        "w: 10.0.0.5 w 10.0.0.6 w",
+        "database: 172.18.0.",
+        "shop-db-1: 172.18.0.",
+        "w: 172.18.0.",
+        " w 172.18.0.",
         "hidden:\n",
         "not simulated: `mem_limit`",
     ]);

@@ -27,6 +27,7 @@ mod images;
 mod init;
 mod interruptions;
 mod jobs;
+mod life_cycle;
 mod maelstrom;
 mod only_faults;
 mod places;

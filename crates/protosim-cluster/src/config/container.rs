@@ -7,6 +7,7 @@ use std::collections::BTreeSet;
 use std::net::Ipv4Addr;
 
 use protosim_containers::compose::{Port, Restart};
+use protosim_engine::engine::process::identity_of_text;
 use protosim_engine::engine::{NodeSet, Span};
 use protosim_kernel::{Signal, Source};
 
@@ -18,12 +19,14 @@ pub struct Container {
     pub image: Source,
     /// Whether programs can write only to volumes.
     pub is_read_only: bool,
-    /// The name that `uname` returns.
-    pub hostname: String,
+    /// Its name in the engine, such as `shop-web-1`.
+    pub name: String,
+    /// The name that `uname` returns. The default is the container's ID.
+    pub hostname: Option<String>,
     /// Further entries of `/etc/hosts`.
     pub hosts: Vec<(String, Ipv4Addr)>,
-    /// It can look up the containers that are in one of these too. Without any, it is in all.
-    pub networks: BTreeSet<String>,
+    /// Its Compose networks. Without any, it has a fixed address like a machine without an image.
+    pub endpoints: Vec<Endpoint>,
     /// The exposed and the published ports.
     pub ports: BTreeSet<Port>,
     /// The dependencies that only have to start, as with Compose's `service_started`.
@@ -36,12 +39,36 @@ pub struct Container {
     pub health: Health,
     /// The signal that asks the command to stop.
     pub stop_signal: Signal,
-    /// Whether that signal has its default effect. For process 1, it has none.
+    /// Whether process 1 is an init process instead of the command.
     pub has_init: bool,
     /// Whether standard input stays open, as with `stdin_open`.
     pub keeps_input: bool,
+    /// Whether its command runs on a terminal.
+    pub has_tty: bool,
+    /// Whether Python would buffer its output in Docker. Here it does not.
+    pub unbuffers_python: bool,
     /// The keys of its service that are not simulated.
     pub unenforced: Vec<String>,
+}
+
+impl Container {
+    /// The host name after this many deploys.
+    pub(crate) fn hostname_after(&self, deploys: u32) -> String {
+        // Docker's short IDs have 48 bits.
+        let id = identity_of_text(&format!("{} {deploys}", self.name)) >> 16;
+        self.hostname.clone().unwrap_or_else(|| format!("{id:012x}"))
+    }
+}
+
+/// The interface of a container in one network.
+#[derive(Clone, Debug)]
+pub struct Endpoint {
+    /// The name of the network, such as `shop_default`.
+    pub network: String,
+    /// The number of the network within its project.
+    pub subnet: u8,
+    /// The aliases of the machine that are not valid in its other networks.
+    pub aliases: BTreeSet<String>,
 }
 
 /// The timing of a health check. It is all zero if there is none.
@@ -49,6 +76,10 @@ pub struct Container {
 pub struct Health {
     /// The time from the first start to the first attempt.
     pub delay: Span,
+    /// The time between later attempts. Zero if the check is not repeated.
+    pub interval: Span,
+    /// After this many failures in a row, the container is unhealthy.
+    pub retries: u64,
     /// How long an attempt may take.
     pub timeout: Span,
     /// When the engine would call the container unhealthy.

@@ -17,7 +17,7 @@ use serde::{Deserialize, Deserializer, de};
 pub enum FaultKind {
     /// `SIGKILL`. What the programs have written stays in the page cache.
     Kill,
-    /// `SIGTERM`, and a start some time later.
+    /// `SIGTERM`, and a start some time later. A deploy also recreates a container.
     Terminate,
     /// A machine loses its memory, and some of what was not synced.
     PowerLoss,

@@ -17,7 +17,7 @@ use protosim_engine::engine::{NodeIndex, Span};
 use protosim_kernel::{Command, Mount};
 use regex::Regex;
 
-use super::container::Container;
+use super::container::{Container, Endpoint};
 use super::fault_kind::FaultKind;
 use super::secrets::Secrets;
 
@@ -91,14 +91,15 @@ pub struct MachineConfig {
 }
 
 impl MachineConfig {
-    /// Whether it can look up the names of another machine.
-    pub(crate) fn shares_network(&self, other: &Self) -> bool {
-        let Some((own, other)) = self.container.as_ref().zip(other.container.as_ref()) else {
-            return true;
-        };
-        own.networks.is_empty()
-            || other.networks.is_empty()
-            || !own.networks.is_disjoint(&other.networks)
+    /// Its interfaces in Compose networks. Only a Compose service has any.
+    pub fn endpoints(&self) -> &[Endpoint] {
+        self.container.as_ref().map_or(&[], |container| &container.endpoints)
+    }
+
+    /// Whether a fault may replace its container by a new one. That would undo a setup, and two
+    /// containers cannot overlap on one machine.
+    pub fn is_deployed(&self) -> bool {
+        !self.endpoints().is_empty() && !self.is_trusted && self.setup.is_empty() && !self.overlaps
     }
 
     /// A server without programs.

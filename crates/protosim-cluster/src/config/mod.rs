@@ -33,7 +33,7 @@ use protosim_engine::run::intern;
 use protosim_harness::search::artefacts::OUTPUT_TAG;
 use protosim_linux::{BootCache, Coverage, Host, Options};
 
-pub use self::container::{Container, Health};
+pub use self::container::{Container, Endpoint, Health};
 pub use self::date::{Date, tomorrow};
 pub use self::dns::Dns;
 pub use self::fault_kind::FaultKind;

@@ -6,7 +6,7 @@
 use std::net::Ipv4Addr;
 use std::time::Duration;
 
-use protosim_engine::engine::{NodeIndex, Span};
+use protosim_engine::engine::{NodeIndex, Seed, Span};
 use protosim_engine::faults::DnsFailure;
 use protosim_engine::format;
 use protosim_kernel::Packet;
@@ -89,12 +89,13 @@ impl Query {
             reply.set_flags(PacketFlag::RECURSION_DESIRED);
         }
 
-        match (self.failure, find(zone, self.asker, &self.name)) {
+        match (self.failure, self.records(zone)) {
             (Some(DnsFailure::Timeout), _) => return None,
             (Some(DnsFailure::Servfail), _) => *reply.rcode_mut() = RCODE::ServerFailure,
             (Some(DnsFailure::Nxdomain), _) | (None, None) => *reply.rcode_mut() = RCODE::NameError,
             (None, Some(all)) => {
-                let ttl = Duration::from_nanos(zone.ttl().as_ns()).as_secs().try_into().ok()?;
+                let ttl =
+                    Duration::from_nanos(zone.ttl(self.asker).as_ns()).as_secs().try_into().ok()?;
                 let records = all
                     .into_iter()
                     .map(|data| ResourceRecord::new(question.qname.clone(), CLASS::IN, ttl, data));
@@ -103,17 +104,20 @@ impl Query {
         }
         Some(self.packet.reply(reply.build_bytes_vec_compressed().ok()?))
     }
-}
 
-/// The records of a name. That of a service has one for each replica.
-fn find<'a>(zone: &'a Zone, asker: NodeIndex, name: &str) -> Option<Vec<RData<'a>>> {
-    let Some(reversed) = name.strip_suffix(".in-addr.arpa") else {
-        let records = zone.records(asker).filter(|(other, _)| *other == name);
-        let all: Vec<_> = records.map(|(_, address)| RData::A(address.into())).collect();
-        return (!all.is_empty()).then_some(all);
-    };
-    // A reverse lookup has the octets in reverse order.
-    let address = Ipv4Addr::from_bits(reversed.parse::<Ipv4Addr>().ok()?.to_bits().swap_bytes());
-    let (name, _) = zone.records(asker).find(|(_, other)| *other == address)?;
-    Some(vec![RData::PTR(PTR(Name::new_unchecked(name)))])
+    /// The records of its name. That of a service has one for each replica.
+    fn records(&self, zone: &Zone) -> Option<Vec<RData<'static>>> {
+        let Some(reversed) = self.name.strip_suffix(".in-addr.arpa") else {
+            // The port and the ID of a query are random already.
+            let addresses = zone.addresses(self.asker, &self.name, Seed::new(self.packet.digest()));
+            let all: Vec<_> =
+                addresses.into_iter().map(|address| RData::A(address.into())).collect();
+            return (!all.is_empty()).then_some(all);
+        };
+        // A reverse lookup has the octets in reverse order.
+        let address =
+            Ipv4Addr::from_bits(reversed.parse::<Ipv4Addr>().ok()?.to_bits().swap_bytes());
+        let name = zone.name_of(self.asker, address)?;
+        Some(vec![RData::PTR(PTR(Name::new_unchecked(&name).into_owned()))])
+    }
 }

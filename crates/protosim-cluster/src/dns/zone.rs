@@ -1,20 +1,24 @@
 //! The records of the name server, and its active faults.
 //!
-//! Host names are fixed. A name from `faults.dns.names` can *move* to another machine, as in a
-//! failover. Each move gives it a new address, a [`Lease`], and the old one expires some time
-//! later.
+//! Compose containers find each other in their [`Bridges`]. Other host names are fixed. A name from
+//! `faults.dns.names` can *move* to another machine, as in a failover. Each move gives it a new
+//! address, a [`Lease`], and the old one expires some time later.
 
 use std::net::Ipv4Addr;
 use std::ops::Range;
 use std::sync::Arc;
 
-use protosim_engine::engine::{NodeIndex, NodeSet, Span, Time};
+use protosim_engine::engine::{NodeIndex, NodeSet, Seed, Span, Time};
 use protosim_engine::faults::{DnsFailure, Fault, FaultId};
 
+use crate::bridges::Bridges;
 use crate::config::{Config, Dns, address};
 
 /// The positions in the network that no machine has. Names that move get these addresses.
 const POSITIONS: Range<u8> = 99..250;
+
+/// The time to live of the answers from Docker's name server.
+const DOCKER_TTL: Span = Span::from_secs(600);
 
 const DELAY_MAX: Span = Span::from_secs(3600);
 
@@ -44,6 +48,7 @@ pub(crate) struct Zone {
     /// Oldest first.
     leases: Vec<Lease>,
     faults: Vec<ActiveFault>,
+    pub(crate) bridges: Bridges,
     pub(crate) now: Time,
 }
 
@@ -53,6 +58,7 @@ impl Zone {
             config: Arc::clone(config),
             leases: Vec::new(),
             faults: Vec::new(),
+            bridges: Bridges::new(config),
             now: Time::ZERO,
         };
         for (name, machines) in config.dns.iter().flat_map(|dns| &dns.names) {
@@ -128,18 +134,45 @@ impl Zone {
         (delay, failure)
     }
 
-    pub(super) fn ttl(&self) -> Span {
-        self.config.dns.as_ref().map_or(Dns::TTL, |dns| dns.ttl)
+    fn is_bridged(&self, node: NodeIndex) -> bool {
+        !self.config.machines[node.index()].endpoints().is_empty()
     }
 
-    /// The names that a machine can look up.
-    pub(super) fn records(&self, asker: NodeIndex) -> impl Iterator<Item = (&str, Ipv4Addr)> {
+    pub(super) fn ttl(&self, asker: NodeIndex) -> Span {
+        match &self.config.dns {
+            Some(dns) => dns.ttl,
+            None if self.is_bridged(asker) => DOCKER_TTL,
+            None => Dns::TTL,
+        }
+    }
+
+    /// The addresses of a name. Like Docker, it shuffles those of a service's replicas.
+    pub(super) fn addresses(&self, asker: NodeIndex, name: &str, order: Seed) -> Vec<Ipv4Addr> {
+        let mut found = self.bridges.resolve(asker, name);
+        if found.is_empty() {
+            let records = self.records(asker).filter(|(other, _)| *other == name);
+            return records.map(|(_, address)| address).collect();
+        }
+        order.stream("replicas").shuffle(&mut found);
+        found
+    }
+
+    pub(super) fn name_of(&self, asker: NodeIndex, address: Ipv4Addr) -> Option<String> {
+        match self.records(asker).find(|(_, other)| *other == address) {
+            Some((name, _)) => Some(name.to_owned()),
+            None => self.bridges.name_of(asker, address),
+        }
+    }
+
+    /// The names that a machine can look up outside its Compose networks.
+    fn records(&self, asker: NodeIndex) -> impl Iterator<Item = (&str, Ipv4Addr)> {
         let current = self.leases.iter().filter(|lease| lease.left.is_none());
-        let own = &self.config.machines[asker.index()];
         let is_visible = move |host| {
-            (0..)
-                .zip(&self.config.machines)
-                .any(|(position, other)| address(position) == host && own.shares_network(other))
+            let mut machines = (0..).zip(&self.config.machines);
+            !self.is_bridged(asker)
+                || machines.any(|(position, other)| {
+                    address(position) == host && other.endpoints().is_empty()
+                })
         };
         let hosts = self.config.hosts().filter(move |(_, host)| is_visible(*host));
         let all = hosts.chain(current.map(|lease| (&*lease.name, lease.address)));

@@ -60,7 +60,7 @@ pub trait Agent: Any + Debug + DynClone {
         false
     }
 
-    /// Sees a packet that the kernel sends.
+    /// Sees a packet that the kernel sends, with the fixed address of its receiver.
     fn on_sent(&mut self, now: u64, packet: &Packet) {}
 
     /// Sees a line of a program. Returns whether it has taken it from the log.

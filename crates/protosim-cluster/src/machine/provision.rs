@@ -8,6 +8,7 @@ use std::net::{Ipv4Addr, SocketAddrV4};
 use protosim_engine::engine::NodeIndex;
 use protosim_kernel::{self as kernel, Forward};
 
+use crate::bridges;
 use crate::config::{Config, MachineConfig, address};
 use crate::dns::{self, NAME_SERVER};
 
@@ -23,10 +24,19 @@ const EMBEDDED_DNS: Forward = Forward {
 
 /// The kernel settings of the machine `own`, which has the index `node`.
 pub(super) fn config(cluster: &Config, node: NodeIndex, own: &MachineConfig) -> kernel::Config {
-    let name = own.container.as_ref().map_or(&own.name, |container| &container.hostname);
-    let mut config = kernel::Config::new(name, address(node.number()));
+    let mut config = kernel::Config::new(&own.name, address(node.number()));
     config.name_server = NAME_SERVER;
+    let endpoints = cluster.machines.iter().flat_map(|machine| machine.endpoints());
+    config.routed = endpoints.map(bridges::gateway).chain([config.address]).collect();
+    if let Some(first) = own.endpoints().first() {
+        config.name_server = *EMBEDDED_DNS.from.ip();
+        config.gateway = bridges::gateway(first);
+        for host in [config.gateway, address(cluster.names.servers)] {
+            config.forwards.extend(published_ports(cluster, host));
+        }
+    }
     if let Some(container) = &own.container {
+        config.name = container.hostname_after(0);
         config.image = Some(container.image.clone());
         config.hosts.extend(container.hosts.clone());
         config.forwards.push(EMBEDDED_DNS);
@@ -38,7 +48,8 @@ pub(super) fn config(cluster: &Config, node: NodeIndex, own: &MachineConfig) -> 
         config.hosts = hosts.map(|(name, address)| (name.to_owned(), address)).collect();
         config.visible.clone_from(&cluster.host.shared);
         if own.is_client() {
-            config.forwards.extend(published_ports(cluster));
+            // A client without an image stands for the host of the containers.
+            config.forwards.extend(published_ports(cluster, Ipv4Addr::UNSPECIFIED));
         }
     }
     if let Some(host) = own.agent_host {
@@ -47,13 +58,13 @@ pub(super) fn config(cluster: &Config, node: NodeIndex, own: &MachineConfig) -> 
     config
 }
 
-/// A client without an image stands for the host of the containers.
-fn published_ports(cluster: &Config) -> Vec<Forward> {
+/// Makes all published ports available at the address `host`.
+fn published_ports(cluster: &Config, host: Ipv4Addr) -> Vec<Forward> {
     let mut forwards = Vec::new();
     for (position, server) in (0..).zip(cluster.servers()) {
         for port in server.container.iter().flat_map(|container| &container.ports) {
             forwards.extend(port.published.map(|published| Forward {
-                from: SocketAddrV4::new(Ipv4Addr::UNSPECIFIED, published),
+                from: SocketAddrV4::new(host, published),
                 to: SocketAddrV4::new(address(position), port.target),
                 is_udp: port.is_udp,
             }));
@@ -83,5 +94,33 @@ pub(super) fn add_files(
     if own.container.as_ref().is_some_and(|container| container.is_read_only) {
         kernel.protect_root();
     }
+    if own.container.is_some() {
+        kernel.save_layer();
+    }
     Ok(())
+}
+
+/// Writes the files in `/etc` that Docker generates at each start of a container.
+pub(super) fn describe_network(
+    kernel: &mut kernel::Machine,
+    own: &MachineConfig,
+    addresses: &[Ipv4Addr],
+) {
+    let Some(container) = &own.container else { return };
+    let hostname = kernel.hostname().to_owned();
+    let extra = container.hosts.iter().map(|(name, address)| (&**name, *address));
+    let agent = own.agent_host.map(|name| (name, AGENT_ADDRESS));
+    let interfaces = addresses.iter().map(|address| (&*hostname, *address));
+    let mut hosts = "127.0.0.1\tlocalhost\n::1\tlocalhost ip6-localhost ip6-loopback\n".to_owned();
+    for (name, address) in extra.chain(agent).chain(interfaces) {
+        hosts += &format!("{address}\t{name}\n");
+    }
+
+    for (path, text) in [("/etc/hosts", hosts), ("/etc/hostname", hostname + "\n")] {
+        let is_mounted = own.mounts.iter().any(|mount| mount.target == path)
+            || own.files.iter().any(|(other, _)| other == path);
+        if !is_mounted && let Err(error) = kernel.install(path, Some(text.as_bytes()), 0o644) {
+            tracing::debug!(%error, "the image has no usable /etc");
+        }
+    }
 }

@@ -411,12 +411,12 @@ fn is_dependency_met(
     if other.was_ready {
         return true;
     }
-    // Compose's `service_started` does not wait for the health check.
+    // Compose's `service_started` waits neither for ports nor for the health check.
     let needs_start_only = machine
         .container
         .as_ref()
         .is_some_and(|container| container.after_start.contains(dependency));
-    needs_start_only && other.lifecycle.as_ref().is_some_and(|lifecycle| lifecycle.was_up())
+    needs_start_only && other.lifecycle.as_ref().is_some_and(|lifecycle| lifecycle.has_started())
 }
 
 /// The finding about a machine that is not ready. `when` says how long it has had.

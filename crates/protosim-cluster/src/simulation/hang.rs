@@ -2,11 +2,11 @@
 //!
 //! `protosim-hangs` does the analysis, in forks of the machines. Other runs pay nothing for it.
 
+use protosim_engine::engine::NodeIndex;
 use protosim_engine::run::Finding;
 use protosim_hangs::{Certainty, Subject};
 
 use super::monitor::World;
-use crate::config::address;
 
 /// A wait is suspicious once it has taken this share of the time that the test allows for progress.
 const LONG_WAIT_PERCENT: u64 = 25;
@@ -27,7 +27,12 @@ pub(super) fn explain(world: &mut World, finding: &mut Finding) {
         subjects.push(Subject {
             name: &supervisor.config.name,
             group: &supervisor.config.group,
-            address: address(position),
+            addresses: node
+                .run_context
+                .zone
+                .borrow()
+                .bridges
+                .known_addresses(NodeIndex::new(position)),
             // A hang elsewhere must not hide why a machine fails to start.
             is_suspect: !is_about_startup || !supervisor.is_ready(),
             expectations: supervisor.expectations(),

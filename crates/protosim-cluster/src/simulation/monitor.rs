@@ -443,6 +443,7 @@ impl Observer<Node> for Monitor {
 
     fn node_crashed(&mut self, now: Time, node: NodeIndex, process: &Node) {
         self.run_context.off.update(|off| off.union(NodeSet::only(node)));
+        self.run_context.zone.borrow_mut().bridges.detach(node, now);
         if self.is_server(node) {
             self.record.outages.power_losses.push(now);
         }
@@ -534,7 +535,10 @@ impl Observer<Node> for Monitor {
         if matches!(what, Intervention::Kill) {
             let reason = self.record.kill_reasons.remove(&node).unwrap_or("gets SIGKILL");
             self.notes.transcript.push(now, node, reason, LineKind::Remark);
-        } else if matches!(what, Intervention::Terminate | Intervention::Upgrade) {
+        } else if matches!(
+            what,
+            Intervention::Terminate | Intervention::Upgrade | Intervention::Recreate
+        ) {
             self.notes.transcript.push(now, node, "gets SIGTERM", LineKind::Remark);
         }
     }

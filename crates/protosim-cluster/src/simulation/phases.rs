@@ -5,7 +5,7 @@
 //! | faults | runs the steps of the scenario | generate load |
 //! | recover | heals everything, and waits until all machines are ready | |
 //! | converge | checks the properties that hold eventually | |
-//! | drain | waits until all clients are idle | finish their work |
+//! | drain | waits until all clients are idle, and all containers healthy | finish their work |
 //! | verify | first lets the cluster settle | test the result |
 //!
 //! The phases are a state machine that acts only at times of its own choice. So a run is the same
@@ -35,6 +35,7 @@ enum Phase {
     Recover(Wait),
     Converge { checked: usize },
     Drain(Wait),
+    CheckHealth(Wait),
     Verify,
     Done,
 }
@@ -132,7 +133,7 @@ impl Phases {
         own.unwrap_or(match self.phase {
             Phase::Faults { .. } => "load",
             Phase::Recover(_) | Phase::Converge { .. } => "recovery",
-            Phase::Drain(_) | Phase::Verify | Phase::Done => "verification",
+            Phase::Drain(_) | Phase::CheckHealth(_) | Phase::Verify | Phase::Done => "verification",
         })
     }
 
@@ -169,6 +170,7 @@ impl Phases {
             Phase::Recover(wait) => self.recover(run, config, wait),
             Phase::Converge { checked } => self.converge(run, cluster, checked),
             Phase::Drain(wait) => self.drain(run, config, wait),
+            Phase::CheckHealth(wait) => self.check_health(run, config, wait),
             Phase::Verify => self.verify(run, cluster),
             Phase::Done => Ok(()),
         }
@@ -282,6 +284,35 @@ impl Phases {
         self.due = wait.poll(run, missing).map_err(|finding| fail(run, *finding))?;
         if self.due.is_some() {
             self.phase = Phase::Drain(wait);
+            return Ok(());
+        }
+
+        for (node, server) in run.world.nodes().zip(config.servers()) {
+            if server.container.is_some() {
+                run.world.command(node, NodeCommand::CheckHealth);
+                self.due = Some(run.world.now());
+            }
+        }
+        self.phase = Phase::CheckHealth(Wait::at_most(run, config.recovery_timeout()));
+        Ok(())
+    }
+
+    /// A container may have been ready ever since its start, and yet have broken down meanwhile.
+    fn check_health(
+        &mut self,
+        run: &mut Run<'_>,
+        config: &Config,
+        mut wait: Wait,
+    ) -> Result<(), Ended> {
+        let is_late =
+            |node: &NodeIndex| run.world.view().latest(*node).supervisor().is_in_final_check();
+        let when =
+            format!("{} after the faults and the workload have ended", config.recovery_timeout());
+        let missing =
+            run.world.nodes().find(is_late).map(|node| boot::not_ready(run.world, node, &when));
+        self.due = wait.poll(run, missing).map_err(|finding| fail(run, *finding))?;
+        if self.due.is_some() {
+            self.phase = Phase::CheckHealth(wait);
             return Ok(());
         }
 

@@ -140,6 +140,10 @@ impl Simulation {
             wait_max: controls.wait_max,
             ..RunContext::new(host, &cluster.config)
         });
+        if let Some(node) = nodes.first() {
+            run_context.zone.borrow_mut().bridges =
+                node.run_context.zone.borrow().bridges.after_boot();
+        }
         nodes.truncate(setup.nodes.into());
         for (position, node) in (0..).zip(&mut nodes) {
             node.run_context = Rc::clone(&run_context);

@@ -13,7 +13,7 @@ const SIMULATED: &str = "build cap_add cap_drop command configs container_name d
     domainname entrypoint env_file environment expose extends extra_hosts group_add healthcheck \
     hostname image init links network_mode networks platform ports privileged profiles read_only \
     restart scale secrets security_opt stdin_open stop_grace_period stop_signal tmpfs ulimits user \
-    shm_size volumes volumes_from working_dir pull_policy";
+    shm_size tty volumes volumes_from working_dir pull_policy";
 
 /// These concern only the engine, or the world outside the project.
 const IRRELEVANT: &str = "annotations attach cgroup_parent develop dns dns_opt dns_search \
@@ -22,7 +22,7 @@ const IRRELEVANT: &str = "annotations attach cgroup_parent develop dns dns_opt d
 /// These limit or tune resources. The result of each run lists them as not simulated.
 const UNENFORCED: &str = "blkio_config cpu_count cpu_percent cpu_period cpu_quota cpu_rt_period \
     cpu_rt_runtime cpu_shares cpus cpuset mem_limit mem_reservation mem_swappiness memswap_limit \
-    oom_kill_disable oom_score_adj pids_limit storage_opt tty";
+    oom_kill_disable oom_score_adj pids_limit storage_opt";
 
 /// These are not simulated, and ignoring them would change what the service does.
 const REFUSED: &str = "cgroup credential_spec device_cgroup_rules devices external_links gpus \

@@ -23,7 +23,9 @@ mod variables;
 mod volumes;
 mod yaml;
 
-pub use self::model::{Condition, Mount, MountSource, Ownership, Port, Restart, Service, Tmpfs};
+pub use self::model::{
+    Condition, Membership, Mount, MountSource, Ownership, Port, Restart, Service, Tmpfs,
+};
 pub use self::project::{Options, Project, find_files};
 pub use self::variables::{Variables, expand};
 pub use self::yaml::SourceLocation;

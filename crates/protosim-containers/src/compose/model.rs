@@ -44,10 +44,12 @@ pub struct Service {
     pub limits: BTreeMap<String, [u64; 2]>,
     /// Its host name.
     pub hostname: Option<String>,
-    /// Its other names in DNS.
+    /// The name that replaces `PROJECT-SERVICE-NUMBER`.
+    pub container_name: Option<String>,
+    /// Its other names in all of its networks.
     pub aliases: BTreeSet<String>,
     /// The networks that it is in.
-    pub networks: BTreeSet<String>,
+    pub networks: BTreeMap<String, Membership>,
     /// Further entries of `/etc/hosts`: an address or `host-gateway`, by name.
     pub hosts: BTreeMap<String, String>,
     /// Its exposed and published ports.
@@ -70,8 +72,19 @@ pub struct Service {
     pub has_init: bool,
     /// Whether its standard input stays open.
     pub keeps_input: bool,
+    /// Whether its standard streams are a terminal.
+    pub has_tty: bool,
     /// Its keys that are accepted, but not enforced, such as limits on memory.
     pub unenforced: Vec<String>,
+}
+
+/// The settings of a service for one network.
+#[derive(Clone, Debug, Default)]
+pub struct Membership {
+    /// The name of the network in the engine, such as `shop_default`.
+    pub network: String,
+    /// The names that the service has only there.
+    pub aliases: BTreeSet<String>,
 }
 
 /// What a service waits for in another one.

@@ -2,11 +2,11 @@
 //!
 //! This runs once for each service, after all files have been merged. The simulator gives each
 //! container a machine with an address of its own choice, so fixed addresses and modes such as
-//! `host` are refused. All further names of a service become its `aliases`.
+//! `host` are refused.
 
 use std::ops::RangeInclusive;
 
-use super::model::{Port, Service};
+use super::model::{Membership, Port, Service};
 use super::yaml::{Node, Value};
 use super::{keys, volumes};
 use crate::Result;
@@ -30,7 +30,7 @@ pub(super) fn read(node: &Node, document: &Node, service: &mut Service) -> Resul
             service.aliases.insert(format!("{host}.{domain}"));
         }
     }
-    service.aliases.extend(node.read("container_name", Node::string)?);
+    service.container_name = node.read("container_name", Node::string)?;
 
     for (name, network) in node.table("networks")? {
         if name != DEFAULT_NETWORK {
@@ -39,11 +39,15 @@ pub(super) fn read(node: &Node, document: &Node, service: &mut Service) -> Resul
         let fixed = "ipv4_address ipv6_address link_local_ips mac_address interface_name";
         keys::refuse(network, fixed, "remove it, and reach the service by its name")?;
         keys::allow_only(network, "aliases driver_opts gw_priority priority")?;
-        service.aliases.extend(network.strings("aliases")?);
-        service.networks.insert(name.clone());
+        service
+            .networks
+            .entry(name.clone())
+            .or_default()
+            .aliases
+            .extend(network.strings("aliases")?);
     }
     if service.networks.is_empty() {
-        service.networks.insert(DEFAULT_NETWORK.to_owned());
+        service.networks.insert(DEFAULT_NETWORK.to_owned(), Membership::default());
     }
 
     for (name, address) in node.table("extra_hosts")? {
@@ -54,6 +58,18 @@ pub(super) fn read(node: &Node, document: &Node, service: &mut Service) -> Resul
             if let Value::Text(text) = &item.value { text.clone() } else { short_form(item)? };
         let invalid = || item.error("invalid port").hint("write it as in `8080:80` or `53/udp`");
         service.ports.extend(ports(&text).ok_or_else(invalid)?);
+    }
+    Ok(())
+}
+
+/// Completes the memberships of a service from the top-level `networks`.
+pub(super) fn resolve(service: &mut Service, document: &Node, project: &str) -> Result<()> {
+    for (key, membership) in &mut service.networks {
+        membership.network = match document.table("networks")?.get(key) {
+            Some(network) if let Some(name) = network.get("name") => name.string()?,
+            Some(network) if network.get("external").is_some() => key.clone(),
+            Some(_) | None => format!("{project}_{key}"),
+        };
     }
     Ok(())
 }

@@ -272,6 +272,7 @@ impl<'a> Reader<'a> {
         if service.build.is_none() {
             service.build = self.build_of(&service.image)?;
         }
+        super::network::resolve(&mut service, self.document, &self.project.name)?;
         service.dependencies = self.dependencies(node)?;
 
         // `links` and `volumes_from` imply a dependency.

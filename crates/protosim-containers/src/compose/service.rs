@@ -59,6 +59,7 @@ pub(super) fn read(
         stop_grace_period: node.read("stop_grace_period", Node::duration)?,
         has_init: node.is_true("init")?,
         keeps_input: node.is_true("stdin_open")? || node.is_true("tty")?,
+        has_tty: node.is_true("tty")?,
         unenforced,
         ..Service::default()
     };

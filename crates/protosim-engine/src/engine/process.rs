@@ -64,8 +64,14 @@ pub enum Intervention {
     Terminate,
     /// As [`Self::Terminate`], but the next version of the programs starts.
     Upgrade,
+    /// As [`Self::Terminate`], but the programs start in a new container.
+    Recreate,
     /// Undoes one of the above.
     Start,
+    /// Its programs are suspended until [`Self::Thaw`], and its kernel goes on.
+    Freeze,
+    /// Undoes one freeze.
+    Thaw,
     /// One thread stalls at a system call or at a code location.
     Stall {
         /// The number of calls or visits that pass first.
@@ -121,9 +127,11 @@ impl Intervention {
     #[must_use]
     pub const fn end(&self) -> Option<Self> {
         match *self {
-            Self::Kill | Self::Terminate | Self::Upgrade => Some(Self::Start),
+            Self::Kill | Self::Terminate | Self::Upgrade | Self::Recreate => Some(Self::Start),
+            Self::Freeze => Some(Self::Thaw),
             Self::Outage { silent } => Some(Self::EndOutage { silent }),
             Self::Start
+            | Self::Thaw
             | Self::Stall { .. }
             | Self::Schedule { .. }
             | Self::Disk { .. }
@@ -164,6 +172,11 @@ pub trait Process: Sized {
     fn intervention(what: Intervention) -> Option<Self::Command> {
         drop(what);
         None
+    }
+
+    /// Whether the fault `pause` is an [`Intervention::Freeze`] for this process.
+    fn can_freeze(&self) -> bool {
+        false
     }
 
     /// Creates the process at the start of a run or after a crash.

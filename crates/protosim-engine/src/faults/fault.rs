@@ -157,7 +157,7 @@ pub enum Fault {
         /// The time since 1970, at most `18446744073709551615ns`.
         to: Span,
     },
-    /// A process is paused. Its inputs wait.
+    /// A process is paused. Its inputs wait. The kernel of a container still accepts connections.
     Pause {
         /// The target: a name such as `r0`, a role such as `primary`, or a group.
         node: Selector,
@@ -257,6 +257,9 @@ pub enum Fault {
     Terminate {
         /// The machine.
         node: Selector,
+        /// Whether a new container replaces it, as in a deploy. Only its mounts keep their files.
+        #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+        recreate: bool,
     },
     /// As `terminate`, but the next version of the programs starts.
     Upgrade {
@@ -412,7 +415,7 @@ macro_rules! selectors {
             | Fault::ReplaceDisk { node }
             | Fault::CopyDisk { node }
             | Fault::Kill { node }
-            | Fault::Terminate { node }
+            | Fault::Terminate { node, .. }
             | Fault::Upgrade { node }
             | Fault::Stall { node, .. }
             | Fault::Schedule { node, .. }
@@ -443,6 +446,12 @@ pub(super) const fn is_once(count: &u32) -> bool {
 }
 
 impl Fault {
+    /// An orderly stop, after which the machine has all its files.
+    #[must_use]
+    pub const fn terminate(node: Selector) -> Self {
+        Self::Terminate { node, recreate: false }
+    }
+
     /// A stall at a system call, or at a group of them.
     #[must_use]
     pub const fn stall(node: Selector, after: u32, span: Span, places: Option<u8>) -> Self {

@@ -217,10 +217,15 @@ impl<P: Process, O: Observer<P>, R: Resolver<P, O>> Injection<'_, P, O, R> {
     /// Pauses processes. `fault` says whether their machines sleep.
     fn pause(&mut self, node: &Selector, fault: &Fault) -> Result<Started, Skipped> {
         let nodes = self.select(node)?;
+        let is_asleep = matches!(fault, Fault::Sleep { .. });
+        let can_freeze = |node| self.world.process(node).is_some_and(P::can_freeze);
+        if !is_asleep && nodes.iter().all(can_freeze) {
+            intervene(nodes, Intervention::Freeze, self.world);
+            return Ok(Started::lasting(Undo::Intervened(nodes, Intervention::Thaw), nodes));
+        }
         for node in nodes.iter() {
             self.world.pause(node);
         }
-        let is_asleep = matches!(fault, Fault::Sleep { .. });
         let undo = if is_asleep { Undo::Asleep(nodes) } else { Undo::Paused(nodes) };
         Ok(Started::lasting(undo, nodes))
     }
@@ -478,7 +483,7 @@ impl Injector {
             }
             Fault::Pause { node } | Fault::Sleep { node } => injection.pause(node, fault)?,
             Fault::Kill { node } => injection.intervene(node, Intervention::Kill)?,
-            Fault::Terminate { node } => injection.intervene(node, Intervention::Terminate)?,
+            Fault::Terminate { node, recreate } => injection.intervene(node, stop(*recreate))?,
             Fault::Upgrade { node } => injection.intervene(node, Intervention::Upgrade)?,
             Fault::Stall { node, .. } | Fault::Schedule { node, .. } => {
                 injection.intervene(node, on_threads(fault))?
@@ -752,6 +757,10 @@ fn kind_mask<P: Process>(names: &[String]) -> u64 {
         mask |= 1 << kind;
     }
     mask
+}
+
+const fn stop(recreate: bool) -> Intervention {
+    if recreate { Intervention::Recreate } else { Intervention::Terminate }
 }
 
 /// The intervention for a stall or a schedule.

@@ -91,7 +91,7 @@ impl NodeFault {
                 Fault::Crash { node: node.clone() },
                 Fault::PowerLoss { nodes: node.clone() },
                 Fault::Kill { node: node.clone() },
-                Fault::Terminate { node },
+                Fault::terminate(node),
             ],
             Self::Deaf => {
                 vec![Fault::Cut { from: Selector::all(), to: node.clone() }, Fault::Pause { node }]

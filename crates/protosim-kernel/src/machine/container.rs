@@ -1,15 +1,18 @@
-//! The methods that make a machine behave like a container: mounts, a read-only root and volumes.
+//! The methods that make a machine behave like a container: its mounts, and its life cycle.
 //!
 //! Each machine has its own replica of a shared volume. The simulator keeps the replicas equal by
 //! passing the changes of each machine to all others.
+
+use std::net::Ipv4Addr;
+use std::sync::Arc;
 
 use super::Machine;
 use crate::Error;
 use crate::config::Owner;
 use crate::event::Job;
 use crate::fs::{self, Mount, SharedChange};
-use crate::net::{SocketChange, tunnel};
-use crate::process::Signal;
+use crate::net::{self, SocketChange, tunnel};
+use crate::process::{self, INIT, Signal};
 
 impl Machine {
     /// Mounts a file system, before any program runs. Outer mounts must come first.
@@ -57,6 +60,55 @@ impl Machine {
         fs::clear_memory(&mut self.kernel);
     }
 
+    /// Remembers the files outside of mounts, for [`discard_layer`](Self::discard_layer).
+    pub fn save_layer(&mut self) {
+        fs::layer::save(&mut self.kernel);
+    }
+
+    /// Undoes all changes outside of mounts, as recreating a container does.
+    pub fn discard_layer(&mut self) {
+        fs::layer::discard(&mut self.kernel, &mut *self.platform);
+    }
+
+    /// The name that `uname` returns.
+    #[must_use]
+    pub fn hostname(&self) -> &str {
+        &self.kernel.config.name
+    }
+
+    /// Changes the name that `uname` returns. The files in `/etc` stay as they are.
+    pub fn set_hostname(&mut self, name: String) {
+        Arc::make_mut(&mut self.kernel.config).name = name;
+    }
+
+    /// The addresses of `eth0`, `eth1` and so on.
+    #[must_use]
+    pub fn interfaces(&self) -> &[Ipv4Addr] {
+        &self.kernel.config.interfaces
+    }
+
+    /// Replaces [`Config::interfaces`](crate::Config::interfaces).
+    pub fn set_interfaces(&mut self, addresses: Vec<Ipv4Addr>) {
+        Arc::make_mut(&mut self.kernel.config).interfaces = addresses;
+    }
+
+    /// Forgets the connections of closed sockets, as removing a network namespace does.
+    pub fn drop_closed_connections(&mut self) {
+        net::drop_orphans(&mut self.kernel);
+    }
+
+    /// Suspends or resumes all threads, without a signal. The kernel still accepts connections.
+    pub const fn set_frozen(&mut self, is_frozen: bool) {
+        self.kernel.scheduler.is_frozen = is_frozen;
+    }
+
+    /// Sends a signal to all processes of a job.
+    pub fn signal_all(&mut self, job: Job, signal: Signal) {
+        for pid in self.kernel.tasks.of_job(job) {
+            process::send_from_outside(&mut self.kernel, pid, signal);
+        }
+    }
+
     /// The changes of shared volumes since the last call.
     pub fn take_shared_changes(&mut self) -> Vec<SharedChange> {
         fs::take_shared(&mut self.kernel)
@@ -78,12 +130,12 @@ impl Machine {
         fs::apply_shared(&mut self.kernel, &mut *self.platform, change);
     }
 
-    /// Whether the first process of a job handles, blocks or waits for a signal. As the first
-    /// process of a container, it would ignore any other. A *job* is a started command with all its
-    /// descendants.
+    /// Whether a command is process 1, and neither handles, blocks nor waits for a signal.
     #[must_use]
-    pub fn expects(&self, job: Job, signal: Signal) -> bool {
+    pub fn ignores_as_init(&self, job: Job, signal: Signal) -> bool {
         let tasks = &self.kernel.tasks;
-        tasks.job_leader(job).is_some_and(|pid| tasks.expects(pid, signal))
+        tasks.job_leader(job) == Some(INIT)
+            && signal != Signal::KILL
+            && !tasks.expects(INIT, signal)
     }
 }

@@ -3,12 +3,13 @@
 //! With `sendmsg`, a program can set a datagram's [`Marks`]: its hop limit (TTL) and its traffic
 //! class (TOS). With `recvmsg`, it can learn these and the destination address.
 
-use std::net::{IpAddr, Ipv4Addr};
+use std::net::IpAddr;
 
+use super::address;
+use super::interfaces::Interface;
 use super::options::{self, Options};
 use super::packet::Marks;
 use super::socket::ControlMessage;
-use super::{address, interfaces};
 use crate::abi::*;
 
 /// The marks of an outgoing datagram: those of its socket, unless a control message overrides them.
@@ -48,11 +49,10 @@ pub(super) fn marks(
     Ok(Marks { hop_limit, class })
 }
 
-/// The control messages that a socket has enabled, for a datagram that it has received. `own` is
-/// the machine's address.
+/// The control messages that a socket has enabled, for a datagram that it has received.
 pub(super) fn describe(
     socket: &Options,
-    own: Ipv4Addr,
+    interface: Interface,
     to: IpAddr,
     marks: Marks,
 ) -> Vec<ControlMessage> {
@@ -63,8 +63,7 @@ pub(super) fn describe(
         }
     };
     let [index, hop_limit, class] =
-        [interfaces::index_of(to), marks.hop_limit.into(), marks.class.into()]
-            .map(u32::to_le_bytes);
+        [interface.index, marks.hop_limit.into(), marks.class.into()].map(u32::to_le_bytes);
 
     // A dual-stack socket gets this one for IPv4 datagrams too.
     offer(
@@ -74,7 +73,7 @@ pub(super) fn describe(
         &[&address::to_ipv6(to).octets(), &index],
     );
     if let IpAddr::V4(to) = to {
-        let own = if to.is_loopback() { to } else { own };
+        let own = if to.is_loopback() { to } else { interface.address };
         offer(options::IP_PKTINFO, SOL_IP, IP_PKTINFO, &[&index, &own.octets(), &to.octets()]);
         offer(options::IP_RECVTTL, SOL_IP, IP_TTL, &[&hop_limit]);
         offer(options::IP_RECVTOS, SOL_IP, IP_TOS, &[&[marks.class]]);

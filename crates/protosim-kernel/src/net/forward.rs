@@ -39,7 +39,8 @@ impl Flows {
             self.originals.remove(&ends);
             return ends;
         };
-        let outer = Ends { local: (config.address, local.port()).into(), remote: rule.to.into() };
+        let outer =
+            Ends { local: (config.interfaces[0], local.port()).into(), remote: rule.to.into() };
         self.originals.insert(outer, ends);
         outer
     }

@@ -1,7 +1,7 @@
-//! The two network interfaces of a machine, and the `ioctl` requests that describe them.
+//! The network interfaces of a machine, and the `ioctl` requests that describe them.
 //!
-//! Every machine has `lo` and `eth0`, which programs can query but not change. See `netdevice(7)`.
-//! Netlink reports the same data.
+//! Every machine has `lo` and `eth0`, and a container has one more for each further network.
+//! Programs can query them, but not change them. See `netdevice(7)`. Netlink has the same data.
 
 use std::net::{IpAddr, Ipv4Addr};
 
@@ -26,7 +26,6 @@ pub(super) const TRANSMIT_QUEUE_LENGTH: u32 = 1000;
 #[derive(Clone, Copy, Debug)]
 pub(super) struct Interface {
     pub(super) index: u32,
-    pub(super) name: &'static str,
     /// The `IFF_` bits.
     pub(super) flags: u32,
     /// The `ARPHRD_` number.
@@ -37,9 +36,8 @@ pub(super) struct Interface {
     pub(super) netmask: Ipv4Addr,
 }
 
-const LOOPBACK: Interface = Interface {
+pub(super) const LOOPBACK: Interface = Interface {
     index: 1,
-    name: "lo",
     flags: IFF_UP | IFF_LOOPBACK | IFF_RUNNING | IFF_LOWER_UP,
     hardware: ARPHRD_LOOPBACK,
     mac: [0; 6],
@@ -51,30 +49,48 @@ const LOOPBACK: Interface = Interface {
 const ETHERNET_INDEX: u32 = 2;
 
 impl Interface {
+    pub(super) fn name(self) -> String {
+        match self.index.checked_sub(ETHERNET_INDEX) {
+            Some(number) => format!("eth{number}"),
+            None => "lo".to_owned(),
+        }
+    }
+
     pub(super) fn broadcast(self) -> Option<Ipv4Addr> {
         if self.address.is_loopback() { None } else { Some(self.address | !self.netmask) }
     }
 }
 
-pub(super) fn all(config: &Config) -> [Interface; 2] {
-    let [a, b, c, d] = config.address.octets();
-    let ethernet = Interface {
-        index: ETHERNET_INDEX,
-        name: "eth0",
+pub(super) fn all(config: &Config) -> impl Iterator<Item = Interface> {
+    std::iter::once(LOOPBACK).chain(ethernets(config))
+}
+
+pub(super) fn ethernets(config: &Config) -> impl Iterator<Item = Interface> {
+    (0..config.interfaces.len()).map(|position| ethernet(config, position))
+}
+
+pub(super) fn ethernet(config: &Config, position: usize) -> Interface {
+    let address = config.interfaces[position];
+    let [a, b, c, d] = address.octets();
+    Interface {
+        index: ETHERNET_INDEX + position as u32,
         flags: IFF_UP | IFF_BROADCAST | IFF_RUNNING | IFF_MULTICAST | IFF_LOWER_UP,
         hardware: ARPHRD_ETHER,
         // A locally administered address, which is as unique as the IP address.
         mac: [2, 0, a, b, c, d],
         mtu: 1500,
-        address: config.address,
+        address,
         netmask: ip::NETMASK,
-    };
-    [LOOPBACK, ethernet]
+    }
 }
 
-/// The index of the interface on which packets for this address arrive.
-pub(super) const fn index_of(ip: IpAddr) -> u32 {
-    if ip.is_loopback() { LOOPBACK.index } else { ETHERNET_INDEX }
+/// The interface on which packets for this address arrive.
+pub(super) fn receiving(config: &Config, to: IpAddr) -> Interface {
+    match to {
+        _ if to.is_loopback() => LOOPBACK,
+        IpAddr::V4(to) => ethernet(config, ip::interface_for(config, to).unwrap_or(0)),
+        IpAddr::V6(_) => ethernet(config, 0),
+    }
 }
 
 // A `struct ifreq` has the interface's name, and then a union for the value.
@@ -82,7 +98,7 @@ const NAME_SIZE: usize = 16;
 const REQUEST_SIZE: usize = 40;
 
 fn name(interface: Interface) -> Record {
-    Record::default().bytes(interface.name.as_bytes()).padded(NAME_SIZE)
+    Record::default().bytes(interface.name().as_bytes()).padded(NAME_SIZE)
 }
 
 fn sockaddr(ip: Ipv4Addr) -> Vec<u8> {
@@ -98,9 +114,9 @@ pub(super) fn ioctl(call: &mut Call<'_>, request: u32, argument: u64) -> Outcome
     let is_match = |interface: &Interface| match request {
         SIOCGIFNAME => interface.index == asked.u32_at(NAME_SIZE),
         // Comparing the terminator too rules out longer names.
-        _ => asked.starts_with(&name(*interface).into_bytes()[..=interface.name.len()]),
+        _ => asked.starts_with(&name(*interface).into_bytes()[..=interface.name().len()]),
     };
-    let interface = all(&call.kernel.config).into_iter().find(is_match).ok_or(Errno::ENODEV)?;
+    let interface = all(&call.kernel.config).find(is_match).ok_or(Errno::ENODEV)?;
     let answer = name(interface);
     let answer = match request {
         SIOCGIFNAME => answer,
@@ -131,7 +147,7 @@ fn list(call: &mut Call<'_>, argument: u64) -> Outcome {
     let entry = |interface: Interface| {
         name(interface).bytes(&sockaddr(interface.address)).padded(REQUEST_SIZE).into_bytes()
     };
-    let mut entries = all(&call.kernel.config).map(entry).concat();
+    let mut entries = Vec::from_iter(all(&call.kernel.config).flat_map(entry));
     if buffer != 0 {
         entries.truncate(room - room % REQUEST_SIZE);
         call.write(buffer, &entries)?;

@@ -23,12 +23,6 @@ use crate::wait_queues::Channel;
 
 pub(super) const NETMASK: Ipv4Addr = Ipv4Addr::new(255, 255, 255, 0);
 
-/// The last host of the machine's network. It forwards nothing, but programs look for the default
-/// route to choose their own address.
-pub(super) fn gateway(address: Ipv4Addr) -> Ipv4Addr {
-    Ipv4Addr::from_bits((address | !NETMASK).to_bits() - 1)
-}
-
 /// The default of `ip_local_port_range`.
 const EPHEMERAL_PORTS: Range<u16> = 32_768..61_000;
 
@@ -56,11 +50,11 @@ pub(super) struct Layer {
 }
 
 pub(super) fn is_own(config: &Config, ip: IpAddr) -> bool {
-    ip.is_loopback() || ip == config.address
+    ip.is_loopback() || config.interfaces.iter().any(|own| ip == *own)
 }
 
 pub(super) fn is_broadcast(config: &Config, ip: IpAddr) -> bool {
-    ip == Ipv4Addr::BROADCAST || ip == config.address | !NETMASK
+    ip == Ipv4Addr::BROADCAST || config.interfaces.iter().any(|own| ip == *own | !NETMASK)
 }
 
 /// Whether the address stands for any number of machines.
@@ -84,8 +78,8 @@ pub(super) fn bindable(config: &Config, common: &Common, name: &[u8]) -> Result<
     }
 }
 
-/// The source and the destination of packets that a socket at `local` sends to `to`. There is no
-/// other network, and the only IPv6 address is `::1`.
+/// The source and the destination of packets that a socket at `local` sends to `to`. The only
+/// IPv6 address is `::1`.
 pub(super) fn route(
     config: &Config,
     common: &Common,
@@ -103,14 +97,8 @@ pub(super) fn route(
 
     let source = match to.ip() {
         ip if ip.is_loopback() => loopback,
-        IpAddr::V4(ip)
-            if ip & NETMASK == config.address & NETMASK
-                || is_group(config, ip.into())
-                || config.hosts.iter().any(|(_, host)| *host == ip) =>
-        {
-            config.address.into()
-        }
-        IpAddr::V4(_) | IpAddr::V6(_) => return Err(Errno::ENETUNREACH),
+        IpAddr::V4(ip) => source_for(config, ip).ok_or(Errno::ENETUNREACH)?.into(),
+        IpAddr::V6(_) => return Err(Errno::ENETUNREACH),
     };
 
     // A socket that is bound to one address sends from it.
@@ -120,6 +108,22 @@ pub(super) fn route(
     }
     let is_reachable = is_group(config, local) || Scope::new(common, local).contains(source);
     if is_reachable { Ok((source, to)) } else { Err(Errno::ENETUNREACH) }
+}
+
+/// The position of the interface whose network has this address.
+pub(super) fn interface_for(config: &Config, ip: Ipv4Addr) -> Option<usize> {
+    config.interfaces.iter().position(|own| *own & NETMASK == ip & NETMASK)
+}
+
+/// The address of the interface through which packets for `to` leave. There is no internet.
+fn source_for(config: &Config, to: Ipv4Addr) -> Option<Ipv4Addr> {
+    if let Some(position) = interface_for(config, to) {
+        return Some(config.interfaces[position]);
+    }
+    let is_routed = config.routed.iter().any(|network| *network & NETMASK == to & NETMASK)
+        || is_group(config, to.into())
+        || config.hosts.iter().any(|(_, host)| *host == to);
+    is_routed.then_some(config.interfaces[0])
 }
 
 /// All ephemeral ports, in the order in which to try them. It depends only on the earlier draws for

@@ -8,7 +8,6 @@ use std::collections::VecDeque;
 use std::net::Ipv6Addr;
 
 use super::interfaces::{self, Interface};
-use super::ip;
 use super::socket::{Common, Family, Incoming};
 use super::table::Key;
 use crate::abi::*;
@@ -115,11 +114,14 @@ pub(super) fn receive(kernel: &mut Kernel, key: Key, peeks: bool) -> Result<Inco
 /// The entries that a request of this kind asks for. The family `AF_UNSPEC` selects all. `None` if
 /// the kind is not simulated.
 fn dump(config: &Config, kind: u16, family: u8) -> Option<Vec<Record>> {
-    let [loopback, ethernet] = interfaces::all(config);
-    let entries = match kind {
-        RTM_GETLINK => return Some(vec![link(loopback), link(ethernet)]),
-        RTM_GETADDR => vec![address(loopback), address(ethernet), ipv6_address(loopback)],
-        RTM_GETROUTE => vec![default_route(ethernet), local_route(ethernet)],
+    let all = interfaces::all(config);
+    let entries: Vec<_> = match kind {
+        RTM_GETLINK => return Some(all.map(link).collect()),
+        RTM_GETADDR => all.map(address).chain([ipv6_address(interfaces::LOOPBACK)]).collect(),
+        RTM_GETROUTE => {
+            let local = interfaces::ethernets(config).map(local_route);
+            std::iter::once(default_route(config)).chain(local).collect()
+        }
         _ => return None,
     };
     Some(entries.into_iter().filter(|entry| family == 0 || entry.as_bytes()[0] == family).collect())
@@ -146,12 +148,12 @@ const IF_OPER_UP: u8 = 6;
 
 /// An `ifinfomsg` with its attributes.
 fn link(interface: Interface) -> Record {
-    let Interface { index, name, flags, hardware, mac, mtu, .. } = interface;
+    let Interface { index, flags, hardware, mac, mtu, .. } = interface;
     let is_ethernet = interface.broadcast().is_some();
     let broadcast = if is_ethernet { 0xff } else { 0 };
     let state = if is_ethernet { IF_OPER_UP } else { IF_OPER_UNKNOWN };
     let attributes: [(u16, &[u8]); _] = [
-        (IFLA_IFNAME, &[name.as_bytes(), &[0]].concat()),
+        (IFLA_IFNAME, &[interface.name().as_bytes(), &[0]].concat()),
         (IFLA_TXQLEN, &interfaces::TRANSMIT_QUEUE_LENGTH.to_le_bytes()),
         (IFLA_OPERSTATE, &[state]),
         (IFLA_MTU, &mtu.to_le_bytes()),
@@ -183,7 +185,7 @@ fn address(interface: Interface) -> Record {
     let header =
         Record::default().bytes(&[Family::Inet as u8, prefix(interface), IFA_F_PERMANENT, scope]);
     let own = interface.address.octets();
-    let label = [interface.name.as_bytes(), &[0]].concat();
+    let label = [interface.name().as_bytes(), &[0]].concat();
     let attributes: [(u16, &[u8]); _] =
         [(IFA_ADDRESS, &own), (IFA_LOCAL, &own), (IFA_LABEL, &label)];
     let record = with_attributes(header.u32(interface.index), &attributes);
@@ -212,8 +214,9 @@ fn local_route(interface: Interface) -> Record {
     with_attributes(route(interface, prefix(interface), SCOPE_LINK), &attributes)
 }
 
-fn default_route(interface: Interface) -> Record {
-    let gateway = ip::gateway(interface.address).octets();
+fn default_route(config: &Config) -> Record {
+    let interface = interfaces::ethernet(config, 0);
+    let gateway = config.gateway.octets();
     with_attributes(route(interface, 0, SCOPE_UNIVERSE), &[(RTA_GATEWAY, &gateway)])
 }
 

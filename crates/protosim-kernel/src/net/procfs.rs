@@ -10,7 +10,7 @@ use std::net::{IpAddr, SocketAddr};
 use super::connection::State;
 use super::socket::{Common, Family, LinuxState};
 use super::tcp::Queued;
-use super::{SocketId, address, ip};
+use super::{SocketId, address, interfaces};
 use crate::abi::*;
 use crate::descriptors::{FileId, Object};
 use crate::kernel::Kernel;
@@ -126,12 +126,16 @@ fn inode(kernel: &Kernel, socket: SocketId) -> u64 {
 }
 
 pub(crate) fn routes(kernel: &Kernel) -> String {
-    let address = kernel.config.address;
-    let [gateway, network, mask] =
-        [ip::gateway(address), address & ip::NETMASK, ip::NETMASK].map(|ip| words(&ip.octets()));
-    format!(
+    let gateway = words(&kernel.config.gateway.octets());
+    let mut text = format!(
         "Iface\tDestination\tGateway \tFlags\tRefCnt\tUse\tMetric\tMask\t\tMTU\tWindow\tIRTT\n\
-         eth0\t00000000\t{gateway}\t0003\t0\t0\t0\t00000000\t0\t0\t0\n\
-         eth0\t{network}\t00000000\t0001\t0\t0\t0\t{mask}\t0\t0\t0\n"
-    )
+         eth0\t00000000\t{gateway}\t0003\t0\t0\t0\t00000000\t0\t0\t0\n"
+    );
+    for interface in interfaces::ethernets(&kernel.config) {
+        let name = interface.name();
+        let network = words(&(interface.address & interface.netmask).octets());
+        let mask = words(&interface.netmask.octets());
+        _ = writeln!(text, "{name}\t{network}\t00000000\t0001\t0\t0\t0\t{mask}\t0\t0\t0");
+    }
+    text
 }

@@ -280,6 +280,13 @@ pub(crate) fn reset_connections(kernel: &mut Kernel) {
     }
 }
 
+/// Silently forgets the connections of closed sockets, including those in `TIME_WAIT`.
+pub(crate) fn drop_orphans(kernel: &mut Kernel) {
+    for key in kernel.net.tcp.sockets.select(|socket| socket.owner == Owner::Orphan) {
+        drive(kernel, key, |connection, _| connection.state = State::Closed);
+    }
+}
+
 /// Lets the connection of a socket act on changed options.
 pub(super) fn refresh(kernel: &mut Kernel, key: Key) {
     drive(kernel, key, |_, _| {});

@@ -228,7 +228,12 @@ pub(super) fn receive(kernel: &mut Kernel, key: Key, peeks: bool) -> Result<Inco
         socket.charged -= true_size(bytes.len());
     }
 
-    let control = ancillary::describe(&socket.common.options, kernel.config.address, to, marks);
+    let control = ancillary::describe(
+        &socket.common.options,
+        super::interfaces::receiving(&kernel.config, to),
+        to,
+        marks,
+    );
     let from = address::encode(socket.common.family, from);
     Ok(Incoming { bytes, from, files: Vec::new(), control })
 }

@@ -5,7 +5,7 @@
 //! program's stack, from which `rt_sigreturn` restores them. See `signal(7)`.
 
 use super::signal::{self, Action, Effect, Info};
-use super::{INIT, Signal, SignalSet, exit};
+use super::{Signal, SignalSet, exit};
 use crate::abi::*;
 use crate::call::{Call, Outcome};
 use crate::event::{Event, Exit};
@@ -128,7 +128,8 @@ impl Call<'_> {
             let job = self.process().job;
             let program = self.process().program.clone();
             super::tracing::note_crash(self, signal);
-            let has_parent = self.process().parent != INIT;
+            let parent = self.process().parent;
+            let has_parent = self.kernel.tasks.is_alive(parent);
             self.kernel.events.push(Event::Crashed { job, program, signal, has_parent, backtrace });
         }
         exit::end_process(self.kernel, self.platform, self.pid, Exit::Signal(signal));

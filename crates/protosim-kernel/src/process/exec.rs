@@ -374,7 +374,7 @@ pub(crate) fn start(
     let name = command.arguments.first().ok_or(Error::EmptyCommand)?;
     let directory = fs::directory(kernel, platform, command.directory.as_bytes())
         .map_err(|error| Error::Directory(command.directory.clone(), error))?;
-    let pid = kernel.tasks.new_pid();
+    let (pid, parent) = kernel.tasks.ids_of_leader(job, command.namespace);
     let space = platform.create();
     let mut process = Process {
         job,
@@ -390,10 +390,11 @@ pub(crate) fn start(
         linking: None,
         has_executed: false,
         space,
-        parent: INIT,
+        parent,
         group: pid,
         session: pid,
         leads_job: false,
+        is_init: pid == INIT,
         vfork_parent: None,
         exit_signal: Some(Signal::CHLD),
         settings: Settings::default(),
@@ -438,6 +439,8 @@ pub(crate) fn start(
 fn search_and_execute(call: &mut Call<'_>, job: Job, command: &Command) -> Outcome {
     if let Some(size) = command.terminal {
         crate::terminal::user::attach(call, size)?;
+    } else if command.has_tty {
+        crate::terminal::attach_log(call, job)?;
     } else {
         call.open(Object::Console(Console::Input(job)), O_RDONLY)?;
         call.open(Object::Console(Console::Output(job, Stream::Stdout)), O_WRONLY)?;

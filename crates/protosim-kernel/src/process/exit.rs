@@ -5,7 +5,7 @@
 //! decode.
 //!
 //! The simulator gets an exit event only for a process that it has started itself, which *leads a
-//! job*. Process 1 never runs, so its children leave no zombies.
+//! job*. The built-in process 1 never runs, so its children leave no zombies.
 
 use super::signal::{self, Info, SIG_IGN};
 use super::{INIT, Pid, Process, Signal, Zombie, futex, groups, memory, pidfd};
@@ -137,9 +137,11 @@ fn report_end(kernel: &mut Kernel, pid: Pid, zombie: Zombie) {
 
 /// Gives the children of a process to the nearest subreaper from `heir` upwards, or to process 1.
 fn reparent_children(kernel: &mut Kernel, pid: Pid, mut heir: Pid) {
-    while heir != INIT && !kernel.tasks.process(heir).settings.is_subreaper {
+    while heir > INIT && !kernel.tasks.process(heir).settings.is_subreaper {
         heir = kernel.tasks.process(heir).parent;
     }
+    // A command that has entered a container has its parent outside.
+    let heir = heir.max(INIT);
 
     let zombies = kernel.tasks.zombies.extract_if(.., |_, zombie| zombie.process.parent == pid);
     for (child, mut zombie) in Vec::from_iter(zombies) {

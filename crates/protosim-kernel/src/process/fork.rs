@@ -180,6 +180,7 @@ fn copy_process(call: &mut Call<'_>, pid: Pid, flags: u64) {
     let mut child = Process {
         parent: if flags & CLONE_PARENT == 0 { call.pid } else { call.process().parent },
         leads_job: false,
+        is_init: false,
         vfork_parent: (flags & CLONE_VFORK != 0).then_some(call.tid),
         has_executed: false,
         exit_signal: Signal::new(flags & CSIGNAL),

@@ -6,7 +6,7 @@
 
 use std::ops::RangeInclusive;
 
-use super::{INIT, Pid};
+use super::Pid;
 use crate::abi::*;
 use crate::call::{Call, Outcome};
 use crate::config::Config;
@@ -48,7 +48,7 @@ fn get(call: &Call<'_>, tid: Pid) -> Result<Priority, Errno> {
 }
 
 fn set(call: &mut Call<'_>, tid: Pid, priority: Priority) -> Outcome {
-    if tid == INIT {
+    if call.kernel.tasks.is_built_in(tid) {
         return Err(Errno::EPERM.into());
     }
     let tid = if tid == 0 { call.tid } else { tid };

@@ -1,7 +1,7 @@
 //! The files in `/proc` that describe processes.
 //!
 //! The file system resolves the paths, and calls [`read`] to generate a file's contents. The
-//! formats are those of `proc(5)`. Process 1 is listed too, although it never runs.
+//! formats are those of `proc(5)`. The built-in process 1 is listed too, although it never runs.
 //!
 //! The submodule `memory` generates the files about mappings, and `status` generates `stat` and
 //! `status`.
@@ -99,7 +99,8 @@ impl Task<'_> {
         let thread =
             self.thread.or_else(|| tasks.threads.values().find(|thread| thread.pid == self.pid));
         let zombie = tasks.zombies.get(&self.id).map(|zombie| &zombie.name);
-        thread.map(|thread| &thread.name).or(zombie).map_or(b"init", |name| name)
+        let built_in: &[u8] = if tasks.container.is_some() { b"docker-init" } else { b"init" };
+        thread.map(|thread| &thread.name).or(zombie).map_or(built_in, |name| name)
     }
 
     /// The letter and the word for its state.
@@ -135,7 +136,7 @@ impl Task<'_> {
 
     /// A program may overwrite its arguments with a title, which can reach into its environment.
     fn command_line(&self, platform: &mut dyn Platform) -> Vec<u8> {
-        let Some(process) = self.process else { return b"init\0".to_vec() };
+        let Some(process) = self.process else { return [self.name(), b"\0"].concat() };
         if let Some(linking) = &process.linking {
             return linking.command_line.clone();
         }
@@ -167,6 +168,7 @@ pub(crate) fn names() -> impl Iterator<Item = &'static str> {
 pub(crate) fn pids(kernel: &Kernel) -> Vec<Pid> {
     let mut pids: Vec<_> = kernel.tasks.unreaped().map(|(pid, _)| pid).chain([INIT]).collect();
     pids.sort_unstable();
+    pids.dedup();
     pids
 }
 
@@ -189,10 +191,10 @@ pub(crate) fn task_counts(kernel: &Kernel) -> TaskCounts {
     let running =
         tasks.threads.values().filter(|thread| !matches!(thread.state, State::Blocked(_)));
 
-    // Process 1 is in none of the tables.
+    // The built-in process 1 is in none of the tables.
     TaskCounts {
         running: running.count(),
-        existing: tasks.threads.len() + tasks.zombies.len() + 1,
+        existing: tasks.threads.len() + tasks.zombies.len() + usize::from(tasks.is_built_in(INIT)),
         created: tasks.created as usize + 1,
     }
 }

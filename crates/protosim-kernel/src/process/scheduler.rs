@@ -101,6 +101,8 @@ pub(crate) struct Scheduler {
     pub(crate) tracer: Option<Rc<RefCell<Tracer>>>,
     /// One for each crash since the last step began.
     pub(crate) cores: VecDeque<Core>,
+    /// Whether no thread may run, as in a frozen cgroup. The network and the disk go on.
+    pub(crate) is_frozen: bool,
     /// Whether the platform has failed, after which nothing runs.
     has_failed: bool,
 }
@@ -177,6 +179,9 @@ pub(crate) fn deadline(kernel: &Kernel) -> Option<Nanos> {
     if kernel.wait_queues.has_notifications() {
         return Some(0);
     }
+    if kernel.scheduler.is_frozen {
+        return net::deadline(kernel).into_iter().chain(fs::deadline(kernel)).min();
+    }
     let timers = [net::deadline, poll::deadline, fs::deadline].map(|next| next(kernel));
     timers.into_iter().chain([kernel.tasks.deadline()]).flatten().min()
 }
@@ -242,7 +247,7 @@ pub(crate) fn run(kernel: &mut Kernel, platform: &mut dyn Platform) {
     let end = kernel.now() + QUANTUM;
     kernel.scheduler.cores.clear();
     fire_timers(kernel, platform);
-    while kernel.now() < end && !kernel.scheduler.has_failed {
+    while kernel.now() < end && !kernel.scheduler.has_failed && !kernel.scheduler.is_frozen {
         if !kernel.scheduler.current.is_some_and(|slice| can_continue(kernel, slice)) {
             fire_timers(kernel, platform);
             kernel.scheduler.current = choose(kernel);

@@ -64,6 +64,12 @@ impl Signal {
         self.number() >= SIGRTMIN
     }
 
+    /// Whether its default action applies to process 1 too. On Linux, an `abort` there ends in a
+    /// segmentation fault instead, which would only obscure the report.
+    fn ends_init(self) -> bool {
+        self == Self::KILL || self.default_effect() == Effect::Crash
+    }
+
     pub(super) const fn default_effect(self) -> Effect {
         match self.number() {
             SIGCHLD | SIGCONT | SIGURG | SIGWINCH => Effect::Ignore,
@@ -192,6 +198,7 @@ impl Process {
 
     pub(super) fn effect(&self, signal: Signal) -> Effect {
         match self.action(signal).handler {
+            SIG_DFL if self.is_init && !signal.ends_init() => Effect::Ignore,
             SIG_DFL => signal.default_effect(),
             SIG_IGN => Effect::Ignore,
             _ => Effect::Handle,
@@ -260,6 +267,13 @@ impl Tasks {
 /// Makes a signal pending for a process, or for one of its threads. It takes effect when the
 /// scheduler next looks at a thread to which it is deliverable.
 pub(super) fn send(kernel: &mut Kernel, pid: Pid, tid: Option<Pid>, info: Info) {
+    // Only an outer namespace can kill process 1.
+    if pid != INIT || info.signal != Signal::KILL {
+        enqueue(kernel, pid, tid, info);
+    }
+}
+
+fn enqueue(kernel: &mut Kernel, pid: Pid, tid: Option<Pid>, info: Info) {
     let signal = info.signal;
     // `SIGKILL` always applies to the whole process.
     let tid = if signal == Signal::KILL { None } else { tid };
@@ -301,9 +315,10 @@ pub(super) fn send(kernel: &mut Kernel, pid: Pid, tid: Option<Pid>, info: Info) 
     }
 }
 
-/// Sends a signal that no program has caused. It appears to come from process 1.
+/// Sends a signal that no program has caused. It appears to come from the parent of all jobs.
 pub(crate) fn send_from_outside(kernel: &mut Kernel, pid: Pid, signal: Signal) {
-    send(kernel, pid, None, Info::user(signal, INIT));
+    let sender = if kernel.tasks.is_built_in(INIT) { INIT } else { 0 };
+    enqueue(kernel, pid, None, Info::user(signal, sender));
 }
 
 /// Reports that a process has stopped or continued.

@@ -144,9 +144,18 @@ pub(crate) fn kill(call: &mut Call<'_>, target: i32, number: u64) -> Outcome {
     let signal = Signal::optional(number)?;
     let own_group = call.process().group;
     let tasks = &call.kernel.tasks;
-    let process = tasks.owner(target as Pid);
+    let mut process = tasks.owner(target as Pid);
+    // The built-in init of a container forwards each signal that it can catch.
+    if tasks.is_built_in(process)
+        && let Some(command) = tasks.container_command()
+    {
+        if matches!(signal, Some(Signal::KILL | Signal::STOP)) {
+            return Ok(0);
+        }
+        process = command;
+    }
     let is_match = |pid: Pid, group: Pid| match target {
-        -1 => pid != call.pid,
+        -1 => pid != call.pid && pid != INIT,
         0 => group == own_group,
         ..-1 => group == target.unsigned_abs(),
         1.. => pid == process,

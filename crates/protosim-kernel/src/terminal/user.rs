@@ -3,24 +3,17 @@
 //! An interactive shell in a simulated machine runs on it. No process has its master open: the
 //! simulator types and reads through the functions here.
 
-use super::{Device, End, control};
-use crate::abi::*;
+use super::{End, control};
 use crate::call::{Call, Outcome};
-use crate::descriptors;
 use crate::kernel::Kernel;
 use crate::wait_queues::Channel;
 
-/// Creates the user's terminal, with `cells` rows and columns. The caller has no descriptors yet,
-/// so it gets the slave as 0, 1 and 2.
+/// Gives a new job the user's terminal, with `cells` rows and columns.
 pub(crate) fn attach(call: &mut Call<'_>, cells: [u16; 2]) -> Outcome {
-    let index = call.kernel.terminals.create().ok_or(Errno::ENOSPC)?;
-    let terminal = End { index, is_master: true }.terminal(call.kernel);
-    terminal.is_locked = false;
-    terminal.is_users = true;
-    terminal.size.cells = cells;
-    let input = super::open(call, Device::Slave(index), O_RDWR)?;
-    descriptors::dup(call, input, 0, false)?;
-    descriptors::dup(call, input, 0, false)
+    super::attach(call, |terminal| {
+        terminal.is_users = true;
+        terminal.size.cells = cells;
+    })
 }
 
 fn master(kernel: &Kernel) -> Option<End> {

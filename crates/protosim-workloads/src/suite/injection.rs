@@ -9,7 +9,7 @@
 use std::sync::Arc;
 
 use protosim_cluster::config::Config;
-use protosim_cluster::machine::{Node, NodeCommand, Purpose};
+use protosim_cluster::machine::{Node, NodeCommand};
 use protosim_cluster::scenario::Programs;
 use protosim_engine::engine::{NodeIndex, Span, Time};
 use protosim_engine::faults::{Fault, FaultId, Selector, TriggerContext};
@@ -21,13 +21,13 @@ use super::client::{Respond, SuiteRunner};
 const INTERVAL: Span = Span::from_ms(5);
 
 const USAGE: &str = "expected /heal, /partition/NAME/NAME or /FAULT/NAME, where FAULT is kill, \
-    terminate, power-loss, pause, outage or isolate. `?for=2s` ends a fault by itself";
+    terminate, deploy, power-loss, pause, outage or isolate. `?for=2s` ends a fault by itself";
 
 /// What must hold before the suite gets its response.
 #[derive(Clone, Copy, Debug)]
 enum Awaited {
     Nothing,
-    /// No program uses its grace period.
+    /// No program uses its grace period, and no container is being torn down.
     Stopped,
     /// All servers are ready.
     Recovered,
@@ -39,9 +39,7 @@ impl Awaited {
             .map(|node| run.world.process(node).map(Node::supervisor));
         match self {
             Self::Nothing => true,
-            Self::Stopped => {
-                servers.flatten().all(|server| server.job(Purpose::Stopping).is_none())
-            }
+            Self::Stopped => servers.flatten().all(|server| !server.is_stopping()),
             Self::Recovered => servers.all(|server| server.is_some_and(|server| server.is_ready())),
         }
     }
@@ -151,7 +149,7 @@ impl Injector {
                 self.active.push(ActiveFault { id, fault, end });
             }
         }
-        Ok(if words[0] == "terminate" && end == Time::MAX {
+        Ok(if matches!(words[0], "kill" | "terminate" | "deploy") && end == Time::MAX {
             Awaited::Stopped
         } else {
             Awaited::Nothing
@@ -162,7 +160,8 @@ impl Injector {
 fn fault(kind: &str, node: Selector) -> Option<Fault> {
     Some(match kind {
         "kill" => Fault::Kill { node },
-        "terminate" => Fault::Terminate { node },
+        "terminate" => Fault::terminate(node),
+        "deploy" => Fault::Terminate { node, recreate: true },
         "power-loss" => Fault::PowerLoss { nodes: node },
         "pause" => Fault::Pause { node },
         "outage" => Fault::Outage { node, silent: false },

@@ -27,6 +27,8 @@ pub enum NodeCommand {
     EndHolds,
     /// Take a step, because a socket on a shared volume has changed.
     Wake,
+    /// The workload has ended: a container must show once more that it is healthy.
+    CheckHealth,
     /// Tell a client's agents which operations to request.
     Work(Work),
     /// Pass a workload's own message to all agents. Each ignores types that it does not know.
@@ -74,6 +76,7 @@ impl Node {
             NodeCommand::Reach(goal) => supervisor.goal = supervisor.goal.max(goal),
             NodeCommand::Intervene(what) => supervisor.intervene(kernel, *uptime, what),
             NodeCommand::Wake => {}
+            NodeCommand::CheckHealth => supervisor.begin_final_check(kernel, *uptime),
             NodeCommand::EndHolds => kernel.end_holds(),
             NodeCommand::Work(work) => {
                 for agent in &mut self.agents {

@@ -24,10 +24,13 @@ impl Node {
         self.collect_sanitizer_reports(&event);
         let Self { machine, agents, execution, .. } = self;
         match event {
-            kernel::Event::Packet(packet) => {
+            kernel::Event::Packet(mut packet) => {
+                let to = packet.to;
+                packet.to = self.run_context.zone.borrow().bridges.fixed_address(to);
                 for agent in agents {
                     agent.on_sent(machine.now, &packet);
                 }
+                packet.to = to;
                 return Some(packet);
             }
             kernel::Event::Line { stream: Stream::Assertions, text, .. } => {
@@ -144,6 +147,7 @@ impl Node {
             machine.emit(event.redacted(&config.secrets));
         } else if !agents.iter_mut().any(|agent| agent.on_line(machine, job, stream, &text)) {
             machine.supervisor.config.secrets.redact(&mut text);
+            machine.supervisor.report_unbuffered(&machine.kernel, job, stream);
             machine.supervisor.on_line(machine.uptime, job, text);
         }
     }
@@ -152,7 +156,8 @@ impl Node {
     pub(super) fn unsynced(&mut self, packet: &Packet) -> Option<Event> {
         let config = &self.run_context.config;
         let clients = address(config.names.servers)..address(self.run_context.nodes);
-        let is_reply = !packet.data().is_empty() && clients.contains(&packet.to);
+        let to = self.run_context.zone.borrow().bridges.fixed_address(packet.to);
+        let is_reply = !packet.data().is_empty() && clients.contains(&to);
         self.has_replied |= is_reply;
         if !config.load.reports_unsynced_replies || !is_reply {
             return None;

@@ -6,9 +6,11 @@
 //!
 //! - `step`: the entry point, which the engine calls with each input.
 //! - `command`, `network`: handle the simulation's commands, and packets in both directions.
+//! - `bridge`: attaches a container to its Compose networks, and translates its addresses.
 //! - `kernel_events`: dispatches what the programs have done.
 //! - `context`: the state that all machines of a run share.
 
+mod bridge;
 mod command;
 mod context;
 mod kernel_events;

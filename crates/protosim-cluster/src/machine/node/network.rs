@@ -14,6 +14,7 @@ use protosim_engine::run::NOT_SIMULATED;
 use protosim_kernel::Packet;
 
 use super::{Node, RunContext};
+use crate::bridges::{Ends, is_broadcast};
 use crate::config::{FaultKind, address};
 use crate::dns::NAME_SERVER;
 use crate::machine::event::Event;
@@ -26,11 +27,15 @@ pub struct Message {
     pub(crate) packet: Packet,
     /// A hash of the sender and that input. The network derives its random decisions from it.
     pub(super) identity: u64,
+    /// The addresses that the sender has used. The packet has the fixed ones of both machines.
+    ends: Ends,
 }
 
 impl Node {
-    pub(super) fn receive(&mut self, Message { packet, identity }: Message) {
+    pub(super) fn receive(&mut self, sender: NodeIndex, own: NodeIndex, message: Message) {
+        let Message { packet, identity, ends } = message;
         self.machine.cause = identity;
+        let Some(packet) = self.enter_bridge(sender, own, packet, ends) else { return };
         if self.outages.is_on() {
             self.machine.outbox.extend(self.outages.refuse(&packet, self.machine.uptime));
         } else if !self.agents.iter_mut().any(|agent| agent.on_packet(&mut self.machine, &packet)) {
@@ -47,12 +52,12 @@ impl Node {
         for event in self.machine.supervisor.events.drain(..) {
             context.event(event);
         }
-        for packet in packets {
-            self.send(&packet, context);
+        for mut packet in packets {
+            self.send(&mut packet, context);
         }
     }
 
-    fn send(&mut self, packet: &Packet, context: &mut Context<'_, Self>) {
+    fn send(&mut self, packet: &mut Packet, context: &mut Context<'_, Self>) {
         if packet.to == NAME_SERVER {
             return self.ask_name_server(packet, context);
         }
@@ -66,27 +71,29 @@ impl Node {
             return;
         }
 
+        let unanswered = packet.unanswered();
+        let Some(ends) = self.leave_bridge(context.node(), packet) else { return };
         let to = self.route(packet, context);
         let sender = context.node();
         let RunContext { nodes, splits_segments, off, .. } = &*self.run_context;
         let identity = self.packet_identities.name(sender.number().into(), self.machine.cause);
-        let is_broadcast = packet.to.is_multicast() || packet.to.octets()[3] == 255;
+        let is_broadcast = is_broadcast(packet.to);
         let mut has_receiver = is_broadcast;
         for node in NodeIndex::first(*nodes) {
             if is_broadcast && node != sender || address(node.number()) == to {
                 if *splits_segments && let Some(parts) = packet.split(identity) {
                     for packet in parts {
-                        context.send(node, Message { packet, identity });
+                        context.send(node, Message { packet, identity, ends });
                     }
                 } else {
-                    context.send(node, Message { packet: packet.clone(), identity });
+                    context.send(node, Message { packet: packet.clone(), identity, ends });
                 }
                 has_receiver |= !off.get().contains(node);
             }
         }
 
         // On Linux, `connect` fails once no host has answered the ARP requests.
-        if !has_receiver && let Some(error) = packet.unanswered() {
+        if !has_receiver && let Some(error) = unanswered {
             self.local_replies.push_back((self.machine.uptime + Packet::UNANSWERED_AFTER, error));
         }
     }

@@ -8,7 +8,9 @@
 //! for which the scenario waits.
 
 use protosim_engine::engine::process::{Context, Input, MessageInfo, Process};
-use protosim_engine::engine::{Boot, Incarnation, Intervention, LocalTime, Mutation, Span};
+use protosim_engine::engine::{
+    Boot, Incarnation, Intervention, LocalTime, Mutation, NodeIndex, Span,
+};
 use protosim_kernel::{Clocks, Packet};
 
 use super::{Blueprint, Message, Node, NodeCommand};
@@ -37,7 +39,7 @@ impl Process for Node {
     const EVENT_KINDS: &'static [&'static str] = event::KINDS;
     const ZONES: &'static [&'static str] = &[];
 
-    fn describe(Message { packet, identity }: &Message) -> MessageInfo {
+    fn describe(Message { packet, identity, .. }: &Message) -> MessageInfo {
         MessageInfo {
             kind: packet.kind(),
             identity: *identity,
@@ -49,6 +51,10 @@ impl Process for Node {
 
     fn intervention(what: Intervention) -> Option<NodeCommand> {
         Some(NodeCommand::Intervene(what))
+    }
+
+    fn can_freeze(&self) -> bool {
+        self.supervisor().lifecycle.is_some()
     }
 
     fn boot(Blueprint { nodes }: &Blueprint, boot: &Boot) -> Self {
@@ -110,9 +116,10 @@ impl Process for Node {
         self.machine.supervisor.encountered.clear();
         self.sync_volumes(context);
 
+        self.update_attachment(context.node());
         self.deliver_local_replies();
-        if let Input::Message { message, .. } = input {
-            self.receive(message);
+        if let Input::Message { from, message } = input {
+            self.receive(from, context.node(), message);
         } else if let Input::Command(command) = input {
             self.on_command(command);
         }
@@ -177,7 +184,7 @@ impl Node {
 
     /// Runs the kernel until neither the supervisor nor an agent has more work for it.
     fn run_programs(&mut self, context: &mut Context<'_, Self>) {
-        self.feed();
+        self.feed(context.node());
         loop {
             let events = self.machine.kernel.run();
             self.machine.supervisor.on_disk_errors(self.machine.kernel.disk_errors());
@@ -191,7 +198,7 @@ impl Node {
                 }
             }
 
-            let has_work = self.feed();
+            let has_work = self.feed(context.node());
             let packets = std::mem::take(&mut self.machine.outbox);
             self.flush(packets, context);
             // A fault that waits for a crash point must find the machine there.
@@ -202,9 +209,10 @@ impl Node {
     }
 
     /// Gives the programs what is due. Returns whether they have new work.
-    fn feed(&mut self) -> bool {
+    fn feed(&mut self, own: NodeIndex) -> bool {
         let Machine { kernel, supervisor, uptime, .. } = &mut self.machine;
         let mut has_work = supervisor.advance(kernel, *uptime);
+        self.update_attachment(own);
         for agent in &mut self.agents {
             has_work |= agent.poll(&mut self.machine);
         }

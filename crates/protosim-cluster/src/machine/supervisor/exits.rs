@@ -12,15 +12,13 @@ use protosim_engine::engine::Span;
 use protosim_engine::run::FindingKind;
 use protosim_kernel::{Exit, Job, Machine, Signal};
 
-use super::{AFTER_KILL, Goal, Purpose, ServiceFailure, Stage, Supervisor, Task};
+use super::{AFTER_KILL, CRASH_LOOP, Goal, Purpose, ServiceFailure, Stage, Supervisor, Task};
 use crate::config::Program;
 use crate::machine::event::Event;
+use crate::machine::lifecycle::Lifecycle;
 use crate::machine::output::{self, Tail};
 
 const SIGABRT: Signal = Signal(6);
-
-/// A service that exits within this time after its start is in a crash loop.
-const CRASH_LOOP: Span = Span::from_secs(10);
 
 /// After this many quick exits, the delay of each restart doubles.
 const PROMPT_RESTARTS: u32 = 5;
@@ -104,6 +102,7 @@ impl Supervisor {
             }
             // The services that it has probed are gone.
             Purpose::Probe if self.stage == Stage::Stopped => {}
+            Purpose::Probe if self.is_ready() => self.on_health_check(is_success),
             Purpose::Probe if is_success => self.stage = Stage::Probed,
             Purpose::Probe => {
                 self.on_failed_probe(now);
@@ -130,7 +129,7 @@ impl Supervisor {
             }
             Purpose::Setup => self.fail(FindingKind::Panic, "setup", &death, ""),
             Purpose::Service(_) => {
-                let hint = self.exit_hint(is_success);
+                let hint = self.exit_hint(is_success, now);
                 self.fail(FindingKind::Panic, "no-crash", &death, hint);
             }
         }
@@ -164,11 +163,12 @@ impl Supervisor {
         self.fail(FindingKind::Safety, property, &death, "");
     }
 
-    fn exit_hint(&self, is_success: bool) -> &'static str {
+    fn exit_hint(&self, is_success: bool, now: u64) -> &'static str {
+        let is_early = now < self.backoff.last_start + CRASH_LOOP.as_ns();
         if self.config.ready.handshake.is_some() {
             ""
         } else if let Some(hint) =
-            self.lifecycle.as_ref().and_then(|lifecycle| lifecycle.exit_hint(is_success))
+            self.lifecycle.as_ref().and_then(|lifecycle| lifecycle.exit_hint(is_success, is_early))
         {
             hint
         } else if is_success {
@@ -185,6 +185,12 @@ impl Supervisor {
             backoff.consecutive_quick_exits += 1;
         } else {
             backoff.consecutive_quick_exits = 0;
+        }
+        if self.lifecycle.is_some() {
+            // Docker also counts the exit that ends a long life.
+            backoff.consecutive_quick_exits = backoff.consecutive_quick_exits.max(1);
+            let doublings = (backoff.consecutive_quick_exits - 1).min(MAX_DOUBLINGS);
+            return Lifecycle::restart_delay(doublings).min(backoff.max_delay);
         }
         let doublings = backoff.consecutive_quick_exits.saturating_sub(PROMPT_RESTARTS);
         self.timeout.times(1 << doublings.min(MAX_DOUBLINGS)).min(backoff.max_delay)

@@ -22,6 +22,7 @@ impl Supervisor {
         match what {
             Intervention::Kill => {
                 self.stops += 1;
+                self.on_manual_stop(kernel);
                 self.kill_services(kernel, now);
             }
             Intervention::Terminate => self.terminate_services(kernel, now),
@@ -31,6 +32,14 @@ impl Supervisor {
                 }
                 self.terminate_services(kernel, now);
             }
+            Intervention::Recreate => {
+                if let Some(lifecycle) = &mut self.lifecycle {
+                    lifecycle.is_outdated = true;
+                }
+                self.terminate_services(kernel, now);
+            }
+            Intervention::Freeze => self.freeze(kernel),
+            Intervention::Thaw => self.set_freezes(kernel, self.freezes().saturating_sub(1)),
             // After a power loss, the services run already.
             Intervention::Start if self.stops == 0 => {}
             Intervention::Start => {
@@ -74,23 +83,26 @@ impl Supervisor {
             }
             Intervention::Disk { percent, failure } => set_disk(kernel, percent, failure),
             Intervention::FailFlush => kernel.set_disk_fault(DiskFault::OneWriteError, true),
-            Intervention::Decay { seed } => {
-                let directory = if self.lifecycle.is_some() { "/" } else { "/data" };
-                let Some(damage) = kernel.decay(directory, seed.into()) else { return };
-                self.has_corrupt_file = true;
-                self.encountered.push(FaultKind::BitRot);
-                // Only an exit from now on means that the program has given up.
-                self.last_exit = None;
-                self.allow_exits();
-                self.events.push(Event::Damaged(format!("finds that {damage}")));
-            }
+            Intervention::Decay { seed } => self.corrupt_file(kernel, seed),
         }
+    }
+
+    fn corrupt_file(&mut self, kernel: &mut Machine, seed: u32) {
+        let directory = if self.lifecycle.is_some() { "/" } else { "/data" };
+        let Some(damage) = kernel.decay(directory, seed.into()) else { return };
+        self.has_corrupt_file = true;
+        self.encountered.push(FaultKind::BitRot);
+        // Only an exit from now on means that the program has given up.
+        self.last_exit = None;
+        self.allow_exits();
+        self.events.push(Event::Damaged(format!("finds that {damage}")));
     }
 
     /// Asks the services to stop, and keeps them from starting again.
     fn terminate_services(&mut self, kernel: &mut Machine, now: u64) {
         self.stops += 1;
         self.stage = Stage::Stopped;
+        self.on_manual_stop(kernel);
         for (job, task) in &mut self.tasks {
             if !matches!(task.purpose, Purpose::Service(_)) {
                 continue;
@@ -98,11 +110,13 @@ impl Supervisor {
             task.purpose = Purpose::Stopping;
             task.killed_at = self.config.grace.map(|grace| now + grace.as_ns());
 
-            let Some(lifecycle) = &self.lifecycle else {
-                kernel.signal(*job, SIGTERM);
-                continue;
-            };
-            if !lifecycle.stop(kernel, *job) {
+            let signal = self.lifecycle.as_ref().map_or(SIGTERM, |own| own.config.stop_signal);
+            if !kernel.ignores_as_init(*job, signal) {
+                kernel.signal(*job, signal);
+            } else if self.config.is_trusted {
+                // A dependency stops in good order even if a shell wraps it.
+                kernel.signal_all(*job, signal);
+            } else {
                 let name = &task.program.name;
                 let note = format!("sees that {name} ignores the signal, as process 1");
                 self.events.push(Event::Noted(note));
@@ -120,6 +134,10 @@ impl Supervisor {
         self.stage = Stage::Stopped;
         self.stops = 0;
         self.wait_until = None;
+        self.on_manual_stop(kernel);
+        if let Some(lifecycle) = &mut self.lifecycle {
+            lifecycle.lose_power();
+        }
     }
 
     /// The machine has lost its files too, so the setup runs again.

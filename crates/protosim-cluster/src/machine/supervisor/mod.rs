@@ -7,10 +7,12 @@
 //! - `startup`: runs the setup, starts the services, and tests readiness.
 //! - `exits`: decides whether an exit or a crash leads to a restart or fails the run.
 //! - `faults`: applies kills, power losses, stalls and disk errors.
+//! - `container`: adds what a container engine does, such as pauses and health checks.
 //! - `logs`: interprets what programs print.
 //! - `status`: explains why a machine is stuck.
 //! - `warm_starts`: decides which programs may resume a saved start.
 
+mod container;
 mod exits;
 mod faults;
 mod logs;
@@ -37,6 +39,9 @@ use crate::oracle::Facts;
 
 /// The time between a kill and the next start, in which the kernel frees ports and locks.
 const AFTER_KILL: Span = Span::from_ms(1);
+
+/// A service that exits within this time after its start is in a crash loop.
+const CRASH_LOOP: Span = Span::from_secs(10);
 
 /// The longest backoff of a service in a crash loop, as in Docker.
 const MAX_RESTART_DELAY: Span = Span::from_secs(60);
@@ -105,10 +110,10 @@ struct RestartBackoff {
 }
 
 impl RestartBackoff {
-    fn new(cluster: &Config) -> Self {
-        // Only the long outages of the application mix need a backoff. It must leave room for a few
-        // restarts within the recovery timeout.
-        let max_delay = if cluster.faults.mix == FaultMix::Application {
+    fn new(cluster: &Config, is_container: bool) -> Self {
+        // Outside of containers, only the long outages of the application mix need a backoff. It
+        // must leave room for a few restarts within the recovery timeout.
+        let max_delay = if is_container || cluster.faults.mix == FaultMix::Application {
             MAX_RESTART_DELAY.min(cluster.recovery_timeout().percent(30)).max(cluster.timeout)
         } else {
             cluster.timeout
@@ -192,10 +197,10 @@ impl Supervisor {
             .map(|key| Event::Mark { name: format!("{NOT_SIMULATED}`{key}`"), is_reached: true })
             .collect();
         Self {
+            backoff: RestartBackoff::new(cluster, lifecycle.is_some()),
             lifecycle,
             config,
             timeout: cluster.timeout,
-            backoff: RestartBackoff::new(cluster),
             goal: Goal::Idle,
             was_ready: false,
             has_corrupt_file: false,
@@ -246,12 +251,15 @@ impl Supervisor {
 
     /// When [`Self::advance`] must be called again.
     pub(crate) fn deadline(&self) -> Option<u64> {
-        let ports = self.lifecycle.as_ref().and_then(|lifecycle| lifecycle.deadline);
+        if self.freezes() > 0 {
+            return None;
+        }
+        let container = self.lifecycle.as_ref().and_then(Lifecycle::deadline);
         self.tasks
             .values()
             .filter_map(|task| task.killed_at)
             .chain(self.wait_until)
-            .chain(ports)
+            .chain(container)
             .min()
     }
 

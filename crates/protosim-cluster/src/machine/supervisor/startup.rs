@@ -11,23 +11,22 @@ use std::sync::Arc;
 use protosim_engine::run::{FindingKind, NOT_SIMULATED};
 use protosim_kernel::{Job, Machine};
 
-use super::{AFTER_KILL, Goal, Purpose, Stage, Supervisor, Task};
+use super::{AFTER_KILL, CRASH_LOOP, Goal, Purpose, Stage, Supervisor, Task};
 use crate::config::Program;
 use crate::machine::event::Event;
-use crate::machine::lifecycle::Lifecycle;
+use crate::machine::lifecycle::{FinalCheck, Lifecycle};
 use crate::machine::output::{Panic, Tail};
 
 impl Supervisor {
     /// Starts whatever is due. Returns whether it has started a program.
     pub(crate) fn advance(&mut self, kernel: &mut Machine, now: u64) -> bool {
+        if self.freezes() > 0 {
+            return false;
+        }
         self.wait_until.take_if(|time| *time <= now);
         self.kill_overdue(kernel, now);
-        if let Some(lifecycle) = &mut self.lifecycle {
-            lifecycle.deadline.take_if(|time| *time <= now);
-            if lifecycle.has_completed {
-                self.stage = Stage::Ready;
-                self.was_ready = true;
-            }
+        if self.advance_container(kernel, now) {
+            return true;
         }
 
         if self.goal == Goal::Idle || self.is_ready() || self.job(Purpose::Setup).is_some() {
@@ -40,7 +39,7 @@ impl Supervisor {
             return false;
         }
 
-        let may_start = self.config.overlaps || self.job(Purpose::Stopping).is_none();
+        let may_start = if self.config.overlaps { !self.is_exiting() } else { !self.is_stopping() };
         if self.stage == Stage::Stopped && self.wait_until.is_none() && may_start {
             let has_started = self.start_services(kernel, now);
             return self.test_readiness(kernel) || has_started;
@@ -53,8 +52,16 @@ impl Supervisor {
         self.stage = Stage::Started;
         self.probes = 0;
         self.backoff.last_start = now;
-        self.wait_until =
-            self.lifecycle.as_mut().and_then(|lifecycle| lifecycle.start(kernel, now));
+        if let Some(lifecycle) = &mut self.lifecycle {
+            if lifecycle.recreate(kernel) {
+                let note = "is a new container, and has lost all changes outside its mounts";
+                self.events.push(Event::Noted(note.to_owned()));
+            }
+            self.wait_until = lifecycle.start(kernel, now);
+            if lifecycle.final_check == Some(FinalCheck::Stable) {
+                self.wait_until = Some(now + CRASH_LOOP.as_ns());
+            }
+        }
 
         let mut has_started = false;
         let services = if self.is_upgraded { &self.config.upgrade } else { &self.config.run };
@@ -68,8 +75,12 @@ impl Supervisor {
 
     fn kill_overdue(&mut self, kernel: &mut Machine, now: u64) {
         let is_due = |_: &Job, task: &mut Task| task.killed_at.is_some_and(|time| time <= now);
-        for (job, task) in self.tasks.extract_if(.., is_due) {
+        for (job, task) in Vec::from_iter(self.tasks.extract_if(.., is_due)) {
             kernel.kill(job);
+            if task.purpose == Purpose::Probe && self.is_ready() {
+                self.on_health_check(false);
+                continue;
+            }
             let name = &task.program.name;
             let limit = if task.purpose == Purpose::Probe { "timeout" } else { "grace period" };
             self.events.push(Event::Noted(format!("kills {name} after its {limit}")));
@@ -97,6 +108,12 @@ impl Supervisor {
         {
             let is_due = self.wait_until.is_none() && self.job(Purpose::Probe).is_none();
             return is_due && self.start(kernel, Purpose::Probe, probe);
+        }
+        if let Some(lifecycle) = &mut self.lifecycle {
+            if lifecycle.final_check == Some(FinalCheck::Stable) && self.wait_until.is_some() {
+                return false;
+            }
+            lifecycle.final_check = None;
         }
 
         self.stage = Stage::Ready;
@@ -142,9 +159,11 @@ impl Supervisor {
         purpose: Purpose,
         program: Arc<Program>,
     ) -> Option<Job> {
+        let contained = self.contained(&program.command, purpose, kernel.hostname());
+        let command = contained.as_ref().unwrap_or(&program.command);
         let started = match self.take_warm_start(purpose, kernel.clocks()) {
-            Some(origin) => kernel.start_warm(&program.command, origin),
-            None => kernel.start(&program.command),
+            Some(origin) => kernel.start_warm(command, origin),
+            None => kernel.start(command),
         };
         let job = match started {
             Ok(job) => job,

@@ -11,7 +11,7 @@ use crate::descriptors::Object;
 use crate::fs::path::Target;
 use crate::fs::{Vfs, handle, node_of, status};
 use crate::poll::Notifier;
-use crate::process::{INIT, Pid, procfs};
+use crate::process::{Pid, procfs};
 
 /// The entries besides those of [`procfs::names`].
 const ENTRIES: [&str; 9] =
@@ -37,10 +37,9 @@ impl Vfs<'_> {
         let pid = tasks.owner(id);
         let names = Vec::from_iter(names);
 
-        // Containers often log to `/proc/1/fd/1`, and mean their main process.
-        let is_main =
-            pid == INIT && self.kernel.config.image.is_some() && names.first() == Some(&"fd");
-        let pid = if is_main { *tasks.pids().first()? } else { pid };
+        // Containers often log to `/proc/1/fd/1`. A built-in init shares its command's streams.
+        let is_shared = tasks.is_built_in(pid) && names.first() == Some(&"fd");
+        let pid = if is_shared { tasks.container_command().unwrap_or(pid) } else { pid };
         let ["task", tid, ref names @ ..] = names[..] else {
             return Some(TaskPath { pid, id, is_thread: false, names });
         };
@@ -50,13 +49,14 @@ impl Vfs<'_> {
 
     pub(super) fn task_entry(&mut self, path: &TaskPath<'_>) -> Option<Entry> {
         let tasks = &mut self.kernel.tasks;
-        // Zombies and process 1 have no descriptors, working directory or executable.
+        let is_built_in = tasks.is_built_in(path.pid);
+        // Zombies and the built-in init have no descriptors, working directory or executable.
         let process = tasks.is_alive(path.pid).then(|| &*tasks.process(path.pid));
         let file = |number: &str| process?.descriptors.by_number.get(&number.parse().ok()?);
         Some(match path.names[..] {
             [] | ["fd" | "fdinfo"] => Entry::Directory,
-            ["cwd"] if path.pid == INIT => link("/"),
-            ["exe"] if path.pid == INIT => link("/sbin/init"),
+            ["cwd"] if is_built_in => link("/"),
+            ["exe"] if is_built_in => link("/sbin/init"),
             ["cwd"] => link(process?.directory.clone().path(self.kernel)),
             ["exe"] => link(process?.program.as_bytes()),
             ["root"] => link("/"),
@@ -66,7 +66,7 @@ impl Vfs<'_> {
             ["task"] if !path.is_thread => Entry::Directory,
             ["mounts" | "mountinfo"] => Entry::File,
             ["cgroup"] if self.kernel.config.image.is_some() => Entry::File,
-            [name] if procfs::WRITABLE.contains(&name) && path.pid != INIT => Entry::Setting,
+            [name] if procfs::WRITABLE.contains(&name) && !is_built_in => Entry::Setting,
             [name] if procfs::names().any(|known| known == name) => Entry::File,
             _ => return None,
         })
