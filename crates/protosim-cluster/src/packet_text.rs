@@ -1,12 +1,17 @@
 //! Describes packets in a few words, for traces and reports.
 //!
-//! A payload can be anything, so these functions guess. They recognize plain text, HTTP, and the
-//! wire protocols of Redis (RESP) and PostgreSQL. In other data they look for readable words.
+//! A packet of a database connection comes with its `decoded` statements or replies. Any other
+//! payload can be anything, so these functions guess. They recognize plain text, HTTP, and the
+//! streams that Redis sends to subscribers and replicas. In other data they look for readable words.
 
+use protosim_engine::format::abridged;
 use protosim_kernel::{Control, Packet, Transport};
 
 /// How many bytes of a payload a trace shows.
 const MAX_SHOWN: usize = 72;
+
+/// How many characters of decoded statements a trace shows. Those of an ORM are long.
+const MAX_DECODED: usize = 400;
 
 /// How many bytes of a payload are searched for text.
 const MAX_SEARCHED: usize = 1024;
@@ -18,11 +23,13 @@ const MAX_STATEMENT: usize = 96;
 const MIN_WORD: usize = 6;
 
 /// One line for a trace: the kind, the ports, and the start of the payload.
-pub(crate) fn summary(packet: &Packet) -> String {
+pub(crate) fn summary(packet: &Packet, decoded: Option<String>) -> String {
     let (from, to) = packet.ports();
     let has_data = !packet.data().is_empty();
     let mut line = format!("{} {from} > {to}", Packet::KINDS[usize::from(packet.kind())]);
-    if has_data {
+    if let Some(text) = decoded {
+        line += &format!(" \"{}\"", abridged(&text.replace(char::is_control, " "), MAX_DECODED));
+    } else if has_data {
         line += &format!(" {}", excerpt(packet.data()));
     }
     let remark = match packet.header().transport {
@@ -52,12 +59,12 @@ fn excerpt(data: &[u8]) -> String {
 }
 
 /// Describes a packet in the explanation of a failure: by its payload alone, if it has one.
-pub(crate) fn evidence(packet: &Packet) -> String {
+pub(crate) fn evidence(packet: &Packet, decoded: Option<String>) -> String {
     let data = packet.data();
     if data.is_empty() {
-        return summary(packet);
+        return summary(packet, None);
     }
-    if let Some(text) = decoded(data) {
+    if let Some(text) = decoded.or_else(|| text(data)).as_deref().and_then(single_line) {
         return format!("`{text}`");
     }
     match single_line(&words(data)) {
@@ -67,13 +74,8 @@ pub(crate) fn evidence(packet: &Packet) -> String {
 }
 
 /// The query, command or reply that [`evidence`] quotes.
-pub(crate) fn statement(data: &[u8]) -> Option<String> {
-    decoded(data).or_else(|| single_line(&words(data)))
-}
-
-/// The content of a payload in a recognized format.
-fn decoded(data: &[u8]) -> Option<String> {
-    single_line(&text(data).or_else(|| postgres(data))?)
+pub(crate) fn statement(data: &[u8], decoded: Option<String>) -> Option<String> {
+    single_line(&decoded.or_else(|| text(data)).unwrap_or_else(|| words(data)))
 }
 
 /// Collapses whitespace, and shortens the result. `None` if nothing is left.
@@ -111,29 +113,6 @@ fn words(data: &[u8]) -> String {
     };
     let runs = data[..data.len().min(MAX_SEARCHED)].split(|byte| !is_printable(*byte));
     String::from_utf8_lossy(&runs.filter(is_word).collect::<Vec<_>>().join(&b' ')).into_owned()
-}
-
-/// The queries, command tags and errors in whole messages of PostgreSQL's protocol.
-fn postgres(mut data: &[u8]) -> Option<String> {
-    let mut parts = Vec::new();
-    // A message is a type byte, a length that includes itself, and a body of C strings.
-    while let Some((kind, rest)) = data.split_first() {
-        let (length, rest) = rest.split_first_chunk()?;
-        let length = (u32::from_be_bytes(*length) as usize).checked_sub(size_of::<u32>())?;
-        let body;
-        (body, data) = rest.split_at_checked(length)?;
-        let mut strings = body.split(|byte| *byte == 0);
-        parts.extend(match kind {
-            // Query and CommandComplete.
-            b'Q' | b'C' => strings.next(),
-            // Parse, which begins with the name of the prepared statement.
-            b'P' => strings.nth(1),
-            // ErrorResponse, whose field `M` is the message.
-            b'E' => strings.find_map(|field| field.strip_prefix(b"M")),
-            _ => None,
-        });
-    }
-    String::from_utf8(parts.join(&b"; "[..])).ok()
 }
 
 const fn is_printable(byte: u8) -> bool {
@@ -174,7 +153,7 @@ mod tests {
 
     #[test]
     fn packets_quote_text_and_summarize_other_data() {
-        let shown = |bytes: &[u8]| summary(&datagram(bytes)).replace("Datagram 0 > 0 ", "");
+        let shown = |bytes: &[u8]| summary(&datagram(bytes), None).replace("Datagram 0 > 0 ", "");
         assert_eq!(shown(b"PING\r\n"), r#""PING\r\n""#);
         assert_eq!(shown(&[b'a'; 200]), format!("\"{}\"... (200 bytes)", "a".repeat(72)));
         assert_eq!(shown(b"*2\r\n$3\r\nGET\r\n$2\r\nk0\r\n"), r#""GET k0""#);
@@ -185,9 +164,7 @@ mod tests {
 
     #[test]
     fn statements_have_no_framing() {
-        let shown = |bytes: &[u8]| evidence(&datagram(bytes));
-        assert_eq!(shown(b"Q\0\0\0\x0aBEGIN\0"), "`BEGIN`");
-        assert_eq!(shown(b"C\0\0\0\x0bCOMMIT\0Z\0\0\0\x05I"), "`COMMIT`");
+        let shown = |bytes: &[u8]| evidence(&datagram(bytes), None);
         assert_eq!(
             shown(b"HTTP/1.0 200 OK\r\nServer: x\r\n\r\n{\"a\": 1}\n"),
             r#"`200 OK {"a": 1}`"#

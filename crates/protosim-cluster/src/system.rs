@@ -308,13 +308,25 @@ impl Operations for Programs {
     }
 }
 
+/// The statements or replies in a packet of a database connection.
+fn decoded_text(cluster: &Cluster, message: &Message) -> Option<String> {
+    let events = message.decoded.as_ref()?.events.iter();
+    let mut text = Vec::from_iter(events.map(ToString::to_string)).join("; ");
+    cluster.config.redact(&mut text);
+    Some(text)
+}
+
 impl Describe for Programs {
     fn message_text(cluster: &Arc<Cluster>, message: &Message) -> String {
-        cluster.describe(&message.packet).unwrap_or_else(|| packet_text::summary(&message.packet))
+        cluster.describe(&message.packet).unwrap_or_else(|| {
+            packet_text::summary(&message.packet, decoded_text(cluster, message))
+        })
     }
 
     fn message_evidence(cluster: &Arc<Cluster>, message: &Message, _: u8) -> String {
-        cluster.describe(&message.packet).unwrap_or_else(|| packet_text::evidence(&message.packet))
+        cluster.describe(&message.packet).unwrap_or_else(|| {
+            packet_text::evidence(&message.packet, decoded_text(cluster, message))
+        })
     }
 
     fn message_statement(cluster: &Arc<Cluster>, message: &Message) -> Option<String> {
@@ -322,7 +334,7 @@ impl Describe for Programs {
         if cluster.describe(&message.packet).is_some() {
             return None;
         }
-        packet_text::statement(message.packet.data())
+        packet_text::statement(message.packet.data(), decoded_text(cluster, message))
     }
 
     fn message_relevance(message: &Message) -> Relevance {

@@ -76,6 +76,12 @@ pub trait Workload: Debug + Send + Sync {
         false
     }
 
+    /// Whether it needs [`Message::decoded`](crate::machine::Message::decoded). Otherwise, only
+    /// runs with a trace or a report pay for decoding the traffic of databases.
+    fn reads_statements(&self) -> bool {
+        false
+    }
+
     /// Parses the operation of a `request` step in a scenario.
     ///
     /// # Errors

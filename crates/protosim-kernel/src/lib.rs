@@ -61,6 +61,7 @@ pub use fs::{
 };
 pub use machine::{Census, Hold, Machine, Stall};
 pub use net::SocketChange;
+pub use net::listening::{ListenAddress, Listener};
 pub use net::resource::Resource;
 pub use net::{ConnectionStatus, Control, Header, Packet, Transport};
 pub use platform::Platform;

@@ -228,6 +228,12 @@ impl Machine {
         fs::export(&self.kernel, &mut *self.platform)
     }
 
+    /// All sockets that accept connections.
+    #[must_use]
+    pub fn listeners(&self) -> Vec<net::listening::Listener> {
+        net::listening::all(&self.kernel)
+    }
+
     /// Whether a TCP socket listens on this port.
     #[must_use]
     pub fn is_listening(&self, port: u16) -> bool {

@@ -24,6 +24,7 @@ mod forward;
 mod header;
 mod interfaces;
 mod ip;
+pub(crate) mod listening;
 mod netlink;
 pub(crate) mod options;
 mod packet;

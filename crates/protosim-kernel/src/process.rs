@@ -290,6 +290,11 @@ pub(crate) struct Tasks {
 }
 
 impl Tasks {
+    /// All live processes, by ascending ID.
+    pub(crate) fn live(&self) -> impl Iterator<Item = (Pid, &Process)> {
+        self.processes.iter().map(|(pid, process)| (*pid, process))
+    }
+
     pub(crate) fn skip_ids(&mut self, count: u32) {
         self.created = self.created.max(count);
     }

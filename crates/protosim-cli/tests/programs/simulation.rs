@@ -15,12 +15,12 @@ use test_effort::quick_or_full;
 use crate::store::store;
 use crate::support::{Project, exit};
 
-fn load(project: &Project) -> Arc<Cluster> {
+pub(crate) fn load(project: &Project) -> Arc<Cluster> {
     let path = project.directory.join("protosim.toml");
     protosim_config::load(&path, protosim_workloads::REGISTRY, Flags::default()).unwrap()
 }
 
-fn calm(cluster: &Arc<Cluster>) -> Scenario {
+pub(crate) fn calm(cluster: &Arc<Cluster>) -> Scenario {
     cluster.draw(Seed::new(0), &Overrides { profile: Profile::Calm, ..Overrides::default() })
 }
 

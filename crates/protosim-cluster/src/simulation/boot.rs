@@ -11,6 +11,7 @@ use std::rc::Rc;
 use std::sync::Arc;
 use std::time::Duration;
 
+use protosim_databases::wire::Traffic;
 use protosim_diagnostic::Diagnostic;
 use protosim_engine::engine::{NodeIndex, Seed, Setup, Span, Stop, Time, World};
 use protosim_engine::format;
@@ -45,6 +46,8 @@ pub(crate) struct Booted {
     /// The length of the boot.
     pub(super) age: Span,
     pub(super) notes: Notes,
+    /// The database connections that are open.
+    pub(super) traffic: Rc<Traffic>,
     /// The verdict of each run, if the boot has failed. There are no nodes then.
     pub(super) failure: Option<Verdict>,
 }
@@ -58,7 +61,13 @@ impl Booted {
     pub(crate) fn fork(&mut self, count: u8) -> Self {
         let fork = |node: &mut Node| node.fork(&Rc::clone(&node.run_context));
         let nodes = self.nodes.iter_mut().take(count.into()).map(fork).collect();
-        Self { nodes, age: self.age, notes: self.notes.clone(), failure: self.failure.clone() }
+        Self {
+            nodes,
+            age: self.age,
+            notes: self.notes.clone(),
+            traffic: Rc::clone(&self.traffic),
+            failure: self.failure.clone(),
+        }
     }
 }
 
@@ -155,6 +164,7 @@ fn simulate(
     let mut notes = std::mem::take(&mut monitor.notes);
     notes.end_boot();
     *tap = monitor.tap.take();
+    let traffic = Rc::new(monitor.run_context.traffic.take().unwrap_or_default());
     let is_reproducible = monitor.run_context.is_reproducible();
     let mut nodes: Vec<_> = world.into_processes().collect();
     if let Err(verdict) = result {
@@ -175,7 +185,7 @@ fn simulate(
     if let Some(tap) = tap {
         tap.end_boot(age);
     }
-    Booted { nodes, age, notes, failure: None }
+    Booted { nodes, age, notes, traffic, failure: None }
 }
 
 fn world(

@@ -8,6 +8,7 @@
 //! - `roles`: resolves the targets of faults, such as `leader`.
 //! - `wait`: polls for progress after the faults have stopped.
 //! - `exec`, `checks`, `inspection`: run extra commands, the user's checks, and debugging tools.
+//! - `databases`: finds the databases of the servers, and reads their rows.
 //! - `twins`: forks without the later faults, which show what should have happened.
 //! - `survey`: a few runs that find code locations for faults to aim at.
 //! - `caveats`, `properties`: say what a run has and has not checked.
@@ -18,6 +19,7 @@
 mod boot;
 mod caveats;
 mod checks;
+mod databases;
 mod effects;
 mod exec;
 mod hang;

@@ -119,7 +119,7 @@ impl Simulation {
     pub(crate) fn start(
         cluster: &Arc<Cluster>,
         host: &Rc<Host>,
-        Booted { mut nodes, age, notes, failure }: Booted,
+        Booted { mut nodes, age, notes, traffic, failure }: Booted,
         scenario: &Scenario,
         controls: &Controls,
         Observers { mut watch, tap }: Observers,
@@ -129,7 +129,9 @@ impl Simulation {
         setup.mutation.take_if(|(mutation, _)| *mutation != Mutation::NoRecovery);
         let failpoints: BTreeSet<_> =
             scenario.steps.iter().flat_map(scenario::failpoints).collect();
+        let decodes = watch.is_on() || cluster.workloads.iter().any(|load| load.reads_statements());
         let run_context = Rc::new(RunContext {
+            traffic: RefCell::new(decodes.then(|| Rc::unwrap_or_clone(traffic))),
             failpoints: failpoints.into_iter().map(run::intern).collect(),
             nodes: setup.nodes,
             age,

@@ -45,6 +45,12 @@ impl<G: Operations> Watch<G> {
         Self { listener: Some(listener), has_history, history: None }
     }
 
+    /// Whether a listener watches the run.
+    #[must_use]
+    pub const fn is_on(&self) -> bool {
+        self.listener.is_some()
+    }
+
     /// Whether the same scenario may run again: see [`Listener::is_repeatable`].
     #[must_use]
     pub fn is_repeatable(&self) -> bool {

@@ -74,6 +74,12 @@ impl Image {
         self.size
     }
 
+    /// All bytes, with zeros for the holes.
+    #[must_use]
+    pub fn to_vec(&self) -> Vec<u8> {
+        self.read(0..self.size)
+    }
+
     /// The parts that are not holes, each with its offset.
     pub fn parts(&self) -> impl Iterator<Item = (u64, &[u8])> {
         self.pages.range(pages(&(0..self.size))).map(|(number, page)| {

@@ -9,6 +9,7 @@ use std::collections::BTreeMap;
 use std::rc::Rc;
 use std::sync::Arc;
 
+use protosim_databases::wire::Traffic;
 use protosim_diagnostic::Diagnostic;
 use protosim_engine::engine::{Mutation, NodeIndex, NodeSet, Seed, Span};
 use protosim_kernel::{self as kernel, Core, Storage};
@@ -50,6 +51,8 @@ pub(crate) struct RunContext {
     pub(crate) core: RefCell<Option<Core>>,
     /// The records and the active faults of the name server.
     pub(crate) zone: RefCell<Zone>,
+    /// The decoders of all database connections, unless nothing in this world needs them.
+    pub(crate) traffic: RefCell<Option<Traffic>>,
     /// For each machine with a shared volume, the changes of the others that it has not seen yet.
     pub(crate) unseen: RefCell<BTreeMap<NodeIndex, Vec<VolumeChange>>>,
 }
@@ -75,6 +78,8 @@ impl RunContext {
             core: RefCell::default(),
             spin_loops: host.spin_loops().len(),
             zone: RefCell::new(Zone::new(config)),
+            // Any run may use a statement that was prepared during the boot.
+            traffic: RefCell::new(Some(Traffic::default())),
             unseen: RefCell::new(sharing.map(|(node, _)| (node, Vec::new())).collect()),
         }
     }

@@ -8,6 +8,7 @@
 
 use std::net::Ipv4Addr;
 
+use protosim_databases::wire::{self, Decoded};
 use protosim_engine::engine::NodeIndex;
 use protosim_engine::engine::process::Context;
 use protosim_engine::run::NOT_SIMULATED;
@@ -29,11 +30,25 @@ pub struct Message {
     pub(super) identity: u64,
     /// The addresses that the sender has used. The packet has the fixed ones of both machines.
     ends: Ends,
+    /// The statements or replies that it completes, if the run decodes them.
+    pub(crate) decoded: Option<Decoded>,
+}
+
+impl Message {
+    /// The statements or replies of a database connection that this packet is the first to
+    /// complete. See [`reads_statements`](crate::workload::Workload::reads_statements).
+    #[must_use]
+    pub fn decoded(&self) -> &[wire::Event] {
+        match &self.decoded {
+            Some(decoded) if !decoded.is_retransmission => &decoded.events,
+            Some(_) | None => &[],
+        }
+    }
 }
 
 impl Node {
     pub(super) fn receive(&mut self, sender: NodeIndex, own: NodeIndex, message: Message) {
-        let Message { packet, identity, ends } = message;
+        let Message { packet, identity, ends, .. } = message;
         self.machine.cause = identity;
         let Some(packet) = self.enter_bridge(sender, own, packet, ends) else { return };
         if self.outages.is_on() {
@@ -67,6 +82,10 @@ impl Node {
             }
             return;
         }
+        let decoded = match &mut *self.run_context.traffic.borrow_mut() {
+            Some(traffic) => traffic.observe(packet),
+            None => None,
+        };
         if self.outages.swallow(packet) {
             return;
         }
@@ -81,12 +100,13 @@ impl Node {
         let mut has_receiver = is_broadcast;
         for node in NodeIndex::first(*nodes) {
             if is_broadcast && node != sender || address(node.number()) == to {
+                let decoded = decoded.clone();
                 if *splits_segments && let Some(parts) = packet.split(identity) {
-                    for packet in parts {
-                        context.send(node, Message { packet, identity, ends });
+                    for (packet, decoded) in parts.into_iter().zip([None, decoded]) {
+                        context.send(node, Message { packet, identity, ends, decoded });
                     }
                 } else {
-                    context.send(node, Message { packet: packet.clone(), identity, ends });
+                    context.send(node, Message { packet: packet.clone(), identity, ends, decoded });
                 }
                 has_receiver |= !off.get().contains(node);
             }
