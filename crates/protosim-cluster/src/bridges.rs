@@ -182,6 +182,8 @@ impl Bridges {
 
     /// The running containers with this name, in the first of the asker's networks that has any.
     pub(crate) fn resolve(&self, asker: NodeIndex, name: &str) -> Vec<Ipv4Addr> {
+        let Some(own) = &self.config.machines[asker.index()].container else { return Vec::new() };
+        let name = own.resolver.links.get(name).map_or(name, String::as_str);
         let mut found = Vec::new();
         for Endpoint { network, subnet, .. } in self.endpoints(asker) {
             let name = name.strip_suffix(&format!(".{network}")).unwrap_or(name);

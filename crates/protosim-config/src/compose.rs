@@ -85,9 +85,15 @@ fn endpoints(project: &Project, name: &str, service: &Service) -> Vec<Endpoint> 
             // The service's other names are valid in all of its networks.
             let scoped = own.aliases.difference(&service.aliases).filter(|alias| *alias != name);
             let aliases = scoped.map(|alias| alias.to_lowercase()).collect();
-            endpoints.push(Endpoint { network: network.to_lowercase(), subnet, aliases });
+            endpoints.push(Endpoint {
+                network: network.to_lowercase(),
+                subnet,
+                is_internal: own.is_internal,
+                aliases,
+            });
         }
     }
+    endpoints.sort_by_key(|endpoint| endpoint.is_internal);
     endpoints
 }
 

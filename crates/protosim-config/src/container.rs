@@ -86,6 +86,7 @@ impl Definition {
             name: String::new(),
             hostname: None,
             hosts: Vec::new(),
+            resolver: service.resolver.clone(),
             endpoints: Vec::new(),
             ports: exposed.chain(service.ports.clone()).collect(),
             after_start: NodeSet::EMPTY,

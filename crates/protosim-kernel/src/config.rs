@@ -15,8 +15,8 @@ pub struct Config {
     pub address: Ipv4Addr,
     /// The addresses of `eth0`, `eth1` and so on, at least one. Each network has a prefix of 24 bits.
     pub interfaces: Vec<Ipv4Addr>,
-    /// The next hop of the default route, in the network of `eth0`.
-    pub gateway: Ipv4Addr,
+    /// The next hop of the default route, if there is one. It is in the network of `eth0`.
+    pub gateway: Option<Ipv4Addr>,
     /// An address of each network that lies behind the gateway. All others are unreachable.
     pub routed: Vec<Ipv4Addr>,
     /// The names in `/etc/hosts`.
@@ -47,7 +47,7 @@ impl Config {
             name,
             address,
             interfaces: vec![address],
-            gateway: Ipv4Addr::new(a, b, c, 254),
+            gateway: Some(Ipv4Addr::new(a, b, c, 254)),
             routed: Vec::new(),
             hosts,
             name_server: Ipv4Addr::LOCALHOST,
@@ -72,14 +72,26 @@ pub struct Command {
     pub directory: String,
     /// The rows and columns of the user's terminal, if that replaces the standard streams.
     pub terminal: Option<[u16; 2]>,
-    /// Whether its standard streams are a terminal without a user, as with `docker run --tty`.
-    pub has_tty: bool,
+    /// Its standard streams, unless it has that terminal.
+    pub stdio: Stdio,
     /// Whether it starts a container.
     pub namespace: PidNamespace,
     /// The user that the program runs as.
     pub user: User,
     /// The limits that differ from the default: the `RLIMIT_` number, and the soft and hard limit.
     pub limits: Vec<(usize, [u64; 2])>,
+}
+
+/// What the standard streams of a command are. Its output always becomes lines of the log.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
+pub enum Stdio {
+    /// Three pipes.
+    #[default]
+    Pipes,
+    /// `/dev/null`, and two pipes.
+    NoInput,
+    /// A terminal on which nobody types, as with `docker run --tty`.
+    Tty,
 }
 
 /// The place of a command among the processes of its machine. See `pid_namespaces(7)`.

@@ -81,7 +81,7 @@ pub(crate) use mount::{clear_memory, is_noexec, mount};
 pub(crate) use names::{
     bind_socket, find_socket, getdents, link, mkdir, mknod, readlink, rename, symlink, unlink,
 };
-pub(crate) use open::{close, creat, memfd_create, open, open_executable, openat2};
+pub(crate) use open::{close, creat, memfd_create, open, open_executable, open_null, openat2};
 pub(crate) use path::{At, Directory, chdir, chroot, directory, getcwd, path_of};
 pub(crate) use permissions::{access, chmod, chown, granted_ids, set_permissions};
 pub(crate) use power::lose_power;

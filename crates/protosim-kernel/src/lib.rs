@@ -51,7 +51,7 @@ mod tracked;
 mod wait_queues;
 
 pub use clock::Clocks;
-pub use config::{Command, Config, Forward, Owner, PidNamespace, User};
+pub use config::{Command, Config, Forward, Owner, PidNamespace, Stdio, User};
 pub use error::Error;
 pub use event::{CrashPoint, Event, Exit, FileChange, HeldAt, Job, RunError, Stream, TracedCall};
 pub use fs::{

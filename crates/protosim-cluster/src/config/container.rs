@@ -6,7 +6,7 @@
 use std::collections::BTreeSet;
 use std::net::Ipv4Addr;
 
-use protosim_containers::compose::{Port, Restart};
+use protosim_containers::compose::{Port, Resolver, Restart};
 use protosim_engine::engine::process::identity_of_text;
 use protosim_engine::engine::{NodeSet, Span};
 use protosim_kernel::{Signal, Source};
@@ -25,7 +25,9 @@ pub struct Container {
     pub hostname: Option<String>,
     /// Further entries of `/etc/hosts`.
     pub hosts: Vec<(String, Ipv4Addr)>,
-    /// Its Compose networks. Without any, it has a fixed address like a machine without an image.
+    /// How it looks up names.
+    pub resolver: Resolver,
+    /// Its Compose networks, internal ones last. Without any, it has a fixed address.
     pub endpoints: Vec<Endpoint>,
     /// The exposed and the published ports.
     pub ports: BTreeSet<Port>,
@@ -67,6 +69,8 @@ pub struct Endpoint {
     pub network: String,
     /// The number of the network within its project.
     pub subnet: u8,
+    /// Whether the network has neither a default route nor published ports.
+    pub is_internal: bool,
     /// The aliases of the machine that are not valid in its other networks.
     pub aliases: BTreeSet<String>,
 }

@@ -5,6 +5,7 @@
 
 use std::net::{Ipv4Addr, SocketAddrV4};
 
+use protosim_containers::compose::Resolver;
 use protosim_engine::engine::NodeIndex;
 use protosim_kernel::{self as kernel, Forward};
 
@@ -29,9 +30,8 @@ pub(super) fn config(cluster: &Config, node: NodeIndex, own: &MachineConfig) -> 
     let endpoints = cluster.machines.iter().flat_map(|machine| machine.endpoints());
     config.routed = endpoints.map(bridges::gateway).chain([config.address]).collect();
     if let Some(first) = own.endpoints().first() {
-        config.name_server = *EMBEDDED_DNS.from.ip();
-        config.gateway = bridges::gateway(first);
-        for host in [config.gateway, address(cluster.names.servers)] {
+        config.gateway = (!first.is_internal).then_some(bridges::gateway(first));
+        for host in [bridges::gateway(first), address(cluster.names.servers)] {
             config.forwards.extend(published_ports(cluster, host));
         }
     }
@@ -62,6 +62,9 @@ pub(super) fn config(cluster: &Config, node: NodeIndex, own: &MachineConfig) -> 
 fn published_ports(cluster: &Config, host: Ipv4Addr) -> Vec<Forward> {
     let mut forwards = Vec::new();
     for (position, server) in (0..).zip(cluster.servers()) {
+        if server.endpoints().first().is_some_and(|endpoint| endpoint.is_internal) {
+            continue;
+        }
         for port in server.container.iter().flat_map(|container| &container.ports) {
             forwards.extend(port.published.map(|published| Forward {
                 from: SocketAddrV4::new(host, published),
@@ -108,19 +111,41 @@ pub(super) fn describe_network(
 ) {
     let Some(container) = &own.container else { return };
     let hostname = kernel.hostname().to_owned();
+    let own_names = match &container.resolver.domain {
+        Some(domain) => format!("{hostname}.{domain} {hostname}"),
+        None => hostname.clone(),
+    };
     let extra = container.hosts.iter().map(|(name, address)| (&**name, *address));
     let agent = own.agent_host.map(|name| (name, AGENT_ADDRESS));
-    let interfaces = addresses.iter().map(|address| (&*hostname, *address));
+    let interfaces = addresses.iter().map(|address| (&*own_names, *address));
     let mut hosts = "127.0.0.1\tlocalhost\n::1\tlocalhost ip6-localhost ip6-loopback\n".to_owned();
     for (name, address) in extra.chain(agent).chain(interfaces) {
         hosts += &format!("{address}\t{name}\n");
     }
 
-    for (path, text) in [("/etc/hosts", hosts), ("/etc/hostname", hostname + "\n")] {
+    let files = [
+        ("/etc/hosts", hosts),
+        ("/etc/hostname", hostname + "\n"),
+        ("/etc/resolv.conf", resolv_conf(&container.resolver)),
+    ];
+    for (path, text) in files {
         let is_mounted = own.mounts.iter().any(|mount| mount.target == path)
             || own.files.iter().any(|(other, _)| other == path);
         if !is_mounted && let Err(error) = kernel.install(path, Some(text.as_bytes()), 0o644) {
             tracing::debug!(%error, "the image has no usable /etc");
         }
     }
+}
+
+fn resolv_conf(resolver: &Resolver) -> String {
+    let mut text = format!("nameserver {}\n", EMBEDDED_DNS.from.ip());
+    if !resolver.search.is_empty() {
+        text += &format!("search {}\n", resolver.search.join(" "));
+    }
+    let mut options = resolver.options.clone();
+    // The name of a service must be tried before the search domains.
+    if !options.iter().any(|option| option.starts_with("ndots:")) {
+        options.push("ndots:0".to_owned());
+    }
+    text + &format!("options {}\n", options.join(" "))
 }

@@ -13,11 +13,11 @@ const SIMULATED: &str = "build cap_add cap_drop command configs container_name d
     domainname entrypoint env_file environment expose extends extra_hosts group_add healthcheck \
     hostname image init links network_mode networks platform ports privileged profiles read_only \
     restart scale secrets security_opt stdin_open stop_grace_period stop_signal tmpfs ulimits user \
-    shm_size tty volumes volumes_from working_dir pull_policy";
+    dns_opt dns_search shm_size tty volumes volumes_from working_dir pull_policy";
 
 /// These concern only the engine, or the world outside the project.
-const IRRELEVANT: &str = "annotations attach cgroup_parent develop dns dns_opt dns_search \
-    label_file labels logging pull_refresh_after";
+const IRRELEVANT: &str = "annotations attach cgroup_parent develop dns label_file labels logging \
+    pull_refresh_after";
 
 /// These limit or tune resources. The result of each run lists them as not simulated.
 const UNENFORCED: &str = "blkio_config cpu_count cpu_percent cpu_period cpu_quota cpu_rt_period \

@@ -24,7 +24,7 @@ mod volumes;
 mod yaml;
 
 pub use self::model::{
-    Condition, Membership, Mount, MountSource, Ownership, Port, Restart, Service, Tmpfs,
+    Condition, Membership, Mount, MountSource, Ownership, Port, Resolver, Restart, Service, Tmpfs,
 };
 pub use self::project::{Options, Project, find_files};
 pub use self::variables::{Variables, expand};

@@ -48,6 +48,8 @@ pub struct Service {
     pub container_name: Option<String>,
     /// Its other names in all of its networks.
     pub aliases: BTreeSet<String>,
+    /// How it looks up names.
+    pub resolver: Resolver,
     /// The networks that it is in.
     pub networks: BTreeMap<String, Membership>,
     /// Further entries of `/etc/hosts`: an address or `host-gateway`, by name.
@@ -78,11 +80,26 @@ pub struct Service {
     pub unenforced: Vec<String>,
 }
 
+/// The keys of a service that affect only its own lookups.
+#[derive(Clone, Debug, Default)]
+pub struct Resolver {
+    /// What follows its host name in `/etc/hosts`.
+    pub domain: Option<String>,
+    /// The `search` line of `/etc/resolv.conf`.
+    pub search: Vec<String>,
+    /// The `options` line of that file.
+    pub options: Vec<String>,
+    /// Its `links`: the service for each further name.
+    pub links: BTreeMap<String, String>,
+}
+
 /// The settings of a service for one network.
 #[derive(Clone, Debug, Default)]
 pub struct Membership {
     /// The name of the network in the engine, such as `shop_default`.
     pub network: String,
+    /// Whether the network has no connection to the host.
+    pub is_internal: bool,
     /// The names that the service has only there.
     pub aliases: BTreeSet<String>,
 }

@@ -23,10 +23,12 @@ pub(super) fn read(node: &Node, document: &Node, service: &mut Service) -> Resul
     }
 
     service.hostname = node.read("hostname", Node::string)?.filter(|name| !name.is_empty());
-    let domain = node.read("domainname", Node::text)?;
+    service.resolver.domain = node.read("domainname", Node::string)?;
+    service.resolver.search = node.strings("dns_search")?;
+    service.resolver.options = node.strings("dns_opt")?;
     if let Some(host) = &service.hostname {
         service.aliases.insert(host.clone());
-        if let Some(domain) = domain {
+        if let Some(domain) = &service.resolver.domain {
             service.aliases.insert(format!("{host}.{domain}"));
         }
     }
@@ -65,7 +67,9 @@ pub(super) fn read(node: &Node, document: &Node, service: &mut Service) -> Resul
 /// Completes the memberships of a service from the top-level `networks`.
 pub(super) fn resolve(service: &mut Service, document: &Node, project: &str) -> Result<()> {
     for (key, membership) in &mut service.networks {
-        membership.network = match document.table("networks")?.get(key) {
+        let definition = document.table("networks")?.get(key);
+        membership.is_internal = definition.map_or(Ok(false), |node| node.is_true("internal"))?;
+        membership.network = match definition {
             Some(network) if let Some(name) = network.get("name") => name.string()?,
             Some(network) if network.get("external").is_some() => key.clone(),
             Some(_) | None => format!("{project}_{key}"),

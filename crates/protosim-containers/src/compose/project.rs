@@ -279,20 +279,20 @@ impl<'a> Reader<'a> {
         for link in node.list("links") {
             let text = link.text()?;
             let (other, alias) = text.split_once(':').unwrap_or((text, text));
-            self.add(other, link)?.aliases.insert(alias.to_owned());
+            self.add(other, link)?;
+            service.resolver.links.insert(alias.to_lowercase(), other.to_lowercase());
             service.dependencies.entry(other.to_owned()).or_insert(Condition::Started);
         }
         for item in node.list("volumes_from") {
             let text = item.text()?;
-            let (other, mode) = text.split_once(':').unwrap_or((text, ""));
+            // Despite its documentation, Compose drops the `:ro` after a service.
+            let (other, _mode) = text.split_once(':').unwrap_or((text, ""));
             for (target, mount) in &mut self.add(other, item)?.mounts {
                 if let MountSource::Volume { name, .. } = &mut mount.source {
                     // An anonymous volume needs a name to be shared.
                     name.get_or_insert_with(|| format!("{other}{target}").replace('/', ":"));
                 }
-                let mut mount = mount.clone();
-                mount.is_read_only |= mode == "ro";
-                service.mounts.entry(target.clone()).or_insert(mount);
+                service.mounts.entry(target.clone()).or_insert_with(|| mount.clone());
             }
             service.dependencies.entry(other.to_owned()).or_insert(Condition::Started);
         }

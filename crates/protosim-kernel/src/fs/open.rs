@@ -321,3 +321,14 @@ pub(crate) fn memfd_create(call: &mut Call<'_>, name: u64, flags: u32) -> Outcom
     let object = attach(call.kernel, Node::Own(ino), O_RDWR);
     call.open(object, O_RDWR | O_LARGEFILE | if flags & MFD_CLOEXEC == 0 { 0 } else { O_CLOEXEC })
 }
+
+/// Gives the caller a descriptor for `/dev/null`, even if a mount or a program has removed that.
+pub(crate) fn open_null(call: &mut Call<'_>) -> Outcome {
+    let found =
+        path::lookup(call, b"/dev/null", LastLink::Follow).ok().and_then(|found| found.node);
+    let node = found.unwrap_or_else(|| {
+        Node::Own(call.kernel.fs.tree.create(ROOT, b"null", Kind::Device(Device::Null), 0o666, 0))
+    });
+    let object = attach(call.kernel, node, O_RDWR);
+    call.open(object, O_RDWR)
+}

@@ -120,7 +120,7 @@ fn dump(config: &Config, kind: u16, family: u8) -> Option<Vec<Record>> {
         RTM_GETADDR => all.map(address).chain([ipv6_address(interfaces::LOOPBACK)]).collect(),
         RTM_GETROUTE => {
             let local = interfaces::ethernets(config).map(local_route);
-            std::iter::once(default_route(config)).chain(local).collect()
+            default_route(config).into_iter().chain(local).collect()
         }
         _ => return None,
     };
@@ -214,10 +214,10 @@ fn local_route(interface: Interface) -> Record {
     with_attributes(route(interface, prefix(interface), SCOPE_LINK), &attributes)
 }
 
-fn default_route(config: &Config) -> Record {
+fn default_route(config: &Config) -> Option<Record> {
     let interface = interfaces::ethernet(config, 0);
-    let gateway = config.gateway.octets();
-    with_attributes(route(interface, 0, SCOPE_UNIVERSE), &[(RTA_GATEWAY, &gateway)])
+    let gateway = config.gateway?.octets();
+    Some(with_attributes(route(interface, 0, SCOPE_UNIVERSE), &[(RTA_GATEWAY, &gateway)]))
 }
 
 /// An `rtmsg` with its outgoing interface.

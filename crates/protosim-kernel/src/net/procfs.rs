@@ -126,11 +126,13 @@ fn inode(kernel: &Kernel, socket: SocketId) -> u64 {
 }
 
 pub(crate) fn routes(kernel: &Kernel) -> String {
-    let gateway = words(&kernel.config.gateway.octets());
-    let mut text = format!(
-        "Iface\tDestination\tGateway \tFlags\tRefCnt\tUse\tMetric\tMask\t\tMTU\tWindow\tIRTT\n\
-         eth0\t00000000\t{gateway}\t0003\t0\t0\t0\t00000000\t0\t0\t0\n"
+    let mut text = String::from(
+        "Iface\tDestination\tGateway \tFlags\tRefCnt\tUse\tMetric\tMask\t\tMTU\tWindow\tIRTT\n",
     );
+    if let Some(gateway) = kernel.config.gateway {
+        let gateway = words(&gateway.octets());
+        _ = writeln!(text, "eth0\t00000000\t{gateway}\t0003\t0\t0\t0\t00000000\t0\t0\t0");
+    }
     for interface in interfaces::ethernets(&kernel.config) {
         let name = interface.name();
         let network = words(&(interface.address & interface.netmask).octets());

@@ -19,7 +19,7 @@ use super::{AddressSpace, INIT, Process, Settings, Signal, Thread, exit, memory,
 use crate::abi::*;
 use crate::call::{Attempt, Call, Outcome, Stop};
 use crate::clock::SECOND;
-use crate::config::Command;
+use crate::config::{Command, Stdio};
 use crate::console::Console;
 use crate::descriptors::{self, Descriptors, FileId, Object, release};
 use crate::event::{Exit, Job, Stream};
@@ -439,10 +439,14 @@ pub(crate) fn start(
 fn search_and_execute(call: &mut Call<'_>, job: Job, command: &Command) -> Outcome {
     if let Some(size) = command.terminal {
         crate::terminal::user::attach(call, size)?;
-    } else if command.has_tty {
+    } else if command.stdio == Stdio::Tty {
         crate::terminal::attach_log(call, job)?;
     } else {
-        call.open(Object::Console(Console::Input(job)), O_RDONLY)?;
+        if command.stdio == Stdio::NoInput {
+            fs::open_null(call)?;
+        } else {
+            call.open(Object::Console(Console::Input(job)), O_RDONLY)?;
+        }
         call.open(Object::Console(Console::Output(job, Stream::Stdout)), O_WRONLY)?;
         call.open(Object::Console(Console::Output(job, Stream::Stderr)), O_WRONLY)?;
     }

@@ -5,7 +5,7 @@
 //! container never stops.
 
 use protosim_engine::run::NOT_SIMULATED;
-use protosim_kernel::{Command, Job, Machine, PidNamespace, Stream};
+use protosim_kernel::{Command, Job, Machine, PidNamespace, Stdio, Stream};
 
 use super::{CRASH_LOOP, Goal, Purpose, Stage, Supervisor};
 use crate::machine::event::Event;
@@ -59,10 +59,15 @@ impl Supervisor {
             command.namespace =
                 if has_init { PidNamespace::NewWithInit } else { PidNamespace::New };
         }
-        // A suite runs as in CI, with `docker compose run --no-TTY`.
-        if purpose == main && container.has_tty && !self.config.is_client() {
-            command.has_tty = true;
+        // A suite has pipes, as with `docker compose run --no-TTY` in CI.
+        if purpose != main || self.config.is_client() {
+            return Some(command);
+        }
+        if container.has_tty {
+            command.stdio = Stdio::Tty;
             set_default(&mut command, "TERM", "xterm");
+        } else if !container.keeps_input {
+            command.stdio = Stdio::NoInput;
         }
         Some(command)
     }
