@@ -45,12 +45,8 @@ impl Simulation {
     /// A copy of a machine, unless it is off.
     fn fork_machine(&mut self, node: NodeIndex) -> Option<Machine> {
         let original = self.world.processes_mut().nth(node.index())??;
-        let mut fork = original.machine.kernel.fork();
+        let mut fork = original.fork_with_current_volumes(node);
         fork.end_holds();
-        // An idle machine has not seen the latest changes of its shared volumes.
-        for change in original.run_context.unseen.borrow().get(&node).into_iter().flatten() {
-            fork.apply_shared_change(change);
-        }
         Some(fork)
     }
 }

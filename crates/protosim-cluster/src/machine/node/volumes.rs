@@ -21,6 +21,17 @@ pub(crate) enum VolumeChange {
 }
 
 impl Node {
+    /// A copy of its kernel that has seen the latest changes of shared files, even if it is idle.
+    pub(crate) fn fork_with_current_volumes(&mut self, own: NodeIndex) -> protosim_kernel::Machine {
+        let mut fork = self.machine.kernel.fork();
+        for change in self.run_context.unseen.borrow().get(&own).into_iter().flatten() {
+            if let VolumeChange::File(change) = change {
+                fork.apply_shared_change(change);
+            }
+        }
+        fork
+    }
+
     /// Exchanges changes with the other machines, and wakes those that must react.
     pub(super) fn sync_volumes(&mut self, context: &mut Context<'_, Self>) {
         for node in self.share_volumes(context.node()).iter() {
