@@ -74,7 +74,11 @@ pub(crate) fn simulate(
     }
     if subcommand == Subcommand::Sweep {
         // Maelstrom's own options choose its faults, and a mix needs servers.
-        if source != ClusterSource::Maelstrom && !cluster.config.servers().is_empty() {
+        let draws_faults = cluster.experiments.as_ref().is_none_or(|plan| plan.mixes_with_faults());
+        if draws_faults
+            && source != ClusterSource::Maelstrom
+            && !cluster.config.servers().is_empty()
+        {
             report_mix(&cluster.config);
         }
         report_focus(&cluster, &options)?;

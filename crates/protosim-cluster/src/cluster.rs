@@ -22,6 +22,7 @@ use protosim_kernel::Packet;
 use protosim_linux::{DeterminismWarning, HostView, SpinLoop, Survey, ViewChanges};
 
 use crate::config::Config;
+use crate::experiment::{Experiments, Planned};
 use crate::history::History;
 use crate::machine::{Agent, ClientSettings};
 use crate::nemesis::Nemesis;
@@ -42,6 +43,8 @@ pub struct Cluster {
     pub workloads: Vec<Arc<dyn Workload>>,
     /// Draws the scenario of each seed.
     pub nemesis: Arc<dyn Nemesis>,
+    /// Takes over the first seeds from the nemesis.
+    pub experiments: Option<Box<dyn Experiments>>,
     /// What must hold, besides that no program crashes or logs a forbidden line.
     pub oracles: Vec<Arc<dyn Oracle>>,
     /// Coverage marks with their names.
@@ -56,6 +59,8 @@ pub struct Cluster {
     pub(crate) costs: Mutex<Costs>,
     /// The code locations at which faults can aim. They are searched for on first use.
     pub(crate) survey: OnceLock<Survey>,
+    /// The plan of the experiments. It is made on first use.
+    pub(crate) plan: OnceLock<Vec<Planned>>,
 }
 
 /// Parameters, of which each seed draws one value.
@@ -114,6 +119,8 @@ impl Cluster {
             learned: Mutex::default(),
             costs: Mutex::default(),
             survey: OnceLock::new(),
+            experiments: None,
+            plan: OnceLock::new(),
         }
     }
 
@@ -136,6 +143,14 @@ impl Cluster {
     /// Describes a packet between the agents of a workload.
     pub(crate) fn describe(&self, packet: &Packet) -> Option<String> {
         self.workloads.iter().find_map(|workload| workload.describe(packet))
+    }
+
+    /// The scenario of a seed without any fault, and with the first settings.
+    pub(crate) fn calm(&self, seed: Seed) -> Scenario {
+        let overrides = Overrides { profile: Profile::Calm, ..Overrides::default() };
+        let mut scenario = self.nemesis.draw(&self.config, seed, &overrides);
+        scenario.cluster.attach(&self.workloads);
+        scenario
     }
 
     /// Draws the scenario of a seed. `survey` is slow, so it is called only if the seed needs it.

@@ -33,6 +33,7 @@
 //! | [`oracle`] | the trait [`Oracle`](oracle::Oracle), which judges a run |
 //! | [`machine`] | one machine: its kernel, its supervisor, and its share of the workload |
 //! | [`workload`] | the traits through which a workload takes part in a run |
+//! | [`experiment`] | the traits for seeds that each run a planned experiment |
 //! | [`tap`] | the traits through which `protosim-debugger` observes a run |
 //! | `nemesis` | the trait [`Nemesis`], which draws the faults of a seed |
 //! | `pool` | the threads that own machines |
@@ -48,6 +49,7 @@ mod bridges;
 mod cluster;
 pub mod config;
 mod dns;
+pub mod experiment;
 pub mod history;
 pub mod machine;
 mod nemesis;

@@ -18,14 +18,15 @@ use protosim_diagnostic::Diagnostic;
 use protosim_engine::engine::{Seed, Span};
 use protosim_engine::format::wall;
 use protosim_engine::run::{Controls, Outcome, Verdict, Watch};
-use protosim_engine::scenario::Overrides;
-use protosim_engine::sut::{self, Cluster as _};
+use protosim_engine::scenario::{Overrides, Profile};
+use protosim_engine::sut::{self, Cluster as _, SeedPlan};
 use protosim_harness::report::event_at::SharedText;
 use protosim_harness::search::clock::Stopwatch;
 use protosim_linux::{CodeLocation, Host, Site, Survey};
 
 use crate::cluster::Cluster;
 use crate::config::Date;
+use crate::experiment::{self, Experiments, Lab, Planned, Script, Snapshot};
 use crate::pool::lock;
 use crate::scenario::{Programs, Scenario, Section, Settings};
 use crate::simulation::{self, Booted, Observers, Simulation};
@@ -50,9 +51,21 @@ struct BootKey {
     date: Option<Date>,
 }
 
+impl BootKey {
+    fn of(cluster: &Cluster, section: &Section) -> Self {
+        Self {
+            ends_before_services: section.boot,
+            date: section.date,
+            settings: cluster.complete(&section.settings),
+        }
+    }
+}
+
 struct Worker {
     /// The clusters that the last runs have started from, the latest one last.
     snapshots: Vec<(BootKey, Booted)>,
+    /// Carries out the experiments that follow this boot.
+    lab: Option<(BootKey, Box<dyn Lab>)>,
     host: Rc<Host>,
     /// The number of spin loops that were known when the snapshots were taken.
     spin_loops: usize,
@@ -71,6 +84,7 @@ impl Worker {
         environment.insert("processor".to_owned(), host.processor().join(" "));
         Self {
             snapshots: Vec::new(),
+            lab: None,
             host: Rc::new(host),
             spin_loops: 0,
             plain_runs: 0,
@@ -109,6 +123,11 @@ impl Worker {
                 continue;
             }
 
+            let (booted, script) = self.stage(cluster, booted, scenario, controls, tap.as_deref());
+            if self.must_start_again(cluster, tap.is_some(), &mut tap) {
+                continue;
+            }
+
             self.memoize(controls.may_reuse && !cluster.config.flags.is_cold);
             let mut run = Simulation::start(
                 cluster,
@@ -118,6 +137,9 @@ impl Worker {
                 controls,
                 Observers { watch, tap },
             );
+            if let Some(script) = script {
+                run.follow(script);
+            }
             // A memoized twin repeats its run almost for free, whereas a fork needs real processes.
             if !controls.may_reuse && !cluster.config.flags.is_cold && run.inspector().is_none() {
                 run.plan_origins();
@@ -145,6 +167,60 @@ impl Worker {
                     lock(&cluster.learned).tap = tap;
                 }
                 return (outcome, watch);
+            }
+        }
+    }
+
+    /// Carries out the experiment of a scenario, if it has one. Returns where its run begins.
+    fn stage(
+        &mut self,
+        cluster: &Arc<Cluster>,
+        booted: Booted,
+        scenario: &Scenario,
+        controls: &Controls,
+        tap: Option<&dyn Tap>,
+    ) -> (Booted, Option<Script>) {
+        if scenario.cluster.experiment.is_none() || booted.has_failed() {
+            return (booted, None);
+        }
+        // Only the machines of this boot are set up for the tap.
+        if cluster.config.flags.is_cold || tap.is_some_and(Tap::records_syscalls) {
+            self.lab = None;
+        }
+        let lab = self.lab(cluster, booted, &scenario.cluster);
+        let (snapshot, script) = lab.stage(scenario, controls.may_reuse);
+        (snapshot.booted, Some(script))
+    }
+
+    fn lab(&mut self, cluster: &Arc<Cluster>, booted: Booted, section: &Section) -> &mut dyn Lab {
+        let key = BootKey::of(cluster, section);
+        self.lab.take_if(|(other, _)| *other != key);
+        let (_, lab) = self.lab.get_or_insert_with(|| {
+            let experiments = cluster.experiments.as_ref().expect("scenarios are validated");
+            let boot =
+                Snapshot { cluster: Arc::clone(cluster), host: Rc::clone(&self.host), booted };
+            let mut calm = cluster.calm(Seed::new(0));
+            calm.cluster.date = section.date;
+            (key, experiments.open(boot, calm))
+        });
+        &mut **lab
+    }
+
+    /// Plans the experiments, until that finds no new spin loop.
+    fn plan(&mut self, cluster: &Arc<Cluster>) -> Vec<Planned> {
+        loop {
+            self.share_spin_loops(cluster);
+            self.attempt = Stopwatch::start();
+            let booted = self.boot(cluster, &Section::of(&cluster.config), &mut None);
+            if self.must_start_again(cluster, false, &mut None) {
+                continue;
+            }
+            if booted.has_failed() {
+                return vec![Planned::CalmRun];
+            }
+            let plan = self.lab(cluster, booted, &Section::of(&cluster.config)).plan();
+            if !self.must_start_again(cluster, false, &mut None) {
+                return plan;
             }
         }
     }
@@ -212,6 +288,7 @@ impl Worker {
         all.extend(own);
         if all.len() > self.spin_loops {
             self.snapshots.clear();
+            self.lab = None;
             for known in &*all {
                 self.host.add_spin_loop(known.clone());
             }
@@ -233,11 +310,7 @@ impl Worker {
             return simulation::boot(cluster, &self.host, section, tap);
         }
 
-        let key = BootKey {
-            ends_before_services: section.boot,
-            date: section.date,
-            settings: cluster.complete(&section.settings),
-        };
+        let key = BootKey::of(cluster, section);
         if let Some(position) = self.snapshots.iter().position(|(other, _)| *other == key) {
             self.snapshots[position..].rotate_left(1);
         } else {
@@ -257,6 +330,38 @@ impl Cluster {
     /// which find those locations.
     #[must_use]
     pub fn draw(self: &Arc<Self>, seed: Seed, overrides: &Overrides) -> Scenario {
+        let plan = self.plan(overrides);
+        match plan.and_then(|(experiments, plan)| experiment::entry(experiments, plan, seed)) {
+            None => self.draw_faults(seed, overrides),
+            Some(Planned::CalmRun) => self.calm(seed),
+            Some(Planned::Experiment(experiment)) => {
+                let mut scenario = self.calm(seed);
+                scenario.cluster.experiment = Some(experiment.clone());
+                scenario
+            }
+        }
+    }
+
+    /// The experiments and their plan, unless the command line asks for certain faults or for none.
+    fn plan(self: &Arc<Self>, overrides: &Overrides) -> Option<(&dyn Experiments, &[Planned])> {
+        let experiments = self.experiments.as_deref()?;
+        if overrides.profile != Profile::default() || !self.config.flags.faults.is_empty() {
+            return None;
+        }
+        let cluster = Arc::clone(self);
+        let task = move |worker: &mut Option<Worker>| {
+            worker.get_or_insert_with(|| Worker::new(&cluster)).plan(&cluster)
+        };
+        Some((experiments, self.plan.get_or_init(|| self.pool.run(self.config.flags.jobs, task))))
+    }
+
+    pub(crate) fn seed_plan(self: &Arc<Self>, overrides: &Overrides) -> Option<SeedPlan> {
+        let (experiments, plan) = self.plan(overrides)?;
+        let round = experiment::round_length(experiments, plan);
+        Some(SeedPlan { experiments: plan.len() as u64, round })
+    }
+
+    fn draw_faults(self: &Arc<Self>, seed: Seed, overrides: &Overrides) -> Scenario {
         let mut scenario = self.draw_with(seed, overrides, || self.survey());
         for workload in &self.workloads {
             workload.aim(self, &mut scenario);

@@ -136,6 +136,9 @@ pub struct Section {
     /// The input of workloads that have their own, by the name of the workload.
     #[serde(skip_serializing_if = "BTreeMap::is_empty")]
     pub workloads: BTreeMap<String, Value>,
+    /// What the run does instead of its workloads, such as racing two requests of a suite.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub experiment: Option<Value>,
     /// The loops that wait without a system call. The simulator finds them, and adds them here.
     #[serde(skip_serializing_if = "Vec::is_empty")]
     pub(crate) spin_loops: Vec<SpinLoop>,

@@ -23,7 +23,8 @@ use protosim_engine::scenario::validate::Validation;
 use protosim_engine::scenario::{Overrides, Profile};
 use protosim_engine::sut::{
     ClientEvent, Describe, ExplanationStyle, NodeView, Operations, Relevance, ReplayOption,
-    Reporting, ScenarioRules, Search, Seen, ShrinkStrategy, Subject, SystemUnderTest, Tuning,
+    Reporting, ScenarioRules, Search, SeedPlan, Seen, ShrinkStrategy, Subject, SystemUnderTest,
+    Tuning,
 };
 use protosim_harness::scenario::{Expectation, Workload};
 use serde_json::{Map, Value};
@@ -118,6 +119,14 @@ impl Search for Programs {
         section.spin_loops.sort();
     }
 
+    fn seed_plan(cluster: &Arc<Cluster>, overrides: &Overrides) -> Option<SeedPlan> {
+        cluster.seed_plan(overrides)
+    }
+
+    fn is_experiment(scenario: &Scenario) -> bool {
+        scenario.cluster.experiment.is_some()
+    }
+
     fn rules_out(cluster: &Arc<Cluster>, scenario: &Scenario, property: &str) -> bool {
         cluster.workloads.iter().any(|workload| workload.rules_out(scenario, property))
     }
@@ -164,6 +173,10 @@ impl ScenarioRules for Programs {
         if scenario.cluster.maintenance && !config.load.has_admin {
             let message = "`maintenance` has no effect: the workload has no `admin` commands";
             validation.refuse(&section.field("maintenance"), message);
+        }
+
+        if let Err(message) = check_experiment(cluster, scenario) {
+            validation.refuse(&section.field("experiment"), message);
         }
 
         for (index, step) in scenario.steps.iter().enumerate() {
@@ -217,6 +230,19 @@ impl ScenarioRules for Programs {
     fn event_subject(_: u8) -> Option<Subject> {
         None
     }
+}
+
+fn check_experiment(cluster: &Cluster, scenario: &Scenario) -> Result<(), String> {
+    let Some(experiment) = &scenario.cluster.experiment else { return Ok(()) };
+    let Some(experiments) = &cluster.experiments else {
+        return Err(
+            "this test has no experiments: use the configuration that found this one".into()
+        );
+    };
+    if scenario.cluster.boot || crate::scenario::fault_kinds(scenario).next().is_some() {
+        return Err("an experiment cannot have further faults: remove them".into());
+    }
+    experiments.validate(experiment)
 }
 
 /// Why `fault` must not hit one of its targets. Without this rule, the shrinker could move the
@@ -400,6 +426,12 @@ impl Reporting for Programs {
         let mut rows = Vec::new();
         if !names.is_empty() {
             rows.push(("machines", names.join(", ")));
+        }
+        if let Some(details) = &outcome.programs
+            && details.effects.experiments.runs > 0
+        {
+            rows.extend(details.effects.experiments.lines().map(|line| ("tested", line)));
+            return rows;
         }
         for workload in &cluster.workloads {
             rows.extend(workload.summary(outcome));

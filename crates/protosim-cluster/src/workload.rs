@@ -20,7 +20,9 @@ use std::sync::Arc;
 use dyn_clone::DynClone;
 use protosim_engine::engine::{NodeIndex, NodeSet, Time};
 use protosim_engine::faults::{Fault, FaultId};
-use protosim_engine::run::{Finding, Outcome, PropertyResult, Symptoms, TestCounts};
+use protosim_engine::run::{
+    ExperimentCounts, Finding, Outcome, PropertyResult, Symptoms, TestCounts,
+};
 use protosim_engine::scenario::source_location::Path;
 use protosim_engine::scenario::validate::Validation;
 use protosim_kernel::Packet;
@@ -73,12 +75,6 @@ pub trait Workload: Debug + Send + Sync {
 
     /// Whether its coordinator calls [`Simulation::twin`]. That costs one more fork in each run.
     fn needs_twins(&self) -> bool {
-        false
-    }
-
-    /// Whether it needs [`Message::decoded`](crate::machine::Message::decoded). Otherwise, only
-    /// runs with a trace or a report pay for decoding the traffic of databases.
-    fn reads_statements(&self) -> bool {
         false
     }
 
@@ -189,6 +185,8 @@ pub struct Judgement {
     pub tests: BTreeMap<String, TestCounts>,
     /// The places that were wrong along with each finding. A sweep groups signatures by them.
     pub symptoms: Symptoms,
+    /// What its experiment has tried.
+    pub experiments: ExperimentCounts,
 }
 
 /// Observes a run without changing it. A coordinator reads its recorder through

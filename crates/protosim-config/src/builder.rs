@@ -160,14 +160,19 @@ impl<'a> Builder<'a> {
         Ok(config)
     }
 
-    /// The number of servers. They have the first positions.
-    pub fn server_count(&self) -> u8 {
-        count(self.servers.len())
+    /// Whether the file names faults, instead of leaving them to the defaults.
+    pub fn has_explicit_faults(&self) -> bool {
+        self.manifest.faults.is_explicit()
     }
 
     /// The number of tables in `[workload]`.
     pub const fn workload_count(&self) -> usize {
         self.manifest.workloads.len()
+    }
+
+    /// The number of servers. They have the first positions.
+    pub fn server_count(&self) -> u8 {
+        count(self.servers.len())
     }
 
     pub(crate) fn machine_count(&self) -> u8 {

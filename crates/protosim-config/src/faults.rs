@@ -97,6 +97,17 @@ impl FaultsTable {
         }
     }
 
+    /// Whether the file asks for any faults itself.
+    pub(crate) fn is_explicit(&self) -> bool {
+        match &self.kinds {
+            Some(kinds) if !kinds.get_ref().is_empty() => true,
+            None if self.mix.is_some() || self.delay_percent.is_some() || self.dns.is_some() => {
+                true
+            }
+            Some(_) | None => self.machines.values().any(|kinds| !kinds.get_ref().is_empty()),
+        }
+    }
+
     fn kinds(&self) -> &[FaultKind] {
         self.kinds.as_ref().map_or(&FaultKind::ALL, |kinds| kinds.get_ref())
     }

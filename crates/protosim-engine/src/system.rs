@@ -23,7 +23,7 @@ use crate::scenario::untyped::SectionTypes;
 use crate::scenario::validate::Validation;
 use crate::scenario::{Overrides, Scenario};
 use crate::sut::{
-    self, ExplanationStyle, ReplayOption, Reporting, Runner as _, ScenarioRules, Search,
+    self, ExplanationStyle, ReplayOption, Reporting, Runner as _, ScenarioRules, Search, SeedPlan,
     ShrinkStrategy, Subject, SystemUnderTest,
 };
 
@@ -244,6 +244,12 @@ pub trait Interface: Debug + Send + Sync {
     /// Why the options of this command rule out a stored scenario, if they do.
     fn exclusion(&self, scenario: &Scenario) -> Option<String>;
 
+    /// How many seeds have planned experiments, if any. The first call may take a whole run.
+    fn seed_plan(&self, overrides: &Overrides) -> Option<SeedPlan>;
+
+    /// Whether `scenario` is such an experiment. It is minimal, and its findings explain themselves.
+    fn is_experiment(&self, scenario: &Scenario) -> bool;
+
     /// Whether it is clear without a run that `scenario` cannot violate `property`.
     fn rules_out(&self, scenario: &Scenario, property: &str) -> bool;
 
@@ -376,6 +382,14 @@ impl<G: Search + ScenarioRules + Reporting> Interface for Typed<G> {
 
     fn validate(&self, scenario: &Scenario, validation: &mut Validation<'_>) {
         G::validate(&self.service, &scenario.typed(), validation);
+    }
+
+    fn seed_plan(&self, overrides: &Overrides) -> Option<SeedPlan> {
+        G::seed_plan(&self.service, overrides)
+    }
+
+    fn is_experiment(&self, scenario: &Scenario) -> bool {
+        G::is_experiment(&scenario.typed())
     }
 
     fn rules_out(&self, scenario: &Scenario, property: &str) -> bool {

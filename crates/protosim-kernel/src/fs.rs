@@ -16,7 +16,7 @@
 //!   and `proc` and `mount_table` generate files. `layer` resets the files of a container.
 //! - Syscalls on names and metadata: `path`, `open`, `names`, `status`, `permissions`, `xattr` and
 //!   `inotify`.
-//! - Syscalls on contents: `data`, `mapping`, `aio`, `locks` and `seals`.
+//! - Syscalls on contents: `data`, `mapping`, `aio`, `locks`, `lock_gate` and `seals`.
 
 pub(crate) mod aio;
 pub(crate) mod comparison;
@@ -32,6 +32,7 @@ pub(crate) mod inotify;
 mod journal;
 pub(crate) mod layer;
 mod layout;
+mod lock_gate;
 mod locks;
 mod mapping;
 mod mount;
@@ -74,6 +75,7 @@ pub(crate) use disk::{decay, limit_space, set_fault};
 pub use footprint::Footprint;
 pub use image::Image;
 pub(crate) use layout::{complete_image, create_directories, export, install, protect_root};
+pub use lock_gate::{LockGate, LockHold};
 pub(crate) use locks::{descriptor_closed, flock, lock_holders, lock_range};
 pub(crate) use mapping::{map, mirror_of};
 pub use mount::{Mount, Storage};
@@ -111,6 +113,7 @@ pub(crate) struct FileSystem {
     /// It is empty unless the simulator has begun a recording.
     footprint: Footprint,
     locks: locks::Locks,
+    pub(crate) lock_gate: LockGate,
     /// The inotify instances.
     watchers: inotify::Watchers,
     /// The volumes that are shared with other machines.
@@ -136,6 +139,7 @@ impl FileSystem {
             aio: aio::Aio::default(),
             footprint: Footprint::default(),
             locks: locks::Locks::default(),
+            lock_gate: LockGate::default(),
             watchers: inotify::Watchers::default(),
             shares: sharing::Shares::default(),
             mounts: Rc::default(),

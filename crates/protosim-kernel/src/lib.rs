@@ -56,14 +56,14 @@ pub use error::Error;
 pub use event::{CrashPoint, Event, Exit, FileChange, HeldAt, Job, RunError, Stream, TracedCall};
 pub use fs::{
     Attributes, Contents, CrashState, Difference, DiskFault, Footprint, HardLinks, Image, Landed,
-    Loss, LostContents, Metadata, Mount, Permissions, Persistence, STRICT_ONLY, SharedChange,
-    Source, Storage,
+    LockGate, LockHold, Loss, LostContents, Metadata, Mount, Permissions, Persistence, STRICT_ONLY,
+    SharedChange, Source, Storage,
 };
 pub use machine::{Census, Hold, Machine, Stall};
 pub use net::SocketChange;
 pub use net::listening::{ListenAddress, Listener};
 pub use net::resource::Resource;
-pub use net::{ConnectionStatus, Control, Header, Packet, Transport};
+pub use net::{ConnectionStatus, Control, Header, Packet, TcpClient, Transport};
 pub use platform::Platform;
 pub use process::inspection::Inspection;
 pub use process::interleaving::{Burst, ThreadAction, ThreadStep};

@@ -19,6 +19,7 @@
 mod address;
 mod ancillary;
 pub(crate) mod calls;
+mod client;
 mod connection;
 mod forward;
 mod header;
@@ -51,6 +52,7 @@ use crate::wait_queues::Channel;
 use socket::{Common, Type};
 use table::{Key, Table};
 
+pub use client::TcpClient;
 pub use connection::ConnectionStatus;
 pub use header::{Header, Transport};
 pub(crate) use ip::receive;

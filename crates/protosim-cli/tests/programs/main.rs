@@ -36,6 +36,7 @@ mod properties;
 mod pulls;
 mod questions;
 mod report;
+mod requests;
 mod runtimes;
 mod sanitizers;
 mod schedules;

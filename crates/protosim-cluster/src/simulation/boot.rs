@@ -57,6 +57,33 @@ impl Booted {
         Self { failure: Some(verdict), ..Self::default() }
     }
 
+    /// Ends a world, so that runs can begin where it is now.
+    pub(super) fn of(mut world: Watched<Programs>) -> Self {
+        let age = world.monitor().run_context.age.plus(world.now().since(Time::ZERO));
+        let mut in_flight: Vec<_> = world.network().in_flight().cloned().collect();
+        in_flight.sort_by_key(|packet| (packet.sent, packet.name));
+        let monitor = world.monitor_mut();
+        let mut notes = std::mem::take(&mut monitor.notes);
+        notes.end_boot();
+        let traffic = Rc::new(monitor.run_context.traffic.take().unwrap_or_default());
+        let mut nodes: Vec<_> = world.into_processes().collect();
+
+        // A run has a new context and a new network, so the nodes take over what is pending there.
+        for (index, node) in (0..).map(NodeIndex::new).zip(&mut nodes) {
+            node.share_volumes(index);
+        }
+        for packet in in_flight {
+            if let Some(sender) = nodes.get_mut(packet.name.from.index()) {
+                sender.in_flight.push((packet.name.to, packet.message));
+            }
+        }
+        Self { nodes, age, notes, traffic, failure: None }
+    }
+
+    pub(crate) const fn has_failed(&self) -> bool {
+        self.failure.is_some()
+    }
+
     /// A copy of the first `count` machines.
     pub(crate) fn fork(&mut self, count: u8) -> Self {
         let fork = |node: &mut Node| node.fork(&Rc::clone(&node.run_context));
@@ -157,35 +184,20 @@ fn simulate(
     let goal = if section.boot { Goal::Installed } else { Goal::Running };
     let result = run(&mut world, cluster, goal);
 
-    let age = world.now().since(Time::ZERO);
-    let mut in_flight: Vec<_> = world.network().in_flight().cloned().collect();
-    in_flight.sort_by_key(|packet| (packet.sent, packet.name));
-    let monitor = world.monitor_mut();
-    let mut notes = std::mem::take(&mut monitor.notes);
-    notes.end_boot();
-    *tap = monitor.tap.take();
-    let traffic = Rc::new(monitor.run_context.traffic.take().unwrap_or_default());
-    let is_reproducible = monitor.run_context.is_reproducible();
-    let mut nodes: Vec<_> = world.into_processes().collect();
+    *tap = world.monitor_mut().tap.take();
+    let is_reproducible = world.monitor().run_context.is_reproducible();
+    let booted = Booted::of(world);
     if let Err(verdict) = result {
         // Otherwise the boot starts again, with the same tap.
         if is_reproducible && let Some(tap) = tap.take() {
-            tap.finish(nodes.into_iter().map(|node| node.machine).collect());
+            tap.finish(booted.nodes.into_iter().map(|node| node.machine).collect());
         }
-        return Booted { notes: notes.of_failed_boot(), ..Booted::failed(verdict) };
-    }
-
-    // A run has a new context and a new network, so the nodes take over what is pending in these.
-    for (index, node) in (0..).map(NodeIndex::new).zip(&mut nodes) {
-        node.share_volumes(index);
-    }
-    for packet in in_flight {
-        nodes[packet.name.from.index()].in_flight.push((packet.name.to, packet.message));
+        return Booted { notes: booted.notes.of_failed_boot(), ..Booted::failed(verdict) };
     }
     if let Some(tap) = tap {
-        tap.end_boot(age);
+        tap.end_boot(booted.age);
     }
-    Booted { nodes, age, notes, traffic, failure: None }
+    booted
 }
 
 fn world(

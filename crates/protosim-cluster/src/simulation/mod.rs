@@ -10,6 +10,7 @@
 //! - `exec`, `checks`, `inspection`: run extra commands, the user's checks, and debugging tools.
 //! - `databases`: finds the databases of the servers, and reads their rows.
 //! - `twins`: forks without the later faults, which show what should have happened.
+//! - `snapshot`: lets new runs begin at any moment of this one.
 //! - `survey`: a few runs that find code locations for faults to aim at.
 //! - `caveats`, `properties`: say what a run has and has not checked.
 //! - `transcript`, `held`: add log lines and stalled threads to the message of a failure.
@@ -33,6 +34,7 @@ mod profile;
 mod properties;
 mod roles;
 mod run;
+mod snapshot;
 mod survey;
 mod transcript;
 mod twins;
@@ -46,5 +48,6 @@ pub use self::monitor::{Monitor, Run, World};
 pub use self::roles::Roles;
 pub(crate) use self::run::Observers;
 pub use self::run::{Simulation, SimulationError};
+pub use self::snapshot::Snapshot;
 pub(crate) use self::survey::survey;
 pub use self::wait::{Wait, unfinished_clients};

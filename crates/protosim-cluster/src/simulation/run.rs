@@ -129,7 +129,7 @@ impl Simulation {
         setup.mutation.take_if(|(mutation, _)| *mutation != Mutation::NoRecovery);
         let failpoints: BTreeSet<_> =
             scenario.steps.iter().flat_map(scenario::failpoints).collect();
-        let decodes = watch.is_on() || cluster.workloads.iter().any(|load| load.reads_statements());
+        let decodes = watch.is_on() || cluster.experiments.is_some();
         let run_context = Rc::new(RunContext {
             traffic: RefCell::new(decodes.then(|| Rc::unwrap_or_clone(traffic))),
             failpoints: failpoints.into_iter().map(run::intern).collect(),

@@ -13,7 +13,8 @@ use protosim_engine::engine::Time;
 use protosim_engine::engine::clock::EPOCH;
 use protosim_engine::model::HistoryVerdict;
 use protosim_engine::run::{
-    Controls, Driver, Ended, Finding, Monitor as _, Outcome, ProgramDetails, RequestCounts, Verdict,
+    Controls, Driver, Effects, Ended, Finding, Monitor as _, Outcome, ProgramDetails,
+    RequestCounts, Verdict,
 };
 use protosim_linux::{CodeLocation, Host};
 
@@ -91,7 +92,10 @@ impl Simulation {
         outcome.programs = Some(Box::new(ProgramDetails {
             boot,
             booted_at: Some(monitor.run_context.date.shift(EPOCH)),
-            effects: effects::of(monitor, &scenario),
+            effects: Effects {
+                experiments: judgement.experiments,
+                ..effects::of(monitor, &scenario)
+            },
             requests: request_counts(&world, &scenario),
             skipped_tests: judgement.skipped_tests,
             tests: judgement.tests,
@@ -140,6 +144,7 @@ impl Simulation {
                 skipped_tests,
                 tests,
                 symptoms,
+                experiments,
             } = coordinator.judge(self);
             combined.findings.extend(findings);
             combined.unknown = combined.unknown.or(unknown);
@@ -148,6 +153,7 @@ impl Simulation {
             combined.skipped_tests.extend(skipped_tests);
             combined.tests.extend(tests);
             combined.symptoms.merge(&symptoms);
+            combined.experiments.merge(&experiments);
         }
         combined
     }

@@ -3,7 +3,7 @@
 //! A partition of a link that carries no packet tests nothing. So runs of real programs report the
 //! faults that *hit* work, and a search without any hit has no verdict.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 
 use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
@@ -29,6 +29,54 @@ pub struct Effects {
     pub machines: BTreeMap<String, Hits>,
     /// The hits between each pair of machines that exchanged packets.
     pub connections: BTreeMap<String, Hits>,
+    /// The runs that carried out a planned experiment instead.
+    #[serde(default, skip_serializing_if = "ExperimentCounts::is_empty")]
+    pub experiments: ExperimentCounts,
+}
+
+/// What planned experiments have tried, such as racing two requests.
+#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
+pub struct ExperimentCounts {
+    /// Runs with an experiment.
+    pub runs: u64,
+    /// Those that were meant to make two requests overlap.
+    pub race_runs: u64,
+    /// Those in which they did.
+    pub overlapping_runs: u64,
+    /// For each subject, the number of runs with each result.
+    pub results: BTreeMap<String, Hits>,
+    /// Facts that hold for all runs, such as the size of the plan.
+    pub notes: BTreeSet<String>,
+}
+
+impl ExperimentCounts {
+    /// Adds other runs.
+    pub fn merge(&mut self, other: &Self) {
+        self.runs += other.runs;
+        self.race_runs += other.race_runs;
+        self.overlapping_runs += other.overlapping_runs;
+        add_hits(&mut self.results, &other.results);
+        self.notes.extend(other.notes.iter().cloned());
+    }
+
+    const fn is_empty(&self) -> bool {
+        self.runs == 0
+    }
+
+    /// Whether requests were meant to race, and none did.
+    #[must_use]
+    pub const fn is_vacuous(&self) -> bool {
+        self.race_runs > 0 && self.overlapping_runs == 0
+    }
+
+    /// One line for each subject.
+    pub fn lines(&self) -> impl Iterator<Item = String> {
+        self.results.iter().map(|(subject, results)| {
+            let each: Vec<_> =
+                results.iter().map(|(text, runs)| format!("{runs} {text}")).collect();
+            format!("{subject}: {}", each.join(" · "))
+        })
+    }
 }
 
 impl Effects {
@@ -41,12 +89,19 @@ impl Effects {
         self.disconnected_runs += other.disconnected_runs;
         add_hits(&mut self.machines, &other.machines);
         add_hits(&mut self.connections, &other.connections);
+        self.experiments.merge(&other.experiments);
     }
 
     /// Whether there is nothing to report, as for fault-free runs and for state machines.
     #[must_use]
     pub fn is_empty(&self) -> bool {
         *self == Self::default()
+    }
+
+    /// Whether there is more to report than experiments.
+    #[must_use]
+    pub fn has_faults(&self) -> bool {
+        *self != Self { experiments: self.experiments.clone(), ..Self::default() }
     }
 
     /// Whether a search of schedules has found nothing that it could reorder.
@@ -60,6 +115,7 @@ impl Effects {
     pub const fn is_vacuous(&self) -> bool {
         let wants_faults = self.fault_runs + self.schedule_runs > 0;
         wants_faults && self.effective_runs == 0 && !self.has_one_schedule()
+            || self.experiments.is_vacuous()
     }
 }
 

@@ -39,7 +39,7 @@ pub use costs::Costs;
 pub use coverage::{Coverage, ERROR, NOT_SIMULATED};
 pub use driven::{Driven, Monitor, Totals, Watched, Work};
 pub use driver::{Driver, Ended, Progress, QUIET_TIMEOUTS};
-pub use effects::{Effects, Hits};
+pub use effects::{Effects, ExperimentCounts, Hits};
 pub use event::{ClientEvent, Relevance};
 pub use finding::{Finding, FindingKind, STEP};
 pub use host_changes::HostChanges;

@@ -26,7 +26,7 @@ pub use self::describe::Describe;
 pub use self::operations::{Operations, Seen};
 pub use self::reporting::{ExplanationStyle, ReplayOption, Reporting};
 pub use self::rules::{ScenarioRules, Subject};
-pub use self::search::{Runner, Search, ShrinkStrategy, Tuning};
+pub use self::search::{Runner, Search, SeedPlan, ShrinkStrategy, Tuning};
 use crate::engine::{Process, Span};
 pub use crate::run::{ClientEvent, NodeView, Relevance};
 pub use crate::scenario::sections::{Cluster, Expectation, Section, Workload};

@@ -50,6 +50,16 @@ pub trait Search: Operations {
     /// The scenario of a failure has it.
     fn record(service: &Self::Service, cluster: &mut Self::Cluster) {}
 
+    /// How many seeds have planned experiments, if any. The first call may take a whole run.
+    fn seed_plan(service: &Self::Service, overrides: &Overrides) -> Option<SeedPlan> {
+        None
+    }
+
+    /// Whether `scenario` is such an experiment. It is minimal, and its findings explain themselves.
+    fn is_experiment(scenario: &Scenario<Self>) -> bool {
+        false
+    }
+
     /// Whether it is clear without a run that `scenario` cannot violate `property`.
     fn rules_out(service: &Self::Service, scenario: &Scenario<Self>, property: &str) -> bool {
         false
@@ -132,4 +142,13 @@ pub trait Runner<G: Operations>: Sized {
         let _ = scenario;
         None
     }
+}
+
+/// The seeds of a system that goes through a list of experiments.
+#[derive(Clone, Copy, Debug)]
+pub struct SeedPlan {
+    /// The seeds from zero up to this one each run an experiment.
+    pub experiments: u64,
+    /// The following seeds up to this one have random faults. Then the list repeats.
+    pub round: u64,
 }

@@ -11,7 +11,7 @@ use std::time::Duration;
 use quick_xml::Writer;
 use quick_xml::events::{BytesDecl, BytesText, Event};
 
-use crate::report::effects::VACUOUS;
+use crate::report::effects::vacuity;
 use crate::report::json::FindingRecord;
 use crate::report::summary::Summary;
 use crate::report::text::SweepContext;
@@ -70,8 +70,11 @@ pub(super) fn report(
         }
     }
 
-    let reason =
-        if summary.is_vacuous() { VACUOUS } else { "some seeds were not run, or have no verdict" };
+    let reason = if summary.is_vacuous() {
+        vacuity(&summary.effects)
+    } else {
+        "some seeds were not run, or have no verdict"
+    };
     let incomplete = Problem {
         element: ERROR,
         message: reason.to_owned(),

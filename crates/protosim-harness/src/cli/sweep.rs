@@ -83,6 +83,8 @@ pub(super) struct Length {
     max_failures: Option<u64>,
     /// Set if the sweep ends once it knows which tests are flaky.
     flaky_search: Option<FlakySearch>,
+    /// Whether the user has left the seeds open.
+    is_default: bool,
 }
 
 impl Length {
@@ -114,23 +116,41 @@ impl Length {
         let seeds = matches.get_one("seeds").cloned();
         let max_failures = matches.get_one("max_failures").copied();
         if let Some(search) = FlakySearch::read(matches) {
-            return Self { seeds: Some(0..u64::MAX), max_failures, flaky_search: Some(search) };
+            return Self {
+                seeds: Some(0..u64::MAX),
+                max_failures,
+                flaky_search: Some(search),
+                is_default: false,
+            };
         }
         // Clap lets this case through only if the frontend has a default sweep.
         if seeds.is_none() && !matches.contains_id("duration") {
             return Self {
                 seeds: Some(FIRST_SEEDS),
-                max_failures: max_failures.or(Some(1)),
+                max_failures,
                 flaky_search: None,
+                is_default: true,
             };
         }
-        Self { seeds, max_failures, flaky_search: None }
+        Self { seeds, max_failures, flaky_search: None, is_default: false }
+    }
+
+    /// All seeds, and the one before which failures do not end the sweep. By default, a plan of
+    /// experiments runs to its end, because its first failure is rarely its worst.
+    fn seeds(&self, settings: Settings, system: &System) -> (Seeds, u64) {
+        if self.is_default
+            && let Some(plan) = system.seed_plan(&settings.of(Seed::new(0)))
+        {
+            return (0..plan.round, if self.max_failures.is_some() { 0 } else { plan.experiments });
+        }
+        (self.seeds.clone().unwrap_or(DURATION_SEEDS), 0)
     }
 
     /// Whether the sweep has few seeds and stops at failures, as it does by default.
     fn is_short(&self) -> bool {
         let count = self.seeds.as_ref().and_then(seed_count);
         self.flaky_search.is_some()
+            || self.is_default
             || self.max_failures.is_some() && count.is_some_and(|count| count <= FIRST_SEEDS.end)
     }
 
@@ -178,7 +198,8 @@ pub(super) fn run(
     overrides: OverrideArgs,
     system: &System,
 ) -> Result<u8, CliError> {
-    let whole = length.seeds.clone().unwrap_or(DURATION_SEEDS);
+    let settings = length.settings(overrides, system);
+    let (whole, runs_up_to) = length.seeds(settings, system);
     let seeds = match args.partition {
         Some(slice) => slice.of(&whole).map_err(CliError::usage)?,
         None => whole.clone(),
@@ -188,9 +209,10 @@ pub(super) fn run(
     let stopwatch = Stopwatch::start();
     let plan = SweepPlan {
         seeds,
-        settings: length.settings(overrides, system),
+        settings,
+        runs_up_to,
         jobs: context.jobs,
-        failures_max: length.max_failures.unwrap_or(u64::MAX),
+        failures_max: length.max_failures.unwrap_or(if length.is_default { 1 } else { u64::MAX }),
         known: &context.known,
         is_over: &|| {
             args.search.is_over(stopwatch.ns())

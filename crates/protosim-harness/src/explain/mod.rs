@@ -70,6 +70,12 @@ impl Explanation {
             return Self { title, ..Self::default() };
         }
 
+        if system.is_experiment(scenario)
+            && outcome.programs.as_ref().is_some_and(|details| details.suspects.is_empty())
+        {
+            return Self { title, ..Self::default() };
+        }
+
         let events = outcome.counters.events;
         // The history of a run is judged at its end, long after the contradiction.
         let trace = || CausalTrace::new(system, scenario, events, finding.at);

@@ -17,7 +17,20 @@ pub type Row = (&'static str, String);
 /// The hits of a search with `runs` runs, for each machine and connection.
 #[must_use]
 pub fn rows(effects: &Effects, runs: u64, is_verbose: bool) -> Vec<Row> {
-    if effects.is_empty() {
+    let experiments = &effects.experiments;
+    let mut rows = labeled("tested", experiments.notes.iter().cloned().chain(experiments.lines()));
+    rows.extend(fault_rows(effects, runs.saturating_sub(experiments.runs), is_verbose));
+    rows
+}
+
+/// Why a [vacuous](Effects::is_vacuous) search has no verdict.
+#[must_use]
+pub const fn vacuity(effects: &Effects) -> &'static str {
+    if effects.experiments.is_vacuous() { "no two requests raced" } else { VACUOUS }
+}
+
+fn fault_rows(effects: &Effects, runs: u64, is_verbose: bool) -> Vec<Row> {
+    if !effects.has_faults() {
         return Vec::new();
     }
     if effects.has_one_schedule() {
@@ -84,7 +97,10 @@ fn labeled(label: &'static str, lines: impl IntoIterator<Item = String>) -> Vec<
 /// What the user can do about a [vacuous](Effects::is_vacuous) search.
 #[must_use]
 pub fn hint(effects: &Effects) -> Vec<Row> {
-    let text = if effects.fault_runs == 0 {
+    let text = if effects.experiments.is_vacuous() {
+        "If the server takes one request at a time, give it several threads or workers.\n\
+         If the requests changed no data, set `dump` to a command that prints your state."
+    } else if effects.fault_runs == 0 {
         "No thread or packet was reordered. Run more seeds, or give the programs more work.\n\
          `stall` holds only the threads of servers, and `delay` also those of clients."
     } else if effects.disconnected_runs >= effects.fault_runs {

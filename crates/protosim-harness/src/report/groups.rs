@@ -28,6 +28,10 @@ pub struct Group {
 pub fn of(summary: &Summary, known: &Known) -> Vec<Group> {
     let mut signatures: Vec<u64> = summary.failures.keys().copied().collect();
     signatures.sort_by_key(|signature| Reverse(summary.failures_by_signature[signature]));
+    // Experiments find many things at once, and wrong data matters more than a frequent error.
+    if summary.effects.experiments.runs > 0 {
+        signatures.sort_by_key(|signature| summary.failures[signature][0].finding.kind);
+    }
 
     let mut groups = Vec::<Group>::new();
     for signature in signatures {

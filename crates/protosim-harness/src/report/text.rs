@@ -17,7 +17,7 @@ use protosim_engine::run::{
 use protosim_engine::system::System;
 
 use super::costs::SweepCosts;
-use super::effects::{self, Row, VACUOUS};
+use super::effects::{self, Row};
 use super::flakiness;
 use super::json::worse;
 use super::summary::{Known, Regressions, Summary, Unmet};
@@ -96,7 +96,7 @@ fn passed(system: &System, outcome: &Outcome, wall_ns: u64, palette: Palette) ->
     line("messages", format!("{sent} sent, {dropped} dropped, {duplicated} duplicated"));
     line("faults", fault_counts(&outcome.faults));
     if let Some(details) = &outcome.programs {
-        if !details.effects.is_empty() {
+        if details.effects.has_faults() {
             line("hits", effects::of_run(&details.effects));
         }
         if details.requests.falls_short {
@@ -483,7 +483,9 @@ fn headline(summary: &Summary, context: &SweepContext, palette: Palette) -> Stri
     };
     let but = match verdict {
         SweepVerdict::Unknown if context.host_change.is_some() => ": the host changed",
-        SweepVerdict::Unknown if summary.is_vacuous() => &format!(": {VACUOUS}"),
+        SweepVerdict::Unknown if summary.is_vacuous() => {
+            &format!(": {}", effects::vacuity(&summary.effects))
+        }
         SweepVerdict::Known => ": no seed passed, but no failure is new",
         SweepVerdict::Pass if summary.failed > 0 => ", apart from known failures",
         SweepVerdict::Pass

@@ -37,6 +37,8 @@ pub struct SweepPlan<'a> {
     pub jobs: usize,
     /// The sweep ends with this many failing seeds.
     pub failures_max: u64,
+    /// But failures do not end it before this seed.
+    pub runs_up_to: u64,
     /// A seed does not count as failing if all its findings are known.
     pub known: &'a Known,
     /// Whether no further seed may begin. The first one begins in any case.
@@ -73,8 +75,9 @@ pub fn sweep(system: &System, plan: &SweepPlan<'_>, done: &mut dyn FnMut(Outcome
             failures += 1;
         }
         let is_last = is_discarded(system, &outcome);
+        let must_go_on = outcome.seed.number() + 1 < plan.runs_up_to;
         done(outcome, wall_ns);
-        if failures < plan.failures_max && !is_last {
+        if (failures < plan.failures_max || must_go_on) && !is_last {
             ControlFlow::Continue(())
         } else {
             ControlFlow::Break(())

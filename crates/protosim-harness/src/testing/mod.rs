@@ -268,6 +268,7 @@ impl Sweep {
         self.drawn(Seed::new(seeds.start))?;
 
         let plan = SweepPlan {
+            runs_up_to: 0,
             seeds,
             settings: self.overrides.into(),
             jobs: self.options.jobs,

@@ -282,6 +282,9 @@ pub(crate) fn lock_range(call: &mut Call<'_>, id: FileId, command: u32, address:
         return Ok(0);
     }
 
+    if lock.is_exclusive {
+        call.kernel.fs.lock_gate.admit(call.tid, &lock.range)?;
+    }
     match locks.first_conflict(&lock) {
         Some(held) if waits && held.owner.machine().is_some() => {
             return Err(wait_for_remote(call.kernel));

@@ -226,6 +226,14 @@ impl Packet {
         Some(self.answer_with(Body::Segment(segment.reset())))
     }
 
+    /// The FIN or the reset that the sender could have sent instead of this segment.
+    #[must_use]
+    pub fn replaced_by(&self, control: Control) -> Option<Self> {
+        let Body::Segment(segment) = &self.body else { return None };
+        let body = Body::Segment(Segment { control, data: Vec::new(), ..*segment });
+        Some(Self { body, ..*self })
+    }
+
     /// The answer of a TCP server without state, which accepts each connection and all its bytes.
     /// With a `response`, it sends that as its whole stream.
     #[must_use]

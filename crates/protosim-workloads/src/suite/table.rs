@@ -7,6 +7,7 @@
 //! client machines that run it, and `install` to add the workload to the finished cluster.
 //! `PROTOSIM_URL` tells the tests where they can request faults.
 
+use std::any::Any;
 use std::sync::Arc;
 
 use protosim_cluster::Cluster;
@@ -17,6 +18,7 @@ use protosim_config::{
 };
 use protosim_diagnostic::Diagnostic;
 use protosim_engine::engine::Span;
+use protosim_requests::RaceSettings;
 use schemars::JsonSchema;
 use serde::Deserialize;
 
@@ -60,10 +62,17 @@ struct SuiteTable {
     /// most seeds give it the same random numbers and the same schedule.
     #[serde(default)]
     warm_start: bool,
+    /// Whether to record the suite's HTTP requests, and then to race and interrupt them.
+    races: Option<Spanned<bool>>,
+    /// For `races`: a command that prints the application's data, with one record on each line.
+    /// PostgreSQL, MySQL, MariaDB, SQLite and Redis need none.
+    dump: Option<Text>,
 }
 
 /// The machines have all other settings of a suite.
+#[derive(PartialEq)]
 struct Settings {
+    races: Option<RaceSettings>,
     is_targeted: bool,
 }
 
@@ -91,6 +100,7 @@ impl WorkloadTable for SuiteTable {
             directory: Some(builder.values["dir"].clone()),
             ..ClientDefaults::default()
         };
+        let races = self.races(builder, clients)?;
         builder.add_clients(clients, &defaults, &|_, scope, client| {
             self.equip(clients, scope, client)
         })?;
@@ -100,7 +110,7 @@ impl WorkloadTable for SuiteTable {
         builder.load.is_self_paced = true;
         let client = builder.machines.last().expect("a suite has a client");
         builder.load.boots_clients = self.needs_plugin(&client.commands[COMMAND]);
-        Ok(Box::new(Settings { is_targeted: self.is_targeted() }))
+        Ok(Box::new(Settings { races, is_targeted: self.is_targeted() }))
     }
 }
 
@@ -115,6 +125,20 @@ impl SuiteTable {
 
     fn needs_plugin(&self, program: &Program) -> bool {
         self.is_targeted() && pytest::is_named_in(&program.command.arguments)
+    }
+
+    fn races(&self, builder: &Builder<'_>, clients: &Clients) -> Result<Option<RaceSettings>> {
+        let Some(key) = self.races.as_ref().filter(|races| *races.get_ref()) else {
+            let Some(dump) = &self.dump else { return Ok(None) };
+            return dump.refuse(Diagnostic::new("`dump` has no effect").hint("add `races = true`"));
+        };
+        if builder.workload_count() > 1 {
+            let error = Diagnostic::new("`races` must know of every change to the data");
+            return key.refuse(error.hint("move the other workloads to a file of their own"));
+        }
+        let scope = builder.client_scope(clients, 0)?;
+        let dump = self.dump.as_ref().map(|dump| dump.fill(&scope.values)).transpose()?;
+        Ok(Some(RaceSettings { dump, mixes_with_faults: builder.has_explicit_faults() }))
     }
 
     fn equip(&self, clients: &Clients, scope: &Scope, client: &mut MachineConfig) -> Result<()> {
@@ -175,7 +199,14 @@ impl SuiteTable {
 }
 
 impl WorkloadSettings for Settings {
+    fn equals(&self, other: &dyn Any) -> bool {
+        other.downcast_ref() == Some(self)
+    }
+
     fn install(self: Box<Self>, cluster: &mut Cluster) {
+        if let Some(races) = self.races {
+            races.install(cluster);
+        }
         cluster.workloads.push(Arc::new(Suite {
             config: Arc::clone(&cluster.config),
             launches: Vec::new(),

@@ -18,6 +18,7 @@ use protosim_linux::Host;
 use super::volumes::VolumeChange;
 use crate::config::{Config, Date, MachineConfig};
 use crate::dns::Zone;
+use crate::experiment::Proxy;
 use crate::machine::provision;
 use crate::scenario::Keeps;
 
@@ -43,6 +44,8 @@ pub(crate) struct RunContext {
     pub(crate) wait_max: Option<Span>,
     /// The code locations for which the triggers of the scenario wait.
     pub(crate) failpoints: Vec<&'static str>,
+    /// Set in the runs of an experiment.
+    pub(crate) proxy: RefCell<Option<Box<dyn Proxy>>>,
     /// The machines without power. The monitor keeps it up to date.
     pub(crate) off: Cell<NodeSet>,
     /// The number of spin loops that were known at the start.
@@ -74,6 +77,7 @@ impl RunContext {
             mutation: None,
             wait_max: None,
             failpoints: Vec::new(),
+            proxy: RefCell::default(),
             off: Cell::default(),
             core: RefCell::default(),
             spin_loops: host.spin_loops().len(),

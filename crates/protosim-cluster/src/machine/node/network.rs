@@ -25,7 +25,10 @@ use crate::machine::provision;
 /// or loss, when the shrinker removes unrelated requests.
 #[derive(Clone, Debug)]
 pub struct Message {
-    pub(crate) packet: Packet,
+    /// The packet itself.
+    pub packet: Packet,
+    /// The machine that has sent it.
+    pub sender: NodeIndex,
     /// A hash of the sender and that input. The network derives its random decisions from it.
     pub(super) identity: u64,
     /// The addresses that the sender has used. The packet has the fixed ones of both machines.
@@ -36,7 +39,7 @@ pub struct Message {
 
 impl Message {
     /// The statements or replies of a database connection that this packet is the first to
-    /// complete. See [`reads_statements`](crate::workload::Workload::reads_statements).
+    /// complete. Only runs with listeners or with experiments decode them.
     #[must_use]
     pub fn decoded(&self) -> &[wire::Event] {
         match &self.decoded {
@@ -47,8 +50,8 @@ impl Message {
 }
 
 impl Node {
-    pub(super) fn receive(&mut self, sender: NodeIndex, own: NodeIndex, message: Message) {
-        let Message { packet, identity, ends, .. } = message;
+    pub(super) fn receive(&mut self, own: NodeIndex, message: Message) {
+        let Message { sender, packet, identity, ends, .. } = message;
         self.machine.cause = identity;
         let Some(packet) = self.enter_bridge(sender, own, packet, ends) else { return };
         if self.outages.is_on() {
@@ -103,10 +106,13 @@ impl Node {
                 let decoded = decoded.clone();
                 if *splits_segments && let Some(parts) = packet.split(identity) {
                     for (packet, decoded) in parts.into_iter().zip([None, decoded]) {
-                        context.send(node, Message { packet, identity, ends, decoded });
+                        context.send(node, Message { sender, packet, identity, ends, decoded });
                     }
                 } else {
-                    context.send(node, Message { packet: packet.clone(), identity, ends, decoded });
+                    context.send(
+                        node,
+                        Message { sender, packet: packet.clone(), identity, ends, decoded },
+                    );
                 }
                 has_receiver |= !off.get().contains(node);
             }

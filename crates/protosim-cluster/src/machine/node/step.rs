@@ -15,6 +15,7 @@ use protosim_kernel::{Clocks, Packet};
 
 use super::{Blueprint, Message, Node, NodeCommand};
 use crate::dns::Queries;
+use crate::experiment::Proxy;
 use crate::machine::agent::Machine;
 use crate::machine::event::{self, Event};
 use crate::machine::outage::Outages;
@@ -118,8 +119,11 @@ impl Process for Node {
 
         self.update_attachment(context.node());
         self.deliver_local_replies();
-        if let Input::Message { from, message } = input {
-            self.receive(from, context.node(), message);
+        if let Some(mut proxy) = self.run_context.proxy.take() {
+            self.take_through(&mut *proxy, context.node(), input);
+            self.run_context.proxy.replace(Some(proxy));
+        } else if let Input::Message { message, .. } = input {
+            self.receive(context.node(), message);
         } else if let Input::Command(command) = input {
             self.on_command(command);
         }
@@ -130,6 +134,9 @@ impl Process for Node {
         self.machine.kernel.set_failpoints(awaited);
         self.expire_sanitizer_reports(self.machine.uptime);
         self.run_programs(context);
+        if let Some(proxy) = &mut *self.run_context.proxy.borrow_mut() {
+            proxy.after_step(context.node(), &mut self.machine);
+        }
 
         self.sync_volumes(context);
         self.screen.get_mut().extend(self.machine.kernel.take_screen());
@@ -169,6 +176,22 @@ impl Node {
         self.machine.uptime = monotonic;
         // The time identifies a step, unless a packet or a request causes it.
         self.machine.cause = monotonic;
+    }
+
+    /// Takes an input in the run of an experiment, whose proxy decides which packets arrive.
+    fn take_through(&mut self, proxy: &mut dyn Proxy, node: NodeIndex, input: Input<'_, Self>) {
+        let mut arrivals = Vec::new();
+        if let Input::Message { message, .. } = input {
+            arrivals = proxy.on_packet(node, &mut self.machine, message);
+        } else if let Input::Command(command) = input {
+            if let NodeCommand::Message(message) = &command {
+                arrivals = proxy.on_message(node, &mut self.machine, &**message);
+            }
+            self.on_command(command);
+        }
+        for message in arrivals {
+            self.receive(node, message);
+        }
     }
 
     /// Delivers the packets that are due and bypass the network, including DNS answers.

@@ -1,0 +1,96 @@
+//! Races between the HTTP requests of a suite. The ignored test needs PostgreSQL and psycopg2.
+
+use insta::assert_snapshot;
+
+use crate::support::{Project, exit};
+
+/// Sends one request, and prints the body of its response.
+const CLIENT: &str = r#"#!/bin/bash
+exec 3<>/dev/tcp/web/8000
+cat <<<"$1 $2 HTTP/1.0"$'\r\nHost: web:8000\r\n\r' >&3
+tail -1 <&3"#;
+
+const LIKE: &str = "./send POST /like";
+
+fn likes(variants: &str, suite: &str) -> Project {
+    let config = format!(
+        "machines.web.run = '/usr/bin/python3 -S {{dir}}/likes.py {variants}'
+        machines.web.ready.port = 8000
+        [workload.suite]
+        command = '{suite}'
+        races = true"
+    );
+    let project = Project::new("likes", &config);
+    project.write("likes.py", include_str!("requests/likes.py"));
+    project.write_executable("send", CLIENT);
+    project
+}
+
+#[test]
+fn double_click_loses_an_update_in_sqlite() {
+    let output = likes("", LIKE).run("run --seed 0");
+    assert_snapshot!(output.exits(exit::BAD_HISTORY).redacted());
+}
+
+#[test]
+#[ignore = "takes a few seconds"]
+fn stored_race_replays_until_it_is_fixed() {
+    let project = likes("wal", &format!("./send POST /reset; {LIKE}; ./send POST /reset"));
+    project.run("sweep --out out").has(exit::BAD_HISTORY, &["wrong count: posts.likes)"]);
+    project.shell("mkdir regressions; cp out/failures/*/scenario.json regressions").exits(exit::OK);
+    project
+        .run("replay regressions/scenario.json --logs -")
+        .has(exit::BAD_HISTORY, &["likes is 1 instead of 2"]);
+
+    project.edit_config("wal", "wal locked");
+    project.run("sweep").has(exit::OK, &["pairs: 1 raced", "skipped as a fixture: POST /reset"]);
+}
+
+#[test]
+fn server_that_cannot_race_does_not_pass() {
+    let output = likes("serial", LIKE).run("sweep --jobs 1");
+    output.has(exit::UNKNOWN, &["no two requests raced", "several threads or workers"]);
+}
+
+#[test]
+fn kill_between_two_commits_is_not_repaired_by_a_retry() {
+    let output = likes("audited", LIKE).run("run --seed 1");
+    output.has(exit::BAD_HISTORY, &["Partial write", "the server is killed before"]);
+}
+
+#[test]
+#[ignore = "takes a few seconds"]
+fn data_outside_a_known_database_needs_a_dump() {
+    let project = likes("memory", LIKE);
+    project.run("run --seed 0").has(exit::UNKNOWN, &["Set `dump`"]);
+    project.append_config("dump = './send GET /'");
+    project.run("run --seed 0").has(exit::BAD_HISTORY, &["likes is 1 instead of 2"]);
+}
+
+#[test]
+fn suite_without_requests_is_told_so() {
+    let config = "machines.web.run = 'sleep 999'\n[workload.suite]\ncommand = 'true'\nraces = true";
+    let project = Project::new("silent", config);
+    project.run("sweep").has(exit::UNKNOWN, &["the suite sent no HTTP request", "Django"]);
+    project.edit_config("'true'", "'false'");
+    project.run("sweep").has(exit::SAFETY, &["suite-passes"]);
+    project.edit_config("races = true", "dump = 'true'");
+    project.run("sweep").has(exit::BAD_INPUT, &["add `races = true`"]);
+}
+
+#[test]
+#[ignore = "needs PostgreSQL and psycopg2"]
+fn example_has_five_mistakes_and_their_fixes() {
+    let project = Project::empty("tickets");
+    let example = concat!(env!("CARGO_MANIFEST_DIR"), "/../../examples/tickets");
+    project.shell(&format!("cd {example}; cp *.py *.sql *.toml $OLDPWD")).exits(exit::OK);
+    let signatures = [
+        "(lost update: users.settings)",
+        "(check-then-act: users.credit)",
+        "(duplicate row: +tickets)",
+        "(partial write: users.credit)",
+        "(unhandled constraint violation: users_pkey)",
+    ];
+    project.run("sweep --jobs 1").has(exit::BAD_HISTORY, &signatures);
+    project.run("sweep --jobs 1 --set handlers=fixed").exits(exit::OK);
+}

@@ -1,0 +1,69 @@
+//! Counts the write transactions of SQLite, and keeps a thread from beginning a chosen one.
+//!
+//! SQLite has no connection on which a statement could be held. But each of its write transactions
+//! begins with an exclusive `fcntl` lock on one byte, which its file format fixes.
+
+use std::ops::Range;
+
+use crate::abi::Errno;
+use crate::call::{OnSignal, Stop};
+use crate::process::Pid;
+
+/// `RESERVED_BYTE` of a database with a rollback journal, and `WAL_WRITE_LOCK` of a `-shm` file.
+const WRITE_LOCKS: [Range<u64>; 2] = [0x4000_0001..0x4000_0002, 120..121];
+
+/// A thread that has asked this often is in a busy handler, and has not just gone on.
+const RETRIES_MIN: u32 = 4;
+
+/// How a thread is kept from its lock.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum LockHold {
+    /// Its call does not return. SQLite holds a mutex meanwhile, so only other processes can use
+    /// the database.
+    Block,
+    /// Its calls fail, as if another process had the lock. With a busy timeout, it sleeps without
+    /// the mutex and tries again, so its fellow threads can overtake it too.
+    Refuse,
+}
+
+/// The gate of one machine. By default, it only counts.
+#[derive(Clone, Debug, Default)]
+pub struct LockGate {
+    /// The requests for a write lock that have passed, whether the lock was free or not.
+    pub passed: u32,
+    /// Closes the gate for the thread that comes when this many have passed.
+    pub closes_at: Option<(u32, LockHold)>,
+    thread: Option<Pid>,
+    refusals: u32,
+}
+
+impl LockGate {
+    /// Whether a thread waits at the gate.
+    #[must_use]
+    pub const fn is_holding(&self) -> bool {
+        match self.closes_at {
+            None => false,
+            Some((_, LockHold::Block)) => self.thread.is_some(),
+            Some((_, LockHold::Refuse)) => self.refusals >= RETRIES_MIN,
+        }
+    }
+
+    /// Decides on a thread's request for an exclusive lock.
+    pub(super) fn admit(&mut self, thread: Pid, range: &Range<u64>) -> Result<(), Stop> {
+        if !WRITE_LOCKS.contains(range) {
+            return Ok(());
+        }
+        if let Some((count, hold)) = self.closes_at
+            && self.passed >= count
+            && *self.thread.get_or_insert(thread) == thread
+        {
+            self.refusals += 1;
+            return Err(match hold {
+                LockHold::Block => Stop::Blocked { until: None, on_signal: OnSignal::Wait },
+                LockHold::Refuse => Errno::EAGAIN.into(),
+            });
+        }
+        self.passed = self.passed.wrapping_add(1);
+        Ok(())
+    }
+}

@@ -1,0 +1,78 @@
+//! Splits the text of a cell into times, tokens that look random, and the rest.
+//!
+//! Twins alone cannot reveal all random values: a generator in the application's memory is part of
+//! the snapshot, and gives a twin the same numbers. They come out differently only once two
+//! requests draw from it in turns.
+
+use std::sync::LazyLock;
+
+use regex::Regex;
+
+/// ISO 8601, the dates of HTTP, and Unix times from 2001 to 2039 in seconds down to nanoseconds.
+const TIME: &str = r"(?x-u)
+    \d{4}-\d\d-\d\d [T\x20] \d\d:\d\d:\d\d (?:\.\d+)? (?:Z|\x20?[+-]\d\d(?::?\d\d)?)?
+        (?:\x20[A-Z]{3,4}\x20m=\+[\d.]+)?
+    | [A-Z][a-z]{2},\x20\d\d\x20[A-Z][a-z]{2}\x20\d{4}\x20[\d:]{8}
+    | \b (?:1\d|2[01]) \d{8} (?:\d{3}){0,3} (?:\.\d+)? \b";
+
+/// A run of the characters of UUIDs, hex and base64.
+const RUN: &str = r"[A-Za-z0-9+/_-]+";
+
+static PATTERN: LazyLock<[Regex; 2]> =
+    LazyLock::new(|| [TIME, RUN].map(|pattern| Regex::new(pattern).expect("it is valid")));
+
+const TOKEN_LENGTH_MIN: usize = 8;
+
+#[derive(Debug, PartialEq, Eq)]
+pub(super) enum Word<'a> {
+    Time(&'a str),
+    Token(&'a str),
+    /// A number, or the text between other words.
+    Plain(&'a str),
+}
+
+pub(super) fn split(text: &str) -> Vec<Word<'_>> {
+    let [times, runs] = &*PATTERN;
+    let mut words = Vec::new();
+    let mut rest = text;
+    loop {
+        let time = times.find(rest);
+        let before = &rest[..time.map_or(rest.len(), |time| time.start())];
+        let mut done = 0;
+        for token in runs.find_iter(before).filter(|run| looks_random(run.as_str())) {
+            push_plain(&mut words, &before[done..token.start()]);
+            words.push(Word::Token(token.as_str()));
+            done = token.end();
+        }
+        push_plain(&mut words, &before[done..]);
+        let Some(time) = time else { return words };
+        words.push(Word::Time(time.as_str()));
+        rest = &rest[time.end()..];
+    }
+}
+
+fn push_plain<'a>(words: &mut Vec<Word<'a>>, mut text: &'a str) {
+    while let Some(first) = text.chars().next() {
+        let end = text.find(|next: char| next.is_ascii_digit() != first.is_ascii_digit());
+        let (word, rest) = text.split_at(end.unwrap_or(text.len()));
+        words.push(Word::Plain(word));
+        text = rest;
+    }
+}
+
+/// Unlike `invoice-0017` or `InProgress`, a token keeps switching between digits and letters, or
+/// to capitals.
+fn looks_random(run: &str) -> bool {
+    let is_switch = |pair: &&[u8]| {
+        pair.iter().all(u8::is_ascii_alphanumeric)
+            && (pair[0].is_ascii_digit() != pair[1].is_ascii_digit()
+                || pair[0].is_ascii_lowercase() && pair[1].is_ascii_uppercase())
+    };
+    run.len() >= TOKEN_LENGTH_MIN && run.as_bytes().windows(2).filter(is_switch).count() >= 2
+}
+
+/// Whether the name of a column suggests a reference. Many schemas declare no foreign keys.
+pub(super) fn names_id(column: &str) -> bool {
+    let name = column.rsplit(['.', '_']).next().unwrap_or(column);
+    ["id", "pk", "uid"].contains(&name) || name.ends_with("Id") || name.ends_with("ID")
+}

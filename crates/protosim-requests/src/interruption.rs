@@ -1,0 +1,195 @@
+//! Interrupts one request around each of its commits, and retries it as a client would.
+//!
+//! A request that claims success must leave the data of an undisturbed one. After a failure and a
+//! retry, the data may also be that of two requests, because HTTP does not promise otherwise.
+
+use std::collections::BTreeSet;
+
+use protosim_databases::wire::Kind;
+use protosim_engine::engine::{NodeIndex, Span, Time};
+use protosim_kernel::LockHold;
+
+use crate::compare::Difference;
+use crate::points::{self, Point};
+use crate::proxy::{Activity, Command, Release};
+use crate::recording::Recording;
+use crate::report;
+use crate::script::{Conclusion, Step};
+use crate::trial::{Bench, Result, Trial};
+
+/// The time for background work to repair the data.
+const REPAIR_TIME: Span = Span::from_secs(3);
+
+struct Interruptions<'a, 'b> {
+    bench: &'a mut Bench<'b>,
+    /// The tables that the suite's requests write, but never read.
+    logs: BTreeSet<String>,
+    once: Trial,
+    twice: Option<Trial>,
+    /// The longest trial whose noise is known.
+    learned_for: Span,
+    /// Whether the request works after a restart, once that is known.
+    survives_restart: Option<bool>,
+    conclusion: Conclusion,
+}
+
+pub(crate) fn run(bench: &mut Bench<'_>, recording: &Recording) -> Result<Conclusion> {
+    let mut conclusion = Conclusion::default();
+    let once = bench.run(bench.serial(&[0], Span::ZERO))?;
+    let commits = bench.sample(commits(&once.call(0).activity), &mut conclusion);
+    if !once.call(0).has_succeeded() || commits.is_empty() {
+        conclusion.count("requests", "showed no commit to interrupt");
+        return Ok(conclusion);
+    }
+    conclusion.count("requests", "interrupted");
+
+    let mut case = Interruptions {
+        bench,
+        logs: logs(recording),
+        once,
+        twice: None,
+        learned_for: Span::ZERO,
+        survives_restart: None,
+        conclusion,
+    };
+    for (node, point) in &commits {
+        if let Point::Statement { .. } = point {
+            case.interrupt(*node, point, Release::Cut)?;
+            case.interrupt(*node, point, Release::LoseReply)?;
+        }
+    }
+    for (node, point) in &commits {
+        if case.conclusion.findings.is_empty() && case.is_half_done_at(point) {
+            case.interrupt(*node, point, Release::Kill)?;
+        }
+    }
+    Ok(case.conclusion)
+}
+
+/// The points before the commits of a request, each with the machine that makes it.
+fn commits(activity: &Activity) -> Vec<(NodeIndex, Point)> {
+    let mut commits = Vec::new();
+    for (index, query) in activity.queries.iter().enumerate() {
+        // Those of another machine belong to a background job, which has its own retries.
+        if query.statement.commits() && query.sender == activity.queries[0].sender {
+            commits.push((query.sender, points::before(&activity.queries, index)));
+        }
+    }
+    for point in points::locks(activity, LockHold::Block) {
+        if let Point::Lock { node, .. } = point {
+            commits.push((node, point));
+        }
+    }
+    commits
+}
+
+/// Applications write feeds and audit logs on a best-effort basis, after their real work.
+fn logs(recording: &Recording) -> BTreeSet<String> {
+    let mut written = BTreeSet::new();
+    let mut read = BTreeSet::new();
+    for statement in recording.exchanges.iter().flat_map(|exchange| &exchange.statements) {
+        let is_update = statement.text.trim_start().to_uppercase().starts_with("UPDATE");
+        let tables =
+            if statement.kind == Kind::Write && !is_update { &mut written } else { &mut read };
+        tables.extend(statement.tables());
+    }
+    &written - &read
+}
+
+impl Interruptions<'_, '_> {
+    /// A restart is expensive, and shows nothing if all or none of the work is committed.
+    fn is_half_done_at(&mut self, point: &Point) -> bool {
+        let Some(state) = self.bench.state_at(point) else { return true };
+        let done = self.bench.comparer.difference(&state, self.bench.before);
+        let left = self.bench.comparer.difference(&state, &self.once.state);
+        !done.is_empty() && !self.is_minor(&left)
+    }
+
+    /// Whether only logs differ, although the request does more than write those.
+    fn is_minor(&self, difference: &Difference) -> bool {
+        let work = self.bench.comparer.difference(&self.once.state, self.bench.before);
+        let has_only_logs = |rows: &Difference| rows.tables().all(|name| self.logs.contains(name));
+        difference.is_empty() || has_only_logs(difference) && !has_only_logs(&work)
+    }
+
+    fn interrupt(&mut self, node: NodeIndex, point: &Point, how: Release) -> Result<()> {
+        let mut steps =
+            vec![Step::Tell(Command::HoldAt(point.clone())), Step::send(0), Step::AwaitHold];
+        if how == Release::Kill {
+            steps.push(Step::Kill(node));
+        }
+        // The server may also exit by itself when it loses its connection.
+        let ready = Step::AwaitReady(node, self.bench.config.recovery);
+        steps.extend([Step::release(how), Step::AwaitResponses, ready]);
+        steps.extend([Step::Retry, Step::Retry, Step::Retry, Step::Pause(REPAIR_TIME)]);
+        let trial = self.bench.run(steps)?;
+        if trial.log.hold.is_none() {
+            return Ok(());
+        }
+        let result = if how == Release::Kill { "by a kill" } else { "by a broken connection" };
+        self.conclusion.count("interruptions", result);
+        if self.conclusion.steps.is_empty() {
+            self.conclusion.steps.clone_from(&trial.steps);
+        }
+
+        if self.damage(&trial)?.is_none() {
+            return Ok(());
+        }
+        let length = trial.ended.since(Time::ZERO);
+        if length > self.learned_for {
+            self.learned_for = length.times(2);
+            self.bench.learn_from_twin(&self.once, self.learned_for)?;
+        }
+        if how == Release::Kill && !self.survives_restart(node)? {
+            self.conclusion.caveat =
+                Some("a retry after a kill: the request fails after any restart");
+        } else if let Some(difference) = self.damage(&trial)? {
+            self.conclusion.report(report::interruption(&trial, &difference), &trial.steps);
+        }
+        Ok(())
+    }
+
+    /// A restart may end the session of the request. It may also write data, which is noise.
+    fn survives_restart(&mut self, node: NodeIndex) -> Result<bool> {
+        if let Some(known) = self.survives_restart {
+            return Ok(known);
+        }
+        let mut steps = vec![Step::Kill(node), Step::AwaitReady(node, self.bench.config.recovery)];
+        steps.extend([Step::send(0), Step::AwaitResponses, Step::Retry, Step::Retry]);
+        steps.push(Step::Pause(REPAIR_TIME));
+        let twin = self.bench.run(steps)?;
+        let status = self.once.call(0).status();
+        let survives = twin.log.calls.iter().any(|call| call.status() == status);
+        if survives {
+            self.bench.comparer.learn(&twin.state, &self.once.state);
+        }
+        Ok(*self.survives_restart.insert(survives))
+    }
+
+    /// How the data differs from that of one request, unless that is acceptable.
+    fn damage(&mut self, trial: &Trial) -> Result<Option<Difference>> {
+        let from_once = self.bench.comparer.difference(&trial.state, &self.once.state);
+        if from_once.is_empty() {
+            return Ok(None);
+        }
+        let mut differences = vec![from_once];
+        if !trial.call(0).has_succeeded() {
+            if self.twice.is_none() {
+                let mut steps = self.bench.serial(&[0, 0], REPAIR_TIME);
+                steps.push(Step::Pause(REPAIR_TIME));
+                self.twice = Some(self.bench.run(steps)?);
+            }
+            let twice = self.twice.as_ref().expect("it has just run");
+            differences.insert(0, self.bench.comparer.difference(&trial.state, &twice.state));
+        }
+        let Some(minor) = differences.iter().find(|difference| self.is_minor(difference)) else {
+            return Ok(differences.pop());
+        };
+        for table in minor.tables() {
+            let note =
+                format!("tolerated after interruptions: rows of `{table}`, which no request reads");
+            self.conclusion.counts.notes.insert(note);
+        }
+        Ok(None)
+    }
+}

@@ -1,0 +1,226 @@
+//! Connects the cases to the seeds of a cluster.
+//!
+//! Each worker records the suite once. It then repeats that run, pauses it just before the first
+//! request of a case, and takes a snapshot without the suite: the *base* of the case. Cases follow
+//! the order of the suite, so the repetition rarely has to start again.
+
+use std::collections::VecDeque;
+use std::rc::Rc;
+use std::sync::Arc;
+
+use protosim_cluster::config::Config;
+use protosim_cluster::experiment::{Experiments, Lab, Planned, Script, Snapshot};
+use protosim_cluster::scenario::Scenario;
+use protosim_cluster::{Cluster, Simulation};
+use protosim_databases::state::State;
+use protosim_engine::engine::Time;
+use protosim_engine::run::Verdict;
+use serde::Deserialize as _;
+use serde_json::{Value, json};
+
+use crate::compare::Comparer;
+use crate::plan::{Case, Plan};
+use crate::proxy::{Command, Target};
+use crate::recording::{Recorder, Recording};
+use crate::script::{Conclusion, QUIET, Step};
+use crate::trial::{Bench, Result, Storage, script};
+use crate::{interruption, race};
+
+/// The files of a failure are written while the next seeds run. Each base holds real processes.
+const BASES_MAX: usize = 4;
+
+/// The user's settings.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub struct RaceSettings {
+    /// A shell command that prints the data that is in no known database.
+    pub dump: Option<String>,
+    /// Whether further seeds run the suite under the usual faults.
+    pub mixes_with_faults: bool,
+}
+
+impl RaceSettings {
+    /// Makes the first seeds of a cluster race and interrupt the requests of its clients.
+    pub fn install(self, cluster: &mut Cluster) {
+        let config = Arc::clone(&cluster.config);
+        cluster.experiments = Some(Box::new(Races { settings: self, config }));
+    }
+}
+
+#[derive(Debug)]
+struct Races {
+    settings: RaceSettings,
+    config: Arc<Config>,
+}
+
+impl Experiments for Races {
+    fn mixes_with_faults(&self) -> bool {
+        self.settings.mixes_with_faults
+    }
+
+    fn validate(&self, experiment: &Value) -> std::result::Result<(), String> {
+        Case::deserialize(experiment).map(drop).map_err(|error| error.to_string())
+    }
+
+    fn open(&self, mut boot: Snapshot, calm: Scenario) -> Box<dyn Lab> {
+        let config = Arc::clone(&self.config);
+        let mut run = record(&mut boot, &calm, &config);
+        run.run_until(Time::MAX);
+        let recording = run.world().monitor().proxy::<Recorder>().recording.clone();
+        let mut databases = run.databases();
+        // Test runners keep their coverage and their caches in SQLite.
+        databases.retain(|(node, _)| node.number() < config.names.servers);
+        let client = config.name(config.names.servers).to_owned();
+        Box::new(RequestLab {
+            storage: Storage { databases, command: self.settings.dump.clone(), client },
+            has_suite_passed: run.finish().verdict == Verdict::Pass,
+            plan: Plan::of(&recording),
+            recording,
+            config,
+            boot,
+            calm,
+            repetition: None,
+            bases: VecDeque::new(),
+            failures: Vec::new(),
+        })
+    }
+}
+
+fn record(boot: &mut Snapshot, calm: &Scenario, config: &Config) -> Simulation {
+    let proxy = Box::new(Recorder::new(config.names.servers));
+    boot.start(calm, Script { proxy, coordinator: None })
+}
+
+struct Base {
+    /// The index of the request that would have come next.
+    index: usize,
+    snapshot: Snapshot,
+    state: Rc<State>,
+}
+
+struct RequestLab {
+    config: Arc<Config>,
+    boot: Snapshot,
+    calm: Scenario,
+    recording: Recording,
+    has_suite_passed: bool,
+    storage: Storage,
+    plan: Plan,
+    repetition: Option<Simulation>,
+    bases: VecDeque<Base>,
+    /// Reports run a failing scenario several times, and need only its staged trial.
+    failures: Vec<(Scenario, Conclusion)>,
+}
+
+impl Lab for RequestLab {
+    fn plan(&self) -> Vec<Planned> {
+        let mut plan = if self.has_suite_passed { Vec::new() } else { vec![Planned::CalmRun] };
+        if self.obstacle().is_some() {
+            plan.push(Planned::Experiment(json!(Case::Record)));
+        } else {
+            plan.extend(self.plan.cases.iter().map(|case| Planned::Experiment(json!(case))));
+        }
+        plan
+    }
+
+    fn stage(&mut self, scenario: &Scenario, may_reuse: bool) -> (Snapshot, Script) {
+        match self.carry_out(scenario, may_reuse) {
+            Ok(staged) => staged,
+            Err(conclusion) => (self.boot.fork(), script(&self.config, &[], *conclusion)),
+        }
+    }
+}
+
+impl RequestLab {
+    /// Why no case can be judged.
+    fn obstacle(&self) -> Option<String> {
+        if self.plan.cases.is_empty() {
+            return Some(self.recording.why_useless());
+        }
+        if self.storage.databases.is_empty() && self.storage.command.is_none() {
+            let text = "no server has PostgreSQL, MySQL, MariaDB, SQLite or Redis. Set `dump` in \
+                        [workload.suite] to a command that prints the application's data";
+            return Some(text.to_owned());
+        }
+        None
+    }
+
+    fn find(&self, name: &String) -> Result<usize> {
+        let index = self.plan.names.iter().position(|other| other == name);
+        index.ok_or_else(|| Conclusion::unknown(format!("the suite does not send `{name}`")).into())
+    }
+
+    fn carry_out(&mut self, scenario: &Scenario, may_reuse: bool) -> Result<(Snapshot, Script)> {
+        if let Some(reason) = self.obstacle() {
+            return Err(Conclusion::unknown(reason).into());
+        }
+        let experiment = scenario.cluster.experiment.as_ref().expect("only these are staged");
+        let case = Case::deserialize(experiment).expect("scenarios are validated");
+        tracing::debug!(?case, seed = scenario.seed.number(), "a case");
+        let indexes = match &case {
+            Case::Race([first, second]) => vec![self.find(first)?, self.find(second)?],
+            Case::Interrupt(name) => vec![self.find(name)?],
+            Case::Record => return Err(Box::default()),
+        };
+        let (mut snapshot, before) = self.base(indexes[0])?;
+        let targets = Vec::from_iter(indexes.iter().map(|index| {
+            let exchange = &self.recording.exchanges[*index];
+            Target { request: Rc::clone(&exchange.request), server: exchange.server }
+        }));
+        if may_reuse && let Some((_, known)) = self.failures.iter().find(|(old, _)| old == scenario)
+        {
+            return Ok((snapshot, script(&self.config, &targets, known.clone())));
+        }
+
+        let requests = targets.iter().map(|target| String::from_utf8_lossy(&target.request.bytes));
+        let mut bench = Bench {
+            config: &self.config,
+            scenario,
+            storage: &self.storage,
+            snapshot: &mut snapshot,
+            before: &before,
+            targets: &targets,
+            comparer: Comparer::new(&before, requests.collect()),
+        };
+        let result = if let Case::Race(_) = case {
+            let is_repeated = scenario.seed.number() > self.plan.cases.len() as u64;
+            race::run(&mut bench, is_repeated)
+        } else {
+            interruption::run(&mut bench, &self.recording)
+        };
+        let mut conclusion = result.unwrap_or_else(|early| *early);
+        conclusion.counts.runs = 1;
+        conclusion.counts.notes.extend(self.plan.notes.iter().cloned());
+        if !conclusion.findings.is_empty() {
+            self.failures.push((scenario.clone(), conclusion.clone()));
+        }
+        Ok((snapshot, script(&self.config, &targets, conclusion)))
+    }
+
+    /// The idle cluster before the request with this index, and its data.
+    fn base(&mut self, index: usize) -> Result<(Snapshot, Rc<State>)> {
+        if let Some(base) = self.bases.iter_mut().find(|base| base.index == index) {
+            return Ok((base.snapshot.fork(), Rc::clone(&base.state)));
+        }
+        let moment = Time::from_ns(self.recording.exchanges[index].began.as_ns() - 1);
+        self.repetition.take_if(|run| run.now() > moment);
+        let repetition =
+            self.repetition.get_or_insert_with(|| record(&mut self.boot, &self.calm, &self.config));
+        repetition.run_until(moment);
+
+        // The servers finish what earlier requests have left them to do.
+        let steps = vec![
+            Step::Tell(Command::StopSuite),
+            Step::Pause(QUIET),
+            Step::Tell(Command::Disconnect),
+            Step::Pause(QUIET),
+        ];
+        let stop = script(&self.config, &[], Conclusion { steps, ..Conclusion::default() });
+        let mut run = repetition.snapshot().start(&self.calm, stop);
+        run.run_until(Time::MAX);
+        let mut snapshot = run.snapshot();
+        let state = Rc::new(self.storage.read(&mut run)?);
+        self.bases.push_front(Base { index, snapshot: snapshot.fork(), state: Rc::clone(&state) });
+        self.bases.truncate(BASES_MAX);
+        Ok((snapshot, state))
+    }
+}

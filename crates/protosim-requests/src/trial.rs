@@ -1,0 +1,164 @@
+//! A *trial* runs a list of steps from the snapshot of a case, and reads the data that they leave.
+
+use protosim_cluster::Simulation;
+use protosim_cluster::config::Config;
+use protosim_cluster::experiment::{Script, Snapshot};
+use protosim_cluster::scenario::Scenario;
+use protosim_databases::state::{Database, State, Table};
+use protosim_engine::engine::{NodeIndex, Span, Time};
+use protosim_kernel::Exit;
+use serde_json::{Value, json};
+
+use crate::compare::Comparer;
+use crate::points::Point;
+use crate::proxy::{Call, Command, Target, TrialProxy};
+use crate::script::{Conclusion, Player, QUIET, Step};
+
+/// A bulk request may have thousands of points. Each seed tries this many, and later ones others.
+const POINTS_MAX: usize = 12;
+
+/// The error ends a case early, because a trial has crashed or its data cannot be read.
+pub(crate) type Result<T> = std::result::Result<T, Box<Conclusion>>;
+
+/// Where the application keeps its data.
+#[derive(Debug)]
+pub(crate) struct Storage {
+    pub(crate) databases: Vec<(NodeIndex, Database)>,
+    /// The user's command that prints further data.
+    pub(crate) command: Option<String>,
+    /// The machine on which that runs.
+    pub(crate) client: String,
+}
+
+impl Storage {
+    pub(crate) fn read(&self, run: &mut Simulation) -> Result<State> {
+        let unreadable = |reason: String| {
+            Box::new(Conclusion::unknown(format!("cannot read the application's data: {reason}")))
+        };
+        let mut state = run.dump(&self.databases).map_err(|error| unreadable(error.to_string()))?;
+        let Some(command) = &self.command else { return Ok(state) };
+        let output =
+            run.exec(&self.client, command).map_err(|error| unreadable(error.to_string()))?;
+        if output.exit != Some(Exit::Code(0)) {
+            return Err(unreadable(format!("`dump` fails: {}", output.stderr.join("\n"))));
+        }
+        let mut rows: Vec<String> = output.stdout.iter().flat_map(|line| rows_of(line)).collect();
+        rows.sort();
+        let generated = vec!["id".to_owned(), "_id".to_owned()];
+        state.tables.insert("dump".to_owned(), Table { rows, generated, ..Table::default() });
+        Ok(state)
+    }
+}
+
+/// The rows in a line of the user's dump: a JSON object, a list of them, or any other text.
+fn rows_of(line: &str) -> Vec<String> {
+    match serde_json::from_str(line) {
+        Ok(Value::Array(items)) if items.iter().all(Value::is_object) => {
+            items.iter().map(Value::to_string).collect()
+        }
+        Ok(object @ Value::Object(_)) => vec![object.to_string()],
+        Ok(_) | Err(_) => vec![json!({ "line": line }).to_string()],
+    }
+}
+
+/// A trial that has ended.
+#[derive(Debug)]
+pub(crate) struct Trial {
+    pub(crate) steps: Vec<Step>,
+    pub(crate) log: TrialProxy,
+    pub(crate) state: State,
+    pub(crate) ended: Time,
+}
+
+impl Trial {
+    /// The first call of a request.
+    pub(crate) fn call(&self, side: usize) -> &Call {
+        self.log.calls.iter().find(|call| call.side == side).expect("the trial has sent it")
+    }
+}
+
+/// All that the trials of one case share.
+pub(crate) struct Bench<'a> {
+    pub(crate) config: &'a Config,
+    pub(crate) scenario: &'a Scenario,
+    pub(crate) storage: &'a Storage,
+    pub(crate) snapshot: &'a mut Snapshot,
+    /// The data in that snapshot.
+    pub(crate) before: &'a State,
+    pub(crate) targets: &'a [Target],
+    pub(crate) comparer: Comparer<'a>,
+}
+
+pub(crate) fn script(config: &Config, targets: &[Target], conclusion: Conclusion) -> Script {
+    let proxy = TrialProxy::new(NodeIndex::new(config.names.servers), targets.to_vec());
+    Script { proxy: Box::new(proxy), coordinator: Some(Box::new(Player::new(conclusion))) }
+}
+
+impl Bench<'_> {
+    fn start(&mut self, steps: &[Step]) -> Simulation {
+        let conclusion = Conclusion { steps: steps.to_vec(), ..Conclusion::default() };
+        self.snapshot.start(self.scenario, script(self.config, self.targets, conclusion))
+    }
+
+    pub(crate) fn run(&mut self, steps: Vec<Step>) -> Result<Trial> {
+        let mut run = self.start(&steps);
+        run.run_until(Time::MAX);
+        // The run of the seed repeats these steps, and so reports a crash like any other run.
+        if run.has_violation() || !run.coordinator::<Player>().is_done() {
+            let reason = format!("a trial has ended early: {}", run.interruption());
+            return Err(Box::new(Conclusion { steps, ..Conclusion::unknown(reason) }));
+        }
+        let log = run.world().monitor().proxy::<TrialProxy>().clone();
+        let statuses = Vec::from_iter(log.calls.iter().map(Call::status));
+        tracing::debug!(?steps, ?statuses, ended = %run.now(), "a trial");
+        Ok(Trial { steps, log, ended: run.now(), state: self.storage.read(&mut run)? })
+    }
+
+    /// The committed data while the first request waits at a point, if it gets there.
+    pub(crate) fn state_at(&mut self, point: &Point) -> Option<State> {
+        let hold = Step::Tell(Command::HoldAt(point.clone()));
+        let mut run = self.start(&[hold, Step::send(0), Step::AwaitHold]);
+        while !run.has_ended() && run.world().monitor().proxy::<TrialProxy>().hold.is_none() {
+            run.run_until(run.now().plus(QUIET));
+        }
+        self.storage.read(&mut run).ok()
+    }
+
+    /// The steps that send these requests one at a time, unless the first one fails.
+    pub(crate) fn serial(&self, sides: &[usize], gap: Span) -> Vec<Step> {
+        let mut steps = Vec::new();
+        for side in sides {
+            if !steps.is_empty() {
+                steps.extend([Step::RequireSuccess, Step::Pause(gap.max(self.config.load.settle))]);
+            }
+            steps.extend([Step::send(*side), Step::AwaitResponses]);
+        }
+        steps
+    }
+
+    /// Runs a *twin* of a serial trial: the same requests with other random numbers, and at least
+    /// `delay` later. Whatever differs between the two is noise, which later comparisons ignore.
+    pub(crate) fn learn_from_twin(&mut self, original: &Trial, delay: Span) -> Result<Trial> {
+        // Many timestamps count whole seconds.
+        let second = Span::from_ms(1_100);
+        let sides = Vec::from_iter(original.log.calls.iter().map(|call| call.side));
+        let seed = self.scenario.seed.derive("twin", delay.as_ns()).number();
+        let mut steps = vec![Step::Tell(Command::Reseed(seed)), Step::Pause(delay.max(second))];
+        steps.extend(self.serial(&sides, second));
+        let twin = self.run(steps)?;
+        if twin.log.calls.iter().map(Call::status).eq(original.log.calls.iter().map(Call::status)) {
+            self.comparer.learn(&twin.state, &original.state);
+        }
+        Ok(twin)
+    }
+
+    /// The points that this seed tries.
+    pub(crate) fn sample<T>(&self, mut points: Vec<T>, conclusion: &mut Conclusion) -> Vec<T> {
+        let stream = &mut self.scenario.seed.stream("hold points");
+        while points.len() > POINTS_MAX {
+            points.remove(stream.place(points.len()));
+            conclusion.caveat = Some("all writes of a long request: later seeds try others");
+        }
+        points
+    }
+}
