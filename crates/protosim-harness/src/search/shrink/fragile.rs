@@ -154,9 +154,7 @@ fn try_common_shapes(system: &System, search: &mut Search<'_, SameFailure>) {
     }
     // Without jitter, the removal of a request hardly moves the others.
     search.reduce_once(&[once(without_jitter)]);
-    let finding = &search.subject.finding;
-    let head_start = system.suspicion(&search.best).percent(10);
-    let evidence = if finding.kind == FindingKind::NotLinearizable {
+    let evidence = if search.subject.finding.kind == FindingKind::NotLinearizable {
         once(|scenario| recorded::evidence(system, scenario))
     } else {
         Pass::Skip
@@ -170,7 +168,6 @@ fn try_common_shapes(system: &System, search: &mut Search<'_, SameFailure>) {
         evidence,
         simplify(shortcuts::plain_power_losses),
         once(shortcuts::one_fault),
-        once(|scenario| shortcuts::named_request(scenario, finding, head_start)),
     ]);
 }
 

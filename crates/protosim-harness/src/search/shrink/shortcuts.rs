@@ -4,9 +4,8 @@
 //! So these passes change several things at once. Each returns *candidates* for the shrinker of real
 //! programs, which keeps the first one that still fails.
 
-use protosim_engine::engine::{NodeIndex, Span, Time};
+use protosim_engine::engine::Time;
 use protosim_engine::faults::{Fault, Gate, Selector, StepDuration};
-use protosim_engine::run::Finding;
 use protosim_engine::scenario::{Action, Scenario, UntypedStep};
 
 use super::remove::{self, fault_indexes, node_number, reseeded, without};
@@ -87,51 +86,6 @@ pub(super) fn one_fault(scenario: &Scenario) -> Candidates<'_, Scenario> {
         let others: Vec<usize> = all.iter().copied().filter(|index| Some(*index) != kept).collect();
         Scenario { packet_faults: Vec::new(), ..without(scenario, &others) }
     }))
-}
-
-/// The scenario with only the request that the first sentence of `finding` names, as by the ID of a
-/// job. A word counts as a name if no other request has it.
-///
-/// Without the earlier requests, another member of a group may serve it, and cold code takes
-/// longer to get to where a fault has hit. So the faults also move to the other members, and the
-/// request also gets a `head_start`.
-pub(super) fn named_request<'a>(
-    scenario: &'a Scenario,
-    finding: &Finding,
-    head_start: Span,
-) -> Candidates<'a, Scenario> {
-    let mut requests = Vec::new();
-    for (index, step) in scenario.steps.iter().enumerate() {
-        if let Action::Request(request) = &step.action {
-            requests.push((index, &request.operation));
-        }
-    }
-    let title = finding.message.lines().next().unwrap_or_default();
-    let sentence = title.split(". ").next().unwrap_or_default();
-    let others = sentence.split(' ').find_map(|name| {
-        let others = requests.iter().filter(|(_, text)| text.split(' ').all(|word| word != name));
-        let others: Vec<usize> = others.map(|(index, _)| *index).collect();
-        (others.len() + 1 == requests.len()).then_some(others)
-    });
-    let Some(others) = others.filter(|others| !others.is_empty()) else {
-        return Box::new(std::iter::empty());
-    };
-
-    let names = scenario.names();
-    let group = move |server| {
-        names.label(NodeIndex::new(server)).trim_end_matches(char::is_numeric).to_owned()
-    };
-    let pairs = (0..names.servers).flat_map(|one| (0..one).map(move |other| (one, other)));
-    let peers = pairs.filter(move |(one, other)| group(*one) == group(*other));
-    let alone = without(scenario, &others);
-    let mut earlier = alone.clone();
-    for step in &mut earlier.steps {
-        if let (Action::Request(_), Gate::At(time)) = (&step.action, step.gate) {
-            step.gate = Gate::At(Time::from_ns(time.as_ns().saturating_sub(head_start.as_ns())));
-        }
-    }
-    let swaps = std::iter::once((0, 0)).chain(peers);
-    Box::new(swaps.flat_map(move |pair| [swapped(&alone, pair), swapped(&earlier, pair)]))
 }
 
 /// The scenario whose power losses leave nothing to chance. Otherwise, what one of them loses
