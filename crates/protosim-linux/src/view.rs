@@ -245,6 +245,20 @@ mod tests {
     }
 
     #[test]
+    fn touch_changes_only_a_python_module_beside_bytecode() {
+        let (view, path) = view();
+        fs::create_dir(path("/__pycache__")).unwrap();
+        fs::write(path("/shop.py"), "").unwrap();
+        let later = HostView::new(view.options.clone(), None);
+        for file in [path("/old"), path("/shop.py")] {
+            view.file(&file);
+            fs::File::open(&file).unwrap().set_modified(SystemTime::UNIX_EPOCH).unwrap();
+            later.file(&file);
+        }
+        assert_eq!(later.differences(&view.manifest()), [path("/shop.py")]);
+    }
+
+    #[test]
     fn new_hard_link_is_no_change() {
         let (view, path) = view();
         view.depend_on(&path("/old"));

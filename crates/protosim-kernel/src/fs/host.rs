@@ -65,8 +65,7 @@ fn compiled_at(platform: &mut dyn Platform, path: &str) -> Option<Nanos> {
     let mut times = names.filter_map(|name| source_time(platform, &format!("{cache}/{name}")));
 
     // Copying an installation often loses its times, and its modules are not edited.
-    let is_installed = ["/lib/python", "/lib64/python"].iter().any(|part| path.contains(part));
-    if is_installed {
+    if HostFile::is_installed_for_python(path) {
         return times.next().map(|seconds| seconds * SECOND);
     }
 
@@ -75,6 +74,14 @@ fn compiled_at(platform: &mut dyn Platform, path: &str) -> Option<Nanos> {
     // Python will not read the source, but an edit must still count as a change of the run's input.
     read(platform, path, 0, 1).ok()?;
     Some(seconds * SECOND)
+}
+
+impl HostFile {
+    /// Whether a path is in Python's library or its packages, where the host's times never matter.
+    #[must_use]
+    pub fn is_installed_for_python(path: &str) -> bool {
+        ["/lib/python", "/lib64/python"].iter().any(|part| path.contains(part))
+    }
 }
 
 /// The source's time in the header of a bytecode file, in seconds.

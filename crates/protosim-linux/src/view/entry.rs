@@ -134,6 +134,11 @@ impl Entry {
         if let Some(Permissions { owner, mode }) = self.shown_permissions {
             text += &format!(" owner={}:{} mode={mode:o}", owner.user, owner.group);
         }
+        if let Some(HostFile::Regular { modified, .. }) = self.file
+            && may_have_stale_bytecode(path)
+        {
+            text += &format!(" modified={modified}");
+        }
         // Few commands need hashes, so they are computed late. By then, the contents may be gone.
         if self.is_read && self.hash.is_none() && Version::of(path) == self.version {
             self.hash = hash(path).ok();
@@ -145,6 +150,14 @@ impl Entry {
         }
         text
     }
+}
+
+/// Whether this is one of the user's Python modules, which `touch` alone makes Python compile again.
+fn may_have_stale_bytecode(path: &str) -> bool {
+    let file = Path::new(path);
+    file.extension().is_some_and(|extension| extension == "py")
+        && !HostFile::is_installed_for_python(path)
+        && file.with_file_name("__pycache__").is_dir()
 }
 
 /// The names in a directory. They are sorted, because the host's order differs between computers.
