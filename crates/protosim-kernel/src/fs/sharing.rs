@@ -146,6 +146,9 @@ pub(super) fn report_local(kernel: &mut Kernel, node: &Node, feature: &str) {
 /// The changes since the last call.
 pub(crate) fn take(kernel: &mut Kernel) -> Vec<SharedChange> {
     let fs = &mut kernel.fs;
+    if fs.shares.mounts.is_empty() {
+        return Vec::new();
+    }
     // Locks are released in many ways, so the whole set is compared with the last published one.
     let locks = fs.locks.local().filter_map(|lock| {
         let Node::Own(ino) = lock.node else { return None };
