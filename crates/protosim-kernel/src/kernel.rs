@@ -80,6 +80,7 @@ impl Kernel {
         self.wait_queues = WaitQueues::default();
         // Holds are the faults that pause single threads.
         self.scheduler.holds = Holds::default();
+        self.scheduler.holds_end = 0;
 
         // Recorded holds stay for the report. They must not look active now that the clock is at
         // zero.

@@ -70,3 +70,13 @@ fn java_thread_is_preempted_between_two_atomic_operations() {
 fn java_monitor_still_excludes_other_threads() {
     java().run(&sweep("locked", 14)).exits(exit::OK);
 }
+
+#[test]
+#[cfg(target_arch = "x86_64")]
+#[ignore = "needs a JDK"]
+fn java_thread_that_spins_waits_for_one_that_is_held() {
+    let project = suite("java-gate", "java Gate");
+    project.write("Gate.java", include_str!("runtimes/Gate.java"));
+    project.shell("javac Gate.java").exits(exit::OK);
+    project.run(&sweep("any", 21)).exits(exit::OK);
+}

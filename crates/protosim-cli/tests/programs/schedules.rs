@@ -60,6 +60,17 @@ fn starvation_is_measured_and_can_be_accepted() {
 }
 
 #[test]
+fn short_delays_that_add_up_are_pointed_out() {
+    let stall = r#"{"at": "0s", "do": {"stall":
+        {"node": "c0", "at": "syscall-exit", "span": "20ms", "times": 4}}}"#;
+    let config = "machines.idle.run = 'sleep infinity'\n\
+        workload.suite.command = 'for round in 1 2 3 4 5; do sleep 0.1; done; false'";
+    Project::new("delays-add-up", config)
+        .run_steps(stall, "")
+        .has(exit::SAFETY, &["The delays of the test's threads add up to 80 ms"]);
+}
+
+#[test]
 fn deadlock_of_a_suite_names_its_locks() {
     suite("deadlock")
         .run(SWEEP)

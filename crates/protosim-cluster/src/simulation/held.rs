@@ -74,12 +74,20 @@ pub(super) fn paragraphs(node: &Node, scenario: &Scenario) -> String {
     text + &starvation(node, scenario)
 }
 
-/// Points out a hold of a test's thread that is so long that a user may accept the failure.
+/// Points out holds of a test's threads that are so long that a user may accept the failure.
 fn starvation(node: &Node, scenario: &Scenario) -> String {
     let spans = node.machine.kernel.held_threads().iter().map(|held| held.span);
     let longest = Span::from_ns(spans.max().unwrap_or(0));
-    if longest <= Faults::ORDINARY_DELAY || !node.supervisor().config.is_client() {
+    let total = Span::from_ns(node.machine.kernel.time_held());
+    if total <= Faults::ORDINARY_DELAY || !node.supervisor().config.is_client() {
         return String::new();
+    }
+    if longest <= Faults::ORDINARY_DELAY {
+        let milliseconds = total.as_ns() / 1_000_000;
+        return format!(
+            "\n\nThe delays of the test's threads add up to {milliseconds} ms, as on an overloaded \
+             computer. If a timeout has expired, it may just be too short for that."
+        );
     }
     // While other faults remain, the shrinker may have been interrupted before it came to this one.
     let is_only_cause = scenario.shrunk_from.is_some() && scenario.steps.len() == 1;

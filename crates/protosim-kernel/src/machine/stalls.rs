@@ -122,6 +122,13 @@ impl Machine {
         self.kernel.scheduler.held.as_deref().unwrap_or_default()
     }
 
+    /// The nanoseconds for which faults have held at least one thread. A hold that ends early counts
+    /// in full.
+    #[must_use]
+    pub const fn time_held(&self) -> u64 {
+        self.kernel.scheduler.time_held
+    }
+
     /// One line for each function of a stack.
     #[must_use]
     pub fn describe(&self, stack: &[Location]) -> Vec<String> {

@@ -14,7 +14,7 @@ use super::schedule::Schedule;
 use crate::abi::*;
 use crate::call::Call;
 use crate::clock::Nanos;
-use crate::event::HeldAt;
+use crate::event::{Event, HeldAt};
 use crate::machine::Hold;
 use crate::platform::Registers;
 use crate::syscalls as table;
@@ -88,4 +88,14 @@ fn visit(call: &mut Call<'_>, number: Sysno) -> Option<Nanos> {
     *visits += 1;
     let draw = call.kernel.seed.below(*visits, "hold", &[site, *visits]);
     if draw < RARE_VISITS { Some(span) } else { None }
+}
+
+/// Reports and counts a hold of the caller that begins now.
+pub(super) fn announce(call: &mut Call<'_>, at: HeldAt, span: Nanos) {
+    call.kernel.events.push(Event::Held { thread: call.tid, at, span });
+    let now = call.kernel.now();
+    let end = now.saturating_add(span);
+    let scheduler = &mut call.kernel.scheduler;
+    scheduler.time_held += end.saturating_sub(scheduler.holds_end.max(now));
+    scheduler.holds_end = scheduler.holds_end.max(end);
 }

@@ -8,11 +8,11 @@
 //! into the kernel.
 
 use super::operand::Operand;
-use super::{Pid, python};
+use super::{Pid, holds, python};
 use crate::abi::*;
 use crate::call::Call;
 use crate::clock::Nanos;
-use crate::event::{Event, HeldAt};
+use crate::event::HeldAt;
 use crate::platform::{Activation, Location};
 use crate::syscalls as table;
 
@@ -61,7 +61,7 @@ pub(super) fn name(call: &mut Call<'_>) -> String {
 
 /// Reports that the caller is held from now on.
 pub(super) fn begin(call: &mut Call<'_>, at: HeldAt, span: Nanos) {
-    call.kernel.events.push(Event::Held { thread: call.tid, at, span });
+    holds::announce(call, at, span);
     // The list is taken out for a while, because the calls below borrow the whole kernel.
     let Some(mut held) = call.kernel.scheduler.held.take() else { return };
     let space = call.space;

@@ -23,10 +23,10 @@ use self::budget::Budget;
 use self::go::Go;
 use self::java::Jvm;
 use self::python::Python;
-use super::{State, interleaving, warm_start};
+use super::{State, holds, interleaving, warm_start};
 use crate::call::Call;
 use crate::clock::Nanos;
-use crate::event::{Event, HeldAt};
+use crate::event::HeldAt;
 use crate::platform::{Frame, Runtime, Trap, Turn};
 
 /// What the kernel knows about the runtime in one address space.
@@ -52,6 +52,8 @@ pub(super) enum Pause {
     Point { key: u64 },
     /// It is held at a bytecode for this long.
     Hold(Nanos),
+    /// It seems to spin, and so lets the other threads run.
+    Backoff { until: Nanos },
     /// Its syscall begins this much later.
     LateCall(Nanos),
 }
@@ -123,8 +125,9 @@ pub(super) fn apply(call: &mut Call<'_>, pause: Pause) {
         Pause::Point { key } => super::schedule::reach_bytecode(call, key),
         Pause::Hold(span) => {
             call.thread().state = State::Preempted { until: call.kernel.now() + span };
-            call.kernel.events.push(Event::Held { thread: call.tid, at: HeldAt::Bytecode, span });
+            holds::announce(call, HeldAt::Bytecode, span);
         }
+        Pause::Backoff { until } => call.thread().state = State::Preempted { until },
         Pause::LateCall(span) => {
             if let State::Entering { from } = &mut call.thread().state {
                 *from += span;

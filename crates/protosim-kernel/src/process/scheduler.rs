@@ -84,6 +84,10 @@ pub(crate) struct Scheduler {
     choices: u64,
     /// The active faults that pause threads.
     pub(crate) holds: Holds,
+    /// When all holds so far will have ended.
+    pub(crate) holds_end: Nanos,
+    /// The time during which at least one thread was held.
+    pub(crate) time_held: Nanos,
     /// The last holds, if they are recorded.
     pub(crate) held: Option<Vec<HeldThread>>,
     /// Present if a report needs the interleaving.
@@ -108,9 +112,10 @@ pub(crate) struct Scheduler {
 }
 
 /// The reason why a thread last trapped, for reports.
-#[derive(Clone, Copy, Debug)]
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
 enum Activity {
     Call(Sysno),
+    Spinning,
     Other(&'static str),
 }
 
@@ -130,6 +135,7 @@ pub(crate) fn last_activity(kernel: &Kernel) -> Option<(String, String)> {
     let program = &kernel.tasks.processes[&thread.pid].program;
     let activity = match activity {
         Activity::Call(number) => format!("calling `{number}`"),
+        Activity::Spinning => "spinning".to_owned(),
         Activity::Other(words) => words.to_owned(),
     };
     Some((format!("thread {tid} (`{name}`) of {program}"), activity))
@@ -268,6 +274,10 @@ pub(crate) fn run(kernel: &mut Kernel, platform: &mut dyn Platform) {
         {
             break;
         }
+        // Finding a spin loop can take seconds, which profiles charge to the thread that ran last.
+        if kernel.scheduler.last == Some((tid, Activity::Spinning)) {
+            break;
+        }
     }
     kernel.tasks.refresh(kernel.clocks.monotonic);
 }
@@ -355,7 +365,7 @@ fn execute(call: &mut Call<'_>, is_resuming: bool) {
         Trap::Reached => Some(Activity::Other("stopping at breakpoints")),
         Trap::Fault { .. } => Some(Activity::Other("handling faults")),
         Trap::Preempted => Some(Activity::Other("reading clocks")),
-        Trap::Spinning => Some(Activity::Other("spinning")),
+        Trap::Spinning => Some(Activity::Spinning),
         Trap::Failed(_) => None,
     };
 

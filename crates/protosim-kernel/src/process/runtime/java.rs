@@ -15,13 +15,13 @@ use std::collections::{BTreeMap, BTreeSet};
 
 use self::hooks::Hooks;
 use self::layout::Layout;
-use super::budget::HOLD_COST;
+use super::budget::{Budget, HOLD_COST};
 use super::{Driver, Pause, budget, is_searching, with_driver};
 use crate::abi::*;
 use crate::call::Call;
 use crate::clock::{MILLISECOND, Nanos};
 use crate::platform::{Frame, MACHINE, Trap, Turn};
-use crate::process::interleaving;
+use crate::process::{Pid, interleaving};
 
 /// The packages of the JDK, of other languages' runtimes, of test frameworks and of loggers.
 const FOREIGN_PACKAGES: &str = "java/ javax/ jdk/ sun/ com/sun/ kotlin/ scala/ groovy/ \
@@ -39,6 +39,15 @@ const REST: Nanos = 500 * MILLISECOND;
 const HOLD_ODDS: [Option<u64>; 4] = [None, None, Some(16), Some(128)];
 const HOLDS: [Nanos; 3] = [MILLISECOND, 4 * MILLISECOND, 12 * MILLISECOND];
 
+/// In one of this many runs, half of the threads are held before they first enter the user's code.
+/// A hold at a random thread start would mostly hit the JVM's own threads.
+const LATE_STARTS_ONE_IN: u64 = 4;
+
+/// A thread may be spinning after this many stops without a system call. It then waits for those that
+/// are ready or held. Once its loop is compiled with counters, no cycle of states would reveal it.
+const STOPS_OF_A_SPIN: u32 = 200;
+const SPIN_BACKOFF: Nanos = MILLISECOND;
+
 #[derive(Clone, Debug)]
 pub(super) struct Jvm {
     layout: Layout,
@@ -49,6 +58,10 @@ pub(super) struct Jvm {
     rest_ends: Nanos,
     /// The end of the hold at each bytecode that has had one since then.
     holds: BTreeMap<u64, Nanos>,
+    /// Separate from that of stops, which must go on during a hold to notice spinning threads.
+    hold_budget: Budget,
+    /// The threads that have entered the user's code, each with its stops since its last system call.
+    streaks: BTreeMap<Pid, u32>,
 }
 
 /// Runs one turn of the caller. It continues through the traps that only mute a class.
@@ -62,6 +75,9 @@ pub(super) fn run(
     }
     loop {
         let trap = interleaving::run(call, turn);
+        if trap == Trap::Call {
+            with_jvm(call, |jvm, call| jvm.end_streak(call.tid));
+        }
         if !with_jvm(call, |jvm, call| jvm.is_own_trap(call, &trap)) {
             return (trap, None);
         }
@@ -96,6 +112,8 @@ impl Jvm {
             resting: BTreeSet::new(),
             rest_ends: 0,
             holds: BTreeMap::new(),
+            hold_budget: Budget::default(),
+            streaks: BTreeMap::new(),
         })
     }
 
@@ -149,20 +167,49 @@ impl Jvm {
         *stops += 1;
         budget(call).spend(1);
 
+        Some(self.pause(call))
+    }
+
+    fn end_streak(&mut self, tid: Pid) {
+        if let Some(streak) = self.streaks.get_mut(&tid) {
+            *streak = 0;
+        }
+    }
+
+    /// How the caller gives way at a bytecode of the user.
+    fn pause(&mut self, call: &mut Call<'_>) -> Pause {
+        let is_first_stop = !self.streaks.contains_key(&call.tid);
+        let streak = self.streaks.entry(call.tid).or_default();
+        *streak += 1;
+        if *streak >= STOPS_OF_A_SPIN {
+            *streak = 0;
+            let until = call.kernel.scheduler.holds_end.max(call.kernel.now() + SPIN_BACKOFF);
+            return Pause::Backoff { until };
+        }
+        if is_first_stop {
+            self.hold_budget.add_thread();
+            if let Some(span) = late_start(call) {
+                return Pause::Hold(span);
+            }
+        }
         let key = call.thread().registers[frames::BYTECODE_REGISTER];
-        Some(self.hold(call, key).map_or(Pause::Point { key }, Pause::Hold))
+        self.hold(call, key).map_or(Pause::Point { key }, Pause::Hold)
     }
 
     /// How long the caller is held at this bytecode. All threads there resume together.
-    fn hold(&mut self, call: &mut Call<'_>, key: u64) -> Option<Nanos> {
+    fn hold(&mut self, call: &Call<'_>, key: u64) -> Option<Nanos> {
         let seed = call.kernel.seed;
         let odds = seed.pick(&HOLD_ODDS, "bytecodes per hold", &[])?;
         if seed.below(odds, "hold at bytecode", &[key]) > 0 {
             return None;
         }
         let now = call.kernel.now();
+        self.hold_budget.refill(now);
+        if self.hold_budget.left() == 0 && !self.holds.contains_key(&key) {
+            return None;
+        }
         let end = *self.holds.entry(key).or_insert_with(|| {
-            budget(call).spend(HOLD_COST);
+            self.hold_budget.spend(HOLD_COST);
             now + seed.pick(&HOLDS, "length of hold", &[key])
         });
         (now < end).then(|| end - now)
@@ -177,6 +224,15 @@ impl Jvm {
             Some(_) | None => Vec::new(),
         }
     }
+}
+
+/// How long the caller is held before its first bytecode of the user.
+fn late_start(call: &Call<'_>) -> Option<Nanos> {
+    let seed = call.kernel.seed;
+    let thread = [call.tid.into()];
+    let is_late = seed.below(LATE_STARTS_ONE_IN, "late starts", &[]) == 0
+        && seed.below(2, "late start", &thread) == 0;
+    is_late.then(|| seed.pick(&HOLDS, "length of late start", &thread))
 }
 
 /// The class that the JVM generates for a lambda only forwards to the user's method.
