@@ -3,18 +3,14 @@
 //! A request that claims success must leave the data of an undisturbed one. After a failure and a
 //! retry, the data may also be that of two requests, because HTTP does not promise otherwise.
 
-use std::collections::BTreeSet;
-
-use protosim_databases::wire::Kind;
 use protosim_engine::engine::{NodeIndex, Span, Time};
 use protosim_kernel::LockHold;
 
 use crate::compare::Difference;
 use crate::points::{self, Point};
-use crate::proxy::{Activity, Command, Release};
-use crate::recording::Recording;
+use crate::proxy::{Call, Command, Release};
 use crate::report;
-use crate::script::{Conclusion, Step};
+use crate::script::{Conclusion, QUIET, Step};
 use crate::trial::{Bench, Result, Trial};
 
 /// The time for background work to repair the data.
@@ -22,8 +18,6 @@ const REPAIR_TIME: Span = Span::from_secs(3);
 
 struct Interruptions<'a, 'b> {
     bench: &'a mut Bench<'b>,
-    /// The tables that the suite's requests write, but never read.
-    logs: BTreeSet<String>,
     once: Trial,
     twice: Option<Trial>,
     /// The longest trial whose noise is known.
@@ -33,10 +27,10 @@ struct Interruptions<'a, 'b> {
     conclusion: Conclusion,
 }
 
-pub(crate) fn run(bench: &mut Bench<'_>, recording: &Recording) -> Result<Conclusion> {
+pub(crate) fn run(bench: &mut Bench<'_>) -> Result<Conclusion> {
     let mut conclusion = Conclusion::default();
-    let once = bench.run(bench.serial(&[0], Span::ZERO))?;
-    let commits = bench.sample(commits(&once.call(0).activity), &mut conclusion);
+    let once = bench.run(vec![Step::send(0), Step::AwaitResponses, Step::Pause(REPAIR_TIME)])?;
+    let commits = bench.sample(commits(once.call(0)), &mut conclusion);
     if !once.call(0).has_succeeded() || commits.is_empty() {
         conclusion.count("requests", "showed no commit to interrupt");
         return Ok(conclusion);
@@ -45,17 +39,18 @@ pub(crate) fn run(bench: &mut Bench<'_>, recording: &Recording) -> Result<Conclu
 
     let mut case = Interruptions {
         bench,
-        logs: logs(recording),
         once,
         twice: None,
         learned_for: Span::ZERO,
         survives_restart: None,
         conclusion,
     };
+    // One finding is enough: a request that is not atomic breaks in many similar ways.
     for (node, point) in &commits {
-        if let Point::Statement { .. } = point {
-            case.interrupt(*node, point, Release::Cut)?;
-            case.interrupt(*node, point, Release::LoseReply)?;
+        for how in [Release::Cut, Release::LoseReply] {
+            if case.conclusion.findings.is_empty() && matches!(point, Point::Statement { .. }) {
+                case.interrupt(*node, point, how)?;
+            }
         }
     }
     for (node, point) in &commits {
@@ -67,11 +62,13 @@ pub(crate) fn run(bench: &mut Bench<'_>, recording: &Recording) -> Result<Conclu
 }
 
 /// The points before the commits of a request, each with the machine that makes it.
-fn commits(activity: &Activity) -> Vec<(NodeIndex, Point)> {
+fn commits(Call { activity, ended, .. }: &Call) -> Vec<(NodeIndex, Point)> {
     let mut commits = Vec::new();
     for (index, query) in activity.queries.iter().enumerate() {
-        // Those of another machine belong to a background job, which has its own retries.
-        if query.statement.commits() && query.sender == activity.queries[0].sender {
+        // A background job has its own retries, which may take any time.
+        let is_own = query.sender == activity.queries[0].sender
+            && ended.is_none_or(|ended| query.at < ended.plus(QUIET));
+        if query.statement.commits() && is_own {
             commits.push((query.sender, points::before(&activity.queries, index)));
         }
     }
@@ -81,19 +78,6 @@ fn commits(activity: &Activity) -> Vec<(NodeIndex, Point)> {
         }
     }
     commits
-}
-
-/// Applications write feeds and audit logs on a best-effort basis, after their real work.
-fn logs(recording: &Recording) -> BTreeSet<String> {
-    let mut written = BTreeSet::new();
-    let mut read = BTreeSet::new();
-    for statement in recording.exchanges.iter().flat_map(|exchange| &exchange.statements) {
-        let is_update = statement.text.trim_start().to_uppercase().starts_with("UPDATE");
-        let tables =
-            if statement.kind == Kind::Write && !is_update { &mut written } else { &mut read };
-        tables.extend(statement.tables());
-    }
-    &written - &read
 }
 
 impl Interruptions<'_, '_> {
@@ -108,7 +92,9 @@ impl Interruptions<'_, '_> {
     /// Whether only logs differ, although the request does more than write those.
     fn is_minor(&self, difference: &Difference) -> bool {
         let work = self.bench.comparer.difference(&self.once.state, self.bench.before);
-        let has_only_logs = |rows: &Difference| rows.tables().all(|name| self.logs.contains(name));
+        let has_only_logs = |rows: &Difference| {
+            rows.tables().all(|name| self.bench.bookkeeping.logs.contains(name))
+        };
         difference.is_empty() || has_only_logs(difference) && !has_only_logs(&work)
     }
 

@@ -18,6 +18,7 @@ use protosim_engine::run::Verdict;
 use serde::Deserialize as _;
 use serde_json::{Value, json};
 
+use crate::bookkeeping::Bookkeeping;
 use crate::compare::Comparer;
 use crate::plan::{Case, Plan};
 use crate::proxy::{Command, Target};
@@ -65,16 +66,19 @@ impl Experiments for Races {
         let config = Arc::clone(&self.config);
         let mut run = record(&mut boot, &calm, &config);
         run.run_until(Time::MAX);
-        let recording = run.world().monitor().proxy::<Recorder>().recording.clone();
-        let mut databases = run.databases();
-        // Test runners keep their coverage and their caches in SQLite.
-        databases.retain(|(node, _)| node.number() < config.names.servers);
+        let mut recording = run.world().monitor().proxy::<Recorder>().recording.clone();
+        let bookkeeping = Bookkeeping::of(&recording.exchanges);
+        for statement in recording.exchanges.iter_mut().flat_map(|each| &mut each.statements) {
+            bookkeeping.discount(statement);
+        }
+        let databases = run.databases();
         let client = config.name(config.names.servers).to_owned();
         Box::new(RequestLab {
             storage: Storage { databases, command: self.settings.dump.clone(), client },
             has_suite_passed: run.finish().verdict == Verdict::Pass,
             plan: Plan::of(&recording),
             recording,
+            bookkeeping,
             config,
             boot,
             calm,
@@ -102,6 +106,7 @@ struct RequestLab {
     boot: Snapshot,
     calm: Scenario,
     recording: Recording,
+    bookkeeping: Bookkeeping,
     has_suite_passed: bool,
     storage: Storage,
     plan: Plan,
@@ -176,20 +181,24 @@ impl RequestLab {
             config: &self.config,
             scenario,
             storage: &self.storage,
+            bookkeeping: &self.bookkeeping,
             snapshot: &mut snapshot,
             before: &before,
             targets: &targets,
             comparer: Comparer::new(&before, requests.collect()),
         };
+        bench.comparer.noisy_tables.clone_from(&self.bookkeeping.routine_tables);
         let result = if let Case::Race(_) = case {
             let is_repeated = scenario.seed.number() > self.plan.cases.len() as u64;
             race::run(&mut bench, is_repeated)
         } else {
-            interruption::run(&mut bench, &self.recording)
+            interruption::run(&mut bench)
         };
         let mut conclusion = result.unwrap_or_else(|early| *early);
         conclusion.counts.runs = 1;
         conclusion.counts.notes.extend(self.plan.notes.iter().cloned());
+        let noise = bench.comparer.noise().map(|name| format!("ignored as noise: {name}"));
+        conclusion.counts.notes.extend(noise);
         if !conclusion.findings.is_empty() {
             self.failures.push((scenario.clone(), conclusion.clone()));
         }

@@ -6,6 +6,7 @@
 //! | module | purpose |
 //! |---|---|
 //! | `recording`, `http` | the requests of one fault-free run of the suite, with their statements |
+//! | `bookkeeping` | the writes that are not the purpose of any request |
 //! | `plan` | the *cases*: pairs of requests to race, and single requests to interrupt |
 //! | `lab` | carries out the case of a seed, from a snapshot just before its first request |
 //! | `race`, `interruption` | choose the *trials* of a case, and judge them |
@@ -14,6 +15,7 @@
 //! | `compare` | the rows in which two trials differ, apart from times, IDs and tokens |
 //! | `report` | the text of a finding |
 
+mod bookkeeping;
 mod compare;
 mod http;
 mod interruption;

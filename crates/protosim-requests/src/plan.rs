@@ -103,7 +103,7 @@ fn writers<'a>(
     for (exchange, name) in recording.exchanges.iter().zip(names) {
         let has_writes = exchange.statements.iter().any(is_sql_write);
         let has_succeeded = exchange.status.is_some_and(|status| status < 400);
-        if !has_succeeded || exchange.request.is_safe() && !inserts_or_deletes(exchange) {
+        if !has_succeeded || exchange.request.is_safe() && !has_writes {
             continue;
         }
         if is_fixture(exchange, recording) {
@@ -120,12 +120,6 @@ fn writers<'a>(
         });
     }
     (writers, fixtures)
-}
-
-/// Many applications update a session with each `GET`. That alone does not make it a writer.
-fn inserts_or_deletes(exchange: &Exchange) -> bool {
-    let mut writes = exchange.statements.iter().filter(|statement| is_sql_write(statement));
-    writes.any(|statement| !statement.text.trim_start().to_uppercase().starts_with("UPDATE"))
 }
 
 fn pairs(writers: &[Writer<'_>]) -> Vec<Case> {

@@ -167,9 +167,10 @@ impl Race<'_, '_> {
         if self.learned_for >= Some(length) {
             return Ok(false);
         }
+        let length = length.plus(PATIENCE.times(2));
+        self.learned_for = Some(length);
         for order in 0..self.orders {
             let twin = self.bench.learn_from_twin(&self.serial[order], length)?;
-            self.learned_for = Some(twin.ended.since(Time::ZERO));
             if twin.log.calls.len() == 2 {
                 self.serial.push(twin);
             }

@@ -9,6 +9,7 @@ use protosim_engine::engine::{NodeIndex, Span, Time};
 use protosim_kernel::Exit;
 use serde_json::{Value, json};
 
+use crate::bookkeeping::Bookkeeping;
 use crate::compare::Comparer;
 use crate::points::Point;
 use crate::proxy::{Call, Command, Target, TrialProxy};
@@ -36,6 +37,7 @@ impl Storage {
             Box::new(Conclusion::unknown(format!("cannot read the application's data: {reason}")))
         };
         let mut state = run.dump(&self.databases).map_err(|error| unreadable(error.to_string()))?;
+        split_redis(&mut state);
         let Some(command) = &self.command else { return Ok(state) };
         let output =
             run.exec(&self.client, command).map_err(|error| unreadable(error.to_string()))?;
@@ -47,6 +49,18 @@ impl Storage {
         let generated = vec!["id".to_owned(), "_id".to_owned()];
         state.tables.insert("dump".to_owned(), Table { rows, generated, ..Table::default() });
         Ok(state)
+    }
+}
+
+/// Makes a table of the Redis keys with each prefix, so that noise in sessions does not hide carts.
+fn split_redis(state: &mut State) {
+    let Some(mut all) = state.tables.remove("redis") else { return };
+    for row in std::mem::take(&mut all.rows) {
+        let fields: Value = serde_json::from_str(&row).unwrap_or_default();
+        let mut segments = fields["key"].as_str().unwrap_or_default().split([':', '_', '.', '/']);
+        let is_word = |text: &&str| !text.is_empty() && text.chars().all(char::is_lowercase);
+        let name = format!("redis:{}", segments.find(is_word).unwrap_or("*"));
+        state.tables.entry(name).or_insert_with(|| all.clone()).rows.push(row);
     }
 }
 
@@ -82,6 +96,7 @@ pub(crate) struct Bench<'a> {
     pub(crate) config: &'a Config,
     pub(crate) scenario: &'a Scenario,
     pub(crate) storage: &'a Storage,
+    pub(crate) bookkeeping: &'a Bookkeeping,
     pub(crate) snapshot: &'a mut Snapshot,
     /// The data in that snapshot.
     pub(crate) before: &'a State,
@@ -108,7 +123,10 @@ impl Bench<'_> {
             let reason = format!("a trial has ended early: {}", run.interruption());
             return Err(Box::new(Conclusion { steps, ..Conclusion::unknown(reason) }));
         }
-        let log = run.world().monitor().proxy::<TrialProxy>().clone();
+        let mut log = run.world().monitor().proxy::<TrialProxy>().clone();
+        for query in log.calls.iter_mut().flat_map(|call| &mut call.activity.queries) {
+            self.bookkeeping.discount(&mut query.statement);
+        }
         let statuses = Vec::from_iter(log.calls.iter().map(Call::status));
         tracing::debug!(?steps, ?statuses, ended = %run.now(), "a trial");
         Ok(Trial { steps, log, ended: run.now(), state: self.storage.read(&mut run)? })
@@ -136,15 +154,17 @@ impl Bench<'_> {
         steps
     }
 
-    /// Runs a *twin* of a serial trial: the same requests with other random numbers, and at least
-    /// `delay` later. Whatever differs between the two is noise, which later comparisons ignore.
+    /// Runs a *twin* of a serial trial: the same requests later, with other random numbers, and
+    /// with a `delay` at the end for background work. Whatever differs between the two is noise,
+    /// which later comparisons ignore.
     pub(crate) fn learn_from_twin(&mut self, original: &Trial, delay: Span) -> Result<Trial> {
         // Many timestamps count whole seconds.
         let second = Span::from_ms(1_100);
         let sides = Vec::from_iter(original.log.calls.iter().map(|call| call.side));
         let seed = self.scenario.seed.derive("twin", delay.as_ns()).number();
-        let mut steps = vec![Step::Tell(Command::Reseed(seed)), Step::Pause(delay.max(second))];
+        let mut steps = vec![Step::Tell(Command::Reseed(seed)), Step::Pause(second)];
         steps.extend(self.serial(&sides, second));
+        steps.push(Step::Pause(delay));
         let twin = self.run(steps)?;
         if twin.log.calls.iter().map(Call::status).eq(original.log.calls.iter().map(Call::status)) {
             self.comparer.learn(&twin.state, &original.state);

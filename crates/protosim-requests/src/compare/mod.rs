@@ -102,15 +102,22 @@ impl<'a> Comparer<'a> {
 
     pub(crate) fn difference(&self, found: &State, expected: &State) -> Difference {
         let mut difference = self.compare(found, expected, true);
-        difference.0.retain(|Mismatch { table, row, kind, .. }| match kind {
-            MismatchKind::Changed { .. } => true,
+        difference.0.retain(|Mismatch { table, row, kind, .. }| {
             // A cache may lack any entry, but must not have a wrong one.
-            MismatchKind::Missing if row.get("expires") == Some(&Value::Bool(true)) => false,
-            MismatchKind::Missing | MismatchKind::Extra { .. } => {
-                !self.noisy_tables.contains(table)
-            }
+            let is_evicted = matches!(kind, MismatchKind::Missing)
+                && row.get("expires") == Some(&Value::Bool(true));
+            !is_evicted && !self.noisy_tables.contains(table)
         });
         difference
+    }
+
+    /// The tables and columns that are ignored.
+    pub(crate) fn noise(&self) -> impl Iterator<Item = String> {
+        let cells =
+            self.noisy_cells.iter().filter(|(table, _)| !self.noisy_tables.contains(*table));
+        let cells =
+            cells.flat_map(|(table, all)| all.iter().map(move |cell| format!("{table}.{cell}")));
+        self.noisy_tables.iter().cloned().chain(cells)
     }
 
     /// Unless it `respects_keys`, a row can also count as a changed form of one with another key.

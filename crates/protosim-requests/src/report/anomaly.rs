@@ -5,7 +5,7 @@ use protosim_databases::wire::DatabaseError;
 use serde_json::Value;
 
 use super::WrongResult;
-use crate::compare::{Difference, MismatchKind};
+use crate::compare::{Difference, Mismatch, MismatchKind};
 use crate::proxy::{Call, Release};
 use crate::trial::Trial;
 
@@ -89,7 +89,11 @@ impl Anomaly {
     pub(super) fn of_race(WrongResult { trial, serial, difference, .. }: &WrongResult<'_>) -> Self {
         let all_succeed = |trial: &Trial| trial.log.calls.iter().all(Call::has_succeeded);
         let kinds = || difference.0.iter().map(|mismatch| &mismatch.kind);
-        let is_count = |kind: &MismatchKind| matches!(kind, MismatchKind::Changed { expected } if expected.values().all(Value::is_number));
+        let is_count = |Mismatch { row, kind, .. }: &Mismatch| {
+            let MismatchKind::Changed { expected } = kind else { return false };
+            let was_found = |cell| row.get(cell).is_some_and(Value::is_number);
+            expected.iter().all(|(cell, value)| value.is_number() && was_found(cell))
+        };
         if kinds().any(|kind| matches!(kind, MismatchKind::Extra { is_duplicate: true })) {
             DUPLICATE
         } else if !all_succeed(trial) {
@@ -100,7 +104,7 @@ impl Anomaly {
             WRITE_SKEW
         } else if kinds().any(|kind| matches!(kind, MismatchKind::Missing)) {
             LOST_WRITE
-        } else if kinds().all(is_count) {
+        } else if difference.0.iter().all(is_count) {
             WRONG_COUNT
         } else {
             LOST_UPDATE

@@ -11,7 +11,7 @@ const WIDTH: usize = (COLUMNS - 4) / 2;
 const STATEMENT_MAX: usize = 3 * WIDTH;
 
 /// Of a longer request, only the most relevant statements are shown.
-const STATEMENTS_SHOWN: usize = 12;
+const STATEMENTS_SHOWN: usize = 8;
 
 pub(super) fn table(log: &TrialProxy, tables: &[&String]) -> String {
     let is_race = log.targets.len() > 1;
