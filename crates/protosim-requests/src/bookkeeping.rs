@@ -21,7 +21,7 @@ pub(crate) struct Bookkeeping {
     /// The tables to which these add rows.
     pub(crate) routine_tables: BTreeSet<String>,
     /// The tables to which requests add rows, but which they never read or update.
-    pub(crate) logs: BTreeSet<String>,
+    logs: BTreeSet<String>,
 }
 
 impl Bookkeeping {
@@ -57,12 +57,28 @@ impl Bookkeeping {
         }
     }
 
+    pub(crate) fn is_log(&self, table: &str) -> bool {
+        self.logs.contains(unqualified(table))
+    }
+
+    /// Whether a statement only adds to a log, in a transaction of its own.
+    pub(crate) fn is_log_entry(&self, statement: &Statement) -> bool {
+        !statement.in_transaction
+            && begins_with(statement, "INSERT")
+            && statement.tables().is_subset(&self.logs)
+    }
+
     /// Makes a routine write count as a plain read.
     pub(crate) fn discount(&self, statement: &mut Statement) {
         if statement.kind == Kind::Write && self.routine.contains(&statement.shape()) {
             statement.kind = Kind::Read;
         }
     }
+}
+
+/// The name of a table in statements. In a dump, it may follow a database and a schema.
+pub(crate) fn unqualified(table: &str) -> &str {
+    table.rsplit('.').next().unwrap_or(table)
 }
 
 fn begins_with(statement: &Statement, keyword: &str) -> bool {

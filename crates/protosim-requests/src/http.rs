@@ -1,6 +1,7 @@
 //! Finds HTTP/1 requests and responses in the bytes of a connection.
 
 use httparse::{EMPTY_HEADER, Header, Status};
+use serde_json::Value;
 
 const HEADERS_MAX: usize = 128;
 
@@ -80,6 +81,19 @@ impl Request {
 }
 
 impl Response {
+    /// Whether it reports a failure in its body, as GraphQL and JSON-RPC do with the status 200.
+    pub(crate) fn has_errors(&self) -> bool {
+        let body: Value = serde_json::from_slice(&self.body).unwrap_or_default();
+        let is_set = |value: &Value| match value {
+            Value::Null | Value::Number(_) => false,
+            Value::Bool(flag) => *flag,
+            Value::String(text) => !text.is_empty(),
+            Value::Array(items) => !items.is_empty(),
+            Value::Object(fields) => !fields.is_empty(),
+        };
+        is_set(&body["errors"]) || is_set(&body["error"]) || body["success"] == false
+    }
+
     /// The final response at the start of `bytes`, once it is complete. Without a length, it lasts
     /// until the connection `has_ended`.
     pub(crate) fn parse(bytes: &[u8], request: &Request, has_ended: bool) -> Option<Self> {

@@ -6,6 +6,7 @@
 use protosim_engine::engine::{NodeIndex, Span, Time};
 use protosim_kernel::LockHold;
 
+use crate::bookkeeping::Bookkeeping;
 use crate::compare::Difference;
 use crate::points::{self, Point};
 use crate::proxy::{Call, Command, Release};
@@ -30,12 +31,11 @@ struct Interruptions<'a, 'b> {
 pub(crate) fn run(bench: &mut Bench<'_>) -> Result<Conclusion> {
     let mut conclusion = Conclusion::default();
     let once = bench.run(vec![Step::send(0), Step::AwaitResponses, Step::Pause(REPAIR_TIME)])?;
-    let commits = bench.sample(commits(once.call(0)), &mut conclusion);
+    let commits = bench.sample(commits(once.call(0), bench.bookkeeping), &mut conclusion);
     if !once.call(0).has_succeeded() || commits.is_empty() {
         conclusion.count("requests", "showed no commit to interrupt");
         return Ok(conclusion);
     }
-    conclusion.count("requests", "interrupted");
 
     let mut case = Interruptions {
         bench,
@@ -58,17 +58,29 @@ pub(crate) fn run(bench: &mut Bench<'_>) -> Result<Conclusion> {
             case.interrupt(*node, point, Release::Kill)?;
         }
     }
+    let has_struck = !case.conclusion.steps.is_empty();
+    case.conclusion
+        .count("requests", if has_struck { "interrupted" } else { "were never half done" });
     Ok(case.conclusion)
 }
 
 /// The points before the commits of a request, each with the machine that makes it.
-fn commits(Call { activity, ended, .. }: &Call) -> Vec<(NodeIndex, Point)> {
+fn commits(
+    Call { activity, ended, .. }: &Call,
+    bookkeeping: &Bookkeeping,
+) -> Vec<(NodeIndex, Point)> {
     let mut commits = Vec::new();
+    let mut has_logged = false;
     for (index, query) in activity.queries.iter().enumerate() {
         // A background job has its own retries, which may take any time.
         let is_own = query.sender == activity.queries[0].sender
             && ended.is_none_or(|ended| query.at < ended.plus(QUIET));
         if query.statement.commits() && is_own {
+            if bookkeeping.is_log_entry(&query.statement)
+                && std::mem::replace(&mut has_logged, true)
+            {
+                continue;
+            }
             commits.push((query.sender, points::before(&activity.queries, index)));
         }
     }
@@ -92,9 +104,8 @@ impl Interruptions<'_, '_> {
     /// Whether only logs differ, although the request does more than write those.
     fn is_minor(&self, difference: &Difference) -> bool {
         let work = self.bench.comparer.difference(&self.once.state, self.bench.before);
-        let has_only_logs = |rows: &Difference| {
-            rows.tables().all(|name| self.bench.bookkeeping.logs.contains(name))
-        };
+        let has_only_logs =
+            |rows: &Difference| rows.tables().all(|name| self.bench.bookkeeping.is_log(name));
         difference.is_empty() || has_only_logs(difference) && !has_only_logs(&work)
     }
 

@@ -72,11 +72,20 @@ impl Experiments for Races {
             bookkeeping.discount(statement);
         }
         let databases = run.databases();
+        let mut plan = Plan::of(&recording);
+        plan.notes.extend(databases.iter().map(|(_, database)| format!("compared: {database}")));
+        for node in recording.backends.difference(&recording.web_servers) {
+            if self.settings.dump.is_none() && databases.iter().all(|(host, _)| host != node) {
+                let name = config.name(node.number());
+                plan.notes.insert(format!("not compared: any data on {name}"));
+                plan.caveat = Some("the data of a server with an unknown protocol: set `dump`");
+            }
+        }
         let client = config.name(config.names.servers).to_owned();
         Box::new(RequestLab {
             storage: Storage { databases, command: self.settings.dump.clone(), client },
             has_suite_passed: run.finish().verdict == Verdict::Pass,
-            plan: Plan::of(&recording),
+            plan,
             recording,
             bookkeeping,
             config,
@@ -169,7 +178,11 @@ impl RequestLab {
         let (mut snapshot, before) = self.base(indexes[0])?;
         let targets = Vec::from_iter(indexes.iter().map(|index| {
             let exchange = &self.recording.exchanges[*index];
-            Target { request: Rc::clone(&exchange.request), server: exchange.server }
+            Target {
+                request: Rc::clone(&exchange.request),
+                server: exchange.server,
+                redirects: matches!(exchange.status, Some(300..400)),
+            }
         }));
         if may_reuse && let Some((_, known)) = self.failures.iter().find(|(old, _)| old == scenario)
         {
@@ -185,7 +198,7 @@ impl RequestLab {
             snapshot: &mut snapshot,
             before: &before,
             targets: &targets,
-            comparer: Comparer::new(&before, requests.collect()),
+            comparer: Comparer::new(&before, requests.collect(), self.recording.unix_time),
         };
         bench.comparer.noisy_tables.clone_from(&self.bookkeeping.routine_tables);
         let result = if let Case::Race(_) = case {
@@ -195,6 +208,7 @@ impl RequestLab {
             interruption::run(&mut bench)
         };
         let mut conclusion = result.unwrap_or_else(|early| *early);
+        conclusion.caveat = self.plan.caveat.or(conclusion.caveat);
         conclusion.counts.runs = 1;
         conclusion.counts.notes.extend(self.plan.notes.iter().cloned());
         let noise = bench.comparer.noise().map(|name| format!("ignored as noise: {name}"));

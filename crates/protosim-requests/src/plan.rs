@@ -40,6 +40,8 @@ pub(crate) struct Plan {
     pub(crate) names: Vec<String>,
     /// Describes the plan in the summary of a sweep.
     pub(crate) notes: BTreeSet<String>,
+    /// What none of its cases can check.
+    pub(crate) caveat: Option<&'static str>,
 }
 
 struct Writer<'a> {
@@ -47,6 +49,8 @@ struct Writer<'a> {
     exchange: &'a Exchange,
     /// The number of resets before it.
     test: usize,
+    /// Tests often show that a request is refused after another one. Those two are worth a race.
+    was_refused: bool,
     shape: String,
     /// `None` if its writes are invisible, as with SQLite.
     footprint: Option<Footprint>,
@@ -60,7 +64,7 @@ impl Plan {
         let pairs = cases.len();
         let mut shapes = BTreeSet::new();
         for writer in &writers {
-            if shapes.insert(&writer.shape) {
+            if !writer.was_refused && shapes.insert(&writer.shape) {
                 cases.push(Case::Interrupt(writer.name.clone()));
             }
         }
@@ -75,7 +79,7 @@ impl Plan {
         if recording.has_unreadable {
             notes.insert("skipped: the requests over HTTPS or HTTP/2".to_owned());
         }
-        Self { cases, names, notes }
+        Self { cases, names, notes, caveat: None }
     }
 }
 
@@ -103,7 +107,8 @@ fn writers<'a>(
     for (exchange, name) in recording.exchanges.iter().zip(names) {
         let has_writes = exchange.statements.iter().any(is_sql_write);
         let has_succeeded = exchange.status.is_some_and(|status| status < 400);
-        if !has_succeeded || exchange.request.is_safe() && !has_writes {
+        let was_refused = matches!(exchange.status, Some(400 | 402 | 403 | 409 | 412 | 422));
+        if !(has_succeeded || was_refused) || exchange.request.is_safe() && !has_writes {
             continue;
         }
         if is_fixture(exchange, recording) {
@@ -115,8 +120,9 @@ fn writers<'a>(
             name,
             exchange,
             test: resets.iter().filter(|time| **time < exchange.began).count(),
+            was_refused,
             shape: shape(exchange, has_writes),
-            footprint: has_writes.then(|| Footprint::of(&exchange.statements)),
+            footprint: (has_writes && has_succeeded).then(|| Footprint::of(&exchange.statements)),
         });
     }
     (writers, fixtures)
@@ -126,10 +132,12 @@ fn pairs(writers: &[Writer<'_>]) -> Vec<Case> {
     let mut seen = BTreeSet::new();
     let mut cases = Vec::new();
     for (index, first) in writers.iter().enumerate() {
-        for second in writers[index..].iter().take(WINDOW + 1) {
-            if first.test != second.test {
-                break;
-            }
+        if first.was_refused {
+            continue;
+        }
+        let later = writers[index..].iter().take_while(|second| second.test == first.test);
+        let refused = later.clone().skip(1).take_while(|second| second.was_refused).take(WINDOW);
+        for second in later.filter(|second| !second.was_refused).take(WINDOW + 1).chain(refused) {
             if let (Some(one), Some(other)) = (&first.footprint, &second.footprint)
                 && !one.conflicts_with(other)
             {
@@ -138,6 +146,9 @@ fn pairs(writers: &[Writer<'_>]) -> Vec<Case> {
             // Two updates of one object are another case than updates of two objects.
             let [one, other] = [first, second].map(|writer| &writer.exchange.request);
             let likeness = (one.bytes == other.bytes, one.target == other.target);
+            if second.was_refused && one.bytes == other.bytes {
+                continue;
+            }
             if seen.insert((&first.shape, &second.shape, likeness)) {
                 cases.push(Case::Race([first.name.clone(), second.name.clone()]));
             }
@@ -152,29 +163,39 @@ fn shape(Exchange { request, statements, .. }: &Exchange, has_writes: bool) -> S
         // A new connection adds statements of its own, which use no table.
         let on_tables = statements.iter().filter(|statement| !statement.tables().is_empty());
         parts.extend(on_tables.map(Statement::shape));
+        // An ORM may write all columns, whatever the action at the end of the path has changed.
+        if request.method == "POST" {
+            parts.extend(
+                request
+                    .route()
+                    .rsplit('/')
+                    .find(|part| !["", "*"].contains(part))
+                    .map(str::to_owned),
+            );
+        }
     } else {
         parts.insert(request.route());
-        if let Ok(serde_json::Value::Object(fields)) = serde_json::from_slice(&request.body) {
-            parts.extend(fields.keys().cloned());
-            // GraphQL and JSON-RPC have one route for everything.
-            let operations = ["query", "method"].iter().filter_map(|key| fields.get(*key));
-            parts.extend(operations.map(ToString::to_string));
-        }
+    }
+    if let Ok(serde_json::Value::Object(fields)) = serde_json::from_slice(&request.body) {
+        parts.extend(fields.keys().cloned());
+        // GraphQL and JSON-RPC have one route for everything.
+        let operations = ["query", "method"].iter().filter_map(|key| fields.get(*key));
+        parts.extend(operations.map(ToString::to_string));
     }
     format!("{} {} {parts:?}", request.method, request.is_conditional())
 }
 
 fn is_fixture(Exchange { request, statements, .. }: &Exchange, recording: &Recording) -> bool {
-    if statements.iter().any(empties_table) {
-        return true;
-    }
-    // Unlike the reset of a password, that of an application needs no arguments, and recurs.
     let path = request.path().to_lowercase();
     let mut words = path.split(|letter: char| !letter.is_alphabetic());
-    let is_same = |other: &&Exchange| other.request.target == request.target;
-    words.any(|word| RESET_WORDS.contains(&word))
-        && request.body.len() <= "null".len()
-        && recording.exchanges.iter().filter(is_same).count() > 1
+    let is_named_reset = words.any(|word| RESET_WORDS.contains(&word));
+    // Replacing a whole list takes arguments, and so does the reset of a password.
+    let has_arguments = request.body.len() > "null".len();
+    if statements.iter().any(empties_table) {
+        return is_named_reset || !has_arguments;
+    }
+    let same = recording.exchanges.iter().filter(|other| other.request.target == request.target);
+    is_named_reset && !has_arguments && same.count() > 1
 }
 
 fn empties_table(statement: &Statement) -> bool {

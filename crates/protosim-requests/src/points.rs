@@ -10,6 +10,7 @@ use protosim_databases::wire::{Engine, Kind, Statement};
 use protosim_engine::engine::NodeIndex;
 use protosim_kernel::LockHold;
 
+use crate::bookkeeping::Bookkeeping;
 use crate::proxy::{Activity, Query};
 
 /// A moment in a request. All counts start with the request, at zero.
@@ -71,7 +72,7 @@ pub(crate) fn locks(activity: &Activity, hold: LockHold) -> impl Iterator<Item =
 }
 
 /// Where to hold the `own` request for the `other` one. Both activities come from running alone.
-pub(crate) fn for_race(own: &Activity, other: &Activity) -> Vec<Point> {
+pub(crate) fn for_race(own: &Activity, other: &Activity, bookkeeping: &Bookkeeping) -> Vec<Point> {
     let footprint = Footprint::of(other.queries.iter().map(|query| &query.statement));
     let mut points = Vec::new();
     // The connections whose transaction has a point already.
@@ -88,7 +89,7 @@ pub(crate) fn for_race(own: &Activity, other: &Activity) -> Vec<Point> {
         } else {
             false
         };
-        if is_point {
+        if is_point && (points.is_empty() || !bookkeeping.is_log_entry(statement)) {
             points.push(before(&own.queries, index));
         }
         has_conflicted |= conflicts;

@@ -28,6 +28,8 @@ const FIRST_PORT: u16 = 20_000;
 pub(crate) struct Target {
     pub(crate) request: Rc<Request>,
     pub(crate) server: SocketAddrV4,
+    /// Whether the suite got a redirect. A form that answers with 200 instead shows an error.
+    pub(crate) redirects: bool,
 }
 
 #[derive(Clone, Debug)]
@@ -58,6 +60,7 @@ pub(crate) struct Call {
     pub(crate) ended: Option<Time>,
     pub(crate) response: Option<Response>,
     pub(crate) activity: Activity,
+    is_success: bool,
     client: TcpClient,
 }
 
@@ -66,8 +69,13 @@ impl Call {
         self.response.as_ref().map(|response| response.status)
     }
 
-    pub(crate) fn has_succeeded(&self) -> bool {
-        self.status().is_some_and(|status| status < 400)
+    pub(crate) const fn has_succeeded(&self) -> bool {
+        self.is_success
+    }
+
+    /// Whether the application has said that it will not do this, so that nothing may change.
+    pub(crate) fn is_refused(&self) -> bool {
+        !self.is_success && matches!(self.status(), Some(..500))
     }
 }
 
@@ -153,7 +161,7 @@ impl TrialProxy {
         if !self.calls.is_empty() {
             self.awaited = None;
         }
-        let Target { request, server } = &self.targets[side];
+        let Target { request, server, .. } = &self.targets[side];
         let port = FIRST_PORT + u16::try_from(self.calls.len()).expect("a trial has few calls");
         let local = SocketAddrV4::new(address(self.client.number()), port);
         let (client, syn) = TcpClient::connect(local, *server, request.bytes.clone());
@@ -161,7 +169,15 @@ impl TrialProxy {
         machine.emit(MachineEvent::Noted(format!("sends {}", request.route())));
         let sent = Time::from_ns(machine.now);
         let activity = Activity::default();
-        self.calls.push(Call { side, sent, ended: None, response: None, activity, client });
+        self.calls.push(Call {
+            side,
+            sent,
+            ended: None,
+            response: None,
+            activity,
+            is_success: false,
+            client,
+        });
         self.active_at = sent;
     }
 
@@ -172,8 +188,12 @@ impl TrialProxy {
             return;
         }
         let has_ended = call.client.has_peer_ended();
-        let request = &self.targets[call.side].request;
+        let Target { request, redirects, .. } = &self.targets[call.side];
         call.response = Response::parse(call.client.response(), request, has_ended);
+        if let Some(response) = &call.response {
+            let successes = if *redirects { 300..400 } else { 200..400 };
+            call.is_success = successes.contains(&response.status) && !response.has_errors();
+        }
         if call.response.is_some() || has_ended {
             machine.outbox.push(call.client.close());
             let now = Time::from_ns(machine.now);

@@ -79,7 +79,7 @@ impl Race<'_, '_> {
 
         for held in 0..self.orders {
             let [own, other] = [held, 1 - held].map(|side| &self.undisturbed(side).activity);
-            let points = points::for_race(own, other);
+            let points = points::for_race(own, other, self.bench.bookkeeping);
             for point in self.bench.sample(points, &mut self.conclusion) {
                 self.try_hold(held, point)?;
             }
@@ -218,7 +218,7 @@ impl Race<'_, '_> {
             self.serial.iter().map(|serial| comparer.difference(&trial.state, &serial.state)),
         );
         let mut equal = self.serial.iter().zip(&differences).filter(|(_, rows)| rows.is_empty());
-        let is_serial = equal.any(|(serial, _)| !self.accepts_more(trial, serial));
+        let is_serial = equal.any(|(serial, _)| self.explains_statuses(serial, trial));
         if is_serial || self.has_failed_cleanly(trial)? {
             let error = trial.log.calls.iter().find(|call| self.is_error(call));
             return Ok(error.map(|call| report::race_error(trial, call)));
@@ -231,6 +231,14 @@ impl Race<'_, '_> {
         Ok(Some(WrongResult { trial, serial, nearest, difference }.finding()))
     }
 
+    /// Whether a serial order with the same data also fits what the clients were told.
+    fn explains_statuses(&self, serial: &Trial, trial: &Trial) -> bool {
+        if trial.log.calls.iter().any(|call| call.is_refused() && !self.is_error(call)) {
+            return self.has_same_winners(trial, serial);
+        }
+        !self.accepts_more(trial, serial)
+    }
+
     /// Whether a request has succeeded that the serial order refuses. Two withdrawals of the whole
     /// balance can leave the same data as one.
     fn accepts_more(&self, trial: &Trial, serial: &Trial) -> bool {
@@ -238,7 +246,7 @@ impl Race<'_, '_> {
         // It does no harm to delete twice, or to change something just as it disappears.
         let is_gone = matches!(late.status(), Some(404 | 410))
             || self.bench.targets[late.side].request.method == "DELETE";
-        let is_refused = matches!(late.status(), Some(400..500)) && !is_gone;
+        let is_refused = late.is_refused() && !is_gone;
         is_refused && trial.log.calls.iter().all(Call::has_succeeded)
     }
 }

@@ -3,7 +3,7 @@
 //! A statement belongs to the request that began last. That can be wrong if tests run in parallel,
 //! but it only guides the choice of pairs, and never decides a verdict.
 
-use std::collections::{BTreeMap, VecDeque};
+use std::collections::{BTreeMap, BTreeSet, VecDeque};
 use std::net::SocketAddrV4;
 use std::rc::Rc;
 
@@ -40,6 +40,11 @@ pub(crate) struct Recording {
     pub(crate) direct: Vec<(Time, Statement)>,
     /// Whether the suite has used TLS or HTTP/2.
     pub(crate) has_unreadable: bool,
+    /// The servers that other servers have called, and those of them that were called with HTTP.
+    pub(crate) backends: BTreeSet<NodeIndex>,
+    pub(crate) web_servers: BTreeSet<NodeIndex>,
+    /// The wall clock during the suite, in seconds.
+    pub(crate) unix_time: u64,
 }
 
 /// One direction of a connection.
@@ -173,7 +178,15 @@ impl Proxy for Recorder {
             if node.number() >= self.servers {
                 self.on_response_bytes(now, id, packet);
             } else if is_from_client && !packet.data().is_empty() {
+                self.recording.unix_time = machine.kernel.clocks().realtime / 1_000_000_000;
                 self.on_request_bytes(now, id, packet);
+            } else if !packet.data().is_empty()
+                && machine.kernel.is_listening(packet.header().to.port())
+            {
+                self.recording.backends.insert(node);
+                if Request::parse(packet.data()).is_ok() {
+                    self.recording.web_servers.insert(node);
+                }
             }
         }
         vec![message]

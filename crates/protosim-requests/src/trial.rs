@@ -9,7 +9,7 @@ use protosim_engine::engine::{NodeIndex, Span, Time};
 use protosim_kernel::Exit;
 use serde_json::{Value, json};
 
-use crate::bookkeeping::Bookkeeping;
+use crate::bookkeeping::{Bookkeeping, unqualified};
 use crate::compare::Comparer;
 use crate::points::Point;
 use crate::proxy::{Call, Command, Target, TrialProxy};
@@ -37,7 +37,11 @@ impl Storage {
             Box::new(Conclusion::unknown(format!("cannot read the application's data: {reason}")))
         };
         let mut state = run.dump(&self.databases).map_err(|error| unreadable(error.to_string()))?;
-        split_redis(&mut state);
+        for name in Vec::from_iter(state.tables.keys().cloned()) {
+            if unqualified(&name) == "redis" {
+                split_redis(&mut state, &name);
+            }
+        }
         let Some(command) = &self.command else { return Ok(state) };
         let output =
             run.exec(&self.client, command).map_err(|error| unreadable(error.to_string()))?;
@@ -53,13 +57,13 @@ impl Storage {
 }
 
 /// Makes a table of the Redis keys with each prefix, so that noise in sessions does not hide carts.
-fn split_redis(state: &mut State) {
-    let Some(mut all) = state.tables.remove("redis") else { return };
+fn split_redis(state: &mut State, table: &str) {
+    let Some(mut all) = state.tables.remove(table) else { return };
     for row in std::mem::take(&mut all.rows) {
         let fields: Value = serde_json::from_str(&row).unwrap_or_default();
         let mut segments = fields["key"].as_str().unwrap_or_default().split([':', '_', '.', '/']);
         let is_word = |text: &&str| !text.is_empty() && text.chars().all(char::is_lowercase);
-        let name = format!("redis:{}", segments.find(is_word).unwrap_or("*"));
+        let name = format!("{table}:{}", segments.find(is_word).unwrap_or("*"));
         state.tables.entry(name).or_insert_with(|| all.clone()).rows.push(row);
     }
 }

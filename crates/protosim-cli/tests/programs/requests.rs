@@ -47,6 +47,14 @@ fn stored_race_replays_until_it_is_fixed() {
 }
 
 #[test]
+#[ignore = "takes a few seconds"]
+fn two_successes_fail_if_either_order_refuses_one() {
+    let output = likes("single", &format!("{LIKE}/ann; {LIKE}/bob")).run("run --seed 1");
+    output.has(exit::BAD_HISTORY, &["POST /like/ann and POST /like/bob both succeed"]);
+    likes("single graphql", LIKE).run("run --seed 0").has(exit::BAD_HISTORY, &["both succeed"]);
+}
+
+#[test]
 fn server_that_cannot_race_does_not_pass() {
     let output = likes("serial", LIKE).run("sweep --jobs 1");
     output.has(exit::UNKNOWN, &["no two requests raced", "several threads or workers"]);

@@ -19,6 +19,7 @@ use protosim_databases::state::{State, Table};
 use serde_json::{Map, Value};
 
 use self::words::Word;
+use crate::bookkeeping::unqualified;
 
 /// The cells of a row. Each field in a JSON column is a cell of its own, such as `data.title`.
 pub(crate) type Row = BTreeMap<String, Value>;
@@ -76,6 +77,8 @@ pub(crate) struct Comparer<'a> {
     before: &'a State,
     /// The text of the requests. What a client has sent is never noise.
     requests: String,
+    /// The wall clock, in seconds.
+    unix_time: u64,
     /// By table.
     noisy_cells: BTreeMap<String, BTreeSet<String>>,
     /// The tables whose number of rows depends on time or chance.
@@ -84,8 +87,14 @@ pub(crate) struct Comparer<'a> {
 
 impl<'a> Comparer<'a> {
     /// For trials that send `requests` to a cluster with the data `before`.
-    pub(crate) const fn new(before: &'a State, requests: String) -> Self {
-        Self { before, requests, noisy_cells: BTreeMap::new(), noisy_tables: BTreeSet::new() }
+    pub(crate) const fn new(before: &'a State, requests: String, unix_time: u64) -> Self {
+        Self {
+            before,
+            requests,
+            unix_time,
+            noisy_cells: BTreeMap::new(),
+            noisy_tables: BTreeSet::new(),
+        }
     }
 
     /// Takes two states that are both right, and ignores their differences from now on.
@@ -95,18 +104,21 @@ impl<'a> Comparer<'a> {
             if let MismatchKind::Changed { expected } = kind {
                 self.noisy_cells.entry(table).or_default().extend(expected.into_keys());
             } else {
-                self.noisy_tables.insert(table);
+                self.noisy_tables.insert(unqualified(&table).to_owned());
             }
         }
     }
 
     pub(crate) fn difference(&self, found: &State, expected: &State) -> Difference {
         let mut difference = self.compare(found, expected, true);
+        let has_sql = expected.tables.keys().any(|name| !name.contains("redis:"));
         difference.0.retain(|Mismatch { table, row, kind, .. }| {
-            // A cache may lack any entry, but must not have a wrong one.
-            let is_evicted = matches!(kind, MismatchKind::Missing)
+            // Beside another database, Redis is mostly a cache. That may
+            // lack any entry, but must not have a wrong one.
+            let is_evicted = has_sql
+                && matches!(kind, MismatchKind::Missing)
                 && row.get("expires") == Some(&Value::Bool(true));
-            !is_evicted && !self.noisy_tables.contains(table)
+            !is_evicted && !self.noisy_tables.contains(unqualified(table))
         });
         difference
     }
@@ -158,7 +170,7 @@ impl<'a> Comparer<'a> {
             for (column, value) in &change.row {
                 // Some applications draw their keys themselves, or fetch them from a sequence.
                 let is_own_key = table.key == [column.as_str()]
-                    && !table.references.contains_key(column)
+                    && !self.was_key_of_parent(table, column, value)
                     && (value.is_number() || !self.requests.contains(&text(value)));
                 if !is_own_key && !table.generated.contains(column) {
                     continue;
@@ -171,6 +183,14 @@ impl<'a> Comparer<'a> {
             }
         }
         ids
+    }
+
+    /// Whether a key is shared with an old row of another table, as in a one-to-one relation.
+    fn was_key_of_parent(&self, table: &Table, column: &str, value: &Value) -> bool {
+        let parent = table.references.get(column).and_then(|name| self.before.tables.get(name));
+        let Some(Table { key, rows, .. }) = parent else { return false };
+        let mut rows = rows.iter().filter_map(|row| serde_json::from_str::<Value>(row).ok());
+        rows.any(|row| key.iter().any(|column| row[column] == *value))
     }
 
     /// Whether a word is in neither the requests nor the data before them.
@@ -257,11 +277,12 @@ impl RowComparer<'_> {
             || self.table.references.contains_key(column)
             || words::names_id(column)
             || one.len() >= DISTINCTIVE_LENGTH;
-        if may_be_id && self.are_new_ids(&one, &other) {
+        if may_be_id && self.are_new_ids(self.referent(column), &one, &other) {
             return true;
         }
 
-        let [own_words, other_words] = [&one, &other].map(|text| words::split(text));
+        let [own_words, other_words] =
+            [&one, &other].map(|text| words::split(text, self.comparer.unix_time));
         let is_embedded = own_words.len() > 1;
         own_words.len() == other_words.len()
             && own_words.iter().zip(&other_words).all(|pair| match pair {
@@ -272,7 +293,7 @@ impl RowComparer<'_> {
                     self.comparer.is_fresh(one) && self.comparer.is_fresh(other)
                 }
                 (Word::Plain(one), Word::Plain(other)) if one != other => {
-                    is_embedded && self.are_new_ids(one, other)
+                    is_embedded && self.are_new_ids(None, one, other)
                 }
                 (one, other) => one == other,
             })
@@ -284,8 +305,25 @@ impl RowComparer<'_> {
         self.comparer.requests.contains(&seconds) && self.comparer.is_new(time)
     }
 
-    fn are_new_ids(&self, one: &str, other: &str) -> bool {
-        self.ids[0].iter().any(|(table, own)| {
+    /// The table whose IDs a column holds, if the schema or the column's name tells.
+    fn referent(&self, column: &String) -> Option<&str> {
+        if let Some(table) = self.table.references.get(column) {
+            return Some(table);
+        }
+        if self.table.generated.contains(column) {
+            return Some(self.name);
+        }
+        let stem = column.strip_suffix("_id")?;
+        let mut tables = self.comparer.before.tables.keys().chain(self.ids[0].keys());
+        tables
+            .find(|table| matches!(unqualified(table).strip_prefix(stem), Some("" | "s")))
+            .map(String::as_str)
+    }
+
+    fn are_new_ids(&self, referent: Option<&str>, one: &str, other: &str) -> bool {
+        let mut tables =
+            self.ids[0].iter().filter(|(table, _)| referent.is_none_or(|only| only == *table));
+        tables.any(|(table, own)| {
             own.contains(one) && self.ids[1].get(table).is_some_and(|ids| ids.contains(other))
         })
     }

@@ -18,7 +18,7 @@ fn are_alike(column: &str, one: impl Into<Value>, other: impl Into<Value>) -> bo
     let found = state(&[old.clone(), json!({"id": 2, column: one.into()})]);
     let expected = state(&[old, json!({"id": 3, column: other.into()})]);
     let request = r#"{"due": "2031-05-01T10:00:00Z"}"#.to_owned();
-    Comparer::new(&before, request).difference(&found, &expected).is_empty()
+    Comparer::new(&before, request, 1_704_067_200).difference(&found, &expected).is_empty()
 }
 
 #[test]
@@ -34,6 +34,7 @@ fn times_new_ids_and_fresh_tokens_are_noise() {
 fn values_that_only_resemble_noise_are_compared() {
     assert!(!are_alike("deleted_at", Value::Null, "2024-01-01 00:00:02"));
     assert!(!are_alike("due", "2031-05-01 10:00:00+00", "2024-01-01 00:00:02+00"));
+    assert!(!are_alike("used_bytes", 1 << 30, (1 << 30) + 5));
     assert!(!are_alike("paid", 2, 3));
     assert!(!are_alike("parent_id", 1, 3));
     assert!(!are_alike("owner", "0f3a9c1e77b2", "1b9d6bcd4a5e"));
@@ -44,7 +45,7 @@ fn values_that_only_resemble_noise_are_compared() {
 fn learned_noise_hides_only_its_field_of_a_json_column() {
     let with = |pin, title| state(&[json!({"id": 1, "data": {"pin": pin, "title": title}})]);
     let before = state(&[]);
-    let mut comparer = Comparer::new(&before, String::new());
+    let mut comparer = Comparer::new(&before, String::new(), 0);
     assert!(!comparer.difference(&with(17, "a"), &with(42, "a")).is_empty());
     comparer.learn(&with(99, "a"), &with(42, "a"));
     assert!(comparer.difference(&with(17, "a"), &with(42, "a")).is_empty());

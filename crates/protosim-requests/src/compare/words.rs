@@ -21,6 +21,7 @@ const RUN: &str = r"[A-Za-z0-9+/_-]+";
 static PATTERN: LazyLock<[Regex; 2]> =
     LazyLock::new(|| [TIME, RUN].map(|pattern| Regex::new(pattern).expect("it is valid")));
 
+const DAY_SECONDS: u64 = 86_400;
 const TOKEN_LENGTH_MIN: usize = 8;
 
 #[derive(Debug, PartialEq, Eq)]
@@ -31,12 +32,13 @@ pub(super) enum Word<'a> {
     Plain(&'a str),
 }
 
-pub(super) fn split(text: &str) -> Vec<Word<'_>> {
+/// `now` is the Unix time in seconds.
+pub(super) fn split(text: &str, now: u64) -> Vec<Word<'_>> {
     let [times, runs] = &*PATTERN;
     let mut words = Vec::new();
     let mut rest = text;
     loop {
-        let time = times.find(rest);
+        let time = times.find_iter(rest).find(|time| is_plausible(time.as_str(), now));
         let before = &rest[..time.map_or(rest.len(), |time| time.start())];
         let mut done = 0;
         for token in runs.find_iter(before).filter(|run| looks_random(run.as_str())) {
@@ -49,6 +51,11 @@ pub(super) fn split(text: &str) -> Vec<Word<'_>> {
         words.push(Word::Time(time.as_str()));
         rest = &rest[time.end()..];
     }
+}
+
+/// A size of 1 GiB has as many digits as a Unix time. Twins reveal the times that are further away.
+fn is_plausible(time: &str, now: u64) -> bool {
+    time[..10].parse::<u64>().ok().is_none_or(|seconds| seconds.abs_diff(now) <= DAY_SECONDS)
 }
 
 fn push_plain<'a>(words: &mut Vec<Word<'a>>, mut text: &'a str) {

@@ -17,8 +17,7 @@ pub(super) struct Anomaly {
 const LOST_UPDATE: Anomaly = Anomaly {
     name: "Lost update",
     remedy: "A request writes a value that it has computed from an outdated read. Let the UPDATE \
-             compute it (SET n = n + 1), or lock the row first with SELECT ... FOR UPDATE. In \
-             SQLite, begin the transaction with BEGIN IMMEDIATE.",
+             compute it (SET n = n + 1), or lock the row first with SELECT ... FOR UPDATE.",
 };
 const WRONG_COUNT: Anomaly = Anomaly {
     name: "Wrong count",
@@ -84,6 +83,14 @@ const UNHANDLED_CONFLICT: Anomaly = Anomaly {
     remedy: "The data has changed between two steps of the request. Lock what it reads, or catch the \
              error and answer with 404 or 409. The server's log names the exception.",
 };
+
+/// SQLite has no row locks.
+pub(super) fn adapt(remedy: &str, trial: &Trial) -> String {
+    if trial.log.calls.iter().all(|call| call.activity.locks.is_empty()) {
+        return remedy.to_owned();
+    }
+    remedy.replace("SELECT ... FOR UPDATE", "BEGIN IMMEDIATE")
+}
 
 impl Anomaly {
     pub(super) fn of_race(WrongResult { trial, serial, difference, .. }: &WrongResult<'_>) -> Self {

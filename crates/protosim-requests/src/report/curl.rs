@@ -9,7 +9,7 @@ const IMPLIED_HEADERS: [&str; 6] =
 
 const BODY_MAX: usize = 2_000;
 
-pub(super) fn command(Target { request, server }: &Target) -> String {
+pub(super) fn command(Target { request, server, .. }: &Target) -> String {
     let host = request.header("Host").map_or_else(|| server.to_string(), str::to_owned);
     let mut options = Vec::new();
     for (name, value) in &request.headers {

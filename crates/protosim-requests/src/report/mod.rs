@@ -61,7 +61,14 @@ impl WrongResult<'_> {
             results += &format!("\n  {:<10}{}", order(serial), statuses(serial));
         }
         let subject = subject(log);
-        let (place, title, data) = if self.difference.is_empty() {
+        let refusal = log.calls.iter().find(|call| call.is_refused());
+        let (place, title, data) = if self.difference.is_empty()
+            && let Some(call) = refusal
+        {
+            let route = log.targets[call.side].request.route();
+            let title = format!("{route} is refused in a race, but takes effect");
+            (route, title, format!("The data is that of {}.", order(self.nearest)))
+        } else if self.difference.is_empty() {
             let refused = &log.targets[self.nearest.log.calls[1].side].request;
             let data = "The data is as if one of them had been refused.".to_owned();
             (refused.route(), format!("{subject} both succeed, but only one may"), data)
@@ -81,7 +88,7 @@ impl WrongResult<'_> {
             kind: FindingKind::NotLinearizable,
             property: SERIALIZABLE,
             place: format!("{}: {place}", name.to_lowercase()),
-            message: message(&parts, remedy),
+            message: message(&parts, &anomaly::adapt(remedy, self.trial)),
             at: self.trial.ended,
         }
     }

@@ -116,7 +116,7 @@ fn statement(query: &Query) -> String {
     let done = query.reply.as_ref().and_then(|(_, reply)| reply.result.as_ref().ok());
     let is_read = matches!(query.statement.kind, Kind::Read | Kind::LockingRead);
     match done {
-        Some(done) if is_read => format!("{text} → {}", abridge(&done.text, WIDTH / 2)),
+        Some(done) if is_read && done.text.len() <= WIDTH / 2 => format!("{text} → {}", done.text),
         Some(done) if done.rows == Some(0) && query.statement.kind == Kind::Write => {
             text + " → 0 rows"
         }

@@ -18,6 +18,8 @@ def like():
     if "locked" in variants:
         db.execute("BEGIN IMMEDIATE")
     [(count,)] = db.execute("SELECT likes FROM posts").fetchall()
+    if "single" in variants and count > 0:
+        return False
     # Only a twin can tell that this number is noise.
     noise = time.monotonic_ns() % 999_983
     db.execute("UPDATE posts SET likes = ?, noise = ?", [count + 1, noise])
@@ -25,6 +27,7 @@ def like():
         db.execute("INSERT INTO audit VALUES ('like')")
     db.commit()
     db.close()
+    return True
 
 
 def like_in_memory():
@@ -32,12 +35,15 @@ def like_in_memory():
     count = likes
     time.sleep(0.01)
     likes = count + 1
+    return True
 
 
 def serve(client):
     with client:
         if client.recv(999).startswith(b"POST /like"):
-            like_in_memory() if "memory" in variants else like()
+            if not (like_in_memory() if "memory" in variants else like()):
+                status = b"200 OK" if "graphql" in variants else b"409 Conflict"
+                return client.sendall(b'HTTP/1.0 %s\r\n\r\n{"errors": ["taken"]}\n' % status)
         client.sendall(b'HTTP/1.0 200 OK\r\n\r\n{"likes": %d}\n' % likes)
 
 
