@@ -238,7 +238,8 @@ fn host_suite(commands: &[&Command]) -> Suite {
         suite.environment.extend(command.environment.clone());
         // Only a shell can expand a pattern, or the output of another command.
         let needs_shell = ["*", "$(", "`"].iter().any(|syntax| command.text.contains(syntax));
-        let line = if needs_shell { command.text.clone() } else { join(&command.words) };
+        let line =
+            if needs_shell { command.text.clone() } else { join(&without_installer(command)) };
         lines.push(match command.directory.display().to_string() {
             directory if directory.is_empty() => line,
             directory => format!("(cd {} && {line})", join(&[directory])),
@@ -246,6 +247,20 @@ fn host_suite(commands: &[&Command]) -> Suite {
     }
     suite.command = (!lines.is_empty()).then(|| lines.join(" && "));
     suite
+}
+
+/// `uv run` and its like may install packages, which needs the internet. Their environment suffices.
+fn without_installer(command: &Command) -> Vec<String> {
+    if let [tool, verb, program, arguments @ ..] = &command.words[..]
+        && is_listed("pdm poetry uv", tool)
+        && verb == "run"
+    {
+        let installed = format!(".venv/bin/{program}");
+        if command.directory.join(&installed).is_file() {
+            return [&[installed], arguments].concat();
+        }
+    }
+    command.words.clone()
 }
 
 fn push_new(list: &mut Vec<String>, item: String) {

@@ -6,8 +6,9 @@ use std::path::{Path, PathBuf};
 
 use protosim_config::Result;
 use protosim_config::compose::{check_size, is_awaited};
-use protosim_containers::compose::{Condition, Project, find_files};
+use protosim_containers::compose::{Condition, Project, Service, find_files};
 use protosim_diagnostic::Diagnostic;
+use protosim_harness::cli::print_diagnostic;
 use protosim_harness::search::artefacts;
 
 use super::draft::Draft;
@@ -16,6 +17,9 @@ use super::script::{mentions_compose, package_script};
 /// These mark a service or a Compose file as that of the tests.
 const TEST_WORDS: [&str; 8] =
     ["test", "tests", "sut", "e2e", "integration", "acceptance", "functional", "runner"];
+
+/// A service whose command has one of these words runs the tests.
+const TEST_COMMANDS: [&str; 7] = ["test", "pytest", "rspec", "jest", "mocha", "vitest", "phpunit"];
 
 /// The scripts in `package.json`. Those that are likeliest to use services come first.
 const TEST_SCRIPTS: [&str; 5] = ["test:e2e", "test:integration", "e2e", "integration", "test"];
@@ -45,7 +49,8 @@ const DEPENDENCIES: &str = "activemq adminer azurite cassandra clickhouse-server
     elasticmq elasticsearch etcd fake-gcs-server grafana influxdb kafka keycloak localstack \
     mailcatcher maildev mailhog mailpit mariadb memcached minio mongo mongodb mysql mysql-server \
     nats neo4j opensearch pgbouncer pgvector postgis postgres postgresql prometheus pulsar rabbitmq \
-    redis redis-stack redis-stack-server redpanda scylla timescaledb valkey vault zookeeper";
+    redis redis-cluster redis-sentinel redis-stack redis-stack-server redpanda scylla timescaledb \
+    valkey vault zookeeper";
 
 /// These have the files of other projects.
 const FOREIGN_DIRECTORIES: [&str; 6] =
@@ -141,30 +146,69 @@ fn test_service(draft: &Draft) -> Result<Option<String>> {
     Ok(names.into_iter().find(is_for_tests))
 }
 
-pub(super) fn suite(draft: &mut Draft) -> Result<()> {
-    if !draft.suite.is_empty() {
-        return Ok(());
-    }
-    draft.suite.service = test_service(draft)?;
-    if draft.suite.service.is_none() {
-        draft.suite.command = host_command();
-    } else if !draft.starts_services {
-        draft.services = Some(Vec::new());
+/// Leaves out the services that control Docker, which are mostly proxies and dashboards.
+pub(super) fn services(draft: &mut Draft) -> Result<()> {
+    if draft.services.is_none()
+        && draft.profiles.is_empty()
+        && let Some(others) = draft.options().services_without_engine()?
+        && !others.is_empty()
+    {
+        print_diagnostic("note: leaving out the services that mount the Docker socket");
+        draft.services = Some(others);
     }
     Ok(())
 }
 
-fn host_command() -> Option<String> {
-    if let Some((_, command)) = SUITES.iter().find(|(file, _)| Path::new(file).exists()) {
+pub(super) fn suite(draft: &mut Draft) -> Result<()> {
+    if !draft.suite.is_empty() {
+        return Ok(());
+    }
+    // An error in a service is reported later, when the file has been written.
+    let services =
+        Project::load(&draft.options()).map(|project| project.services).unwrap_or_default();
+    let by_command = services.iter().find(|(_, service)| runs_tests(service));
+    draft.suite.service = test_service(draft)?.or_else(|| by_command.map(|(name, _)| name.clone()));
+    if draft.suite.service.is_some() {
+        if !draft.starts_services {
+            draft.services = Some(Vec::new());
+        }
+        return Ok(());
+    }
+
+    draft.suite.command = usual_command(".".as_ref());
+    // Otherwise the tests may be among the sources of a service.
+    for (name, service) in services {
+        if draft.suite.is_empty()
+            && let Some(command) = service.build.and_then(|build| usual_command(&build.context))
+        {
+            draft.suite.service = Some(name);
+            draft.suite.entrypoint = Some(String::new());
+            draft.suite.command = Some(command);
+        }
+    }
+    Ok(())
+}
+
+/// Whether its command is like `pytest` or `npm run test:e2e`. In `rails server -e test`, that word
+/// is only the value of an option.
+fn runs_tests(service: &Service) -> bool {
+    let words = service.entrypoint.iter().chain(&service.command).flatten();
+    let words = words.take_while(|word| !word.starts_with('-') || *word == "-m");
+    words.filter_map(|word| word.split(':').next()).any(|word| TEST_COMMANDS.contains(&word))
+}
+
+/// The command that runs the tests of the sources in `directory`.
+fn usual_command(directory: &Path) -> Option<String> {
+    if let Some((_, command)) = SUITES.iter().find(|(file, _)| directory.join(file).exists()) {
         return Some((*command).to_owned());
     }
     // `npm init` writes a script that only fails.
-    let runs_tests = |text: String| !text.contains("no test specified") && !mentions_compose(&text);
-    let exists = |name: &&str| package_script("".as_ref(), name).is_some_and(runs_tests);
+    let is_usable = |text: String| !text.contains("no test specified") && !mentions_compose(&text);
+    let exists = |name: &&str| package_script(directory, name).is_some_and(is_usable);
     if let Some(name) = TEST_SCRIPTS.into_iter().find(exists) {
         return Some(format!("npm run {name}"));
     }
-    let mut tests = files_below("tests".as_ref(), 2).into_iter();
+    let mut tests = files_below(&directory.join("tests"), 2).into_iter();
     tests.any(|file| file.extension() == Some("py".as_ref())).then(|| PYTEST.to_owned())
 }
 

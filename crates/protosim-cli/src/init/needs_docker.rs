@@ -45,12 +45,13 @@ pub(super) fn warn() {
     for file in files_below(".".as_ref(), DEPTH_MAX).iter().filter(|file| is_test_source(file)) {
         let text = std::fs::read_to_string(file).unwrap_or_default().to_ascii_lowercase();
         if let Some(index) = text.lines().position(uses_docker) {
-            let place = format!("{}:{}", file.display(), index + 1);
-            return print_diagnostic(&format!(
-                "warning: {place} needs Docker itself\nhint: {REMEDY}"
-            ));
+            return warn_of(&format!("{}:{}", file.display(), index + 1));
         }
     }
+}
+
+pub(super) fn warn_of(place: &str) {
+    print_diagnostic(&format!("warning: {place} needs Docker itself\nhint: {REMEDY}"));
 }
 
 /// Whether the output of a failed test complains about Docker.

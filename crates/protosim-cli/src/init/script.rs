@@ -215,6 +215,9 @@ impl Shell {
         child.variables.extend(command.environment.clone());
         let mut inner = child.read(&script)?;
         if !inner.iter().any(|command| command.compose_arguments().is_some()) {
+            if script.lines().any(|line| !line.contains('#') && mentions_compose(line)) {
+                super::needs_docker::warn_of(&format!("`{}`", command.words[0]));
+            }
             return Ok(vec![command]);
         }
 

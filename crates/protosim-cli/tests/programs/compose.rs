@@ -146,7 +146,7 @@ fn init_names_the_line_and_the_remedy_of_a_mistake() {
     ] {
         let project = Project::empty("mistake");
         project.write("compose.yaml", format!("services:\n  app:\n    image: x\n    {line}\n"));
-        errors += &project.run("init").error_for(line);
+        errors += &project.shell("$PROTOSIM init >/dev/null").error_for(line);
     }
     assert_snapshot!(errors);
 }

@@ -20,6 +20,10 @@ fn file_follows_the_command_line() {
   web: {image: 'oci:x/node'}";
     project.write("compose.yaml", services);
     project.write("compose.test.yaml", "services: {e2e-tests: {image: 'oci:x', depends_on: [db]}}");
+    let other = "services:
+  api: {command: yarn test}
+  proxy: {image: traefik, volumes: ['/run/docker.sock:/s']}";
+    project.write("other.yaml", other);
     project.write("ci.env", "COMPOSE_FILE=compose.yaml:compose.test.yaml");
     project.write("package.json", r#"{"scripts": {"test": "sh ci.sh -k 'a b'"}}"#);
     project.write(
@@ -42,6 +46,7 @@ fn file_follows_the_command_line() {
         "-- docker compose --env-file ci.env up --exit-code-from e2e-tests",
         "-- 'docker compose up db -d && PGHOST=localhost pytest -x; docker compose down; upload'",
         "-- npm test",
+        "-- docker compose -f compose.yaml -f other.yaml up",
     ] {
         init(&project, arguments).has(exit::BAD_INPUT, &["cannot use the image"]);
         files += &format!("\n> {}\n", format!("init {arguments}").trim_end());

@@ -70,6 +70,28 @@ impl Options {
         Ok(document.table("services")?.keys().cloned().collect())
     }
 
+    /// The services without a profile, apart from those that mount the Docker socket. `None` if
+    /// no service does that.
+    ///
+    /// # Errors
+    ///
+    /// If a file is missing or invalid.
+    pub fn services_without_engine(&self) -> Result<Option<Vec<String>>> {
+        let (document, _) = self.merge()?;
+        let is_socket = |volume: &Node| {
+            volume
+                .get("source")
+                .unwrap_or(volume)
+                .text()
+                .is_ok_and(|path| path.contains("docker.sock"))
+        };
+        let active =
+            document.table("services")?.iter().filter(|(_, node)| node.list("profiles").is_empty());
+        let (with, without): (Vec<_>, Vec<_>) =
+            active.partition(|(_, node)| node.list("volumes").iter().any(is_socket));
+        Ok((!with.is_empty()).then(|| without.into_iter().map(|(name, _)| name.clone()).collect()))
+    }
+
     /// The merged files, and their variables with the name of the project.
     fn merge(&self) -> Result<(Node, Variables)> {
         let first = self.files.first().ok_or("expected a Compose file")?;

@@ -30,6 +30,15 @@ def send(event, test="", text=""):
 
 
 @pytest.hookimpl(hookwrapper=True, tryfirst=True)
+def pytest_cmdline_main(config):
+    # The workers of pytest-xdist would run all tests, and their packets could not be told apart.
+    if "PROTOSIM_TARGETED" in environ and hasattr(config.option, "numprocesses"):
+        config.option.numprocesses = 0
+        config.option.dist = "no"
+    yield
+
+
+@pytest.hookimpl(hookwrapper=True, tryfirst=True)
 def pytest_runtestloop(session):
     send("collected")
     while not access(RESUME_FILE, F_OK):

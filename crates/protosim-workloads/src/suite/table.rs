@@ -163,6 +163,7 @@ impl SuiteTable {
         if self.needs_plugin(&program) {
             let mut environment = Environment::from_iter(program.command.environment);
             environment.extend(pytest::variables(&environment));
+            environment.insert("PROTOSIM_TARGETED".to_owned(), "1".to_owned());
             program.command.environment = environment.into_iter().collect();
             client.files.push(pytest::file());
         }
