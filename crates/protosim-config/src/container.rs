@@ -89,6 +89,7 @@ impl Definition {
             resolver: service.resolver.clone(),
             endpoints: Vec::new(),
             ports: exposed.chain(service.ports.clone()).collect(),
+            tcp_keepalive: service.tcp_keepalive,
             after_start: NodeSet::EMPTY,
             is_one_shot: false,
             restart: service.restart,

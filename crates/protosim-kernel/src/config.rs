@@ -30,6 +30,8 @@ pub struct Config {
     pub image: Option<Source>,
     /// The local ports that are forwarded to other machines.
     pub forwards: Vec<Forward>,
+    /// The sysctls `tcp_keepalive_time`, `_intvl` and `_probes`, unless they have their defaults.
+    pub tcp_keepalive: [Option<u32>; 3],
     /// The number of CPUs that programs see, from 1 to 64.
     pub processors: u32,
     /// The size of the memory that programs see, in bytes.
@@ -54,6 +56,7 @@ impl Config {
             visible: Vec::new(),
             image: None,
             forwards: Vec::new(),
+            tcp_keepalive: [None; 3],
             processors: 2,
             memory: 4 << 30,
         }

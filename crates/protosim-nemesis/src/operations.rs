@@ -4,7 +4,7 @@
 //! do not scale with the timeout.
 //!
 //! The *mix* is the family of faults that `protosim.toml` selects. Most of its seeds call
-//! `operations`, which draws one to three patterns. Each appends *steps*: faults that start at a
+//! `operations`, which draws a few patterns. Each appends *steps*: faults that start at a
 //! time, at an event, or after the previous step. A *trusted* server is a dependency, such as a
 //! database, that is not under test.
 
@@ -30,6 +30,13 @@ const PATTERNS: [(u32, Pattern); 9] = [
     (1, |plan| plan.slow_link()),
 ];
 
+/// The numbers of patterns in a run.
+const COUNTS: [u32; 6] = [1, 1, 1, 2, 2, 3];
+
+/// A test costs far more than a fault, and survives most of them. Its first failure usually ends
+/// its traffic, and so the further faults.
+const TARGETED_COUNTS: [u32; 6] = [1, 2, 3, 4, 6, 8];
+
 /// How many patterns are tried for one that the file allows.
 const ATTEMPTS: usize = 32;
 
@@ -41,7 +48,8 @@ impl Plan<'_> {
     /// Replaces the steps, unless the file allows no such fault. Returns the new length of the run.
     pub(crate) fn operations(&mut self) -> Span {
         let usual = std::mem::take(&mut self.steps);
-        for _ in 0..*self.stream.pick(&[1, 1, 1, 2, 2, 3]) {
+        let counts = if self.config.load.is_targeted { TARGETED_COUNTS } else { COUNTS };
+        for _ in 0..*self.stream.pick(&counts) {
             let before = self.steps.len();
             for _ in 0..ATTEMPTS {
                 self.stream.pick_weighted(&PATTERNS)(self);

@@ -18,6 +18,9 @@ const DURATION_MIN_SECONDS: u64 = 10;
 const WITHIN_SECONDS: u64 = 300;
 const SLOWDOWN: u64 = 5;
 
+/// Those of MySQL, PostgreSQL and Redis, which `races` can read.
+const DATABASE_PORTS: [u16; 3] = [3306, 5432, 6379];
+
 const FAULTS: &str = "
 [faults]
 mix = \"application\"  # deploys, outages and failovers
@@ -27,6 +30,8 @@ delay_percent = 15   # these seeds have only small delays, to find flaky tests
 /// Paths start at the current directory.
 #[derive(Clone, Debug, Default)]
 pub(super) struct Draft {
+    /// The day on which the cluster boots.
+    pub(super) date: String,
     pub(super) files: Vec<String>,
     pub(super) env_files: Vec<String>,
     pub(super) project_directory: Option<String>,
@@ -146,12 +151,16 @@ impl fmt::Display for Draft {
             Some([]) => writeln!(out, "services = []  # only those that the suite depends on")?,
             Some(names) => writeln!(out, "services = {}", list(names))?,
         }
+        writeln!(out, "date = {}", string(&self.date))?;
         for (service, count) in &self.counts {
             writeln!(out, "machines.{}.count = {count}", key(&group_name(service)))?;
         }
         for service in &self.trusted {
             let name = key(&group_name(service));
-            writeln!(out, "machines.{name}.trusted = true  # it has outages, but never crashes")?;
+            writeln!(
+                out,
+                "machines.{name}.trusted = true  # it has outages and restarts, but never crashes"
+            )?;
         }
         writeln!(out, "{FAULTS}")?;
         self.write_suite(out)
@@ -171,6 +180,12 @@ pub(super) fn measured_keys(calm: &CalmRun) -> Vec<(&'static str, String)> {
     let within = SLOWDOWN * seconds(calm.outcome.virtual_time);
     if within > WITHIN_SECONDS {
         keys.push(("within", format!("\"{within}s\"")));
+    }
+    if calm.writes_over_http()
+        && calm.outcome.verdict == Verdict::Pass
+        && DATABASE_PORTS.into_iter().any(|port| calm.has_backend_on(port))
+    {
+        keys.push(("races", "true  # sweeps also race and interrupt its HTTP requests".to_owned()));
     }
     keys
 }

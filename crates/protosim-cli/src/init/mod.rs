@@ -61,6 +61,7 @@ pub(crate) fn run(args: &InitArgs) -> Result<ExitCode, CliError> {
     needs_docker::warn();
     let commands = script::commands(&args.command).map_err(CliError::usage)?;
     let mut draft = command_line::interpret(&commands).map_err(CliError::usage)?;
+    draft.date = protosim_config::tomorrow();
     guess::files(&mut draft).map_err(CliError::usage)?;
     guess::services(&mut draft).map_err(CliError::usage)?;
     guess::suite(&mut draft).map_err(CliError::usage)?;
@@ -142,7 +143,8 @@ struct Trial {
 impl Trial {
     fn run() -> Result<Self, CliError> {
         let outputs = vec!["target".into(), Programs::REGRESSIONS.into()];
-        let flags = Flags { outputs, caches_boots: true, jobs: 1, ..Flags::default() };
+        // The boot is not cached: the measured keys change the file, which the suite can see.
+        let flags = Flags { outputs, jobs: 1, ..Flags::default() };
         let cluster = protosim_config::load(CONFIG_FILE.as_ref(), REGISTRY, flags)
             .map_err(CliError::usage)?;
         print_diagnostic("running the suite without faults");

@@ -8,6 +8,7 @@ use protosim_engine::format::{counted, seconds};
 use protosim_engine::run::Verdict;
 use protosim_workloads::suite::{CalmRun, Reach};
 
+use super::draft::measured_keys;
 use super::needs_docker;
 
 /// How many tests, or files of tests, are named for one set of services.
@@ -50,6 +51,10 @@ pub(super) fn text(config: &Config, calm: &CalmRun, verdict: &Verdict) -> String
     }
     if calm.window().is_some() {
         text += &reach_table(config, calm);
+    }
+    let has_races = measured_keys(calm).iter().any(|(key, _)| *key == "races");
+    if *verdict == Verdict::Pass && calm.writes_over_http() && !has_races {
+        text += "\nWith SQLite or a `dump`, `races = true` can also race these HTTP requests.\n";
     }
     let mut findings = calm.outcome.finding().into_iter().chain(&calm.outcome.further);
     if findings.any(|finding| needs_docker::explains(&finding.message)) {

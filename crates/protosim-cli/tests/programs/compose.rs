@@ -173,3 +173,16 @@ fn healthy_dependency_needs_a_health_check() {
     let output = Project::compose(services, "").run_calm_with_logs();
     output.has(exit::BAD_INPUT, &["`db` has no health check"]);
 }
+
+#[test]
+fn keepalive_sysctl_applies_to_new_sockets() {
+    // The numbers are those of a TCP socket, and of `TCP_KEEPIDLE`.
+    let services = "
+  app:
+    image: 'oci:image'
+    command: [perl, -e, 'socket S, 2, 1, 0; print q(idle=), unpack q(i), getsockopt S, 6, 4']
+    sysctls: {net.ipv4.tcp_keepalive_time: 30}";
+    let project = Project::compose(services, "");
+    project.build_image("programs perl; layer; commit");
+    project.run_calm_with_logs().has(exit::OK, &["idle=30"]);
+}

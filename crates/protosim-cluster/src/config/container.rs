@@ -29,6 +29,8 @@ pub struct Container {
     pub resolver: Resolver,
     /// Its Compose networks, internal ones last. Without any, it has a fixed address.
     pub endpoints: Vec<Endpoint>,
+    /// The sysctls `tcp_keepalive_time`, `_intvl` and `_probes`.
+    pub tcp_keepalive: [Option<u32>; 3],
     /// The exposed and the published ports.
     pub ports: BTreeSet<Port>,
     /// The dependencies that only have to start, as with Compose's `service_started`.

@@ -24,6 +24,8 @@ pub struct Load {
     pub background: Option<Background>,
     /// Whether a client runs a program that sets its own pace, and whose length is unknown.
     pub is_self_paced: bool,
+    /// Whether a workload moves the drawn faults into its traffic.
+    pub is_targeted: bool,
     /// Whether clients get their agents before the boot, so that all runs share their first work.
     pub boots_clients: bool,
     /// Whether machines report each reply that leaves before a change is durable.

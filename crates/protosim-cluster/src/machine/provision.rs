@@ -39,6 +39,7 @@ pub(super) fn config(cluster: &Config, node: NodeIndex, own: &MachineConfig) -> 
         config.name = container.hostname_after(0);
         config.image = Some(container.image.clone());
         config.hosts.extend(container.hosts.clone());
+        config.tcp_keepalive = container.tcp_keepalive;
         config.forwards.push(EMBEDDED_DNS);
     } else {
         // With `[faults.dns]`, other machines must be looked up, so that DNS faults have an effect.

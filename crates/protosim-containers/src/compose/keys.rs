@@ -33,6 +33,13 @@ const REFUSED: &str = "cgroup credential_spec device_cgroup_rules devices extern
 const HARMLESS_SYSCTLS: &str = "net.core.somaxconn net.ipv4.ip_unprivileged_port_start \
     net.ipv4.tcp_max_syn_backlog vm.max_map_count vm.overcommit_memory";
 
+/// The kernel parameters that are simulated.
+pub(super) const KEEPALIVE_SYSCTLS: [&str; 3] = [
+    "net.ipv4.tcp_keepalive_time",
+    "net.ipv4.tcp_keepalive_intvl",
+    "net.ipv4.tcp_keepalive_probes",
+];
+
 fn is_listed(list: &str, key: &str) -> bool {
     list.split(' ').any(|other| other == key)
 }
@@ -87,6 +94,9 @@ pub(super) fn check_service(service: &Node) -> Result<Vec<String>> {
         }
     }
     for (name, value) in service.table("sysctls")? {
+        if KEEPALIVE_SYSCTLS.contains(&name.as_str()) {
+            continue;
+        }
         if !is_listed(HARMLESS_SYSCTLS, name) {
             return Err(not_simulated(value, &format!("`{name}`"), "remove it"));
         }

@@ -54,6 +54,8 @@ pub struct Service {
     pub networks: BTreeMap<String, Membership>,
     /// Further entries of `/etc/hosts`: an address or `host-gateway`, by name.
     pub hosts: BTreeMap<String, String>,
+    /// The sysctls `tcp_keepalive_time`, `_intvl` and `_probes`.
+    pub tcp_keepalive: [Option<u32>; 3],
     /// Its exposed and published ports.
     pub ports: BTreeSet<Port>,
     /// Its volumes, secrets and configs, by their absolute paths in the container.

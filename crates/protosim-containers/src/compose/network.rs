@@ -4,6 +4,7 @@
 //! container a machine with an address of its own choice, so fixed addresses and modes such as
 //! `host` are refused.
 
+use std::num::NonZeroU16;
 use std::ops::RangeInclusive;
 
 use super::model::{Membership, Port, Service};
@@ -54,6 +55,11 @@ pub(super) fn read(node: &Node, document: &Node, service: &mut Service) -> Resul
 
     for (name, address) in node.table("extra_hosts")? {
         service.hosts.insert(name.clone(), address.items().first().unwrap_or(address).string()?);
+    }
+    for (name, value) in keys::KEEPALIVE_SYSCTLS.into_iter().zip(&mut service.tcp_keepalive) {
+        if let Some(sysctl) = node.table("sysctls")?.get(name) {
+            *value = Some(sysctl.number::<NonZeroU16>()?.get().into());
+        }
     }
     for item in node.list("ports").iter().chain(node.list("expose")) {
         let text =

@@ -98,6 +98,15 @@ const FILES: &[(&str, Generator)] = &[
     ("/proc/sys/kernel/version", |_| format!("{VERSION}\n")),
     ("/proc/sys/net/core/somaxconn", |_| "4096\n".into()),
     ("/proc/sys/net/ipv4/ip_local_port_range", |_| "32768\t60999\n".into()),
+    ("/proc/sys/net/ipv4/tcp_keepalive_intvl", |kernel| {
+        format!("{}\n", kernel.config.tcp_keepalive[1].unwrap_or(75))
+    }),
+    ("/proc/sys/net/ipv4/tcp_keepalive_probes", |kernel| {
+        format!("{}\n", kernel.config.tcp_keepalive[2].unwrap_or(9))
+    }),
+    ("/proc/sys/net/ipv4/tcp_keepalive_time", |kernel| {
+        format!("{}\n", kernel.config.tcp_keepalive[0].unwrap_or(7200))
+    }),
     ("/proc/sys/vm/max_map_count", |_| "1048576\n".into()),
     ("/proc/sys/vm/overcommit_memory", |_| "1\n".into()),
     ("/proc/sys/vm/swappiness", |_| "60\n".into()),

@@ -172,6 +172,15 @@ impl Options {
         self.get(setting) != 0
     }
 
+    /// Applies the machine's sysctls to a new socket.
+    pub(super) fn set_keepalive(&mut self, sysctls: [Option<u32>; 3]) {
+        for (setting, value) in [TCP_KEEPIDLE, TCP_KEEPINTVL, TCP_KEEPCNT].iter().zip(sysctls) {
+            if let Some(value) = value {
+                self.chosen.insert((setting.level, setting.name), value);
+            }
+        }
+    }
+
     fn set(&mut self, setting: Setting, bytes: &[u8]) -> Result<(), Errno> {
         let value = match bytes {
             [_, _, _, _, ..] => bytes.u32_at(0),

@@ -73,7 +73,6 @@ struct SuiteTable {
 #[derive(PartialEq)]
 struct Settings {
     races: Option<RaceSettings>,
-    is_targeted: bool,
 }
 
 impl WorkloadTable for SuiteTable {
@@ -108,9 +107,10 @@ impl WorkloadTable for SuiteTable {
         let within = duration(self.within.as_ref(), DEFAULT_WITHIN)?;
         builder.load.drain_timeout = builder.load.drain_timeout.max(Some(within));
         builder.load.is_self_paced = true;
+        builder.load.is_targeted = self.is_targeted();
         let client = builder.machines.last().expect("a suite has a client");
         builder.load.boots_clients = self.needs_plugin(&client.commands[COMMAND]);
-        Ok(Box::new(Settings { races, is_targeted: self.is_targeted() }))
+        Ok(Box::new(Settings { races }))
     }
 }
 
@@ -211,7 +211,7 @@ impl WorkloadSettings for Settings {
         cluster.workloads.push(Arc::new(Suite {
             config: Arc::clone(&cluster.config),
             launches: Vec::new(),
-            targeting: self.is_targeted.then(Targeting::default),
+            targeting: cluster.config.load.is_targeted.then(Targeting::default),
         }));
     }
 }
