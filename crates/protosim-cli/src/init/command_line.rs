@@ -1,8 +1,8 @@
 //! Turns the commands with which a team runs its tests into a draft of `protosim.toml`.
 //!
-//! `docker compose up` chooses the services. The suite is the last `run` or `exec`, or the service of
-//! `--exit-code-from`, or else the commands that follow on the host. Any command that might matter
-//! and is left out gets a note.
+//! `docker compose up` chooses the services. The suite is the last `run` or `exec` that names tests,
+//! or the service of `--exit-code-from`, or else the commands that follow on the host.
+//! Any command that might matter and is left out gets a note.
 
 use std::path::Path;
 
@@ -27,6 +27,15 @@ const USED_VALUES: &str = "-e --entrypoint --env --env-file --exit-code-from -f 
 
 /// Commands that only print, wait or tidy up.
 const INCIDENTAL: &str = ": [ [[ echo exit printf rm set sleep test trap true wait";
+
+/// Commands that may name the results of tests, but never run any.
+const FILE_TOOLS: &str = "cat chmod chown codecov cp curl grep ls mkdir mv sed tail tar zip";
+
+const TEST_WORDS: &str = "e2e jest mocha phpunit pytest rspec spec test tests tox unittest vitest";
+
+fn names_tests(text: &str) -> bool {
+    text.split(|letter: char| !letter.is_alphanumeric()).any(|word| is_listed(TEST_WORDS, word))
+}
 
 fn is_listed(list: &str, word: &str) -> bool {
     list.split(' ').any(|other| other == word)
@@ -136,7 +145,8 @@ impl<'a> Reader<'a> {
         for file in files {
             push_new(&mut draft.files, file);
         }
-        draft.variables.remove("COMPOSE_FILE");
+        // An empty value is mostly one of the user's variables, which Compose files see anyway.
+        draft.variables.retain(|name, value| name != "COMPOSE_FILE" && !value.is_empty());
         Ok(())
     }
 
@@ -204,9 +214,20 @@ impl<'a> Reader<'a> {
     }
 
     fn finish(mut self) -> Draft {
+        // A linter or a coverage report may follow the tests.
+        let has_tests = |(_, suite): &(_, Suite)| {
+            suite.command.is_none()
+                || suite.entrypoint.iter().chain(&suite.command).any(|text| names_tests(text))
+        };
+        if let Some(last) = self.in_containers.iter().rposition(has_tests) {
+            for (command, _) in self.in_containers.drain(last + 1..) {
+                leave_out(command);
+            }
+        }
         // A command in a container may only prepare a database for tests on the host.
-        let is_test =
-            |command: &&Command| ["test", "spec"].iter().any(|word| command.text.contains(word));
+        let is_test = |command: &&Command| {
+            !is_listed(FILE_TOOLS, &command.words[0]) && names_tests(&command.text)
+        };
         if !self.on_host.iter().any(is_test)
             && let Some((_, mut suite)) = self.in_containers.pop()
         {

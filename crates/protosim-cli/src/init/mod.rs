@@ -34,9 +34,6 @@ use crate::options::CONFIG_FILE;
 
 const SUITE_TABLE: &str = "[workload.suite]";
 
-/// A shorter value may be in the file by chance.
-const SECRET_BYTES_MIN: usize = 8;
-
 #[derive(Debug, clap::Args)]
 pub(crate) struct InitArgs {
     /// A sample to start from. In an empty directory, the default is `store`.
@@ -70,22 +67,7 @@ pub(crate) fn run(args: &InitArgs) -> Result<ExitCode, CliError> {
     let trial = prove(&mut draft);
     write(CONFIG_FILE, &draft.to_string())?;
     print(&format!("wrote {CONFIG_FILE}:\n\n{draft}\n"))?;
-    warn_of_secrets(&draft);
     trial?.report()
-}
-
-/// A script may have copied a variable of the user into the file, which is meant to be committed.
-fn warn_of_secrets(draft: &Draft) {
-    let text = draft.to_string();
-    for (name, value) in protosim_config::compose::variables() {
-        let is_secret =
-            ["KEY", "PASSWORD", "SECRET", "TOKEN"].iter().any(|word| name.contains(word));
-        if is_secret && value.len() >= SECRET_BYTES_MIN && text.contains(&value) {
-            print_diagnostic(&format!(
-                "warning: {CONFIG_FILE} has the value of your variable {name}"
-            ));
-        }
-    }
 }
 
 /// Tries a file that the user may have corrected, and leaves it as it is.

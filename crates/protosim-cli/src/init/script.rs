@@ -12,9 +12,13 @@ use protosim_config::compose::variables;
 use protosim_containers::compose::{Variables, expand};
 use protosim_diagnostic::Diagnostic;
 use protosim_engine::command::argument;
+use protosim_harness::cli::print_diagnostic;
 
 /// Scripts may call each other in a cycle.
 const DEPTH_MAX: u32 = 5;
+
+/// Stands for the output of a command.
+const UNKNOWN: &str = "$(...)";
 
 const BLOCK_STARTS: [&str; 6] = ["if", "for", "while", "until", "case", "{"];
 const BLOCK_ENDS: [&str; 4] = ["fi", "done", "esac", "}"];
@@ -66,7 +70,9 @@ impl Command {
 
     fn recipe(&self) -> Result<Option<String>> {
         let mut make = process::Command::new("make");
-        make.args(["--dry-run", "--silent"]).args(&self.words[1..]).envs(&self.environment);
+        // Even a dry run executes the lines with `$(MAKE)`, unless its shell does nothing.
+        make.args(["--dry-run", "--silent"]).args(&self.words[1..]).arg("SHELL=/bin/true");
+        make.env_clear().envs(inherited()).envs(&self.environment);
         let output = make.current_dir(Path::new(".").join(&self.directory)).output();
         let output = output.map_err(|error| Diagnostic::new(error).within("make"))?;
         if !output.status.success() {
@@ -82,7 +88,44 @@ impl Command {
 /// The commands in the words after `--`. A single word is a line for a shell.
 pub(super) fn commands(words: &[String]) -> Result<Vec<Command>> {
     let line = if let [line] = words { line.clone() } else { join(words) };
-    Shell { variables: variables(), ..Shell::default() }.read(&line)
+    Shell { variables: inherited(), ..Shell::default() }.read(&line)
+}
+
+/// The only variables of the user that a script sees. Any other may be a secret, and its value would
+/// end up in a file that is meant to be committed.
+fn inherited() -> Variables {
+    let mut all = variables();
+    all.retain(|name, _| ["HOME", "PATH", "PWD"].contains(&name.as_str()));
+    all
+}
+
+fn note_if_compose(skipped: &str) {
+    if mentions_compose(skipped) {
+        print_diagnostic(&format!("note: leaving out the conditional `{skipped}`"));
+    }
+}
+
+/// Replaces each `$(COMMAND)` outside of single quotes by [`UNKNOWN`], which is one word.
+fn without_substitutions(text: &str) -> String {
+    let mut result = String::new();
+    let mut depth = 0;
+    let mut is_quoted = false;
+    for letter in text.chars() {
+        match (depth, letter) {
+            (0, '(') if !is_quoted && result.ends_with('$') => {
+                result += &UNKNOWN[1..];
+                depth = 1;
+            }
+            (0, _) => {
+                is_quoted ^= letter == '\'';
+                result.push(letter);
+            }
+            (_, '(') => depth += 1,
+            (_, ')') => depth -= 1,
+            _ => {}
+        }
+    }
+    result
 }
 
 pub(super) fn join(words: &[String]) -> String {
@@ -101,9 +144,9 @@ pub(super) fn package_script(directory: &Path, name: &str) -> Option<String> {
 
 #[derive(Clone, Default)]
 struct Shell {
-    /// All variables, including the user's own.
+    /// All variables, whether exported or not.
     variables: Variables,
-    /// Those that the script has exported. Only these may be written to a file.
+    /// Those that the script has exported.
     exported: Variables,
     directory: PathBuf,
     /// The value of `$@`.
@@ -120,11 +163,12 @@ impl Shell {
             let first =
                 words.find(|word| !["then", "do", "else"].contains(word)).unwrap_or_default();
             if BLOCK_STARTS.contains(&first) || text.ends_with('{') || text.contains("() {") {
+                note_if_compose(&text);
                 open_blocks += 1;
             } else if BLOCK_ENDS.contains(&first) {
                 open_blocks = open_blocks.saturating_sub(1);
             } else if open_blocks > 0 || text.starts_with('|') {
-                tracing::debug!(text, "skipping a conditional command, or the rest of a pipeline");
+                note_if_compose(&text);
             } else if let Some(inner) = text.strip_prefix('(') {
                 commands.extend(self.clone().read(inner.strip_suffix(')').unwrap_or(inner))?);
             } else if let Some(command) = self.command(&text) {
@@ -138,20 +182,30 @@ impl Shell {
     fn command(&mut self, text: &str) -> Option<Command> {
         let arguments = join(&self.arguments);
         let text = text.replace("\"$@\"", &arguments).replace("$@", &arguments);
-        let mut words = shlex::split(&self.substitute(&text))?;
+        let mut words = shlex::split(&self.substitute(&without_substitutions(&text)))?;
         let is_redirection =
             |word: &String| word.trim_start_matches(['1', '2', '&']).starts_with('>');
         words.truncate(words.iter().position(is_redirection).unwrap_or(words.len()));
+
+        for name in variables().keys().filter(|name| !self.variables.contains_key(*name)) {
+            if text
+                .split(|letter: char| !letter.is_alphanumeric() && letter != '_')
+                .any(|word| word == name)
+                && (text.contains('$') || text.starts_with("export "))
+            {
+                print_diagnostic(&format!("note: not copying your value of {name} into the file"));
+            }
+        }
 
         let mut assigned = Variables::new();
         let is_export = words.first()? == "export";
         while let Some(word) = words.first() {
             if let Some((name, value)) = word.split_once('=') {
-                // The output of a command is unknown.
-                if value.contains("$(") || value.contains('`') {
-                    return None;
+                if value.contains(UNKNOWN) || value.contains('`') {
+                    print_diagnostic(&format!("note: leaving out the computed variable {name}"));
+                } else {
+                    assigned.insert(name.to_owned(), value.to_owned());
                 }
-                assigned.insert(name.to_owned(), value.to_owned());
             } else if is_export {
                 assigned
                     .extend(self.variables.get(word).map(|value| (word.clone(), value.clone())));

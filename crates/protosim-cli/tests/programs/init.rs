@@ -93,3 +93,21 @@ fn existing_project_gets_no_sample() {
     init(&project, "").has(exit::BAD_INPUT, &["ci/compose.1.yml, ci/compose.2.yml"]);
     assert_eq!(project.shell("ls").text, "ci\nmain.c\n");
 }
+
+#[test]
+#[ignore = "needs Make"]
+fn recipe_is_not_executed_and_sees_no_secret() {
+    let project = Project::empty("make");
+    project.write("compose.yaml", "services: {api: {image: 'oci:missing'}}");
+    let lines = [
+        "test:",
+        "\ttouch ran; $(MAKE) inner",
+        "inner:",
+        "\tUID=$$(id -u) docker compose run -e A=$(TOKEN) -e B=$$TOKEN api pytest",
+        "\tdocker compose run api flake8; cp test-results.xml out",
+    ];
+    project.write("Makefile", lines.join("\n"));
+    let output = project.shell("TOKEN=hunter2 $PROTOSIM init -- make test");
+    output.has(exit::BAD_INPUT, &["command = \"pytest\"", "your value of TOKEN"]).lacks("hunter2");
+    assert!(!project.directory.join("ran").exists());
+}
