@@ -26,6 +26,15 @@ fn stale_pid_file_causes_a_crash_loop() {
     output.has(exit::NO_PROGRESS, &["becomes-ready", "1 is running"]);
 }
 
+/// It must run for longer than `recovery` to show that.
+#[test]
+fn one_failed_start_is_no_crash_loop() {
+    let services = "
+  app: {<<: *sh, command: ['if mkdir /tried; then exit 1; fi; sleep 999'], restart: always}";
+    let project = Project::compose(services, "recovery = '3s'");
+    project.run_steps(&fault("deploy", "app", 1, 11), "").exits(exit::OK);
+}
+
 #[test]
 fn deploy_keeps_only_the_mounts() {
     let services = "

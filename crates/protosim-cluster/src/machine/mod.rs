@@ -28,5 +28,5 @@ pub(crate) use self::event::KINDS as EVENT_KINDS;
 pub use self::event::{Event, UNSYNCED, Violation, WORK_ARRIVED};
 pub(crate) use self::node::RunContext;
 pub use self::node::{Blueprint, Execution, Message, Node, NodeCommand};
-pub(crate) use self::supervisor::exit_text;
+pub(crate) use self::supervisor::{CRASH_LOOP, exit_text};
 pub use self::supervisor::{Exited, FACT, Goal, Purpose, StatusReport, Supervisor};

@@ -13,7 +13,7 @@
 
 use std::sync::Arc;
 
-use protosim_engine::engine::{NodeIndex, NodeSet, RateChange, Time};
+use protosim_engine::engine::{NodeIndex, NodeSet, RateChange, Span, Time};
 use protosim_engine::faults::{Fault, Gate};
 use protosim_engine::model::HistoryVerdict;
 use protosim_engine::run::{Ended, Finding, Monitor as _, Notice};
@@ -23,7 +23,7 @@ use super::wait::{Wait, has_corrupt_file, unfinished_clients};
 use super::{boot, caveats};
 use crate::cluster::Cluster;
 use crate::config::{Config, FaultMix};
-use crate::machine::{Goal, Node, NodeCommand};
+use crate::machine::{CRASH_LOOP, Goal, Node, NodeCommand};
 use crate::workload::{Coordinator, Due};
 
 /// How many steps the checker may take for each key while the run goes on.
@@ -293,7 +293,7 @@ impl Phases {
                 self.due = Some(run.world.now());
             }
         }
-        self.phase = Phase::CheckHealth(Wait::at_most(run, config.recovery_timeout()));
+        self.phase = Phase::CheckHealth(Wait::at_most(run, health_timeout(config)));
         Ok(())
     }
 
@@ -307,7 +307,7 @@ impl Phases {
         let is_late =
             |node: &NodeIndex| run.world.view().latest(*node).supervisor().is_in_final_check();
         let when =
-            format!("{} after the faults and the workload have ended", config.recovery_timeout());
+            format!("{} after the faults and the workload have ended", health_timeout(config));
         let missing =
             run.world.nodes().find(is_late).map(|node| boot::not_ready(run.world, node, &when));
         self.due = wait.poll(run, missing).map_err(|finding| fail(run, *finding))?;
@@ -340,6 +340,11 @@ impl Phases {
         self.due = Some(run.world.now());
         Ok(())
     }
+}
+
+/// A container that has just recovered needs more time to show that it keeps running.
+fn health_timeout(config: &Config) -> Span {
+    config.recovery_timeout().plus(CRASH_LOOP)
 }
 
 fn fail(run: &mut Run<'_>, finding: Finding) -> Ended {

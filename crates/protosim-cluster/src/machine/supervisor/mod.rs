@@ -41,7 +41,7 @@ use crate::oracle::Facts;
 const AFTER_KILL: Span = Span::from_ms(1);
 
 /// A service that exits within this time after its start is in a crash loop.
-const CRASH_LOOP: Span = Span::from_secs(10);
+pub(crate) const CRASH_LOOP: Span = Span::from_secs(10);
 
 /// The longest backoff of a service in a crash loop, as in Docker.
 const MAX_RESTART_DELAY: Span = Span::from_secs(60);
