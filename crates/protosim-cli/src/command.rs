@@ -92,6 +92,9 @@ fn process_arguments() -> Vec<OsString> {
 }
 
 fn protosim(words: Vec<OsString>) -> Result<ExitCode, CliError> {
+    if let Some(exit_code) = crate::docker::helper(&words) {
+        return Ok(exit_code?.into());
+    }
     crate::environment::start_log()?;
 
     // Maelstrom's options may come in any order with ours, so clap cannot parse the line as it is.

@@ -13,6 +13,7 @@ mod check;
 mod command;
 mod coverage;
 mod crash;
+mod docker;
 mod environment;
 mod init;
 mod options;

@@ -14,6 +14,7 @@ use protosim_engine::engine::Span;
 use protosim_harness::cli::{Frontend, Subcommand, arguments};
 
 use crate::coverage::CoverageArgs;
+use crate::docker::DockerArgs;
 use crate::recorded::ImageArgs;
 use crate::test_command::TestArgs;
 
@@ -52,6 +53,7 @@ enum Group {
     Execution,
     Coverage,
     Capture,
+    Docker,
 }
 
 impl Group {
@@ -89,6 +91,9 @@ impl Group {
         }
         if subcommand == Subcommand::Run {
             groups.push(Self::Capture);
+            if source == ClusterSource::ConfigFile {
+                groups.push(Self::Docker);
+            }
         }
         groups
     }
@@ -110,6 +115,7 @@ pub(crate) fn definition(subcommand: Subcommand, source: ClusterSource) -> Comma
             Group::Focus => FocusArgs::augment_args(command),
             Group::Execution => ExecutionArgs::augment_args(command),
             Group::Coverage => CoverageArgs::augment_args(command),
+            Group::Docker => DockerArgs::augment_args(command),
             Group::Capture => Capture::augment_args(command),
         };
     }
@@ -126,6 +132,7 @@ pub(crate) struct Options {
     pub(crate) focus: FocusArgs,
     pub(crate) execution: ExecutionArgs,
     pub(crate) coverage: CoverageArgs,
+    pub(crate) real: DockerArgs,
     pub(crate) capture: Option<Capture>,
 }
 
@@ -146,6 +153,7 @@ impl Options {
                 Group::Focus => options.focus = arguments(matches),
                 Group::Execution => options.execution = arguments(matches),
                 Group::Coverage => options.coverage = arguments(matches),
+                Group::Docker => options.real = arguments(matches),
                 Group::Capture => options.capture = Some(arguments(matches)),
             }
         }

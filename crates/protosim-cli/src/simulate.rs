@@ -85,6 +85,12 @@ pub(crate) fn simulate(
     }
 
     let mut system = into_system(Arc::clone(&cluster), options.to_repeat());
+    if options.real.docker {
+        return Ok(
+            crate::docker::confirm(options.real.attempts, matches, &cluster, &system)?.into()
+        );
+    }
+    crate::docker::advertise(&cluster, &mut system);
     if !is_cold {
         system.cross_check_options.push("--cross-check");
     }

@@ -9,10 +9,11 @@ use std::io::{self, Write as _};
 use std::sync::Arc;
 
 use protosim_diagnostic::Diagnostic;
-use protosim_engine::engine::{NodeIndex, Span, Time};
+use protosim_engine::engine::{self, Dropped, NodeIndex, NodeSet, Span, Time};
+use protosim_engine::faults::{Fault, FaultId};
 use protosim_kernel::{Packet, TracedCall};
 
-use crate::machine::Machine;
+use crate::machine::{Event, Machine, Message};
 use crate::simulation::{Simulation, World};
 
 /// Records a boot and the run that follows it, without changing them.
@@ -43,6 +44,24 @@ pub trait Tap: Debug + Send {
 
     /// A fault begins.
     fn fault(&mut self, now: Time, description: &str) {}
+
+    /// The same as a value, with the nodes that it has hit. It has an `id` if it lasts.
+    fn fault_begins(&mut self, now: Time, fault: &Fault, nodes: NodeSet, id: Option<FaultId>) {}
+
+    /// The fault with this `id` has ended. Without an `id`, all have.
+    fn faults_end(&mut self, now: Time, id: Option<FaultId>) {}
+
+    /// A packet has arrived, unless it was `dropped`.
+    fn packet_ends(
+        &mut self,
+        now: Time,
+        packet: &engine::Packet<Message>,
+        dropped: Option<Dropped>,
+    ) {
+    }
+
+    /// A machine has reported an event.
+    fn event(&mut self, now: Time, node: NodeIndex, event: &Event) {}
 
     /// A machine loses power.
     fn lose_power(&mut self, machine: &str) {}

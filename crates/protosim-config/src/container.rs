@@ -81,6 +81,8 @@ impl Definition {
         let exposed = exposed.map(|target| Port { target, published: None, is_udp: false });
         let stop_signal = service.stop_signal.as_ref().or(image.settings.stop_signal.as_ref());
         let settings = Container {
+            service: service.clone(),
+            unpacked: Arc::clone(&image),
             image: root(&image),
             is_read_only: service.is_read_only,
             name: String::new(),

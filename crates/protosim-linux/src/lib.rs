@@ -38,6 +38,8 @@ mod native;
 #[cfg(not(native))]
 #[path = "unsupported.rs"]
 mod native;
+#[cfg(native)]
+pub mod packet_socket;
 mod pattern;
 mod view;
 

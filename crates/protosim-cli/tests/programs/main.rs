@@ -18,6 +18,7 @@ mod databases;
 mod debugger;
 mod disk_faults;
 mod dns;
+mod docker;
 mod effects;
 mod environment;
 mod fault_mix;

@@ -5,8 +5,10 @@
 
 use std::collections::BTreeSet;
 use std::net::Ipv4Addr;
+use std::sync::Arc;
 
-use protosim_containers::compose::{Port, Resolver, Restart};
+use protosim_containers::compose::{Port, Resolver, Restart, Service};
+use protosim_containers::image::Image;
 use protosim_engine::engine::process::identity_of_text;
 use protosim_engine::engine::{NodeSet, Span};
 use protosim_kernel::{Signal, Source};
@@ -15,6 +17,10 @@ use protosim_kernel::{Signal, Source};
 #[derive(Clone, Debug)]
 #[expect(clippy::struct_excessive_bools, reason = "independent keys of a file")]
 pub struct Container {
+    /// Its service, from which a real container can be made.
+    pub service: Service,
+    /// The identity and the settings of its image.
+    pub unpacked: Arc<Image>,
     /// The root directory of the unpacked image.
     pub image: Source,
     /// Whether programs can write only to volumes.

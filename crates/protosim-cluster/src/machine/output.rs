@@ -121,6 +121,16 @@ struct Fatal {
     written: u64,
 }
 
+/// Why a program has exited after these lines, as its signature would say it.
+#[must_use]
+pub fn cause_of_exit(lines: &[String]) -> String {
+    let mut tail = Tail::default();
+    for line in lines {
+        tail.push(0, line);
+    }
+    tail.cause().unwrap_or_default()
+}
+
 impl Tail {
     /// Takes a line that was written at `now`, in nanoseconds.
     pub(super) fn push(&mut self, now: u64, whole: &str) {

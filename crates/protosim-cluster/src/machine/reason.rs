@@ -39,7 +39,7 @@ const AFTER_STATUS: [&str; 13] = [
 ];
 
 /// How runtimes describe a broken connection, in lower case and without spaces.
-const NETWORK_ERRORS: [&str; 19] = [
+const NETWORK_ERRORS: [&str; 20] = [
     "brokenpipe",
     "connectionaborted",
     "connectionclosed",
@@ -55,6 +55,7 @@ const NETWORK_ERRORS: [&str; 19] = [
     "nameresolution",
     "noroutetohost",
     "readtimeout",
+    "servicenotknown",
     "sockethangup",
     "timeouterror:timedout",
     "isunreachable",

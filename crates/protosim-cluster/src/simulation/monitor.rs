@@ -251,6 +251,9 @@ impl Monitor {
             recorder.faults_end(now, id);
         }
         self.track(|tracker| tracker.faults_end(now, id));
+        if let Some(tap) = &mut self.tap {
+            tap.faults_end(now, id);
+        }
         self.run_context.zone.borrow_mut().faults_end(id);
     }
 
@@ -376,6 +379,7 @@ impl run::Monitor<Programs> for Monitor {
             Terminate, Upgrade,
         };
         if let Some(tap) = &mut self.tap {
+            tap.fault_begins(now, fault, nodes, id);
             tap.fault(now, &format::fault(fault, nodes, self.cluster.config.names));
         }
         for recorder in &mut self.record.recorders {
@@ -420,6 +424,9 @@ impl Observer<Node> for Monitor {
 
     fn packet_dropped(&mut self, now: Time, packet: &Packet<Message>, reason: Dropped) {
         self.track(|tracker| tracker.packet_dropped(now, packet, reason));
+        if let Some(tap) = &mut self.tap {
+            tap.packet_ends(now, packet, Some(reason));
+        }
     }
 
     fn packet_late(&mut self, now: Time, packet: &Packet<Message>, _: Time) {
@@ -432,6 +439,9 @@ impl Observer<Node> for Monitor {
 
     fn packet_delivered(&mut self, now: Time, packet: &Packet<Message>) {
         self.track(|tracker| tracker.packet_delivered(now, packet));
+        if let Some(tap) = &mut self.tap {
+            tap.packet_ends(now, packet, None);
+        }
         let from = packet.name.from;
         if self.is_server(from)
             && !packet.message.packet.data().is_empty()
@@ -465,6 +475,9 @@ impl Observer<Node> for Monitor {
         if !(self.is_executing && matches!(event, Event::Started(_))) {
             for recorder in &mut self.record.recorders {
                 recorder.event(now, node, event);
+            }
+            if let Some(tap) = &mut self.tap {
+                tap.event(now, node, event);
             }
         }
         match event {

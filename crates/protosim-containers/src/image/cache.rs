@@ -75,10 +75,12 @@ impl Cache {
     pub(super) fn load(&self, id: &Digest) -> Result<Image> {
         let directory = self.entry("images", id);
         crate::cache::mark_used(&directory);
+        let config = Config::parse(&fs::read(directory.join(CONFIG))?)?;
         Ok(Image {
+            layers: config.rootfs.diff_ids.iter().map(Digest::to_string).collect(),
             id: id.to_string(),
             root: directory.join(ROOT).display().to_string(),
-            settings: Config::parse(&fs::read(directory.join(CONFIG))?)?.config.unwrap_or_default(),
+            settings: config.config.unwrap_or_default(),
             attributes: crate::parse_json(&fs::read(directory.join(ATTRIBUTES))?)?,
         })
     }

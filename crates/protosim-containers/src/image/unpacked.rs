@@ -19,6 +19,8 @@ const LINKS_MAX: usize = 40;
 pub struct Image {
     /// The digest of its configuration, which covers all layers.
     pub id: String,
+    /// The digests of its uncompressed layers.
+    pub layers: Vec<String>,
     /// The absolute path of the directory with its files.
     pub root: String,
     /// How to run it.

@@ -57,6 +57,8 @@ use self::options::{ADVANCED, SearchArgs, find_scenario};
 pub use self::output::{Output, print, print_diagnostic};
 use self::overrides::{OverrideArgs, ProfileName};
 pub use self::parse::parse;
+pub use self::replay::stored_run;
+pub use self::run::DIVERGED;
 pub use self::seeds::parse_duration;
 
 /// How an executable presents the shared subcommands.

@@ -20,7 +20,7 @@ use crate::report::json::ReplayFields;
 use crate::report::summary::Unmet;
 use crate::report::text::row;
 use crate::scenario::file;
-use crate::search::artefacts::{ENVIRONMENT, EVENTS, PROGRAM, SCENARIO, SHRUNK};
+use crate::search::artefacts::{ENVIRONMENT, EVENTS, PROGRAM, SCENARIO, SHRUNK, stored_signature};
 use crate::search::recording::{Divergence, Recorder, Recording};
 use crate::search::regressions;
 use crate::search::report::Launcher as _;
@@ -90,6 +90,16 @@ impl ScenarioFile {
         let changes = environment::changes(system, &self.path.with_file_name(ENVIRONMENT));
         Replay { file: self, system, verdict: outcome.verdict.clone(), unmet, comparison, changes }
     }
+}
+
+/// The scenario that `replay PATH` runs, and the signature under which its failure was stored.
+///
+/// # Errors
+///
+/// If there is none, or it is invalid.
+pub fn stored_run(system: &System, path: &Path) -> Result<(Scenario, Option<u64>), CliError> {
+    let ScenarioFile { path, scenario, .. } = ScenarioFile::open(system, path, None, false)?;
+    Ok((scenario, stored_signature(&path)))
 }
 
 /// Refuses a failure that was found on another CPU architecture. A pass would say nothing about it.

@@ -32,7 +32,7 @@ use crate::search::regressions::{SKIPPED_HINT, skipped_steps};
 use crate::search::report::{Launcher as _, Report};
 
 /// The exit code when a replay differs from its recording.
-const DIVERGED: u8 = 30;
+pub const DIVERGED: u8 = 30;
 
 /// The exit code that makes `git bisect run` skip a commit.
 const BISECT_SKIP: u8 = 125;

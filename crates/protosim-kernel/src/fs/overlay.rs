@@ -43,6 +43,9 @@ impl Vfs<'_> {
         let mut permissions = Permissions { owner: Owner::default(), mode };
         if let Metadata::Host = source.metadata {
             permissions = self.platform.host_permissions(&source.path)?;
+            if let HostFile::Forbidden { .. } = file {
+                self.kernel.unsupported("bound files that your own user cannot read".into());
+            }
         }
         let modified = host::modified(self.platform, &source.path);
         let ino = self.tree().create(parent, name, kind, permissions.mode, modified);

@@ -199,11 +199,16 @@ fn visible_file(path: &Path, metadata: &Metadata, options: &Options) -> Option<H
     let permissions = mode & if is_owner { 0o700 } else { 0o007 };
     let is_readable = permissions & 0o444 != 0;
     let is_executable = permissions & 0o111 != 0;
+    // A private file may belong to another user, such as the key of a database in a bind mount.
+    let is_denied = || {
+        mode & 0o004 == 0
+            && File::open(path).is_err_and(|error| error.kind() == io::ErrorKind::PermissionDenied)
+    };
     match (metadata.is_dir(), metadata.is_file()) {
         // Devices, sockets and pipes would lead out of the simulation.
         (false, false) => None,
         (true, _) if is_executable => Some(HostFile::Directory),
-        (_, true) if is_readable => {
+        (_, true) if is_readable && !is_denied() => {
             let modified = seconds_since_1970(metadata).unwrap_or(0);
             Some(HostFile::Regular { size: metadata.len(), is_executable, modified })
         }

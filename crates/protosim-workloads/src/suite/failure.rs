@@ -14,10 +14,7 @@ const LINES: usize = 10;
 pub(super) fn violation(test: &Test, all: &[Test]) -> Option<Event> {
     let Test { name, status: TestStatus::Failed(text) } = test else { return None };
     let mut lines: Vec<_> = text.lines().filter(|line| !line.trim().is_empty()).collect();
-    let place = match error(&lines) {
-        Some(error) if !error.is_empty() => format!("`{name}`: {error}"),
-        Some(_) | None => format!("`{name}`"),
-    };
+    let place = place(name, text);
 
     if lines.len() > 2 * LINES {
         lines.splice(LINES..lines.len() - LINES, ["..."]);
@@ -33,6 +30,15 @@ pub(super) fn violation(test: &Test, all: &[Test]) -> Option<Event> {
         message += &format!("\n\nTests: {failed} failed, {passed} passed, {skipped} skipped.");
     }
     Some(Event::violated(FindingKind::Safety, "test", place, message))
+}
+
+/// The name of a failed test with the error in its output.
+pub(super) fn place(name: &str, output: &str) -> String {
+    let lines: Vec<_> = output.lines().filter(|line| !line.trim().is_empty()).collect();
+    match error(&lines) {
+        Some(error) if !error.is_empty() => format!("`{name}`: {error}"),
+        Some(_) | None => format!("`{name}`"),
+    }
 }
 
 /// The error in the output of a test, without what differs from run to run.

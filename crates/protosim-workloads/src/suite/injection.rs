@@ -12,16 +12,14 @@ use protosim_cluster::config::Config;
 use protosim_cluster::machine::{Node, NodeCommand};
 use protosim_cluster::scenario::Programs;
 use protosim_engine::engine::{NodeIndex, Span, Time};
-use protosim_engine::faults::{Fault, FaultId, Selector, TriggerContext};
+use protosim_engine::faults::{Fault, FaultId, TriggerContext};
 use protosim_engine::run::{Driver, Monitor as _, Notice};
 
 use super::client::{Respond, SuiteRunner};
+use super::fault_request::FaultRequest;
 
 /// How often a request in progress is polled.
 const INTERVAL: Span = Span::from_ms(5);
-
-const USAGE: &str = "expected /heal, /partition/NAME/NAME or /FAULT/NAME, where FAULT is kill, \
-    terminate, deploy, power-loss, pause, outage or isolate. `?for=2s` ends a fault by itself";
 
 /// What must hold before the suite gets its response.
 #[derive(Clone, Copy, Debug)]
@@ -122,26 +120,12 @@ impl Injector {
         request: &str,
     ) -> Result<Awaited, String> {
         let now = run.world.now();
-        let (path, end) = match request.split_once("?for=") {
-            Some((path, span)) => (path, now.plus(span.parse().map_err(|_| USAGE)?)),
-            None => (request, Time::MAX),
+        let FaultRequest::Inject { faults, length } = FaultRequest::parse(config, request)? else {
+            self.end(run, Time::MAX);
+            return Ok(Awaited::Recovered);
         };
-        let words: Vec<_> = path.split('/').filter(|word| !word.is_empty()).collect();
-        let faults: Vec<_> = match *words {
-            ["heal"] => {
-                self.end(run, Time::MAX);
-                return Ok(Awaited::Recovered);
-            }
-            ["partition", one, other] => {
-                vec![Fault::Partition { sides: vec![select(config, one)?, select(config, other)?] }]
-            }
-            [kind, name] => select(config, name)?
-                .into_iter()
-                .map(|node| fault(kind, node))
-                .collect::<Option<_>>()
-                .ok_or(USAGE)?,
-            _ => return Err(USAGE.to_owned()),
-        };
+        let end = length.map_or(Time::MAX, |length| now.plus(length));
+        let is_stop = matches!(faults[0], Fault::Kill { .. } | Fault::Terminate { .. });
 
         for fault in faults {
             // A drawn fault may have had the same effect already.
@@ -149,41 +133,6 @@ impl Injector {
                 self.active.push(ActiveFault { id, fault, end });
             }
         }
-        Ok(if matches!(words[0], "kill" | "terminate" | "deploy") && end == Time::MAX {
-            Awaited::Stopped
-        } else {
-            Awaited::Nothing
-        })
+        Ok(if is_stop && length.is_none() { Awaited::Stopped } else { Awaited::Nothing })
     }
-}
-
-fn fault(kind: &str, node: Selector) -> Option<Fault> {
-    Some(match kind {
-        "kill" => Fault::Kill { node },
-        "terminate" => Fault::terminate(node),
-        "deploy" => Fault::Terminate { node, recreate: true },
-        "power-loss" => Fault::PowerLoss { nodes: node },
-        "pause" => Fault::Pause { node },
-        "outage" => Fault::Outage { node, silent: false },
-        "isolate" => Fault::Isolate { node },
-        _ => return None,
-    })
-}
-
-/// The servers with this name, alias or group.
-fn select(config: &Config, name: &str) -> Result<Vec<Selector>, String> {
-    let mut meant = Vec::new();
-    for (node, server) in NodeIndex::first(config.names.servers).zip(config.servers()) {
-        if server.name == name
-            || server.group == name
-            || server.aliases.iter().any(|alias| alias == name)
-        {
-            meant.push(config.names.name(node));
-        }
-    }
-    if meant.is_empty() {
-        let names: Vec<_> = config.servers().iter().map(|server| &*server.name).collect();
-        return Err(format!("there is no machine `{name}`: use one of {}", names.join(", ")));
-    }
-    Ok(meant)
 }

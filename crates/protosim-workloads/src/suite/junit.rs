@@ -45,7 +45,7 @@ fn attribute(element: &BytesStart<'_>, name: &str) -> String {
 }
 
 /// The tests in a file, up to its first syntax error.
-fn parse(text: &str) -> Vec<Test> {
+pub(super) fn parse(text: &str) -> Vec<Test> {
     let mut reader = Reader::from_str(text);
     let mut tests = Vec::<Test>::new();
     reader.config_mut().expand_empty_elements = true;

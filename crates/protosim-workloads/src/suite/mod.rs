@@ -10,8 +10,8 @@
 //! `calm_run` finds out which tests reach which servers, from their `contacts`. `targeting` uses
 //! that to choose the tests of a seed, through the plugin for `pytest`, and to time its faults.
 //!
-//! `control` is the HTTP server, and `injection` carries out its requests. `workload`
-//! connects these to the phases of a run.
+//! `control` is the HTTP server, and `injection` carries out each `fault_request`. `workload`
+//! connects these to the phases of a run, and `real_run` reads the results of one on Docker.
 
 mod calm_run;
 mod client;
@@ -19,12 +19,14 @@ mod console;
 mod contacts;
 mod control;
 mod failure;
+mod fault_request;
 mod injection;
 mod junit;
 mod launch;
 mod limitation;
 mod plugin;
 pub mod pytest;
+mod real_run;
 mod results;
 mod standalone;
 mod summaries;
@@ -33,6 +35,9 @@ mod targeting;
 mod workload;
 
 pub use self::calm_run::{CalmRun, Reach};
+pub use self::fault_request::FaultRequest;
 pub use self::launch::{Launch, Reporting};
+pub use self::plugin::RESUME_FILE;
+pub use self::real_run::failed_tests;
 pub use self::standalone::Standalone;
 pub(crate) use self::table::REGISTRATION;

@@ -11,7 +11,7 @@ use super::results::{Results, TestStatus};
 
 /// The file whose creation lets the tests begin. It has a JSON list of those to run, which is empty
 /// for all.
-pub(super) const RESUME_FILE: &str = "/run/protosim/resume";
+pub const RESUME_FILE: &str = "/run/protosim/resume";
 
 #[derive(Deserialize)]
 struct Report {
