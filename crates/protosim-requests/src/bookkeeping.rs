@@ -39,7 +39,10 @@ impl Bookkeeping {
                     }
                 }
                 if !is_sql_write(statement) || begins_with(statement, "UPDATE") {
-                    read.extend(statement.tables());
+                    // Deleting an object also cleans up the log entries about it.
+                    if request.method != "DELETE" {
+                        read.extend(statement.tables());
+                    }
                 } else if begins_with(statement, "INSERT") {
                     written.extend(statement.tables());
                 }

@@ -140,8 +140,9 @@ impl Interruptions<'_, '_> {
         if how == Release::Kill && !self.survives_restart(node)? {
             self.conclusion.caveat =
                 Some("a retry after a kill: the request fails after any restart");
-        } else if let Some(difference) = self.damage(&trial)? {
-            self.conclusion.report(report::interruption(&trial, &difference), &trial.steps);
+        } else if let Some((reference, difference)) = self.damage(&trial)? {
+            self.conclusion
+                .report(report::interruption(&trial, reference, &difference), &trial.steps);
         }
         Ok(())
     }
@@ -163,13 +164,13 @@ impl Interruptions<'_, '_> {
         Ok(*self.survives_restart.insert(survives))
     }
 
-    /// How the data differs from that of one request, unless that is acceptable.
-    fn damage(&mut self, trial: &Trial) -> Result<Option<Difference>> {
+    /// Names the most similar right state, and how the data differs, unless that is acceptable.
+    fn damage(&mut self, trial: &Trial) -> Result<Option<(&'static str, Difference)>> {
         let from_once = self.bench.comparer.difference(&trial.state, &self.once.state);
         if from_once.is_empty() {
             return Ok(None);
         }
-        let mut differences = vec![from_once];
+        let mut differences = vec![("one undisturbed request", from_once)];
         if !trial.call(0).has_succeeded() {
             if self.twice.is_none() {
                 let mut steps = self.bench.serial(&[0, 0], REPAIR_TIME);
@@ -177,10 +178,14 @@ impl Interruptions<'_, '_> {
                 self.twice = Some(self.bench.run(steps)?);
             }
             let twice = self.twice.as_ref().expect("it has just run");
-            differences.insert(0, self.bench.comparer.difference(&trial.state, &twice.state));
+            let from_twice = self.bench.comparer.difference(&trial.state, &twice.state);
+            differences.push(("two undisturbed requests", from_twice));
         }
-        let Some(minor) = differences.iter().find(|difference| self.is_minor(difference)) else {
-            return Ok(differences.pop());
+        // A client that retries must expect a duplicate, so that is the least telling difference.
+        differences.sort_by_key(|(_, rows)| (rows.has_duplicate(), rows.size()));
+        let Some((_, minor)) = differences.iter().find(|(_, difference)| self.is_minor(difference))
+        else {
+            return Ok(differences.into_iter().next());
         };
         for table in minor.tables() {
             let note =

@@ -92,6 +92,8 @@ pub(crate) struct Hold {
     receiver: NodeIndex,
     connection: Option<ConnectionId>,
     packets: Vec<Message>,
+    /// Whether the sender has got a FIN in place of its reply.
+    is_closed: bool,
 }
 
 /// How a hold ends.
@@ -286,6 +288,7 @@ impl TrialProxy {
             receiver,
             connection,
             packets: Vec::new(),
+            is_closed: false,
         });
     }
 
@@ -363,6 +366,10 @@ impl Proxy for TrialProxy {
                 return Vec::new();
             }
             if node == hold.sender && matches!(hold.ended, Some((_, Release::LoseReply))) {
+                // Some drivers repeat a statement after an orderly close, but not after a reset.
+                if !std::mem::replace(&mut hold.is_closed, true) {
+                    return Vec::from_iter(replaced(&message, Control::Fin));
+                }
                 return break_connection(message);
             }
         }

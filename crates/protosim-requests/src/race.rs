@@ -224,11 +224,12 @@ impl Race<'_, '_> {
             return Ok(error.map(|call| report::race_error(trial, call)));
         }
 
+        let is_skewed = self.orders == 2 && !differences[0].shares_row_with(&differences[1]);
         let (nearest, difference) = (self.serial.iter().zip(differences))
             .min_by_key(|(serial, rows)| (!self.has_same_winners(trial, serial), rows.size()))
             .expect("there is a serial order");
         let serial = &self.serial[..self.orders];
-        Ok(Some(WrongResult { trial, serial, nearest, difference }.finding()))
+        Ok(Some(WrongResult { trial, serial, nearest, difference, is_skewed }.finding()))
     }
 
     /// Whether a serial order with the same data also fits what the clients were told.

@@ -56,7 +56,7 @@ fn two_successes_fail_if_either_order_refuses_one() {
 
 #[test]
 fn server_that_cannot_race_does_not_pass() {
-    let output = likes("serial", LIKE).run("sweep --jobs 1");
+    let output = likes("serial", LIKE).run("sweep --jobs 1 --count-failures");
     output.has(exit::UNKNOWN, &["no two requests raced", "several threads or workers"]);
 }
 
@@ -99,6 +99,6 @@ fn example_has_five_mistakes_and_their_fixes() {
         "(partial write: users.credit)",
         "(unhandled constraint violation: users_pkey)",
     ];
-    project.run("sweep --jobs 1").has(exit::BAD_HISTORY, &signatures);
-    project.run("sweep --jobs 1 --set handlers=fixed").exits(exit::OK);
+    project.run("sweep --jobs 1 --count-failures").has(exit::BAD_HISTORY, &signatures);
+    project.run("sweep --jobs 1 --count-failures --set handlers=fixed").exits(exit::OK);
 }

@@ -62,6 +62,16 @@ impl Difference {
         self.0.iter().map(|mismatch| &mismatch.table)
     }
 
+    pub(crate) fn has_duplicate(&self) -> bool {
+        self.0.iter().any(|row| matches!(row.kind, MismatchKind::Extra { is_duplicate: true }))
+    }
+
+    pub(crate) fn shares_row_with(&self, other: &Self) -> bool {
+        self.0.iter().any(|own| {
+            other.0.iter().any(|each| (&each.table, &each.row) == (&own.table, &own.row))
+        })
+    }
+
     /// Orders differences by their rows, and then by their cells.
     pub(crate) fn size(&self) -> (usize, usize) {
         let cells = |mismatch: &Mismatch| match &mismatch.kind {

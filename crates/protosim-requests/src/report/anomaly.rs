@@ -93,7 +93,9 @@ pub(super) fn adapt(remedy: &str, trial: &Trial) -> String {
 }
 
 impl Anomaly {
-    pub(super) fn of_race(WrongResult { trial, serial, difference, .. }: &WrongResult<'_>) -> Self {
+    pub(super) fn of_race(
+        WrongResult { trial, serial, difference, is_skewed, .. }: &WrongResult<'_>,
+    ) -> Self {
         let all_succeed = |trial: &Trial| trial.log.calls.iter().all(Call::has_succeeded);
         let kinds = || difference.0.iter().map(|mismatch| &mismatch.kind);
         let is_count = |Mismatch { row, kind, .. }: &Mismatch| {
@@ -101,7 +103,7 @@ impl Anomaly {
             let was_found = |cell| row.get(cell).is_some_and(Value::is_number);
             expected.iter().all(|(cell, value)| value.is_number() && was_found(cell))
         };
-        if kinds().any(|kind| matches!(kind, MismatchKind::Extra { is_duplicate: true })) {
+        if difference.has_duplicate() {
             DUPLICATE
         } else if !all_succeed(trial) {
             PARTIAL_WRITE
@@ -113,6 +115,8 @@ impl Anomaly {
             LOST_WRITE
         } else if difference.0.iter().all(is_count) {
             WRONG_COUNT
+        } else if *is_skewed {
+            WRITE_SKEW
         } else {
             LOST_UPDATE
         }

@@ -50,6 +50,8 @@ pub(crate) struct WrongResult<'a> {
     /// The most similar serial order, and how the race differs from it.
     pub(crate) nearest: &'a Trial,
     pub(crate) difference: Difference,
+    /// Whether each row is as in one of the two orders, so that only their combination is wrong.
+    pub(crate) is_skewed: bool,
 }
 
 impl WrongResult<'_> {
@@ -110,8 +112,8 @@ pub(crate) fn race_error(trial: &Trial, call: &Call) -> Finding {
     }
 }
 
-/// An interruption whose data has this `difference` from that of an undisturbed request.
-pub(crate) fn interruption(trial: &Trial, difference: &Difference) -> Finding {
+/// An interruption whose data has this `difference` from that of the `reference`.
+pub(crate) fn interruption(trial: &Trial, reference: &str, difference: &Difference) -> Finding {
     let Anomaly { name, remedy } = Anomaly::of_interruption(trial, difference);
     let route = trial.log.targets[0].request.route();
     let title = if trial.call(0).has_succeeded() {
@@ -119,8 +121,7 @@ pub(crate) fn interruption(trial: &Trial, difference: &Difference) -> Finding {
     } else {
         format!("{name}: a retry does not repair an interrupted {route}.")
     };
-    let data =
-        format!("The data, compared with one undisturbed request\n{}", rows::list(difference));
+    let data = format!("The data, compared with {reference}\n{}", rows::list(difference));
     Finding {
         kind: FindingKind::NotLinearizable,
         property: ATOMIC,
