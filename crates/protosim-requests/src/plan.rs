@@ -106,7 +106,8 @@ fn writers<'a>(
     let mut writers = Vec::new();
     for (exchange, name) in recording.exchanges.iter().zip(names) {
         let has_writes = exchange.statements.iter().any(is_sql_write);
-        let has_succeeded = exchange.status.is_some_and(|status| status < 400);
+        // After 307 or 308, the client sends the same request elsewhere.
+        let has_succeeded = exchange.status.is_some_and(|status| status < 307);
         let was_refused = matches!(exchange.status, Some(400 | 402 | 403 | 409 | 412 | 422));
         if !(has_succeeded || was_refused) || exchange.request.is_safe() && !has_writes {
             continue;

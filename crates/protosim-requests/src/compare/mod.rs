@@ -293,6 +293,12 @@ impl RowComparer<'_> {
 
         let [own_words, other_words] =
             [&one, &other].map(|text| words::split(text, self.comparer.unix_time));
+        // By chance, a short token may not look random.
+        if let ([Word::Token(_)], _) | (_, [Word::Token(_)]) = (&*own_words, &*other_words)
+            && one.len() == other.len()
+        {
+            return self.comparer.is_fresh(&one) && self.comparer.is_fresh(&other);
+        }
         let is_embedded = own_words.len() > 1;
         own_words.len() == other_words.len()
             && own_words.iter().zip(&other_words).all(|pair| match pair {

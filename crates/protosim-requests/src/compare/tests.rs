@@ -26,6 +26,8 @@ fn times_new_ids_and_fresh_tokens_are_noise() {
     assert!(are_alike("at", "2024-01-01 00:00:01.5+00", "2024-01-01 00:00:02+00"));
     assert!(are_alike("at", 1_704_067_201_000_u64, 1_704_067_202_345_u64));
     assert!(are_alike("parent_id", 2, 3));
+    assert!(are_alike("hash", "$2b$12$XBt/57Ucb.T7LUK", "$2b$12$t.OegH2NxiT7.jp"));
+    assert!(are_alike("code", "a7c19e0b", "71902264"));
     assert!(are_alike("url", "/issues/2#top", "/issues/3#top"));
     assert!(are_alike("secret", "key 9b1deb4d-3b7d", "key 1b9d6bcd-bbfd"));
 }

@@ -15,8 +15,8 @@ const TIME: &str = r"(?x-u)
     | [A-Z][a-z]{2},\x20\d\d\x20[A-Z][a-z]{2}\x20\d{4}\x20[\d:]{8}
     | \b (?:1\d|2[01]) \d{8} (?:\d{3}){0,3} (?:\.\d+)? \b";
 
-/// A run of the characters of UUIDs, hex and base64.
-const RUN: &str = r"[A-Za-z0-9+/_-]+";
+/// A run of the characters of UUIDs, hex, base64 and password hashes.
+const RUN: &str = r"[A-Za-z0-9+/.$_-]+";
 
 static PATTERN: LazyLock<[Regex; 2]> =
     LazyLock::new(|| [TIME, RUN].map(|pattern| Regex::new(pattern).expect("it is valid")));
