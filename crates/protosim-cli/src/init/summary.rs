@@ -31,7 +31,11 @@ The suite has no internet here, and none of your variables. Correct protosim.tom
 /// A suite that passes without its services is probably not the one that the user means.
 pub(super) fn verdict(config: &Config, calm: &CalmRun) -> Verdict {
     let verdict = &calm.outcome.verdict;
-    if *verdict == Verdict::Pass && calm.window().is_none() && !config.servers().is_empty() {
+    // The plugin for pytest tells the traffic of tests from that of an import or an exit.
+    let has_plugin = config.load.boots_clients;
+    let is_offline =
+        if has_plugin { calm.network_tests().is_empty() } else { calm.window().is_none() };
+    if *verdict == Verdict::Pass && is_offline && !config.servers().is_empty() {
         let reason = "no test reaches a service. Does the command run your integration tests?";
         return Verdict::Unknown(reason.to_owned());
     }
