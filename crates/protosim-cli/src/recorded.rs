@@ -18,7 +18,7 @@ pub(crate) struct ImageArgs {
 }
 
 impl ImageArgs {
-    /// The names and values that were recorded with the failure on this command line, if it has one.
+    /// The names and values that were recorded with the failure on this command line, if any.
     pub(crate) fn recorded(&self, matches: &ArgMatches) -> Option<Vec<(String, String)>> {
         // The purpose of a bisection is to test the current commit.
         if self.rebuild || matches!(matches.try_get_one("bisect"), Ok(Some(true))) {

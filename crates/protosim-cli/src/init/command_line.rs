@@ -1,6 +1,6 @@
 //! Turns the commands with which a team runs its tests into a draft of `protosim.toml`.
 //!
-//! `docker compose up` chooses the services. The suite is the last `run` or `exec` that names tests,
+//! `docker compose up` chooses the services. The suite is the last `run` or `exec` with tests,
 //! or the service of `--exit-code-from`, or else the commands that follow on the host.
 //! Any command that might matter and is left out gets a note.
 
@@ -22,8 +22,8 @@ const IRRELEVANT_VALUES: &str = "--ansi --attach --index -l --label --log-level 
 const UNSUPPORTED_VALUES: &str =
     "--cap-add --cap-drop --env-from-file -u --user -v --volume -w --workdir";
 
-const USED_VALUES: &str = "-e --entrypoint --env --env-file --exit-code-from -f --file -p --profile \
-    --project-directory --project-name --scale";
+const USED_VALUES: &str = "-e --entrypoint --env --env-file --exit-code-from -f --file -p \
+    --profile --project-directory --project-name --scale";
 
 /// Commands that only print, wait or tidy up.
 const INCIDENTAL: &str = ": [ [[ echo exit printf rm set sleep test trap true wait";
@@ -270,7 +270,7 @@ fn host_suite(commands: &[&Command]) -> Suite {
     suite
 }
 
-/// `uv run` and its like may install packages, which needs the internet. Their environment suffices.
+/// `uv run` and others may install packages, which needs the internet. Their environment suffices.
 fn without_installer(command: &Command) -> Vec<String> {
     if let [tool, verb, program, arguments @ ..] = &command.words[..]
         && is_listed("pdm poetry uv", tool)

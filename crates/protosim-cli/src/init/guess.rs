@@ -48,9 +48,9 @@ const DEPENDENCIES: &str = "activemq adminer azurite cassandra clickhouse-server
     couchdb cp-kafka cp-schema-registry cp-server cp-zookeeper dynamodb-local eclipse-mosquitto \
     elasticmq elasticsearch etcd fake-gcs-server grafana influxdb kafka keycloak localstack \
     mailcatcher maildev mailhog mailpit mariadb memcached minio mongo mongodb mysql mysql-server \
-    nats neo4j opensearch pgbouncer pgvector postgis postgres postgresql prometheus pulsar rabbitmq \
+    nats neo4j opensearch pgbouncer pgvector postgis postgres postgresql prometheus pulsar \
     redis redis-cluster redis-sentinel redis-stack redis-stack-server redpanda scylla timescaledb \
-    valkey vault zookeeper";
+    rabbitmq valkey vault zookeeper";
 
 /// These have the files of other projects.
 const FOREIGN_DIRECTORIES: [&str; 6] =

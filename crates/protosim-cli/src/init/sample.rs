@@ -1,4 +1,4 @@
-//! The sample projects of `protosim init`. Each has a planted bug, and is embedded from `template/`.
+//! The sample projects of `protosim init`. Each has a planted bug, and comes from `template/`.
 
 use std::path::Path;
 

@@ -1,6 +1,6 @@
 //! Splits the user's command line into simple commands, without running it.
 //!
-//! A target of Make, a script of `package.json` or a shell script is replaced by its own commands if
+//! A Make target, a script of `package.json` or a shell script is replaced by its own commands if
 //! it uses Compose. This is no shell: it follows variables and `cd`, and skips what is conditional,
 //! which is mostly waiting and cleaning up. The calm run of `init` shows whether that was enough.
 
@@ -91,7 +91,7 @@ pub(super) fn commands(words: &[String]) -> Result<Vec<Command>> {
     Shell { variables: inherited(), ..Shell::default() }.read(&line)
 }
 
-/// The only variables of the user that a script sees. Any other may be a secret, and its value would
+/// The only user variables that a script sees. Any other may be a secret, and its value would
 /// end up in a file that is meant to be committed.
 fn inherited() -> Variables {
     let mut all = variables();

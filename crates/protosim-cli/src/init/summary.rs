@@ -1,4 +1,4 @@
-//! Describes the calm run of `init`: whether the suite passes, and which tests reach which services.
+//! Describes the calm run of `init`: its verdict, and which tests reach which services.
 
 use std::collections::BTreeMap;
 

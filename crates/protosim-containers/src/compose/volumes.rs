@@ -128,8 +128,15 @@ fn volume(
         return Err(keys::not_simulated(driver, "this driver", remedy));
     }
 
-    // Two entries with one `name` are the same volume.
-    let name = volume.read("name", Node::text)?.unwrap_or(name);
+    // Two entries with one `name` are the same volume. The last key stands for both.
+    let mut name = name;
+    if let Some(shared) = volume.read("name", Node::text)? {
+        for (key, other) in document.table("volumes")? {
+            if other.read("name", Node::text)? == Some(shared) {
+                name = key;
+            }
+        }
+    }
     // The local driver passes its options to `mount`, so a named volume can be a bind mount.
     match volume.get("driver_opts") {
         Some(options) if options.strings("o")?.concat().contains("bind") => {

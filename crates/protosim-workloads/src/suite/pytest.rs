@@ -1,4 +1,4 @@
-//! Loads protosim's plugin into pytest. It uses variables, which also reach pytest behind a wrapper.
+//! Loads protosim's plugin into pytest. It uses variables, which also work behind a wrapper.
 
 use protosim_config::Environment;
 

@@ -1,7 +1,7 @@
 //! Spends a sweep's time on the tests that use the network, and aims the faults at their traffic.
 //!
 //! A seed has only a few faults, so most of a long suite would run without any. Instead, the tests
-//! that reach a server in a calm run are divided into *groups*, and most seeds run one group. A test
+//! that reach a server in a calm run form *groups*, and most seeds run one group. A test
 //! may depend on an earlier one, so a group is used only if it passes alone without faults.
 //!
 //! All calm runs have a fixed seed, so a scenario stays a function of its own. It lists its tests,
@@ -25,7 +25,7 @@ use super::workload::NAME;
 /// Each group costs a calm run, and sets up the suite's shared fixtures again.
 const GROUPS_MAX: usize = 32;
 
-/// One in this many seeds runs the whole suite: the damage of a fault may show only in a later test.
+/// One in this many seeds runs the whole suite: a fault's damage may show only in a later test.
 const WHOLE_SUITE_PERIOD: u64 = 16;
 
 /// The entry of a suite in a scenario.
