@@ -71,8 +71,19 @@ impl Experiments for Races {
         for statement in recording.exchanges.iter_mut().flat_map(|each| &mut each.statements) {
             bookkeeping.discount(statement);
         }
-        let databases = run.databases();
+        let mut databases = run.databases();
         let mut plan = Plan::of(&recording);
+        if self.settings.dump.is_some() {
+            let is_unreadable =
+                |database: &mut _| run.dump(std::slice::from_ref(database)).is_err();
+            for (_, database) in databases.extract_if(.., is_unreadable) {
+                plan.notes.insert(format!("not compared: {database}, except through `dump`"));
+            }
+        }
+        for (engine, reason) in run.undecoded_traffic() {
+            plan.notes.insert(format!("not decoded: statements of {engine}, because of {reason}"));
+            plan.caveat = Some("commits on unreadable database connections: turn off their TLS");
+        }
         plan.notes.extend(databases.iter().map(|(_, database)| format!("compared: {database}")));
         for node in recording.backends.difference(&recording.web_servers) {
             if self.settings.dump.is_none() && databases.iter().all(|(host, _)| host != node) {

@@ -36,7 +36,9 @@ impl Storage {
         let unreadable = |reason: String| {
             Box::new(Conclusion::unknown(format!("cannot read the application's data: {reason}")))
         };
-        let mut state = run.dump(&self.databases).map_err(|error| unreadable(error.to_string()))?;
+        let mut state = run.dump(&self.databases).map_err(|error| {
+            Conclusion::unknown(format!("{error}. With `dump`, your own command can read it"))
+        })?;
         for name in Vec::from_iter(state.tables.keys().cloned()) {
             if unqualified(&name) == "redis" {
                 split_redis(&mut state, &name);

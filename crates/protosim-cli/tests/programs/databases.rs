@@ -1,4 +1,4 @@
-//! Real databases in the simulator: reading their rows, and their statements in a trace.
+//! Real databases in the simulator: reading their rows, and following their statements.
 
 use protosim_cluster::Simulation;
 use protosim_databases::state::{State, Table};
@@ -128,7 +128,7 @@ fn redis_keys() {
         r#"{client} <<'END'
         SET text "a\xff\n" EX 99
         HSET hash b 2 a 1
-        SADD set b a
+        SADD set é a
         ZADD scores 1.5 a
         XADD stream 1-1 a 1
         SELECT 3
@@ -187,4 +187,58 @@ fn trace_shows_the_values_of_a_statement_that_the_boot_has_prepared() {
         "select 6 / 0",
         "error 22012: division by zero",
     ]);
+}
+
+/// A web server that runs the command `handler` for each request, and a suite that sends one.
+fn application(database: &str, handler: &str, before: &str, after: &str) -> Project {
+    let config = format!(
+        r#"{database}
+        [machines.web]
+        run = "/usr/bin/python3 {{dir}}/web.py {{dir}}/handler"
+        ready.port = 8000
+        [workload.suite]
+        command = "{before}; curl -sS -d '' web:8000/like; {after}"
+        races = true"#
+    );
+    let project = Project::new("web", &config);
+    project.write("web.py", include_str!("databases/web.py"));
+    project.write("handler", handler);
+    project
+}
+
+#[test]
+#[ignore = "needs PostgreSQL"]
+fn race_is_found_although_the_suite_drops_its_tables() {
+    let sql = "psql -h db -p 6000 -U app postgres -Atc";
+    let handler = format!("{sql} \"UPDATE t SET n = $({sql} 'SELECT n + 1 FROM t')\"");
+    let create = format!("{sql} 'CREATE TABLE t (n int); INSERT INTO t VALUES (0)'");
+    let project = application(POSTGRES, &handler, &create, &format!("{sql} 'DROP TABLE t'"));
+    project.run("run --seed 0").has(exit::BAD_HISTORY, &["n is 1 instead of 2"]);
+}
+
+#[test]
+#[ignore = "needs PostgreSQL"]
+fn pass_says_that_tls_has_hidden_the_statements() {
+    let certificate = "'openssl req -x509 -nodes -newkey ec -pkeyopt ec_paramgen_curve:P-256 \
+        -subj /CN=db -out pg/server.crt -keyout pg/server.key; echo ssl=on >> pg/postgresql.conf'";
+    let database = POSTGRES.replace("\n]", &format!("{certificate}]"));
+    let sql = "psql -h db -p 6000 -U app postgres -c";
+    let create = format!("{sql} 'CREATE TABLE t AS SELECT 0 n'");
+    let project = application(&database, &format!("{sql} 'UPDATE t SET n = n + 1'"), &create, ":");
+    project.run("run --seed 1").has(exit::OK, &["with caveats", "turn off their TLS"]);
+}
+
+/// Only the application's `AUTH` command reveals the password.
+#[test]
+#[ignore = "needs Redis"]
+fn dump_command_replaces_a_database_that_cannot_be_read() {
+    let database = "[machines.db]\nrun = 'redis-server --requirepass $(uname)'\nready.port = 6379";
+    let client = "redis-cli -h db -a Linux --no-auth-warning";
+    let project = application(database, &format!("{client} SET n x$({client} GET n)"), ":", ":");
+    project.run("run --seed 0").has(exit::BAD_HISTORY, &["SET n x"]);
+
+    project.edit_config("redis-server", "redis-server --rename-command EVAL OTHER");
+    project.run("run --seed 0").has(exit::UNKNOWN, &["cannot read Redis", "`dump`"]);
+    project.append_config(&format!("dump = '{client} GET n'"));
+    project.run("run --seed 0").exits(exit::BAD_HISTORY);
 }

@@ -2,6 +2,7 @@
 //! no time passes, and the run does not change.
 
 use protosim_databases::state::{self, Database, DumpError, State};
+use protosim_databases::wire::{Engine, Traffic};
 use protosim_engine::engine::NodeIndex;
 use protosim_kernel::Machine;
 
@@ -40,6 +41,12 @@ impl Simulation {
             state.merge(&prefix, database.dump(fork)?);
         }
         Ok(state)
+    }
+
+    /// The reasons, such as `TLS`, for which the boot or the run has missed statements.
+    pub fn undecoded_traffic(&self) -> Vec<(Engine, &'static str)> {
+        let traffic = self.world.monitor().run_context.traffic.borrow();
+        traffic.iter().flat_map(Traffic::undecoded).collect()
     }
 
     /// A copy of a machine, unless it is off.

@@ -1,8 +1,19 @@
 -- Returns the header of the table `redis`, one JSON object for each key, and `end`.
 -- Equal data must give equal text, so whatever comes from a hash table is sorted.
 
--- JSON cannot hold arbitrary bytes, so those beyond ASCII are escaped as by redis-cli.
+local TAIL = '[\128-\191]'
+local UTF8_SEQUENCES = {
+  '[\194-\223]' .. TAIL, '[\224-\239]' .. TAIL:rep(2), '[\240-\244]' .. TAIL:rep(3),
+}
+
+local function is_utf8(bytes)
+  for _, sequence in ipairs(UTF8_SEQUENCES) do bytes = bytes:gsub(sequence, '.') end
+  return not bytes:find('[\128-\255]')
+end
+
+-- JSON cannot hold binary data, so that is escaped as by redis-cli.
 local function text(bytes)
+  if is_utf8(bytes) then return cjson.encode(bytes) end
   return cjson.encode((bytes:gsub('[\128-\255]', function(byte)
     return string.format('\\x%02x', byte:byte())
   end)))

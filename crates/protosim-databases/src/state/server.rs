@@ -56,7 +56,11 @@ pub(super) fn detect(
         };
         let accounts = accounts(machine, product, commands, traffic);
         match log_in(machine, product, &listeners[0], commands, &accounts) {
-            Ok((login, names)) => {
+            Ok((login, mut names)) => {
+                // The teardown of a suite may have dropped all tables, or the whole database.
+                if names.is_empty() {
+                    names.extend(traffic.filled_databases(product.engine).cloned());
+                }
                 let access = Access::Client(product.engine, login);
                 databases.extend(names.into_iter().map(|name| (name, access.clone())));
             }

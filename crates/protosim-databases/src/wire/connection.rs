@@ -6,7 +6,7 @@ use std::sync::Arc;
 use super::mysql::MySql;
 use super::postgres::Postgres;
 use super::redis::Redis;
-use super::session::{Account, Session};
+use super::session::{Fact, Session};
 use super::{Engine, Event};
 use crate::bytes::Reader;
 
@@ -42,6 +42,8 @@ pub enum Side {
 pub(super) enum Stop {
     /// It needs more bytes.
     Incomplete,
+    /// The rest is another protocol, a subscription, or replication.
+    NoStatements,
     /// It cannot follow this connection any further, for this reason.
     Opaque(&'static str),
 }
@@ -93,8 +95,10 @@ impl Connection {
         };
         stream.buffer.extend_from_slice(&data[usize::try_from(overlap).ok()?..]);
         stream.length = end;
-        if let Stop::Opaque(reason) = self.decode(side) {
-            self.give_up(reason);
+        match self.decode(side) {
+            Stop::Incomplete => {}
+            Stop::NoStatements => self.is_opaque = true,
+            Stop::Opaque(reason) => self.give_up(reason),
         }
 
         let (_, session) = self.decoder.as_mut()?;
@@ -110,9 +114,9 @@ impl Connection {
         Some(Decoded { events, is_retransmission: false })
     }
 
-    pub(super) fn take_account(&mut self) -> Option<(Engine, Account)> {
+    pub(super) fn take_fact(&mut self) -> Option<(Engine, Fact)> {
         let (_, session) = self.decoder.as_mut()?;
-        Some((session.engine, session.account.take()?))
+        Some((session.engine, session.facts.pop()?))
     }
 
     pub(super) const fn close(&mut self, side: Side) {
@@ -132,7 +136,7 @@ impl Connection {
             self.decoder = recognize(side, *signature);
         }
         let Some((protocol, session)) = &mut self.decoder else {
-            return Stop::Opaque("another protocol");
+            return Stop::NoStatements;
         };
 
         let mut input = Reader(buffer);
@@ -154,10 +158,10 @@ impl Connection {
         }
     }
 
-    fn give_up(&mut self, reason: &str) {
+    fn give_up(&mut self, reason: &'static str) {
         self.is_opaque = true;
-        if let Some((_, Session { engine, .. })) = &self.decoder {
-            tracing::debug!(%engine, reason, "a connection is no longer decoded");
+        if let Some((_, session)) = &mut self.decoder {
+            session.facts.push(Fact::Undecoded(reason));
         }
     }
 }

@@ -24,6 +24,7 @@ use protosim_kernel::{Control, Packet, Transport};
 pub use self::connection::{Connection, Decoded, Side};
 pub use self::event::{DatabaseError, Done, Engine, Event, Kind, Reply, Statement};
 pub(crate) use self::session::Account;
+use self::session::Fact;
 
 /// Identifies a TCP connection. It is equal in both directions.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
@@ -63,7 +64,7 @@ fn endpoints(packet: &Packet) -> Option<[Endpoint; 2]> {
 pub struct Traffic {
     /// By client and server.
     connections: BTreeMap<[Endpoint; 2], Arc<Connection>>,
-    accounts: BTreeSet<(Engine, Account)>,
+    facts: BTreeSet<(Engine, Fact)>,
 }
 
 impl Traffic {
@@ -85,7 +86,7 @@ impl Traffic {
         let connection = Arc::make_mut(self.connections.get_mut(&key)?);
         let (_, end) = packet.stream_position()?;
         let decoded = connection.receive(side, packet.data(), end);
-        self.accounts.extend(connection.take_account());
+        self.facts.extend(std::iter::from_fn(|| connection.take_fact()));
         if control == Control::Fin {
             connection.close(side);
         }
@@ -97,6 +98,25 @@ impl Traffic {
 
     /// The accounts that clients have used with this kind of server.
     pub(crate) fn accounts(&self, engine: Engine) -> impl Iterator<Item = &Account> {
-        self.accounts.iter().filter(move |(own, _)| *own == engine).map(|(_, account)| account)
+        self.facts.iter().filter_map(move |entry| match entry {
+            (own, Fact::LoggedIn(account)) if *own == engine => Some(account),
+            _ => None,
+        })
+    }
+
+    /// The names of the databases into which they have inserted rows.
+    pub(crate) fn filled_databases(&self, engine: Engine) -> impl Iterator<Item = &String> {
+        self.facts.iter().filter_map(move |entry| match entry {
+            (own, Fact::Filled(name)) if *own == engine => Some(name),
+            _ => None,
+        })
+    }
+
+    /// The reasons, such as `TLS`, for which statements have been missed.
+    pub fn undecoded(&self) -> impl Iterator<Item = (Engine, &'static str)> {
+        self.facts.iter().filter_map(|entry| match entry {
+            (engine, Fact::Undecoded(reason)) => Some((*engine, *reason)),
+            _ => None,
+        })
     }
 }

@@ -6,7 +6,7 @@
 use std::collections::VecDeque;
 
 use super::connection::{MALFORMED, Side, Stop};
-use super::session::{Account, Session};
+use super::session::{Account, Fact, Session};
 use super::{DatabaseError, Done, redis_commands};
 use crate::bytes::{Reader, lossy, printable};
 use crate::sql::Parsed;
@@ -66,14 +66,14 @@ impl Redis {
         let name = word(name).to_ascii_uppercase();
         let mut words: Vec<_> = arguments.iter().copied().map(word).collect();
         if let Some((user, index)) = credentials(&name, arguments) {
-            session.account = Some(Account { user, password: lossy(arguments[index]) });
+            session.facts.push(Fact::LoggedIn(Account { user, password: lossy(arguments[index]) }));
             words[index] = "(password)".to_owned();
         }
 
         let has_one_reply = redis_commands::has_one_reply(&name, &words);
         let command = Parsed { kind: redis_commands::kind(&name), text: name };
         self.pending.push_back(session.execute(command, words));
-        if has_one_reply { Ok(()) } else { Err(Stop::Opaque("a subscription or replication")) }
+        if has_one_reply { Ok(()) } else { Err(Stop::NoStatements) }
     }
 }
 

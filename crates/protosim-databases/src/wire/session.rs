@@ -11,13 +11,25 @@ pub(crate) struct Account {
     pub(crate) password: String,
 }
 
+/// What is worth remembering after a connection has ended.
+#[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord)]
+pub(super) enum Fact {
+    LoggedIn(Account),
+    /// The client has inserted rows into the database with this name.
+    Filled(String),
+    /// Statements were missed, for this reason.
+    Undecoded(&'static str),
+}
+
 #[derive(Clone, Debug)]
 pub(super) struct Session {
     pub(super) engine: Engine,
     /// The events of the current packet.
     pub(super) events: Vec<Event>,
-    /// The login in the current packet.
-    pub(super) account: Option<Account>,
+    /// What the current packet has revealed.
+    pub(super) facts: Vec<Fact>,
+    /// The database of the login, until the first insertion.
+    unfilled: Option<String>,
     /// Without autocommit, each statement begins a transaction if none is open.
     pub(super) autocommits: bool,
     last_number: u64,
@@ -30,7 +42,8 @@ impl Session {
         Self {
             engine,
             events: Vec::new(),
-            account: None,
+            facts: Vec::new(),
+            unfilled: None,
             autocommits: true,
             last_number: 0,
             in_transaction: false,
@@ -39,7 +52,10 @@ impl Session {
     }
 
     pub(super) fn log_in(&mut self, user: String, database: String) {
-        self.account = Some(Account { user: user.clone(), password: String::new() });
+        self.facts.push(Fact::LoggedIn(Account { user: user.clone(), password: String::new() }));
+        if !database.is_empty() {
+            self.unfilled = Some(database.clone());
+        }
         self.events.push(Event::Login { engine: self.engine, user, database });
     }
 
@@ -51,6 +67,9 @@ impl Session {
     ) -> u64 {
         // Many drivers prepare and execute in one packet.
         self.events.pop_if(|event| matches!(event, Event::Prepare(sql) if *sql == text));
+        if text.split(' ').next().is_some_and(|verb| verb.eq_ignore_ascii_case("INSERT")) {
+            self.facts.extend(self.unfilled.take().map(Fact::Filled));
+        }
         let number = self.next_number();
         let in_transaction = self.in_transaction || !self.autocommits;
         self.events.push(Event::Statement(Statement {

@@ -91,7 +91,7 @@ impl MySql {
             (Phase::Commands, Side::Client) if sequence != 0 || self.is_uploading() => Some(()),
             (Phase::Commands, Side::Client) => match body.0 {
                 [COM_BINLOG_DUMP | COM_BINLOG_DUMP_GTID, ..] => {
-                    return Err(Stop::Opaque("replication"));
+                    return Err(Stop::NoStatements);
                 }
                 _ => self.on_command(body, session),
             },
@@ -125,7 +125,7 @@ impl MySql {
         self.capabilities &= common | body.little_endian(4).ok_or(MALFORMED)? << 32;
         if self.has(SSL) {
             session.events.push(Event::Encrypted(Engine::MySql));
-            return Err(Stop::Opaque("encryption"));
+            return Err(Stop::Opaque("TLS"));
         }
 
         let user = body.c_string().ok_or(MALFORMED)?;

@@ -66,7 +66,7 @@ impl Postgres {
             (Phase::Negotiation, Side::Server) => {
                 if matches!(input.byte().ok_or(Stop::Incomplete)?, b'S' | b'G') {
                     session.events.push(Event::Encrypted(Engine::Postgres));
-                    return Err(Stop::Opaque("encryption"));
+                    return Err(Stop::Opaque("TLS"));
                 }
                 self.phase = Phase::Startup;
                 Some(())
@@ -75,7 +75,7 @@ impl Postgres {
                 self.on_request(input.byte().ok_or(Stop::Incomplete)?, body(input)?, session)
             }
             (_, Side::Server) => match input.byte().ok_or(Stop::Incomplete)? {
-                b'W' => return Err(Stop::Opaque("replication")),
+                b'W' => return Err(Stop::NoStatements),
                 tag => self.on_response(tag, body(input)?, session),
             },
         };
