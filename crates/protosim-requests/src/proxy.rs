@@ -391,7 +391,11 @@ impl Proxy for TrialProxy {
                     machine.kernel.kill(job);
                 }
             }
-            Command::Disconnect if node >= self.client => machine.kernel.reset_connections(),
+            Command::Disconnect if node >= self.client => {
+                machine.kernel.reset_connections();
+                // Nothing of the suite is left, and the user's dump command must get through.
+                self.is_suite_stopped = false;
+            }
             Command::Reseed(seed) => machine.kernel.reseed(seed ^ u64::from(node.number())),
             Command::HoldAt(point) => {
                 self.awaited = Some(point.clone());
