@@ -312,7 +312,8 @@ impl<'a> Project<'a> {
         let remove = || {
             let containers = self.remove_containers(&filter);
             let volumes = self.api.get(&format!("/volumes?{filter}"))?;
-            containers.and(self.delete_all("volumes", &volumes["Volumes"]))
+            let volumes = self.delete_all("volumes", &volumes["Volumes"]);
+            containers.and(volumes)
         };
         for _ in 1..REMOVAL_ATTEMPTS {
             if remove().is_ok() {
@@ -328,7 +329,8 @@ impl<'a> Project<'a> {
         let mut result = Ok(());
         for object in items(list) {
             let id = text(object.get("Id").unwrap_or_else(|| &object["Name"]));
-            result = result.and(self.api.delete(&format!("/{kind}/{id}?force=1&v=1")));
+            let deletion = self.api.delete(&format!("/{kind}/{id}?force=1&v=1"));
+            result = result.and(deletion);
         }
         result
     }

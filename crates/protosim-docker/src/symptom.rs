@@ -65,7 +65,7 @@ impl Symptom {
 fn is_same_exit(place: &str, group: &str, code: u8, cause: &str) -> bool {
     let (exit, simulated) = place.split_once(": ").unwrap_or((place, ""));
     if let Some(signal) = code.checked_sub(SIGNALLED)
-        && exit.ends_with(&format!(" on {group} dies of {}", Signal(signal.into())))
+        && exit.ends_with(&format!(" on {group} dies of {}", Signal(signal)))
     {
         return true;
     }

@@ -103,6 +103,7 @@ pub(crate) type Pid = u32;
 pub(crate) const INIT: Pid = 1;
 
 #[derive(Clone, Debug)]
+#[expect(clippy::struct_excessive_bools, reason = "they are independent of each other")]
 pub(crate) struct Process {
     pub(crate) job: Job,
     pub(crate) credentials: credentials::Credentials,

@@ -18,6 +18,7 @@ use protosim_engine::run::{
 };
 use protosim_linux::{CodeLocation, Host};
 
+use super::monitor::Monitor;
 use super::monitor::World;
 use super::properties::{self, Extent};
 use super::run::{Observers, Simulation};
@@ -108,14 +109,7 @@ impl Simulation {
             record_statistics(&world, &outcome);
         }
 
-        if let Some(core) = &monitor.notes.core
-            && let Some(directory) = &controls.directory
-        {
-            let written = File::create(directory.join("core")).and_then(|file| core.write(file));
-            if let Err(error) = written {
-                warn_incomplete(&error);
-            }
-        }
+        write_core(monitor, controls);
         // A run would not repeat if it has found a new spin loop, or booted from a stale cache. It
         // must then start again, so its tap goes back to the caller unfinished.
         let is_reproducible = monitor.run_context.is_reproducible();
@@ -260,4 +254,16 @@ fn missing_location(scenario: &Scenario, host: &Host) -> Option<String> {
         "no program has code for `{name}`. A function needs a symbol, and a line needs debug \
          information. For an inlined function, name one of its lines"
     ))
+}
+
+/// Saves the core dump of a crash with the other files of its run.
+fn write_core(monitor: &Monitor, controls: &Controls) {
+    if let Some(core) = &monitor.notes.core
+        && let Some(directory) = &controls.directory
+    {
+        let written = File::create(directory.join("core")).and_then(|file| core.write(file));
+        if let Err(error) = written {
+            warn_incomplete(&error);
+        }
+    }
 }

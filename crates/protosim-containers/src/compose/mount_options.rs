@@ -21,7 +21,7 @@ pub(super) fn short_tmpfs(item: &Node) -> Result<(&str, Mount)> {
             "size" if value.ends_with('%') => tmpfs.size = None,
             "size" => tmpfs.size = limit(bytes(value).ok_or_else(invalid)?),
             "mode" => {
-                tmpfs.ownership.mode = Some(u32::from_str_radix(value, 8).map_err(|_| invalid())?)
+                tmpfs.ownership.mode = Some(u32::from_str_radix(value, 8).map_err(|_| invalid())?);
             }
             "uid" => tmpfs.ownership.user = value.parse().map_err(|_| invalid())?,
             "gid" => tmpfs.ownership.group = value.parse().map_err(|_| invalid())?,

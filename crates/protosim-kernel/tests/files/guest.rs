@@ -203,6 +203,10 @@ impl Platform for Puppet {
         None
     }
 
+    fn host_permissions(&mut self, _: &str) -> Option<protosim_kernel::Permissions> {
+        None
+    }
+
     fn host_directory(&mut self, _: &str) -> Vec<String> {
         Vec::new()
     }

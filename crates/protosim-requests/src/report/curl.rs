@@ -21,7 +21,7 @@ pub(super) fn command(Target { request, server, .. }: &Target) -> String {
         Ok("") => {}
         Ok(body) if body.len() <= BODY_MAX => options.push(format!("--data-raw {}", quote(body))),
         Ok(_) | Err(_) => {
-            options.push(format!("--data-binary @body  # {} bytes", request.body.len()))
+            options.push(format!("--data-binary @body  # {} bytes", request.body.len()));
         }
     }
 

@@ -114,7 +114,7 @@ impl Supervisor {
             lifecycle.next_check = None;
             return false;
         }
-        if now < *lifecycle.next_check.get_or_insert(now.saturating_add(interval.as_ns())) {
+        if now < *lifecycle.next_check.get_or_insert_with(|| now.saturating_add(interval.as_ns())) {
             return false;
         }
         lifecycle.next_check = None;

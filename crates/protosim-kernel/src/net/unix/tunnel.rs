@@ -339,7 +339,7 @@ pub(crate) fn apply(kernel: &mut Kernel, platform: &mut dyn Platform, change: &S
     match change.action {
         Action::Booted => greet(kernel, platform, machine),
         Action::Bound(key, ref binding) => {
-            bind(kernel, platform, GlobalKey { machine, key }, binding)
+            bind(kernel, platform, GlobalKey { machine, key }, binding);
         }
         Action::Unbound(key) => unbind(kernel, platform, GlobalKey { machine, key }),
         Action::Datagram { to, ref bytes, ref name } => {
