@@ -21,7 +21,7 @@ fn own_bytecode_is_used_until_its_source_is_edited() {
 }
 
 #[test]
-fn module_in_an_image_has_the_time_of_its_bytecode_unless_that_is_stale() {
+fn module_in_an_image_keeps_its_time_even_if_its_bytecode_is_stale() {
     let project = Project::new("image", "machines.box.image = 'oci:image'");
     project.build_image(
         r#"programs stat
@@ -30,7 +30,7 @@ fn module_in_an_image_has_the_time_of_its_bytecode_unless_that_is_stale() {
         cd ..; layer --mtime=@1600000000
         commit '"Cmd": ["stat", "-c", "%n %Y", "/fresh.py", "/stale.py"]'"#,
     );
-    project.run_calm_with_logs().has(exit::OK, &["fresh.py 1600000000", "stale.py 946684800"]);
+    project.run_calm_with_logs().has(exit::OK, &["fresh.py 1600000000", "stale.py 1600000000"]);
 }
 
 #[test]
