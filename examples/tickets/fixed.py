@@ -38,7 +38,7 @@ def book(db, user, show):
 
 
 def refund(db, user, show):
-    # Both writes share one transaction, so nobody loses a ticket without getting the money.
+    # Both writes share one transaction, so a returned ticket is always refunded.
     db.execute("DELETE FROM tickets WHERE show = %s AND owner = %s", [show, user])
     if db.rowcount == 0:
         return 404

@@ -93,7 +93,7 @@ pub enum Stdio {
     Pipes,
     /// `/dev/null`, and two pipes.
     NoInput,
-    /// A terminal on which nobody types, as with `docker run --tty`.
+    /// A terminal without input, as with `docker run --tty`.
     Tty,
 }
 

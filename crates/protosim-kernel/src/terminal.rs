@@ -154,7 +154,7 @@ fn attach(call: &mut Call<'_>, configure: impl FnOnce(&mut Terminal)) -> Outcome
     descriptors::dup(call, input, 0, false)
 }
 
-/// Gives a new job a terminal on which nobody types, and whose output is the job's log.
+/// Gives a new job a terminal without input, whose output is the job's log.
 pub(crate) fn attach_log(call: &mut Call<'_>, job: Job) -> Outcome {
     attach(call, |terminal| terminal.log = Some(job))
 }

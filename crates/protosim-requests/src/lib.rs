@@ -1,7 +1,7 @@
 //! Finds the race conditions of a web application from the HTTP requests of its ordinary tests.
 //!
 //! The application is its own model: two concurrent requests must leave the data and get the
-//! statuses of one of their two serial orders. So nobody has to write an oracle.
+//! statuses of one of their two serial orders. So the user writes no oracle.
 //!
 //! | module | purpose |
 //! |---|---|

@@ -1,7 +1,7 @@
 //! The points at which it is worth holding a request, so that another one can overtake it.
 //!
 //! A transaction has two. Before its first write, it has read what it relies on, and has locked
-//! nothing. Before its commit, it has written, but nobody can see that yet. Holding it at its other
+//! nothing. Before its commit, its writes are not yet visible to others. Holding it at its other
 //! statements costs ten times as many runs, and hardly ever leaves another state.
 
 use std::collections::BTreeSet;

@@ -111,7 +111,7 @@ impl Race<'_, '_> {
         ])?;
         let hold = trial.log.hold.as_ref();
         if let Point::Lock { node, earlier, hold: LockHold::Refuse } = point {
-            // If the request has given up, it has seen a lock that nobody had. That proves nothing.
+            // If the request has given up, the lock that it saw was fake. That proves nothing.
             let released = hold.and_then(|hold| hold.ended).map_or(Time::MAX, |(time, _)| time);
             if trial.call(held).ended < Some(released) {
                 return self.try_hold(held, Point::Lock { node, earlier, hold: LockHold::Block });

@@ -194,7 +194,7 @@ impl Supervisor {
         }
     }
 
-    /// An operator's stop ends a pause, and the restart policy starts counting anew.
+    /// An operator's stop ends a pause, and resets the count of the restart policy.
     pub(super) const fn on_manual_stop(&mut self, kernel: &mut Machine) {
         self.set_freezes(kernel, 0);
         if let Some(lifecycle) = &mut self.lifecycle {
