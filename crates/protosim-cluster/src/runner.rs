@@ -206,27 +206,25 @@ impl Worker {
         &mut **lab
     }
 
-    /// Plans the experiments, until that finds no new spin loop.
     fn plan(&mut self, cluster: &Arc<Cluster>) -> Vec<Planned> {
-        loop {
-            self.share_spin_loops(cluster);
-            self.attempt = Stopwatch::start();
-            let booted = self.boot(cluster, &Section::of(&cluster.config), &mut None);
-            if self.must_start_again(cluster, false, &mut None) {
-                continue;
-            }
+        self.after_boot(cluster, |worker, booted| {
             if booted.has_failed() {
                 return vec![Planned::CalmRun];
             }
-            let plan = self.lab(cluster, booted, &Section::of(&cluster.config)).plan();
-            if !self.must_start_again(cluster, false, &mut None) {
-                return plan;
-            }
-        }
+            worker.lab(cluster, booted, &Section::of(&cluster.config)).plan()
+        })
     }
 
-    /// Repeats the survey until it finds no new spin loop.
     fn survey(&mut self, cluster: &Arc<Cluster>) -> Survey {
+        self.after_boot(cluster, |worker, booted| simulation::survey(cluster, &worker.host, booted))
+    }
+
+    /// Boots the cluster and does some work with it. Repeats both until they find no new spin loop.
+    fn after_boot<T>(
+        &mut self,
+        cluster: &Arc<Cluster>,
+        work: impl Fn(&mut Self, Booted) -> T,
+    ) -> T {
         loop {
             self.share_spin_loops(cluster);
             self.attempt = Stopwatch::start();
@@ -234,9 +232,9 @@ impl Worker {
             if self.must_start_again(cluster, false, &mut None) {
                 continue;
             }
-            let survey = simulation::survey(cluster, &self.host, booted);
+            let result = work(self, booted);
             if !self.must_start_again(cluster, false, &mut None) {
-                return survey;
+                return result;
             }
         }
     }
