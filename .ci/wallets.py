@@ -1,4 +1,4 @@
-"""The Flask application that docs/programs-guide.md assumes, for .ci/guides."""
+"""The Flask application that docs/guides/cluster.md assumes, for .ci/guides."""
 
 import os
 

@@ -1,5 +1,5 @@
 #!/usr/bin/env python3
-"""Runs the tests of examples/systems, and replaces their rows in docs/compatibility.md.
+"""Runs the tests of examples/systems, and replaces their rows in docs/results/compatibility.md.
 
 It needs Debian 12, micromamba, pip, and the Debian packages that it names if they are missing. The
 exit code is 1 if a calm run does not pass, a seed has no verdict, or a hash does not repeat.
@@ -17,7 +17,7 @@ from pathlib import Path
 
 from common import CONDA, PACKAGES, PIP, ROOT, debian_version, install_once, log, open_counter
 
-PAGE = ROOT / "docs/compatibility.md"
+PAGE = ROOT / "docs/results/compatibility.md"
 EXAMPLES = ROOT / "examples/systems"
 SEEDS = 10
 
@@ -115,7 +115,7 @@ def measure(name):
 
 def write(name, cells):
     """Adds or replaces one row. The others keep their last measurement."""
-    row = " | ".join([f"| [{name}](../examples/systems/{name})", version(name), *cells]) + " |\n"
+    row = " | ".join([f"| [{name}](../../examples/systems/{name})", version(name), *cells]) + " |\n"
     before, rule, rows, after = re.split(r"(\|---.*\n)((?:\|.*\n)*)", PAGE.read_text(), maxsplit=1)
     others = [it for it in rows.splitlines(keepends=True) if not it.startswith(f"| [{name}]")]
     PAGE.write_text("".join([before, rule, *sorted([row, *others]), after]))

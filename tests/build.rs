@@ -19,7 +19,7 @@ fn main() -> io::Result<()> {
     let tests: String = files.iter().map(|file| test_of(file)).collect();
     let out = PathBuf::from(env::var("OUT_DIR").unwrap_or_default());
     fs::write(out.join("regressions.rs"), tests)?;
-    let guide = home.join("../docs/protocol-guide.md");
+    let guide = home.join("../docs/guides/rust-protocol.md");
     println!("cargo::rerun-if-changed={}", guide.display());
     fs::write(out.join("guide.rs"), first_test(&fs::read_to_string(guide)?))
 }

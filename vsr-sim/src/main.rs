@@ -17,7 +17,7 @@ Examples:
   vsr-sim sweep --duration 1m      Search for a failure
   vsr-sim replay latest            Run the latest failure again
 
-`vsr-sim COMMAND --help` lists the options. docs/commands.md has more commands, such as for CI.";
+`vsr-sim COMMAND --help` lists the options. docs/vsr/README.md describes the other commands.";
 
 fn main() -> std::process::ExitCode {
     let system = vsr_sim::system(AnyService::default());

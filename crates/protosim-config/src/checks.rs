@@ -19,23 +19,25 @@ use crate::workload::Role;
 #[derive(Debug, Deserialize, JsonSchema)]
 #[serde(deny_unknown_fields)]
 pub(crate) struct CheckTable {
-    /// It passes if it exits with 0 and prints nothing. `{history}` is the path of the history.
+    /// The check passes if this command exits with 0 and prints nothing to stdout. `{history}` is
+    /// the path of a file with the client operations so far.
     command: Text,
-    /// When it must pass.
+    /// When the check must pass. Defaults to `at-end`.
     #[serde(default)]
     holds: When,
-    /// How long it is retried, without faults, before its failure counts.
+    /// How long to retry a failing check, for state that is only eventually consistent.
     within: Option<Spanned<Span>>,
-    /// The group or the machine on which it runs. Defaults to the first client.
+    /// The group or machine that runs the check. Defaults to the first client, or else the first
+    /// server.
     on: Option<Text>,
 }
 
 #[derive(Clone, Copy, Debug, Default, Deserialize, JsonSchema)]
 #[serde(rename_all = "kebab-case")]
 enum When {
-    /// At any moment of a run.
+    /// Throughout the run. It is sampled twice per `timeout`, and less often in long runs.
     Always,
-    /// When the run has ended.
+    /// At the end of the run.
     #[default]
     AtEnd,
 }

@@ -20,23 +20,26 @@ use crate::value::{Result, Several, Spanned, Table, duration, within};
 /// The keys that each workload with clients has in its table.
 #[derive(Debug, Deserialize, JsonSchema)]
 pub struct ClientKeys {
-    /// The number of client machines.
+    /// The number of client machines. Defaults to 3 for a model, and otherwise to 1.
     clients: Option<Spanned<u8>>,
-    /// Additional environment variables of the clients.
+    /// Additional environment variables for the clients.
     #[serde(default)]
     environment: Table,
-    /// Paths below `/data` of each client, and their contents.
+    /// Files to create under `/data` on each client, by path.
     #[serde(default)]
     files: Table,
     /// Commands that run once on the first client, when all servers are ready.
     setup: Several<String>,
-    /// Whether the crash of a child process is left to its parent, instead of failing the run.
+    /// Lets a client's child processes crash without failing the run. Defaults to true, except for
+    /// a store.
     children_may_crash: Option<bool>,
-    /// The maximum length of the fault phase.
+    /// The maximum length of the fault phase. A store does not accept it. Defaults to 10 times
+    /// `timeout`.
     pub duration: Option<Spanned<Span>>,
-    /// How long the ready cluster runs before the snapshot from which all seeds start.
+    /// How long the ready cluster runs before the snapshot that seeds start from. Defaults to
+    /// `timeout`.
     warmup: Option<Spanned<Span>>,
-    /// How long the cluster is left idle before the final reads and checks.
+    /// How long the cluster idles before the final reads and checks. Defaults to 0s.
     settle: Option<Spanned<Span>>,
 }
 

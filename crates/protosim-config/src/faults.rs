@@ -28,14 +28,15 @@ const TTL_MAX: Span = Span::from_secs(600);
 #[derive(Debug, Default, Deserialize, JsonSchema)]
 #[serde(deny_unknown_fields)]
 pub(crate) struct FaultsTable {
-    /// The fault patterns that seeds draw from. Defaults to `database`.
+    /// How often each kind of fault is injected, and for how long. Defaults to `database`.
     mix: Option<MixName>,
     /// The kinds of faults to inject. Defaults to all.
     kinds: Option<Spanned<Vec<FaultKind>>>,
-    /// Replaces `kinds` for single machine groups, except for the faults of the network.
+    /// Overrides `kinds` for a machine group, as in `machines.cache = ["kill"]`. Network faults
+    /// cannot be set per group.
     #[serde(default)]
     machines: BTreeMap<Text, Spanned<Vec<FaultKind>>>,
-    /// The default of `--profile`.
+    /// The profile to use without `--profile`. Defaults to `swarm`.
     profile: Option<ProfileName>,
     /// The code that most faults aim at: functions such as `wal.*`, sources such as `log.rs:10-20`,
     /// or the changes since a commit, such as `since:main`.
@@ -44,15 +45,15 @@ pub(crate) struct FaultsTable {
     /// The percentage of seeds that inject faults during the first start. Defaults to 2.5, and to 0
     /// with containers.
     boot_percent: Option<Spanned<u32>>,
-    /// The percentage of seeds that have only small delays, to find flaky tests. Defaults to 0.
+    /// The percentage of seeds that inject only small delays, to find flaky tests. Defaults to 0.
     delay_percent: Option<Spanned<u32>>,
-    /// The longest time for which `delay` starves a thread of a suite. Defaults to 3s.
+    /// The longest time for which `delay` starves a test suite's thread. Defaults to 1500ms.
     max_delay: Option<Spanned<Span>>,
     /// Whether seeds may split TCP segments, so that a read returns only part of a write.
     split_segments: Option<Spanned<bool>>,
     /// Whether seeds may shift the wall clock of one server by up to a day.
     clock_jumps: Option<Spanned<bool>>,
-    /// With this table, machines find each other by DNS, and seeds draw its faults.
+    /// Makes machines resolve each other through DNS, and enables DNS faults.
     dns: Option<DnsTable>,
 }
 
@@ -74,7 +75,7 @@ enum ProfileName {
     Swarm,
     /// No faults.
     Calm,
-    /// Also disk errors, corruption, and all that POSIX allows a power loss.
+    /// Adds disk errors, corruption, and every power-loss outcome that POSIX allows.
     HarshDisk,
 }
 

@@ -1,8 +1,9 @@
-//! `protosim.toml` as it is written. `docs/programs-guide.md` describes each key.
+//! `protosim.toml` as it is written.
 //!
 //! Serde fills these types, and the builder checks them and turns them into machines. Their doc
-//! comments become the JSON Schema that editors show. `Spanned` keeps a value's place in the file
-//! for errors, `Text` is such a string, `Several` is one value or a list, and `Span` is a duration.
+//! comments become the JSON Schema that editors show, and the manual's reference. `Spanned` keeps a
+//! value's position for errors, `Text` is such a string, `Several` is one value or a list, and
+//! `Span` is a duration.
 
 use std::collections::BTreeMap;
 use std::path::PathBuf;
@@ -23,50 +24,57 @@ use crate::workload::Entry;
 #[serde(deny_unknown_fields)]
 #[schemars(title = "protosim.toml")]
 pub(crate) struct Manifest {
-    /// How long the system takes to notice a failure. The lengths of faults and runs scale with it.
+    /// How long your system takes to detect a failure, such as its election timeout. Fault and run
+    /// lengths scale with it. Defaults to 1s.
     pub(crate) timeout: Option<Spanned<Span>>,
-    /// How long the system may take to become ready or to answer, without faults.
+    /// How long the system may take to become ready or to respond while no fault is active.
+    /// Defaults to 30 times `timeout`, and at least 30s.
     pub(crate) recovery: Option<Spanned<Span>>,
-    /// The day on which the cluster boots, at midnight UTC. Defaults to "2026-01-01".
+    /// The simulated date at boot, at midnight UTC. Your certificates must be valid on that day.
+    /// Defaults to 2026-01-01.
     pub(crate) date: Option<Text>,
-    /// The faults that seeds inject.
+    /// Which faults to inject.
     #[serde(default)]
     pub(crate) faults: FaultsTable,
-    /// Regular expressions that no program may log.
+    /// Regular expressions that fail the run if any program logs a matching line.
     #[serde(default)]
     pub(crate) forbid: Vec<Text>,
-    /// A Compose file, or several that override the first. Each service becomes a machine group.
+    /// A Compose file, or a list in which later files override earlier ones. Each service becomes a
+    /// machine group.
     pub(crate) compose: Several<String>,
-    /// The profiles of that file to activate.
+    /// The Compose profiles to activate.
     #[serde(default)]
     pub(crate) profiles: Vec<Text>,
-    /// The services to start, with their dependencies and those of the suite. The default is all.
+    /// The Compose services to start. Their dependencies and the suite's start too. Defaults to
+    /// all.
     pub(crate) services: Option<Spanned<Vec<String>>>,
     /// The files that replace `.env`, like Compose's `--env-file`.
     pub(crate) env_file: Several<String>,
     /// Variables for the Compose file. They override your environment and `.env`.
     #[serde(default)]
     pub(crate) compose_variables: BTreeMap<String, Text>,
-    /// Where the paths in the Compose file start, like Compose's `--project-directory`.
+    /// The base directory for paths in the Compose file, like Compose's `--project-directory`.
     pub(crate) project_directory: Option<Text>,
-    /// Directories of programs, which are searched first. One `*` selects the highest version.
+    /// Directories to search for programs before your `PATH`. A `*` selects the highest version.
     #[serde(default)]
     pub(crate) path: Vec<Text>,
     /// Additional host directories that machines can read.
     #[serde(default)]
     pub(crate) visible: Vec<Text>,
-    /// Values for placeholders such as `{name}`. Each seed picks one value of a list.
+    /// Your own placeholders, which `--set` can override. Given a list, each seed picks one value.
     #[serde(default)]
     pub(crate) parameters: BTreeMap<String, Spanned<OneOrMany<Word>>>,
-    /// How many consecutive seeds share the values of the parameters.
+    /// How many consecutive seeds share the same parameter values, and so one boot. Defaults to 16.
     pub(crate) seeds_per_boot: Option<Spanned<u32>>,
-    /// Environment variables of all programs.
+    /// Environment variables for all programs. `PATH`, `HOME`, `LANG` and `PYTHONUNBUFFERED` are
+    /// set by default.
     #[serde(default)]
     pub(crate) environment: Table,
-    /// The machine groups, by their names. The table of a Compose service adds to it.
+    /// A group of identical machines. If it is named after a Compose service, it extends that
+    /// service.
     #[serde(default)]
     pub(crate) machines: BTreeMap<Text, Group>,
-    /// Invariants as commands, by their names.
+    /// An invariant of your own, written as a command.
     #[serde(default)]
     pub(crate) checks: BTreeMap<String, CheckTable>,
     /// The tables in `[workload]`, which their registrations parse.
@@ -86,53 +94,58 @@ pub(crate) struct Group {
     pub(crate) image: Option<Text>,
     #[serde(skip)]
     pub(crate) container: Option<Definition>,
-    /// The number of machines, which are then called `NAME-0`, `NAME-1` and so on.
+    /// The number of machines, named `NAME-0`, `NAME-1` and so on. Defaults to one, named `NAME`.
     pub(crate) count: Option<Spanned<u8>>,
-    /// Other host names of the machine.
+    /// Additional host names.
     #[serde(default)]
     pub(crate) aliases: Vec<Text>,
-    /// Whether it is a dependency that goes away and comes back, but always keeps its data.
+    /// Marks a dependency that is not under test. It suffers outages, but never loses its data.
     #[serde(default)]
     pub(crate) trusted: bool,
     /// Replaces `run` by a mock of an HTTP API, such as that of a payment provider.
     pub(crate) mock: Option<Spanned<MockTable>>,
-    /// Groups or machines that must be ready before it first starts.
+    /// Groups or machines that must be ready before this one first starts.
     #[serde(default)]
     pub(crate) after: Vec<Text>,
-    /// Additional environment variables of its programs.
+    /// Additional environment variables.
     #[serde(default)]
     pub(crate) environment: Table,
-    /// Paths below `/data`, and their contents.
+    /// Files to create under `/data`, by path. Those that start with `#!` are executable.
     #[serde(default)]
     pub(crate) files: Table,
-    /// Commands that run once, in order, before `run`. Their files are durable.
+    /// Commands that run once, in order, before `run`. The files that they write are durable.
     pub(crate) setup: Several<String>,
-    /// The command of the server, or several that run together. A one-shot step has only `setup`.
+    /// The server's command, or a list of commands that run side by side. Omit it for a one-off
+    /// step that only has `setup`.
     pub(crate) run: Several<String>,
     /// The commands that replace `run` in a rolling upgrade.
     pub(crate) upgrade: Several<String>,
-    /// Whether machines may return from `upgrade` to `run`.
+    /// Allows an upgraded machine to roll back to `run`.
     pub(crate) rollback: Option<Spanned<bool>>,
-    /// How long the programs have between `SIGTERM` and `SIGKILL`.
+    /// The grace period between `SIGTERM` and `SIGKILL`. Defaults to 10s for containers, stores and
+    /// the application mix, and otherwise to the length of the fault.
     pub(crate) grace: Option<Spanned<Span>>,
-    /// Whether a deploy starts the new programs while the old ones still finish their work.
+    /// Makes a deploy start the new processes while the old ones are still shutting down.
     pub(crate) overlap: Option<Spanned<bool>>,
-    /// Whether restarts may resume a saved process. It sees an earlier time until it first uses the
-    /// network or waits.
+    /// Speeds up restarts by resuming a saved process. Its clock lags until it first waits or uses
+    /// the network.
     #[serde(default)]
     pub(crate) warm_start: bool,
-    /// How to know that the machine is ready. All conditions must hold.
+    /// The readiness probe. All given conditions must hold. Without any, a machine is ready at
+    /// once.
     #[serde(default)]
     pub(crate) ready: Ready,
-    /// Whether a program may exit, abort or panic. It starts again after `timeout`.
+    /// Restarts a program that exits, aborts or panics, after `timeout`, instead of failing the
+    /// run.
     #[serde(default)]
     pub(crate) restart: bool,
-    /// Whether the crash of a child process is left to its parent, instead of failing the run.
+    /// Lets child processes crash without failing the run.
     #[serde(default)]
     pub(crate) children_may_crash: bool,
-    /// A regular expression that a machine logs when it becomes the leader.
+    /// A regular expression for the line that a machine logs when it becomes the leader. Without
+    /// it, leader faults target the server that replied last.
     pub(crate) leader: Option<Text>,
-    /// Additional regular expressions that its programs must not log.
+    /// Like the top-level `forbid`, for this group only.
     #[serde(default)]
     pub(crate) forbid: Vec<Text>,
 }
@@ -147,10 +160,10 @@ impl Group {
 #[derive(Debug, Default, Deserialize, JsonSchema)]
 #[serde(deny_unknown_fields)]
 pub(crate) struct Ready {
-    /// TCP ports on which something listens.
+    /// TCP ports that must be listening.
     pub(crate) port: Option<OneOrMany<u16>>,
-    /// A regular expression that a program has logged since its start.
+    /// A regular expression that must match a line logged since the last start.
     pub(crate) log: Option<Text>,
-    /// A command that succeeds.
+    /// A command that must succeed.
     pub(crate) command: Option<Text>,
 }

@@ -1,7 +1,7 @@
 //! The words for each cause: what is wrong, how to fix it, and where it can happen.
 //!
-//! The claims about file systems follow the recordings of ext4, xfs and btrfs that `docs/linux.md`
-//! describes.
+//! The claims about file systems follow the recordings of ext4, xfs and btrfs that
+//! `docs/reference/linux.md` describes.
 
 use protosim_kernel::{CrashPoint, FileChange, Landed};
 

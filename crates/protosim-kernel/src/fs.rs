@@ -2,8 +2,8 @@
 //!
 //! Contents (`file`) and names (`journal`) each exist twice, in the cache and on the disk, with
 //! a log of the changes between the two. Programs see the cache. `sync` moves changes to the
-//! disk, and [`power`] decides about those that are left. `docs/linux.md` has the rules and their
-//! sources.
+//! disk, and [`power`] decides about those that are left. `docs/reference/linux.md` has the rules
+//! and their sources.
 //!
 //! This file has the state and the shared types. The other submodules, by purpose:
 //!

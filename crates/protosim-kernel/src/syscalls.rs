@@ -128,8 +128,11 @@ mod tests {
                 &format!("| {} | {} |\n", format!("{support:?}").to_lowercase(), names.join(" "));
         }
 
-        let path = concat!(env!("CARGO_MANIFEST_DIR"), "/../../docs/linux.md");
+        let path = concat!(env!("CARGO_MANIFEST_DIR"), "/../../docs/reference/linux.md");
         let page = std::fs::read_to_string(path).unwrap();
-        assert!(page.contains(&table), "replace the table in docs/linux.md by this one:\n{table}");
+        assert!(
+            page.contains(&table),
+            "replace the table in docs/reference/linux.md by this one:\n{table}"
+        );
     }
 }

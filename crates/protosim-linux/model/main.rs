@@ -1,4 +1,4 @@
-//! Runs the real handover of a migrating worker under `loom`. See `docs/in-process.md`.
+//! Runs the real handover of a migrating worker under `loom`. See `docs/internals/in-process.md`.
 //!
 //! A *worker* is a coroutine that runs simulations. To save context switches, it moves between the
 //! thread that started it, its *owner*, and the *stubs*: the real processes of simulated programs.

@@ -202,7 +202,8 @@ pub fn enable_migration() {
 /// Calls `work`, and handles the system calls of its machines inside their own processes.
 ///
 /// That makes them much cheaper, and changes no run. Without [`enable_migration`], this is a plain
-/// call. `docs/in-process.md` has the design, and its assumptions about `std`, libc and the linker.
+/// call. `docs/internals/in-process.md` has the design, and its assumptions about `std`, libc and
+/// the linker.
 ///
 /// `work` gets a stack of 8 MiB. It may start threads, and programs with [`std::process::Command`].
 /// A machine that it creates panics if it is used after `work` has returned.

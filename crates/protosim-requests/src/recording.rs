@@ -196,8 +196,8 @@ impl Proxy for Recorder {
 impl Recording {
     /// Says why there is nothing to race, and what to do about it.
     pub(crate) fn why_useless(&self) -> String {
-        let remedy = "Send its requests to the running server: docs/test-clients.md shows how for \
-                      Django, FastAPI, Rails and Express";
+        let remedy = "Send its requests to the running server: docs/guides/test-clients.md shows \
+                      how for Django, FastAPI, Rails and Express";
         if self.has_unreadable {
             "the suite uses HTTPS or HTTP/2, which cannot be recorded. Give it a plain http:// \
              address of the application"

@@ -1,4 +1,4 @@
-"""Tests vsr-kv with real clients, and compares the results with docs/clients.md. `run` starts it.
+"""Tests vsr-kv with real clients, against the results in docs/vsr/clients.md. `run` starts it.
 
 A client is a process with the arguments NAME MODE PORTS. It answers each line `incr KEY` or
 `features KEY` with a number or an error. Without words in MODE, it has its default options.
@@ -33,7 +33,7 @@ CLIENTS = {
 
 def table(heading):
     """The rows of the first table after a heading of the page."""
-    lines = Path("../../../docs/clients.md").read_text().split(f"## {heading}\n")[1]
+    lines = Path("../../../docs/vsr/clients.md").read_text().split(f"## {heading}\n")[1]
     lines = lines[lines.index("|---"):].split("\n\n")[0].splitlines()[1:]
     return [[cell.strip() for cell in line.split("|")[1:-1]] for line in lines]
 

@@ -7,7 +7,7 @@
 //!
 //! The assembly follows the System V ABI, in which arguments arrive in `rdi`, `rsi` and `rdx`. The
 //! *gate* is the only `syscall` instruction that the seccomp filter lets through. A *worker* is a
-//! coroutine of the simulator that may run in this process: see `docs/in-process.md`.
+//! coroutine of the simulator that may run in this process: see `docs/internals/in-process.md`.
 //!
 //! A worker's memory is the *arena*, which a protection key locks while the guest runs. After a
 //! fault, a worker returns to its *owner thread* in the simulator.

@@ -37,9 +37,9 @@ const PARAMETER: &str = "test_template";
 #[derive(Debug, Deserialize, JsonSchema)]
 #[serde(deny_unknown_fields)]
 struct AntithesisTable {
-    /// The maximum length of the fault phase.
+    /// The period in which drivers start and faults are injected. Defaults to 10 times `timeout`.
     duration: Option<Spanned<Span>>,
-    /// How long commands may go on after the faults have stopped. Defaults to 5m.
+    /// How long commands may keep running after the faults stop. Defaults to 5m.
     within: Option<Spanned<Span>>,
 }
 

@@ -54,7 +54,7 @@ struct JobsTable {
     workers: Option<Vec<Text>>,
     /// The maximum number of jobs in a run. Defaults to 12.
     requests: Option<Spanned<u32>>,
-    /// How long one of the commands may take before it is killed.
+    /// How long each of these commands may run before it is killed. Defaults to 10 times `timeout`.
     request_timeout: Option<Spanned<Span>>,
 }
 

@@ -47,33 +47,36 @@ const DEFAULT_KEYS: u8 = 2;
 #[derive(Debug, Deserialize, JsonSchema)]
 #[serde(deny_unknown_fields)]
 struct ModelTable {
-    /// The model, such as `register`, `set`, `counter` or `list-append`. With a `driver`, it defaults
-    /// to `register`.
+    /// The model: `register`, `set`, `counter`, `lock`, `watch`, `list-append` or `unique-ids`.
+    /// Defaults to `register` if there is a `driver`.
     #[serde(rename = "type")]
     model: Option<Text>,
     /// A built-in client: `redis`, `postgres`, `etcd` or `sqlite`, followed by its options.
     driver: Option<Text>,
-    /// Your own client: it reads operations as lines of JSON, and writes their outcomes.
+    /// The command of your own client, which reads operations and writes outcomes as JSON lines.
     client: Option<Text>,
     /// The groups or machines to which clients send requests. Defaults to all.
     servers: Option<Vec<Text>>,
-    /// The isolation level of transactions, such as `serializable` or `snapshot-isolation`.
+    /// The isolation level to check for `list-append`, such as `read-committed`,
+    /// `snapshot-isolation` or `strict-serializable`. Defaults to `serializable`.
     isolation: Option<Text>,
-    /// The operations to draw. Repeat one to make it more frequent.
+    /// The operations to generate. Repeat one to make it more frequent. Defaults to all but `cas`.
     operations: Option<Spanned<Vec<String>>>,
-    /// The number of registers or lists.
+    /// The number of registers or lists, up to 250. Defaults to 2.
     keys: Option<Spanned<u8>>,
-    /// Sizes of values, in bytes.
+    /// The sizes to pad values to, in bytes.
     #[serde(default)]
     sizes: Vec<Spanned<u32>>,
-    /// Administrative commands and scripts, which clients run among their requests.
+    /// Administrative actions to mix into the load: commands for the client, or scripts written as
+    /// `{ name = "...", script = "..." }`.
     #[serde(default)]
     admin: Vec<Spanned<Admin>>,
-    /// For `set`: an age, and the items of `admin` that make writes durable.
+    /// For a `set` that may lose recent writes: the age after which a write must survive, and the
+    /// `admin` actions that make earlier writes durable.
     durable_after: Several<String>,
-    /// The maximum number of requests in a run.
+    /// The maximum number of requests in a run. Defaults to 100.
     requests: Option<Spanned<u32>>,
-    /// How long a client may take to answer before it is restarted.
+    /// How long a client may take to answer before it is restarted. Defaults to 10 times `timeout`.
     request_timeout: Option<Spanned<Span>>,
     #[serde(skip)]
     installed: OnceLock<Installed>,

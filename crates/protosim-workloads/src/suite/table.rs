@@ -47,22 +47,23 @@ pub(crate) const REGISTRATION: Registration =
 #[derive(Debug, Deserialize, JsonSchema)]
 #[serde(deny_unknown_fields)]
 struct SuiteTable {
-    /// It runs in a copy of this directory, and may report its tests in JUnit XML.
+    /// The test command. It runs in a writable copy of the project directory.
     command: Option<Text>,
-    /// The Compose service in whose image it runs. Without `command`, it runs that of the service.
+    /// Runs the suite in a new container of this Compose service, like `docker compose run`.
+    /// Without `command`, the service's own command is the suite.
     service: Option<Text>,
-    /// Replaces the entrypoint of that service for the suite. An empty one removes it.
+    /// Replaces that service's entrypoint and command for the suite. An empty string removes them.
     entrypoint: Option<Text>,
     /// Whether seeds aim their faults at the traffic of a calm run. With pytest, most of them also
     /// run only a few tests that use the network.
     targeted: Option<Spanned<bool>>,
-    /// How long the suite may go on after the faults have stopped. Defaults to 5m.
+    /// How long the suite may keep running after the faults stop. Defaults to 5m.
     within: Option<Spanned<Span>>,
     /// Whether the command may resume a saved process. Until it first uses the network or waits,
     /// most seeds give it the same random numbers and the same schedule.
     #[serde(default)]
     warm_start: bool,
-    /// Whether to record the suite's HTTP requests, and then to race and interrupt them.
+    /// Records the suite's HTTP requests, then races and interrupts them to find race conditions.
     races: Option<Spanned<bool>>,
     /// For `races`: a command that prints the application's data, with one record on each line.
     /// PostgreSQL, MySQL, MariaDB, SQLite and Redis need none.

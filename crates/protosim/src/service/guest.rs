@@ -121,7 +121,7 @@ where
     run(|| R::serve(&mut Client { call, servers }, request_timeout))
 }
 
-/// Speaks the protocol of clients in `docs/programs-guide.md`.
+/// Speaks the client protocol in `docs/guides/linearizability.md`.
 struct Client<F> {
     call: F,
     servers: u8,

@@ -1,4 +1,4 @@
-//! The time of the log, by which keys expire: "Expiry" in `docs/clients.md`.
+//! The time of the log, by which keys expire: "Expiry" in `docs/vsr/clients.md`.
 
 use std::fs;
 use std::io;

@@ -1,4 +1,4 @@
-//! The jobs of `docs/operations.md`, with their usual mistakes. Each names its section.
+//! The jobs of `docs/vsr/operations.md`, with their usual mistakes. Each names its section.
 //!
 //! A job begins with a healthy cluster. Its nodes `a`, `b` and `c` are in a random order.
 

@@ -4,7 +4,7 @@
 //! cargo run -p vsr-tests --bin mutants -- rate         # failures per core-second
 //! cargo run -p vsr-tests --bin mutants -- detect       # seeds until the first failure
 //! cargo run -p vsr-tests --bin mutants -- mix          # the best shares of all profiles
-//! cargo run -p vsr-tests --bin mutants -- record       # docs/track-record.md
+//! cargo run -p vsr-tests --bin mutants -- record       # docs/vsr/track-record.md
 //! cargo run -p vsr-tests --bin mutants -- scenarios    # scenarios that must fail
 //! ```
 
@@ -38,7 +38,7 @@ enum Command {
     Detect(detect::DetectArgs),
     /// Find the share of each profile with which a sweep finds most.
     Mix(mix::MixArgs),
-    /// Write docs/track-record.md.
+    /// Write docs/vsr/track-record.md.
     Record,
     /// Run the scenarios that must fail with each bug.
     Scenarios,

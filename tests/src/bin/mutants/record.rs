@@ -1,4 +1,4 @@
-//! `mutants record`: writes `docs/track-record.md`, which lists the bugs that the simulator finds.
+//! `mutants record`: writes `docs/vsr/track-record.md`, the list of bugs that the simulator finds.
 
 use std::collections::BTreeMap;
 use std::fs;
@@ -17,7 +17,7 @@ const NOT_FOUND: &str = "**nothing**";
 
 /// Measures bugs and updates their rows. Returns whether each bug was found that was found before.
 pub(super) fn run(only: &[String]) -> Result<bool, String> {
-    let page = workspace().join("docs/track-record.md");
+    let page = workspace().join("docs/vsr/track-record.md");
     let old = fs::read_to_string(&page).unwrap_or_default();
     let old_row = |patch| old.lines().find(|row| row.starts_with(&first_cell(patch)));
     let all = Patch::with_undetected(&[])?;
@@ -60,7 +60,7 @@ cargo run -p vsr-tests --bin mutants -- record --only N-15,S-01  # these rows al
 
 ## Planted bugs
 
-Each row is a patch in [tests/planted](../tests/planted). A sweep runs the first {SEEDS} seeds in
+Each row is a patch in [tests/planted](../../tests/planted). A sweep runs the first {SEEDS} seeds in
 order, and stops at the first one that fails with the bug and passes without it. If no seed fails,
 the row names a stored scenario that does. The limit is low, so a longer sweep may find more.
 
@@ -71,7 +71,7 @@ the row names a stored scenario that does. The limit is low, so a longer sweep m
 | nothing | {nothing} |
 | all | {all} |
 
-For the bugs that nothing finds, [this page](../tests/planted/README.md#undetected-bugs) names a
+For the bugs that nothing finds, [this page](../../tests/planted/README.md#undetected-bugs) names a
 test of the replica that fails, or says why they are harmless.
 `unfired-step` and `expectation` mean that a scenario did not run as its file expects, not that
 an invariant was violated.
@@ -105,7 +105,7 @@ fn measure(mutants: &Mutants, patch: &Patch) -> Result<String, String> {
         format!("seed {} | {} | {time} |", failure.seed, failure.property)
     } else if let Some((scenario, property)) = failing_scenario(mutants, patch)? {
         let name = scenario.rsplit('/').next().unwrap_or_default();
-        format!("[{name}](../scenarios/{scenario}.json) | {property} | |")
+        format!("[{name}](../../scenarios/{scenario}.json) | {property} | |")
     } else {
         format!("{NOT_FOUND} | | |")
     };
@@ -151,7 +151,7 @@ fn found_in_vsr() -> Result<String, String> {
         let (name, title) =
             (path.file_name().unwrap_or_default().to_string_lossy(), &scenario["title"]);
         let title = title.as_str().unwrap_or_default();
-        rows.push(format!("| {title} | [{name}](../{}/{name}) |", directory.display()));
+        rows.push(format!("| {title} | [{name}](../../{}/{name}) |", directory.display()));
     }
     rows.sort();
     Ok(format!(

@@ -7,7 +7,7 @@ mod project;
 pub(crate) use output::Output;
 pub(crate) use project::Project;
 
-/// The exit codes of `protosim`, as `docs/commands.md` lists them.
+/// The exit codes of `protosim`, as `docs/reference/exit-codes.md` lists them.
 pub(crate) mod exit {
     pub(crate) const OK: i32 = 0;
     pub(crate) const BAD_INPUT: i32 = 2;

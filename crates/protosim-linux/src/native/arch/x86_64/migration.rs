@@ -4,7 +4,7 @@
 //! requests from a *mailbox* in shared memory.
 //!
 //! A system call otherwise costs two context switches, with cold caches after each. Read the design
-//! page, `docs/in-process.md`, before you change anything here.
+//! page, `docs/internals/in-process.md`, before you change anything here.
 //!
 //! - A *worker* is a coroutine that runs simulations. Its stack and heap are in the [`arena`],
 //!   which its stubs map too. It *parks* where it would wait for a stub's reply.
