@@ -59,7 +59,7 @@ ROWS = {
     3: Row("Redis 11004: older writes are gone, newer ones stay", "systems/redis/protosim.toml",
            "redis-server=7.0.4", "redis-server=7.0.11", "^durable.*a hole"),
     4: Row("Redis 11973: `everysec` loses old writes", "systems/redis/protosim.toml",
-           "redis-server=7.0.10", "redis-server=7.0.11", "^durable.*an old change"),
+           "redis-server=7.0.10", "redis-server=7.0.11", "^durable.*an old write"),
     5: Row("PostgreSQL: `SERIALIZABLE` allows G2-item", "systems/postgres/protosim.toml",
            "postgresql=12.3", "postgresql=13.2", "^serializable"),
     6: Row("etcd 14370: a single member loses an acknowledged put", "etcd/single.toml",
@@ -106,14 +106,14 @@ ROWS = {
     23: Row("Redis: with I/O threads, `appendfsync always` replies before it syncs",
             "stores/redis/protosim.toml", "redis-server=8.8.0",
             "redis-server=8.8.0 --set io_threads=1", r"^durable .after a power loss\)"),
-    24: Row("Redis: a hash differs after an orderly restart", "stores/redis/protosim.toml",
+    24: Row("Redis: a hash differs after a clean restart", "stores/redis/protosim.toml",
             "redis-server=8.8.0", "valkey-server=9.1.0", "^same-after-restart .keys/hash"),
     25: Row("Redis Cluster: an acknowledged change of the configuration is lost",
             "stores/redis/cluster.toml", "redis-server=8.8.0",
             "redis-server=8.8.0 --set 'then=CLUSTER SAVECONFIG'", "^durable .(?!after a kill|a hole)"),
     26: Row("SQLite: a finished backup is empty after a power loss", "stores/sqlite/protosim.toml",
             "libsqlite=3.54.1", "libsqlite=3.54.1 --set backup_synchronous=extra",
-            "^durable .after the restore"),
+            "^durable .after restoring"),
 }
 
 # Each system has a package without a version, and tests with their flags. `unstable/` is Debian's.

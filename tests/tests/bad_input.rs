@@ -45,7 +45,7 @@ fn cases() -> Vec<(String, &'static str, &'static str)> {
         (
             with_step("{ \"at\": \"1s\", \"do\": { \"crash\": { \"node\": \"leader\" } } }"),
             "3:42",
-            "`leader` names no nodes",
+            "`leader` does not match any nodes",
         ),
         (
             with_step("{ \"at\": \"6s\", \"do\": { \"heal\": {} } }"),

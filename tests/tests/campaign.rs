@@ -84,7 +84,7 @@ fn slices_in_any_order_give_the_summary_of_the_whole() {
     assert!(refused.said.contains("50..100 and 66..133 overlap"), "{}", refused.said);
     let again = run(directory.path(), third);
     assert_eq!(again.code, 2, "results are never overwritten");
-    assert!(again.said.contains("third has the results of another search"), "{}", again.said);
+    assert!(again.said.contains("third contains the results of another search"), "{}", again.said);
 }
 
 #[test]

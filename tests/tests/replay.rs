@@ -145,7 +145,7 @@ fn directory_of_a_failure_stands_for_its_shrunk_scenario() {
     assert_eq!(run_in(directory.path(), &shrunk.command("full run")).code, 10);
     assert_eq!(replay(directory.path(), &["latest", "--exact"]).code, 10);
     let again = run_in(directory.path(), &["shrink", "latest"]);
-    assert!(again.said.contains("shrunk.json is shrunk already"), "{again:?}");
+    assert!(again.said.contains("shrunk.json is already shrunk"), "{again:?}");
 }
 
 #[test]
@@ -164,7 +164,7 @@ fn a_program_that_was_started_in_another_way_shows_no_fix() {
     assert!(finding["commands"]["reproduce"].as_str().unwrap().starts_with("BUG=4 "), "{finding}");
     let other = run(None, "replay latest");
     assert_eq!(other.code, 30, "{other:?}");
-    assert!(other.printed.contains("shows no fix\n  reproduce   BUG=4 "), "{other:?}");
+    assert!(other.printed.contains("does not prove a fix\n  reproduce   BUG=4 "), "{other:?}");
     assert_eq!(run(None, "replay latest --bisect").code, 0);
 }
 
@@ -300,7 +300,7 @@ fn what_cannot_be_replayed_is_refused() {
     for (arguments, words) in [
         (&["latest"][..], "latest: no scenario"),
         (&["nowhere.json"], "nowhere.json: no scenario"),
-        (&["story.json", "--exact"], "story.json: no recording beside it"),
+        (&["story.json", "--exact"], "story.json: no recording in the same directory"),
         (&["story.json", "--until", "soon"], "invalid duration"),
         (&["story.json", "--exact", "--bisect"], "cannot be used with"),
     ] {

@@ -36,13 +36,13 @@ enum OwnCommand {
     Check(Box<CheckArgs>),
     /// Test the crash consistency of a command under kills, power losses and disk errors.
     Crash(Box<CrashArgs>),
-    /// Write a first protosim.toml, for a Compose file or a sample.
+    /// Create a protosim.toml from a Compose file or a sample.
     Init(InitArgs),
-    /// Test a node for Maelstrom, with the options of `maelstrom test`.
+    /// Test a Maelstrom node, with the options of `maelstrom test`.
     Maelstrom,
     /// Remove cached images, boots and builds that were not used for two weeks.
     Prune {
-        /// Remove the newer ones too.
+        /// Also remove recently used entries.
         #[arg(long)]
         all: bool,
     },
@@ -54,7 +54,7 @@ enum OwnCommand {
         #[command(flatten)]
         config: ConfigArgs,
     },
-    /// Print completions for a shell.
+    /// Print shell completions.
     Completions { shell: Shell },
 }
 
@@ -130,7 +130,9 @@ fn protosim(words: Vec<OsString>) -> Result<ExitCode, CliError> {
         OwnCommand::Check(args) => return check::run(&args),
         OwnCommand::Crash(args) => return crate::crash::run(&args),
         OwnCommand::Init(args) => return init::run(&args),
-        OwnCommand::Maelstrom => return Err(CliError::usage("`maelstrom` must be the first word")),
+        OwnCommand::Maelstrom => {
+            return Err(CliError::usage("`maelstrom` must be the first argument"));
+        }
         OwnCommand::Prune { all } => crate::prune::run(all)?,
         OwnCommand::Schema { subject, config } => print(&schema_of(subject, config)?)?,
         OwnCommand::Completions { shell } => {

@@ -63,7 +63,7 @@ impl Recording {
         let written = std::fs::create_dir_all(directory)
             .and_then(|()| std::fs::write(&path, lcov(&programs)));
         let end = match written {
-            Ok(()) => format!("The lines are in {}.", path.display()),
+            Ok(()) => format!("Line coverage was written to {}.", path.display()),
             Err(error) => format!("warning: cannot write {}: {error}", path.display()),
         };
         print_diagnostic(&format!("\n{}\n{end}", summary(programs)));

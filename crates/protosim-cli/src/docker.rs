@@ -14,7 +14,7 @@ pub(crate) struct DockerArgs {
     /// Repeat the faults of a failure on Docker, in an isolated copy of the Compose project.
     #[arg(long, requires = "path", conflicts_with_all = SIMULATION_ONLY.split(' '))]
     pub(crate) docker: bool,
-    /// How often to try that.
+    /// The number of attempts on Docker.
     #[arg(long, value_name = "N", default_value_t = 3, requires = "docker")]
     #[arg(value_parser = clap::value_parser!(u16).range(1..))]
     pub(crate) attempts: u16,

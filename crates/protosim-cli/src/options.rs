@@ -26,8 +26,8 @@ const FRONTEND: Frontend = Frontend {
     lists_advanced_options: true,
     lists_replicas: false,
     profile_help: Some(
-        "Which faults may happen: swarm (the default), calm (none), harsh-disk (also errors and \
-         corruption of disks), or mixed (the default of a sweep with only a duration)",
+        "The faults to inject: swarm (the default), calm (none), harsh-disk (also disk errors and \
+         corruption), or mixed (the default of a sweep with only a duration)",
     ),
     has_default_sweep: true,
 };
@@ -187,7 +187,7 @@ pub(crate) struct ConfigArgs {
     /// The file that describes the cluster.
     #[arg(id = "config", long, value_name = "FILE", global = true, default_value = CONFIG_FILE)]
     pub(crate) path: PathBuf,
-    /// Replace the value of one of the file's parameters.
+    /// Override a parameter in the configuration file.
     #[arg(long = "set", value_name = "NAME=VALUE", global = true, value_parser = parse_parameter)]
     pub(crate) parameters: Vec<(String, String)>,
 }
@@ -247,7 +247,7 @@ impl TypedValueParser for FaultKindParser {
 #[derive(Debug, Args)]
 #[command(next_help_heading = "Cluster")]
 pub(crate) struct ExecutionArgs {
-    /// Take no shortcuts: no snapshots, no caches, and no migrating workers. The runs are the same.
+    /// Disable snapshots, caches and in-process system calls. This does not change any results.
     #[arg(long, hide = true)]
     pub(crate) cold: bool,
     /// Marks the second process of a sweep, which has its own entries in the boot cache.

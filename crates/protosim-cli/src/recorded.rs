@@ -12,7 +12,7 @@ use protosim_harness::search::artefacts::{self, ENVIRONMENT, SCENARIO, SHRUNK};
 #[derive(Debug, Default, Args)]
 #[command(next_help_heading = "Cluster")]
 pub(crate) struct ImageArgs {
-    /// Build and use the current images instead of those that the failure has recorded.
+    /// Build and use the current images instead of those recorded with the failure.
     #[arg(long)]
     pub(crate) rebuild: bool,
 }

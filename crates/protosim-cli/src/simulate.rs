@@ -125,7 +125,7 @@ fn report_focus(cluster: &Arc<Cluster>, options: &Options) -> Result<(), CliErro
     match cluster.check_focus().map_err(CliError::usage)? {
         None if options.focus.patterns.is_empty() => {}
         None | Some(0) => print_diagnostic(
-            "warning: the first runs reach no code of the focus, so no fault aims at it",
+            "warning: the first runs never reached the code in `focus`, so no faults target it",
         ),
         Some(count) => print_diagnostic(&format!("focus: {}", counted(count as u64, "place"))),
     }

@@ -383,7 +383,8 @@ impl sut::Cluster for Section {
         let own: Vec<_> =
             NodeIndex::first(servers).map(|node| self.fixed.names.label(node)).collect();
         if self.machines != own {
-            let message = format!("the cluster has other machines: {}", own.join(", "));
+            let message =
+                format!("the machines do not match the cluster, which has: {}", own.join(", "));
             validation.refuse(&path.field("machines"), message);
         }
         if self.clients.is_some_and(|count| !(clients.min(1)..=clients).contains(&count)) {

@@ -194,7 +194,7 @@ impl Manifest {
             {
                 return service
                     .name
-                    .refuse("no file of `compose` has this service")
+                    .refuse("none of the Compose files defines this service")
                     .map_err(locate);
             }
         }

@@ -175,8 +175,16 @@ impl FaultsTable {
             }
         }
         if !self.kinds().contains(&FaultKind::Delay) {
-            without_effect("delay_percent", self.delay_percent.as_ref(), "`kinds` lacks `delay`")?;
-            without_effect("max_delay", self.max_delay.as_ref(), "`kinds` lacks `delay`")?;
+            without_effect(
+                "delay_percent",
+                self.delay_percent.as_ref(),
+                "`kinds` does not include `delay`",
+            )?;
+            without_effect(
+                "max_delay",
+                self.max_delay.as_ref(),
+                "`kinds` does not include `delay`",
+            )?;
         }
         Ok(())
     }
@@ -274,8 +282,9 @@ impl Builder<'_> {
         for (name, words) in &table.names {
             name.locate(check_host_name(name.get_ref()))?;
             if config.hosts().any(|(host, _)| host == name.get_ref()) {
-                return name
-                    .refuse(Diagnostic::new("a machine has this name").hint("choose another"));
+                return name.refuse(
+                    Diagnostic::new("a machine already has this name").hint("choose another"),
+                );
             }
             if words.is_empty() {
                 return name.refuse("expected the groups or machines that can serve this name");

@@ -36,7 +36,7 @@ pub(crate) fn check_host_name(word: &str) -> Result<()> {
         return Ok(());
     }
     let hint = "use lowercase letters, digits, `-`, `_` and `.`";
-    Err(Diagnostic::new("this is not a host name").hint(hint))
+    Err(Diagnostic::new("this is not a valid host name").hint(hint))
 }
 
 pub(crate) fn check_machine_name(word: &str) -> Result<()> {

@@ -129,7 +129,7 @@ impl Source {
                     || !pairs.all(|(first, other)| first.equals(&**other))
                 {
                     let error =
-                        Diagnostic::new("the date and the workload must be equal for all seeds")
+                        Diagnostic::new("the date and the workload must be the same for all seeds")
                             .hint("give this parameter one value, and use `--set`");
                     return Err(self.locate(error.at(values.span())));
                 }

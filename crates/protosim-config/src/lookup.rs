@@ -109,7 +109,7 @@ impl Lookup {
         }
         if !directory.is_dir() {
             let error = Diagnostic::new(format!("there is no directory {pattern}"));
-            return Err(error.hint("install the package that has it"));
+            return Err(error.hint("install the package that provides it"));
         }
         self.show_installation(&directory);
         self.path.push(directory);

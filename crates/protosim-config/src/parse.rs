@@ -57,12 +57,12 @@ fn parse_workloads(
     // The roles with restrictions come first, so any conflict shows in the first pair.
     if let [first, second, ..] = &entries[..] {
         let reason = match (first.role, second.role) {
-            (Role::Exclusive, _) => "must know of every change",
+            (Role::Exclusive, _) => "must see every change",
             (Role::Requests, Role::Requests) => "takes all requests of a scenario",
             _ => return Ok(entries),
         };
         let message = format!(
-            "`{}` cannot run beside `{}`, which {reason}",
+            "`{}` cannot be combined with `{}`, which {reason}",
             second.clients.workload, first.clients.workload
         );
         return second

@@ -84,7 +84,7 @@ pub struct Parameter {
 /// Decides which workloads can share a test. Their clients are numbered in this order.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
 pub enum Role {
-    /// It must know of every change to the servers, so it runs alone.
+    /// It must see every change to the servers, so it runs alone.
     Exclusive,
     /// Its clients take the requests of the scenario, and record the history. A run has only one.
     Requests,

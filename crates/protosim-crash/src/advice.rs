@@ -31,7 +31,7 @@ pub(crate) fn explain(diagnosis: &Diagnosis, points: &[CrashPoint], scope: &Scop
             format!("{ATOMIC_REPLACEMENT} rename it over {path}."),
         ],
         Cause::RemovedBeforeReplaced => [
-            format!("{opening} takes {path} away before its replacement is in place."),
+            format!("{opening} removes {path} before its replacement is in place."),
             format!("{ATOMIC_REPLACEMENT} rename it over {path}. For a backup, use a hard link."),
         ],
         Cause::IncompleteNewFile => [
@@ -39,9 +39,9 @@ pub(crate) fn explain(diagnosis: &Diagnosis, points: &[CrashPoint], scope: &Scop
             "Build it under a temporary name, `fsync` it, and rename it last.".to_owned(),
         ],
         Cause::Leftover => [
-            format!("{path} stays behind, and the next run does not cope with it."),
-            "If it is a lock, use `flock`, which ends with its process. Otherwise, discard it at \
-             the start, or give it a unique name."
+            format!("{path} is left behind, and the next run cannot handle it."),
+            "If it is a lock, use `flock`, which is released when the process exits. Otherwise, \
+             discard it at the start, or give it a unique name."
                 .to_owned(),
         ],
         Cause::SeveralSteps => [

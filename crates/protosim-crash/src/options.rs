@@ -39,7 +39,7 @@ pub struct CrashArgs {
     /// Inject only these kinds of faults.
     #[arg(long, value_name = "KINDS", value_delimiter = ',')]
     only_faults: Vec<FaultKind>,
-    /// The exit code of the command when it has done its work.
+    /// The exit code that means success.
     #[arg(long, value_name = "N", default_value_t = 0)]
     pub(crate) exit_code: u8,
     /// The simulated time after which a program counts as hung.

@@ -318,7 +318,7 @@ impl<'a> Oracle<'a> {
             if file.before.is_some() && file.after == file.before {
                 format!("{path} is unchanged")
             } else if file.after.is_some() && (found == old || found == new) {
-                format!("{path} has other contents: {found} (old: {old}, new: {new})")
+                format!("{path} has different contents: {found} (old: {old}, new: {new})")
             } else {
                 format!("{path} is {found} (old: {old}, new: {new})")
             }

@@ -81,7 +81,7 @@ impl Outcome {
     pub(crate) fn describe(&self, subject: &str) -> Vec<String> {
         let mut text = vec![match self.exit {
             Some(Exit::Code(code)) => format!("{subject} exits with code {code}"),
-            Some(Exit::Signal(signal)) => format!("{subject} dies of {signal}"),
+            Some(Exit::Signal(signal)) => format!("{subject} is killed by {signal}"),
             None => format!("{subject} hangs"),
         }];
         let stream = if self.stderr.is_empty() { &self.stdout } else { &self.stderr };

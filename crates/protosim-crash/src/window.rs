@@ -124,7 +124,7 @@ pub(crate) fn describe_trial(trial: &Trial, points: &[CrashPoint], scope: &Scope
             let mut text = format!("A power loss {when}.");
             if let Some(sequence) = state.undone_from {
                 let first = points.partition_point(|point| point.sequence < sequence) + 1;
-                text += &format!(" Unsynced changes of names are undone from call {first} on.");
+                text += &format!(" Unsynced directory changes are undone from call {first} on.");
             }
             match &state.files[..] {
                 [] => text,

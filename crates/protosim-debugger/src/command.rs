@@ -25,7 +25,7 @@ pub(super) fn run(fork: &mut Simulation, machine: &str, command: &str) -> Result
         Some(Exit::Code(0)) => None,
         Some(Exit::Code(code)) => Some(format!("(exit code {code})")),
         Some(Exit::Signal(signal)) => Some(format!("({signal})")),
-        None => Some("(the command does not end)".to_owned()),
+        None => Some("(the command timed out)".to_owned()),
     });
     crate::say(&(lines.join("\n") + "\n"));
     Ok(())

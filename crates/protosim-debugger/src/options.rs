@@ -33,10 +33,10 @@ pub struct Capture {
     #[arg(long, value_name = "DIR")]
     files: Option<PathBuf>,
     /// Run a command on a machine, in a fork of the run: at the moment of `replay --at`, or else at
-    /// the end. All further words belong to the command. Without any, this opens a shell.
+    /// the end. The remaining arguments are the command. Without any, this opens a shell.
     #[arg(long, value_names = ["MACHINE", "COMMAND"], num_args = 1.., allow_hyphen_values = true)]
     exec: Vec<String>,
-    /// Let gdb move through a process of this machine, also backwards: from the moment of `replay
+    /// Debug a process on this machine in gdb, with reverse execution: from the moment of `replay
     /// --at`, or else from the start. `MACHINE:2` chooses another one of the listed processes.
     #[arg(long, value_name = "MACHINE", conflicts_with = "exec")]
     gdb: Option<String>,

@@ -97,12 +97,12 @@ pub(super) fn run(fork: &mut Simulation, machine: &str) -> Result<(), Diagnostic
         .map_err(refuse)?;
     crate::say(&format!(
         "This is {machine} at {now}, in a fork of the run. Time passes only while a command runs:\n\
-         `sleep 1` looks a second later. `exit` ends the fork.\n"
+         `sleep 1` advances it by a second. `exit` ends the fork.\n"
     ));
 
     let raw_mode = RawMode::enter();
     if raw_mode.is_none() {
-        tracing::debug!("stty has failed, so the shell gets its input line by line");
+        tracing::debug!("stty failed, so the shell gets its input line by line");
     }
     let keyboard = keyboard();
     let mut keys = Vec::new();

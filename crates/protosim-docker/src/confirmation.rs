@@ -222,7 +222,7 @@ impl<'a> Confirmation<'a> {
         // A fault that has missed its moment says nothing about a fix.
         let is_pass = self.finding.is_none() && failures == 0;
         if is_pass && on_cue == 0 {
-            say("\nNOT CONFIRMED  nothing fails, but no attempt has followed the simulated run");
+            say("\nNOT CONFIRMED  nothing failed, but no attempt matched the simulated run");
             return Ok(Conclusion::Unconfirmed);
         }
         Ok(self.conclude(failures, if is_pass { on_cue } else { attempts }, has_faults))
@@ -308,7 +308,7 @@ impl<'a> Confirmation<'a> {
             }
             (Some(_), 0) => {
                 say(&format!("\nNOT CONFIRMED  in {attempts} on Docker{condition}"));
-                say("A miss refutes nothing: Docker cannot repeat the exact timing of a run.");
+                say("The bug may still be real: Docker cannot repeat the exact timing of a run.");
                 Conclusion::Unconfirmed
             }
             (None, 0) => {

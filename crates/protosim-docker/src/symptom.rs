@@ -65,7 +65,7 @@ impl Symptom {
 fn is_same_exit(place: &str, group: &str, code: u8, cause: &str) -> bool {
     let (exit, simulated) = place.split_once(": ").unwrap_or((place, ""));
     if let Some(signal) = code.checked_sub(SIGNALLED)
-        && exit.ends_with(&format!(" on {group} dies of {}", Signal(signal)))
+        && exit.ends_with(&format!(" on {group} is killed by {}", Signal(signal)))
     {
         return true;
     }
@@ -108,6 +108,6 @@ mod tests {
         assert!(!is_same_exit(place, "worker", 1, "KeyError: id"));
         assert!(!is_same_exit(place, "web", 2, "KeyError: id"));
         assert!(!is_same_exit(place, "web", 1, "Connection refused"));
-        assert!(is_same_exit("app on web dies of SIGSEGV: main", "web", 139, ""));
+        assert!(is_same_exit("app on web is killed by SIGSEGV: main", "web", 139, ""));
     }
 }

@@ -23,7 +23,7 @@ pub enum Pattern {
 /// A string that is not a [`Pattern`].
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
 #[error(
-    "`{0}` names no code: expected a function such as `WAL.Save`, or a line such as `wal.c:12`"
+    "`{0}` is not a code location: expected a function such as `WAL.Save`, or a line such as `wal.c:12`"
 )]
 pub struct PatternError(String);
 

@@ -50,7 +50,7 @@ impl Plan<'_> {
                 let places = Some(stream.below(16).to_le_bytes()[0]);
                 let fault = Fault::stall(self.names.name(node), 0, span, places);
                 self.steps.push(Step {
-                    why: "threads are late".to_owned(),
+                    why: "threads are delayed".to_owned(),
                     ..Step::at(Time::ZERO, fault)
                 });
             }

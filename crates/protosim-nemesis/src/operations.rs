@@ -105,7 +105,7 @@ impl Plan<'_> {
         let gap = Span::from_ms(self.stream.below(2) * self.stream.magnitude(100, 8_000));
         for node in NodeIndex::first(names.servers) {
             if node != first && config.machines[node.index()].group == own.group {
-                self.add(Step::after(gap, fault(node)), span, "the deploy goes on");
+                self.add(Step::after(gap, fault(node)), span, "the deploy continues");
             }
         }
     }
@@ -148,7 +148,7 @@ impl Plan<'_> {
             node,
             Fault::Pause { node: self.names.name(node) },
             span,
-            "a machine stands still",
+            "a machine is paused",
         );
     }
 
@@ -167,7 +167,7 @@ impl Plan<'_> {
         let span = Span::from_ms(self.stream.magnitude(2_000, 20_000));
         let pause = Fault::Pause { node: self.names.name(slow) };
         let step = self.at_work(slow, WorldEventName::Delivered, pause);
-        self.add(step, span, "a machine stands still");
+        self.add(step, span, "a machine is paused");
         let restart = Step::after(Span::ZERO, Fault::terminate(self.names.name(peer)));
         self.add(restart, Span::from_ms(10), "another one restarts meanwhile");
     }

@@ -139,7 +139,7 @@ impl Plan<'_> {
             let on = event(CRASH_POINT, self.stream.magnitude(1, 15), Some(leader.clone()));
             step = Step { on: Some(on), ..Step::after(Span::ZERO, self.stop(leader)) };
         }
-        self.push_for(step, 200, 700, "the first leader is gone at once");
+        self.push_for(step, 200, 700, "the first leader fails immediately");
     }
 
     /// The wall clock of one server is wrong by more than any timeout. The jumps of
@@ -167,7 +167,7 @@ impl Plan<'_> {
             0..2 => {
                 let at = Time::from_ns(self.stream.within(duration / 8, duration));
                 let fault = Fault::PowerLoss { nodes: Selector::new("replicas") };
-                self.push_for(Step::at(at, fault), 2, 50, "all servers lose their power");
+                self.push_for(Step::at(at, fault), 2, 50, "all servers lose power");
             }
             2..5 => self.before_bursts(round),
             _ => {}
@@ -211,7 +211,7 @@ impl Plan<'_> {
             let is_asleep = self.stream.chance_ppm(EVEN_PPM) && has_clocks;
             let fault = if is_asleep { Fault::Sleep { node } } else { Fault::Pause { node } };
             let most = percent.min(400);
-            self.push_for(Step::at(at, fault), most * 2 / 3, most, "it stands still");
+            self.push_for(Step::at(at, fault), most * 2 / 3, most, "it is paused");
         }
     }
 
@@ -254,7 +254,7 @@ impl Plan<'_> {
         let timeout = self.config.timeout.as_ns();
         let after = small(self.stream.magnitude(1, 20) - 1);
         let span = Span::from_ns(self.stream.magnitude(timeout / 100, timeout * 3));
-        let why = "a thread stands still".to_owned();
+        let why = "a thread stalls".to_owned();
         let before = self.steps.len();
         let fault = Fault::stall(node.clone(), after, span, None);
         self.push(Step { why, ..Step::on(on, fault) });
@@ -277,7 +277,7 @@ impl Plan<'_> {
             let longest = timeout / (4 * count as u64);
             let span = Span::from_ns(self.stream.magnitude(timeout / 500, longest));
             let fault = Fault::stall(node.clone(), 0, span, Some(group));
-            self.push(Step { why: "threads stand still".to_owned(), ..Step::at(at, fault) });
+            self.push(Step { why: "threads stall".to_owned(), ..Step::at(at, fault) });
         }
     }
 
@@ -326,7 +326,7 @@ impl Plan<'_> {
                 _ => self.stream.below(duration / 3),
             };
             step.gate = Gate::After(Span::from_ns(gap.min(duration)));
-            self.push_for(step, 2, 20, "a server stops after the command of an operator");
+            self.push_for(step, 2, 20, "a server stops after an admin command");
             gate = Gate::After(Span::ZERO);
         }
     }

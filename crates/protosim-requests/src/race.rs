@@ -88,7 +88,7 @@ impl Race<'_, '_> {
             self.try_without_hold()?;
         }
         if self.conclusion.counts.overlapping_runs == 0 {
-            self.conclusion.caveat = Some("a race: the server took one request after the other");
+            self.conclusion.caveat = Some("a race: the server handled the requests one at a time");
             return Ok("never overlapped");
         }
         Ok("raced")

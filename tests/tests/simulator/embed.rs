@@ -85,7 +85,7 @@ fn correct_service_passes() {
     let none = sweep.seeds(7..7).outcome().unwrap_err();
     assert_eq!(none.text, "nothing to run: 7..7 has no seeds");
     let many = sweep_builder::<Sum>().model(specification).replicas(9).outcome();
-    assert_eq!(many.unwrap_err().text, "invalid settings: 9 replicas: allowed are 1 to 7");
+    assert_eq!(many.unwrap_err().text, "invalid settings: 9 replicas: expected 1 to 7");
 }
 
 #[test]

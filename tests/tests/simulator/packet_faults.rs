@@ -30,7 +30,7 @@ fn packet_fault_survives_a_file() {
     for (text, words) in [
         (
             r#"{"from":"all","to":"r1","kind":"Reply","identity":7,"fault":"lost"}"#,
-            "names no single node",
+            "is not a single node",
         ),
         (r#"{"from":"r0","to":"r1","kind":"Answer","identity":7,"fault":"lost"}"#, "unknown kind"),
         (r#"{"from":"r0","to":"r1","kind":"Reply","identity":7,"fault":"eaten"}"#, "eaten"),

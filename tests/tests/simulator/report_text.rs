@@ -64,7 +64,7 @@ fn failure_report_has_verdict_evidence_and_commands() {
             suspects: Vec::new(),
             title: String::new(),
             causes: vec![crash.clone(), cause(1_847, "r1 ← r2 PrepareOk v2 op118", &effects)],
-            violation: Some(cause(1_847, "agreement is violated", &[])),
+            violation: Some(cause(1_847, "the `agreement` check fails", &[])),
             passing: Some(Passing { part: "1".to_owned(), without: crash, instead: Vec::new() }),
             decision: Some(Decision { at_ns: Some(1_201_000_000), runs: 20, curve }),
         },
@@ -83,9 +83,9 @@ FAIL  seed 42  agreement  after 1.847 s of virtual time, 31,204 events
      1.201000s  r0 crashes
      1.847000s  r1 ← r2 PrepareOk v2 op118: commits op118; commit 117→118;
                     sends Reply v2 req7 op118 done to c1
-     1.847000s  agreement is violated
+     1.847000s  the `agreement` check fails
 
-  Decided at 1.201000s: 19 of 20 runs fail that branch off there, and 3 from 0.000000s.
+  Decided at 1.201000s: 19 of 20 runs that branch off there fail, compared with 3 at 0.000000s.
   The run passes without `r0 crashes` at 1.201000s.
 
   reproduce   PROGRAM replay f/s.json

@@ -68,10 +68,10 @@ fn invalid_clusters_are_refused() {
     let refuse_cluster = |cluster: &str, words: &str| {
         refuse(&format!("{{\n \"format\": 1,\n \"cluster\": {{ {cluster} }}\n}}"), words);
     };
-    refuse_cluster("\"replicas\": ^8", "8 replicas: allowed are 1 to 7");
+    refuse_cluster("\"replicas\": ^8", "8 replicas: expected 1 to 7");
     refuse_cluster("\"replicas\": ^0", "0 replicas");
     refuse_cluster("\"replicas\": ^300", "300");
-    refuse_cluster("\"clients\": ^101", "101 clients: allowed are 1 to 100");
+    refuse_cluster("\"clients\": ^101", "101 clients: expected 1 to 100");
     refuse_cluster("\"replicas\": 3, \"slots\": ^7", "7 slots");
     refuse_cluster("\"slots\": ^1073741824", "exceed the maximum of 1048576");
     refuse_cluster("\"pipeline\": ^65", "a pipeline of 65");
@@ -136,7 +136,7 @@ fn missing_nodes_are_refused() {
     );
     refuse_step(
         ", { \"at\": \"1s\", \"do\": { \"crash\": { \"node\": ^\"leader\" } } }",
-        "`leader` names no nodes",
+        "`leader` does not match any nodes",
     );
     refuse_step(
         ", { \"at\": \"1s\", \"do\": { \"partition\": { \"sides\": [[\"r0\"], [\"r1\", ^\"c2\"]] } } }",
@@ -264,7 +264,7 @@ fn invalid_requests_and_expectations_are_refused() {
     );
     refuse(
         "{ \"format\": 1, \"expect\": { \"verdict\": \"fail\", \"signature\": ^\"12\" } }",
-        "no signature",
+        "not a signature",
     );
 }
 

@@ -135,7 +135,7 @@ fn unfired_request_or_expectation_fails_the_run() {
             {"on":{"moment":"sent","kind":"Eviction"},"do":{"expect":{"nodes":"r0","up":true}}}]"#);
     let (property, message) = finding(&outcome);
     assert_eq!(property, "unfired-step");
-    let trigger = "its trigger did not happen within 400ms: a node sends Eviction to a node";
+    let trigger = "its trigger never fired within 400ms: a node sends Eviction to a node";
     assert!(message.ends_with(trigger), "{message}");
     for (may_skip, is_required) in [(false, true), (true, false)] {
         let expect = format!(r#"{{"verdict":"pass","may_skip_requests":{may_skip}}}"#);
@@ -154,7 +154,7 @@ fn unfired_request_or_expectation_fails_the_run() {
         r#"{"on":{"moment":"event","kind":"Normal","node":"r1"},"do":{"request":{"from":"subject","operation":"get k0"}}}"#,
     );
     let (_, message) = finding(&outcome);
-    assert!(message.ends_with("`subject` is no client at this moment"), "{message}");
+    assert!(message.ends_with("`subject` is not a client at this moment"), "{message}");
 }
 
 #[test]

@@ -57,7 +57,7 @@ pub(super) fn interpret(commands: &[Command]) -> Result<Draft> {
 
 fn leave_out(command: &Command) {
     if !is_listed(INCIDENTAL, &command.words[0]) {
-        print_diagnostic(&format!("note: leaving out `{}`", command.text));
+        print_diagnostic(&format!("note: skipping `{}`", command.text));
     }
 }
 
@@ -186,7 +186,7 @@ impl<'a> Reader<'a> {
         let words = words.strip_prefix(&["-t".to_owned()]).unwrap_or(words);
         let (options, rest) = flags(words)?;
         let Some((service, arguments)) = rest.split_first() else {
-            return Err(Diagnostic::new(format!("`{}` names no service", command.text)));
+            return Err(Diagnostic::new(format!("`{}` does not specify a service", command.text)));
         };
         let mut suite = Suite {
             service: Some(service.clone()),
@@ -204,7 +204,7 @@ impl<'a> Reader<'a> {
                 }
                 _ if name == "-e" || name == "--env" || is_listed(UNSUPPORTED_VALUES, name) => {
                     let remedy = "set it in a Compose file if the tests need it";
-                    print_diagnostic(&format!("note: leaving out `{name} {value}`: {remedy}"));
+                    print_diagnostic(&format!("note: skipping `{name} {value}`: {remedy}"));
                 }
                 _ => {}
             }

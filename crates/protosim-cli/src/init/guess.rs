@@ -153,7 +153,7 @@ pub(super) fn services(draft: &mut Draft) -> Result<()> {
         && let Some(others) = draft.options().services_without_engine()?
         && !others.is_empty()
     {
-        print_diagnostic("note: leaving out the services that mount the Docker socket");
+        print_diagnostic("note: skipping the services that mount the Docker socket");
         draft.services = Some(others);
     }
     Ok(())

@@ -92,7 +92,7 @@ fn prove(draft: &mut Draft) -> Result<Trial, CliError> {
         return Ok(first);
     }
     for (change, mut other) in draft.alternatives(&first) {
-        print_diagnostic(&format!("it does not pass, so trying it {change}"));
+        print_diagnostic(&format!("the suite failed; retrying {change}"));
         match attempt(&mut other) {
             Ok(trial) if trial.calm.outcome.verdict == Verdict::Pass => {
                 *draft = other;

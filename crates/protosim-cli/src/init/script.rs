@@ -101,7 +101,7 @@ fn inherited() -> Variables {
 
 fn note_if_compose(skipped: &str) {
     if mentions_compose(skipped) {
-        print_diagnostic(&format!("note: leaving out the conditional `{skipped}`"));
+        print_diagnostic(&format!("note: skipping the conditional `{skipped}`"));
     }
 }
 
@@ -202,7 +202,7 @@ impl Shell {
         while let Some(word) = words.first() {
             if let Some((name, value)) = word.split_once('=') {
                 if value.contains(UNKNOWN) || value.contains('`') {
-                    print_diagnostic(&format!("note: leaving out the computed variable {name}"));
+                    print_diagnostic(&format!("note: skipping the computed variable {name}"));
                 } else {
                     assigned.insert(name.to_owned(), value.to_owned());
                 }

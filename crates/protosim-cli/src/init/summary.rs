@@ -22,7 +22,7 @@ Next:
 ";
 
 const AFTER_FAILURE: &str = "
-The suite has no internet here, and none of your variables. Correct protosim.toml, with the help of:
+The simulation has no internet access and none of your environment variables. To fix protosim.toml:
 
   protosim run --seed 0 --profile calm --logs -    # shows the output of all programs
   protosim init                                    # tries the file again
@@ -47,7 +47,7 @@ pub(super) fn text(config: &Config, calm: &CalmRun, verdict: &Verdict) -> String
     let mut text = match verdict {
         Verdict::Pass => format!("Without faults, the suite passes in {length} of virtual time.\n"),
         Verdict::Fail(finding) => format!("Without faults, it fails:\n\n{}\n", finding.message),
-        Verdict::Unknown(reason) => format!("This file is not proven: {reason}\n"),
+        Verdict::Unknown(reason) => format!("This file could not be verified: {reason}\n"),
     };
     let [passed, failed, skipped] = calm.test_counts();
     if passed + skipped > 0 || failed > 1 {

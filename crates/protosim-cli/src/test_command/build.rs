@@ -70,8 +70,8 @@ impl Built {
     /// The test processes, of which there must be some.
     pub(super) fn tests(self) -> Result<Vec<Process>, Diagnostic> {
         if self.processes.is_empty() {
-            let message = format!("the command starts no tests\n{}", self.output);
-            return Err(Diagnostic::new(message.trim_end()).hint("check what it selects"));
+            let message = format!("the command did not run any tests\n{}", self.output);
+            return Err(Diagnostic::new(message.trim_end()).hint("check its test filters"));
         }
         Ok(self.processes)
     }

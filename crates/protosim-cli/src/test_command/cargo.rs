@@ -15,7 +15,7 @@ use super::recorder::Recorder;
 pub(super) fn plan(words: &[String], host: &HostEnvironment) -> Result<Plan, Diagnostic> {
     let subcommand = words[1..].iter().find(|word| !word.starts_with(['-', '+']));
     if !subcommand.is_some_and(|word| word == "test" || word == "t") {
-        return Err(Diagnostic::new("this command of Cargo is not supported")
+        return Err(Diagnostic::new("this Cargo subcommand is not supported")
             .hint("use `cargo test`, or name an executable that you have built"));
     }
     let mut options = words.iter().take_while(|word| *word != "--");

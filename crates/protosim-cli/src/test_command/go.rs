@@ -32,7 +32,7 @@ const OUTPUT_OPTIONS: [&str; 8] = [
 
 pub(super) fn plan(words: &[String], host: &HostEnvironment) -> Result<Plan, Diagnostic> {
     if words.get(1).is_none_or(|word| word != "test") {
-        return Err(Diagnostic::new("this command of Go is not supported")
+        return Err(Diagnostic::new("this Go subcommand is not supported")
             .hint("use `go test`, or name an executable that you have built"));
     }
     check_options(words, host)?;

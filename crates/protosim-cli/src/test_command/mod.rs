@@ -78,7 +78,7 @@ fn prepare(args: &TestArgs) -> Result<(Plan, HostEnvironment), Diagnostic> {
     host.secrets().redact(&mut redacted);
     if redacted != args.line() {
         print_diagnostic(&format!(
-            "warning: failures store the command, which has the value of a variable: {redacted}"
+            "warning: the command is saved with each failure, and contains a variable's value: {redacted}"
         ));
     }
     Ok((plan, host))

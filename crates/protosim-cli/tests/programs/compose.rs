@@ -62,7 +62,7 @@ fn process_one_ignores_a_stop_signal_without_a_handler() {
   trap: {<<: *sh, command: ['trap \"exit 7\" USR1; sleep 999 & wait'], stop_signal: SIGUSR1}";
     let step = r#"{"at": "1s", "do": {"terminate": {"node": "all-servers"}}, "for": "1s"}"#;
     let output = Project::compose(services, "").run_steps(step, "--trace full");
-    output.has(exit::OK, &["ignores the signal", "dies of SIGTERM", "exits with code 7"]);
+    output.has(exit::OK, &["ignores the signal", "is killed by SIGTERM", "exits with code 7"]);
     output.lacks("migrated");
 
     // The signal comes at 1 s, and the grace period of `deaf` is 2 s.
@@ -161,7 +161,7 @@ fn unhealthy_dependency_is_not_overlooked() {
         );
         Project::compose(&services, "").run_calm_with_logs()
     };
-    run("true").has(exit::CRASH, &["which it never was"]);
+    run("true").has(exit::CRASH, &["never became healthy"]);
     run("sleep 9; : >/up; sleep 999").has(exit::OK, &["`retries`, which db has exceeded"]);
 }
 

@@ -52,11 +52,11 @@ fn each_way_to_go_wrong_is_its_own_property() {
     both.run(CALM).has(exit::SAFETY, &["accurate-job-status"]);
     queue("never", ":", "")
         .run(CALM)
-        .has(exit::NO_PROGRESS, &["jobs-complete", "`done` lists no job at all"]);
+        .has(exit::NO_PROGRESS, &["jobs-complete", "`done` did not list any jobs"]);
     let late = "echo $id >>held; [ $id -lt 7790000 ] || cat held >>done";
     queue("late", late, "")
         .run(CALM)
-        .has(exit::NO_PROGRESS, &["jobs-complete", "only when a new job has come"]);
+        .has(exit::NO_PROGRESS, &["jobs-complete", "only after another job is submitted"]);
 }
 
 #[test]
@@ -65,7 +65,7 @@ fn job_that_outlasts_the_new_job_that_woke_it_is_late_and_not_lost() {
     project.write("done", "test -e woken && cat queue; grep ^779 queue && : >woken; :");
     project
         .run(CALM)
-        .has(exit::NO_PROGRESS, &["only when a new job has come"])
+        .has(exit::NO_PROGRESS, &["only after another job is submitted"])
         .lacks("no-lost-jobs");
 }
 
@@ -273,7 +273,7 @@ fn boot_ends_after_a_few_equal_exits() {
         let output = project.run("run --seed 0 --logs -");
         output.has(
             exit::NO_PROGRESS,
-            &["5 starts that end in the same way", "no module named celry"],
+            &["5 starts that failed in the same way", "no module named celry"],
         );
         assert!(output.text.matches("web start\n").count() <= 6, "{}", output.text);
     }

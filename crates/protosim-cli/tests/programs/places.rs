@@ -146,7 +146,7 @@ fn fault_waits_for_a_function_or_a_line() {
     project.run_steps(&line("inlined"), "").has(exit::OK, &["power-loss 1"]);
     project.run_steps(&line("never"), "").has(exit::BAD_INPUT, &["never fired"]);
     let stall = r#"{"at": "0s", "do": {"stall": {"node": "bank", "at": "audit", "span": "1ms"}}}"#;
-    project.run_steps(stall, "").has(exit::OK, &["no thread has been held"]);
+    project.run_steps(stall, "").has(exit::OK, &["no thread reached"]);
 }
 
 #[test]
@@ -160,7 +160,7 @@ fn wrong_names_never_pass() {
     );
     project
         .run_steps(&power_loss_at("bank.c:x", 1), "")
-        .has(exit::BAD_INPUT, &["steps.json", "names no code"]);
+        .has(exit::BAD_INPUT, &["steps.json", "is not a code location"]);
     project.run("sweep --focus sevre").has(exit::BAD_INPUT, &["the focus `sevre` matches no"]);
     project.run("sweep --focus since:nothing").has(exit::BAD_INPUT, &["name a commit"]);
 }
@@ -171,7 +171,9 @@ fn focus_strikes_the_changed_function() {
     project.write(C.file, C.source.replace("// window", ""));
     let git = "git init -q && git add bank.c && git -c user.name=a -c user.email=a@b commit -qm a";
     project.shell(git).exits(exit::OK);
-    project.run("sweep --seeds 0..1 --focus since:HEAD").has(exit::OK, &["no code of the focus"]);
+    project
+        .run("sweep --seeds 0..1 --focus since:HEAD")
+        .has(exit::OK, &["never reached the code in `focus`"]);
     project.write(C.file, C.source);
     let draw = |seed| {
         project

@@ -34,7 +34,7 @@ fn program_must_become_ready_at_first_and_after_a_restart() {
     let never = server("never-ready", "echo hello", "ready = { port = 80 }");
     never
         .run("run --seed 0")
-        .has(exit::NO_PROGRESS, &["nothing listens on port 80", "hello", "in the boot"]);
+        .has(exit::NO_PROGRESS, &["nothing is listening on port 80", "hello", "during boot"]);
     let script = "test -e lock && exit 1; touch lock; echo serving";
     let locked = server("locked", script, "ready = { log = 'serving' }\nrestart = true");
     locked.run_steps("", "").exits(exit::OK);
@@ -123,7 +123,7 @@ fn client_must_keep_to_the_protocol() {
         .has(exit::BAD_HISTORY, &["no order explains"]);
     client(r#"echo '{"outcome": "ok", "val": 0}'"#).has(exit::CRASH, &["in `value`, not in `val`"]);
     client("sleep 1000")
-        .has(exit::NO_PROGRESS, &["no flushed line of JSON with an outcome within 1s"]);
+        .has(exit::NO_PROGRESS, &["no JSON line with an outcome was flushed within 1s"]);
 }
 
 #[test]
@@ -209,7 +209,7 @@ fn shrunk_stop_finds_its_crash_point_after_an_edit() {
     }
     project.write("protosim.toml", file.replace("a.tmp", "b.tmp"));
     let sweep = project.run("sweep --seeds 0..1 --profile calm");
-    sweep.has(exit::OK, &["but faults did not strike in regressions/kept.json"]);
+    sweep.has(exit::OK, &["but faults did not trigger in regressions/kept.json"]);
     let record = project.run("sweep --seeds 0..1 --profile calm --format json").record();
     assert_eq!(record["regressions_stale"][0], "regressions/kept.json");
 }
@@ -241,7 +241,7 @@ fn crash_of_a_child_fails_servers_but_not_workloads_by_default() {
         ("true", workload("kill -SEGV $$"), exit::CRASH),
         ("true", workload("(sh -c 'sleep 1; kill -SEGV $$' &); sleep 2"), exit::CRASH),
     ] {
-        let expected = if code == exit::OK { "PASS" } else { "dies of SIGSEGV" };
+        let expected = if code == exit::OK { "PASS" } else { "is killed by SIGSEGV" };
         server("child", script, &keys).run(CALM).has(code, &[expected]);
     }
 }

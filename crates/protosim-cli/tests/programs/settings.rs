@@ -89,7 +89,7 @@ fn final_reads_ask_each_server() {
     diverged.has(exit::BAD_HISTORY, &["sends read k0 to b"]);
     assert_snapshot!("report_of_a_violated_model", diverged.redacted());
 
-    run("silent", r#"{"outcome": "fail"}"#).has(exit::OK, &["has answered no request"]);
+    run("silent", r#"{"outcome": "fail"}"#).has(exit::OK, &["never answered a request"]);
 }
 
 #[test]

@@ -107,7 +107,7 @@ fn warnings_at_the_start_are_not_the_reason_for_an_exit() {
     let project = Project::new("warnings", "machines.db.run = 'sh {dir}/db'");
     project
         .write("db", "printf 'slow clock' >&2; echo WARNING saves may fail; echo Bad log; exit 1");
-    assert_eq!(places(&project), ["no-crash (db on db exits with code 1: Bad log)"]);
+    assert_eq!(places(&project), ["no-crash (the program on db exits with code 1: Bad log)"]);
 }
 
 #[test]
@@ -165,7 +165,7 @@ fn crash_is_named_after_its_fatal_line_and_its_process() {
         let file = format!("machines.db.run = 'STORE_SYNC=1 sh {{dir}}/start {}'", child.display());
         let project = Project::new(name, &file);
         project.write("start", script);
-        let died = format!("{} on db dies of SIGABRT", child.file_name().unwrap().display());
+        let died = format!("{} on db is killed by SIGABRT", child.file_name().unwrap().display());
         project.run("run --seed 0").has(exit::CRASH, &[&died, fatal]);
         signature(&project.run("run --seed 0 --format json"))
     };

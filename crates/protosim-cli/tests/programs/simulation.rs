@@ -124,7 +124,7 @@ fn command_runs_at_any_moment_and_leaves_the_run_as_it_was() {
     at("2s").has(exit::OK, &["2.000000s  db$ cat n\none\n"]);
     at("log:three").has(exit::OK, &["cat n\nthree\n"]);
     at("violation").has(exit::OK, &["cat n\nfour\n"]);
-    at("log:five").has(exit::BAD_INPUT, &["no line of this run has `five`"]);
+    at("log:five").has(exit::BAD_INPUT, &["no log line of this run contains `five`"]);
     at("soon").has(exit::BAD_INPUT, &["may also be `violation`"]);
     let hash = |more| project.run(&format!("replay run.json --format json{more}")).trace_hash();
     assert_eq!(hash(" --exec db rm n"), hash(""));

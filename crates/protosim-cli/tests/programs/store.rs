@@ -247,7 +247,7 @@ fn server_may_refuse_to_work_after_bit_rot() {
 fn store_that_only_reads_after_a_restart_has_not_recovered() {
     let arguments =
         "--set sync=until-restart sweep --seeds 0..40 --max-failures 1 --shrink-limit 0s";
-    store("read-only").run(arguments).has(exit::NO_PROGRESS, &["c0 has no result of `write k0 "]);
+    store("read-only").run(arguments).has(exit::NO_PROGRESS, &["c0 gets no result for `write k0 "]);
 }
 
 #[test]
@@ -302,7 +302,9 @@ fn aborts() {
 fn crash_has_a_backtrace() {
     let project = store("crash");
     project.edit_config("::server", "::aborts");
-    project.run("run --seed 0").has(exit::CRASH, &["dies of SIGABRT", "The stack of", "aborts"]);
+    project
+        .run("run --seed 0")
+        .has(exit::CRASH, &["is killed by SIGABRT", "Stack trace of", "aborts"]);
 }
 
 #[test]

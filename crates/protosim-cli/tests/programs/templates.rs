@@ -215,7 +215,7 @@ fn replica_upgrade_and_backup_each_have_a_property() {
     };
     backup("synced", "sync").exits(exit::OK);
     backup("unsynced", ":")
-        .has(exit::SAFETY, &["after the restore of a backup, an acknowledged command"]);
+        .has(exit::SAFETY, &["after restoring a backup, an acknowledged command"]);
     backup("edited", "sed -i s/2/7/ b; sync").has(exit::SAFETY, &["same-after-restore"]);
     backup("fails", "echo no room >&2; false")
         .has(exit::NO_PROGRESS, &["`backup` fails", "no room"]);
@@ -254,7 +254,7 @@ fn client_has_operations_and_verdicts_of_its_own() {
 #[test]
 fn run_in_which_all_commands_are_errors_has_a_caveat() {
     run(&store("", "", "", ""), &[&["no seq000"]], &[], None)
-        .has(exit::OK, &["no command has succeeded"]);
+        .has(exit::OK, &["every command failed"]);
 }
 
 #[test]
@@ -305,12 +305,12 @@ fn pass_says_what_it_has_not_compared() {
         project.edit_config(old, new);
         run(&project, batches, &[], None)
     };
-    edited("typo", "'get {id}'", "'no {id}'")
-        .has(exit::OK, &["no command of the dump has succeeded"]);
+    edited("typo", "'get {id}'", "'no {id}'").has(exit::OK, &["every dump command failed"]);
     edited("no-stop", "[machines]", "faults.kinds = []\n[machines]")
         .has(exit::OK, &["no dump was compared"]);
     let slow = store("slow", "", "", "backup = 'sleep 2'\nrestore = 'true'");
-    run(&slow, batches, &[stop("kill", "1s")], Some("50ms")).has(exit::OK, &["has interrupted it"]);
+    run(&slow, batches, &[stop("kill", "1s")], Some("50ms"))
+        .has(exit::OK, &["a fault interrupted it"]);
 }
 
 #[test]

@@ -161,7 +161,7 @@ fn build_cannot_write_through_its_copy_of_the_project() {
     let pom = project.directory.join("pom.xml");
     project
         .run_with(&java, &format!("test -- ./mvnw -f {0} --file={0}", pom.display()))
-        .has(exit::BAD_INPUT, &["starts no tests", "first-commit", "other-branch"])
+        .has(exit::BAD_INPUT, &["did not run any tests", "first-commit", "other-branch"])
         .lacks("cannot create");
     assert_eq!(project.read("pom.xml"), "old");
     assert!(!project.directory.join(".git/hook").exists());

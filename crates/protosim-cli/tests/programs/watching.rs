@@ -26,7 +26,8 @@ fn boot_shows_its_logs_and_its_progress_while_it_runs() {
     let is_running = child.try_wait().unwrap().is_none();
     child.kill().unwrap();
     child.wait().unwrap();
-    let expected = ["db loading", "booting for 1", "db: nothing listens on port 1", "on db takes"];
+    let expected =
+        ["db loading", "booting for 1", "db: nothing is listening on port 1", "on db takes"];
     assert!(is_running && lines.len() == expected.len(), "{lines:#?}");
     assert!(lines.iter().zip(expected).all(|(line, part)| line.contains(part)), "{lines:#?}");
 }
@@ -96,7 +97,7 @@ fn failed_boot_says_what_was_not_simulated() {
     let file = "[machines.db]\nrun = \"pivot_root . .\"\nready.port = 1\n";
     let output = Project::new("root", file).run(CALM);
     assert!(
-        output.text.contains("in the boot") && output.text.contains("not simulated: "),
+        output.text.contains("during boot") && output.text.contains("not simulated: "),
         "{}",
         output.text
     );

@@ -169,7 +169,7 @@ impl Event {
             Self::Returned(answer) => format!("receives {answer}"),
             Self::GaveUp(reason) if reason.is_empty() => "does not know the outcome".to_owned(),
             Self::GaveUp(reason) => format!("does not know the outcome ({reason})"),
-            Self::Commanded => "has done the work of an operator".to_owned(),
+            Self::Commanded => "finishes an admin command".to_owned(),
             Self::Sent(commands) => {
                 let texts: Vec<&str> = commands.iter().map(|(_, text)| &**text).collect();
                 format!("has sent {}", texts.join("; "))

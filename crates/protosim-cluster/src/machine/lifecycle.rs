@@ -187,7 +187,7 @@ impl Lifecycle {
     pub(super) fn missing(&self) -> &'static str {
         match self.deadline {
             _ if self.config.is_one_shot => {
-                "its command has not ended. If it needs more time, raise `recovery`"
+                "its command is still running. If it needs more time, raise `recovery`"
             }
             Some(_) => "its ports are not open",
             None if self.config.health.timeout.is_zero() && self.has_failed => {
@@ -206,14 +206,14 @@ impl Lifecycle {
     pub(super) fn exit_hint(&self, is_success: bool, is_early: bool) -> Option<&'static str> {
         match self.config.restart {
             _ if is_success => {
-                Some("\n\nAnother service waits for it to be healthy, which it never was.")
+                Some("\n\nAnother service is waiting for it, but it never became healthy.")
             }
             _ if is_early && !self.config.after_start.is_empty() => Some(
                 "\n\n`depends_on` does not wait until a service listens. For the first start, use \
                  `condition: service_healthy`, or `after` in protosim.toml. If the service exits on \
                  purpose, set `restart`.",
             ),
-            Restart::OnFailure(_) => Some("\n\nIt has used up its restarts."),
+            Restart::OnFailure(_) => Some("\n\nIt has reached its restart limit."),
             Restart::Never | Restart::Always => None,
         }
     }

@@ -163,7 +163,7 @@ fn report_stale_boot(host: &Host, tap: &mut Option<Box<dyn Tap>>) {
     if cause.is_some() || tap.is_some() {
         let other =
             "the settings, the simulator or a file's metadata changed, or the host rebooted";
-        let note = "note: the boot differs from the cached one, so it starts again";
+        let note = "note: the boot differs from the cached one; booting from scratch";
         writeln!(io::stderr(), "{note}: {}", cause.as_deref().unwrap_or(other)).ok();
     }
     if let Some(tap) = tap {
@@ -338,7 +338,7 @@ fn fail_on_crash_loop(
         supervisor.equal_exits >= excused[node.index()] + EXITS_MAX
     };
     let Some(node) = world.nodes().find(is_crash_looping) else { return Ok(()) };
-    let when = format!("after {EXITS_MAX} starts that end in the same way");
+    let when = format!("after {EXITS_MAX} starts that failed in the same way");
     Err(failed(config, not_ready(world, node, &when)))
 }
 
@@ -356,9 +356,9 @@ fn advance(world: &mut Watched<Programs>, config: &Config, span: Span) -> Result
     let record = &world.monitor().record;
     match (stop, &record.aborted, record.findings.first()) {
         (Stop::Reached | Stop::Idle, ..) => Ok(()),
-        (_, Some(reason), _) => Err(Verdict::Unknown(format!("in the boot, {reason}"))),
+        (_, Some(reason), _) => Err(Verdict::Unknown(format!("during boot, {reason}"))),
         (_, _, Some(finding)) => Err(failed(config, finding.clone())),
-        (stop, ..) => Err(Verdict::Unknown(format!("the simulator failed in the boot: {stop:?}"))),
+        (stop, ..) => Err(Verdict::Unknown(format!("the simulator failed during boot: {stop:?}"))),
     }
 }
 
@@ -385,7 +385,8 @@ fn report_progress(world: &mut Watched<Programs>) {
 }
 
 fn failed(config: &Config, finding: Finding) -> Verdict {
-    let mut message = finding.message + "\n\nThis happens in the boot, before any fault.";
+    let mut message =
+        finding.message + "\n\nThis happens during boot, before any fault is injected.";
     if config.remedies.has_command_line {
         message += " To see more, replay it with `--logs -` or `--strace calls.txt`.";
     }

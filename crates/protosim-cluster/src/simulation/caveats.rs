@@ -21,12 +21,12 @@ pub(super) fn of(run: &Driver<'_, Programs>, cluster: &Cluster) -> Vec<&'static 
 
     let mut caveats = Vec::new();
     if containers().next().is_some() && cluster.workloads.is_empty() {
-        caveats.push("the services at work: there is no workload");
+        caveats.push("the services under load: there is no workload");
     }
     if faults().next().is_none()
         && containers().any(|container| container.equal_exits >= CRASH_LOOP_EXITS)
     {
-        caveats.push("a service that fails again and again without any fault: see `--logs -`");
+        caveats.push("a service that keeps crashing without any fault: see `--logs -`");
     }
 
     // Only a location that the user has named counts. Seeds draw many that no thread reaches.
@@ -36,7 +36,7 @@ pub(super) fn of(run: &Driver<'_, Programs>, cluster: &Cluster) -> Vec<&'static 
             && !machines().any(|machine| machine.held_at.contains(&**location))
     };
     if faults().any(is_missed_stall) {
-        caveats.push("a stall of the scenario: no thread has been held at its place");
+        caveats.push("one of the scenario's stalls: no thread reached its code location");
     }
     caveats
 }

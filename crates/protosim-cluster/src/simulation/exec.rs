@@ -27,7 +27,7 @@ impl Simulation {
     ///
     /// # Errors
     ///
-    /// If there is no such machine, if it has no power, or if the command does not end.
+    /// If there is no such machine, if it has no power, or if the command timed out.
     pub fn exec(&mut self, machine: &str, command: &str) -> Result<Execution, SimulationError> {
         let node = self.node(machine)?;
         if self.failure.is_some() {

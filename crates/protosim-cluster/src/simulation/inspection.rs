@@ -122,7 +122,7 @@ impl Simulation {
             let reason = self.world.monitor().record.aborted.clone();
             return Err(reason.unwrap_or_else(|| "the run has too many events".to_owned()));
         }
-        let process = self.world.process(node).ok_or("the machine has lost its power")?;
+        let process = self.world.process(node).ok_or("the machine has lost power")?;
         Ok(Screen {
             output: process.screen.take(),
             awaits_keys: process.machine.kernel.awaits_keys(),

@@ -461,7 +461,7 @@ impl Observer<Node> for Monitor {
         if let Some(tap) = &mut self.tap {
             tap.lose_power(&process.supervisor().config.name);
         }
-        self.notes.transcript.push(now, node, "loses its power", LineKind::Remark);
+        self.notes.transcript.push(now, node, "loses power", LineKind::Remark);
         self.update_facts(now, node, &Facts::new());
     }
 

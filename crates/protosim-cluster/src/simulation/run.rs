@@ -394,7 +394,7 @@ impl fmt::Display for SimulationError {
             Self::Invalid(reason) => formatter.write_str(reason),
             Self::FaultsStopped => formatter.write_str("the faults of this run have stopped"),
             Self::Skipped(why) => write!(formatter, "the fault has no effect: {}", why.text()),
-            Self::Unfinished(_) => formatter.write_str("the command does not end"),
+            Self::Unfinished(_) => formatter.write_str("the command timed out"),
         }
     }
 }

@@ -188,10 +188,10 @@ pub(super) fn settings(cluster: &Cluster, section: &Section) -> String {
         words.push(format!("values of {} bytes", section.size));
     }
     if section.fresh {
-        words.push("files from the boot are not on the disk yet".to_owned());
+        words.push("files written during boot are not synced yet".to_owned());
     }
     if section.split {
-        words.push("each segment of TCP arrives in two parts".to_owned());
+        words.push("each TCP segment arrives in two parts".to_owned());
     }
     if words.is_empty() { String::new() } else { format!("\n\nSettings: {}", words.join(", ")) }
 }

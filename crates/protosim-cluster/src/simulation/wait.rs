@@ -72,7 +72,7 @@ pub fn unfinished_clients(run: &Run<'_>) -> Option<Finding> {
     let limit = run.world.monitor().cluster.config.drain_timeout();
     let running = || run.world.nodes().filter_map(|node| run.world.process(node));
 
-    let mut message = format!("Clients are not done after {limit} without faults.");
+    let mut message = format!("Clients are still running after {limit} without faults.");
     for problem in running().flat_map(|node| &node.agents).filter_map(|agent| agent.problem()) {
         message += &format!("\n\n{problem}");
     }

@@ -131,7 +131,7 @@ pub(super) fn read(path: &Path, directory: &Path) -> Result<Vec<Node>> {
             }
             EventData::Alias { anchor } => {
                 let Some(original) = anchors.get(&anchor) else {
-                    return Err(node.error("no earlier value has this anchor"));
+                    return Err(node.error("this anchor is not defined"));
                 };
                 node = original.clone();
                 copied_bytes += node.size();

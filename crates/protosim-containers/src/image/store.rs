@@ -98,7 +98,10 @@ impl Store {
         let image =
             self.current(cache, Request { build: None, never_pulls, ..request }, directory)?;
         if image.id != id {
-            return Err(format!("the failure has recorded {id}, which is gone").into());
+            return Err(format!(
+                "the failure was recorded with {id}, which is no longer available"
+            )
+            .into());
         }
         Ok(image)
     }
@@ -163,7 +166,9 @@ impl Store {
 
         if let Some(engine) = engine {
             pull::with_engine(engine, &full_name)?;
-            return Ok(self.local(cache, &full_name)?.ok_or("it is missing after its pull")?);
+            return Ok(self
+                .local(cache, &full_name)?
+                .ok_or("it is still missing after being pulled")?);
         }
         cache.get_or_fetch(&full_name, &|| {
             let archive = cache.scratch("image.tar");

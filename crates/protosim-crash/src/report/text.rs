@@ -60,7 +60,7 @@ impl CrashFinding {
         let effect = match self.problem {
             Problem::Unreadable => "the state is unreadable",
             Problem::NeitherOldNorNew => "the state is neither old nor new",
-            Problem::OriginalLost => "a file is gone, and its successor is incomplete",
+            Problem::OriginalLost => "a file is gone, and its replacement is incomplete",
             Problem::FalseSuccess => "the command reports success without having done its work",
             Problem::LostAfterSuccess => "the work of a successful command is lost",
             Problem::SecondTryDiffers => "a second try gives a wrong result",

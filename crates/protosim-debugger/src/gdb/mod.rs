@@ -54,7 +54,7 @@ impl Process {
         let from = format::time(timeline.time(self.first_turn()));
         let to = format::time(timeline.time(self.last_turn()));
         let last = &timeline.turns[self.last_turn()];
-        let crash = last.crash.map(|signal| format!(", dies of {signal}")).unwrap_or_default();
+        let crash = last.crash.map(|signal| format!(", is killed by {signal}")).unwrap_or_default();
         format!(
             "  {name}  {} (process {}), active from {from} to {to}{crash}\n",
             last.program, last.pid
@@ -106,11 +106,11 @@ fn sysroot(timeline: &Timeline) -> String {
 /// Tells the user how to connect, and waits for that.
 fn accept(process_list: &str, sysroot: &str, now: Time) -> io::Result<TcpStream> {
     let listener = TcpListener::bind((Ipv4Addr::LOCALHOST, PORT)).or_else(|error| {
-        tracing::debug!(%error, "cannot listen on port {PORT}, so gdb gets another one");
+        tracing::debug!(%error, "cannot listen on port {PORT}, so gdb will use another one");
         TcpListener::bind((Ipv4Addr::LOCALHOST, 0))
     })?;
     crate::say(&format!(
-        "{process_list}\nThe cluster stands still at {}, the nearest moment at which this process \
+        "{process_list}\nThe cluster is paused at {}, the nearest moment at which this process \
          runs.\nIn another terminal or an editor, run:\n\n  \
          gdb -ex 'set sysroot {sysroot}' -ex 'target remote {}'\n",
         format::time(now),

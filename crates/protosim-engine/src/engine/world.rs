@@ -126,7 +126,7 @@ pub(crate) fn message_of(payload: &(dyn Any + Send)) -> String {
     if let Some(text) = payload.downcast_ref::<String>() {
         return text.clone();
     }
-    "a panic without words".to_owned()
+    "a panic without a message".to_owned()
 }
 
 /// Event counts since the start of the run.

@@ -412,7 +412,7 @@ impl fmt::Display for PlanError {
             }
             Self::NoKind(moment) => write!(formatter, "`{moment:?}` needs a `kind`"),
             Self::UnknownKind(name) => write!(formatter, "unknown kind `{name}`"),
-            Self::UnknownSelector(word) => write!(formatter, "`{word}` names no nodes"),
+            Self::UnknownSelector(word) => write!(formatter, "`{word}` does not match any nodes"),
             Self::ZeroNth => formatter.write_str("`nth` starts at 1"),
             Self::NoPacket => {
                 formatter.write_str("`delay-packet` needs `on` with a packet that is `sent`")

@@ -459,7 +459,8 @@ impl<'a, G: Driven> Driver<'a, G> {
         let end = self.scenario.cluster.servers() + self.scenario.cluster.requesting_clients();
         let selected = selected.intersection(NodeSet::first(end)).difference(servers);
         if selected.is_empty() {
-            let message = format!("{request}, but `{}` is no client at this moment", request.from);
+            let message =
+                format!("{request}, but `{}` is not a client at this moment", request.from);
             return self.fail_step(step, "unfired-step", &message);
         }
 
@@ -579,7 +580,7 @@ impl<'a, G: Driven> Driver<'a, G> {
         let reason = match expected.gate {
             Gate::Settled(Settled::Answered) => "not all requests were answered",
             Gate::Settled(Settled::Quiet) => "the cluster did not settle",
-            Gate::Start | Gate::At(_) | Gate::After(_) => "its trigger did not happen",
+            Gate::Start | Gate::At(_) | Gate::After(_) => "its trigger never fired",
         };
         let mut message = format!("{reason} within {}", self.scenario.duration);
         if let Some(trigger) = &expected.on {

@@ -16,9 +16,9 @@ pub(super) fn describe<P: Process, O: Observer<P>>(
     for work in world.under_way() {
         *counts.entry(work).or_default() += 1;
     }
-    let mut text = "Work multiplies faster than it ends.".to_owned();
+    let mut text = "Work is piling up faster than it completes.".to_owned();
     if let Some(((from, what), most)) = counts.into_iter().max_by_key(|(_, count)| *count) {
-        text += &format!("\n\nunder way from {}: {} × {what}", names.label(from), count(most));
+        text += &format!("\n\nin flight from {}: {} × {what}", names.label(from), count(most));
     }
     text
 }

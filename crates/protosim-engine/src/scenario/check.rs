@@ -127,7 +127,7 @@ impl Check<'_> {
     fn packet_fault(&mut self, path: &Path, fault: &NamedPacketFault) {
         for (field, node) in [("from", &fault.from), ("to", &fault.to)] {
             if !NodeNames::is_numbered(node) {
-                let message = format!("`{node}` names no single node such as `r0` or `c1`");
+                let message = format!("`{node}` is not a single node such as `r0` or `c1`");
                 return self.refuse(&path.field(field), message);
             }
         }

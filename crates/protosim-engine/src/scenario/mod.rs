@@ -369,7 +369,7 @@ impl<E> Expect<E> {
                 }
             }
         } else if let Some(text) = self.signature.as_ref().filter(|text| !is_signature(text)) {
-            let message = format!("`{text}` is no signature: it has sixteen hexadecimal digits");
+            let message = format!("`{text}` is not a signature: expected 16 hexadecimal digits");
             errors.push(("signature", message));
         }
         errors

@@ -71,7 +71,7 @@ impl Validation<'_> {
             if !allowed.contains(&count) {
                 let why = match allowed.end() {
                     0 => "this test has none".to_owned(),
-                    maximum => format!("allowed are 1 to {maximum}"),
+                    maximum => format!("expected 1 to {maximum}"),
                 };
                 self.refuse(&path.field(field), format!("{count} {field}: {why}"));
                 is_possible = false;
@@ -88,9 +88,12 @@ impl Validation<'_> {
         match self.names.possible(selector) {
             None if !aliases.is_empty() => {
                 let own: Vec<&str> = aliases.iter().map(|(_, alias)| *alias).collect();
-                self.refuse(path, format!("`{selector}` names no nodes: use {}", own.join(", ")));
+                self.refuse(
+                    path,
+                    format!("`{selector}` does not match any nodes: use {}", own.join(", ")),
+                );
             }
-            None => self.refuse(path, format!("`{selector}` names no nodes")),
+            None => self.refuse(path, format!("`{selector}` does not match any nodes")),
             Some(nodes) if nodes.is_empty() => {
                 self.refuse(path, format!("the cluster has no `{selector}`: {servers}, {clients}"));
             }

@@ -245,7 +245,7 @@ impl Conclusion<'_> {
             report.context.explanation = Explanation::default();
             report.note += &match system.host_changes().stop_reason() {
                 Some(reason) => format!("  This failure was found before {reason}.\n"),
-                None => "  This scenario does not fail in the same way any more.\n".to_owned(),
+                None => "  This scenario no longer fails in the same way.\n".to_owned(),
             };
             report
         };

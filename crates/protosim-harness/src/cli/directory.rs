@@ -61,7 +61,7 @@ impl Directory {
             && !self.has_warned.replace(true)
         {
             print_diagnostic(&format!(
-                "warning: some files in {} are not written: {error}",
+                "warning: some files in {} could not be written: {error}",
                 self.path.display()
             ));
         }

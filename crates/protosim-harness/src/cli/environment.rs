@@ -32,7 +32,7 @@ pub(super) fn changes(system: &System, recorded: &Path) -> Vec<String> {
         let Some((old, new)) = fields.find(|(old, new)| old != new) else { continue };
         changes.push(match (&*words_only_in(old, new), &*words_only_in(new, old)) {
             ("", added) => format!("{name}: now has `{added}`"),
-            (removed, "") => format!("{name}: no longer has `{removed}`"),
+            (removed, "") => format!("{name}: no longer contains `{removed}`"),
             (removed, added) => format!("{name}: had `{removed}`, has `{added}`"),
         });
     }

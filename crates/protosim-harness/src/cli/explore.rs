@@ -102,7 +102,8 @@ impl Progress {
         let progress: Self =
             serde_json::from_str(&text).map_err(|error| refuse(error.to_string()))?;
         if progress.identity != identity {
-            let error = refuse("this exploration has another build, base runs or flags".to_owned());
+            let error =
+                refuse("this exploration used a different build, base runs or flags".to_owned());
             return Err(error.hint("choose a new directory"));
         }
         Ok(progress)
@@ -286,7 +287,7 @@ fn bases_of(
                 outcome.seed,
                 &Overrides { profile: Profile::Calm, ..Overrides::default() },
             );
-            CliError::usage("a run without faults does not pass").hint(format!("try `{command}`"))
+            CliError::usage("the test fails even without faults").hint(format!("try `{command}`"))
         });
     }
     let read = |path: &PathBuf| {

@@ -174,8 +174,8 @@ impl<'a> OtherProcess<'a> {
         }
 
         let mut message = "Another process ran the same scenario differently.\n\n\
-            A process must not depend on its environment: on addresses, on hash keys that are \
-            drawn once, on variables, on the time or on files.\n\n\
+            Code under test must not depend on memory addresses, random hash keys, environment \
+            variables, the real time or files.\n\n\
             To see the first event that differs, reproduce the failure with `--exact`."
             .to_owned();
         let scenario = self.system.draw(outcome.seed, &self.settings.of(outcome.seed));

@@ -20,7 +20,7 @@ pub fn listen() -> Result<(), CliError> {
         if IS_INTERRUPTED.swap(true, Ordering::Relaxed) {
             std::process::exit(INTERRUPTED.into());
         }
-        print_diagnostic("stopping after the current runs: press Ctrl-C again to exit at once");
+        print_diagnostic("stopping after the current runs: press Ctrl-C again to exit immediately");
     };
     ctrlc::set_handler(handler).map_err(CliError::internal)
 }

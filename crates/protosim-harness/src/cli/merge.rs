@@ -46,7 +46,7 @@ pub(super) fn run(args: &MergeArgs, system: &System) -> Result<u8, CliError> {
         && out.join(RESULTS).exists()
         && !args.directories.contains(out)
     {
-        let error = CliError::usage(format!("{} has other results", out.display()));
+        let error = CliError::usage(format!("{} already contains other results", out.display()));
         return Err(error.hint("merge it too, or choose a new directory"));
     }
 

@@ -61,7 +61,7 @@ pub(super) fn run(
     let settings = overrides.settings(ProfileName::Swarm);
     let output = args.output;
     output.print_text(
-        "The servers make one mistake after the other on purpose. Does a run fail?\n\n",
+        "Injecting one deliberate mistake at a time, to see whether the test catches it.\n\n",
     )?;
 
     // The callback cannot fail, so the first error of stdout waits until the search has ended.

@@ -35,7 +35,7 @@ impl Jobs {
 /// The options of a search, which is a sweep or an exploration.
 #[derive(Debug, Args)]
 pub(super) struct SearchArgs {
-    /// Start no further run after this time, such as 90s, 10m or 8h.
+    /// Stop starting new runs after this time, such as 90s, 10m or 8h.
     #[arg(long, value_name = "TIME", value_parser = seeds::parse_duration)]
     duration: Option<u64>,
     #[command(flatten)]
@@ -87,15 +87,17 @@ impl SearchArgs {
             && saved_state.is_some()
             && !self.resume
         {
-            let error =
-                CliError::usage(format!("{} has the results of another search", path.display()));
+            let error = CliError::usage(format!(
+                "{} contains the results of another search",
+                path.display()
+            ));
             return Err(error.hint("add --resume to continue it, or choose a new directory"));
         }
         Ok(Destination { directory, saved_state })
     }
 }
 
-/// Finds the scenario at a path: a file, the directory of a failure, or `latest`. In a directory,
+/// Finds the scenario at a path: a file, a failure directory, or `latest`. In a directory,
 /// it is the first of the files `names` that exists.
 pub(super) fn find_scenario(
     system: &System,
@@ -104,6 +106,6 @@ pub(super) fn find_scenario(
 ) -> Result<PathBuf, CliError> {
     artefacts::resolve(system.names().name, path, names).ok_or_else(|| {
         CliError::usage(format!("{}: no scenario found", path.display()))
-            .hint("give a scenario file, or `latest` after a command that has failed")
+            .hint("pass a scenario file, or `latest` for the most recent failure")
     })
 }

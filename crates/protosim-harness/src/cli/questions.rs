@@ -63,8 +63,8 @@ impl When {
                 let search = || LogSearch { text: text.clone(), found: None };
                 let (_, search) = system.runner().run_watched(scenario, search);
                 search.found.ok_or_else(|| {
-                    CliError::usage(format!("--at: no line of this run has `{text}`"))
-                        .hint("the lines of the boot come before its first moment")
+                    CliError::usage(format!("--at: no log line of this run contains `{text}`"))
+                        .hint("lines logged during boot cannot be used")
                 })
             }
         }

@@ -52,8 +52,9 @@ impl ScenarioFile {
         // Another seed gives another run, so the recording does not apply.
         let recording = if other_seed.is_none() { recording_of(&path)? } else { None };
         if needs_recording && recording.is_none() {
-            let error = CliError::usage(format!("{}: no recording beside it", path.display()));
-            return Err(error.hint("--exact needs the directory of a failure"));
+            let error =
+                CliError::usage(format!("{}: no recording in the same directory", path.display()));
+            return Err(error.hint("--exact needs a failure directory"));
         }
         Ok(Self { path, scenario, other_seed, recording })
     }
@@ -290,7 +291,10 @@ impl Replay<'_> {
         }
         let mut text = row("as expected", &self.file.scenario.expect.to_string());
         if regressions::variants(&self.file.scenario, self.system).next().is_some() {
-            text += &row("caveat", "this is one timing. A sweep replays a regression with many");
+            text += &row(
+                "caveat",
+                "this tried only one timing. A sweep replays each regression with many",
+            );
         }
         text
     }
@@ -299,8 +303,10 @@ impl Replay<'_> {
     fn vanished_failure_rows(&self) -> String {
         let path = self.path();
         let mut text = if let Some(launcher) = self.other_launcher() {
-            row("differs", "the failure came from another program, so this run shows no fix")
-                + &row("reproduce", &format!("{launcher} replay {}", argument(path)))
+            row(
+                "differs",
+                "the failure came from a different program, so this run does not prove a fix",
+            ) + &row("reproduce", &format!("{launcher} replay {}", argument(path)))
         } else if matches!(self.comparison, Some(Comparison::Equal { .. })) {
             row("differs", "the same events passed: the test has changed, or is not deterministic")
         } else {

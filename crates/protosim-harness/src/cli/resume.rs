@@ -32,8 +32,9 @@ impl Shards {
             let part = if seeds == whole { String::new() } else { format!(", its part {seeds:?}") };
             let path = directory.display();
             let flags = settings.flags();
-            let message =
-                format!("{path} has the results of another sweep: --seeds {whole:?}{flags}{part}");
+            let message = format!(
+                "{path} contains the results of another sweep: --seeds {whole:?}{flags}{part}"
+            );
             return Err(
                 CliError::usage(message).hint("repeat these options, or choose a new directory")
             );

@@ -44,7 +44,7 @@ const BISECT_SKIP: u8 = 125;
 #[derive(Debug, Args)]
 #[command(visible_alias = "replay")]
 pub(super) struct RunArgs {
-    /// A scenario file, the directory of a failure, or `latest`. A directory stands for its shrunk
+    /// A scenario file, a failure directory, or `latest`. A directory stands for its shrunk
     /// scenario if it has one.
     #[arg(value_name = "PATH", conflicts_with_all = ["replicas", "clients", "requests", "profile"])]
     path: Option<PathBuf>,
@@ -150,7 +150,7 @@ fn run_and_report(
         (Some(source), _) => source.scenario.clone(),
         (None, Some(seed)) => system.draw(seed, &settings.of(seed)),
         (None, None) => {
-            let hint = "give a seed (--seed 42), a scenario file, or `latest`";
+            let hint = "pass a seed (--seed 42), a scenario file, or `latest`";
             return Err(CliError::usage("nothing to run").hint(hint));
         }
     };

@@ -27,7 +27,7 @@ pub(super) struct ScenarioArgs {
 enum ScenarioCommand {
     /// Describe a scenario in plain English.
     Show {
-        /// The file, the directory of a failure, or `latest`.
+        /// The file, a failure directory, or `latest`.
         #[arg(value_name = "PATH")]
         path: PathBuf,
     },
@@ -37,7 +37,7 @@ enum ScenarioCommand {
         #[arg(value_name = "FILE", required = true)]
         files: Vec<PathBuf>,
     },
-    /// Rewrite scenario files with one step on a line, and without default values.
+    /// Rewrite scenario files with one step per line, and without default values.
     Format {
         /// The scenarios to rewrite in place.
         #[arg(value_name = "FILE", required = true)]

@@ -31,7 +31,7 @@ impl Slice {
     /// Its part of `whole`. Each seed is in one slice, and the sizes differ by one at most.
     pub(super) fn of(self, whole: &Seeds) -> Result<Seeds, String> {
         let Self { index, total } = self;
-        let length = seed_count(whole).ok_or("a range without an end has no slices")?;
+        let length = seed_count(whole).ok_or("an open-ended range cannot be sliced")?;
         let end_of = |slice: u64| {
             // The product may need more than 64 bits.
             let offset = u128::from(length) * u128::from(slice) / u128::from(total);

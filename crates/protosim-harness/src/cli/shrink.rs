@@ -38,7 +38,7 @@ const NOTHING_TO_SHRINK: u8 = 4;
 /// The exit code is that of the failure, or 4 if the scenario does not fail.
 #[derive(Debug, Args)]
 pub(super) struct ShrinkArgs {
-    /// A scenario, the directory of a failure, or `latest`.
+    /// A scenario, a failure directory, or `latest`.
     #[arg(value_name = "PATH")]
     path: PathBuf,
     /// Stop after this time, such as 60s. Usually, a limit of simulated events ends the search much
@@ -67,7 +67,7 @@ pub(super) fn run(args: &ShrinkArgs, system: &System) -> Result<u8, CliError> {
     let known = args.known.read()?;
     if path.ends_with(SHRUNK) {
         print_diagnostic(&format!(
-            "{} is shrunk already: looking for a shorter one",
+            "{} is already shrunk: looking for a shorter one",
             path.display()
         ));
     }

@@ -64,7 +64,10 @@ fn moments(causes: &[Cause], finding: &Finding, events: u64) -> Vec<Time> {
     match usize::try_from(most).unwrap_or(usize::MAX) {
         most if most >= all.len() => all,
         0..3 => {
-            tracing::debug!(events, "the run is too long to look for its moment of decision");
+            tracing::debug!(
+                events,
+                "the run is too long to find when the failure became inevitable"
+            );
             Vec::new()
         }
         most => (0..most).map(|index| all[index * (all.len() - 1) / (most - 1)]).collect(),
@@ -88,7 +91,7 @@ impl Decision {
         let mut curve: Vec<(u64, u64)> = moments.iter().map(|at| (at.as_ns(), 0)).collect();
         let rounds_max = runs.checked_div(moments.len() as u64)?.min(ROUNDS_MAX);
         if rounds_max < ROUNDS_MIN {
-            tracing::debug!(runs, "too few runs to look for the moment of decision");
+            tracing::debug!(runs, "too few runs to find when the failure became inevitable");
             return None;
         }
 
@@ -120,7 +123,7 @@ impl Decision {
 
     fn new(curve: Vec<(u64, u64)>, rounds: u64) -> Option<Self> {
         if rounds < ROUNDS_MIN {
-            tracing::debug!(rounds, "stopped before the moment of decision was found");
+            tracing::debug!(rounds, "stopped before finding when the failure became inevitable");
             return None;
         }
         let inevitable = curve
@@ -139,14 +142,16 @@ impl Decision {
         match self.curve.iter().position(|(at, _)| Some(*at) == self.at_ns) {
             Some(0) => {
                 let share = share(self.curve[0]);
-                format!("Decided from the start: {share} runs with other faults and delays fail.")
+                format!(
+                    "Inevitable from the start: {share} runs with other faults and delays fail."
+                )
             }
             Some(index) => {
                 let before = self.curve[index - 1];
                 let after = self.curve[index];
                 let (_, failed_before) = before;
                 format!(
-                    "Decided at {}: {} runs fail that branch off there, and {} from {}.",
+                    "Decided at {}: {} runs that branch off there fail, compared with {} at {}.",
                     time(after),
                     share(after),
                     failed_before,
@@ -157,7 +162,9 @@ impl Decision {
                 let last = self.curve[self.curve.len() - 1];
                 let share = share(last);
                 let time = time(last);
-                format!("Open until the end: only {share} runs fail that branch off at {time}.")
+                format!(
+                    "Avoidable until the end: only {share} runs that branch off at {time} fail."
+                )
             }
         }
     }

@@ -37,7 +37,7 @@ pub(super) fn causes(system: &System, scenario: &Scenario, outcome: &Outcome) ->
     };
     let needed = minimal_subset(&files, prevents);
 
-    let result = if others.is_empty() { "the run passes" } else { "this failure is gone" };
+    let result = if others.is_empty() { "the run passes" } else { "this failure disappears" };
     let remark = match &needed[..] {
         [file] => format!("{result} if {} keeps its changes", file.path),
         files => format!("{result} if these {} files keep their changes", files.len()),

@@ -101,7 +101,7 @@ impl Explanation {
         let violation = Cause {
             at: finding.at,
             node: None,
-            what: format!("{} is violated", finding.property),
+            what: format!("the `{}` check fails", finding.property),
             tone: Tone::Alarm,
             effects: states,
         };

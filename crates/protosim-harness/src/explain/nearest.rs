@@ -59,7 +59,7 @@ impl Nearest {
             .take(TRIES);
         let passing = variants.find(|(_, (_, rest))| runner.run(rest).verdict == Verdict::Pass);
         let Some((fault, (part, rest))) = passing else {
-            tracing::debug!("the run does not pass without any one of its latest faults");
+            tracing::debug!("removing any one of the latest faults does not make the run pass");
             return None;
         };
 

@@ -88,7 +88,7 @@ fn messages(trace: &CausalTrace, entry: &Entry, shown: &BTreeSet<usize>) -> Vec<
     let is_earlier = entry.at < trace.until && trace.until < Time::MAX;
     let receiver = |sent: &&Sent| {
         let outcome = match sent.dropped {
-            None if sent.arrival.is_none() && is_earlier => " (on its way)",
+            None if sent.arrival.is_none() && is_earlier => " (in flight)",
             None => "",
             Some(Dropped::Lost | Dropped::Listed) => " (lost)",
             Some(Dropped::Cut) => " (cut off)",

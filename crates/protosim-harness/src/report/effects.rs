@@ -111,7 +111,7 @@ pub fn hint(effects: &Effects) -> Vec<Row> {
     } else {
         "Run more seeds, or name kinds with `--only-faults`, so that every seed has one.\n\
          If the workload ends early, set `duration` to its length.\n\
-         Work during the boot comes before the faults. To test without any, pass\n\
+         Faults start only after boot. To test without any faults, pass\n\
          `--profile calm`."
     };
     labeled("hint", text.lines().map(str::to_owned))

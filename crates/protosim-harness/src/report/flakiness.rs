@@ -66,10 +66,12 @@ pub(super) fn rows(summary: &Summary) -> Vec<Row> {
     if is_unexplained {
         let evidence = match summary.coverage.not_simulated() {
             Some(calls) => format!("The simulator may be the cause: it lacks {calls}."),
-            None => "Nothing points to the simulator: it has all the system calls used.".into(),
+            None => {
+                "The simulator is an unlikely cause: it supports every system call used.".into()
+            }
         };
         rows.push(("hint", evidence));
-        rows.push(("", "To be sure, run what always fails without protosim.".to_owned()));
+        rows.push(("", "To be sure, run the tests that always fail outside protosim.".to_owned()));
     }
     rows.extend(flaky);
     rows

@@ -285,7 +285,7 @@ impl fmt::Display for MomentRecord {
         }
 
         if !self.packets.is_empty() {
-            writeln!(formatter, "\n  On the way")?;
+            writeln!(formatter, "\n  In flight")?;
         }
         for PacketRecord { from, to, message, sent_ns, arrives_ns } in &self.packets {
             let late =
@@ -294,7 +294,7 @@ impl fmt::Display for MomentRecord {
         }
 
         if !self.faults.is_empty() {
-            writeln!(formatter, "\n  Faults that last")?;
+            writeln!(formatter, "\n  Active faults")?;
         }
         for fault in &self.faults {
             writeln!(formatter, "    {fault}")?;

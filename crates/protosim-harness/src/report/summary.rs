@@ -93,7 +93,7 @@ impl Regressions {
             0 if self.stale.is_empty() => format!("{} replayed, all as expected", self.replayed),
             0 => {
                 let stale = self.stale.join(", ");
-                format!("{} replayed, but faults did not strike in {stale}", self.replayed)
+                format!("{} replayed, but faults did not trigger in {stale}", self.replayed)
             }
             unmet => format!("{} replayed, {unmet} not as expected", self.replayed),
         }

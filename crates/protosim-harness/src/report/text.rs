@@ -263,7 +263,7 @@ pub fn explanation(explanation: &Explanation, palette: Palette) -> Vec<String> {
     }
     lines.extend(decision.iter().map(|decision| decision.sentence()));
     if let Some(passing) = passing {
-        let more = if passing.instead.is_empty() { "" } else { " Only that run has:" };
+        let more = if passing.instead.is_empty() { "" } else { " What happens there instead:" };
         lines.push(passing.sentence() + more);
         lines.extend(passing.instead.iter().flat_map(|cause| cause_lines(cause, palette)));
     }
@@ -442,7 +442,7 @@ pub fn sweep(summary: &Summary, context: &SweepContext, palette: Palette) -> Str
         line("regressions", regressions.text());
     }
     if is_interrupted {
-        line("interrupted", "seeds that had begun are finished, the others are skipped".to_owned());
+        line("interrupted", "running seeds were finished, and the rest were skipped".to_owned());
     }
     if let Some(reason) = &context.host_change {
         line("stopped", format!("{reason}: {HOST_CHANGED_HINT}"));

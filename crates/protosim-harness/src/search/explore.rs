@@ -173,12 +173,12 @@ impl ExplorePlan {
 impl fmt::Display for Stage {
     fn fmt(&self, formatter: &mut fmt::Formatter<'_>) -> fmt::Result {
         match (self.faults, self.target) {
-            (1, Target::Servers) => formatter.write_str("1 fault of a server"),
-            (1, Target::Packets) => formatter.write_str("1 fault of a packet"),
+            (1, Target::Servers) => formatter.write_str("1 server fault"),
+            (1, Target::Packets) => formatter.write_str("1 packet fault"),
             (1, Target::CrashPoints) => formatter.write_str("1 power loss"),
-            (faults, Target::Servers) => write!(formatter, "{faults} faults of servers"),
+            (faults, Target::Servers) => write!(formatter, "{faults} server faults"),
             (faults, Target::Packets) => {
-                write!(formatter, "{faults} faults, at least one of a packet")
+                write!(formatter, "{faults} faults, including a packet fault")
             }
             (faults, Target::CrashPoints) => {
                 write!(formatter, "{faults} power losses of a machine")
@@ -220,7 +220,7 @@ pub fn base(system: &System, scenario: &Scenario) -> Result<Scenario, Box<Outcom
 ///
 /// # Errors
 ///
-/// When a run without faults does not pass.
+/// When the test fails even without faults.
 pub fn drawn_bases(
     system: &System,
     seeds: Range<u64>,
@@ -395,7 +395,7 @@ fn packet_faults(moments: &Moments, timeout: Span) -> Vec<ScheduledFault> {
     faults
 }
 
-/// All faults of servers in a run. With three or more faults, only those that last for long.
+/// All server faults in a run. With three or more faults, only those that last for long.
 fn server_faults(moments: &Moments, stage: Stage, timeout: Span) -> Vec<ScheduledFault> {
     let mut faults = Vec::new();
     // A short outage ends before the other servers suspect a failure, and a long one well after.

@@ -41,7 +41,7 @@ pub fn mutate(
     if let Some(command) = &command
         && failing.len() == originals.len()
     {
-        return Err(format!("all seeds fail without a mistake, so repair that first: {command}"));
+        return Err(format!("all seeds fail without a mistake, so fix that first: {command}"));
     }
 
     let failing = command.map(|command| (failing.len() as u64, command));

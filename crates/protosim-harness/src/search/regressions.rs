@@ -29,7 +29,7 @@ use crate::scenario::file::{self, FileError};
 const UNEXPECTED: u8 = 10;
 
 /// The remedy for [`skipped_steps`].
-pub const SKIPPED_HINT: &str = "a written step must be executed: change or remove it";
+pub const SKIPPED_HINT: &str = "every handwritten step must be executed: change or remove it";
 
 /// All scenario files in a directory and below it, sorted by name.
 ///

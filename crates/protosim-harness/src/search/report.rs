@@ -38,7 +38,7 @@ const FILES: &str = "\
 | file | content |
 |---|---|
 | `report.html` | the run as a diagram, for a browser, with more commands to try |
-| `scenario.json` | everything that the run is a function of |
+| `scenario.json` | all inputs of the run |
 | `history.jsonl` | what the clients saw |
 | `trace.txt` | what the nodes did, with a column for each server |
 | `events.hash` | a hash for each event, with which a replay finds the first difference |

@@ -58,7 +58,7 @@ impl Tried {
         let changed = count(self.changed);
         let runs = counted(self.runs, "run");
         let is_rare = (1..FEW_RUNS).contains(&self.changed);
-        let more = if is_rare { " That is little evidence: run more seeds." } else { "" };
+        let more = if is_rare { " That is weak evidence: run more seeds." } else { "" };
         let [reason, remedy] = advice(self.mutation);
         format!(
             "\nIt does not notice that {mistake}.\n  \

@@ -85,7 +85,7 @@ pub struct Results {
 /// Why results cannot be read or joined.
 #[derive(Debug, thiserror::Error)]
 pub enum ResultsError {
-    /// The file cannot be read, or has other contents.
+    /// The file cannot be read, or has different contents.
     #[error("{0}: {1}")]
     Invalid(PathBuf, String),
     /// Two shards have some seeds in common, and each has seeds that the other one lacks.

@@ -159,7 +159,7 @@ impl Sweep {
         let Range { start, end } = self.options.seeds;
         let seeds = start..end.min(start + EXPLORED_BASES);
         let bases = drawn_bases(&self.system, seeds, Overrides { requests, ..self.overrides })
-            .map_err(|_| Failed::because("a run without faults does not pass"))?;
+            .map_err(|_| Failed::because("the test fails even without faults"))?;
         let plan = ExplorePlan {
             faults_max: faults,
             is_about_durability: false,

@@ -57,13 +57,19 @@ fn unknown_names_are_refused() {
         (r#"{"on":{"moment":"sent","kind":"Vote"},"do":{"heal":{}}}"#, "0: unknown kind `Vote`"),
         (r#"{"on":{"moment":"event"},"do":{"heal":{}}}"#, "0: `Event` needs a `kind`"),
         (r#"{"on":{"moment":"booted","nth":0},"do":{"heal":{}}}"#, "0: `nth` starts at 1"),
-        (r#"{"at":"0ns","do":{"pause":{"node":"primary"}}}"#, "0: `primary` names no nodes"),
+        (
+            r#"{"at":"0ns","do":{"pause":{"node":"primary"}}}"#,
+            "0: `primary` does not match any nodes",
+        ),
         (
             r#"{"on":{"moment":"delivered","kind":"Value"},"do":{"delay-packet":{}}}"#,
             "0: `delay-packet` needs `on` with a packet that is `sent`",
         ),
         (r#"{"at":"0ns","do":{"hang-disk":{"node":"n0","zone":"x"}}}"#, "0: unknown kind `x`"),
-        (r#"{"at":"0ns","do":{"cut":{"from":"n4","to":"n5"}}}"#, "0: `n5` names no nodes"),
+        (
+            r#"{"at":"0ns","do":{"cut":{"from":"n4","to":"n5"}}}"#,
+            "0: `n5` does not match any nodes",
+        ),
         (
             r#"{"at":"0ns","do":{"hold":{"from":"n4","to":"n1","kinds":["x"]}}}"#,
             "0: unknown kind `x`",

@@ -16,7 +16,7 @@ pub(super) struct Anomaly {
 
 const LOST_UPDATE: Anomaly = Anomaly {
     name: "Lost update",
-    remedy: "A request writes a value that it has computed from an outdated read. Let the UPDATE \
+    remedy: "A request writes a value that it has computed from a stale read. Let the UPDATE \
              compute it (SET n = n + 1), or lock the row first with SELECT ... FOR UPDATE.",
 };
 const WRONG_COUNT: Anomaly = Anomaly {
@@ -45,7 +45,7 @@ const WRITE_SKEW: Anomaly = Anomaly {
 };
 const LOST_WRITE: Anomaly = Anomaly {
     name: "Lost write",
-    remedy: "One request deletes or skips a row because of an outdated read. Read and write in one \
+    remedy: "One request deletes or skips a row because of a stale read. Read and write in one \
              transaction, and let both requests lock the parent row with SELECT ... FOR UPDATE.",
 };
 const PARTIAL_WRITE: Anomaly = Anomaly {

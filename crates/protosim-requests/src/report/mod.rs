@@ -69,7 +69,7 @@ impl WrongResult<'_> {
         {
             let route = log.targets[call.side].request.route();
             let title = format!("{route} is refused in a race, but takes effect");
-            (route, title, format!("The data is that of {}.", order(self.nearest)))
+            (route, title, format!("The data matches {}.", order(self.nearest)))
         } else if self.difference.is_empty() {
             let refused = &log.targets[self.nearest.log.calls[1].side].request;
             let data = "The data is as if one of them had been refused.".to_owned();
@@ -77,7 +77,7 @@ impl WrongResult<'_> {
         } else {
             let data = rows::list(&self.difference);
             let data = format!("The data, compared with {}\n{data}", order(self.nearest));
-            let title = format!("{subject} leave data that no serial order leaves");
+            let title = format!("{subject} leave data that no serial order could produce");
             (rows::signature(&self.difference), title, data)
         };
         let parts = [
@@ -152,7 +152,7 @@ pub(crate) fn database_error(call: &Call) -> Option<&DatabaseError> {
 
 fn message(paragraphs: &[String], remedy: &str) -> String {
     let remedy = wrap(remedy, COLUMNS - 2).join("\n  ");
-    format!("{}\n\nThe usual remedy\n  {remedy}", paragraphs.join("\n\n"))
+    format!("{}\n\nHow to fix it\n  {remedy}", paragraphs.join("\n\n"))
 }
 
 fn subject(log: &TrialProxy) -> String {

@@ -108,7 +108,7 @@ fn unfinished(world: &World, node: NodeIndex, config: &Config) -> Finding {
     let StatusReport { signature: place, details } =
         world.view().latest(node).supervisor().status_report();
     let message = format!(
-        "A test command does not end after {} without faults.{details}",
+        "A test command is still running after {} without faults.{details}",
         config.drain_timeout()
     );
     Finding {
@@ -124,7 +124,7 @@ fn unfinished(world: &World, node: NodeIndex, config: &Config) -> Finding {
 pub(super) fn prepare(world: &mut World, config: &Config) -> Option<Finding> {
     if !world.nodes().any(|node| runner(world, node).is_set_up) {
         let place = "no program sends `setup_complete`".to_owned();
-        let message = format!("The test template cannot begin: {place}.");
+        let message = format!("The test template cannot start: {place}.");
         return Some(Finding {
             kind: FindingKind::NoProgress,
             property: "becomes-ready",

@@ -179,7 +179,7 @@ impl Agent for Client {
         machine.supervisor.kill_services(&mut machine.kernel, machine.uptime);
         self.end(
             machine,
-            Err(format!("it does not end within {}", self.jobs.config.load.request_timeout)),
+            Err(format!("it timed out after {}", self.jobs.config.load.request_timeout)),
         );
         true
     }

@@ -111,7 +111,9 @@ impl JobsTable {
                 scope.with("id", JOB_ID).program(text)?
             } else {
                 let hint = format!("put `{JOB_ID}` where the ID of the job belongs");
-                return text.refuse(Diagnostic::new(format!("`{key}` names no job")).hint(hint));
+                return text.refuse(
+                    Diagnostic::new(format!("`{key}` does not contain the job ID")).hint(hint),
+                );
             };
             client.commands.insert(key.to_owned(), program);
         }

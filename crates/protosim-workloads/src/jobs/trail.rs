@@ -195,12 +195,12 @@ impl Trail {
 
         let mut lines: Vec<_> = seen.chain(faults).collect();
         lines.sort_by_key(|(at, _)| *at);
-        let mut text = format!("\n\nThe way of job {job}");
+        let mut text = format!("\n\nTimeline of job {job}");
         text.extend(lines.iter().map(|(at, line)| format!("\n{:>12}  {line}", format::time(*at))));
         if self.of(job).len() == KEPT {
-            text += "\n\nSome steps in its middle may be left out.";
+            text += "\n\nSome intermediate steps may be omitted.";
         } else if self.of(job).is_empty() {
-            text += "\n\nNo packet or log line has its ID as text.";
+            text += "\n\nIts ID does not appear in any packet or log line.";
         }
         text
     }

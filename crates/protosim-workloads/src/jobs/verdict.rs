@@ -53,8 +53,8 @@ impl Jobs {
                 finding.message += &format!(" The same goes for {}{more}.", others.join(", "));
             }
             if !ledger.has_results() {
-                finding.message += "\n\n`done` lists no job at all. It must print the ID of each \
-                                    finished job, as `submit` got it in `{id}`.";
+                finding.message += "\n\n`done` did not list any jobs. It must print the ID of each \
+                                    finished job, exactly as `submit` received it in `{id}`.";
             }
             finding.message += &trail.timeline(jobs[0], &self.config);
             finding.message.extend(state(history, jobs[0]));
@@ -139,21 +139,21 @@ impl Jobs {
             }
             Problem::Late => {
                 let message = format!(
-                    "{undone}. It is done only when a new job has come. \
+                    "{undone}. It completes only after another job is submitted. \
                      If it just needs more time, raise `within`."
                 );
                 (NoProgress, COMPLETION, message)
             }
             Problem::Untaken(0) => {
-                (NoProgress, COMPLETION, format!("No new job is done any more. {undone}."))
+                (NoProgress, COMPLETION, format!("Workers have stopped processing jobs. {undone}."))
             }
             Problem::Untaken(_) => {
                 let left = self.workers.difference(trail.retired);
                 let [left, retired] =
                     [left, trail.retired].map(|workers| format::nodes(workers, config.names));
                 let message = format!(
-                    "No new job is done by {left}. To show this, the test has stopped {retired} \
-                     after a new job there. {undone}."
+                    "New jobs are no longer processed by {left}. The test stopped {retired}, which \
+                     still worked, to expose this. {undone}."
                 );
                 (NoProgress, COMPLETION, message)
             }
@@ -167,7 +167,7 @@ impl Jobs {
 fn state_output(history: &History, job: JobId) -> Option<&str> {
     let entry = history.entries.iter().find(|entry| entry.input == about(STATE, job))?;
     let text = output(entry).and_then(|output| output.value().as_str());
-    Some(text.unwrap_or("(the command has failed)"))
+    Some(text.unwrap_or("(the command failed)"))
 }
 
 /// A paragraph with that output.

@@ -103,7 +103,7 @@ impl Agent for Client {
         let node = node.map_or("any node", |node| &self.test.nodes[usize::from(node)]);
         let call = Call::from(body);
         let reason = self.problem.as_deref().unwrap_or("no reply");
-        Some(format!("c{} has no result of `{call}` from {node}: {reason}", self.index))
+        Some(format!("c{} gets no result for `{call}` from {node}: {reason}", self.index))
     }
 
     fn on_packet(&mut self, machine: &mut Machine, packet: &Packet) -> bool {

@@ -159,7 +159,7 @@ impl Workload for Maelstrom {
     }
 }
 
-/// The program of a node. It can read its interpreter, and the files that it is given.
+/// The node's executable. It can read its interpreter, and the files that it is given.
 fn program(test: &Test, lookup: &mut Lookup) -> Result<Program, Diagnostic> {
     let options = &test.options;
     let unreadable = |error| format!("--bin: cannot read {}: {error}", options.bin.display());

@@ -54,10 +54,10 @@ const MODELS: [(&str, Level); 12] = [
     args_override_self = true
 )]
 pub(super) struct Options {
-    /// The program of a node.
+    /// The node's executable.
     #[arg(long, value_name = "FILE")]
     pub(super) bin: PathBuf,
-    /// An argument of the program. All words after `--` are such arguments too.
+    /// An argument for the executable. Everything after `--` is passed to it too.
     #[arg(long = "arg", value_name = "WORD", allow_hyphen_values = true)]
     pub(super) arguments: Vec<String>,
     /// An additional host directory that nodes can read.

@@ -34,7 +34,7 @@ pub(super) fn guarantee(Test { options, .. }: &Test) -> String {
     use WorkloadName as Name;
     let levels: Vec<&str> = options.consistency_models.iter().map(|level| level.name()).collect();
     let words = match options.workload {
-        Name::Echo => "each echo is right",
+        Name::Echo => "every echo matches",
         Name::UniqueIds => "unique",
         Name::Broadcast | Name::GSet | Name::GCounter | Name::PnCounter => "eventually consistent",
         Name::Kafka => "ordered and complete",

@@ -209,7 +209,7 @@ impl Agent for Client {
     fn problem(&self) -> Option<String> {
         let open = self.open.as_ref().map(|open| &open.operation);
         let operation = open.or_else(|| self.finals.front())?;
-        Some(format!("c{} has no result of `{operation}`: {}", self.index, self.error))
+        Some(format!("c{} gets no result for `{operation}`: {}", self.index, self.error))
     }
 
     fn on_packet(&mut self, machine: &mut Machine, packet: &Packet) -> bool {
@@ -337,7 +337,7 @@ impl Client {
     fn give_up(&mut self, machine: &mut Machine) -> bool {
         machine.supervisor.kill_services(&mut machine.kernel, machine.uptime);
         let limit = self.mix.config.load.request_timeout;
-        self.end(machine, Err(format!("no flushed line of JSON with an outcome within {limit}")));
+        self.end(machine, Err(format!("no JSON line with an outcome was flushed within {limit}")));
         true
     }
 

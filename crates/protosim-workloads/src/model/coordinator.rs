@@ -54,7 +54,7 @@ impl Coordinator for ReadBack {
         let due = self.requests.verify(run)?;
         let has_read = due.is_none() && self.reads_each_server && run.scenario.workload.is_some();
         if has_read && self.has_silent_group(run) {
-            run.waive("a machine group that has answered no request: is `servers` right?");
+            run.waive("a machine group that never answered a request: is `servers` right?");
         }
         Ok(due)
     }

@@ -113,16 +113,16 @@ fn forbidden_loss(
 
         if add.stop > read.returned() {
             let clause = "although no server has stopped since its add";
-            return Some(loss("a loss without a stop", clause, None));
+            return Some(loss("data loss without a crash", clause, None));
         }
         if let Some(sync) = entries.iter().position(|entry| is_sync(promise, entry, add)) {
             let clause = format!("although `{}` succeeded", entries[sync].input);
-            return Some(loss("a loss after a command", &clause, Some(sync)));
+            return Some(loss("data loss after a command", &clause, Some(sync)));
         }
         if is_old(promise, outages, add) {
             let age = Span::from_ns((add.stop - add.returned).max(0).cast_unsigned());
             let clause = format!("which was {} old at the stop", format::seconds(age));
-            return Some(loss("a loss of an old change", &clause, None));
+            return Some(loss("loss of an old write", &clause, None));
         }
         let is_later = |other: &Added| other.call > add.returned && other.returned <= add.stop;
         if let Some(later) = adds.iter().find(|other| is_later(other) && has(other)) {

@@ -254,7 +254,7 @@ impl StoreCoordinator {
             (Task::Recover, _) if is_ready => Ok(true),
             _ if !self.is_overdue(run.world.now()) => Ok(false),
             (Task::Join, Some(RunningCommand { key, .. })) => {
-                Err(self.command_fails(run, key, &format!("does not end within {limit}")))
+                Err(self.command_fails(run, key, &format!("does not finish within {limit}")))
             }
             _ => Err(not_ready(run.world, node, &format!("{limit} after its stop")).into()),
         }
@@ -289,7 +289,7 @@ impl StoreCoordinator {
                     run.waive("the state: no dump was compared, as `terminate` is not allowed");
                 }
                 if self.script.backup.is_some() && self.backup.is_none() {
-                    run.waive("the backup: a fault has interrupted it");
+                    run.waive("the backup: a fault interrupted it");
                 }
                 return false;
             }
@@ -483,7 +483,7 @@ impl StoreCoordinator {
         if task == Task::Dump
             && responses.iter().all(|response| matches!(response.outcome, Reply::Error(_)))
         {
-            run.waive("the state: no command of the dump has succeeded");
+            run.waive("the state: every dump command failed");
         }
         let limit = self.config.recovery_timeout();
         let mut dump = self.read_dump(responses);
@@ -561,7 +561,7 @@ impl StoreCoordinator {
         if self.journal.responses.len() == self.script.batches.len()
             && !all.any(|response| matches!(response.outcome, Reply::Ok(_)))
         {
-            run.waive("the store: no command has succeeded");
+            run.waive("the store: every command failed");
         }
     }
 

@@ -155,11 +155,11 @@ impl Report<'_> {
 
     const fn stop(&self) -> &'static str {
         match self.comparison.cause {
-            Cause::Restart => "after an orderly restart",
+            Cause::Restart => "after a clean restart",
             Cause::Upgrade => "after an upgrade",
             Cause::Kill => "after a kill",
             Cause::PowerLoss => "after a power loss",
-            Cause::Restore(_) => "after the restore of a backup",
+            Cause::Restore(_) => "after restoring a backup",
             Cause::Replica(_) => "without faults",
         }
     }

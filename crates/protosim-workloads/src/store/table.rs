@@ -201,7 +201,7 @@ impl StoreTable {
         without_effect(
             "duration",
             clients.keys.duration.as_ref(),
-            "the commands decide the length of a run",
+            "the number of commands determines the length of a run",
         )?;
         if self.driver.is_some() {
             without_effect("client", self.client.as_ref(), "there is a `driver`")?;
@@ -301,7 +301,8 @@ impl StoreTable {
                     (None, true) => group.others.push(template),
                     (None, false) => templates.shared.push(template),
                     (Some(_), false) => {
-                        let error = Diagnostic::new(format!("`{line}` belongs to no sequence"));
+                        let error =
+                            Diagnostic::new(format!("`{line}` is not part of any sequence"));
                         return text
                             .refuse(error.hint("put `{id}` into it, or move it to `setup`"));
                     }

@@ -252,7 +252,7 @@ impl<'a> Judge<'a> {
         journal::agree(store, owned, owner, [&twin[&owner], &comparison.dump[&owner]])
     }
 
-    /// The correct dump at a point, after an orderly restart if `restarts` is set.
+    /// The correct dump at a point, after a clean restart if `restarts` is set.
     fn twin(&mut self, point: usize, restarts: bool) -> Result<Rc<Dump>, String> {
         let Report { journal, comparison, .. } = self.report;
         if let Some(settled) = &journal.settled

@@ -4,7 +4,7 @@
 const LIMITATIONS: &[(&str, &[&str])] = &[
     ("it needs a system call that is not simulated", &["function not implemented", "enosys"]),
     (
-        "the internet is out of reach",
+        "there is no internet access",
         &[
             "eai_again",
             "ehostunreach",
@@ -20,7 +20,7 @@ const LIMITATIONS: &[(&str, &[&str])] = &[
         ],
     ),
     (
-        "servers that run on the host are out of reach",
+        "servers on the host are unreachable",
         &["connection refused", "econnrefused", "docker daemon", "docker.sock"],
     ),
     ("/usr, /opt and /etc are read-only", &["read-only file system"]),

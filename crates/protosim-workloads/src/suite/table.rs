@@ -134,7 +134,7 @@ impl SuiteTable {
             return dump.refuse(Diagnostic::new("`dump` has no effect").hint("add `races = true`"));
         };
         if builder.workload_count() > 1 {
-            let error = Diagnostic::new("`races` must know of every change to the data");
+            let error = Diagnostic::new("`races` must see every change to the data");
             return key.refuse(error.hint("move the other workloads to a file of their own"));
         }
         let scope = builder.client_scope(clients, 0)?;

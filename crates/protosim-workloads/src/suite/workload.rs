@@ -62,7 +62,9 @@ impl Workload for Suite {
                 .count()
         };
         let text = match [PropertyStatus::Held, PropertyStatus::Undecided].map(count) {
-            [0, 0] => "only the exit code was checked: the command has named no test".to_owned(),
+            [0, 0] => {
+                "only the exit code was checked: the output did not name any tests".to_owned()
+            }
             [passed, skipped] => format!("{passed} passed, {skipped} skipped"),
         };
         vec![("suite", text)]

@@ -30,7 +30,7 @@ fn panic_of_a_client_is_found() {
 #[test]
 fn abort_is_found() {
     let failed = alone(|_| -> () { std::process::abort() }).outcome().unwrap_err();
-    assert_reports(&failed, &["the server on r0 dies of SIGABRT"]);
+    assert_reports(&failed, &["the server on r0 is killed by SIGABRT"]);
 }
 
 #[test]
@@ -108,7 +108,7 @@ fn simulation_after_a_result_is_refused() {
 #[test]
 fn abort_is_found_under_a_supervisor() {
     let failed = alone(|_| -> () { std::process::abort() }).restart().outcome().unwrap_err();
-    assert_reports(&failed, &["dies of SIGABRT"]);
+    assert_reports(&failed, &["is killed by SIGABRT"]);
 }
 
 #[test]
@@ -184,7 +184,7 @@ fn regression_whose_fault_does_not_strike_gets_a_warning() {
     let mut child = std::process::Command::new(std::env::current_exe().unwrap());
     let output = child.arg("does_not_strike").env_remove("CARGO").output().unwrap();
     let said = String::from_utf8_lossy(&output.stderr);
-    assert!(output.status.success() && said.contains("faults did not strike"), "{output:?}");
+    assert!(output.status.success() && said.contains("faults did not trigger"), "{output:?}");
 }
 
 #[test]

@@ -200,7 +200,7 @@ impl Supervisor {
     pub(crate) fn on_crash(&mut self, now: u64, crash: Crash) -> bool {
         let Crash { job, program, has_parent, signal, backtrace } = crash;
         if has_parent && self.config.children_may_crash {
-            let text = format!("sees that the child {program} dies of {signal}");
+            let text = format!("has a child process, {program}, that is killed by {signal}");
             self.events.push(Event::Noted(text));
             return false;
         }
@@ -215,9 +215,9 @@ impl Supervisor {
 
         let file_name = |path: &str| path.rsplit('/').next().unwrap_or_default().to_owned();
         let core = if self.config.secrets.is_empty() {
-            format!("In the directory of the failure, `gdb {program} core` shows more.")
+            format!("To debug it, run `gdb {program} core` in the failure's directory.")
         } else {
-            format!("A replay with `--at violation --gdb {}` shows more.", self.config.name)
+            format!("To debug it, replay with `--at violation --gdb {}`.", self.config.name)
         };
         let program = file_name(&program);
         // Prefer the configured name, such as that of a script, to that of its interpreter.
@@ -226,20 +226,23 @@ impl Supervisor {
             || program == file_name(&task.program.command.arguments[0]) && !program.ends_with("sh");
         let death = Death {
             program: if is_command { command } else { &program },
-            how: format!("dies of {signal}"),
+            how: format!("is killed by {signal}"),
             cause: task.tail.error().or_else(|| output::function(&backtrace)).unwrap_or_default(),
             tail: &task.tail,
         };
         let frames: String = backtrace.iter().map(|frame| format!("\n    {frame}")).collect();
-        let stack = format!("\n\nThe stack of {program}:\n{frames}\n\n{core}");
+        let stack = format!("\n\nStack trace of {program}:\n{frames}\n\n{core}");
         self.fail(FindingKind::Panic, "no-crash", &death, &stack);
         true
     }
 
     fn fail(&mut self, kind: FindingKind, property: &'static str, death: &Death<'_>, more: &str) {
         let Death { program, how, cause, tail } = death;
-        let signature = format!("{program} on {} {how}: {cause}", self.config.group);
-        let message = format!("{program} on {} {how}.{}{more}", self.config.name, tail.paragraph());
+        let (group, machine) = (&self.config.group, &self.config.name);
+        // Machines are often named after their program.
+        let program = if *program == group.as_str() { "the program" } else { *program };
+        let signature = format!("{program} on {group} {how}: {cause}");
+        let message = format!("{program} on {machine} {how}.{}{more}", tail.paragraph());
         let signature = signature.trim_end_matches([':', ' ']).to_owned();
         self.halt(Event::violated(kind, property, signature, message));
     }
@@ -256,6 +259,6 @@ impl Supervisor {
 pub(crate) fn exit_text(exit: Exit) -> String {
     match exit {
         Exit::Code(code) => format!("exits with code {code}"),
-        Exit::Signal(signal) => format!("dies of {signal}"),
+        Exit::Signal(signal) => format!("is killed by {signal}"),
     }
 }

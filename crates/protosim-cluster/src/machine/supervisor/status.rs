@@ -57,7 +57,7 @@ impl Supervisor {
     pub(crate) fn unreachable(&self, kernel: &Machine) -> Option<String> {
         let port = self.config.ready.ports.iter().find(|port| kernel.is_loopback_only(**port))?;
         let name = &self.config.name;
-        let remedy = "For other machines, it must listen on 0.0.0.0.";
+        let remedy = "To be reachable from other machines, it must listen on 0.0.0.0.";
         Some(format!("\n\nPort {port} of {name} is open only on loopback. {remedy}"))
     }
 
@@ -66,12 +66,12 @@ impl Supervisor {
         let ready = &self.config.ready;
         let port = ready.ports.iter().find(|port| !kernel.is_listening(**port));
         match (self.stage, port, &ready.log) {
-            _ if !self.is_installed() => "its setup has not ended".to_owned(),
-            (Stage::Stopped, ..) => "its programs do not keep running".to_owned(),
-            (_, Some(port), _) => format!("nothing listens on port {port}"),
+            _ if !self.is_installed() => "its setup is still running".to_owned(),
+            (Stage::Stopped, ..) => "its programs keep exiting".to_owned(),
+            (_, Some(port), _) => format!("nothing is listening on port {port}"),
             (Stage::Started, _, Some(pattern)) => format!("no line matches `{pattern}`"),
             _ if let Some(lifecycle) = &self.lifecycle => lifecycle.missing().to_owned(),
-            _ => ready.handshake.unwrap_or("the command in `ready` does not succeed").to_owned(),
+            _ => ready.handshake.unwrap_or("the `ready` command keeps failing").to_owned(),
         }
     }
 }

@@ -16,7 +16,7 @@ pub const ORDINARY: u64 = 100;
 /// The slowness of a disk that completes nothing.
 pub const HUNG: u64 = u64::MAX;
 
-/// An instant fault of one node's disk. Faults that last are a [`DiskFailureMode`].
+/// An instant fault of one node's disk. Active faults are a [`DiskFailureMode`].
 #[derive(Clone, Copy, Debug)]
 pub enum DiskFault {
     /// Sectors become corrupt.

@@ -77,13 +77,13 @@ pub(crate) fn check_host() -> Result<(), Error> {
 
     let unsuitable = |reason| Err(Error::Unsuitable(reason));
     if auxiliary(libc::AT_PAGESZ) != PAGE {
-        return unsuitable("its pages do not have 4 KiB. Use another kernel, or a virtual machine");
+        return unsuitable("its page size is not 4 KiB. Use another kernel, or a virtual machine");
     }
 
     // This points into the first stack, which is at the top of the address space.
     if auxiliary(libc::AT_RANDOM) >> 47 != 1 {
         return unsuitable(
-            "its addresses do not have 48 bits. Use another kernel, or a virtual machine",
+            "it does not use 48-bit addresses. Use another kernel, or a virtual machine",
         );
     }
 

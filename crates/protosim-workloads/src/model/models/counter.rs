@@ -51,7 +51,7 @@ impl Model for Counter {
 
 impl Oracle for Counter {
     fn properties(&self) -> Vec<Property> {
-        Property::of_history("linearizable", "The answers are those of one counter")
+        Property::of_history("linearizable", "The system behaves like a single counter")
     }
 
     fn judge(&self, history: &History, steps: u64) -> Vec<HistoryVerdict> {
@@ -79,7 +79,7 @@ fn diagnose(Anomaly { entries, culprit, .. }: Anomaly<'_>) -> Diagnosis {
             return Diagnosis::Plain(Diagnosis::TOO_HIGH);
         }
     }
-    Diagnosis::Plain("a total that no order gives")
+    Diagnosis::Plain("an impossible total")
 }
 
 /// The result of a read. `None` for other operations.

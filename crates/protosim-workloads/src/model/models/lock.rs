@@ -35,7 +35,7 @@ impl Model for Lock {
 
 impl Oracle for Lock {
     fn properties(&self) -> Vec<Property> {
-        Property::of_history("linearizable", "The answers are those of one lock")
+        Property::of_history("linearizable", "The system behaves like a single lock")
     }
 
     fn judge(&self, history: &History, steps: u64) -> Vec<HistoryVerdict> {

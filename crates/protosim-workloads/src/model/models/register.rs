@@ -68,7 +68,7 @@ impl Model for Registers {
 
 impl Oracle for Registers {
     fn properties(&self) -> Vec<Property> {
-        Property::of_history("linearizable", "The answers are those of one register for each key")
+        Property::of_history("linearizable", "Each key behaves like a single register")
     }
 
     fn judge(&self, history: &History, steps: u64) -> Vec<HistoryVerdict> {

@@ -47,7 +47,7 @@ impl Model for Set {
 
 impl Oracle for Set {
     fn properties(&self) -> Vec<Property> {
-        Property::of_history("linearizable", "The answers are those of one set")
+        Property::of_history("linearizable", "The system behaves like a single set")
     }
 
     fn judge(&self, history: &History, steps: u64) -> Vec<HistoryVerdict> {

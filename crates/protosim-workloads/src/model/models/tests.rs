@@ -142,11 +142,11 @@ fn only_the_end_may_be_lost_and_only_while_it_is_young() {
     assert_eq!(verdict(48, never, &[1, 2, 3, 4]), "");
     assert_eq!(verdict(12, never, &[2, 3]), "");
     assert_eq!(verdict(48, (20, Some(40)), &[1]), "");
-    assert_eq!(verdict(48, (20, None), &[1]), "a loss of an old change");
-    assert_eq!(verdict(33, (0, None), &[1, 2]), "a loss of an old change");
-    assert_eq!(verdict(48, never, &[]), "a loss after a command");
+    assert_eq!(verdict(48, (20, None), &[1]), "loss of an old write");
+    assert_eq!(verdict(33, (0, None), &[1, 2]), "loss of an old write");
+    assert_eq!(verdict(48, never, &[]), "data loss after a command");
     assert_eq!(verdict(48, never, &[1, 3]), "a hole");
-    assert_eq!(verdict(99, never, &[1, 2]), "a loss without a stop");
+    assert_eq!(verdict(99, never, &[1, 2]), "data loss without a crash");
     assert_eq!(verdict(48, never, &[1, 5]), "an element that was never added");
 }
 

@@ -40,7 +40,7 @@ impl Model for UniqueIds {
 
 impl Oracle for UniqueIds {
     fn properties(&self) -> Vec<Property> {
-        Property::of_history("unique", "No ID is given out twice")
+        Property::of_history("unique", "No ID is issued twice")
     }
 
     fn judge(&self, history: &History, _: u64) -> Vec<HistoryVerdict> {

@@ -72,7 +72,7 @@ function recordLine(run, diagram, { kind, row, at }, time) {
 /** What happened at a moment. */
 function eventsAt(run, time) {
   const { events, messages, nodes, texts, finding } = run;
-  const found = finding?.at === time ? [`${finding.property} is violated`] : [];
+  const found = finding?.at === time ? [`the ${finding.property} check fails`] : [];
   for (let row = lowerBound(events.at, time); events.at[row] === time; row++) {
     found.push(`${nodes[events.node[row]]} ${texts[events.text[row]]}`);
   }

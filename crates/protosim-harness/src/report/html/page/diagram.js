@@ -48,7 +48,7 @@ class Diagram {
 
   toolbar() {
     const button = (text, title, action) => make("button", { title, click: action }, text);
-    this.pace = button("Even spacing", "Pauses take little room. Press T for a proportional axis", () => this.changePace());
+    this.pace = button("Even spacing", "Idle time is compressed. Press T for a proportional axis", () => this.changePace());
     this.search = make("input", {
       type: "search", placeholder: `Highlight, e.g. ${this.run.programs ? "COMMIT" : "op12"}`, "aria-label": "Highlight messages and events",
       input: () => this.highlight(),
@@ -77,7 +77,7 @@ class Diagram {
       this.showsChatter = event.target.checked;
       this.travel(this.cursor);
     };
-    const title = "Heartbeats between servers, and the handshakes and acknowledgements of TCP";
+    const title = "Heartbeats between servers, and TCP handshakes and acknowledgements";
     return folded > 0 && make("label", { class: "chatter", title }, make("input", { type: "checkbox", change }), `Idle chatter (${count(folded)})`);
   }
 

@@ -2,7 +2,7 @@
 function propertySection({ programs }) {
   const symbols = { violated: "✕", held: "✓", undecided: "–" };
   const entry = ({ name, text, status }) => make(
-    "li", { class: status, title: status === "undecided" && "This run has not checked it, or not completely" },
+    "li", { class: status, title: status === "undecided" && "Not checked in this run, or only in part" },
     make("i", {}, `${symbols[status]} ${status}`), make("b", {}, withCode(name)), make("span", {}, withCode(text)),
   );
   return make(

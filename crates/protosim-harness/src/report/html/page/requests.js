@@ -10,7 +10,7 @@ class RequestPlot {
     Object.assign(this, { run, diagram });
     this.requests = Array.from(run.operations.at, (at, row) => ({ row, at, latency: Math.max(run.ends[row] - at, 1e3), result: run.resultOf(row) }));
     this.canvas = make("canvas", {
-      "aria-label": "Latency of the requests over time", style: `height:${PLOT.height + diagram.bandsHeight}px`,
+      "aria-label": "Request latency over time", style: `height:${PLOT.height + diagram.bandsHeight}px`,
       click: (event) => diagram.travel(this.requestAt(event)?.at ?? this.timeAt(event.offsetX)),
       pointermove: (event) => (this.canvas.title = this.describe(event).join("\n")),
     });

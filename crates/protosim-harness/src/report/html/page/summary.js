@@ -31,7 +31,7 @@ function changeTheme() {
 /** Both sides of the contradiction, and what led to it. */
 function summary(run, diagram) {
   if (!run.finding) {
-    const done = `No property is violated. ${counted(run.answered, "request")} answered.`;
+    const done = `All checks passed. ${counted(run.answered, "request")} answered.`;
     const words = run.unknown
       ? `The run has no verdict: ${run.unknown}`
       : done;
@@ -135,7 +135,7 @@ function passing(run) {
   if (!run.passing || (run.programs && run.passing[1].length === 0)) return null;
   const [sentence, instead] = run.passing;
   const lines = instead.map((cause) => make("li", {}, make("time", {}, run.clock(cause.at)), causeText(cause)));
-  const more = lines.length > 0 && make("details", {}, make("summary", {}, "Only that run has"), make("ol", {}, lines));
+  const more = lines.length > 0 && make("details", {}, make("summary", {}, "What happens there instead"), make("ol", {}, lines));
   const parts = sentence.split("`").map((part, place) => (place % 2 === 0 ? part : make("code", {}, part)));
   return make("div", { class: "passing" }, make("p", {}, parts), more);
 }

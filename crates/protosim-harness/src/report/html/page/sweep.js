@@ -19,7 +19,7 @@ function sweepPage(data) {
       "div", { class: "columns" },
       make("section", {}, make("h2", {}, coverageTitle(data.coverage)), bars(data.coverage), rarest(data.rarest)),
       make("section", {}, make("h2", {}, "Injected faults"), bars(data.faults.filter(([, times]) => times > 0))),
-      make("section", {}, make("h2", {}, "Time for each seed"), durations(data.durations), make("h2", {}, "Slowest seeds"), slowest(data)),
+      make("section", {}, make("h2", {}, "Time per seed"), durations(data.durations), make("h2", {}, "Slowest seeds"), slowest(data)),
     ),
   ].filter(Boolean);
 }
