@@ -26,7 +26,7 @@ fn main() -> io::Result<()> {
 
 /// The code of the guide up to its first test, which finds a bug.
 fn first_test(guide: &str) -> String {
-    let sections = guide.split("## 4.").next().unwrap_or_default();
+    let sections = guide.split("## Add timers").next().unwrap_or_default();
     let blocks = sections.split("```rust").skip(1).filter_map(|block| block.split("```").next());
     blocks
         .collect::<String>()
