@@ -4,6 +4,7 @@
 """
 
 import contextlib
+import itertools
 
 import common
 import redis_connection
@@ -32,6 +33,20 @@ def pipeline(connection, commands):
         for _ in range(command.count(SEPARATOR)):
             connection.reply()
         yield connection.reply()
+
+
+def pipelines(connection, commands):
+    """Like `pipeline`, but a command that waits is sent by itself, part by part."""
+    for waits, group in itertools.groupby(commands, lambda command: "{wait " in command):
+        if not waits:
+            yield from pipeline(connection, list(group))
+            continue
+        for command in group:
+            reply = None
+            # Even after an error, the `EXEC` in a later part has to end the transaction.
+            for part in relay.parts(command):
+                reply = next(pipeline(connection, [part.removeprefix("; ").removesuffix(" ;")]))
+            yield reply
 
 
 def fill(connection, questions):
@@ -78,7 +93,7 @@ def send(server, commands):
         reads = [command for command in commands if command.startswith("READ ")]
         others = [command for command in commands if not command.startswith("READ ")]
         trees = iter(read(connection, reads))
-        replies = pipeline(connection, others)
+        replies = pipelines(connection, others)
         for command in commands:
             yield next(trees if command.startswith("READ ") else replies)
 

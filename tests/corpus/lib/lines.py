@@ -34,6 +34,17 @@ def records(name):
 
 
 def serve(run):
+    """Runs one command at a time."""
+    lock = threading.Lock()
+
+    def run_exclusively(*words):
+        with lock:
+            return run(*words)
+
+    serve_concurrently(run_exclusively)
+
+
+def serve_concurrently(run):
     def talk(connection):
         try:
             for line in connection.makefile():

@@ -14,6 +14,8 @@ options, values, files = sys.argv[1:], {}, {}
 def apply(verb, key, value, is_copy):
     if verb == "add" and is_copy and value == "2" and "miscounts" in options:
         value = 1
+    if verb == "clear":
+        return values.clear()
     own = values.setdefault(key, {})
     own[verb] = own.get(verb, 0) + int(value) if verb == "add" else value
 
@@ -49,6 +51,11 @@ def run(verb, key=None, value=None):
         return values.get(key)
     if verb == "sync":
         return os.sync()
+    if verb == "next":
+        run("add", key, value)
+        return values[key]["add"]
+    if verb == "sleep":
+        return time.sleep(0.05)
     if verb == "stamp":
         value = f"{time.time_ns()}/{random.random()}"
     apply(verb, key, value, False)

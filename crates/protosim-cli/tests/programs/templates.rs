@@ -19,7 +19,7 @@ fn store(name: &str, mistakes: &str, machines: &str, workload: &str) -> Project 
     let file = format!(
         "[machines]\ndb.run = 'python3 -IS {{dir}}/store.py {mistakes}'\ndb.ready.port = 7000\n\
          {machines}\n[workload.store]\ndriver = 'lines --port 7000'\nsequences = 10\n\
-         {TEMPLATES}\n{workload}"
+         clients = 1\n{TEMPLATES}\n{workload}"
     );
     let project = Project::new(name, &file);
     project.write("store.py", include_str!("log_store.py"));
@@ -31,8 +31,11 @@ fn store(name: &str, mistakes: &str, machines: &str, workload: &str) -> Project 
 fn run(project: &Project, batches: &[&[&str]], steps: &[Value], backup: Option<&str>) -> Output {
     let batch = |(slot, commands)| json!({"at": format!("{}ms", 100 * slot), "commands": commands});
     let batches: Vec<_> = batches.iter().enumerate().map(batch).collect();
-    let store = json!({"batches": batches, "backup": backup});
-    let cluster = json!({"workloads": {"store": store}, "keeps": "nothing"});
+    run_script(project, &json!({"batches": batches, "backup": backup}), steps)
+}
+
+fn run_script(project: &Project, script: &Value, steps: &[Value]) -> Output {
+    let cluster = json!({"workloads": {"store": script}, "keeps": "nothing"});
     let scenario = json!({"format": 1, "cluster": cluster, "duration": "5s", "steps": steps});
     project.write("steps.json", scenario.to_string());
     project.run("run steps.json")
@@ -64,8 +67,9 @@ fn correct_store_passes_with_all_faults() {
     let workload = "servers = ['db', 'copy']\nbackup = 'cp all.log backup || : >backup; sync'\n\
                     restore = 'cp backup all.log'";
     let project = store("", "", replica, workload);
+    project.edit_config("clients = 1", "bulk_commands = 100");
     project
-        .run("sweep --seeds 0..12 --jobs 2 -v --shrink-limit 0s")
+        .run("sweep --seeds 0..14 --jobs 2 -v --shrink-limit 0s")
         .has(exit::OK, &["power-loss", "kill", "comparison"]);
 }
 
@@ -166,7 +170,8 @@ fn power_loss_may_take_only_what_the_promise_allows() {
 
 #[test]
 fn later_command_of_the_same_client_shows_that_a_single_one_is_lost() {
-    let project = store("", "lazy splits", "", "clients = 2");
+    let project = store("", "lazy splits", "", "");
+    project.edit_config("clients = 1", "clients = 2");
     let batches: &[&[&str]] = &[&["set seq003 a", "set seq001 a"]];
     run(&project, batches, &[stop("power-loss", "1s")], None)
         .has(exit::SAFETY, &["lost although later ones are not"]);
@@ -265,6 +270,8 @@ fn mistakes_in_the_keys_have_a_location_and_a_remedy() {
         "templates.a = 'true {a|b'\ndump.a = 'true'",
         "templates.a = '{v}'\ndomains.v = 'a{v}'\ndump.a = 'true'",
         "templates.a = '> true'\ndump.a = 'true'",
+        "templates.a = '@uniq true'\ndump.a = 'true'",
+        "templates.a = 'true {wait 1s}'\ndump.a = 'true'",
         "templates.a = ''\ndump.a = 'true'",
         "templates.a = 'a'\ndump.a = 'a'\ntype = 'set'",
         "templates.a = 'a'\ndump.a = 'a'\ndriver = 'sqlite'",
@@ -276,9 +283,82 @@ fn mistakes_in_the_keys_have_a_location_and_a_remedy() {
 }
 
 #[test]
-fn batch_with_two_commands_of_one_sequence_is_refused() {
-    let twice = run(&store("", "", "", ""), &[&["set seq000 a", "set seq000 b"]], &[], None);
-    twice.has(exit::BAD_INPUT, &["a batch has one command of a sequence"]);
+fn stop_may_leave_a_sequence_between_two_commands_of_a_batch() {
+    let project = store("", "", "", "");
+    let kill = [stop("kill", "40ms")];
+    for second in ["set seq000 b", "clear"] {
+        run(&project, &[&["set seq000 a", "sleep seq001", second]], &kill, None)
+            .has(exit::OK, &["between overlapping commands"]);
+    }
+}
+
+#[test]
+fn maintenance_that_changes_nothing_excuses_no_loss() {
+    let crash = [stop("power-loss", "40ms")];
+    run(&store("", "lazy", "", ""), &[&["set seq000 a", "sleep"]], &crash, None)
+        .has(exit::SAFETY, &["an acknowledged command is lost"]);
+}
+
+#[test]
+fn final_power_loss_may_take_only_a_command_that_was_never_acknowledged() {
+    let project = store("", "lazy", "", "");
+    let run = |command: &str| {
+        let batches = json!([{"at": "0ms", "commands": [command]}]);
+        let script = json!({"batches": batches, "ending": "power-loss"});
+        run_script(&project, &script, &[stop("kill", "40ms")])
+    };
+    run("set seq000 a {wait 50ms} get seq000").exits(exit::OK);
+    run("set seq000 a {wait 5ms} get seq000").has(exit::SAFETY, &["after a power loss"]);
+}
+
+#[test]
+fn barrier_makes_only_earlier_commands_durable() {
+    let project = store("", "lazy", "", "templates.any = '@barrier {sync|get} {id}'");
+    let crash = [stop("power-loss", "1s")];
+    let run =
+        |barrier| run(&project, &[&["set seq000 a"], &[barrier], &["set seq000 b"]], &crash, None);
+    run("sync seq001").exits(exit::OK);
+    run("get seq001").has(exit::SAFETY, &["an acknowledged command is lost"]);
+}
+
+#[test]
+fn replies_must_keep_the_promise_of_their_template() {
+    let project = store("", "", "", "templates.any = '@unique next {id} {9|1|-2}'");
+    let falling: &[&[&str]] =
+        &[&["next seq000 9", "next seq001 9"], &["next seq000 1"], &["next seq000 -2"]];
+    run(&project, falling, &[], None).exits(exit::OK);
+    run(&project, &[falling, &[&["next seq000 1"]]].concat(), &[], None)
+        .has(exit::SAFETY, &["unique-replies", "next seq000 9  -> 9", "next seq000 1  -> 9"]);
+    project.edit_config("@unique", "@increasing");
+    run(&project, falling, &[], None)
+        .has(exit::SAFETY, &["is less than an earlier one", "-> 10", "-> 8"]);
+}
+
+#[test]
+fn reply_may_repeat_only_if_a_stop_may_undo_its_command() {
+    let keys = "templates.any = '@unique next {id} 1'\ndurable_after = '1s'";
+    let project = store("", "lazy", "", keys);
+    let batches: &[&[&str]] = &[&["next seq000 1"], &["next seq000 1"]];
+    let crash = [stop("power-loss", "90ms")];
+    run(&project, batches, &crash, None).exits(exit::OK);
+    project.edit_config("'1s'", "'10ms'");
+    run(&project, batches, &crash, None).has(exit::SAFETY, &["unique-replies"]);
+}
+
+#[test]
+fn batch_is_sent_once_for_each_round() {
+    let batches = json!([{"at": "0ms", "commands": ["add seq000 {round}"], "rounds": 5}]);
+    run_script(&store("", "miscounts", "", ""), &json!({"batches": batches}), &[])
+        .has(exit::SAFETY, &["is sent 5 times", "before  10", "after   9"]);
+}
+
+#[test]
+fn seeds_obey_the_number_of_clients() {
+    let project = store("", "", "", "");
+    project.edit_config("clients = 1", "clients = 3");
+    project.run("run --seed 0 --clients 2 --events-max 1 --write-scenario drawn.json");
+    let scenario: Value = project.read("drawn.json").parse().unwrap();
+    assert_eq!(scenario["cluster"]["clients"], 2);
 }
 
 #[test]

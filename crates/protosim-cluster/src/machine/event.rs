@@ -13,7 +13,7 @@ use std::sync::Arc;
 
 use protosim_engine::engine::Time;
 use protosim_engine::engine::process::{self, identity_of_text};
-use protosim_engine::faults::plan::{CRASH_POINT, REACHED};
+use protosim_engine::faults::plan::{CRASH_POINT, REACHED, REPORTED};
 use protosim_engine::run::{ClientEvent, Finding, FindingKind, Relevance};
 
 use super::output;
@@ -44,6 +44,7 @@ pub(crate) const KINDS: &[&str] = &[
     WORK_ARRIVED,
     UNSYNCED,
     REACHED,
+    REPORTED,
 ];
 
 /// What a machine reports about itself.
@@ -87,7 +88,7 @@ pub enum Event {
     WorkArrived(String),
     /// An agent reports something to the recorder of its workload.
     Reported {
-        /// Its description in traces.
+        /// Its description in traces, for which a trigger can wait.
         text: String,
         /// The data, whose type only the workload knows.
         data: Arc<dyn Any + Send + Sync>,
@@ -251,7 +252,6 @@ impl process::Event for Event {
             Self::Logged(_) => 6,
             Self::Syncing(_) => 7,
             Self::Sent(_)
-            | Self::Reported { .. }
             | Self::Shown(..)
             | Self::Lost(_)
             | Self::Damaged(_)
@@ -265,15 +265,19 @@ impl process::Event for Event {
             Self::WorkArrived(_) => 12,
             Self::Unsynced(_) => 13,
             Self::Reached(_) => 14,
+            Self::Reported { .. } => 15,
         };
         (kind, identity_of_text(&self.text()))
     }
 
-    /// Lets a trigger wait for one particular failpoint or crash point.
+    /// Lets a trigger wait for one particular failpoint, crash point or report.
     fn identity(&self) -> Option<u64> {
         if let Self::Reached(place) = self {
             return Some(identity_of_text(place));
         }
-        if let Self::CrashPoint(words) = self { Some(identity_of_text(words)) } else { None }
+        if let Self::CrashPoint(text) | Self::Reported { text, .. } = self {
+            return Some(identity_of_text(text));
+        }
+        None
     }
 }

@@ -32,6 +32,11 @@ impl Cause {
         }
     }
 
+    /// Whether the store had no chance to save its state.
+    pub(crate) const fn is_abrupt(self) -> bool {
+        matches!(self, Self::Kill | Self::PowerLoss)
+    }
+
     /// `None` unless the fault stops a server.
     pub(crate) fn of(fault: &Fault) -> Option<Self> {
         let kind = FaultKind::of(fault)?;

@@ -145,6 +145,7 @@ impl Client {
         if let Some(at) = list.batch
             && *handed == 0
         {
+            machine.emit(Event::Reported { text: announcement(at), data: Arc::new(()) });
             let text = summary(list.commands.iter().cloned(), "command");
             let fields = [("f", "batch".into()), ("value", list.commands.clone().into())];
             machine.invoke(None, Operation::new(text, fields), Some(server));
@@ -217,6 +218,11 @@ impl Client {
         self.open = None;
         self.deadline = None;
     }
+}
+
+/// The text of the event with which a client begins a batch. Faults wait for it.
+pub(super) fn announcement(planned: Time) -> String {
+    format!("begins the batch of {}", planned.since(Time::ZERO))
 }
 
 /// The outcome of a command from a template, unless the line is something else.

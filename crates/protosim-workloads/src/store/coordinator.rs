@@ -6,7 +6,7 @@
 //!
 //! The terms:
 //!
-//! - A *sequence* is a few commands on objects of their own. A *batch* has at most one of each.
+//! - A *sequence* is a few commands on objects of their own. A *batch* is sent together.
 //! - A *dump* reads the state. It has a part for each *owner*: a sequence, or the shared state.
 //! - A *point* is a recorded moment between batches. A *twin* is a fork that repeats the run up to
 //!   a point and has no further faults, so its dump shows the correct state.
@@ -28,10 +28,10 @@ use serde_json::{Value, json};
 use super::cause::Cause;
 use super::client::CommandList;
 use super::dump::{Dump, Reply, Response};
-use super::journal::{self, Comparison, Journal, Point, Settled, Twin};
+use super::journal::{self, Comparison, Continuation, Journal, Point, Settled, Twin};
 use super::recorder::{Stop, StoreRecorder};
-use super::script::Script;
-use super::settings::{BACKUP, RESTORE, Store};
+use super::script::{Ending, Script};
+use super::settings::{BACKUP, RESTORE, ROUND, Store};
 use super::templates::{self, Owner};
 
 /// The most words of an error in the name of its mark. Later ones often quote the command.
@@ -57,6 +57,7 @@ enum Task {
     /// Plan the comparisons with the last dump.
     Conclude,
     Restart,
+    Kill,
     LosePower,
     /// Stop the store for a restore.
     Stop,
@@ -163,16 +164,26 @@ impl StoreCoordinator {
             return;
         }
         self.healed = Some(now);
-        if !self.store.dump.is_empty() {
-            self.tasks.extend([Task::Join, Task::Settle, Task::Dump, Task::Conclude]);
+        if self.store.dump.is_empty() {
+            return;
         }
+        if let Some(age) = self.store.durability.as_ref().and_then(|promise| promise.age)
+            && self.script.ending.cause().is_abrupt()
+        {
+            // Even an idle store must sync its last commands in time.
+            self.tasks.push_back(Task::Wait(now.plus(age)));
+        }
+        self.tasks.extend([Task::Join, Task::Settle, Task::Dump, Task::Conclude]);
     }
 
     /// Drops all plans, and does what the twin must do. Its dump is the settled one.
     pub(crate) fn become_twin(&mut self, now: Time, twin: Twin) {
         self.tasks.clear();
-        if twin.restarts {
-            self.tasks.extend([Task::Restart, Task::Recover]);
+        match twin.continuation {
+            Continuation::Idle => {}
+            Continuation::Restart => self.tasks.extend([Task::Restart, Task::Recover]),
+            Continuation::MaintenanceOf(batch) => self.send_only(batch, Owner::is_none),
+            Continuation::SequencesOf(batch) => self.send_only(batch, Owner::is_some),
         }
         self.tasks.extend([Task::Wait(twin.dumps_at), Task::Dump]);
 
@@ -184,6 +195,12 @@ impl StoreCoordinator {
         self.retry = now;
         self.journal.settled = None;
         self.converged.clear();
+    }
+
+    fn send_only(&mut self, batch: usize, is_sent: fn(&Owner) -> bool) {
+        let commands = &mut Rc::make_mut(&mut self.script).batches[batch].commands;
+        commands.retain(|command| is_sent(&command.owner));
+        self.tasks.push_back(Task::Send(batch));
     }
 
     /// Does what is due.
@@ -215,6 +232,7 @@ impl StoreCoordinator {
                 | Task::Join
                 | Task::Conclude
                 | Task::Restart
+                | Task::Kill
                 | Task::LosePower
                 | Task::Stop
                 | Task::Restore
@@ -298,7 +316,13 @@ impl StoreCoordinator {
                 run.world.intervene(node, Intervention::Terminate);
                 run.world.intervene(node, Intervention::Start);
             }
+            Task::Kill => {
+                announce(run, "is killed, and restarts");
+                run.world.intervene(node, Intervention::Kill);
+                run.world.intervene(node, Intervention::Start);
+            }
             Task::LosePower => {
+                announce(run, "loses its power");
                 run.world.crash(node);
                 run.world.restart(node);
             }
@@ -330,8 +354,14 @@ impl StoreCoordinator {
             }
             self.tasks.extend([Task::Stop, Task::Restore, Task::Join, Task::Start, Task::Recover]);
             self.tasks.extend([Task::Settle, Task::Compare(Cause::Restore(first), last)]);
-        } else if faults.contains(&FaultKind::Terminate) {
-            self.tasks.extend([Task::Restart, Task::Recover, Task::Compare(Cause::Restart, last)]);
+        } else if faults.contains(&self.script.ending.kind()) {
+            let ending = self.script.ending;
+            let stop = match ending {
+                Ending::Terminate => Task::Restart,
+                Ending::Kill => Task::Kill,
+                Ending::PowerLoss => Task::LosePower,
+            };
+            self.tasks.extend([stop, Task::Recover, Task::Compare(ending.cause(), last)]);
         }
     }
 
@@ -441,9 +471,13 @@ impl StoreCoordinator {
         if let Task::Send(index) = task {
             let batch = &self.script.batches[index];
             list.batch = Some(batch.at);
-            for command in &batch.commands {
-                if client_of(command.owner, client_count) == client {
-                    list.commands.push(command.text.clone());
+            let senders = batch.senders(client_count);
+            for round in 0..batch.rounds {
+                let round = round.to_string();
+                for (command, sender) in batch.commands.iter().zip(&senders) {
+                    if *sender == client {
+                        list.commands.push(command.text.replace(ROUND, &round));
+                    }
                 }
             }
         } else if client == 0 {
@@ -465,8 +499,9 @@ impl StoreCoordinator {
         {
             // Undoes the split that `share` has made.
             let mut lists: Vec<_> = lists.iter().map(|list| list.iter().cloned()).collect();
-            let commands = self.script.batches[batch].commands.iter();
-            return commands.map(|command| lists[client_of(command.owner, count)].next()).collect();
+            let batch = &self.script.batches[batch];
+            let senders = batch.senders(count).repeat(batch.rounds as usize);
+            return senders.into_iter().map(|sender| lists[sender].next()).collect();
         }
         Some(lists.swap_remove(0))
     }
@@ -535,7 +570,7 @@ impl StoreCoordinator {
         let starts = &run.world.monitor().recorder::<StoreRecorder>().starts;
         let restarted = starts.iter().copied().find(|start| *start > stopped);
         self.journal.comparisons.push(Comparison { cause, last, restarted, at: began, dump });
-        // In whole pauses, so that the faults of a seed still meet their batches.
+        // In whole pauses, so that `likely_divergences` can predict the times of later batches.
         let pauses = now.since(stopped).as_ns().div_ceil(pause.as_ns());
         self.shift = self.shift.plus(pause.times(pauses));
         Ok(())
@@ -594,9 +629,4 @@ fn dump_commands(store: &Store, script: &Script) -> Vec<DumpCommand> {
         }
     }
     commands
-}
-
-/// The index of the client that sends the commands of `owner`.
-pub(super) fn client_of(owner: Owner, clients: usize) -> usize {
-    owner.map_or(0, |id| usize::from(id.0) % clients)
 }

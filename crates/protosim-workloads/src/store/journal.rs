@@ -15,8 +15,9 @@ use serde_json::Value;
 
 use super::cause::Cause;
 use super::dump::{Differ, Dump, Response};
+use super::script::Script;
 use super::settings::Store;
-use super::templates::{Batch, Owner};
+use super::templates::{Batch, Command, Owner};
 
 #[derive(Clone, Debug, Default)]
 pub(crate) struct Journal {
@@ -26,6 +27,21 @@ pub(crate) struct Journal {
     pub(super) responses: Vec<Arc<[Response]>>,
     pub(crate) settled: Option<Settled>,
     pub(crate) comparisons: Vec<Comparison>,
+}
+
+impl Journal {
+    /// The commands between a point and the next one, with their outcomes. A batch that was still
+    /// open at the end of the run has none.
+    pub(super) fn sent<'a>(
+        &'a self,
+        script: &'a Script,
+        point: usize,
+    ) -> impl Iterator<Item = (&'a Command, &'a Response)> + use<'a> {
+        let ended = self.points[point].batch.filter(|index| *index < self.responses.len());
+        ended
+            .into_iter()
+            .flat_map(|index| script.batches[index].sent().zip(&*self.responses[index]))
+    }
 }
 
 /// The dump after the last batch.
@@ -62,9 +78,20 @@ pub(crate) struct Comparison {
 pub(crate) struct Twin {
     /// Nothing that begins at this time or later happens in the twin.
     pub(crate) diverges_at: Time,
-    /// Whether its store then restarts gracefully.
-    pub(crate) restarts: bool,
+    pub(crate) continuation: Continuation,
     pub(crate) dumps_at: Time,
+}
+
+/// What a twin does between its divergence and its dump.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
+pub(crate) enum Continuation {
+    Idle,
+    /// Its store restarts gracefully.
+    Restart,
+    /// It sends only those commands of this batch that have no ID.
+    MaintenanceOf(usize),
+    /// It sends only the other ones.
+    SequencesOf(usize),
 }
 
 /// The commands of each owner.

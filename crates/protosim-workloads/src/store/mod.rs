@@ -13,15 +13,18 @@
 //!   commands.
 //! - `workload`, `coordinator`, `client`, `recorder`: send the batches and take the dumps.
 //! - `journal`, `cause`: what was sent and dumped, and why.
-//! - `verdict`, `dump`, `report`: compare the dumps, and word their differences.
+//! - `verdict`, `floor`, `dump`, `report`: compare the dumps, and word their differences.
+//! - `replies`: judges the replies that must be unique or increasing.
 
 mod cause;
 mod client;
 mod coordinator;
 mod dump;
+mod floor;
 mod journal;
 mod nemesis;
 mod recorder;
+mod replies;
 mod report;
 mod script;
 mod settings;

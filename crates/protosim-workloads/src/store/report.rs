@@ -15,11 +15,11 @@ use protosim_engine::run::{Finding, FindingKind, Symptoms};
 use serde_json::Value;
 
 use super::cause::Cause;
-use super::dump::{Difference, Dump, shortened};
+use super::dump::{Difference, Dump, Response, shortened};
 use super::journal::{self, Commands, Comparison, Journal};
 use super::script::Script;
 use super::settings::Store;
-use super::templates::Owner;
+use super::templates::{Command, Owner};
 
 /// The most commands and the most differences in a message.
 const COMMANDS: usize = 20;
@@ -199,11 +199,15 @@ impl Report<'_> {
                 if command.owner.is_some() && !owners.contains(&command.owner) {
                     continue;
                 }
-                let reply = shortened(&response.outcome.to_string(), REPLY_CHARS);
-                lines.push((response.sent, format!("{}  -> {reply}", command.text)));
+                lines.push((response.sent, exchange(command, response)));
+            }
+            if batch.rounds > 1 {
+                let commands = counted(batch.commands.len() as u64, "command");
+                let rounds = counted(batch.rounds.into(), "time");
+                lines.push((point.at, format!("(a batch of {commands} is sent {rounds})")));
             }
         }
-        if matches!(cause, Cause::Kill | Cause::PowerLoss) {
+        if cause.is_abrupt() {
             let stop = self.stop().trim_start_matches("after ");
             lines.push((self.journal.points[last].at, format!("({stop})")));
         }
@@ -235,6 +239,11 @@ impl Report<'_> {
         }
         text
     }
+}
+
+/// A command and its reply, on one line.
+pub(super) fn exchange(command: &Command, response: &Response) -> String {
+    format!("{}  -> {}", command.text, shortened(&response.outcome.to_string(), REPLY_CHARS))
 }
 
 /// The place with the fewest steps, after which differences that come together are named.

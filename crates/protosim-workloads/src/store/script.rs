@@ -4,11 +4,13 @@
 //! remove single ones. The cluster keeps this part as plain JSON, because it knows no workload's
 //! types. A *batch* is a set of commands that are sent together.
 
+use protosim_cluster::config::FaultKind;
 use protosim_cluster::scenario::Scenario;
 use protosim_engine::engine::Time;
 use serde::{Deserialize, Serialize};
 use serde_json::Value;
 
+use super::cause::Cause;
 use super::settings::NAME;
 use super::templates::Batch;
 
@@ -21,6 +23,37 @@ pub(crate) struct Script {
     /// When the backup begins. At the end of the run, it is restored.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub(crate) backup: Option<Time>,
+    /// How the primary stops after its last dump, unless a backup is restored.
+    pub(crate) ending: Ending,
+}
+
+/// The last stop of a run. An abrupt one makes the store replay its whole log. It needs no twin,
+/// because the idle store has just been dumped.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(rename_all = "kebab-case")]
+pub(crate) enum Ending {
+    #[default]
+    Terminate,
+    Kill,
+    PowerLoss,
+}
+
+impl Ending {
+    pub(super) const fn kind(self) -> FaultKind {
+        match self {
+            Self::Terminate => FaultKind::Terminate,
+            Self::Kill => FaultKind::Kill,
+            Self::PowerLoss => FaultKind::PowerLoss,
+        }
+    }
+
+    pub(super) const fn cause(self) -> Cause {
+        match self {
+            Self::Terminate => Cause::Restart,
+            Self::Kill => Cause::Kill,
+            Self::PowerLoss => Cause::PowerLoss,
+        }
+    }
 }
 
 impl Script {

@@ -7,7 +7,7 @@
 use protosim_engine::engine::{NodeIndex, Span};
 use regex::Regex;
 
-use super::templates::{Template, Templates};
+use super::templates::{Command, Template, Templates};
 use crate::shared::durability::Durability;
 
 /// The name of this workload.
@@ -30,6 +30,8 @@ pub(crate) struct Store {
     pub(crate) templates: Templates,
     /// The most sequences of a run.
     pub(crate) sequences: u16,
+    /// The most commands that a deep run adds.
+    pub(crate) bulk_commands: u32,
     /// The names and the commands of the parts of a dump. Without them, nothing is compared.
     pub(crate) dump: Vec<(String, Template)>,
     /// The paths in a dump that may differ.
@@ -42,6 +44,12 @@ pub(crate) struct Store {
 impl Store {
     /// The mark that counts the dumps that are compared.
     pub(crate) const COMPARISON: &str = "comparison";
+
+    /// Whether the success of this command makes it and all earlier batches durable.
+    pub(crate) fn is_barrier(&self, command: &Command) -> bool {
+        self.durability.as_ref().is_some_and(|promise| promise.commands.contains(&command.text))
+            || self.templates.barriers.iter().any(|template| command.is_instance_of(template))
+    }
 }
 
 /// How commands reach a store.
@@ -60,3 +68,6 @@ pub(crate) const SHELL: &str = "sh";
 
 /// In a command, this stands for the host name of the server.
 pub(crate) const SERVER: &str = "{server}";
+
+/// In a command, this stands for how many times its batch has been repeated.
+pub(crate) const ROUND: &str = "{round}";

@@ -21,8 +21,8 @@ use regex::Regex;
 use schemars::JsonSchema;
 use serde::Deserialize;
 
-use super::settings::{BACKUP, NAME, RESTORE, SERVER, SHELL, Store, Transport};
-use super::templates::{Group, SequenceId, Template, Templates};
+use super::settings::{BACKUP, NAME, RESTORE, ROUND, SERVER, SHELL, Store, Transport};
+use super::templates::{Annotation, Batch, Group, ReplyPromise, SequenceId, Template, Templates};
 use super::workload::StoreWorkload;
 use crate::shared::driver::{self, Driver, Installed, Module, driver_files};
 use crate::shared::durability::Durability;
@@ -78,6 +78,9 @@ const DEPTH_MAX: u8 = 16;
 const SEQUENCES: u16 = 100;
 const SHELL_SEQUENCES: u16 = 5;
 
+/// The default of `bulk_commands` with a driver. Many backlogs and batch limits are 1,000 or 1,024.
+const BULK_COMMANDS: u32 = 2_000;
+
 /// Clients send commands from templates. The state must be the same after a restart, on a replica and
 /// in a backup.
 #[derive(Debug, Deserialize, JsonSchema)]
@@ -90,7 +93,8 @@ struct StoreTable {
     /// The server that gets the commands, followed by its replicas. Defaults to the first one.
     servers: Option<Spanned<Vec<Text>>>,
     /// Groups of commands with choices such as `{a|b}`, one on each line. `{id}` names the objects
-    /// of a sequence. Without a `driver` or a `client`, they are commands for the shell.
+    /// of a sequence. Without a `driver` or a `client`, they are commands for the shell. A line may
+    /// begin with `@unique`, `@increasing`, `@barrier` or `@bulk`.
     templates: Table,
     /// Choices that several templates share, such as `v = "1|2|x"` for `{v}`.
     #[serde(default)]
@@ -103,6 +107,9 @@ struct StoreTable {
     mask: Vec<Text>,
     /// The maximum number of sequences in a run. Defaults to 100, and to 5 for the shell.
     sequences: Option<Spanned<u16>>,
+    /// The maximum number of `@bulk` commands in a deep run. Defaults to 2,000 with a `driver`, and
+    /// otherwise to 0, which disables deep runs.
+    bulk_commands: Option<Spanned<u32>>,
     /// An age, and the commands that make earlier ones durable.
     durable_after: Several<String>,
     /// A command that makes a durable backup on the first of `servers`, while its programs run.
@@ -157,8 +164,13 @@ impl WorkloadTable for StoreTable {
             }
         }
 
-        // A command may fail, so a shell that runs the store's own tool would hide its crash.
-        let defaults = ClientDefaults { children_may_crash: false, ..ClientDefaults::default() };
+        let defaults = ClientDefaults {
+            // The user's own client, or a command-line tool, may not expect a second one.
+            count: if store.transport == Transport::Driver { 2 } else { 1 },
+            // A command may fail, so a shell that runs the store's own tool would hide its crash.
+            children_may_crash: false,
+            ..ClientDefaults::default()
+        };
         let options = driver::timeout_option(builder.timeout.times(3));
         builder.add_clients(clients, &defaults, &|_, scope, client| {
             self.equip(&store, scope, client, &options)
@@ -239,8 +251,18 @@ impl StoreTable {
             dump.push((name.get_ref().clone(), self.template(values, text, &line)?));
         }
 
-        let is_shared_command =
-            |command: &str| templates.shared.iter().any(|template| template.can_produce(command));
+        let is_shared_command = |command: &str| {
+            templates.shared.iter().any(|template| template.can_produce("", command))
+        };
+        let mut durability =
+            Durability::resolve(self.durable_after.as_ref(), values, &is_shared_command)?;
+        if !templates.barriers.is_empty() {
+            durability.get_or_insert_default();
+        }
+        // An age of zero is the default promise, which a parameter can thus select.
+        durability.take_if(|promise| promise.age == Some(Span::ZERO));
+
+        let default_bulk = if transport == Transport::Driver { BULK_COMMANDS } else { 0 };
         Ok(Store {
             primary: NodeIndex::new(builder.load.servers[0]),
             has_backup: self.backup.is_some(),
@@ -252,11 +274,12 @@ impl StoreTable {
                 default_sequences,
             )?,
             masks: self.mask.iter().map(|text| text.pattern(values)).collect::<Result<_>>()?,
-            durability: Durability::resolve(
-                self.durable_after.as_ref(),
-                values,
-                &is_shared_command,
+            bulk_commands: within(
+                self.bulk_commands.as_ref(),
+                0..=Batch::ROUNDS_MAX,
+                default_bulk,
             )?,
+            durability,
             templates,
             dump,
             transport,
@@ -286,7 +309,7 @@ impl StoreTable {
         Ok(())
     }
 
-    /// Parses all groups. A line that starts with `> ` creates the objects of its sequence.
+    /// Parses all groups.
     fn templates(&self, values: &Values) -> Result<Templates> {
         let mut templates = Templates::default();
         let mut any = Group::default();
@@ -294,19 +317,7 @@ impl StoreTable {
             let mut group = Group::default();
             let lines = text.get_ref().lines().map(str::trim);
             for line in lines.filter(|line| !line.is_empty() && !line.starts_with('#')) {
-                let first = line.strip_prefix("> ");
-                let template = self.template(values, text, first.unwrap_or(line))?;
-                match (first, template.has_id()) {
-                    (Some(_), true) => group.first.push(template),
-                    (None, true) => group.others.push(template),
-                    (None, false) => templates.shared.push(template),
-                    (Some(_), false) => {
-                        let error =
-                            Diagnostic::new(format!("`{line}` is not part of any sequence"));
-                        return text
-                            .refuse(error.hint("put `{id}` into it, or move it to `setup`"));
-                    }
-                }
+                self.add_line(values, text, line, &mut group, &mut templates)?;
             }
             if name.get_ref() == ANY {
                 any = group;
@@ -322,6 +333,15 @@ impl StoreTable {
         for group in &mut templates.groups {
             group.first.splice(0..0, any.first.iter().cloned());
             group.others.extend(any.others.iter().cloned());
+            group.bulk.extend(any.bulk.iter().cloned());
+        }
+
+        // Repeating an arbitrary template could double a table each time. The one that fills a new
+        // object, or else the first one, is usually a plain write.
+        if templates.groups.iter().all(|group| group.bulk.is_empty()) {
+            for group in &mut templates.groups {
+                group.bulk.extend(group.first.last().or_else(|| group.others.first()).cloned());
+            }
         }
 
         if templates.all().next().is_none()
@@ -330,6 +350,47 @@ impl StoreTable {
             return text.refuse("expected a command on each line");
         }
         Ok(templates)
+    }
+
+    /// Adds a line of `text`. One that starts with `> ` creates the objects of its sequence.
+    fn add_line(
+        &self,
+        values: &Values,
+        text: &Text,
+        line: &str,
+        group: &mut Group,
+        templates: &mut Templates,
+    ) -> Result<()> {
+        let first = line.strip_prefix("> ");
+        let (annotations, source) = text.locate(Annotation::split(first.unwrap_or(line)))?;
+        let template = self.template(values, text, source)?;
+        if !template.has_id() && (first.is_some() || annotations.contains(&Annotation::Bulk)) {
+            let error = Diagnostic::new(format!("`{line}` is not part of any sequence"));
+            return text.refuse(error.hint("put `{id}` into it, or move it to `setup`"));
+        }
+        if source.contains("{wait ") && self.driver.is_none() {
+            let error = Diagnostic::new(format!("only a `driver` can wait, in `{line}`"));
+            return text.refuse(error.hint("let the command itself sleep"));
+        }
+
+        for annotation in annotations {
+            let template = template.clone();
+            match annotation {
+                Annotation::Bulk => group.bulk.push(template),
+                Annotation::Barrier => templates.barriers.push(template),
+                Annotation::Replies(rule) => {
+                    templates.promises.push(ReplyPromise { rule, template, source: source.into() });
+                }
+            }
+        }
+        if first.is_some() {
+            group.first.push(template);
+        } else if template.has_id() {
+            group.others.push(template);
+        } else {
+            templates.shared.push(template);
+        }
+        Ok(())
     }
 
     /// Reads one line of `text`.
@@ -352,6 +413,7 @@ impl StoreTable {
             }
             _ if word == "server" => Ok(Template::literal(SERVER)),
             (None, Some(value)) => Ok(Template::literal(value)),
+            (None, None) if word == "round" => Ok(Template::literal(ROUND)),
             (None, None) => Err(format!("there is no domain `{word}`")),
         }
     }

@@ -14,7 +14,7 @@ use protosim_cluster::oracle::Property;
 use protosim_cluster::scenario::Scenario;
 use protosim_cluster::workload::{Coordinator, Due, Judgement, Recorder, Workload};
 use protosim_cluster::{Run, Simulation};
-use protosim_engine::engine::Time;
+use protosim_engine::engine::{Span, Time};
 use protosim_engine::faults::{Fault, Gate};
 use protosim_engine::format::{count, counted};
 use protosim_engine::run::Outcome;
@@ -29,9 +29,9 @@ use super::coordinator::StoreCoordinator;
 use super::dump::Dump;
 use super::journal::Twin;
 use super::recorder::StoreRecorder;
-use super::script::Script;
+use super::script::{Ending, Script};
 use super::settings::{NAME, Store};
-use super::{templates, verdict};
+use super::{replies, templates, verdict};
 
 #[derive(Debug)]
 pub(super) struct StoreWorkload {
@@ -88,11 +88,15 @@ impl Workload for StoreWorkload {
     }
 
     fn simplify(&self, data: &Value) -> Box<dyn Iterator<Item = Value> + '_> {
-        let Script { batches, backup } = Script::from_json(data);
-        let without_backup = backup.map(|_| Script { batches: batches.clone(), backup: None });
-        let shorter = templates::fewer(&batches.into(), &self.store.templates)
-            .map(move |batches| Script { batches, backup });
-        Box::new(shorter.chain(without_backup).map(|script| script.to_json()))
+        let script = Script::from_json(data);
+        let Script { backup, ending, .. } = script;
+        let without_backup = backup.map(|_| Script { backup: None, ..script.clone() });
+        let orderly = (ending != Ending::Terminate)
+            .then(|| Script { ending: Ending::Terminate, ..script.clone() });
+        let shorter = templates::fewer(&script.batches.into(), &self.store.templates)
+            .map(move |batches| Script { batches, backup, ending });
+        let all = orderly.into_iter().chain(shorter).chain(without_backup);
+        Box::new(all.map(|script| script.to_json()))
     }
 }
 
@@ -122,15 +126,27 @@ impl Coordinator for StoreCoordinator {
             targets.any(|nodes| nodes.contains(self.store.primary))
         };
 
-        let mut times = Vec::from_iter(self.script.backup);
+        // A stop follows the step that waits for its batch.
+        let mut stops = Vec::new();
+        let mut gate = None;
         for step in &scenario.steps {
-            if let Gate::At(time) = step.gate
-                && let Some(fault) = step.action.fault()
+            if let Gate::At(time) = step.gate {
+                gate = Some((time, step.on.is_some()));
+            }
+            if let Some(fault) = step.action.fault()
                 && Cause::of(fault).is_some()
                 && may_hit_primary(fault)
             {
-                times.push(time);
+                stops.extend(gate.take());
             }
+        }
+        stops.sort_unstable();
+
+        let mut times = Vec::from_iter(self.script.backup);
+        let mut shift = Span::ZERO;
+        for (time, follows_batch) in stops {
+            times.push(if follows_batch { time.plus(shift) } else { time });
+            shift = shift.plus(self.store.pause);
         }
         times
     }
@@ -141,7 +157,7 @@ impl Coordinator for StoreCoordinator {
             judgement
                 .properties
                 .extend(Property::of_history(comparison.cause.property(), "The dumps are equal"));
-            if matches!(comparison.cause, Cause::Kill | Cause::PowerLoss) {
+            if comparison.cause.is_abrupt() {
                 judgement
                     .properties
                     .extend(Property::of_history("durable", "Acknowledged commands survive"));
@@ -149,14 +165,19 @@ impl Coordinator for StoreCoordinator {
         }
 
         match verdict::judge(self, &mut |twin| dump_of(simulation, twin)) {
-            Ok(verdict::Verdict { findings, symptoms, has_skipped }) => {
+            Ok(verdict::Verdict { findings, symptoms, caveats }) => {
                 judgement.findings = findings;
                 judgement.symptoms = symptoms;
-                if has_skipped {
-                    simulation.waive("sequences with a command whose outcome is unknown");
+                for caveat in caveats {
+                    simulation.waive(caveat);
                 }
             }
             Err(reason) => judgement.unknown = Some(reason),
+        }
+
+        for promise in &self.store.templates.promises {
+            judgement.properties.extend(promise.rule.property());
+            judgement.findings.extend(replies::judge(self, promise));
         }
         judgement
     }

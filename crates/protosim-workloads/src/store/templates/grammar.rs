@@ -151,9 +151,9 @@ impl Template {
         }
     }
 
-    /// Whether it can produce this command without an ID.
-    pub(crate) fn can_produce(&self, command: &str) -> bool {
-        self.derivation("", command).is_some()
+    /// Whether it can produce this command.
+    pub(crate) fn can_produce(&self, id: &str, command: &str) -> bool {
+        self.derivation(id, command).is_some()
     }
 
     /// The choices that produce `command`, if there are any.

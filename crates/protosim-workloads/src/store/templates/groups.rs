@@ -7,8 +7,9 @@
 //! with its own `{id}`, so that many can share one store. The commands of a *batch* are sent
 //! together.
 
-use protosim_engine::engine::{Span, Stream, Time};
+use protosim_engine::engine::Stream;
 
+use super::annotations::ReplyPromise;
 use super::batch::{Batch, Command, SequenceId};
 use super::grammar::Template;
 
@@ -19,11 +20,12 @@ const SUBSET: usize = 4;
 /// The most commands of a sequence, without its first ones. Longer ones find no more.
 const LENGTH_MAX: usize = 8;
 
-/// The share of sequences that begin with the first commands of their group.
-const FILLED_PPM: u32 = 800_000;
+/// The share of sequences that begin with the first commands of their group. Without a table,
+/// all commands of the others are errors.
+const FILLED_PPM: u32 = 950_000;
 
-/// How many shared commands a run with sequences has.
-const SHARED_COUNTS: [usize; 7] = [0, 0, 0, 1, 1, 2, 4];
+/// Bulk commands go to this many sequences. In all others, they hide no lost command.
+const BULK_SEQUENCES: usize = 2;
 
 /// The templates of a test.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
@@ -31,6 +33,9 @@ pub(crate) struct Templates {
     pub(crate) groups: Vec<Group>,
     /// Those without an ID, such as the work of an operator.
     pub(crate) shared: Vec<Template>,
+    /// Copies of those with `@barrier`.
+    pub(crate) barriers: Vec<Template>,
+    pub(crate) promises: Vec<ReplyPromise>,
 }
 
 /// Templates that work on the same kind of object.
@@ -39,7 +44,12 @@ pub(crate) struct Group {
     /// These create the objects of a sequence, in order.
     pub(crate) first: Vec<Template>,
     pub(crate) others: Vec<Template>,
+    /// Copies of those that deep runs repeat.
+    pub(crate) bulk: Vec<Template>,
 }
+
+/// The sequences of a run, each with its group.
+pub(crate) struct Sequences<'a>(Vec<(SequenceId, &'a Group)>);
 
 impl Templates {
     pub(crate) fn all(&self) -> impl Iterator<Item = &Template> {
@@ -47,50 +57,62 @@ impl Templates {
         own.chain(&self.shared)
     }
 
-    /// The batches of `count` sequences, one in each `pace`. Shared commands come between them.
-    pub(crate) fn draw(&self, count: u16, pace: Span, stream: &mut Stream) -> Vec<Batch> {
-        // The batches before this one only create objects.
-        let offset = self.groups.iter().map(|group| group.first.len()).max().unwrap_or(0);
-        let time = |slot: usize| Time::ZERO.plus(pace.times(slot as u64));
-        let empty = |slot| Batch { at: time(slot), commands: Vec::new() };
-        let mut batches: Vec<_> = (0..offset + LENGTH_MAX).map(empty).collect();
+    /// How many batches at the start of a run only create objects.
+    pub(crate) fn creation_length(&self) -> usize {
+        self.groups.iter().map(|group| group.first.len()).max().unwrap_or(0)
+    }
 
+    pub(crate) fn choose_groups(&self, count: u16, stream: &mut Stream) -> Sequences<'_> {
         let weight = |group: &Group| u32::try_from(group.others.len()).unwrap_or(u32::MAX).max(1);
         let groups: Vec<_> = self.groups.iter().map(|group| (weight(group), group)).collect();
         let count = if groups.is_empty() { 0 } else { count };
-        for number in 0..count {
-            let id = SequenceId(number).to_string();
-            let group = *stream.pick_weighted(&groups);
+        Sequences((0..count).map(|id| (SequenceId(id), *stream.pick_weighted(&groups))).collect())
+    }
+
+    /// The batches of these sequences, without their times.
+    pub(crate) fn draw(&self, sequences: &Sequences<'_>, stream: &mut Stream) -> Vec<Batch> {
+        let offset = self.creation_length();
+        let mut slots = vec![Vec::<Command>::new(); offset + LENGTH_MAX];
+        for (id, group) in &sequences.0 {
+            let id = id.to_string();
             let first = if stream.chance_ppm(FILLED_PPM) { &*group.first } else { &[] };
             let length = 2 + stream.place(LENGTH_MAX - 1);
             let templates = first.iter().chain(sequence(&group.others, length, stream));
-            for (batch, template) in batches[offset - first.len()..].iter_mut().zip(templates) {
-                batch.commands.push(template.draw(&id, stream).into());
+            for (slot, template) in slots[offset - first.len()..].iter_mut().zip(templates) {
+                slot.push(template.draw(&id, stream).into());
             }
         }
-
-        // A choice may have left out the ID.
-        let has_no_id = |command: &mut Command| command.owner.is_none();
-        let mut shared = Vec::new();
-        for (slot, batch) in batches.iter_mut().enumerate() {
-            shared.extend(batch.commands.extract_if(.., has_no_id).map(|command| (slot, command)));
-        }
-        let length = if groups.is_empty() {
-            2 + stream.place(LENGTH_MAX - 1)
-        } else {
-            *stream.pick(&SHARED_COUNTS)
-        };
-        for template in sequence(&self.shared, length, stream) {
-            shared.push((stream.place(batches.len()), template.draw("", stream).into()));
+        if self.groups.is_empty() {
+            slots[0] = self.draw_shared(2 + stream.place(LENGTH_MAX - 1), stream);
         }
 
-        batches.extend(shared.into_iter().map(|(slot, command)| Batch {
-            at: time(slot).plus(pace.percent(50)),
-            commands: vec![command],
-        }));
+        let mut batches = Vec::new();
+        for slot in slots {
+            // A choice may have left out the ID.
+            let (owned, shared): (Vec<_>, _) =
+                slot.into_iter().partition(|command| command.owner.is_some());
+            batches.push(Batch::of(owned));
+            batches.extend(shared.into_iter().map(|command| Batch::of(vec![command])));
+        }
         batches.retain(|batch| !batch.commands.is_empty());
-        batches.sort_by_key(|batch| batch.at);
         batches
+    }
+
+    /// Draws `count` commands without an ID, if there are such templates.
+    pub(crate) fn draw_shared(&self, count: usize, stream: &mut Stream) -> Vec<Command> {
+        let templates = sequence(&self.shared, count, stream);
+        templates.into_iter().map(|template| template.draw("", stream).into()).collect()
+    }
+}
+
+impl Sequences<'_> {
+    /// Draws `count` commands for a deep run to repeat, if any sequence has such templates.
+    pub(crate) fn draw_bulk(&self, count: u32, stream: &mut Stream) -> Vec<Command> {
+        let candidates = self.0.iter().filter(|(_, group)| !group.bulk.is_empty());
+        let chosen = candidates.take(BULK_SEQUENCES).cycle().take(count as usize);
+        chosen
+            .map(|(id, group)| stream.pick(&group.bulk).draw(&id.to_string(), stream).into())
+            .collect()
     }
 }
 

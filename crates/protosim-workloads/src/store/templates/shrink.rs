@@ -12,16 +12,27 @@ use std::rc::Rc;
 use super::batch::{Batch, Command, SequenceId, sequences};
 use super::groups::Templates;
 
-/// Smaller lists: first without whole sequences, then without one command, and then with simpler
-/// arguments.
+/// Smaller lists: first with a single round, then without whole sequences, without one command,
+/// with fewer rounds, and with simpler arguments.
 pub(crate) fn fewer<'a>(
     batches: &Rc<[Batch]>,
     templates: &'a Templates,
 ) -> impl Iterator<Item = Vec<Batch>> + use<'a> {
-    without_sequences(Rc::clone(batches))
+    with_rounds(Rc::clone(batches), 0)
+        .chain(without_sequences(Rc::clone(batches)))
         .chain(without_command(Rc::clone(batches)))
+        .chain(with_rounds(Rc::clone(batches), 50))
+        .chain(with_rounds(Rc::clone(batches), 90))
         .chain(with_simpler_command(Rc::clone(batches), templates))
         .filter(|batches| batches.iter().all(|batch| batch.mistake().is_none()))
+}
+
+/// Keeps only this percentage of the rounds of a batch, but at least one.
+fn with_rounds(batches: Rc<[Batch]>, percent: u32) -> impl Iterator<Item = Vec<Batch>> {
+    (0..batches.len()).filter_map(move |index| {
+        let rounds = (batches[index].rounds * percent / 100).max(1);
+        (rounds < batches[index].rounds).then(|| edited(&batches, |all| all[index].rounds = rounds))
+    })
 }
 
 /// Removes each half of the sequences, then each quarter, and so on.
@@ -55,7 +66,7 @@ fn with_simpler_command(
 ) -> impl Iterator<Item = Vec<Batch>> {
     positions(&batches).into_iter().flat_map(move |(batch, index)| {
         let command = &batches[batch].commands[index];
-        let id = command.owner.map(|id| id.to_string()).unwrap_or_default();
+        let id = command.id();
         let variants = templates.all().flat_map(|template| template.simpler(&id, &command.text));
         variants
             .map(|variant| edited(&batches, |all| all[batch].commands[index] = variant.into()))

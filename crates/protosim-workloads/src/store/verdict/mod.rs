@@ -3,13 +3,15 @@
 //! A *point* is a moment between two batches. A *twin* repeats the run up to a point, and so shows
 //! the correct state there. Each *owner*, a sequence or the shared state, is judged separately.
 //!
-//! A sequence has at most one command in a batch. So wherever a stop cuts the commands off, each
-//! sequence must match the twin of some point. The durability promise decides how early that point
-//! may be: see [`Floor`].
+//! A sequence usually has at most one command in a batch. So wherever a stop cuts the commands off,
+//! each sequence must match the twin of some point. The durability promise decides how early that
+//! point may be: see [`Floor`]. `ambiguity` has the exceptions.
 //!
 //! This runs after the run has ended. A *dump* is the state that was read from the store, a
 //! *sequence* is a few commands on objects of their own, and a *batch* is the commands that were
 //! sent together.
+
+mod ambiguity;
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::path::Path;
@@ -19,9 +21,10 @@ use protosim_cluster::config::FaultKind;
 use protosim_engine::run::{Finding, Symptoms};
 
 use super::cause::Cause;
-use super::coordinator::{StoreCoordinator, client_of};
+use super::coordinator::StoreCoordinator;
 use super::dump::{Difference, Dump, Reply, Response};
-use super::journal::{self, Comparison, Twin};
+use super::floor::Floor;
+use super::journal::{self, Comparison, Continuation, Twin};
 use super::report::Report;
 use super::templates::{Command, Owner};
 
@@ -33,8 +36,8 @@ pub(crate) struct Verdict {
     pub(crate) findings: Vec<Finding>,
     /// The paths that differ along with that of each finding.
     pub(crate) symptoms: Symptoms,
-    /// Whether a sequence was left out, because the time of one of its effects is unknown.
-    pub(crate) has_skipped: bool,
+    /// The kinds of sequences that were left out.
+    pub(crate) caveats: BTreeSet<&'static str>,
 }
 
 /// Judges each dump in the journal.
@@ -46,7 +49,7 @@ pub(crate) fn judge(coordinator: &StoreCoordinator, twins: Twins<'_>) -> Result<
     let StoreCoordinator { config, store, script, journal, .. } = coordinator;
     let mut findings = Vec::<Finding>::new();
     let mut symptoms = Symptoms::default();
-    let mut has_skipped = false;
+    let mut caveats = BTreeSet::new();
     let owned = &journal::commands(&script.batches);
     for comparison in &journal.comparisons {
         let report = Report {
@@ -58,9 +61,13 @@ pub(crate) fn judge(coordinator: &StoreCoordinator, twins: Twins<'_>) -> Result<
             journal,
             comparison,
         };
-        let mut judge =
-            Judge { report, twins: &mut *twins, dumps: BTreeMap::new(), symptoms: &mut symptoms };
-        has_skipped |= !judge.uncertain().is_empty();
+        let mut judge = Judge {
+            report,
+            twins: &mut *twins,
+            dumps: BTreeMap::new(),
+            symptoms: &mut symptoms,
+            caveats: &mut caveats,
+        };
         let new = match judge.findings() {
             Ok(new) => new,
             // A later twin without a dump takes nothing from what is known to be wrong.
@@ -73,36 +80,28 @@ pub(crate) fn judge(coordinator: &StoreCoordinator, twins: Twins<'_>) -> Result<
             }
         }
     }
-    Ok(Verdict { findings, symptoms, has_skipped })
+    Ok(Verdict { findings, symptoms, caveats })
 }
 
 /// Judges one comparison.
 struct Judge<'a> {
     report: Report<'a>,
     twins: Twins<'a>,
-    /// The dumps of twins so far, by their points and by whether they restart.
-    dumps: BTreeMap<(usize, bool), Rc<Dump>>,
+    /// The dumps of twins so far, by their points and continuations.
+    dumps: BTreeMap<(usize, Continuation), Rc<Dump>>,
     symptoms: &'a mut Symptoms,
-}
-
-/// The earliest points that a dump may equal.
-struct Floor {
-    point: usize,
-    /// The owners that may also be as at the point before it.
-    lagging: BTreeSet<Owner>,
-}
-
-impl Floor {
-    fn of(&self, owner: Owner) -> usize {
-        self.point - usize::from(self.lagging.contains(&owner))
-    }
+    caveats: &'a mut BTreeSet<&'static str>,
 }
 
 impl<'a> Judge<'a> {
     fn findings(&mut self) -> Result<Vec<Finding>, String> {
-        let Comparison { cause, last, ref dump, .. } = *self.report.comparison;
-        let floor = self.floor();
-        let uncertain = self.uncertain();
+        let Report { store, script, journal, comparison, .. } = self.report;
+        let Comparison { cause, last, ref dump, .. } = *comparison;
+        let floor = Floor::new(store, script, journal, comparison);
+        let uncertain = self.uncertain(&floor);
+        if !uncertain.is_empty() {
+            self.caveats.insert("sequences with a command whose outcome is unknown");
+        }
         let mut judged: BTreeSet<_> = dump.keys().copied().collect();
         judged.retain(|owner| !uncertain.contains(owner));
         // No twin has the shared state from the middle of a batch.
@@ -112,10 +111,22 @@ impl<'a> Judge<'a> {
 
         let is_allowed = |owner, point| point >= floor.of(owner);
         let mut open = judged.clone();
-        let allowed = self.explain(&mut open, false, is_allowed)?;
+        let allowed = self.explain(&mut open, Continuation::Idle, is_allowed)?;
         if open.is_empty() {
             // Each owner is fine by itself, but they must also fit together.
             return self.hole(&judged, &floor, &allowed).map(Vec::from_iter);
+        }
+
+        for owner in open.clone() {
+            if self.may_be_within_batch(owner, &floor)? {
+                self.caveats.insert("sequences that were interrupted between overlapping commands");
+                open.remove(&owner);
+            } else if self.lacks_only_unacknowledged(owner)? {
+                open.remove(&owner);
+            }
+        }
+        if open.is_empty() {
+            return Ok(Vec::new());
         }
 
         // The dump is wrong. What remains is to tell lost commands from other differences.
@@ -126,17 +137,18 @@ impl<'a> Judge<'a> {
             // A change that an orderly restart makes too is not a matter of durability.
             let primary = &self.report.config.machines[self.report.store.primary.index()];
             if primary.faults.contains(&FaultKind::Terminate) {
-                at_restart = self.explain(&mut open, true, is_allowed)?;
+                at_restart = self.explain(&mut open, Continuation::Restart, is_allowed)?;
             }
-            let lost = self.explain(&mut open, false, |owner, point| !is_allowed(owner, point))?;
+            let lost = self
+                .explain(&mut open, Continuation::Idle, |owner, point| !is_allowed(owner, point))?;
             differing.retain(|owner| !lost.contains_key(owner));
             findings = self.losses(lost, &floor, &allowed)?;
         }
 
         // A command that the stop was allowed to take is no part of a difference.
-        let mut expected = Dump::clone(&*self.twin(last, false)?);
+        let mut expected = Dump::clone(&*self.twin(last)?);
         for (owner, point) in at_restart {
-            expected.insert(owner, self.twin(point, false)?[&owner].clone());
+            expected.insert(owner, self.twin(point)?[&owner].clone());
         }
         if matches!(cause, Cause::Kill | Cause::PowerLoss | Cause::Restore(_)) {
             for owner in open {
@@ -158,9 +170,9 @@ impl<'a> Judge<'a> {
             report.compare(owner, twin).iter().map(Difference::size).sum()
         };
         let last = report.comparison.last;
-        let mut nearest = self.twin(last, false)?;
+        let mut nearest = self.twin(last)?;
         for point in (floor.of(owner).saturating_sub(1)..last).rev() {
-            let twin = self.twin(point, false)?;
+            let twin = self.twin(point)?;
             // Without a command that had to survive, a twin may explain differences, but not add
             // any. Otherwise the half of a command that was kept would be reported as wrong.
             let is_candidate = point >= floor.of(owner)
@@ -184,7 +196,7 @@ impl<'a> Judge<'a> {
         let mut by_path = BTreeMap::<Option<String>, BTreeSet<Owner>>::new();
         for (&owner, &point) in &lost {
             // Only the first lost command names the path. Later ones may be lost to another bug.
-            let expected = self.twin(point + 1, false)?;
+            let expected = self.twin(point + 1)?;
             let is_single = self.keeps_later(owner, point, allowed, &lost)?;
             let path = if is_single { self.report.pattern(owner, &expected) } else { None };
             by_path.entry(path).or_default().insert(owner);
@@ -193,7 +205,7 @@ impl<'a> Judge<'a> {
         let mut findings = Vec::new();
         for (path, owners) in by_path {
             let Some(owner) = self.report.shortest(owners.iter().copied()) else { continue };
-            let expected = self.twin(floor.of(owner), false)?;
+            let expected = self.twin(floor.of(owner))?;
             let finding = self.report.lost(owner, &expected, path.clone(), owners.len());
             self.symptoms.record(finding.signature(), &path.into_iter().collect());
             findings.push(finding);
@@ -206,14 +218,14 @@ impl<'a> Judge<'a> {
     fn explain(
         &mut self,
         open: &mut BTreeSet<Owner>,
-        restarts: bool,
+        continuation: Continuation,
         counts: impl Fn(Owner, usize) -> bool,
     ) -> Result<BTreeMap<Owner, usize>, String> {
         let mut explained = BTreeMap::new();
         for point in (0..=self.report.comparison.last).rev() {
             // A twin costs a whole run, so it is only made if some owner needs it.
             if open.iter().any(|owner| counts(*owner, point)) {
-                let twin = self.twin(point, restarts)?;
+                let twin = self.continued_twin(point, continuation)?;
                 let matches = |owner: &Owner| counts(*owner, point) && self.agrees(*owner, &twin);
                 explained.extend(open.extract_if(.., matches).map(|owner| (owner, point)));
             }
@@ -230,13 +242,9 @@ impl<'a> Judge<'a> {
         others: &BTreeMap<Owner, usize>,
         lost: &BTreeMap<Owner, usize>,
     ) -> Result<bool, String> {
-        let before = self.twin(point, false)?;
-        let after = self.twin(point + 1, false)?;
-        // Within a batch, only the commands of the same client are known to be later.
-        let client = |owner| client_of(owner, self.report.clients);
-        let batch = self.commands(point).map(|(command, _)| command.owner);
-        let mut later: BTreeSet<_> = batch.skip_while(|other| *other != owner).skip(1).collect();
-        later.retain(|other| client(*other) == client(owner));
+        let before = self.twin(point)?;
+        let after = self.twin(point + 1)?;
+        let later = self.later_in_batch(owner, point);
         let kept = others.keys().filter(|other| {
             !self.agrees(**other, &before)
                 && (later.contains(other) || !self.agrees(**other, &after))
@@ -247,27 +255,46 @@ impl<'a> Judge<'a> {
         Ok(kept.count() > missing.count())
     }
 
+    /// The owners whose commands follow that of `owner`. Only those of one client have an order.
+    fn later_in_batch(&self, owner: Owner, point: usize) -> BTreeSet<Owner> {
+        let Report { script, journal, clients, .. } = self.report;
+        let Some(index) = journal.points[point].batch else { return BTreeSet::new() };
+        let batch = &script.batches[index];
+        let sent = batch.commands.iter().map(|command| command.owner).zip(batch.senders(clients));
+        let mut rest = sent.skip_while(|(other, _)| *other != owner);
+        let Some((_, client)) = rest.next() else { return BTreeSet::new() };
+        rest.filter(|(_, sender)| *sender == client).map(|(other, _)| other).collect()
+    }
+
     fn agrees(&self, owner: Owner, twin: &Dump) -> bool {
         let Report { store, owned, comparison, .. } = self.report;
         journal::agree(store, owned, owner, [&twin[&owner], &comparison.dump[&owner]])
     }
 
-    /// The correct dump at a point, after a clean restart if `restarts` is set.
-    fn twin(&mut self, point: usize, restarts: bool) -> Result<Rc<Dump>, String> {
+    /// The correct dump at a point.
+    fn twin(&mut self, point: usize) -> Result<Rc<Dump>, String> {
+        self.continued_twin(point, Continuation::Idle)
+    }
+
+    fn continued_twin(
+        &mut self,
+        point: usize,
+        continuation: Continuation,
+    ) -> Result<Rc<Dump>, String> {
         let Report { journal, comparison, .. } = self.report;
         if let Some(settled) = &journal.settled
             && settled.point == point
-            && !restarts
+            && continuation == Continuation::Idle
         {
             return Ok(Rc::clone(&settled.dump));
         }
-        if let Some(known) = self.dumps.get(&(point, restarts)) {
+        if let Some(known) = self.dumps.get(&(point, continuation)) {
             return Ok(Rc::clone(known));
         }
 
         let diverges_at = journal.points[point].at;
-        let dump = (self.twins)(Twin { diverges_at, restarts, dumps_at: comparison.at })?;
-        self.dumps.insert((point, restarts), Rc::clone(&dump));
+        let dump = (self.twins)(Twin { diverges_at, continuation, dumps_at: comparison.at })?;
+        self.dumps.insert((point, continuation), Rc::clone(&dump));
         Ok(dump)
     }
 
@@ -276,57 +303,17 @@ impl<'a> Judge<'a> {
         &self,
         point: usize,
     ) -> impl Iterator<Item = (&'a Command, &'a Response)> + use<'a> {
-        let Report { script, journal, .. } = self.report;
-        journal.points[point]
-            .batch
-            .into_iter()
-            .flat_map(|index| script.batches[index].commands.iter().zip(&*journal.responses[index]))
-    }
-
-    /// Finds the last batch with a command that had to survive. All earlier batches must survive too.
-    fn floor(&self) -> Floor {
-        let Comparison { cause, last, .. } = *self.report.comparison;
-        let stop = self.report.journal.points[last].at;
-        let lagging = BTreeSet::new();
-        let promise = match cause {
-            Cause::Restore(point) => return Floor { point, lagging },
-            Cause::Replica(_) => return Floor { point: last, lagging },
-            Cause::Restart | Cause::Upgrade => None,
-            Cause::Kill | Cause::PowerLoss => self.report.store.durability.as_ref(),
-        };
-
-        let is_required = |(command, response): (&Command, &Response)| {
-            let is_ok = matches!(response.outcome, Reply::Ok(_));
-            let is_done =
-                is_ok || matches!(response.outcome, Reply::Error(_)) && response.at < stop;
-            let Some(promise) = promise else { return is_done };
-            let is_old = promise.age.is_some_and(|age| response.at.plus(age) <= stop);
-            is_done && is_old || is_ok && promise.commands.contains(&command.text)
-        };
-
-        let has_required =
-            |point: &usize| promise.is_none() || self.commands(*point).any(is_required);
-        let Some(point) = (0..last).rfind(has_required) else { return Floor { point: 0, lagging } };
-        let optional = self.commands(point).filter(|sent| !is_required(*sent));
-        let mut lagging: BTreeSet<_> = optional.map(|(command, _)| command.owner).collect();
-        // A command without an ID may change anything, and any command may change what is shared.
-        if lagging.contains(&None) {
-            return Floor { point, lagging: BTreeSet::new() };
-        }
-        if !lagging.is_empty() {
-            lagging.insert(None);
-        }
-        Floor { point: point + 1, lagging }
+        self.report.journal.sent(self.report.script, point)
     }
 
     /// The owners with a command that may take effect at another time than in a twin.
-    fn uncertain(&self) -> BTreeSet<Owner> {
+    fn uncertain(&self, floor: &Floor) -> BTreeSet<Owner> {
         let Report { journal, comparison, .. } = self.report;
         let Comparison { cause, last, restarted, .. } = *comparison;
         let mut owners = BTreeSet::new();
         // A comparison with the run's own settled dump needs no twin.
         let is_settled = journal.settled.as_ref().is_some_and(|settled| settled.point == last);
-        if is_settled && !matches!(cause, Cause::Restore(_)) {
+        if is_settled && (floor.of(None) == last || cause == Cause::Restart) {
             return owners;
         }
 
@@ -366,15 +353,18 @@ impl<'a> Judge<'a> {
         let Some((&behind, &lowest)) = behind.filter(|(_, point)| **point < last) else {
             return Ok(None);
         };
-        if self.report.clients > 1 {
+        let Report { script, journal, clients, .. } = self.report;
+        let mut batches =
+            journal.points[floor.of(None)..last].iter().filter_map(|point| point.batch);
+        if clients > 1 || batches.any(|index| script.batches[index].has_overlap()) {
             return Ok(None);
         }
 
         // Looks for a batch that can be cut so that all owners match. Without one, there is a hole.
         let mut ahead = None;
         for point in (floor.of(None)..=lowest).rev() {
-            let before = self.twin(point, false)?;
-            let after = self.twin(point + 1, false)?;
+            let before = self.twin(point)?;
+            let after = self.twin(point + 1)?;
             let is_kept = |owner: &Owner| !judged.contains(owner) || self.agrees(*owner, &after);
             let kept = self.commands(point).map(|(command, _)| command.owner).take_while(is_kept);
             let kept: BTreeSet<_> = kept.collect();

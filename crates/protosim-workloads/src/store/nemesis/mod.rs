@@ -1,0 +1,272 @@
+//! Draws the scenario of a store: its batches of commands, a backup, and stops aimed at batches.
+//!
+//! It replaces the usual *nemesis*, the code that turns a seed into faults, because stops must be
+//! timed against the commands. A *sequence* is a few commands on objects of their own, and a
+//! *batch* is a set of commands that are sent together. Shares are in parts per million.
+//!
+//! Each seed has a `theme`, for which `load` arranges the batches and `faults` aims at them.
+
+mod faults;
+mod load;
+mod theme;
+
+use protosim_cluster::Nemesis;
+use protosim_cluster::config::{Config, FaultKind};
+use protosim_cluster::scenario::{Scenario, Section};
+use protosim_diagnostic::Diagnostic;
+use protosim_engine::engine::{NodeIndex, Seed, Span, Stream, Time};
+use protosim_engine::names::NodeNames;
+use protosim_engine::scenario::{Action, Overrides, Profile};
+use protosim_harness::scenario::Workload;
+use protosim_linux::Site;
+use protosim_nemesis::{FRESH_PPM, Plan, StandardNemesis, featured_kind, small};
+
+use self::faults::Faults;
+use self::load::Load;
+use self::theme::Theme;
+use super::script::{Ending, Script};
+use super::settings::{NAME, Store};
+use super::templates::Batch;
+
+/// The share of runs with only a few sequences. They are cheap, and a fault meets single commands.
+const SMALL_PPM: u32 = 250_000;
+const SMALL_MAX: u16 = 10;
+
+/// The share of runs with a single client. Only its commands have a known order.
+const ONE_CLIENT_PPM: u32 = 250_000;
+
+/// The share of runs that borrow an ingredient of another theme, such as a backup.
+const MIXED_PPM: u32 = 150_000;
+
+/// The shares of runs in which a replica crashes, and with a stop that waits for an early reply.
+const REPLICA_CRASH_PPM: u32 = 300_000;
+const UNSYNCED_PPM: u32 = 400_000;
+
+/// Faults end with the batches, which may be late by up to this many timeouts.
+const LATENESS_TIMEOUTS: u64 = 30;
+
+impl Nemesis for Store {
+    fn draw(&self, config: &Config, seed: Seed, overrides: &Overrides) -> Scenario {
+        scenario(config, self, seed, overrides)
+    }
+
+    fn check_kind(&self, config: &Config, kind: FaultKind) -> Result<(), Diagnostic> {
+        if self.victims(config, kind).is_empty() {
+            let hint = "use `kill`, `terminate` or `power-loss`, or a model workload";
+            return Err(Diagnostic::new(format!("this store cannot have `{kind}`")).hint(hint));
+        }
+        config.check_allowed(kind)
+    }
+
+    fn check_requests(&self, _: &Config, requests: u32) -> Result<(), String> {
+        if requests > self.sequences.into() {
+            return Err(format!("a run has at most {}: raise `sequences`", self.sequences));
+        }
+        Ok(())
+    }
+
+    fn aim_at_code<'a>(
+        &self,
+        config: &Config,
+        scenario: &mut Scenario,
+        sites: &dyn Fn() -> &'a [Site],
+    ) {
+        StandardNemesis.aim_at_code(config, scenario, sites);
+    }
+}
+
+impl Store {
+    /// The servers for which seeds draw this kind of fault. Other faults could change the results
+    /// of commands, and dumps would then differ without a bug.
+    fn victims<'a>(&self, config: &'a Config, kind: FaultKind) -> &'a [u8] {
+        let (primary, replicas) = config.load.servers.split_at(1);
+        if FaultKind::STOPS.contains(&kind) {
+            &config.load.servers
+        } else if kind == FaultKind::Upgrade || kind == FaultKind::Stall && self.may_stall() {
+            primary
+        } else if matches!(kind, FaultKind::Partition | FaultKind::Pause) {
+            replicas
+        } else {
+            &[]
+        }
+    }
+
+    /// A stalled thread may be the one that has to sync within the promised time.
+    fn may_stall(&self) -> bool {
+        self.durability.as_ref().is_none_or(|promise| promise.age.is_none())
+    }
+}
+
+fn scenario(config: &Config, store: &Store, seed: Seed, overrides: &Overrides) -> Scenario {
+    let stream = &mut seed.stream("store");
+    let is_calm = overrides.profile == Profile::Calm;
+    let mut clients = overrides.clients.unwrap_or(config.names.clients);
+    let theme = Theme::of(seed, config, store, clients);
+    // A server that takes one connection at a time would let a second client of a deep run time out.
+    let prefers_one = theme == Theme::Deep || stream.chance_ppm(ONE_CLIENT_PPM);
+    if prefers_one && theme != Theme::Overlap && overrides.clients.is_none() {
+        clients = 1;
+    }
+
+    let count = sequence_count(store, theme, overrides, stream);
+    let mut load = Load::draw(store, count, seed.stream("commands"));
+    if theme == Theme::Overlap || clients > 1 && stream.chance_ppm(MIXED_PPM) {
+        load.overlap();
+    }
+    let targets = arrange(&mut load, theme, config, stream);
+    let batches = load.batches;
+    let end = batches.last().map_or(Time::ZERO, |batch| batch.at).plus(pace(config));
+
+    let plan = Plan {
+        config,
+        stream: seed.stream("programs"),
+        names: NodeNames { clients, ..config.names },
+        requests: 0,
+        duration: end.since(Time::ZERO),
+        steps: Vec::new(),
+    };
+    let mut faults = Faults::new(plan, store);
+    let mut ending = Ending::Terminate;
+    if !is_calm && !batches.is_empty() {
+        aim(&mut faults, theme, &batches, &targets, stream);
+        add_unaimed_faults(&mut faults.plan, store, theme, seed);
+        ending = draw_ending(config, store, stream);
+    }
+
+    // Two thirds of the backups begin during the load, and the others after it.
+    let during = batches.get(stream.place(batches.len() * 3 / 2 + 1)).map(|batch| batch.at);
+    let has_backup = theme == Theme::Backup || store.has_backup && stream.chance_ppm(MIXED_PPM);
+    let backup = has_backup.then(|| during.unwrap_or(end));
+
+    let mut section = Section::of(config);
+    section.clients = Some(clients);
+    section.workloads.insert(NAME.to_owned(), Script { batches, backup, ending }.to_json());
+    section.fresh = stream.chance_ppm(FRESH_PPM) && !is_calm;
+    section.strict = overrides.profile == Profile::HarshDisk;
+    let lateness = config.timeout.times(LATENESS_TIMEOUTS).plus(store.pause.times(2));
+    Scenario {
+        cluster: section,
+        // With a workload, the run does not wait for triggers that never fire.
+        workload: Some(Workload { requests: 0, think_max: Span::ZERO }),
+        duration: faults.plan.duration.plus(lateness),
+        steps: faults.plan.steps.into_iter().map(|step| step.map(Action::Fault)).collect(),
+        ..Scenario::empty(seed)
+    }
+}
+
+/// The usual time between two batches.
+const fn pace(config: &Config) -> Span {
+    config.timeout.percent(10)
+}
+
+fn sequence_count(store: &Store, theme: Theme, overrides: &Overrides, stream: &mut Stream) -> u16 {
+    let needs_volume = matches!(theme, Theme::CatchUp | Theme::Deep);
+    let mut count = store.sequences.into();
+    if !needs_volume && overrides.profile != Profile::Calm && stream.chance_ppm(SMALL_PPM) {
+        count = small(stream.within(1, SMALL_MAX.min(store.sequences).into()));
+    }
+    u16::try_from(overrides.requests.unwrap_or(count)).unwrap_or(u16::MAX).min(store.sequences)
+}
+
+/// The indices of the batches at which the faults of a theme aim.
+#[derive(Default)]
+struct Targets {
+    stops: Vec<usize>,
+    /// The maintenance that a stop interrupts.
+    interruptions: Vec<usize>,
+    /// The batches that a replica misses.
+    absence: std::ops::Range<usize>,
+}
+
+/// Gives the batches their final order and their times.
+fn arrange(load: &mut Load<'_>, theme: Theme, config: &Config, stream: &mut Stream) -> Targets {
+    let mut targets = Targets::default();
+    if load.batches.is_empty() {
+        return targets;
+    }
+    // Further maintenance could repair what the repeated one has broken.
+    if !matches!(theme, Theme::Maintenance | Theme::Overlap) {
+        load.scatter_maintenance();
+    }
+
+    match theme {
+        Theme::Stops => {
+            let count = stream.within(1, 2);
+            targets.stops.extend((0..count).map(|_| stream.place(load.batches.len())));
+            targets.stops.dedup();
+        }
+        Theme::Maintenance => targets.interruptions = load.repeat_maintenance(),
+        Theme::Overlap => {
+            let mut overlaps: Vec<_> = (0..load.batches.len()).collect();
+            overlaps.retain(|index| load.batches[*index].has_overlap());
+            if !overlaps.is_empty() && stream.below(2) == 0 {
+                targets.stops.push(*stream.pick(&overlaps));
+            }
+        }
+        Theme::CatchUp => targets.absence = load.index_between(0, 30)..load.index_between(60, 99),
+        Theme::Deep => targets.absence = load.index_between(0, 30)..load.add_bulk(),
+        Theme::Backup => {}
+    }
+
+    load.schedule(pace(config));
+    // Half of the absences are long enough for the servers to give up their connection.
+    if !targets.absence.is_empty() && config.load.servers.len() > 1 && stream.below(2) == 0 {
+        load.idle_before(targets.absence.end, config.timeout.times(stream.within(1, 6)));
+    }
+    targets
+}
+
+fn aim(
+    faults: &mut Faults<'_>,
+    theme: Theme,
+    batches: &[Batch],
+    targets: &Targets,
+    stream: &mut Stream,
+) {
+    for index in &targets.stops {
+        faults.stop(&batches[*index]);
+    }
+    for index in &targets.interruptions {
+        faults.interrupt(&batches[*index]);
+    }
+    if matches!(theme, Theme::Stops | Theme::CatchUp) && stream.chance_ppm(UNSYNCED_PPM) {
+        faults.stop_before_sync(stream.pick(batches));
+    }
+
+    if !targets.absence.is_empty() {
+        let timeouts = if theme == Theme::Deep { LATENESS_TIMEOUTS } else { 5 };
+        let slack = faults.plan.config.timeout.times(timeouts);
+        faults.absence(&batches[targets.absence.start], &batches[targets.absence.end], slack);
+    } else if stream.chance_ppm(REPLICA_CRASH_PPM) {
+        // Replicas repeat some maintenance, such as a compaction.
+        let maintenance = targets.interruptions.first().map(|index| &batches[*index]);
+        faults.crash_replica(maintenance.unwrap_or_else(|| stream.pick(batches)));
+    }
+}
+
+/// Adds stalled threads, and the kind of fault that `--only-faults` asks for.
+fn add_unaimed_faults(plan: &mut Plan<'_>, store: &Store, theme: Theme, seed: Seed) {
+    let stall_ppm = match theme {
+        // Stalls widen the windows in which overlapping commands race.
+        Theme::Overlap => 400_000,
+        Theme::Stops | Theme::Maintenance => MIXED_PPM,
+        Theme::CatchUp | Theme::Deep | Theme::Backup => 0,
+    };
+    if store.may_stall() && plan.stream.chance_ppm(stall_ppm) {
+        plan.brief_stalls();
+    }
+
+    // The other stops are aimed at batches, and each further one costs a twin.
+    if let Some(kind) = featured_kind(plan.config, seed)
+        && !plan.steps.iter().any(|step| FaultKind::of(&step.action) == Some(kind))
+    {
+        plan.feature(kind, store.victims(plan.config, kind).iter().copied().map(NodeIndex::new));
+    }
+}
+
+fn draw_ending(config: &Config, store: &Store, stream: &mut Stream) -> Ending {
+    let allowed = &config.machines[store.primary.index()].faults;
+    let mut endings = vec![(2, Ending::Terminate), (1, Ending::Kill), (2, Ending::PowerLoss)];
+    endings.retain(|(_, ending)| allowed.contains(&ending.kind()));
+    if endings.is_empty() { Ending::Terminate } else { *stream.pick_weighted(&endings) }
+}

@@ -1,0 +1,52 @@
+//! The kind of bug that a seed looks for.
+//!
+//! Most recovery bugs need several things to coincide. Independent draws would rarely line them up,
+//! so each seed arranges its commands and its faults around one theme.
+
+use protosim_cluster::config::Config;
+use protosim_engine::engine::Seed;
+use protosim_nemesis::small;
+
+use crate::store::settings::Store;
+
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(super) enum Theme {
+    /// The primary stops in the middle of ordinary commands.
+    Stops,
+    /// A stop interrupts maintenance commands, which are repeated after the data has changed.
+    Maintenance,
+    /// Clients work on the same objects, or during maintenance.
+    Overlap,
+    /// A replica misses commands, and meets further faults while it catches up.
+    CatchUp,
+    /// Thousands of commands overflow backlogs and log segments, while a replica is away.
+    Deep,
+    /// A backup runs undisturbed by faults, and is restored.
+    Backup,
+}
+
+impl Theme {
+    /// Consecutive seeds are dealt their themes from a shuffled deck, so that even a short sweep has
+    /// all that apply to the store.
+    pub(super) fn of(seed: Seed, config: &Config, store: &Store, clients: u8) -> Self {
+        let has_sequences = !store.templates.groups.is_empty();
+        let shares = [
+            (Self::Stops, 3, true),
+            (Self::Maintenance, 3, has_sequences && !store.templates.shared.is_empty()),
+            (Self::Overlap, 2, has_sequences && clients > 1),
+            (Self::CatchUp, 3, config.load.servers.len() > 1),
+            (Self::Deep, 1, has_sequences && store.bulk_commands > 0),
+            (Self::Backup, 2, store.has_backup),
+        ];
+        let mut deck = Vec::new();
+        for (theme, count, applies) in shares {
+            if applies {
+                deck.extend(std::iter::repeat_n(theme, count));
+            }
+        }
+
+        let size = deck.len() as u64;
+        Seed::new(seed.number() / size).stream("themes").shuffle(&mut deck);
+        deck[small(seed.number() % size) as usize]
+    }
+}
