@@ -33,7 +33,7 @@ def records(name):
             yield json.loads(line)
 
 
-def serve(run):
+def serve_serially(run):
     """Runs one command at a time."""
     lock = threading.Lock()
 
@@ -41,10 +41,10 @@ def serve(run):
         with lock:
             return run(*words)
 
-    serve_concurrently(run_exclusively)
+    serve(run_exclusively)
 
 
-def serve_concurrently(run):
+def serve(run):
     def talk(connection):
         try:
             for line in connection.makefile():

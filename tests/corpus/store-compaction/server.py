@@ -1,6 +1,6 @@
 import os
 
-from lines import BUGS, append, records, serve, sync_directory
+from lines import BUGS, append, records, serve_serially, sync_directory
 
 data = dict(records("log"))
 
@@ -19,4 +19,4 @@ def run(verb, key=None, value=None):
     return data.get(key)
 
 
-serve(run)
+serve_serially(run)

@@ -1,4 +1,4 @@
-from lines import BUGS, append, records, serve
+from lines import BUGS, append, records, serve_serially
 
 data = {(field, key): 1 for field, key in records("log")}
 
@@ -11,4 +11,4 @@ def run(verb, field, key):
     return data.get((field, key))
 
 
-serve(run)
+serve_serially(run)

@@ -1,6 +1,6 @@
 import os
 
-from lines import BUGS, serve, sync_directory
+from lines import BUGS, serve_serially, sync_directory
 
 PAGE, PAGES = 4096, 12
 file = os.open("pages", os.O_RDWR | os.O_CREAT)
@@ -20,4 +20,4 @@ def run(verb, key):
     return None if "0" in checked else marks
 
 
-serve(run)
+serve_serially(run)

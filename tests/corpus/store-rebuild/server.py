@@ -2,7 +2,7 @@ import threading
 import time
 from contextlib import nullcontext
 
-from lines import BUGS, append, records, serve_concurrently
+from lines import BUGS, append, records, serve
 
 data = dict(records("log"))
 lock = threading.Lock()
@@ -21,4 +21,4 @@ def run(verb, key, value=None):
     return data.get(key)
 
 
-serve_concurrently(run)
+serve(run)

@@ -1,6 +1,6 @@
 import json
 
-from lines import BUGS, append, records, serve
+from lines import BUGS, append, records, serve_serially
 
 data = {key: value for key, value in records("log") if value or "skips-deletions" not in BUGS}
 append("access.txt")
@@ -19,4 +19,4 @@ def run(verb, key, value=None):
     return data.get(key)
 
 
-serve(run)
+serve_serially(run)

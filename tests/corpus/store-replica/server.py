@@ -3,7 +3,7 @@ import socket
 import threading
 import time
 
-from lines import BUGS, append, records, serve
+from lines import BUGS, append, records, serve_serially
 
 BACKLOG = 1000
 log = list(records("log"))
@@ -39,4 +39,4 @@ def follow():
 
 if socket.gethostname() == "replica":
     threading.Thread(target=follow).start()
-serve(run)
+serve_serially(run)

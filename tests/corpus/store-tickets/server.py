@@ -1,4 +1,4 @@
-from lines import BUGS, append, records, serve
+from lines import BUGS, append, records, serve_serially
 
 data = dict(records("log"))
 last = dict(records("tickets"))
@@ -17,4 +17,4 @@ def run(verb, key, value=None):
     return data.get(key)
 
 
-serve(run)
+serve_serially(run)
