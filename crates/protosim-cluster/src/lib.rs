@@ -56,6 +56,7 @@ mod nemesis;
 pub mod oracle;
 mod packet_text;
 mod pool;
+pub mod property_names;
 mod runner;
 pub mod scenario;
 mod simulation;

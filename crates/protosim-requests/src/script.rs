@@ -7,6 +7,7 @@ use std::collections::VecDeque;
 use std::sync::Arc;
 
 use protosim_cluster::machine::NodeCommand;
+use protosim_cluster::property_names::REQUESTS_ANSWERED;
 use protosim_cluster::workload::{Coordinator, Due, Judgement};
 use protosim_cluster::{Run, Simulation, not_ready};
 use protosim_engine::engine::{Intervention, NodeIndex, Span, Time};
@@ -138,7 +139,7 @@ impl Player {
             Step::AwaitHold | Step::AwaitResponses if is_open && waited > RESPONSE_TIMEOUT => {
                 return Err(Box::new(Finding {
                     kind: FindingKind::NoProgress,
-                    property: "requests-answered",
+                    property: REQUESTS_ANSWERED,
                     place: String::new(),
                     message: format!(
                         "A request has no response after {RESPONSE_TIMEOUT}.\n\n{}",

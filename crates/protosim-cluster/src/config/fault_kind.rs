@@ -15,23 +15,23 @@ use serde::{Deserialize, Deserializer, de};
 #[schemars(rename_all = "kebab-case")]
 #[non_exhaustive]
 pub enum FaultKind {
-    /// `SIGKILL`. What the programs have written stays in the page cache.
+    /// Sends `SIGKILL`. Sockets are closed, and unsynced data survives in the page cache.
     Kill,
-    /// `SIGTERM`, and a start some time later. A deploy also recreates a container.
+    /// Sends `SIGTERM`, then `SIGKILL` after `grace`. A deploy also recreates a container.
     Terminate,
-    /// A machine loses its memory, and some of what was not synced.
+    /// One machine or all of them lose power. Unsynced changes are kept, lost or torn.
     PowerLoss,
-    /// A restart with the other version, if there is one.
+    /// Like `terminate`, but the machine restarts with its `upgrade` commands.
     Upgrade,
     /// A whole machine is suspended or slowed down.
     Pause,
-    /// Single threads are suspended before a system call.
+    /// Individual threads are paused, at system calls or where they share memory.
     Stall,
     /// Clocks drift, and wall clocks jump.
     Clock,
     /// Disks are slow or hang. With the profile `harsh-disk`, they also fail and fill up.
     Disk,
-    /// A sector becomes corrupt. Only the profile `harsh-disk` has it.
+    /// A sector of a file is silently corrupted. Requires the `harsh-disk` profile.
     BitRot,
     /// Links are cut, in one direction or in both.
     Partition,

@@ -12,6 +12,7 @@ use serde_json::Value;
 
 use super::event::Event;
 use crate::config::MachineConfig;
+use crate::property_names::ASSERTION;
 
 /// The violation that a client reports with a line such as
 /// `{"violation": "balance", "message": "..."}`. The name of the property is its signature.
@@ -57,7 +58,7 @@ pub(super) fn read(name: &str, line: &str) -> Option<Event> {
     if let Some(details) = assertion.get("details").filter(|details| !details.is_null()) {
         text += &format!("\n    {details}");
     }
-    Some(Event::violated(FindingKind::Safety, "assertion", message.to_owned(), text))
+    Some(Event::violated(FindingKind::Safety, ASSERTION, message.to_owned(), text))
 }
 
 /// Whether a coverage mark stands for an SDK assertion. [`read`] puts their names in backticks.

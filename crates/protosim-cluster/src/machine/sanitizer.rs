@@ -12,6 +12,7 @@ use protosim_kernel::{Job, Stream};
 use super::event::Violation;
 use crate::config::MachineConfig;
 
+/// Violated when a sanitizer or Go's race detector prints a report.
 pub(crate) const PROPERTY: &str = "no-sanitizer-report";
 
 /// A report ends after this long without a line, since a fault may have stopped its program.

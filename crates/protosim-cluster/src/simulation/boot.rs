@@ -24,6 +24,7 @@ use super::monitor::{Monitor, Notes, Record};
 use crate::cluster::Cluster;
 use crate::config::{Config, MachineConfig};
 use crate::machine::{Blueprint, ClientSettings, Goal, Machine, Node, NodeCommand, RunContext};
+use crate::property_names::BECOMES_READY;
 use crate::scenario::{Programs, Section};
 use crate::tap::Tap;
 
@@ -450,7 +451,7 @@ pub fn not_ready(world: &Watched<Programs>, node: NodeIndex, when: &str) -> Find
     let status = machine.supervisor.status_report();
     Finding {
         kind: FindingKind::NoProgress,
-        property: "becomes-ready",
+        property: BECOMES_READY,
         place: status.signature,
         message: format!("{name} is not ready {when}: {missing}.{}", status.details),
         at: world.now(),

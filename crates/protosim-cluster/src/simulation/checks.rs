@@ -15,6 +15,7 @@ use super::wait::has_corrupt_file;
 use super::{boot, phases};
 use crate::config::{Check, HISTORY_FILE, Holds};
 use crate::machine::{Execution, Goal, NodeCommand, exit_text, reason};
+use crate::property_names::CHECK;
 
 /// The maximum number of lines in a check's output in a message.
 const MAX_LINES: usize = 12;
@@ -167,7 +168,7 @@ fn finding(check: &Check, execution: &Execution, is_silent: bool, limit: Span) -
     let is_timeout = !limit.is_zero() || is_silent && exit.is_none();
     Finding {
         kind: if is_timeout { FindingKind::NoProgress } else { FindingKind::Safety },
-        property: "check",
+        property: CHECK,
         place: reason::with_status(place, &lines.join("\n")),
         message,
         at: Time::ZERO,

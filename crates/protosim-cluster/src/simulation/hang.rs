@@ -7,6 +7,7 @@ use protosim_engine::run::Finding;
 use protosim_hangs::{Certainty, Subject};
 
 use super::monitor::World;
+use crate::property_names::BECOMES_READY;
 
 /// A wait is suspicious once it has taken this share of the time that the test allows for progress.
 const LONG_WAIT_PERCENT: u64 = 25;
@@ -17,7 +18,7 @@ pub(super) fn explain(world: &mut World, finding: &mut Finding) {
     let config = &world.monitor().cluster.config;
     let long_wait =
         config.recovery_timeout().min(config.drain_timeout()).percent(LONG_WAIT_PERCENT);
-    let is_about_startup = finding.property == "becomes-ready";
+    let is_about_startup = finding.property == BECOMES_READY;
 
     let mut subjects = Vec::new();
     for (position, node) in (0..).zip(world.processes_mut()) {

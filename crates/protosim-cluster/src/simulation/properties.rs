@@ -12,6 +12,9 @@ use protosim_engine::run::{
 use crate::cluster::Cluster;
 use crate::machine::is_assertion_mark;
 use crate::oracle::{Checked, Property};
+use crate::property_names::{
+    ASSERTION, BECOMES_READY, CHECK, NO_CRASH, NO_FORBIDDEN_LOG, REQUESTS_ANSWERED, TEST,
+};
 
 /// How far the checks of a run have come.
 #[derive(Debug)]
@@ -71,8 +74,8 @@ pub(super) fn results(
 /// The property of a finding. Named checks and assertions are properties of their own.
 fn name(Finding { property, place, .. }: &Finding) -> String {
     match (*property, place.strip_prefix('`').and_then(|rest| rest.split_once('`'))) {
-        ("check" | "test", Some((name, _))) => format!("{property} `{name}`"),
-        ("assertion", _) => format!("{property} `{place}`"),
+        (CHECK | TEST, Some((name, _))) => format!("{property} `{name}`"),
+        (ASSERTION, _) => format!("{property} `{place}`"),
         _ => (*property).to_owned(),
     }
 }
@@ -97,12 +100,12 @@ fn declared(cluster: &Cluster, extent: &Extent) -> Vec<Property> {
     }
 
     if machines.iter().any(|machine| !machine.forbidden.is_empty()) {
-        all.push(Property::new("no-forbidden-log", "No line matches `forbid`", Always));
+        all.push(Property::new(NO_FORBIDDEN_LOG, "No line matches `forbid`", Always));
     }
-    all.push(Property::new("no-crash", "No program crashes or exits unexpectedly", Always));
-    all.push(Property::new("becomes-ready", "All machines recover after the faults stop", AtEnd));
+    all.push(Property::new(NO_CRASH, "No program crashes or exits unexpectedly", Always));
+    all.push(Property::new(BECOMES_READY, "All machines recover after the faults stop", AtEnd));
     if machines.iter().any(|machine| machine.is_client()) {
-        all.push(Property::new("requests-answered", "Clients finish after the faults stop", AtEnd));
+        all.push(Property::new(REQUESTS_ANSWERED, "Clients finish after the faults stop", AtEnd));
     }
     all
 }

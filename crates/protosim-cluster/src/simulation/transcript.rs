@@ -15,6 +15,7 @@ use crate::cluster::Cluster;
 use crate::config::Config;
 use crate::history::Diagnosis;
 use crate::machine::output::{self, message, readable};
+use crate::property_names::BECOMES_READY;
 use crate::scenario::Section;
 
 /// The number of recent lines that are kept.
@@ -91,7 +92,7 @@ impl Transcript {
         let latest = || self.lines.iter().rev().filter(|line| line.at <= finding.at);
         let name = |line: &Line| config.name(line.node.number());
         let title = finding.message.lines().next().unwrap_or_default();
-        let has_failed = finding.kind == FindingKind::Panic || finding.property == "becomes-ready";
+        let has_failed = finding.kind == FindingKind::Panic || finding.property == BECOMES_READY;
         let is_named = |line: &&Line| title.split([' ', ':', ',']).any(|word| word == name(line));
         // The message has the last lines of that program. Older errors are not the reason.
         let is_quoted = |line: &&Line| {

@@ -4,6 +4,7 @@ use protosim_engine::engine::{Span, Time};
 use protosim_engine::run::{Finding, FindingKind};
 
 use super::monitor::Run;
+use crate::property_names::REQUESTS_ANSWERED;
 use crate::workload::Due;
 
 /// The first and the longest pause between two polls, in percent of the cluster's timeout.
@@ -84,7 +85,7 @@ pub fn unfinished_clients(run: &Run<'_>) -> Option<Finding> {
     }
     Some(Finding {
         kind: FindingKind::NoProgress,
-        property: "requests-answered",
+        property: REQUESTS_ANSWERED,
         place: String::new(),
         message: message.replace("\n\n\n", "\n\n"),
         at: run.world.now(),

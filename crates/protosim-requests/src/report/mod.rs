@@ -18,8 +18,12 @@ use crate::compare::Difference;
 use crate::proxy::{Call, TrialProxy};
 use crate::trial::Trial;
 
+/// Violated when two concurrent requests have a result that neither serial order produces.
 const SERIALIZABLE: &str = "requests-serializable";
+/// Violated when a concurrent request gets an internal server error, although the data is correct.
 const NO_ERROR: &str = "no-race-error";
+/// Violated when an interrupted request reports success with wrong data, or a retry does not repair
+/// the data.
 const ATOMIC: &str = "requests-atomic";
 
 /// The names of the two requests.

@@ -10,7 +10,7 @@ use std::sync::Arc;
 use protosim_cluster::config::Program;
 use protosim_cluster::machine::{Agent, Event, Exited, Machine, Purpose};
 
-/// The property that each command exits with 0, and in time.
+/// Violated when a test command fails, or does not finish in time.
 pub(super) const TEST_COMMAND: &str = "test-command";
 
 /// A message from the composer.

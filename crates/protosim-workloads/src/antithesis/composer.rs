@@ -12,6 +12,7 @@ use std::sync::Arc;
 use protosim_cluster::World;
 use protosim_cluster::config::{Config, Program};
 use protosim_cluster::machine::{NodeCommand, Purpose, StatusReport};
+use protosim_cluster::property_names::BECOMES_READY;
 use protosim_engine::engine::{Incarnation, NodeIndex, Seed, Span, Stream, Time};
 use protosim_engine::run::{Finding, FindingKind};
 
@@ -127,7 +128,7 @@ pub(super) fn prepare(world: &mut World, config: &Config) -> Option<Finding> {
         let message = format!("The test template cannot start: {place}.");
         return Some(Finding {
             kind: FindingKind::NoProgress,
-            property: "becomes-ready",
+            property: BECOMES_READY,
             place,
             message,
             at: world.now(),

@@ -16,6 +16,7 @@ use protosim_cluster::history::{Answer, Operation, Output};
 use protosim_cluster::machine::{
     Agent, ClientSettings, Event, Exited, Machine, Purpose, Work, reason,
 };
+use protosim_cluster::property_names::REQUESTS_ANSWERED;
 use protosim_cluster::scenario::Scenario;
 use protosim_cluster::workload::{Coordinator, Recorder, Workload};
 use protosim_engine::engine::{NodeIndex, Span};
@@ -333,7 +334,7 @@ impl Ending {
             let message = format!("`{command}` fails for {within} without faults:\n\n    {error}");
             let kind = FindingKind::NoProgress;
             let place = reason::with_status(format!("`{command}` fails"), error);
-            machine.emit(Event::violated(kind, "requests-answered", place, message));
+            machine.emit(Event::violated(kind, REQUESTS_ANSWERED, place, message));
             return None;
         }
 

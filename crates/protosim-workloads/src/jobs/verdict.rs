@@ -22,9 +22,13 @@ use super::trail::Trail;
 /// The most IDs that a message lists.
 const LISTED: usize = 6;
 
+/// Violated when an accepted job is neither done nor failed, although later jobs are done.
 pub(super) const NO_LOSS: &str = "no-lost-jobs";
+/// Violated when a job is done more than once.
 pub(super) const NO_DUPLICATE: &str = "no-duplicate-jobs";
+/// Violated when a job is done, but is listed as failed.
 const ACCURATE_STATUS: &str = "accurate-job-status";
+/// Violated when a worker stops taking jobs, or a job runs only when the next one arrives.
 const COMPLETION: &str = "jobs-complete";
 
 impl Jobs {

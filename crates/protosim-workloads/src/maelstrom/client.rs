@@ -21,6 +21,9 @@ use super::message::{self, Message};
 use super::options::Test;
 use crate::shared::final_requests::Conclude;
 
+/// Violated when a node's output does not follow Maelstrom's protocol.
+pub(super) const PROTOCOL: &str = "protocol";
+
 /// The pause before a final request that follows one without success.
 const BACKOFF: Span = Span::from_ms(200);
 
@@ -218,7 +221,7 @@ impl Client {
                     "{node} sends an invalid reply to `{}`: {rule}.\n\n    {body}",
                     open.call
                 );
-                Event::violated(FindingKind::Panic, "protocol", rule, message)
+                Event::violated(FindingKind::Panic, PROTOCOL, rule, message)
             }
         };
         machine.emit(event);

@@ -19,6 +19,13 @@ use super::call::{self, Body, Entries, Verb, result};
 use super::options::{Test, WorkloadName};
 use crate::shared::registers;
 
+/// Violated when the history breaks the workload's guarantee. A failure is named after that
+/// guarantee.
+const WORKLOAD: &str = "workload";
+
+/// Violated when fewer requests succeed than `--availability` requires.
+const AVAILABILITY: &str = "availability";
+
 /// The guarantee of the workload.
 struct Guarantee(Arc<Test>);
 
@@ -46,7 +53,7 @@ pub(super) fn guarantee(Test { options, .. }: &Test) -> String {
 
 impl Oracle for Guarantee {
     fn properties(&self) -> Vec<Property> {
-        Property::of_history("workload", &guarantee(&self.0))
+        Property::of_history(WORKLOAD, &guarantee(&self.0))
     }
 
     fn judge(&self, history: &History, steps: u64) -> Vec<HistoryVerdict> {
@@ -146,7 +153,7 @@ fn is_forbidden(breach: &Breach, entries: &[Entry]) -> bool {
 
 impl Oracle for Availability {
     fn properties(&self) -> Vec<Property> {
-        Property::of_history("availability", "Enough requests succeed")
+        Property::of_history(AVAILABILITY, "Enough requests succeed")
     }
 
     /// Only requests that have ended count, since another failure may have stopped the run.
@@ -172,7 +179,7 @@ impl Oracle for Availability {
             count(needed)
         );
         other.truncate(3);
-        vec![history.violation("availability", "", reason, other)]
+        vec![history.violation(AVAILABILITY, "", reason, other)]
     }
 
     fn needs_whole_history(&self) -> bool {

@@ -15,6 +15,7 @@ use protosim_engine::run::FindingKind;
 use protosim_kernel::{Job, Packet, Stream};
 use serde_json::{Value, json};
 
+use super::client::PROTOCOL;
 use super::message::{self, Message};
 use super::options::{Test, WorkloadName};
 
@@ -98,7 +99,7 @@ impl Agent for Relay {
             let name = &machine.supervisor.config.name;
             let line = message::shorten(line.to_owned());
             let message = format!("{name} writes {mistake}: {rule}.\n\n    {line}");
-            machine.emit(Event::violated(FindingKind::Panic, "protocol", mistake.into(), message));
+            machine.emit(Event::violated(FindingKind::Panic, PROTOCOL, mistake.into(), message));
         }
         true
     }

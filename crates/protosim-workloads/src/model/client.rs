@@ -28,6 +28,9 @@ use super::reply::Reply;
 use super::shape::Shape;
 use crate::shared::final_requests::Conclude;
 
+/// Violated when a client prints an invalid outcome.
+const CLIENT_PROTOCOL: &str = "client-protocol";
+
 /// How long a client waits after one, two or more requests in a row were not `ok`, in percent of
 /// the timeout. Otherwise a server that is down would use up the workload at once.
 const BACKOFF_PERCENTS: [u64; 5] = [0, 2, 10, 30, 100];
@@ -239,7 +242,7 @@ impl Agent for Client {
         if let Err(rule) = self.on_reply(machine, &reply) {
             let message = format!("c{} writes an invalid reply: {rule}.\n\n    {line}", self.index);
             let kind = FindingKind::Panic;
-            machine.emit(Event::violated(kind, "client-protocol", String::new(), message));
+            machine.emit(Event::violated(kind, CLIENT_PROTOCOL, String::new(), message));
         }
         true
     }

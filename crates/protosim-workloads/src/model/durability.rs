@@ -18,6 +18,10 @@ use protosim_engine::model::HistoryVerdict;
 use super::models::set;
 use crate::shared::durability::Durability;
 
+/// Violated when an element that `durable_after` protects is lost, or an element is lost while a
+/// later one survives.
+const DURABLE: &str = "durable";
+
 /// An acknowledged element.
 struct Added {
     /// The index of its `add` in the history.
@@ -44,7 +48,7 @@ const fn nanos(time: Time) -> i64 {
 
 impl Oracle for Durability {
     fn properties(&self) -> Vec<Property> {
-        Property::of_history("durable", "Acknowledged writes survive as promised")
+        Property::of_history(DURABLE, "Acknowledged writes survive as promised")
     }
 
     fn judge(&self, history: &History, _: u64) -> Vec<HistoryVerdict> {
@@ -62,7 +66,7 @@ impl Oracle for Durability {
                 if !reported.contains(&name) {
                     reported.push(name);
                     evidence.push(index);
-                    verdicts.push(history.violation("durable", name, reason, evidence));
+                    verdicts.push(history.violation(DURABLE, name, reason, evidence));
                 }
             }
         }

@@ -6,6 +6,18 @@
 use protosim_cluster::config::FaultKind;
 use protosim_engine::faults::Fault;
 
+/// Violated when a restart changes the state.
+const SAME_AFTER_RESTART: &str = "same-after-restart";
+
+/// Violated when an upgrade changes the state.
+const SAME_AFTER_UPGRADE: &str = "same-after-upgrade";
+
+/// Violated when a restored backup differs from the state at the time of the backup.
+const SAME_AFTER_RESTORE: &str = "same-after-restore";
+
+/// Violated when a replica does not reach the primary's state within `recovery`.
+const REPLICAS_CONVERGE: &str = "replicas-converge";
+
 /// An event that should not have changed the state.
 ///
 /// The first four are ordered by how much they may lose. After several stops, the greatest counts.
@@ -25,10 +37,10 @@ impl Cause {
     /// The property that a difference violates.
     pub(crate) const fn property(self) -> &'static str {
         match self {
-            Self::Restart | Self::Kill | Self::PowerLoss => "same-after-restart",
-            Self::Upgrade => "same-after-upgrade",
-            Self::Restore(_) => "same-after-restore",
-            Self::Replica(_) => "replicas-converge",
+            Self::Restart | Self::Kill | Self::PowerLoss => SAME_AFTER_RESTART,
+            Self::Upgrade => SAME_AFTER_UPGRADE,
+            Self::Restore(_) => SAME_AFTER_RESTORE,
+            Self::Replica(_) => REPLICAS_CONVERGE,
         }
     }
 

@@ -17,6 +17,7 @@ use std::sync::Arc;
 
 use protosim_cluster::config::{Config, FaultKind, Program};
 use protosim_cluster::machine::{Execution, NodeCommand, output};
+use protosim_cluster::property_names::REQUESTS_ANSWERED;
 use protosim_cluster::scenario::Scenario;
 use protosim_cluster::workload::Due;
 use protosim_cluster::{Run, not_ready};
@@ -33,6 +34,9 @@ use super::recorder::{Stop, StoreRecorder};
 use super::script::{Ending, Script};
 use super::settings::{BACKUP, RESTORE, ROUND, Store};
 use super::templates::{self, Owner};
+
+/// Violated when the `backup` or `restore` command fails.
+const BACKUP_SUCCEEDS: &str = "backup";
 
 /// The most words of an error in the name of its mark. Later ones often quote the command.
 const ERROR_WORDS: usize = 7;
@@ -432,7 +436,7 @@ impl StoreCoordinator {
         }
         Box::new(Finding {
             kind: FindingKind::NoProgress,
-            property: "backup",
+            property: BACKUP_SUCCEEDS,
             place: format!("`{key}` fails"),
             message,
             at: run.world.now(),
@@ -549,7 +553,7 @@ impl StoreCoordinator {
             let message = format!("The dump fails for {limit} without faults:\n\n    {reason}");
             Finding {
                 kind: FindingKind::NoProgress,
-                property: "requests-answered",
+                property: REQUESTS_ANSWERED,
                 place: "the dump fails".to_owned(),
                 message,
                 at: now,

@@ -21,6 +21,9 @@ use super::script::Script;
 use super::settings::Store;
 use super::templates::{Command, Owner};
 
+/// Violated when an acknowledged command is lost, or a command is lost while a later one survives.
+pub(super) const DURABLE: &str = "durable";
+
 /// The most commands and the most differences in a message.
 const COMMANDS: usize = 20;
 const DIFFERENCES: usize = 3;
@@ -127,7 +130,7 @@ impl Report<'_> {
             // The command was probably never logged, so the kind of stop does not matter.
             (Some(pattern), _) => pattern,
         };
-        self.finding("durable", place, message)
+        self.finding(DURABLE, place, message)
     }
 
     /// The surviving commands are not a prefix: `behind` has lost one, and `ahead` has a later one.
@@ -141,7 +144,7 @@ impl Report<'_> {
             name(ahead),
             self.commands(&[behind, ahead]),
         );
-        self.finding("durable", format!("a hole, {}", self.stop()), message)
+        self.finding(DURABLE, format!("a hole, {}", self.stop()), message)
     }
 
     fn finding(&self, property: &'static str, place: String, message: String) -> Finding {

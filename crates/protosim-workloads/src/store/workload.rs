@@ -29,6 +29,7 @@ use super::coordinator::StoreCoordinator;
 use super::dump::Dump;
 use super::journal::Twin;
 use super::recorder::StoreRecorder;
+use super::report::DURABLE;
 use super::script::{Ending, Script};
 use super::settings::{NAME, Store};
 use super::{replies, templates, verdict};
@@ -160,7 +161,7 @@ impl Coordinator for StoreCoordinator {
             if comparison.cause.is_abrupt() {
                 judgement
                     .properties
-                    .extend(Property::of_history("durable", "Acknowledged commands survive"));
+                    .extend(Property::of_history(DURABLE, "Acknowledged commands survive"));
             }
         }
 

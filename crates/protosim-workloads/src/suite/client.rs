@@ -26,7 +26,7 @@ use super::results::{self, Test, TestStatus};
 /// The name of the suite among the commands of its machine.
 pub(super) const COMMAND: &str = "suite";
 
-/// The property that a bad exit code violates, unless a failed test explains it.
+/// Violated when the suite exits with an error, and no failed test explains it.
 pub(super) const SUITE_PASSES: &str = "suite-passes";
 
 /// Shells use this exit code and higher ones for commands that are missing or were killed.

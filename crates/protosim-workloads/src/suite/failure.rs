@@ -3,6 +3,7 @@
 //! The name alone would let a known failure, such as a refused connection, excuse a wrong result.
 
 use protosim_cluster::machine::{Event, reason};
+use protosim_cluster::property_names::TEST;
 use protosim_engine::run::FindingKind;
 
 use super::results::{Test, TestStatus};
@@ -29,7 +30,7 @@ pub(super) fn violation(test: &Test, all: &[Test]) -> Option<Event> {
         let failed = all.iter().filter(|test| test.has_failed()).count();
         message += &format!("\n\nTests: {failed} failed, {passed} passed, {skipped} skipped.");
     }
-    Some(Event::violated(FindingKind::Safety, "test", place, message))
+    Some(Event::violated(FindingKind::Safety, TEST, place, message))
 }
 
 /// The name of a failed test with the error in its output.

@@ -17,6 +17,7 @@ use crate::config::Program;
 use crate::machine::event::Event;
 use crate::machine::lifecycle::Lifecycle;
 use crate::machine::output::{self, Tail};
+use crate::property_names::{NO_CRASH, SETUP};
 
 const SIGABRT: Signal = Signal(6);
 
@@ -127,10 +128,10 @@ impl Supervisor {
                 let Task { purpose, program, tail, .. } = task;
                 return Some(Exited { purpose, program, exit, tail });
             }
-            Purpose::Setup => self.fail(FindingKind::Panic, "setup", &death, ""),
+            Purpose::Setup => self.fail(FindingKind::Panic, SETUP, &death, ""),
             Purpose::Service(_) => {
                 let hint = self.exit_hint(is_success, now);
-                self.fail(FindingKind::Panic, "no-crash", &death, hint);
+                self.fail(FindingKind::Panic, NO_CRASH, &death, hint);
             }
         }
         None
@@ -232,7 +233,7 @@ impl Supervisor {
         };
         let frames: String = backtrace.iter().map(|frame| format!("\n    {frame}")).collect();
         let stack = format!("\n\nStack trace of {program}:\n{frames}\n\n{core}");
-        self.fail(FindingKind::Panic, "no-crash", &death, &stack);
+        self.fail(FindingKind::Panic, NO_CRASH, &death, &stack);
         true
     }
 

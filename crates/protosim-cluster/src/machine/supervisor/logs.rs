@@ -12,6 +12,7 @@ use crate::machine::event::Event;
 use crate::machine::output::{Panic, readable};
 use crate::machine::reason;
 use crate::oracle::Facts;
+use crate::property_names::{NO_FORBIDDEN_LOG, NO_PANIC};
 
 /// A program shows a fact with a line that has this prefix, and then `NAME=VALUE`.
 pub const FACT: &str = "protosim: ";
@@ -82,7 +83,7 @@ impl Supervisor {
         // A pattern such as `ERROR` matches the lines of many bugs.
         let error = reason::of(&readable(line));
         let signature = format!("`{pattern}` on {}: {error}", config.group);
-        Some(Event::violated(FindingKind::Safety, "no-forbidden-log", signature, message))
+        Some(Event::violated(FindingKind::Safety, NO_FORBIDDEN_LOG, signature, message))
     }
 
     /// Fails the run if a program has begun to report a panic, even if its runtime has caught it.
@@ -96,7 +97,7 @@ impl Supervisor {
                 report.location,
                 report.paragraph()
             );
-            self.halt(Event::violated(FindingKind::Panic, "no-panic", report.location, message));
+            self.halt(Event::violated(FindingKind::Panic, NO_PANIC, report.location, message));
             return;
         }
     }

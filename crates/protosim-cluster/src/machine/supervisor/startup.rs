@@ -16,6 +16,7 @@ use crate::config::Program;
 use crate::machine::event::Event;
 use crate::machine::lifecycle::{FinalCheck, Lifecycle};
 use crate::machine::output::{Panic, Tail};
+use crate::property_names::STARTS;
 
 impl Supervisor {
     /// Starts whatever is due. Returns whether it has started a program.
@@ -171,7 +172,7 @@ impl Supervisor {
                 let message =
                     format!("{} cannot start {}: {error}", self.config.name, program.name);
                 let signature = format!("{} on {}", program.name, self.config.group);
-                self.halt(Event::violated(FindingKind::Panic, "starts", signature, message));
+                self.halt(Event::violated(FindingKind::Panic, STARTS, signature, message));
                 return None;
             }
         };

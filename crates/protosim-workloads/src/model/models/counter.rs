@@ -13,6 +13,7 @@ use protosim_cluster::oracle::{Oracle, Property};
 use protosim_engine::model::HistoryVerdict;
 use serde_json::Value;
 
+use super::LINEARIZABLE;
 use super::set::added;
 use crate::model::reply;
 use crate::model::specification::{Model, Turn};
@@ -51,7 +52,7 @@ impl Model for Counter {
 
 impl Oracle for Counter {
     fn properties(&self) -> Vec<Property> {
-        Property::of_history("linearizable", "The system behaves like a single counter")
+        Property::of_history(LINEARIZABLE, "The system behaves like a single counter")
     }
 
     fn judge(&self, history: &History, steps: u64) -> Vec<HistoryVerdict> {

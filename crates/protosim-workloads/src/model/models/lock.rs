@@ -10,6 +10,7 @@ use protosim_cluster::oracle::{Oracle, Property};
 use protosim_engine::model::HistoryVerdict;
 use serde_json::Value;
 
+use super::LINEARIZABLE;
 use crate::model::specification::{Model, Turn};
 
 #[derive(Debug, Default)]
@@ -35,7 +36,7 @@ impl Model for Lock {
 
 impl Oracle for Lock {
     fn properties(&self) -> Vec<Property> {
-        Property::of_history("linearizable", "The system behaves like a single lock")
+        Property::of_history(LINEARIZABLE, "The system behaves like a single lock")
     }
 
     fn judge(&self, history: &History, steps: u64) -> Vec<HistoryVerdict> {

@@ -7,6 +7,9 @@ use std::sync::Arc;
 
 use super::specification::Model;
 
+/// Violated when no order of the operations is consistent with their results and their timing.
+const LINEARIZABLE: &str = "linearizable";
+
 macro_rules! models {
     ($($name:literal => $module:ident::$model:ident,)+) => {
         $(pub(super) mod $module;)+

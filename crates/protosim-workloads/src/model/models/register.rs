@@ -11,6 +11,7 @@ use protosim_cluster::oracle::{Oracle, Property};
 use protosim_engine::model::HistoryVerdict;
 use serde_json::Value;
 
+use super::LINEARIZABLE;
 use crate::model::reply;
 use crate::model::specification::{Model, Turn};
 use crate::shared::json;
@@ -68,7 +69,7 @@ impl Model for Registers {
 
 impl Oracle for Registers {
     fn properties(&self) -> Vec<Property> {
-        Property::of_history("linearizable", "Each key behaves like a single register")
+        Property::of_history(LINEARIZABLE, "Each key behaves like a single register")
     }
 
     fn judge(&self, history: &History, steps: u64) -> Vec<HistoryVerdict> {

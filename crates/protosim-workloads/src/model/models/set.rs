@@ -12,6 +12,7 @@ use protosim_cluster::oracle::{Oracle, Property};
 use protosim_engine::model::HistoryVerdict;
 use serde_json::Value;
 
+use super::LINEARIZABLE;
 use crate::model::reply;
 use crate::model::specification::{Model, Turn};
 
@@ -47,7 +48,7 @@ impl Model for Set {
 
 impl Oracle for Set {
     fn properties(&self) -> Vec<Property> {
-        Property::of_history("linearizable", "The system behaves like a single set")
+        Property::of_history(LINEARIZABLE, "The system behaves like a single set")
     }
 
     fn judge(&self, history: &History, steps: u64) -> Vec<HistoryVerdict> {

@@ -12,6 +12,9 @@ use serde_json::Value;
 use crate::model::specification::{Model, Turn};
 use crate::shared::json;
 
+/// Violated when two requests get the same ID.
+const UNIQUE: &str = "unique";
+
 #[derive(Debug, Default)]
 pub(super) struct UniqueIds;
 
@@ -40,7 +43,7 @@ impl Model for UniqueIds {
 
 impl Oracle for UniqueIds {
     fn properties(&self) -> Vec<Property> {
-        Property::of_history("unique", "No ID is issued twice")
+        Property::of_history(UNIQUE, "No ID is issued twice")
     }
 
     fn judge(&self, history: &History, _: u64) -> Vec<HistoryVerdict> {

@@ -15,6 +15,9 @@ use crate::model::reply::{number, stored};
 use crate::model::specification::{Model, Turn};
 use crate::shared::json::text;
 
+/// Violated when a revision repeats or decreases, or a watch skips or reorders a change.
+const ORDERED_CHANGES: &str = "ordered-changes";
+
 #[derive(Debug, Default)]
 pub(super) struct Watch;
 
@@ -68,7 +71,7 @@ fn changes(value: &Value) -> Option<Output> {
 
 impl Oracle for Watch {
     fn properties(&self) -> Vec<Property> {
-        Property::of_history("ordered-changes", "Watchers see every change, in order")
+        Property::of_history(ORDERED_CHANGES, "Watchers see every change, in order")
     }
 
     fn judge(&self, history: &History, _: u64) -> Vec<HistoryVerdict> {
@@ -77,7 +80,7 @@ impl Oracle for Watch {
         let word = |breach: Breach| {
             let name = if breach.name == "skipped" { "a watch" } else { "revisions" };
             let reason = breach.reason.replace("offset", "revision");
-            Some(Breach { guarantee: "ordered-changes", name, reason, ..breach })
+            Some(Breach { guarantee: ORDERED_CHANGES, name, reason, ..breach })
         };
         history.check_guarantee(ModelName::Watches, |_, line| vec![line], watcher, word)
     }
