@@ -51,6 +51,7 @@ pub mod config;
 mod dns;
 pub mod experiment;
 pub mod history;
+mod http_faults;
 pub mod machine;
 mod nemesis;
 pub mod oracle;
@@ -63,6 +64,7 @@ mod simulation;
 mod syscall_log;
 mod system;
 pub mod tap;
+pub mod time_skip;
 pub mod workload;
 
 pub use cluster::{Cluster, Mark, Parameters};

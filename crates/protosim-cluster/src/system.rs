@@ -32,7 +32,7 @@ use serde_json::{Map, Value};
 use crate::cluster::Cluster;
 use crate::config::{Config, FaultKind, Remedies};
 use crate::history::{Answer, History, Operation};
-use crate::machine::{EVENT_KINDS, Event, Message, Node, NodeCommand, Work, output};
+use crate::machine::{EVENT_KINDS, Event, HttpRequest, Message, Node, NodeCommand, Work, output};
 use crate::packet_text;
 use crate::pool::lock;
 use crate::runner::Runner;
@@ -184,6 +184,8 @@ impl ScenarioRules for Programs {
             let errors = [
                 crate::scenario::invalid_code_location(step),
                 fault.and_then(|fault| crate::dns::invalid_fault(config, fault)),
+                fault.and_then(|fault| crate::http_faults::invalid_fault(config, fault)),
+                fault.and_then(crate::time_skip::invalid_fault),
                 fault.and_then(|fault| protected_target(config, fault)),
             ];
             for message in errors.into_iter().flatten() {
@@ -392,6 +394,7 @@ impl Describe for Programs {
                 | Event::Renamed
                 | Event::Commanded
                 | Event::WorkArrived(_)
+                | Event::HttpRequest(HttpRequest { is_encrypted: false, .. })
                 | Event::Reported { .. }
         )
     }

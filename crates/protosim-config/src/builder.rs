@@ -21,6 +21,7 @@ use crate::container::Definition;
 use crate::file::Manifest;
 use crate::layout::{self, Server};
 use crate::lookup::{Environment, Lookup};
+use crate::mock::{MockTable, tls};
 use crate::placeholders::Values;
 use crate::scope::Scope;
 use crate::value::{Result, Table, Text, duration, without_effect};
@@ -137,6 +138,13 @@ impl<'a> Builder<'a> {
             }
         }
         volumes::connect(&mut self.machines);
+        if self.mocks().next().is_some() {
+            self.machines.iter_mut().for_each(tls::trust);
+        }
+        // One workload cannot tell when the others are idle.
+        if self.workload_count() > 1 {
+            self.load.idle_requests = None;
+        }
 
         let mut config = Config::new(REMEDIES, std::mem::take(&mut self.machines), self.timeout);
         config.load = self.load.clone();
@@ -152,12 +160,19 @@ impl<'a> Builder<'a> {
         }
         config.faults = self.faults(&config)?;
         config.dns = self.dns(&config)?;
+        for mock in self.mocks() {
+            mock.check_upstream(&config)?;
+        }
 
         config.host.shared = self.lookup.borrow().visible();
         let containers = self.manifest.machines.values().flat_map(|group| &group.container);
         let bound = containers.flat_map(volumes::bound_paths);
         config.host.shared.extend(bound.filter(|path| !Path::new(path).starts_with(directory)));
         Ok(config)
+    }
+
+    fn mocks(&self) -> impl Iterator<Item = &MockTable> {
+        self.manifest.machines.values().filter_map(|group| Some(group.mock.as_ref()?.get_ref()))
     }
 
     /// Whether the file names faults, instead of leaving them to the defaults.
@@ -222,6 +237,11 @@ impl<'a> Builder<'a> {
         for (path, contents) in machine.files {
             let path = Path::new("/data").join(path.fill(&values)?);
             files.push((path.display().to_string(), contents.fill(&values)?));
+        }
+
+        if self.mocks().next().is_some() {
+            let image = machine.container.map(|definition| definition.base(&Environment::new()));
+            tls::add_variables(&mut environment, &image.unwrap_or_default().environment);
         }
 
         let base = machine.container.map(|definition| definition.base(&environment));

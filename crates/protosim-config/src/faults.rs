@@ -115,7 +115,7 @@ impl FaultsTable {
 
     /// The faults that seeds may draw for a server.
     pub(crate) fn allowed(&self, server: &Server<'_>) -> Result<Vec<FaultKind>> {
-        use FaultKind::{Dns, Outage, Packets, Partition, Pause, Terminate};
+        use FaultKind::{Dns, Http, Idle, Outage, Packets, Partition, Pause, Terminate};
 
         if let Some(own) = self.machines.get(server.group) {
             if own.get_ref().iter().any(|kind| [Partition, Packets, Dns].contains(kind)) {
@@ -131,13 +131,13 @@ impl FaultsTable {
         };
         let possible: &[_] = if table.mock.is_some() {
             // After `SIGTERM`, a mock answers with errors.
-            &[Outage, Pause, Terminate, Partition, Packets]
+            &[Outage, Pause, Terminate, Partition, Packets, Http, Idle]
         } else if is_one_shot {
             &[]
         } else if table.trusted && survives_restart(server) {
-            &[Outage, Pause, Terminate, Partition, Packets]
+            &[Outage, Pause, Terminate, Partition, Packets, Idle]
         } else if table.trusted {
-            &[Outage, Pause, Partition, Packets]
+            &[Outage, Pause, Partition, Packets, Idle]
         } else {
             &FaultKind::ALL
         };

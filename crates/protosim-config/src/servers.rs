@@ -56,7 +56,7 @@ impl<'a> Builder<'a> {
     fn server(&self, position: u8) -> Result<MachineConfig> {
         let server = &self.servers[usize::from(position)];
         let table = server.table;
-        let mut scope = self.server_scope(position)?;
+        let scope = self.server_scope(position)?;
         if table.upgrade.is_none() {
             without_effect("rollback", table.rollback.as_ref(), "there is no `upgrade`")?;
         }
@@ -72,7 +72,7 @@ impl<'a> Builder<'a> {
             checks: self.checks(position, &scope)?,
             forbidden: self.forbidden(&scope, &table.forbid)?,
             setup: scope.programs(table.setup.as_ref())?,
-            run: services(server, &mut scope)?,
+            run: services(server, &scope)?,
             upgrade: scope.programs(table.upgrade.as_ref())?,
             ready: readiness(table, &scope)?,
             starts_warm: table.warm_start,
@@ -87,6 +87,9 @@ impl<'a> Builder<'a> {
         if let Some(definition) = &table.container {
             self.contain(definition, &scope, &mut machine);
             apply_service(definition, server, &scope, &mut machine)?;
+        }
+        if let Some(mock) = &table.mock {
+            mock.get_ref().install(&scope, &mut machine, server.group.span())?;
         }
         Ok(machine)
     }
@@ -171,15 +174,15 @@ fn aliases(table: &Group, scope: &Scope) -> Result<Vec<String>> {
     Ok(aliases)
 }
 
-/// The programs that keep running on a server.
-fn services(server: &Server<'_>, scope: &mut Scope) -> Result<Vec<Arc<Program>>> {
+/// The programs that the file keeps running on a server.
+fn services(server: &Server<'_>, scope: &Scope) -> Result<Vec<Arc<Program>>> {
     let table = server.table;
     if let Some(mock) = &table.mock {
         without_effect("run", table.run.as_ref(), "the machine is a mock")?;
         if table.container.is_some() {
             return mock.refuse("a container cannot be a mock");
         }
-        return Ok(vec![mock.get_ref().install(scope, server.group.span())?]);
+        return Ok(Vec::new());
     }
     if table.run.is_none() && table.setup.is_none() && table.container.is_none() {
         let hint = "add `run`, or `setup` for a step that runs once";
@@ -190,8 +193,7 @@ fn services(server: &Server<'_>, scope: &mut Scope) -> Result<Vec<Arc<Program>>>
 
 fn readiness(table: &Group, scope: &Scope) -> Result<Readiness> {
     let ready = &table.ready;
-    let mut ports = ready.port.as_ref().map(|ports| ports.0.clone()).unwrap_or_default();
-    ports.extend(table.mock.as_ref().map(|mock| mock.get_ref().port()));
+    let ports = ready.port.as_ref().map(|ports| ports.0.clone()).unwrap_or_default();
     Ok(Readiness {
         ports,
         log: ready.log.as_ref().map(|text| text.pattern(&scope.values)).transpose()?,

@@ -94,6 +94,16 @@ pub fn fault(fault: &Fault, affected: NodeSet, names: NodeNames) -> String {
             )
         }
         Fault::Terminate { recreate: true, .. } => format!("terminate and recreate {affected}"),
+        Fault::FailHttp { how, status, .. } => {
+            format!("fail-http {affected}: {}", how.text(*status))
+        }
+        Fault::SkipTime { to: Some(to), .. } => format!("skip-time to {to}"),
+        Fault::SkipTime { by, to: None } => {
+            format!("skip-time by {}", hours(by.unwrap_or_default()))
+        }
+        Fault::DropIdle { timeout, .. } => {
+            format!("drop-idle connections to {affected} after {timeout}")
+        }
         Fault::MoveName { name, .. } => format!("move-name {name} to {affected}"),
         Fault::Sleep { .. } => format!("sleep {affected}, whose monotonic clock stands still"),
         Fault::Stall { .. } => stall(fault, &affected),
@@ -143,6 +153,16 @@ pub fn fault(fault: &Fault, affected: NodeSet, names: NodeNames) -> String {
         | Fault::MisdirectWrite { zone, .. } => {
             format!("{} in {zone}, {affected}", fault.name())
         }
+    }
+}
+
+/// A long span, in hours if it has a whole number of them.
+fn hours(span: Span) -> String {
+    const HOUR: u64 = Span::from_secs(3_600).as_ns();
+    if span.as_ns().is_multiple_of(HOUR) {
+        counted(span.as_ns() / HOUR, "hour")
+    } else {
+        seconds(span)
     }
 }
 

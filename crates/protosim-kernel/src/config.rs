@@ -28,6 +28,8 @@ pub struct Config {
     pub visible: Vec<String>,
     /// A container image. It is the machine's writable root, and replaces all of those directories.
     pub image: Option<Source>,
+    /// A certificate in PEM format that programs find at the end of each CA bundle.
+    pub extra_ca: Option<&'static str>,
     /// The local ports that are forwarded to other machines.
     pub forwards: Vec<Forward>,
     /// The sysctls `tcp_keepalive_time`, `_intvl` and `_probes`, unless they have their defaults.
@@ -55,6 +57,7 @@ impl Config {
             name_server: Ipv4Addr::LOCALHOST,
             visible: Vec::new(),
             image: None,
+            extra_ca: None,
             forwards: Vec::new(),
             tcp_keepalive: [None; 3],
             processors: 2,

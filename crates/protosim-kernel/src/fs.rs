@@ -14,11 +14,13 @@
 //! - Where files come from: `layout` builds the first tree, `host` reads the real computer,
 //!   `overlay` copies container images lazily from a `source`, `mount` and `sharing` add volumes,
 //!   and `proc` and `mount_table` generate files. `layer` resets the files of a container.
+//!   `ca_bundle` makes programs trust one more certificate authority.
 //! - Syscalls on names and metadata: `path`, `open`, `names`, `status`, `permissions`, `xattr` and
 //!   `inotify`.
 //! - Syscalls on contents: `data`, `mapping`, `aio`, `locks`, `lock_gate` and `seals`.
 
 pub(crate) mod aio;
+mod ca_bundle;
 pub(crate) mod comparison;
 pub(crate) mod crash_states;
 mod data;

@@ -121,6 +121,13 @@ impl Machine {
         net::reset_connections(&mut self.kernel);
     }
 
+    /// The TCP connections from other machines on which nothing has arrived for `timeout`
+    /// nanoseconds. Each is identified as in the [`Packet::stream_position`] of its own packets.
+    #[must_use]
+    pub fn idle_connections(&self, timeout: u64) -> Vec<(u32, u32)> {
+        net::idle_connections(&self.kernel, timeout)
+    }
+
     /// Starts a program in a session of its own. Its standard input stays open until
     /// [`close_input`](Self::close_input).
     ///

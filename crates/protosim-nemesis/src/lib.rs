@@ -19,6 +19,8 @@ mod code;
 mod containers;
 mod delays;
 mod dns;
+mod http;
+mod idle;
 mod named;
 mod operations;
 pub mod pacing;

@@ -84,6 +84,7 @@ impl Plan<'_> {
             FaultKind::Upgrade => Fault::Upgrade { node },
             FaultKind::Pause => Fault::Pause { node },
             FaultKind::Outage => Fault::Outage { node, silent: coin },
+            FaultKind::Http => crate::http::random_fault(stream, node),
             FaultKind::BitRot => Fault::BitRot { node, seed: small(stream.below(1_000)) },
             FaultKind::Clock => self.clock_fault(node),
             FaultKind::Disk if coin => Fault::HangDisk { node, zone: None },
@@ -103,7 +104,7 @@ impl Plan<'_> {
                     if coin { [node, Selector::all()] } else { [Selector::all(), node] };
                 Fault::Rates { from, to, change }
             }
-            FaultKind::Stall | FaultKind::Dns | FaultKind::Delay => return None,
+            FaultKind::Stall | FaultKind::Dns | FaultKind::Delay | FaultKind::Idle => return None,
             _ => unreachable!("the nemesis cannot draw `{kind}`"),
         })
     }

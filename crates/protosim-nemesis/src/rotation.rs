@@ -4,9 +4,11 @@
 //! easy to list. So the kinds of runs take turns in a fixed rotation, and each systematic kind works
 //! through its own list. Any range of seeds then has the same mix, and needs no shared state.
 
-use protosim_cluster::config::Config;
+use protosim_cluster::config::{Config, FaultKind};
 use protosim_engine::engine::Seed;
 use protosim_engine::scenario::Profile;
+
+use crate::named::featured_kind;
 
 /// What the faults of a seed are meant to test. A kind that does not apply to a test leaves the
 /// seed its random faults.
@@ -45,15 +47,25 @@ pub struct Turn {
 }
 
 impl Turn {
-    /// The turn of `seed`. All seeds are random if the user has narrowed the search.
+    /// The turn of `seed`. There is no rotation if the user has narrowed the search.
     pub fn of(config: &Config, seed: Seed, profile: Profile) -> Self {
         let is_narrowed = profile != Profile::Swarm
             || !config.flags.faults.is_empty()
             || !config.faults.focus.is_empty();
         if is_narrowed {
-            return Self { kind: RunKind::Random, index: seed.number() };
+            return Self::narrowed(config, seed, profile);
         }
         Self::in_rotation(seed)
+    }
+
+    /// Such seeds are random, unless `--only-faults` names a fault that has its own kind of run.
+    fn narrowed(config: &Config, seed: Seed, profile: Profile) -> Self {
+        let kind = match featured_kind(config, seed) {
+            Some(FaultKind::Http) if profile != Profile::Calm => RunKind::HttpFaults,
+            Some(FaultKind::Idle) if profile != Profile::Calm => RunKind::TimePasses,
+            Some(_) | None => RunKind::Random,
+        };
+        Self { kind, index: seed.number() / config.flags.faults.len().max(1) as u64 }
     }
 
     fn in_rotation(seed: Seed) -> Self {

@@ -21,6 +21,7 @@ use crate::named::featured_kind;
 use crate::pacing::{Duty, burst};
 use crate::patterns::Theme;
 use crate::plan::{EVEN_PPM, FRESH_PPM, Plan, small};
+use crate::rotation::{RunKind, Turn};
 
 /// The share of runs that split TCP segments, if the test allows that.
 const SPLIT_PPM: u32 = 100_000;
@@ -43,7 +44,17 @@ impl Nemesis for StandardNemesis {
         if config.names.servers == 0 {
             return crate::serverless::scenario(config, seed, overrides);
         }
-        scenario(config, seed, overrides)
+        let mut scenario = scenario(config, seed, overrides);
+        if scenario.cluster.drawn() == Drawn::Delays {
+            return scenario;
+        }
+        let Turn { kind, index } = Turn::of(config, seed, overrides.profile);
+        match kind {
+            RunKind::HttpFaults => crate::http::replace_faults(config, &mut scenario, index),
+            RunKind::TimePasses => crate::idle::replace_faults(config, &mut scenario, index),
+            RunKind::Random | RunKind::RoundTrips | RunKind::Recovery | RunKind::Repetition => {}
+        }
+        scenario
     }
 
     fn aim_at_code<'a>(

@@ -3,7 +3,7 @@
 use protosim_diagnostic::Diagnostic;
 use protosim_engine::engine::NodeIndex;
 
-use super::{Config, FaultKind, FaultMix};
+use super::{Config, FaultKind, FaultMix, MachineConfig};
 
 impl Config {
     /// Whether this kind of fault may strike `node`, or its links.
@@ -14,6 +14,9 @@ impl Config {
         }
         if kind.is_network() || matches!(kind, FaultKind::Dns | FaultKind::Delay) {
             return self.faults.kinds.contains(&kind);
+        }
+        if kind == FaultKind::Http && !machine.is_mock {
+            return false;
         }
         if kind == FaultKind::Upgrade && machine.upgrade.is_empty() {
             return false;
@@ -50,6 +53,15 @@ impl Config {
             ("needs machines that use DNS", "add `[faults.dns]`")
         } else if kind == FaultKind::Outage && self.faults.mix != FaultMix::Application {
             ("needs the application mix", "set `mix = \"application\"` in `[faults]`")
+        } else if kind == FaultKind::Http && !self.servers().iter().any(|server| server.is_mock) {
+            ("needs a mock", "add a machine with `mock`")
+        } else if kind == FaultKind::Idle && self.load.idle_requests.is_none() {
+            (
+                "needs jobs as the only workload",
+                "use `[workload.jobs]`, or `skip-time` in a scenario",
+            )
+        } else if kind == FaultKind::Idle && !self.servers().iter().all(|server| may_idle(server)) {
+            ("must be allowed on all servers", "add it to `faults.kinds` and `faults.machines`")
         } else if !nodes.any(|node| self.allows_on(kind, node)) {
             ("is not allowed on any machine", "add it to `faults.kinds` or `faults.machines`")
         } else {
@@ -57,4 +69,11 @@ impl Config {
         };
         Err(Diagnostic::new(format!("`{kind}` {reason}")).hint(remedy))
     }
+}
+
+/// Time passes for all machines or for none. One that has run once and exited cannot object.
+fn may_idle(server: &MachineConfig) -> bool {
+    server.faults.contains(&FaultKind::Idle)
+        || server.run.is_empty()
+        || server.container.as_ref().is_some_and(|container| container.is_one_shot)
 }

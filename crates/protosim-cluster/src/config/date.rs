@@ -8,6 +8,9 @@ use protosim_engine::engine::{Span, WallTime};
 use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
 
+/// In seconds.
+const DAY: u64 = 24 * 60 * 60;
+
 /// What TLS libraries say about a certificate from the future.
 const NOT_YET_VALID: [&str; 4] = ["not yet valid", "not valid yet", "NotYetValid", "NotValidYet"];
 
@@ -25,6 +28,34 @@ impl Default for Date {
 }
 
 impl Date {
+    /// The day after this one.
+    #[must_use]
+    pub const fn next_day(self) -> Self {
+        Self { since_1970: self.since_1970.plus(Span::from_secs(DAY)) }
+    }
+
+    /// The month, from 1.
+    pub fn month(self) -> u8 {
+        self.to_string()[5..7].parse().expect("a date is `YYYY-MM-DD`")
+    }
+
+    /// The day of the month, from 1.
+    pub fn day(self) -> u8 {
+        self.to_string()[8..].parse().expect("a date is `YYYY-MM-DD`")
+    }
+
+    /// Whether it is a Sunday.
+    pub const fn is_sunday(self) -> bool {
+        // 1970 began on a Thursday.
+        self.since_1970.as_ns() / Span::from_secs(DAY).as_ns() % 7 == 3
+    }
+
+    /// The time at `offset` after the start of this day, in the format of RFC 3339.
+    pub fn timestamp(self, offset: Span) -> String {
+        let time = UNIX_EPOCH + Duration::from_nanos(self.since_1970.plus(offset).as_ns());
+        humantime::format_rfc3339_seconds(time).to_string()
+    }
+
     /// Moves a reading of the engine's wall clock, which begins on the default day, to this one.
     pub(crate) fn shift(self, wall: WallTime) -> WallTime {
         wall.plus(self.since_1970).minus(Self::default().since_1970)
@@ -58,8 +89,7 @@ impl TryFrom<String> for Date {
 
 impl fmt::Display for Date {
     fn fmt(&self, formatter: &mut fmt::Formatter<'_>) -> fmt::Result {
-        let time = UNIX_EPOCH + Duration::from_nanos(self.since_1970.as_ns());
-        let text = humantime::format_rfc3339_seconds(time).to_string();
+        let text = self.timestamp(Span::ZERO);
         formatter.write_str(text.split('T').next().unwrap_or_default())
     }
 }
@@ -73,7 +103,6 @@ impl From<Date> for String {
 /// The first day on which all certificates that exist now are valid, for a new `protosim.toml`.
 #[must_use]
 pub fn tomorrow() -> String {
-    const DAY: u64 = 24 * 60 * 60;
     let today = UNIX_EPOCH.elapsed().unwrap_or_default().as_secs() / DAY;
     Date { since_1970: Span::from_secs((today + 1) * DAY) }.to_string()
 }

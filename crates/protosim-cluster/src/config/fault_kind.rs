@@ -43,6 +43,10 @@ pub enum FaultKind {
     Dns,
     /// Packets and threads are a little late, as on a busy computer. Nothing breaks.
     Delay,
+    /// A mock answers with 429, with a 5xx before or after acting, or with a broken body.
+    Http,
+    /// Hours or days pass between jobs, and idle connections are dropped silently.
+    Idle,
 }
 
 impl FaultKind {
@@ -50,7 +54,7 @@ impl FaultKind {
     pub const STOPS: [Self; 3] = [Self::Kill, Self::Terminate, Self::PowerLoss];
 
     /// All kinds.
-    pub const ALL: [Self; 14] = [
+    pub const ALL: [Self; 16] = [
         Self::Kill,
         Self::Terminate,
         Self::PowerLoss,
@@ -65,6 +69,8 @@ impl FaultKind {
         Self::Outage,
         Self::Dns,
         Self::Delay,
+        Self::Http,
+        Self::Idle,
     ];
 
     /// Its name in configuration files and on the command line.
@@ -84,6 +90,8 @@ impl FaultKind {
             Self::Outage => "outage",
             Self::Dns => "dns",
             Self::Delay => "delay",
+            Self::Http => "http",
+            Self::Idle => "idle",
         }
     }
 
@@ -129,6 +137,8 @@ impl FaultKind {
             Fault::BitRot { .. } => Self::BitRot,
             Fault::Outage { .. } => Self::Outage,
             Fault::SlowDns { .. } | Fault::FailDns { .. } | Fault::MoveName { .. } => Self::Dns,
+            Fault::FailHttp { .. } => Self::Http,
+            Fault::SkipTime { .. } | Fault::DropIdle { .. } => Self::Idle,
             Fault::Restart { .. }
             | Fault::Heal {}
             | Fault::Wait {}

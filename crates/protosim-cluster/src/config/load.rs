@@ -22,6 +22,8 @@ pub struct Load {
     pub sizes: Vec<u32>,
     /// Set if requests cause work that goes on after their reply.
     pub background: Option<Background>,
+    /// Set if seeds may let hours or days pass between requests.
+    pub idle_requests: Option<IdleRequests>,
     /// Whether a client runs a program that sets its own pace, and whose length is unknown.
     pub is_self_paced: bool,
     /// Whether a workload moves the drawn faults into its traffic.
@@ -51,6 +53,15 @@ pub struct Background {
     pub workers: NodeSet,
     /// How long it may take without faults.
     pub within: Span,
+}
+
+/// The operations that the first client requests around an idle period.
+#[derive(Clone, Debug)]
+pub struct IdleRequests {
+    /// These read the results so far, which may expire during the period.
+    pub before: Vec<String>,
+    /// These show whether the system still works.
+    pub after: Vec<String>,
 }
 
 impl Load {

@@ -34,6 +34,10 @@ pub struct MachineConfig {
     pub aliases: Vec<String>,
     /// Whether it is a dependency that is not under test.
     pub is_trusted: bool,
+    /// Whether its program is the built-in mock of an HTTP API.
+    pub is_mock: bool,
+    /// The certificate of a CA that its programs trust in addition to the public ones.
+    pub extra_ca: Option<&'static str>,
     /// The faults that it is trusted not to have. No scenario may give it one.
     pub spared: Vec<FaultKind>,
     /// The name of the workload whose client it is. `None` for servers, which come first.

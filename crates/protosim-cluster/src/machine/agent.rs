@@ -60,6 +60,9 @@ pub trait Agent: Any + Debug + DynClone {
         false
     }
 
+    /// Sees a request that has reached its machine, a mock, in encrypted packets.
+    fn on_decrypted(&mut self, machine: &mut Machine, request: &str) {}
+
     /// Sees a packet that the kernel sends, with the fixed address of its receiver.
     fn on_sent(&mut self, now: u64, packet: &Packet) {}
 

@@ -11,8 +11,8 @@
 use std::any::Any;
 use std::sync::Arc;
 
-use protosim_engine::engine::Time;
 use protosim_engine::engine::process::{self, identity_of_text};
+use protosim_engine::engine::{NodeIndex, Time};
 use protosim_engine::faults::plan::{CRASH_POINT, REACHED, REPORTED};
 use protosim_engine::run::{ClientEvent, Finding, FindingKind, Relevance};
 
@@ -26,6 +26,12 @@ pub const UNSYNCED: &str = "Unsynced";
 
 /// The kind of [`Event::WorkArrived`].
 pub const WORK_ARRIVED: &str = "WorkArrived";
+
+/// The kind of [`Event::HttpRequest`].
+pub const HTTP_REQUEST: &str = "HttpRequest";
+
+/// How much of an HTTP request a trace shows.
+const REQUEST_CHARS: usize = 160;
 
 /// The names of the kinds of [`Event`], for the triggers of a scenario.
 pub(crate) const KINDS: &[&str] = &[
@@ -45,6 +51,7 @@ pub(crate) const KINDS: &[&str] = &[
     UNSYNCED,
     REACHED,
     REPORTED,
+    HTTP_REQUEST,
 ];
 
 /// What a machine reports about itself.
@@ -86,6 +93,8 @@ pub enum Event {
     Reached(&'static str),
     /// A packet about this piece of background work has reached the server.
     WorkArrived(String),
+    /// A mock has read a request, and has not acted on it yet.
+    HttpRequest(HttpRequest),
     /// An agent reports something to the recorder of its workload.
     Reported {
         /// Its description in traces, for which a trigger can wait.
@@ -114,6 +123,17 @@ pub enum Event {
     Violated(Box<Violation>),
     /// The simulation cannot go on, for this reason.
     Aborted(String),
+}
+
+/// A request to a mock.
+#[derive(Clone, Debug)]
+pub struct HttpRequest {
+    /// The machine that has sent it, unless that is the mock itself.
+    pub sender: Option<NodeIndex>,
+    /// Whether it has used TLS, so that its packets are unreadable.
+    pub is_encrypted: bool,
+    /// Its method, its path, the start of its body, and its idempotency key.
+    pub text: String,
 }
 
 /// A [`Finding`] without its time.
@@ -184,6 +204,7 @@ impl Event {
             Self::Renamed => "has renamed a file".to_owned(),
             Self::Reached(place) => format!("reaches `{place}`"),
             Self::WorkArrived(work) => format!("hears of {work}"),
+            Self::HttpRequest(request) => format!("reads {:.REQUEST_CHARS$}", request.text),
             Self::Unsynced(path) => format!("replies before {path} is synced"),
             Self::Lost(loss) => format!("finds that {}", loss.phrase),
             Self::Shown(text, _)
@@ -221,6 +242,7 @@ impl Event {
             | Self::Noted(_)
             | Self::Violated(_) => Relevance::Turn,
             Self::Shown(..) | Self::Unsynced(_) | Self::Reached(_) => Relevance::Hint,
+            Self::HttpRequest(request) if request.is_encrypted => Relevance::Hint,
             Self::Logged(line) if output::is_error(line) && !output::is_indented(line) => {
                 Relevance::Hint
             }
@@ -229,6 +251,7 @@ impl Event {
             | Self::CrashPoint(_)
             | Self::Renamed
             | Self::WorkArrived(_)
+            | Self::HttpRequest(_)
             | Self::Reported { .. }
             | Self::Commanded
             | Self::Sent(_)
@@ -266,6 +289,7 @@ impl process::Event for Event {
             Self::Unsynced(_) => 13,
             Self::Reached(_) => 14,
             Self::Reported { .. } => 15,
+            Self::HttpRequest(_) => 16,
         };
         (kind, identity_of_text(&self.text()))
     }

@@ -27,6 +27,7 @@ const EMBEDDED_DNS: Forward = Forward {
 pub(super) fn config(cluster: &Config, node: NodeIndex, own: &MachineConfig) -> kernel::Config {
     let mut config = kernel::Config::new(&own.name, address(node.number()));
     config.name_server = NAME_SERVER;
+    config.extra_ca = own.extra_ca;
     let endpoints = cluster.machines.iter().flat_map(|machine| machine.endpoints());
     config.routed = endpoints.map(bridges::gateway).chain([config.address]).collect();
     if let Some(first) = own.endpoints().first() {

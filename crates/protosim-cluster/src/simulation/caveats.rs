@@ -28,6 +28,11 @@ pub(super) fn of(run: &Driver<'_, Programs>, cluster: &Cluster) -> Vec<&'static 
     {
         caveats.push("a service that keeps crashing without any fault: see `--logs -`");
     }
+    if machines().any(|machine| machine.has_exited_after_skip) {
+        caveats.push(
+            "the old state of a program: it exited right after `skip-time`, and was restarted",
+        );
+    }
 
     // Only a location that the user has named counts. Seeds draw many that no thread reaches.
     let is_missed_stall = |fault: &Fault| {

@@ -254,7 +254,7 @@ impl Monitor {
         if let Some(tap) = &mut self.tap {
             tap.faults_end(now, id);
         }
-        self.run_context.zone.borrow_mut().faults_end(id);
+        self.run_context.faults_end(id);
     }
 
     fn track(&mut self, notify: impl FnOnce(&mut Tracker)) {
@@ -375,8 +375,8 @@ impl run::Monitor<Programs> for Monitor {
 
     fn fault_begins(&mut self, now: Time, fault: &Fault, nodes: NodeSet, id: Option<FaultId>) {
         use FaultKind::{
-            BitRot, Clock, Disk, Dns, Kill, Outage, Packets, Partition, Pause, PowerLoss, Stall,
-            Terminate, Upgrade,
+            BitRot, Clock, Disk, Dns, Http, Idle, Kill, Outage, Packets, Partition, Pause,
+            PowerLoss, Stall, Terminate, Upgrade,
         };
         if let Some(tap) = &mut self.tap {
             tap.fault_begins(now, fault, nodes, id);
@@ -386,14 +386,16 @@ impl run::Monitor<Programs> for Monitor {
             recorder.fault_begins(now, fault, nodes, id);
         }
         self.track(|tracker| tracker.fault_begins(now, fault, nodes, id));
-        self.run_context.zone.borrow_mut().fault_begins(now, fault, nodes, id);
+        self.run_context.fault_begins(now, fault, nodes, id);
 
         // Oracles use these times to tell a lost write from a stale read.
         let outages = &mut self.record.outages;
         match FaultKind::of(fault) {
             Some(Kill | Terminate | PowerLoss | Upgrade) => outages.stops.push(now),
-            Some(Pause | Stall | Clock | Disk) => outages.delayed = outages.delayed.or(Some(now)),
-            Some(Partition | Packets | BitRot | Outage | Dns | FaultKind::Delay) | None => {}
+            Some(Pause | Stall | Clock | Disk | Idle) => {
+                outages.delayed = outages.delayed.or(Some(now))
+            }
+            Some(Partition | Packets | BitRot | Outage | Dns | Http | FaultKind::Delay) | None => {}
         }
     }
 
@@ -502,6 +504,7 @@ impl Observer<Node> for Monitor {
             | Event::Renamed
             | Event::Reached(_)
             | Event::WorkArrived(_)
+            | Event::HttpRequest(_)
             | Event::Unsynced(_) => return,
             Event::Invoked { .. } | Event::Returned(_) => self.on_client_event(now, node, event),
             Event::GaveUp(_) => {

@@ -107,6 +107,12 @@ impl Phases {
                 }
             }
 
+            if run.world.nodes().any(|node| run.world.view().latest(node).replays_missed_ticks()) {
+                run.waive("the run after `skip-time`: a timer seems to replay all missed ticks");
+                self.phase = Phase::Done;
+                self.has_run_final_checks = true;
+            }
+
             let is_done = matches!(self.phase, Phase::Done);
             let is_last_chance = is_done
                 || self.coordinators.iter().any(|coordinator| coordinator.will_disrupt(run.world));
@@ -409,7 +415,13 @@ fn awaits_fault(run: &Run<'_>) -> bool {
     let now = run.world.now();
     let seen = &run.world.monitor().record.seen;
     let idle = now.since(seen.last().map_or(now, |seen| seen.at));
-    run.scenario.steps.iter().filter(|step| step.on.is_none()).any(|step| match step.gate {
+    // A chain of steps that ends with a request has been waited for already.
+    let chains = run
+        .scenario
+        .steps
+        .chunk_by(|_, next| matches!(next.gate, Gate::After(_) | Gate::Settled(_)));
+    let open = chains.filter(|chain| chain.last().is_some_and(|last| !last.action.must_happen()));
+    open.flatten().filter(|step| step.on.is_none()).any(|step| match step.gate {
         Gate::At(time) => now < time,
         Gate::After(gap) => idle < gap,
         Gate::Start | Gate::Settled(_) => false,

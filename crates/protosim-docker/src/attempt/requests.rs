@@ -55,6 +55,11 @@ impl Attempt<'_> {
                 self.end_requested(|_| true)?;
                 self.await_services(real(config.recovery_timeout()))?;
             }
+            Ok(FaultRequest::Inject { faults, .. })
+                if matches!(faults[0], Fault::SkipTime { .. }) =>
+            {
+                response = "501 Not Implemented\r\n\r\nDocker cannot skip time\n".to_owned();
+            }
             Ok(FaultRequest::Inject { .. }) if self.plan.calm_length.is_none() => {}
             Ok(FaultRequest::Inject { faults, length }) => {
                 self.has_injected = true;

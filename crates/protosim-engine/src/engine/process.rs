@@ -115,6 +115,15 @@ pub enum Intervention {
         /// Whether it sends no resets.
         silent: bool,
     },
+    /// Time has been skipped, so its timers may be due.
+    SkipTime,
+    /// Its idle connections are dropped.
+    DropIdle {
+        /// How long they must have been idle.
+        timeout: Span,
+        /// Whether their packets vanish without a reset.
+        blackhole: bool,
+    },
     /// Undoes one outage.
     EndOutage {
         /// Whether that one was silent.
@@ -137,6 +146,8 @@ impl Intervention {
             | Self::Disk { .. }
             | Self::FailFlush
             | Self::Decay { .. }
+            | Self::SkipTime
+            | Self::DropIdle { .. }
             | Self::EndOutage { .. } => None,
         }
     }

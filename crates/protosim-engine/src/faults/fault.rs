@@ -10,6 +10,7 @@
 use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
 
+use super::http::HttpFailure;
 use super::selector::Selector;
 use crate::engine::{Corruption, CorruptionTarget, RateChange, Span};
 
@@ -355,6 +356,38 @@ pub enum Fault {
         /// The machine that has the new address.
         to: Selector,
     },
+    /// A mock answers each request with an error or a broken reply.
+    FailHttp {
+        /// The mock.
+        node: Selector,
+        /// The kind of failure.
+        how: HttpFailure,
+        /// Replaces the usual status of that failure.
+        #[serde(default, skip_serializing_if = "Option::is_none")]
+        status: Option<u16>,
+    },
+    /// The wall clocks and the monotonic clocks of all machines advance together. For the next
+    /// minute, programs may log errors or exit, because they have missed their heartbeats. Instant.
+    SkipTime {
+        /// The length of the skip.
+        #[serde(default, skip_serializing_if = "Option::is_none")]
+        by: Option<Span>,
+        /// Instead of `by`: the new time in UTC, such as `2026-01-31T23:59:00Z`. Clocks that are
+        /// past it do not change.
+        #[serde(default, skip_serializing_if = "Option::is_none")]
+        to: Option<String>,
+    },
+    /// A load balancer in front of a machine forgets its idle connections, and tells neither end.
+    /// The next packet on such a connection gets a reset. Instant.
+    DropIdle {
+        /// The machine that has accepted the connections.
+        node: Selector,
+        /// How long a connection must have been without any packet, including keepalives.
+        timeout: Span,
+        /// Whether later packets vanish without a reset.
+        #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+        blackhole: bool,
+    },
     /// Nothing happens. The step only waits for its trigger, so that the next step can be timed
     /// relative to it. Instant.
     Wait {},
@@ -424,13 +457,17 @@ macro_rules! selectors {
             | Fault::SlowDns { node, .. }
             | Fault::FailDns { node, .. }
             | Fault::MoveName { to: node, .. }
+            | Fault::FailHttp { node, .. }
+            | Fault::DropIdle { node, .. }
             | Fault::RestoreDisk { node } => vec![node],
             Fault::Partition { sides } => sides.$iter().flatten().collect(),
             Fault::Cut { from, to }
             | Fault::Rates { from, to, .. }
             | Fault::Hold { from, to, .. }
             | Fault::Lose { from, to, .. } => vec![from, to],
-            Fault::Heal {} | Fault::Wait {} | Fault::DelayPacket {} => Vec::new(),
+            Fault::Heal {} | Fault::Wait {} | Fault::DelayPacket {} | Fault::SkipTime { .. } => {
+                Vec::new()
+            }
         }
     };
 }
@@ -468,7 +505,7 @@ impl Fault {
     }
 
     /// The names of all faults, in the order of [`Self::index`].
-    pub const NAMES: [&'static str; 44] = [
+    pub const NAMES: [&'static str; 47] = [
         "crash",
         "restart",
         "power-loss",
@@ -513,6 +550,9 @@ impl Fault {
         "move-name",
         "wait",
         "schedule",
+        "fail-http",
+        "skip-time",
+        "drop-idle",
     ];
 
     /// Former names, each with its replacement, for error messages.
@@ -567,6 +607,9 @@ impl Fault {
             Self::MoveName { .. } => 41,
             Self::Wait {} => 42,
             Self::Schedule { .. } => 43,
+            Self::FailHttp { .. } => 44,
+            Self::SkipTime { .. } => 45,
+            Self::DropIdle { .. } => 46,
         }
     }
 
@@ -623,6 +666,9 @@ impl Fault {
             | Self::SlowDns { .. }
             | Self::FailDns { .. }
             | Self::MoveName { .. }
+            | Self::FailHttp { .. }
+            | Self::SkipTime { .. }
+            | Self::DropIdle { .. }
             | Self::Rot { .. }
             | Self::LoseWrite { .. }
             | Self::MisdirectWrite { .. }
@@ -653,6 +699,9 @@ impl Fault {
                 | Self::SlowDns { .. }
                 | Self::FailDns { .. }
                 | Self::MoveName { .. }
+                | Self::FailHttp { .. }
+                | Self::SkipTime { .. }
+                | Self::DropIdle { .. }
         )
     }
 
@@ -700,6 +749,9 @@ impl Fault {
             | Self::SlowDns { .. }
             | Self::FailDns { .. }
             | Self::MoveName { .. }
+            | Self::FailHttp { .. }
+            | Self::SkipTime { .. }
+            | Self::DropIdle { .. }
             | Self::FailFlush { .. }
             | Self::WriteError { .. }
             | Self::ReadError { .. }

@@ -361,6 +361,9 @@ impl<P: Process, O: Observer<P>, R: Resolver<P, O>> Injection<'_, P, O, R> {
             | Fault::SlowDns { .. }
             | Fault::FailDns { .. }
             | Fault::MoveName { .. }
+            | Fault::FailHttp { .. }
+            | Fault::SkipTime { .. }
+            | Fault::DropIdle { .. }
             | Fault::Sleep { .. } => unreachable!("the caller passes only disk faults"),
         }
     }
@@ -494,8 +497,16 @@ impl Injector {
             &Fault::Outage { ref node, silent } => {
                 injection.intervene(node, Intervention::Outage { silent })?
             }
-            Fault::SlowDns { node, .. } | Fault::FailDns { node, .. } => {
+            Fault::SlowDns { node, .. }
+            | Fault::FailDns { node, .. }
+            | Fault::FailHttp { node, .. } => {
                 Started::lasting(Undo::External, injection.select(node)?)
+            }
+            Fault::SkipTime { .. } => {
+                injection.intervene(&Selector::all(), Intervention::SkipTime)?
+            }
+            &Fault::DropIdle { ref node, timeout, blackhole } => {
+                injection.intervene(node, Intervention::DropIdle { timeout, blackhole })?
             }
             Fault::MoveName { to, .. } => Started::instant(injection.select(to)?),
             Fault::Rot { .. }

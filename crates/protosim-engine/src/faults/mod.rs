@@ -9,6 +9,7 @@
 //! testing: each seed enables a random subset of all faults.
 
 pub mod fault;
+mod http;
 pub mod injector;
 pub mod plan;
 mod random_key;
@@ -17,6 +18,7 @@ pub mod selector;
 pub mod swarm;
 
 pub use fault::{DnsFailure, Fault};
+pub use http::HttpFailure;
 pub use injector::{FaultId, Injector, Limits, Skipped};
 pub use plan::{Gate, Plan, PlanError, Settled, Step, StepDuration, Trigger, WorldEventName};
 pub use scheduler::{Scheduler, SchedulerEvent, SettleWait};

@@ -52,6 +52,7 @@ impl Effect {
             | Fault::Terminate { .. }
             | Fault::Upgrade { .. }
             | Fault::Outage { .. }
+            | Fault::FailHttp { .. }
             | Fault::Pause { .. }
             | Fault::Sleep { .. }
             | Fault::SlowProcess { .. }
@@ -74,6 +75,8 @@ impl Effect {
             | Fault::WallSet { .. }
             | Fault::BitRot { .. }
             | Fault::MoveName { .. }
+            | Fault::SkipTime { .. }
+            | Fault::DropIdle { .. }
             | Fault::Rot { .. }
             | Fault::LoseWrite { .. }
             | Fault::MisdirectWrite { .. }

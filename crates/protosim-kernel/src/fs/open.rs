@@ -9,7 +9,7 @@ use super::file::File;
 use super::path::{self, At, EXECUTE, LastLink, READ, WRITE};
 use super::tree::{Device, Kind, ROOT, Volume};
 use super::{Handle, Node};
-use super::{Vfs, data, names, permissions};
+use super::{Vfs, ca_bundle, data, names, permissions};
 use crate::abi::*;
 use crate::call::{Call, Outcome};
 use crate::console::Console;
@@ -179,7 +179,7 @@ pub(crate) fn open(call: &mut Call<'_>, at: At, mut flags: u32, mode: u32) -> Ou
             if let Some(descriptor) = open_special(call, &node, format, flags)? {
                 return Ok(descriptor);
             }
-            node
+            ca_bundle::extended(call, &lookup.name, &node, flags).unwrap_or(node)
         }
     };
 

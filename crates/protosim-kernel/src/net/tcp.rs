@@ -280,6 +280,15 @@ pub(crate) fn reset_connections(kernel: &mut Kernel) {
     }
 }
 
+/// The tags of the connections from other machines on which nothing has arrived for `timeout`.
+pub(crate) fn idle_connections(kernel: &Kernel, timeout: Nanos) -> Vec<(u32, u32)> {
+    let tcp = &kernel.net.tcp;
+    let remote =
+        tcp.connections.iter().filter(|((_, peer), _)| !ip::is_own(&kernel.config, peer.ip()));
+    let connections = remote.filter_map(|(_, key)| tcp.sockets[*key].connection.as_ref());
+    connections.filter_map(|connection| connection.tags_if_idle(kernel.now(), timeout)).collect()
+}
+
 /// Silently forgets the connections of closed sockets, including those in `TIME_WAIT`.
 pub(crate) fn drop_orphans(kernel: &mut Kernel) {
     for key in kernel.net.tcp.sockets.select(|socket| socket.owner == Owner::Orphan) {

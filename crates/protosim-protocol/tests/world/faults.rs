@@ -479,6 +479,9 @@ fn swarms_draw_all_faults_and_crashes_meet_work() {
             "slow-dns",
             "fail-dns",
             "move-name",
+            "fail-http",
+            "skip-time",
+            "drop-idle",
             "schedule",
         ];
         let is_drawn = !others.contains(name) && !of_programs.contains(name);

@@ -93,6 +93,10 @@ impl Workload for Jobs {
     }
 
     fn parse(&self, text: &str) -> Result<Operation, String> {
+        let has_command = self.config.machines.iter().any(|own| own.commands.contains_key(text));
+        if matches!(text, DONE | FAILED) && has_command {
+            return Ok(ledger::interim_listing(text));
+        }
         let job = JobId::find(text.as_bytes()).find(|job| job.round().is_none());
         let operation =
             job.map(|job| ledger::about(SUBMIT, job)).filter(|operation| operation.text == text);
@@ -109,10 +113,18 @@ struct Lookout;
 
 impl Agent for Lookout {
     fn on_packet(&mut self, machine: &mut Machine, packet: &Packet) -> bool {
-        if let Some(job) = JobId::find(packet.data()).next() {
-            machine.emit(Event::WorkArrived(format!("job {job}")));
-        }
+        report_arrival(machine, packet.data());
         false
+    }
+
+    fn on_decrypted(&mut self, machine: &mut Machine, request: &str) {
+        report_arrival(machine, request.as_bytes());
+    }
+}
+
+fn report_arrival(machine: &mut Machine, data: &[u8]) {
+    if let Some(job) = JobId::find(data).next() {
+        machine.emit(Event::WorkArrived(format!("job {job}")));
     }
 }
 

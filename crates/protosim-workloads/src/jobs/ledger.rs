@@ -22,6 +22,10 @@ pub(super) const STATE: &str = "state";
 /// The field of a listing after which no job may take any longer.
 pub(super) const OVERDUE: &str = "overdue";
 
+/// The field of a listing that a scenario requests. Its jobs need not be listed again, because their
+/// records may expire when time passes.
+const INTERIM: &str = "interim";
+
 /// The output of `done` and `failed`.
 #[derive(Clone, Debug, Default)]
 struct Lists {
@@ -72,6 +76,10 @@ pub(super) fn about(function: &str, job: JobId) -> Operation {
     Operation::of(format!("{function} {job}"))
 }
 
+pub(super) fn interim_listing(function: &str) -> Operation {
+    Operation::new(function.to_owned(), [("f", function.into()), (INTERIM, true.into())])
+}
+
 pub(super) fn job_of(operation: &Operation) -> Option<JobId> {
     JobId::find(operation.text.as_bytes()).next()
 }
@@ -113,6 +121,11 @@ impl Ledger {
                     self.drained.get_or_insert_with(|| self.latest.clone());
                     self.round = round;
                     self.is_overdue = false;
+                }
+            }
+            (DONE | FAILED, ..) if operation.field(INTERIM) == true => {
+                for job in listed {
+                    self.accepted.remove(&job);
                 }
             }
             (DONE, _, Some(_)) => {

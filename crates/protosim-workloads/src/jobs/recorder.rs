@@ -4,7 +4,7 @@
 //! worker took a job. The simulation calls this recorder as things happen, and the workload reads
 //! it between steps.
 
-use protosim_cluster::machine::Event;
+use protosim_cluster::machine::{Event, HttpRequest};
 use protosim_cluster::workload::Recorder;
 use protosim_engine::engine::{NodeIndex, NodeSet, Time};
 use protosim_engine::faults::{Fault, FaultId};
@@ -50,6 +50,13 @@ impl Recorder for JobRecorder {
         if let Event::Logged(line) = event {
             self.follow(now, node, None, line.as_bytes());
             self.trail.errors.extend(LoggedError::of(now, node, line));
+        } else if let Event::HttpRequest(HttpRequest {
+            sender: Some(sender),
+            is_encrypted: true,
+            text,
+        }) = event
+        {
+            self.follow(now, *sender, Some(node), text.as_bytes());
         } else if let Event::Invoked { operation, .. } = event {
             self.is_listing = operation.function() != SUBMIT;
             if !self.is_listing {

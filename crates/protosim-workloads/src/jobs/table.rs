@@ -9,7 +9,7 @@
 use std::sync::Arc;
 
 use protosim_cluster::Cluster;
-use protosim_cluster::config::{Background, MachineConfig};
+use protosim_cluster::config::{Background, IdleRequests, MachineConfig};
 use protosim_config::{
     Builder, ClientDefaults, Clients, Registration, Result, Role, Scope, Spanned, Text,
     WorkloadSettings, WorkloadTable, duration, within,
@@ -32,6 +32,9 @@ pub(crate) const REGISTRATION: Registration = Registration::new::<JobsTable>(NAM
 
 const DEFAULT_WORKERS: &str = "worker";
 const DEFAULT_JOBS: u32 = 12;
+
+/// The numbers of the jobs that follow an idle period.
+const JOBS_AFTER_IDLE: std::ops::Range<u32> = 900..906;
 
 /// Clients submit jobs, none of which may be lost, done twice or stuck.
 #[derive(Debug, Deserialize, JsonSchema)]
@@ -87,6 +90,7 @@ impl WorkloadTable for JobsTable {
         load.servers.clear();
         load.requesting_clients = count;
         load.background = Some(background);
+        load.idle_requests = Some(self.idle_requests());
         load.requests = within(self.requests.as_ref(), 1..=JobId::COUNT_MAX, DEFAULT_JOBS)?;
         load.request_timeout = duration(self.request_timeout.as_ref(), load.request_timeout)?;
         Ok(Box::new(Settings { delivery: self.expect, background }))
@@ -94,6 +98,15 @@ impl WorkloadTable for JobsTable {
 }
 
 impl JobsTable {
+    fn idle_requests(&self) -> IdleRequests {
+        let mut before = vec![DONE.to_owned()];
+        if self.failed.is_some() {
+            before.push(FAILED.to_owned());
+        }
+        let jobs = JOBS_AFTER_IDLE.map(|number| JobId::of(0, number));
+        IdleRequests { before, after: jobs.map(|job| format!("{SUBMIT} {job}")).collect() }
+    }
+
     /// Gives a client its commands, under the names of their keys.
     fn equip(&self, scope: &Scope, client: &mut MachineConfig) -> Result<()> {
         let keys = [

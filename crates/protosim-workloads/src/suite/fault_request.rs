@@ -1,11 +1,13 @@
 //! The requests with which a test injects faults itself, such as `/kill/db?for=2s`.
 
 use protosim_cluster::config::Config;
+use protosim_cluster::time_skip::SKIP_MAX;
 use protosim_engine::engine::{NodeIndex, Span};
 use protosim_engine::faults::{Fault, Selector};
 
-const USAGE: &str = "expected /heal, /partition/NAME/NAME or /FAULT/NAME, where FAULT is kill, \
-    terminate, deploy, power-loss, pause, outage or isolate. `?for=2s` ends a fault by itself";
+const USAGE: &str = "expected /heal, /partition/NAME/NAME, /fail-http/MOCK/HOW, /skip-time/25h or \
+    /FAULT/NAME, where FAULT is kill, terminate, deploy, power-loss, pause, outage or isolate. \
+    `?for=2s` ends a fault by itself";
 
 /// What a test asks for.
 #[derive(Debug)]
@@ -38,6 +40,11 @@ impl FaultRequest {
             ["partition", one, other] => {
                 vec![Fault::Partition { sides: vec![select(config, one)?, select(config, other)?] }]
             }
+            ["fail-http", name, how] => http_faults(config, name, how)?,
+            ["skip-time", span] => {
+                let by = span.parse().ok().filter(|by| *by <= SKIP_MAX).ok_or(USAGE)?;
+                vec![Fault::SkipTime { by: Some(by), to: None }]
+            }
             [kind, name] => select(config, name)?
                 .into_iter()
                 .map(|node| fault(kind, node))
@@ -60,6 +67,16 @@ fn fault(kind: &str, node: Selector) -> Option<Fault> {
         "isolate" => Fault::Isolate { node },
         _ => return None,
     })
+}
+
+fn http_faults(config: &Config, name: &str, how: &str) -> Result<Vec<Fault>, String> {
+    let how = serde_json::from_value(how.into()).map_err(|error| error.to_string())?;
+    let targets = select(config, name)?;
+    let mut nodes = targets.iter().filter_map(|word| config.names.node(word));
+    if !nodes.all(|node| config.machines[node.index()].is_mock) {
+        return Err(format!("`{name}` is not a mock"));
+    }
+    Ok(targets.into_iter().map(|node| Fault::FailHttp { node, how, status: None }).collect())
 }
 
 /// The servers with this name, alias or group.

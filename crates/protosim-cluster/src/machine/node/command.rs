@@ -11,6 +11,7 @@ use protosim_engine::engine::Intervention;
 use protosim_kernel::{Exit, Stream};
 
 use super::Node;
+use super::idle::Dropped;
 use crate::config::Program;
 use crate::machine::agent::{Machine, Work};
 use crate::machine::event::Event;
@@ -74,6 +75,10 @@ impl Node {
         }
         match command {
             NodeCommand::Reach(goal) => supervisor.goal = supervisor.goal.max(goal),
+            NodeCommand::Intervene(Intervention::DropIdle { timeout, blackhole }) => {
+                let how = if blackhole { Dropped::Blackhole } else { Dropped::Reset };
+                self.drop_idle_connections(timeout, how);
+            }
             NodeCommand::Intervene(what) => supervisor.intervene(kernel, *uptime, what),
             NodeCommand::Wake => {}
             NodeCommand::CheckHealth => supervisor.begin_final_check(kernel, *uptime),

@@ -11,7 +11,9 @@ use std::sync::Arc;
 
 use protosim_databases::wire::Traffic;
 use protosim_diagnostic::Diagnostic;
-use protosim_engine::engine::{Mutation, NodeIndex, NodeSet, Seed, Span};
+use protosim_engine::engine::clock::EPOCH;
+use protosim_engine::engine::{Mutation, NodeIndex, NodeSet, Seed, Span, Time, WallTime};
+use protosim_engine::faults::{Fault, FaultId};
 use protosim_kernel::{self as kernel, Core, Storage};
 use protosim_linux::Host;
 
@@ -19,8 +21,10 @@ use super::volumes::VolumeChange;
 use crate::config::{Config, Date, MachineConfig};
 use crate::dns::Zone;
 use crate::experiment::Proxy;
+use crate::http_faults::HttpFaults;
 use crate::machine::provision;
 use crate::scenario::Keeps;
+use crate::time_skip;
 
 /// What all nodes of one world share.
 #[derive(Clone, Debug)]
@@ -34,6 +38,8 @@ pub(crate) struct RunContext {
     pub(crate) date: Date,
     /// How long the machines have run before this world.
     pub(crate) age: Span,
+    /// The sum of all `skip-time` faults so far.
+    pub(crate) skipped: Cell<Span>,
     /// Whether each segment with data travels in two parts.
     pub(crate) splits_segments: bool,
     /// Selects the outcome of each power loss.
@@ -54,6 +60,7 @@ pub(crate) struct RunContext {
     pub(crate) core: RefCell<Option<Core>>,
     /// The records and the active faults of the name server.
     pub(crate) zone: RefCell<Zone>,
+    pub(crate) http_faults: RefCell<HttpFaults>,
     /// The decoders of all database connections, unless nothing in this world needs them.
     pub(crate) traffic: RefCell<Option<Traffic>>,
     /// For each machine with a shared volume, the changes of the others that it has not seen yet.
@@ -72,6 +79,8 @@ impl RunContext {
             nodes: config.names.servers + config.names.clients,
             date: Date::default(),
             age: Span::ZERO,
+            skipped: Cell::default(),
+            http_faults: RefCell::default(),
             splits_segments: false,
             keeps: Keeps::default(),
             mutation: None,
@@ -86,6 +95,31 @@ impl RunContext {
             traffic: RefCell::new(Some(Traffic::default())),
             unseen: RefCell::new(sharing.map(|(node, _)| (node, Vec::new())).collect()),
         }
+    }
+
+    /// What programs see when the engine's wall clock has this reading.
+    pub(crate) fn wall_clock(&self, reading: WallTime) -> WallTime {
+        self.date.shift(reading).plus(self.age).plus(self.skipped.get())
+    }
+
+    /// Applies the faults that the engine leaves to the cluster as a whole.
+    pub(crate) fn fault_begins(
+        &self,
+        now: Time,
+        fault: &Fault,
+        nodes: NodeSet,
+        id: Option<FaultId>,
+    ) {
+        self.zone.borrow_mut().fault_begins(now, fault, nodes, id);
+        self.http_faults.borrow_mut().fault_begins(fault, nodes, id);
+        let skip = time_skip::length(fault, self.wall_clock(EPOCH.plus(now.since(Time::ZERO))));
+        self.skipped.update(|skipped| skipped.plus(skip));
+    }
+
+    /// Ends the fault with this `id`, or else all.
+    pub(crate) fn faults_end(&self, id: Option<FaultId>) {
+        self.zone.borrow_mut().faults_end(id);
+        self.http_faults.borrow_mut().faults_end(id);
     }
 
     /// Whether this world would repeat. It would not after a new spin loop, which a timer finds,

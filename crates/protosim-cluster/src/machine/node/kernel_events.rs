@@ -139,6 +139,12 @@ impl Node {
 
     /// A line is a client's report of a violation, a message for an agent, or else a log line.
     fn on_line(&mut self, job: kernel::Job, stream: Stream, mut text: String) {
+        if self.supervisor().config.is_mock
+            && stream == Stream::Stdout
+            && self.on_mock_line(job, &text)
+        {
+            return;
+        }
         let Self { machine, agents, .. } = self;
         let config = &machine.supervisor.config;
         if config.is_client()

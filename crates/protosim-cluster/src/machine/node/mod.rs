@@ -8,25 +8,28 @@
 //! - `command`, `network`: handle the simulation's commands, and packets in both directions.
 //! - `bridge`: attaches a container to its Compose networks, and translates its addresses.
 //! - `kernel_events`: dispatches what the programs have done.
+//! - `mock`, `idle`: the faults of HTTP replies; skipped time and dropped connections.
 //! - `context`: the state that all machines of a run share.
 
 mod bridge;
 mod command;
 mod context;
+mod idle;
 mod kernel_events;
+mod mock;
 mod network;
 mod step;
 mod volumes;
 
 use std::any::Any;
 use std::cell::RefCell;
-use std::collections::VecDeque;
+use std::collections::{BTreeMap, VecDeque};
 use std::rc::Rc;
 use std::sync::Arc;
 
 use protosim_diagnostic::Diagnostic;
 use protosim_engine::engine::random::Keyed;
-use protosim_engine::engine::{LocalTime, NodeIndex, Seed};
+use protosim_engine::engine::{LocalTime, NodeIndex, Seed, Span};
 use protosim_kernel::{self as kernel, Packet};
 
 pub use self::command::{Execution, NodeCommand};
@@ -72,6 +75,14 @@ pub struct Node {
     /// The number of the latest change of a file that `Event::Unsynced` has reported.
     unsynced: u64,
     outages: Outages,
+    /// Both directions of each connection that was dropped for being idle.
+    dropped_streams: BTreeMap<(u32, u32), idle::Dropped>,
+    /// The skipped time that its monotonic clock has followed.
+    skipped: Span,
+    /// The kernel's count of thread turns at the last skip.
+    turns_at_skip: u64,
+    /// Only a mock has one.
+    pending_request: Option<mock::PendingRequest>,
     pub(crate) sanitizer_reports: sanitizer::Reports,
     /// Its DNS lookups that wait for an answer.
     queries: Queries,
@@ -82,7 +93,7 @@ pub struct Node {
     began: LocalTime,
     /// The node's clock at the last boot.
     booted_at: LocalTime,
-    /// The machine's monotonic clock at that moment.
+    /// The machine's monotonic clock at that moment, plus the time that was skipped since.
     uptime_at_boot: u64,
     /// Derives the identity of a packet from its cause.
     packet_identities: Keyed,
@@ -119,6 +130,10 @@ impl Node {
             unsynced: 0,
             sanitizer_reports: sanitizer::Reports::default(),
             outages: Outages::default(),
+            dropped_streams: BTreeMap::new(),
+            skipped: Span::ZERO,
+            turns_at_skip: 0,
+            pending_request: None,
             queries: Queries::default(),
             local_replies: VecDeque::new(),
             began: LocalTime::ZERO,
@@ -149,6 +164,7 @@ impl Node {
             screen: RefCell::default(),
             sanitizer_reports: self.sanitizer_reports.clone(),
             outages: self.outages.clone(),
+            dropped_streams: self.dropped_streams.clone(),
             queries: self.queries.clone(),
             local_replies: self.local_replies.clone(),
             ..*self

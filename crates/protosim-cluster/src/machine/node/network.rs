@@ -54,6 +54,9 @@ impl Node {
         let Message { sender, packet, identity, ends, .. } = message;
         self.machine.cause = identity;
         let Some(packet) = self.enter_bridge(sender, own, packet, ends) else { return };
+        if self.drops_incoming(&packet) {
+            return;
+        }
         if self.outages.is_on() {
             self.machine.outbox.extend(self.outages.refuse(&packet, self.machine.uptime));
         } else if !self.agents.iter_mut().any(|agent| agent.on_packet(&mut self.machine, &packet)) {

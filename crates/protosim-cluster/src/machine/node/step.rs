@@ -95,6 +95,8 @@ impl Process for Node {
         self.expire_sanitizer_reports(u64::MAX);
         self.local_replies.clear();
         self.exec_job = None;
+        self.pending_request = None;
+        self.skipped = self.run_context.skipped.get();
         self.outages = Outages::default();
         self.queries = Queries::default();
         for agent in &mut self.agents {
@@ -119,6 +121,7 @@ impl Process for Node {
 
         self.update_attachment(context.node());
         self.deliver_local_replies();
+        self.answer_mock(context.node());
         if let Some(mut proxy) = self.run_context.proxy.take() {
             self.take_through(&mut *proxy, context.node(), input);
             self.run_context.proxy.replace(Some(proxy));
@@ -150,6 +153,7 @@ impl Process for Node {
             kernel.deadline(),
             supervisor.deadline(),
             next_reply,
+            self.pending_request.map(|request| request.due),
             self.queries.deadline(),
             self.sanitizer_reports.deadline(),
         ];
@@ -169,8 +173,8 @@ impl Process for Node {
 impl Node {
     fn set_clocks(&mut self, now: LocalTime, context: &Context<'_, Self>) {
         let monotonic = self.uptime_at_boot + now.since(self.booted_at).as_ns();
-        let wall = self.run_context.date.shift(context.wall());
-        let realtime = wall.plus(self.run_context.age).as_ns().min(WALL_MAX);
+        let monotonic = self.follow_time_skips(monotonic);
+        let realtime = self.run_context.wall_clock(context.wall()).as_ns().min(WALL_MAX);
         self.machine.kernel.set_clocks(Clocks { monotonic, realtime });
         self.machine.now = now.since(self.began).as_ns();
         self.machine.uptime = monotonic;
@@ -212,7 +216,7 @@ impl Node {
             let events = self.machine.kernel.run();
             self.machine.supervisor.on_disk_errors(self.machine.kernel.disk_errors());
             for event in events {
-                let packet = self.on_event(event);
+                let packet = self.on_event(event).filter(|packet| !self.drops_outgoing(packet));
                 let unsynced = packet.as_ref().and_then(|packet| self.unsynced(packet));
                 self.flush(packet, context);
                 // A fault at this event must not keep the reply from leaving.

@@ -112,7 +112,8 @@ impl Supervisor {
             Purpose::Service(_) if self.completes_container(is_success) => {
                 self.events.push(Event::Ready);
             }
-            Purpose::Service(_) if task.may_exit => {
+            Purpose::Service(_) if task.may_exit || self.is_catching_up() => {
+                self.has_exited_after_skip |= self.is_catching_up();
                 self.stage = Stage::Stopped;
                 self.wait_until = Some(now + self.restart_delay(now).as_ns());
                 if !is_success {
@@ -141,7 +142,7 @@ impl Supervisor {
     /// done.
     fn completes_container(&mut self, is_success: bool) -> bool {
         // The key `restart` overrides the container's own policy.
-        if self.config.restarts {
+        if self.config.restarts || self.is_catching_up() {
             return false;
         }
         self.lifecycle.as_mut().is_some_and(|lifecycle| lifecycle.exit(is_success, self.was_ready))
@@ -208,7 +209,7 @@ impl Supervisor {
         self.report_panics();
         let Some(mut task) = self.tasks.get(&job).cloned() else { return false };
         // Servers that rely on a restart often abort on purpose.
-        let may_abort = task.may_exit && task.panic.is_none();
+        let may_abort = task.may_exit && task.panic.is_none() || self.is_catching_up();
         if may_abort && signal == SIGABRT || task.purpose == Purpose::Exec || self.has_failed {
             return false;
         }

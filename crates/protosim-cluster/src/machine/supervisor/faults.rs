@@ -51,7 +51,9 @@ impl Supervisor {
             }
             // The node keeps the packets away.
             Intervention::Outage { .. } => kernel.reset_connections(),
-            Intervention::EndOutage { .. } => {}
+            Intervention::EndOutage { .. }
+            | Intervention::SkipTime
+            | Intervention::DropIdle { .. } => {}
             Intervention::Stall { span, places: Some(group), .. } => {
                 kernel.hold_at_call_sites(group, span.as_ns());
             }
@@ -133,6 +135,7 @@ impl Supervisor {
         self.facts.clear();
         self.stage = Stage::Stopped;
         self.stops = 0;
+        self.catches_up_until = None;
         self.wait_until = None;
         self.on_manual_stop(kernel);
         if let Some(lifecycle) = &mut self.lifecycle {

@@ -33,10 +33,11 @@ impl Supervisor {
 
         // A line may arrive after its program was killed.
         let mut purpose = None;
+        let may_panic = self.is_catching_up();
         if let Some(task) = self.tasks.get_mut(&job) {
             purpose = Some(task.purpose);
             task.tail.push(now, &line);
-            if task.panic.as_mut().is_some_and(|panic| panic.push(&line)) {
+            if !may_panic && task.panic.as_mut().is_some_and(|panic| panic.push(&line)) {
                 self.report_panics();
                 return;
             }
@@ -72,8 +73,8 @@ impl Supervisor {
     }
 
     fn check_forbidden(&self, line: &str) -> Option<Event> {
-        // A program is right to complain about a corrupt file.
-        if self.has_corrupt_file {
+        // A program is right to complain about a corrupt file, or about a missed heartbeat.
+        if self.has_corrupt_file || self.is_catching_up() {
             return None;
         }
         let config = &self.config;

@@ -155,6 +155,10 @@ pub struct Supervisor {
     pub(crate) was_ready: bool,
     /// Whether a file has become corrupt. The programs may then complain, and refuse to work.
     pub(crate) has_corrupt_file: bool,
+    /// Set during the catch-up period after a time skip.
+    pub(crate) catches_up_until: Option<u64>,
+    /// Whether a service has exited during such a period.
+    pub(crate) has_exited_after_skip: bool,
     /// The named values that its programs have published for invariants.
     pub(crate) facts: Facts,
     /// `None` unless it is a server with an image.
@@ -204,6 +208,8 @@ impl Supervisor {
             goal: Goal::Idle,
             was_ready: false,
             has_corrupt_file: false,
+            catches_up_until: None,
+            has_exited_after_skip: false,
             facts: Facts::new(),
             held_at: BTreeSet::new(),
             encountered: Vec::new(),
@@ -234,6 +240,12 @@ impl Supervisor {
     /// Whether the services run, and meet all readiness conditions.
     pub fn is_ready(&self) -> bool {
         self.stage == Stage::Ready
+    }
+
+    /// Whether time was skipped a moment ago. The programs have missed their heartbeats through no
+    /// fault of their own, so they may complain or exit.
+    pub(crate) const fn is_catching_up(&self) -> bool {
+        self.catches_up_until.is_some()
     }
 
     /// Whether a program has ended after a file became corrupt. The machine waits for its repair.

@@ -183,6 +183,7 @@ impl Supervisor {
         // Only an agent writes to a program. Any other reader of standard input would block
         // forever.
         let keeps_input = self.config.is_client()
+            || self.config.is_mock
             || self.config.ready.handshake.is_some()
             || self.lifecycle.as_ref().is_some_and(|lifecycle| lifecycle.config.keeps_input);
         if !keeps_input || purpose != Purpose::Service(0) {

@@ -314,9 +314,14 @@ fn awaited(fault: &Fault, kind: FaultKind) -> Option<Awaited> {
         | FaultKind::Clock => Some(Awaited::Work),
         FaultKind::Packets => Some(Awaited::SlowPacket),
         FaultKind::Dns => matches!(fault, Fault::MoveName { .. }).then_some(Awaited::Work),
+        FaultKind::Idle => matches!(fault, Fault::SkipTime { .. }).then_some(Awaited::Work),
         FaultKind::Disk => matches!(fault, Fault::SlowDisk { .. } | Fault::HangDisk { .. })
             .then_some(Awaited::Sync),
-        FaultKind::Stall | FaultKind::BitRot | FaultKind::Partition | FaultKind::Delay => None,
+        FaultKind::Stall
+        | FaultKind::BitRot
+        | FaultKind::Partition
+        | FaultKind::Delay
+        | FaultKind::Http => None,
     }
 }
 

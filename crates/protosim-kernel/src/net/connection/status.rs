@@ -1,8 +1,9 @@
-//! A summary of a TCP connection, for the report of a hang.
+//! A summary of a TCP connection, for the report of a hang and for faults.
 
 use std::net::SocketAddr;
 
 use super::{Connection, State};
+use crate::clock::Nanos;
 
 /// One end of a TCP connection.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -32,6 +33,13 @@ impl ConnectionStatus {
 }
 
 impl Connection {
+    /// Its own tag and its peer's, if it was accepted and nothing has arrived for `timeout`.
+    pub(in crate::net) fn tags_if_idle(&self, now: Nanos, timeout: Nanos) -> Option<(u32, u32)> {
+        let is_idle =
+            self.state == State::Established && now.saturating_sub(self.heard_at) >= timeout;
+        (is_idle && !self.is_outgoing).then_some((self.own_tag, self.peer_tag))
+    }
+
     pub(in crate::net) fn status(&self) -> ConnectionStatus {
         let written_at = self.sender.written_at;
         let received_at = self.receiver.data_at;

@@ -1,0 +1,184 @@
+//! The seeds in which hours or days pass between requests. They have no other fault.
+//!
+//! A skip must not strike work in progress, whose leases and timeouts would all expire. So a run has
+//! a few requests, and then really waits for as long as their work may take. The skip follows, then
+//! the catch-up period, and then more requests.
+
+use protosim_cluster::config::{Config, Date, FaultKind};
+use protosim_cluster::scenario::Scenario;
+use protosim_cluster::time_skip::CATCH_UP;
+use protosim_engine::engine::{NodeIndex, Span, Stream};
+use protosim_engine::faults::{Fault, Gate, Settled, Step};
+use protosim_engine::scenario::{Action, Request};
+
+use crate::plan::small;
+
+const HOUR: Span = Span::from_secs(3_600);
+
+/// The idle timeout of AWS's NAT gateways and network load balancers. This time is really
+/// simulated, so that keepalives and heartbeats protect their connections.
+const IDLE_TIMEOUT: Span = Span::from_secs(350);
+
+/// The first requests only have to open connections and fill caches.
+const EARLY_REQUESTS_MAX: u32 = 6;
+
+/// The pause before each of the later requests.
+const REQUEST_GAP: Span = Span::from_secs(1);
+
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+enum Period {
+    /// Only this one also drops idle connections, because the wait for that is expensive.
+    Hours,
+    Days,
+    UntilMidnight,
+    UntilEndOfMonth,
+    UntilDstChange,
+}
+
+const PERIODS: [Period; 5] = [
+    Period::UntilEndOfMonth,
+    Period::Hours,
+    Period::UntilMidnight,
+    Period::UntilDstChange,
+    Period::Days,
+];
+
+/// Daylight saving time changes on the first Sunday from this day on, at this hour in UTC.
+struct DstRule {
+    month: u8,
+    earliest_day: u8,
+    hour: u64,
+    why: &'static str,
+}
+
+const DST_RULES: [DstRule; 4] = [
+    DstRule { month: 11, earliest_day: 1, hour: 6, why: "daylight saving time ends in New York" },
+    DstRule { month: 10, earliest_day: 25, hour: 1, why: "daylight saving time ends in Europe" },
+    DstRule { month: 3, earliest_day: 8, hour: 7, why: "daylight saving time begins in New York" },
+    DstRule { month: 3, earliest_day: 25, hour: 1, why: "daylight saving time begins in Europe" },
+];
+
+/// Replaces the faults of a scenario, if the test allows that. `index` counts the seeds of this
+/// kind.
+pub(crate) fn replace_faults(config: &Config, scenario: &mut Scenario, index: u64) {
+    let Some(requests) = &config.load.idle_requests else { return };
+    if config.check_allowed(FaultKind::Idle).is_err() || scenario.names().clients == 0 {
+        return;
+    }
+    let period = PERIODS[small(index % PERIODS.len() as u64) as usize];
+    let client = config.names.name(NodeIndex::new(config.names.servers));
+    let request = |gap, operation: &String| {
+        let request = Request { from: client.clone(), operation: operation.clone() };
+        Step::after(gap, Action::Request(request))
+    };
+    let wait = |span| Step::after(span, Action::Fault(Fault::Wait {}));
+    let answered = || Step { gate: Gate::Settled(Settled::Answered), ..wait(Span::ZERO) };
+    let fault = |fault, why: &str| Step {
+        why: why.to_owned(),
+        ..Step::after(Span::ZERO, Action::Fault(fault))
+    };
+
+    let mut rest = config.recovery_timeout();
+    let mut drops = Vec::new();
+    if period == Period::Hours {
+        rest = rest.max(IDLE_TIMEOUT.plus(config.load.duration));
+        drops = connection_drops(config);
+    }
+    let mut steps = vec![answered(), wait(rest)];
+    steps.extend(drops.into_iter().map(|drop| fault(drop, "a load balancer's timeout expires")));
+    steps.extend(requests.before.iter().map(|operation| request(Span::ZERO, operation)));
+    steps.push(answered());
+
+    // Half of the later requests precede a boundary of the calendar, and half follow it.
+    let later = REQUEST_GAP.times(requests.after.len() as u64);
+    let lead = CATCH_UP.plus(later.percent(50));
+    let boot = config.date.unwrap_or_default();
+    let round = index / PERIODS.len() as u64;
+    let (skip, why) = period.skip(boot, lead, round, &mut scenario.seed.stream("idle"));
+    steps.extend([fault(skip, why), wait(CATCH_UP)]);
+    steps.extend(requests.after.iter().map(|operation| request(REQUEST_GAP, operation)));
+
+    if let Some(workload) = &mut scenario.workload {
+        workload.requests = workload.requests.min(EARLY_REQUESTS_MAX);
+    }
+    scenario.steps = steps;
+    // This is only a limit: the fault phase ends after the last request.
+    scenario.duration = rest.plus(HOUR);
+    scenario.network = scenario.network.without_faults();
+    scenario.cluster.boot = false;
+}
+
+/// A connection inside the cluster is reset at its next use. One to an outside API crosses the
+/// internet, where a client cannot count on that.
+fn connection_drops(config: &Config) -> Vec<Fault> {
+    let servers = NodeIndex::first(config.names.servers).zip(config.servers());
+    let drops = servers.map(|(node, server)| Fault::DropIdle {
+        node: config.names.name(node),
+        timeout: IDLE_TIMEOUT,
+        blackhole: server.is_mock,
+    });
+    drops.collect()
+}
+
+impl Period {
+    /// The fault and its reason. A skip to a boundary of the calendar stops `lead` before it.
+    fn skip(
+        self,
+        boot: Date,
+        lead: Span,
+        round: u64,
+        stream: &mut Stream,
+    ) -> (Fault, &'static str) {
+        let by = |hours| Fault::SkipTime { by: Some(HOUR.times(hours)), to: None };
+        let until = |hour: u64, is_wanted: &dyn Fn(Date) -> bool| {
+            let mut eve = boot;
+            while !is_wanted(eve.next_day()) {
+                eve = eve.next_day();
+            }
+            let offset = Span::from_ns(HOUR.times(24 + hour).as_ns() - lead.as_ns());
+            Fault::SkipTime { by: None, to: Some(eve.timestamp(offset)) }
+        };
+        match self {
+            Self::Hours => (by(stream.within(2, 13)), "hours pass"),
+            Self::Days => (by(stream.within(2 * 24, 9 * 24)), "days pass"),
+            Self::UntilMidnight => (until(0, &|_| true), "the day ends"),
+            Self::UntilEndOfMonth => (until(0, &|date| date.day() == 1), "the month ends"),
+            Self::UntilDstChange => {
+                let rule = &DST_RULES[small(round % DST_RULES.len() as u64) as usize];
+                (until(rule.hour, &|date| rule.applies_on(date)), rule.why)
+            }
+        }
+    }
+}
+
+impl DstRule {
+    fn applies_on(&self, date: Date) -> bool {
+        let week = self.earliest_day..self.earliest_day + 7;
+        date.is_sunday() && date.month() == self.month && week.contains(&date.day())
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use protosim_engine::engine::Seed;
+
+    use super::*;
+
+    /// The changes of daylight saving time are those that `zdump -v` prints.
+    #[test]
+    fn skips_stop_just_before_the_boundaries_of_the_calendar() {
+        let boot = Date::try_from("2028-02-10".to_owned()).unwrap();
+        for (period, round, expected) in [
+            (Period::UntilMidnight, 0, "2028-02-10T23:59:59Z"),
+            (Period::UntilEndOfMonth, 0, "2028-02-29T23:59:59Z"),
+            (Period::UntilDstChange, 0, "2028-11-05T05:59:59Z"),
+            (Period::UntilDstChange, 1, "2028-10-29T00:59:59Z"),
+            (Period::UntilDstChange, 2, "2028-03-12T06:59:59Z"),
+            (Period::UntilDstChange, 3, "2028-03-26T00:59:59Z"),
+        ] {
+            let stream = &mut Seed::new(0).stream("idle");
+            let (skip, _) = period.skip(boot, Span::from_secs(1), round, stream);
+            assert_eq!(skip, Fault::SkipTime { by: None, to: Some(expected.to_owned()) });
+        }
+    }
+}
