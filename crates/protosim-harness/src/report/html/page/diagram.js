@@ -58,7 +58,7 @@ class Diagram {
     for (const kind of run.messages.kind) counts[kind] += 1;
     return make(
       "div", { class: "toolbar" },
-      button("Story", "The events that led to the failure (S)", () => this.showStory()),
+      button("Key events", "The events that led to the failure (S)", () => this.showStory()),
       button("All", "The whole run (A)", () => this.show(0, this.scale.end)),
       button("−", "Zoom out (−)", () => this.zoom(1.6)),
       button("+", "Zoom in (+)", () => this.zoom(1 / 1.6)),

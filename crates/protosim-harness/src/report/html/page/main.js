@@ -36,10 +36,10 @@ function runPage(run) {
   return [
     header(run),
     summary(run, diagram),
-    run.programs && propertySection(run),
-    plot?.element,
     hasRun && diagram.element,
     hasRun && stateTable(run, diagram),
+    plot?.element,
+    run.programs && propertySection(run),
     logSection(run, diagram),
     operationsSection(run, diagram),
     commands(run),

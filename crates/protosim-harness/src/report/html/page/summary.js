@@ -50,11 +50,16 @@ function contradiction(run) {
     const text = run.texts[run.operations.text[row]];
     return make(
       "div", { class: "contradiction" },
-      make("h1", {}, `No order of all operations explains the answer to ${run.clientOf(row)}: `, make("span", { class: "culprit" }, text, " ", answerOf(run, row))),
-      intervals(run, run.conflict), make("p", { class: "note" }, run.clients.reason),
+      make("h1", {}, `${run.clientOf(row)} got an impossible result: `, make("span", { class: "culprit" }, text, " ", answerOf(run, row))),
+      intervals(run, run.conflict), make("p", { class: "note" }, withCode(run.clients.reason)),
     );
   }
-  const rest = lines.slice(lines.indexOf(title) + 1).filter((line) => line.trim() !== "");
+  const body = lines.slice(lines.indexOf(title) + 1);
+  const rest = body.filter((line) => line.trim() !== "");
+  if (run.programs && rest.length > 2) {
+    const evidence = make("div", { class: "sides columnar" }, body.join("\n").replace(/^\n+/, ""));
+    return make("div", { class: "contradiction" }, make("h1", {}, withNodes(title.trim())), evidence);
+  }
   const withNames = (part) => (typeof part === "string" ? withNodes(part) : part);
   const sides = make("div", { class: "sides" }, markDifferences(rest).map((parts) => make("div", {}, parts.map(withNames))));
   return make("div", { class: "contradiction" }, make("h1", {}, withNodes(title.trim())), sides);

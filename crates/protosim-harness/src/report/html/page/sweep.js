@@ -1,9 +1,11 @@
 /** The page of a sweep. */
 function sweepPage(data) {
   const verdict = data.verdict;
-  const rate = Math.round((data.seeds * 1e9) / Math.max(data.wall_ns, 1));
+  const faults = data.faults.filter(([, times]) => times > 0);
+  const perSecond = (data.seeds * 1e9) / Math.max(data.wall_ns, 1);
+  const rate = perSecond < 10 ? `${count(perSecond * 60)} seeds/min` : `${count(perSecond)} seeds/s`;
   // Joined sweeps had threads of their own.
-  const speed = data.jobs === 0 ? "of all sweeps" : `on ${counted(data.jobs, "thread")} · ${count(rate)} seeds/s`;
+  const speed = data.jobs === 0 ? "of all sweeps" : `on ${counted(data.jobs, "thread")} · ${rate}`;
   const facts = `${data.subject} sweep · ${counted(data.seeds, "seed")} in ${span(data.wall_ns)} ${speed}`;
   return [
     make(
@@ -17,8 +19,8 @@ function sweepPage(data) {
     data.unknown.length > 0 && make("section", {}, make("h2", {}, "Seeds without a verdict"), data.unknown.map(([seed, budget, command]) => make("p", {}, `seed ${seed}: ${budget} `, copyButton(command)))),
     make(
       "div", { class: "columns" },
-      make("section", {}, make("h2", {}, coverageTitle(data.coverage)), bars(data.coverage), rarest(data.rarest)),
-      make("section", {}, make("h2", {}, "Injected faults"), bars(data.faults.filter(([, times]) => times > 0))),
+      data.coverage.length > 0 && make("section", {}, make("h2", {}, coverageTitle(data.coverage)), bars(data.coverage), rarest(data.rarest)),
+      faults.length > 0 && make("section", {}, make("h2", {}, "Injected faults"), bars(faults)),
       make("section", {}, make("h2", {}, "Time per seed"), durations(data.durations), make("h2", {}, "Slowest seeds"), slowest(data)),
     ),
   ].filter(Boolean);
@@ -56,7 +58,7 @@ function failureGroup(group, data) {
     "article", {},
     make("h3", {}, group.property, make("span", {}, ` ${counted(group.count, "seed")} · ${group.signature}`)),
     make("div", { class: "bar" }, make("i", { style: `width:${share}%` })),
-    make("p", {}, withNodes(shorten(lines[0] ?? "", 300))),
+    make("p", {}, withCode(shorten(lines[0] ?? "", 300))),
     make("ul", {}, seeds),
   );
 }
