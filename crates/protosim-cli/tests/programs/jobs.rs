@@ -15,7 +15,7 @@ pub(crate) fn queue(name: &str, work: &str, keys: &str) -> Project {
     let file = format!(
         "faults.mix = 'application'\nmachines.unused.run = 'sleep 100000'\n\
          [workload.jobs]\nsubmit = 'echo {{id}} >>queue'\ndone = 'sh {{dir}}/done'\n\
-         within = '1m'\nsetup = 'touch queue done failed'\n{keys}"
+         clients = 1\nwithin = '1m'\nsetup = 'touch queue done failed'\n{keys}"
     );
     let project = Project::new(name, &file);
     // No worker runs. `done` does the work after it has printed, so a job shows in the next list.

@@ -25,15 +25,14 @@ use protosim_engine::scenario::Action;
 use protosim_kernel::{Job, Packet, Stream};
 
 use super::coordinator::WorkerTest;
+use super::effects::SAME_EFFECTS;
 use super::id::JobId;
-use super::ledger::{self, DONE, FAILED, Ledger, OVERDUE, STATE, SUBMIT};
+use super::ledger::{self, DONE, EFFECTS, FAILED, Ledger, OVERDUE, STATE, SUBMIT};
+use super::pacing::submission_time;
 use super::promise::{Delivery, JOB_ID, Jobs, NAME};
 use super::recorder::{JobRecorder, ProbeDone};
 use super::verdict::{NO_DUPLICATE, NO_LOSS};
 use crate::shared::final_requests::Conclude;
-
-/// The share of jobs that follow the previous one at once.
-const BURST_PPM: u32 = 350_000;
 
 /// The share of runs that wait for all of `within` although all jobs are done. A job may come back
 /// when a lease ends.
@@ -71,6 +70,10 @@ impl Workload for Jobs {
         Some(Box::new(Lookout))
     }
 
+    fn needs_twins(&self) -> bool {
+        self.has_command(EFFECTS)
+    }
+
     fn summary(&self, _: &Outcome) -> Vec<(&'static str, String)> {
         let how = match self.delivery {
             Delivery::ExactlyOnce => "exactly once",
@@ -81,7 +84,11 @@ impl Workload for Jobs {
             0 | 1 => "a new one is done".to_owned(),
             count => format!("each of {count} workers takes a new one"),
         };
-        vec![("jobs", format!("each accepted job is done {how}, and {who}"))]
+        let mut rows = vec![("jobs", format!("each accepted job is done {how}, and {who}"))];
+        if self.has_command(EFFECTS) {
+            rows.push(("effects", "each finished job has the same as without faults".to_owned()));
+        }
+        rows
     }
 
     /// Probes never count as lost or duplicated, so that takes a job of the scenario.
@@ -89,7 +96,7 @@ impl Workload for Jobs {
         let draws_jobs = scenario.workload.is_some_and(|workload| workload.requests > 0);
         let lists_jobs =
             scenario.steps.iter().any(|step| matches!(step.action, Action::Request(_)));
-        matches!(property, NO_LOSS | NO_DUPLICATE) && !draws_jobs && !lists_jobs
+        matches!(property, NO_LOSS | NO_DUPLICATE | SAME_EFFECTS) && !draws_jobs && !lists_jobs
     }
 
     fn parse(&self, text: &str) -> Result<Operation, String> {
@@ -128,6 +135,10 @@ fn report_arrival(machine: &mut Machine, data: &[u8]) {
     }
 }
 
+/// Tells the first client of a twin to submit these jobs, and to list their effects.
+#[derive(Debug)]
+pub(super) struct Resubmit(pub(super) Vec<JobId>);
+
 /// Times are nanoseconds since the start of the run.
 #[derive(Clone, Debug)]
 struct Client {
@@ -157,8 +168,10 @@ struct Ending {
     stage: Stage,
     /// How long a stage may take.
     within: Span,
-    /// The property of the failure that is being shrunk, if any.
+    /// The only property that matters, in a twin or while a failure is being shrunk.
     sole_property: Option<&'static str>,
+    /// Whether it waits for all of `within`, even if all jobs are done.
+    lingers: bool,
     /// The next commands. Each is repeated until it succeeds.
     queue: VecDeque<Operation>,
     /// When the stage has begun.
@@ -173,6 +186,8 @@ struct Ending {
 enum Stage {
     /// The jobs of the run must be done.
     Draining,
+    /// The effects of those jobs are being listed.
+    ListingEffects,
     /// A probe of this round must be done. It was the last of these attempts.
     Probing { round: u32, attempt: u32 },
     /// The user's query explains the problems, if there are any.
@@ -209,25 +224,21 @@ impl Agent for Client {
     }
 
     fn on_message(&mut self, machine: &mut Machine, message: &dyn Any) {
-        let Some(Conclude { entries }) = message.downcast_ref() else { return };
-        let now = machine.now;
-        let ClientSettings { sole_property, wait_max, .. } = self.settings;
-        let within = match wait_max {
-            // A job comes back when its lease ends, which a short wait would miss.
-            Some(most) if sole_property != Some(NO_DUPLICATE) => self.jobs.within.min(most),
-            Some(_) | None => self.jobs.within,
-        };
-        self.ending = Some(Ending {
-            ledger: Ledger::of(entries),
-            stage: Stage::Draining,
-            within,
-            sole_property,
-            queue: VecDeque::new(),
-            began: now,
-            failing: None,
-            is_overdue: false,
-        });
-        self.deadline = Some(now);
+        if let Some(Conclude { entries }) = message.downcast_ref() {
+            self.ending =
+                Some(Ending { ledger: Ledger::of(entries), ..self.ending_at(machine.now) });
+        } else if let Some(Resubmit(jobs)) = message.downcast_ref() {
+            self.ending = Some(Ending {
+                queue: jobs.iter().map(|job| ledger::about(SUBMIT, *job)).collect(),
+                within: self.jobs.within,
+                sole_property: Some(SAME_EFFECTS),
+                lingers: false,
+                ..self.ending_at(machine.now)
+            });
+        } else {
+            return;
+        }
+        self.deadline = Some(machine.now);
     }
 
     fn problem(&self) -> Option<String> {
@@ -252,6 +263,7 @@ impl Agent for Client {
             _ if !exited.is_success() => Err(error.clone()),
             SUBMIT => Ok(Output::done()),
             STATE => Ok(Output::new("its state", [("output", output.join("\n").into())])),
+            EFFECTS => Ok(Output::new("the effects", [("output", output.join("\n").into())])),
             _ => Ok(ledger::listing(output)),
         };
         self.end(machine, outcome);
@@ -264,13 +276,38 @@ impl Agent for Client {
 }
 
 impl Client {
-    /// Sets the time of the next submission. Removing another job does not change its pause.
+    /// An ending that begins `now`, and knows of no job yet.
+    fn ending_at(&self, now: u64) -> Ending {
+        let ClientSettings { seed, sole_property, wait_max, .. } = self.settings;
+        let within = match wait_max {
+            // A job comes back when its lease ends, which a short wait would miss.
+            Some(most) if !matches!(sole_property, Some(NO_DUPLICATE | SAME_EFFECTS)) => {
+                self.jobs.within.min(most)
+            }
+            Some(_) | None => self.jobs.within,
+        };
+        Ending {
+            ledger: Ledger::default(),
+            stage: Stage::Draining,
+            within,
+            sole_property,
+            lingers: self.jobs.delivery != Delivery::AtLeastOnce
+                && seed.stream("linger").chance_ppm(LINGER_PPM),
+            queue: VecDeque::new(),
+            began: now,
+            failing: None,
+            is_overdue: false,
+        }
+    }
+
+    /// Sets the time of the next submission. The job of a scenario's step is due at once.
     fn plan_submission(&mut self, now: u64) {
-        let key = u64::from(self.index) << 32 | u64::from(self.work.next);
-        let stream = &mut self.settings.seed.derive("job", key).stream("pause");
-        let is_prompt = self.work.listed().is_some() || stream.chance_ppm(BURST_PPM);
-        let pause = if is_prompt { 0 } else { stream.within(0, 2 * self.settings.round.as_ns()) };
-        self.deadline = (!self.work.is_done()).then_some(now + pause);
+        let ClientSettings { seed, round, .. } = self.settings;
+        let due = match self.work.listed() {
+            Some(_) => now,
+            None => now.max(submission_time(seed, round, self.index, self.work.next)),
+        };
+        self.deadline = (!self.work.is_done()).then_some(due);
     }
 
     /// Begins the next command. Returns whether it has started.
@@ -311,11 +348,7 @@ impl Client {
             Err(error) if operation.function() != STATE => {
                 ending.retry(&self.jobs, machine, &error)
             }
-            Ok(_) | Err(_) => {
-                let lingers = self.jobs.delivery != Delivery::AtLeastOnce
-                    && self.settings.seed.stream("linger").chance_ppm(LINGER_PPM);
-                ending.advance(&self.jobs, machine, lingers)
-            }
+            Ok(_) | Err(_) => ending.advance(&self.jobs, machine),
         };
         self.deadline = pause.map(|pause| machine.now + pause.as_ns());
     }
@@ -361,7 +394,7 @@ impl Ending {
     }
 
     /// A command has succeeded. Returns the pause before the next one, if there is one.
-    fn advance(&mut self, jobs: &Jobs, machine: &mut Machine, lingers: bool) -> Option<Span> {
+    fn advance(&mut self, jobs: &Jobs, machine: &mut Machine) -> Option<Span> {
         let now = machine.now;
         let has_submitted =
             self.queue.pop_front().is_some_and(|operation| operation.function() == SUBMIT);
@@ -371,14 +404,15 @@ impl Ending {
         }
 
         match self.stage {
-            Stage::Draining if self.is_overdue || self.ledger.is_drained() && !lingers => {
-                if !self.needs_probes() {
-                    return None;
+            Stage::Draining if self.is_overdue || self.ledger.is_drained() && !self.lingers => {
+                if !jobs.has_command(EFFECTS) {
+                    return self.begin_probes(now);
                 }
-                self.began = now;
-                self.probe(0, 0);
+                self.stage = Stage::ListingEffects;
+                self.queue.push_back(Operation::of(EFFECTS));
                 Some(Span::ZERO)
             }
+            Stage::ListingEffects => self.begin_probes(now),
             Stage::Probing { round, attempt } if !has_submitted => {
                 self.check_probe(jobs, machine, round, attempt)
             }
@@ -387,12 +421,23 @@ impl Ending {
         }
     }
 
+    /// Returns the pause before the first probe, if one is needed.
+    fn begin_probes(&mut self, now: u64) -> Option<Span> {
+        if !self.needs_probes() {
+            return None;
+        }
+        self.began = now;
+        self.probe(0, 0);
+        Some(Span::ZERO)
+    }
+
     /// Whether the rest of the run could still show a failure that matters. Only the jobs that are
     /// missing or duplicated before the first probe can be reported as such.
     fn needs_probes(&self) -> bool {
         match self.sole_property {
             Some(NO_LOSS) => !self.ledger.is_drained(),
             Some(NO_DUPLICATE) => self.ledger.has_duplicates(),
+            Some(SAME_EFFECTS) => false,
             Some(_) | None => true,
         }
     }

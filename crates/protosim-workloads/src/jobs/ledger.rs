@@ -18,6 +18,7 @@ pub(super) const SUBMIT: &str = "submit";
 pub(super) const DONE: &str = "done";
 pub(super) const FAILED: &str = "failed";
 pub(super) const STATE: &str = "state";
+pub(super) const EFFECTS: &str = "effects";
 
 /// The field of a listing after which no job may take any longer.
 pub(super) const OVERDUE: &str = "overdue";
@@ -155,6 +156,11 @@ impl Ledger {
         let is_extra = |job, count| self.submitted.get(job).is_some_and(|most| count > most);
         let extra = lists.done.iter().filter(|(job, count)| is_extra(*job, *count));
         extra.map(|(job, _)| *job).collect()
+    }
+
+    /// The jobs that were submitted once, and are done.
+    pub(super) fn finished(&self) -> impl Iterator<Item = JobId> {
+        self.latest.done.keys().copied().filter(|job| self.submitted.get(job) == Some(&1))
     }
 
     pub(super) fn has_duplicates(&self) -> bool {

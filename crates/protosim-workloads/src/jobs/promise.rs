@@ -31,7 +31,7 @@ pub(super) enum Delivery {
     AtMostOnce,
 }
 
-/// The workload. Its clients have the commands `submit` and `done`, and perhaps `failed` and `state`.
+/// The workload. Its clients have the commands `submit` and `done`, and perhaps others.
 #[derive(Debug)]
 pub(super) struct Jobs {
     pub(super) config: Arc<Config>,
@@ -40,4 +40,11 @@ pub(super) struct Jobs {
     pub(super) workers: NodeSet,
     /// How long jobs may take without faults.
     pub(super) within: Span,
+}
+
+impl Jobs {
+    /// Whether the test has the optional command with this key.
+    pub(super) fn has_command(&self, key: &str) -> bool {
+        self.config.machines.iter().any(|machine| machine.commands.contains_key(key))
+    }
 }

@@ -20,7 +20,7 @@ use schemars::JsonSchema;
 use serde::Deserialize;
 
 use super::id::JobId;
-use super::ledger::{DONE, FAILED, STATE, SUBMIT};
+use super::ledger::{DONE, EFFECTS, FAILED, STATE, SUBMIT};
 use super::promise::{Delivery, JOB_ID, Jobs, NAME};
 use crate::shared::DEFAULT_WITHIN;
 
@@ -31,6 +31,7 @@ pub(crate) const REGISTRATION: Registration = Registration::new::<JobsTable>(NAM
     )]);
 
 const DEFAULT_WORKERS: &str = "worker";
+const DEFAULT_CLIENTS: u8 = 3;
 const DEFAULT_JOBS: u32 = 12;
 
 /// The numbers of the jobs that follow an idle period.
@@ -48,6 +49,9 @@ struct JobsTable {
     failed: Option<Text>,
     /// A command that prints the state of the job `{id}`, for the report of a failure.
     state: Option<Text>,
+    /// A command that prints a line for each effect of each job, with the job's ID. A job that is
+    /// done must have the same lines as without faults, in any order. `expect` applies to each line.
+    effects: Option<Text>,
     /// How often an accepted job must be done. Defaults to `exactly-once`.
     #[serde(default)]
     expect: Delivery,
@@ -80,10 +84,11 @@ impl WorkloadTable for JobsTable {
             workers: workers.into_iter().map(NodeIndex::new).collect(),
             within: duration(self.within.as_ref(), DEFAULT_WITHIN)?,
         };
-        let count =
-            builder.add_clients(clients, &ClientDefaults::default(), &|_, scope, client| {
-                self.equip(scope, client)
-            })?;
+        // A twin begins where its run does, and needs a cluster that is ready.
+        builder.needs_full_boot |= self.effects.is_some();
+        let defaults = ClientDefaults { count: DEFAULT_CLIENTS, ..ClientDefaults::default() };
+        let count = builder
+            .add_clients(clients, &defaults, &|_, scope, client| self.equip(scope, client))?;
 
         let load = &mut builder.load;
         // The commands name their servers themselves.
@@ -113,11 +118,12 @@ impl JobsTable {
             (SUBMIT, Some(&self.submit)),
             (DONE, Some(&self.done)),
             (FAILED, self.failed.as_ref()),
+            (EFFECTS, self.effects.as_ref()),
             (STATE, self.state.as_ref()),
         ];
         for (key, text) in keys {
             let Some(text) = text else { continue };
-            let program = if matches!(key, DONE | FAILED) {
+            let program = if matches!(key, DONE | FAILED | EFFECTS) {
                 scope.program(text)?
             } else if text.get_ref().contains(JOB_ID) {
                 // The placeholder stays, and the client fills it in for each job.

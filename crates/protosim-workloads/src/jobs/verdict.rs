@@ -13,8 +13,9 @@ use protosim_engine::engine::{NodeSet, Time};
 use protosim_engine::format;
 use protosim_engine::run::{Finding, FindingKind};
 
+use super::effects::SAME_EFFECTS;
 use super::id::JobId;
-use super::ledger::{FAILED, Ledger, Problem, STATE, SUBMIT, about};
+use super::ledger::{EFFECTS, FAILED, Ledger, Problem, STATE, SUBMIT, about};
 use super::promise::{Delivery, Jobs};
 use super::signature::Evidence;
 use super::trail::Trail;
@@ -34,12 +35,11 @@ const COMPLETION: &str = "jobs-complete";
 impl Jobs {
     /// The properties that the promised delivery implies.
     pub(super) fn properties(&self) -> Vec<Property> {
-        let lists_failed =
-            self.config.machines.iter().any(|machine| machine.commands.contains_key(FAILED));
         let all = [
             (self.delivery != Delivery::AtMostOnce, NO_LOSS, "No accepted job is lost"),
             (self.delivery != Delivery::AtLeastOnce, NO_DUPLICATE, "No job is done twice"),
-            (lists_failed, ACCURATE_STATUS, "No finished job is listed as failed"),
+            (self.has_command(FAILED), ACCURATE_STATUS, "No finished job is listed as failed"),
+            (self.has_command(EFFECTS), SAME_EFFECTS, "Faults do not change the effects of a job"),
             (true, COMPLETION, "Workers take new jobs after the faults stop"),
         ];
         let checked = all.into_iter().filter(|(applies, ..)| *applies);
