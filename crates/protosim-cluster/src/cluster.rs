@@ -28,6 +28,7 @@ use crate::machine::{Agent, ClientSettings};
 use crate::nemesis::Nemesis;
 use crate::oracle::{Oracle, Servers};
 use crate::pool::{Pool, lock};
+use crate::round_trips::RoundTrips;
 use crate::scenario::{Drawn, Scenario, Settings};
 use crate::tap::Tap;
 use crate::workload::Workload;
@@ -59,6 +60,8 @@ pub struct Cluster {
     pub(crate) costs: Mutex<Costs>,
     /// The code locations at which faults can aim. They are searched for on first use.
     pub(crate) survey: OnceLock<Survey>,
+    /// The requests at which faults can aim. They too are searched for on first use.
+    pub(crate) round_trips: OnceLock<RoundTrips>,
     /// The plan of the experiments. It is made on first use.
     pub(crate) plan: OnceLock<Vec<Planned>>,
 }
@@ -119,6 +122,7 @@ impl Cluster {
             learned: Mutex::default(),
             costs: Mutex::default(),
             survey: OnceLock::new(),
+            round_trips: OnceLock::new(),
             experiments: None,
             plan: OnceLock::new(),
         }
@@ -153,22 +157,24 @@ impl Cluster {
         scenario
     }
 
-    /// Draws the scenario of a seed. `survey` is slow, so it is called only if the seed needs it.
+    /// Draws the scenario of a seed. The surveys are slow, so only a seed that needs one calls it.
     pub(crate) fn draw_with<'a>(
         &self,
         seed: Seed,
         overrides: &Overrides,
         survey: impl Fn() -> &'a Survey,
+        round_trips: impl Fn() -> &'a RoundTrips,
     ) -> Scenario {
         let is_given = overrides.profile != Profile::default();
         let profile = if is_given { overrides.profile } else { self.config.faults.profile };
-        let mut scenario =
-            self.nemesis.draw(&self.config, seed, &Overrides { profile, ..*overrides });
+        let overrides = &Overrides { profile, ..*overrides };
+        let mut scenario = self.nemesis.draw(&self.config, seed, overrides);
         scenario.cluster.attach(&self.workloads);
         if profile != Profile::Calm {
             if scenario.cluster.fixed.drawn == Drawn::Nothing {
                 scenario.cluster.set_drawn(Drawn::Faults);
             }
+            self.nemesis.aim_at_round_trips(&self.config, &mut scenario, overrides, &round_trips);
             self.nemesis.aim_at_code(&self.config, &mut scenario, &|| &survey().sites);
         }
 

@@ -34,6 +34,7 @@
 //! | [`machine`] | one machine: its kernel, its supervisor, and its share of the workload |
 //! | [`workload`] | the traits through which a workload takes part in a run |
 //! | [`experiment`] | the traits for seeds that each run a planned experiment |
+//! | [`round_trips`] | the distinct requests between machines, at which faults can aim |
 //! | [`tap`] | the traits through which `protosim-debugger` observes a run |
 //! | `nemesis` | the trait [`Nemesis`], which draws the faults of a seed |
 //! | `pool` | the threads that own machines |
@@ -58,6 +59,7 @@ pub mod oracle;
 mod packet_text;
 mod pool;
 pub mod property_names;
+pub mod round_trips;
 mod runner;
 pub mod scenario;
 mod simulation;

@@ -1,6 +1,6 @@
 //! The interface between a cluster and the code that turns seeds into scenarios.
 //!
-//! The cluster calls `draw` once for each seed, and then `aim_at_code` unless the profile is
+//! The cluster calls `draw` once for each seed, and then the `aim` methods unless the profile is
 //! `calm`. The scenario lists the faults with their triggers, so a replay does not need the
 //! nemesis.
 
@@ -10,6 +10,7 @@ use protosim_engine::scenario::Overrides;
 use protosim_linux::Site;
 
 use crate::config::{Config, FaultKind};
+use crate::round_trips::RoundTrips;
 use crate::scenario::Scenario;
 
 /// Chooses the faults of each seed. The name is Jepsen's. The usual one is in `protosim-nemesis`.
@@ -42,6 +43,17 @@ pub trait Nemesis: Send + Sync {
             return Err("no workload of this test takes requests".to_owned());
         }
         Ok(())
+    }
+
+    /// Lets some seeds aim at the requests of an application, instead of their drawn faults. The
+    /// first call of `round_trips` simulates a run to find them.
+    fn aim_at_round_trips<'a>(
+        &self,
+        config: &Config,
+        scenario: &mut Scenario,
+        overrides: &Overrides,
+        round_trips: &dyn Fn() -> &'a RoundTrips,
+    ) {
     }
 
     /// Adds faults at code locations to a drawn scenario. `sites` returns the candidates. Its first

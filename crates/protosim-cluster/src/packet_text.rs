@@ -97,7 +97,7 @@ fn size(data: &[u8]) -> String {
 }
 
 /// The start of data that is text, without the framing of RESP and the headers of HTTP.
-fn text(data: &[u8]) -> Option<String> {
+pub(crate) fn text(data: &[u8]) -> Option<String> {
     if !data.iter().take(MAX_SHOWN).all(|byte| is_printable(*byte) || byte.is_ascii_whitespace()) {
         return None;
     }

@@ -28,6 +28,7 @@ use crate::cluster::Cluster;
 use crate::config::Date;
 use crate::experiment::{self, Experiments, Lab, Planned, Script, Snapshot};
 use crate::pool::lock;
+use crate::round_trips::RoundTrips;
 use crate::scenario::{Programs, Scenario, Section, Settings};
 use crate::simulation::{self, Booted, Observers, Simulation};
 use crate::syscall_log::SyscallLog;
@@ -219,6 +220,12 @@ impl Worker {
         self.after_boot(cluster, |worker, booted| simulation::survey(cluster, &worker.host, booted))
     }
 
+    fn round_trips(&mut self, cluster: &Arc<Cluster>) -> RoundTrips {
+        self.after_boot(cluster, |worker, booted| {
+            simulation::round_trips(cluster, &worker.host, booted)
+        })
+    }
+
     /// Boots the cluster and does some work with it. Repeats both until they find no new spin loop.
     fn after_boot<T>(
         &mut self,
@@ -360,7 +367,7 @@ impl Cluster {
     }
 
     fn draw_faults(self: &Arc<Self>, seed: Seed, overrides: &Overrides) -> Scenario {
-        let mut scenario = self.draw_with(seed, overrides, || self.survey());
+        let mut scenario = self.draw_with(seed, overrides, || self.survey(), || self.round_trips());
         for workload in &self.workloads {
             workload.aim(self, &mut scenario);
         }
@@ -392,6 +399,15 @@ impl Cluster {
         };
         Err(Diagnostic::new(format!("the focus `{pattern}` matches no compiled code that has run"))
             .hint("a function needs a symbol, and a file needs debug information"))
+    }
+
+    /// The distinct requests of an application. The first call simulates a run to find them.
+    pub fn round_trips(self: &Arc<Self>) -> &RoundTrips {
+        let cluster = Arc::clone(self);
+        let task = move |worker: &mut Option<Worker>| {
+            worker.get_or_insert_with(|| Worker::new(&cluster)).round_trips(&cluster)
+        };
+        self.round_trips.get_or_init(|| self.pool.run(self.config.flags.jobs, task))
     }
 
     pub(crate) fn survey(self: &Arc<Self>) -> &Survey {

@@ -10,6 +10,7 @@ use protosim_engine::engine::{NodeIndex, Span};
 use protosim_engine::faults::plan::REACHED;
 use protosim_engine::faults::{Fault, Step};
 use protosim_engine::names::NodeNames;
+use protosim_engine::run::Hits;
 use protosim_engine::scenario::Action;
 use protosim_engine::scenario::source_location::Path;
 use protosim_engine::scenario::validate::Validation;
@@ -156,6 +157,8 @@ pub(crate) struct Fixed {
     pub(crate) timeout: Span,
     requesting_clients: u8,
     pub(crate) drawn: Drawn,
+    /// All faults that seeds like this one aim at round trips, each with zero hits.
+    pub(crate) round_trip_plan: BTreeMap<String, Hits>,
     /// They validate and shrink their entries in [`Section::workloads`].
     workloads: Vec<Arc<dyn Workload>>,
 }
@@ -277,6 +280,11 @@ impl Section {
     /// Records what the seed was meant to inject.
     pub const fn set_drawn(&mut self, drawn: Drawn) {
         self.fixed.drawn = drawn;
+    }
+
+    /// Records all faults that seeds like this one aim at round trips. This changes only reports.
+    pub fn set_round_trip_plan(&mut self, plan: BTreeMap<String, Hits>) {
+        self.fixed.round_trip_plan = plan;
     }
 
     /// Fills in what a file may leave out, and what the cluster fixes.

@@ -11,7 +11,7 @@ use std::sync::Arc;
 
 use protosim_engine::engine::world::UPTIME;
 use protosim_engine::engine::{Mutation, NodeIndex, NodeSet, Process as _, Seed, Span};
-use protosim_engine::faults::{Fault, TriggerContext};
+use protosim_engine::faults::{Fault, Trigger, TriggerContext};
 use protosim_engine::fields::Fields;
 use protosim_engine::model::HistoryVerdict;
 use protosim_engine::names::{NodeNames, Party, split_server, with_server};
@@ -35,6 +35,7 @@ use crate::history::{Answer, History, Operation};
 use crate::machine::{EVENT_KINDS, Event, HttpRequest, Message, Node, NodeCommand, Work, output};
 use crate::packet_text;
 use crate::pool::lock;
+use crate::round_trips;
 use crate::runner::Runner;
 use crate::scenario::{Programs, Scenario, Section, SpinLoop};
 use crate::simulation::{Monitor, Roles};
@@ -186,7 +187,8 @@ impl ScenarioRules for Programs {
                 fault.and_then(|fault| crate::dns::invalid_fault(config, fault)),
                 fault.and_then(|fault| crate::http_faults::invalid_fault(config, fault)),
                 fault.and_then(crate::time_skip::invalid_fault),
-                fault.and_then(|fault| protected_target(config, fault)),
+                round_trips::invalid_trigger(config, step),
+                fault.and_then(|fault| protected_target(config, fault, step.on.as_ref())),
             ];
             for message in errors.into_iter().flatten() {
                 validation.refuse(&whole.field("steps").item(index), message);
@@ -249,7 +251,7 @@ fn check_experiment(cluster: &Cluster, scenario: &Scenario) -> Result<(), String
 
 /// Why `fault` must not hit one of its targets. Without this rule, the shrinker could move the
 /// fault of another machine there.
-fn protected_target(config: &Config, fault: &Fault) -> Option<String> {
+fn protected_target(config: &Config, fault: &Fault, on: Option<&Trigger>) -> Option<String> {
     let machine = |node: NodeIndex| config.machines.get(node.index());
     let named = fault.selectors().into_iter().filter_map(|word| config.names.node(word));
     if let Some(reliable) = named.filter_map(machine).find(|machine| machine.is_reliable) {
@@ -266,7 +268,10 @@ fn protected_target(config: &Config, fault: &Fault) -> Option<String> {
     }
 
     let kind = FaultKind::of(fault)?;
-    let possible = fault.selectors().into_iter().filter_map(|word| config.names.possible(word));
+    let possible = fault.selectors().into_iter().filter_map(|word| {
+        on.and_then(|on| round_trips::party(config, on, word))
+            .or_else(|| config.names.possible(word))
+    });
     let mut targets = possible.flat_map(NodeSet::iter).filter_map(machine);
     let name = &targets.find(|machine| machine.spared.contains(&kind))?.name;
     Some(format!("`{name}` is trusted: allow this fault in `faults.machines`, or use `outage`"))

@@ -73,14 +73,7 @@ enum Change {
 
 /// Adds faults to a scenario, if its seed says so.
 pub(crate) fn add<'a>(config: &Config, scenario: &mut Scenario, survey: impl Fn() -> &'a [Site]) {
-    let mut plan = Plan {
-        config,
-        stream: scenario.seed.stream("places"),
-        names: scenario.names(),
-        requests: 0,
-        duration: scenario.duration.min(config.load.duration),
-        steps: Vec::new(),
-    };
+    let mut plan = Plan::instead_of(config, scenario, "places");
     if scenario.cluster.drawn() == Drawn::Delays && plan.search_suites(scenario, &survey) {
         return;
     }
@@ -148,7 +141,8 @@ impl Plan<'_> {
         if !may_stall || stalls.is_empty() {
             return Change::None;
         }
-        let (ppm, change) = if others.is_empty() {
+        // Any run may have wall clocks that differ.
+        let (ppm, change) = if others.iter().all(|kind| *kind == FaultKind::Clock) {
             (INSTEAD_PPM, Change::Races)
         } else {
             (BESIDES_PPM, Change::MoreStalls)

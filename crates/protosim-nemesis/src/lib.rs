@@ -14,10 +14,15 @@
 //! `pacing`. The faults come from `patterns` for databases, `operations` for applications, `code`
 //! at code locations, `containers`, `dns`, `delays` for flaky tests, and `schedules` for the order
 //! of threads.
+//!
+//! `rotation` gives some seeds a systematic search instead: `round_trips` tries each `disruption` at
+//! each request of an application, and `recovery` and `catch_up` aim a second fault at a recovery.
 
+mod catch_up;
 mod code;
 mod containers;
 mod delays;
+mod disruption;
 mod dns;
 mod http;
 mod idle;
@@ -26,13 +31,17 @@ mod operations;
 pub mod pacing;
 mod patterns;
 mod plan;
+mod recovery;
 mod rotation;
+mod round_trips;
 mod schedules;
 mod serverless;
 mod standard;
+mod wall_clocks;
 
 pub use named::featured_kind;
 pub use patterns::{apart, event};
 pub use plan::{FRESH_PPM, Plan, small};
 pub use rotation::{RunKind, Turn};
 pub use standard::StandardNemesis;
+pub use wall_clocks::offset_wall_clocks;

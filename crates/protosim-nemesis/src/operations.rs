@@ -11,7 +11,7 @@
 use protosim_cluster::config::FaultKind;
 use protosim_cluster::machine::WORK_ARRIVED;
 use protosim_engine::engine::{NodeIndex, RateChange, Span, Time};
-use protosim_engine::faults::{Fault, Gate, Selector, Step, StepDuration, Trigger, WorldEventName};
+use protosim_engine::faults::{Fault, Gate, Selector, Step, Trigger, WorldEventName};
 
 use crate::plan::{Plan, small};
 
@@ -239,8 +239,12 @@ impl Plan<'_> {
     /// A step that begins when `node` gets some work, or at one of its next packets of this kind.
     fn at_work(&mut self, node: NodeIndex, moment: WorldEventName, fault: Fault) -> Step {
         let load = &self.config.load;
+        // A machine shares the work with its group, and some must be left for the packets below.
+        let group = &self.config.machines[node.index()].group;
+        let peers = self.config.servers().iter().filter(|server| server.group == *group).count();
+        let share = u64::from(self.requests) * 2 / 3 / peers as u64;
         let node = Some(self.names.name(node));
-        let nth = small(self.stream.magnitude(1, self.requests.max(1).into()));
+        let nth = small(self.stream.magnitude(1, share.max(1)));
         let event = |kind| Trigger { nth, ..Trigger::first(WorldEventName::Event, kind) };
         let data = |nth| Trigger { nth, node: node.clone(), ..Trigger::first(moment, "Data") };
         // The ID of a piece of work is not always readable in the packets of a machine.
@@ -260,7 +264,7 @@ impl Plan<'_> {
             _ => return Step::on(data(nth), fault),
         };
         self.wait_for(Gate::Start, work);
-        let on = Some(data(small(self.stream.magnitude(1, 15))));
+        let on = Some(data(small(self.stream.magnitude(1, (2 * share).clamp(3, 15)))));
         Step { on, ..Step::after(Span::ZERO, fault) }
     }
 
@@ -277,9 +281,5 @@ impl Plan<'_> {
             step = Step::after(Span::from_ms(self.stream.magnitude(1, 2_000)), fault);
         }
         self.add(step, span, why);
-    }
-
-    fn add(&mut self, step: Step, span: Span, why: &str) {
-        self.steps.push(Step { lasts: StepDuration::For(span), why: why.to_owned(), ..step });
     }
 }

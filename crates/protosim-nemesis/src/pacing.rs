@@ -5,7 +5,7 @@
 //! the workload's administrative commands, such as a compaction, which clients send among them.
 
 use protosim_cluster::config::Config;
-use protosim_engine::engine::Seed;
+use protosim_engine::engine::{Seed, Span};
 
 /// The numbers of requests that a client sends in a row.
 const BURSTS: [u32; 5] = [1, 3, 3, 10, 30];
@@ -39,4 +39,19 @@ impl Duty {
 pub fn burst(seed: Seed, config: &Config) -> u32 {
     let most = config.load.requests / u32::from(config.load.requesting_clients.max(1)) / 4;
     most.clamp(1, *seed.stream("burst").pick(&BURSTS))
+}
+
+/// The time between two bursts of a client that spreads the requests over `duration`.
+pub(crate) fn round(
+    config: &Config,
+    seed: Seed,
+    clients: u8,
+    requests: u32,
+    duration: Span,
+) -> Span {
+    let burst = if config.load.background.is_some() { 1 } else { burst(seed, config) };
+    let senders = clients.min(config.load.requesting_clients).max(1);
+    // Clients need two rounds to be idle in between.
+    let rounds = requests.div_ceil(u32::from(senders) * burst).max(2);
+    Span::from_us(duration.as_ns() / u64::from(rounds) / 1_000)
 }

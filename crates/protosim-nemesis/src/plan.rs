@@ -8,12 +8,16 @@
 //! or `replicas` for all. "The file" is `protosim.toml`. Shares are in parts per million (ppm).
 
 use protosim_cluster::config::{Config, FaultKind};
+use protosim_cluster::scenario::Scenario;
 use protosim_engine::engine::{LinkRates, NodeIndex, Seed, Span, Stream, Time};
 use protosim_engine::faults::{
     self, Fault, Gate, Selector, Step, StepDuration, SwarmConfig, Trigger, TriggerTemplate,
     WorldEventName,
 };
 use protosim_engine::names::NodeNames;
+use protosim_engine::scenario::{Action, Overrides};
+
+use crate::pacing::round;
 
 /// The share of runs that begin before the files of the boot are synced.
 pub const FRESH_PPM: u32 = 250_000;
@@ -47,7 +51,36 @@ pub struct Plan<'a> {
     pub steps: Vec<Step>,
 }
 
-impl Plan<'_> {
+impl<'a> Plan<'a> {
+    /// An empty plan for the load of a drawn scenario, with the random stream of this name.
+    pub(crate) fn instead_of(config: &'a Config, scenario: &Scenario, stream: &str) -> Self {
+        Self {
+            config,
+            stream: scenario.seed.stream(stream),
+            names: scenario.names(),
+            requests: scenario.workload.map_or(0, |workload| workload.requests),
+            duration: scenario.duration.min(config.load.duration),
+            steps: Vec::new(),
+        }
+    }
+
+    /// Makes these steps the only faults of a scenario, and spreads its requests over the plan.
+    pub(crate) fn replace_faults(self, scenario: &mut Scenario, overrides: &Overrides) {
+        let Self { config, duration, .. } = self;
+        let clients = scenario.names().clients;
+        if let Some(workload) = &mut scenario.workload
+            && config.load.has_requests()
+        {
+            workload.requests = overrides.requests.unwrap_or(self.requests);
+            workload.think_max = round(config, scenario.seed, clients, workload.requests, duration);
+        }
+        // The work of the last request may still trigger the longest fault.
+        let longest = self.steps.iter().filter_map(|step| step.lasts.span()).max();
+        scenario.duration = duration.plus(config.load.duration).plus(longest.unwrap_or_default());
+        scenario.network = scenario.network.without_faults();
+        scenario.steps = self.steps.into_iter().map(|step| step.map(Action::Fault)).collect();
+    }
+
     /// Adds the steps of the swarm, and returns the latencies and loss rates that it has drawn for
     /// links.
     pub(crate) fn swarm(&mut self, seed: Seed) -> LinkRates {
@@ -240,6 +273,11 @@ impl Plan<'_> {
             }
         }
         allowed
+    }
+
+    /// Adds a step that lasts for `span`. The caller has checked that the test allows it.
+    pub(crate) fn add(&mut self, step: Step, span: Span, why: &str) {
+        self.steps.push(Step { lasts: StepDuration::For(span), why: why.to_owned(), ..step });
     }
 
     /// Adds a step that lasts between two percentages of the timeout.

@@ -10,6 +10,7 @@
 
 use protosim_cluster::Nemesis;
 use protosim_cluster::config::{Config, FaultKind, FaultMix};
+use protosim_cluster::round_trips::RoundTrips;
 use protosim_cluster::scenario::{Drawn, Scenario, Section};
 use protosim_engine::engine::{LinkRates, NodeIndex, Seed, Span, Stream};
 use protosim_engine::names::NodeNames;
@@ -18,10 +19,12 @@ use protosim_harness::scenario::Workload;
 use protosim_linux::Site;
 
 use crate::named::featured_kind;
-use crate::pacing::{Duty, burst};
+use crate::pacing::{Duty, round};
 use crate::patterns::Theme;
 use crate::plan::{EVEN_PPM, FRESH_PPM, Plan, small};
 use crate::rotation::{RunKind, Turn};
+use crate::wall_clocks::offset_wall_clocks;
+use crate::{catch_up, recovery, round_trips};
 
 /// The share of runs that split TCP segments, if the test allows that.
 const SPLIT_PPM: u32 = 100_000;
@@ -48,13 +51,43 @@ impl Nemesis for StandardNemesis {
         if scenario.cluster.drawn() == Drawn::Delays {
             return scenario;
         }
+        if overrides.profile != Profile::Calm && config.faults.mix != FaultMix::Protocol {
+            offset_wall_clocks(config, &mut scenario);
+        }
         let Turn { kind, index } = Turn::of(config, seed, overrides.profile);
         match kind {
             RunKind::HttpFaults => crate::http::replace_faults(config, &mut scenario, index),
             RunKind::TimePasses => crate::idle::replace_faults(config, &mut scenario, index),
+            RunKind::Recovery if config.faults.mix == FaultMix::Database => {
+                catch_up::aim(config, &mut scenario)
+            }
+            // The other kinds of an application need a survey: see `aim_at_round_trips`.
             RunKind::Random | RunKind::RoundTrips | RunKind::Recovery | RunKind::Repetition => {}
         }
         scenario
+    }
+
+    fn aim_at_round_trips<'a>(
+        &self,
+        config: &Config,
+        scenario: &mut Scenario,
+        overrides: &Overrides,
+        survey: &dyn Fn() -> &'a RoundTrips,
+    ) {
+        // The user has chosen the shares of these seeds.
+        if scenario.cluster.boot || scenario.cluster.drawn() == Drawn::Delays {
+            return;
+        }
+        let Turn { kind, index } = Turn::of(config, scenario.seed, overrides.profile);
+        match (config.faults.mix, kind) {
+            (FaultMix::Application, RunKind::RoundTrips) => {
+                round_trips::aim(config, scenario, overrides, &survey().under_load, index);
+            }
+            (FaultMix::Application, RunKind::Recovery) => {
+                recovery::aim(config, scenario, overrides, survey(), index);
+            }
+            _ => {}
+        }
     }
 
     fn aim_at_code<'a>(
@@ -169,15 +202,6 @@ fn fault_phase(config: &Config, stream: &mut Stream) -> Span {
     let longest = config.load.duration;
     let least = config.timeout.times(if config.names.servers > 1 { FAILOVER_TIMEOUTS } else { 0 });
     longest.percent(stream.within(50, 100)).max(least.min(longest))
-}
-
-/// The time between two bursts of a client that spreads the requests over `duration`.
-fn round(config: &Config, seed: Seed, clients: u8, requests: u32, duration: Span) -> Span {
-    let burst = if config.load.background.is_some() { 1 } else { burst(seed, config) };
-    let senders = clients.min(config.load.requesting_clients).max(1);
-    // Clients need two rounds to be idle in between.
-    let rounds = requests.div_ceil(u32::from(senders) * burst).max(2);
-    Span::from_us(duration.as_ns() / u64::from(rounds) / 1_000)
 }
 
 /// Draws whether the boot's files are unsynced, the size of values, and whether segments are split.

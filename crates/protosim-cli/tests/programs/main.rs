@@ -40,6 +40,7 @@ mod pulls;
 mod questions;
 mod report;
 mod requests;
+mod round_trips;
 mod runtimes;
 mod sanitizers;
 mod schedules;

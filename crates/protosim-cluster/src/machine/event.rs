@@ -13,7 +13,7 @@ use std::sync::Arc;
 
 use protosim_engine::engine::process::{self, identity_of_text};
 use protosim_engine::engine::{NodeIndex, Time};
-use protosim_engine::faults::plan::{CRASH_POINT, REACHED, REPORTED};
+use protosim_engine::faults::plan::{CRASH_POINT, REACHED, REPLY, REPORTED, REQUEST};
 use protosim_engine::run::{ClientEvent, Finding, FindingKind, Relevance};
 
 use super::output;
@@ -52,6 +52,8 @@ pub(crate) const KINDS: &[&str] = &[
     REACHED,
     REPORTED,
     HTTP_REQUEST,
+    REQUEST,
+    REPLY,
 ];
 
 /// What a machine reports about itself.
@@ -91,6 +93,20 @@ pub enum Event {
     Renamed,
     /// A thread is at the code location with this name.
     Reached(&'static str),
+    /// A request is about to leave the machine.
+    Request {
+        /// The name of its round trip.
+        text: String,
+        /// The server.
+        peer: NodeIndex,
+    },
+    /// A reply is about to leave the machine.
+    Reply {
+        /// The name of its round trip, and whether the reply is empty.
+        text: String,
+        /// The caller.
+        peer: NodeIndex,
+    },
     /// A packet about this piece of background work has reached the server.
     WorkArrived(String),
     /// A mock has read a request, and has not acted on it yet.
@@ -203,6 +219,8 @@ impl Event {
             Self::CrashPoint(words) => format!("is at the moment {words}"),
             Self::Renamed => "has renamed a file".to_owned(),
             Self::Reached(place) => format!("reaches `{place}`"),
+            Self::Request { text, .. } => format!("begins `{text}`"),
+            Self::Reply { text, .. } => format!("answers `{text}`"),
             Self::WorkArrived(work) => format!("hears of {work}"),
             Self::HttpRequest(request) => format!("reads {:.REQUEST_CHARS$}", request.text),
             Self::Unsynced(path) => format!("replies before {path} is synced"),
@@ -241,7 +259,11 @@ impl Event {
             | Self::Damaged(_)
             | Self::Noted(_)
             | Self::Violated(_) => Relevance::Turn,
-            Self::Shown(..) | Self::Unsynced(_) | Self::Reached(_) => Relevance::Hint,
+            Self::Shown(..)
+            | Self::Unsynced(_)
+            | Self::Reached(_)
+            | Self::Request { .. }
+            | Self::Reply { .. } => Relevance::Hint,
             Self::HttpRequest(request) if request.is_encrypted => Relevance::Hint,
             Self::Logged(line) if output::is_error(line) && !output::is_indented(line) => {
                 Relevance::Hint
@@ -290,18 +312,32 @@ impl process::Event for Event {
             Self::Reached(_) => 14,
             Self::Reported { .. } => 15,
             Self::HttpRequest(_) => 16,
+            Self::Request { .. } => 17,
+            Self::Reply { .. } => 18,
         };
         (kind, identity_of_text(&self.text()))
     }
 
-    /// Lets a trigger wait for one particular failpoint, crash point or report.
+    /// Lets a trigger wait for one particular failpoint, crash point, report or round trip.
     fn identity(&self) -> Option<u64> {
         if let Self::Reached(place) = self {
             return Some(identity_of_text(place));
         }
-        if let Self::CrashPoint(text) | Self::Reported { text, .. } = self {
+        if let Self::CrashPoint(text)
+        | Self::Reported { text, .. }
+        | Self::Request { text, .. }
+        | Self::Reply { text, .. } = self
+        {
             return Some(identity_of_text(text));
         }
         None
+    }
+
+    fn peer(&self) -> Option<NodeIndex> {
+        if let Self::Request { peer, .. } | Self::Reply { peer, .. } = self {
+            Some(*peer)
+        } else {
+            None
+        }
     }
 }

@@ -25,6 +25,7 @@ use crate::cluster::Cluster;
 use crate::config::{Config, MachineConfig};
 use crate::machine::{Blueprint, ClientSettings, Goal, Machine, Node, NodeCommand, RunContext};
 use crate::property_names::BECOMES_READY;
+use crate::round_trips::RoundTripTracker;
 use crate::scenario::{Programs, Section};
 use crate::tap::Tap;
 
@@ -83,6 +84,11 @@ impl Booted {
 
     pub(crate) const fn has_failed(&self) -> bool {
         self.failure.is_some()
+    }
+
+    /// The requests and the connections of the boot, if the cluster is an application.
+    pub(super) fn round_trips(&self) -> Option<RoundTripTracker> {
+        self.nodes.first()?.run_context.round_trips.borrow().clone()
     }
 
     /// A copy of the first `count` machines.

@@ -12,6 +12,7 @@
 //! - `twins`: forks without the later faults, which show what should have happened.
 //! - `snapshot`: lets new runs begin at any moment of this one.
 //! - `survey`: a few runs that find code locations for faults to aim at.
+//! - `round_trip_survey`: a run that finds requests for faults to aim at.
 //! - `caveats`, `properties`: say what a run has and has not checked.
 //! - `transcript`, `held`: add log lines and stalled threads to the message of a failure.
 //! - `profile`: finds the thread that makes a run slow.
@@ -33,6 +34,7 @@ mod phases;
 mod profile;
 mod properties;
 mod roles;
+mod round_trip_survey;
 mod run;
 mod snapshot;
 mod survey;
@@ -46,6 +48,7 @@ pub(crate) use self::boot::{Booted, boot, learn_spin_loops};
 pub use self::inspection::Screen;
 pub use self::monitor::{Monitor, Run, World};
 pub use self::roles::Roles;
+pub(crate) use self::round_trip_survey::round_trips;
 pub(crate) use self::run::Observers;
 pub use self::run::{Simulation, SimulationError};
 pub use self::snapshot::Snapshot;

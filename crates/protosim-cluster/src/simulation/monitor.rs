@@ -392,8 +392,10 @@ impl run::Monitor<Programs> for Monitor {
         let outages = &mut self.record.outages;
         match FaultKind::of(fault) {
             Some(Kill | Terminate | PowerLoss | Upgrade) => outages.stops.push(now),
+            // A clock that is ahead from the start makes no timer late.
+            Some(Clock) if now == Time::ZERO && matches!(fault, Fault::WallAhead { .. }) => {}
             Some(Pause | Stall | Clock | Disk | Idle) => {
-                outages.delayed = outages.delayed.or(Some(now))
+                outages.delayed = outages.delayed.or(Some(now));
             }
             Some(Partition | Packets | BitRot | Outage | Dns | Http | FaultKind::Delay) | None => {}
         }
@@ -503,6 +505,8 @@ impl Observer<Node> for Monitor {
             Event::CrashPoint(_)
             | Event::Renamed
             | Event::Reached(_)
+            | Event::Request { .. }
+            | Event::Reply { .. }
             | Event::WorkArrived(_)
             | Event::HttpRequest(_)
             | Event::Unsynced(_) => return,

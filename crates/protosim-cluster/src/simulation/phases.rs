@@ -24,6 +24,7 @@ use super::{boot, caveats};
 use crate::cluster::Cluster;
 use crate::config::{Config, FaultMix};
 use crate::machine::{CRASH_LOOP, Goal, Node, NodeCommand};
+use crate::round_trips::awaited_by;
 use crate::workload::{Coordinator, Due};
 
 /// How many steps the checker may take for each key while the run goes on.
@@ -431,7 +432,13 @@ fn awaits_fault(run: &Run<'_>) -> bool {
 /// Whether a fault still lasts, or the work of the last request may still meet one.
 fn is_operating(run: &Run<'_>, config: &Config) -> bool {
     let last = run.world.monitor().record.seen.last().map_or(Time::ZERO, |seen| seen.at);
-    run.awaits_end_of_fault() || run.world.now().since(last) < config.timeout.times(3)
+    let idle = run.world.now().since(last);
+    if run.awaits_end_of_fault() || idle < config.timeout.times(3) {
+        return true;
+    }
+    // A round trip may come at the end of a long job, or after a restart.
+    let steps = &run.scenario.steps;
+    steps.iter().any(|step| awaited_by(step).is_some()) && !run.unfired().is_empty()
 }
 
 /// Whether a server is off, or not ready yet. Faults may wait for its recovery.

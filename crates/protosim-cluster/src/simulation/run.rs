@@ -27,6 +27,7 @@ use super::phases::{Pause, Phases};
 use crate::cluster::Cluster;
 use crate::history::Operation;
 use crate::machine::{Blueprint, ClientSettings, Execution, Node, RunContext};
+use crate::round_trips::awaited_by;
 use crate::scenario::{self, Programs, Scenario, Section};
 use crate::tap::Tap;
 
@@ -119,7 +120,7 @@ impl Simulation {
     pub(crate) fn start(
         cluster: &Arc<Cluster>,
         host: &Rc<Host>,
-        Booted { mut nodes, age, notes, traffic, failure }: Booted,
+        booted: Booted,
         scenario: &Scenario,
         controls: &Controls,
         Observers { mut watch, tap }: Observers,
@@ -129,9 +130,13 @@ impl Simulation {
         setup.mutation.take_if(|(mutation, _)| *mutation != Mutation::NoRecovery);
         let failpoints: BTreeSet<_> =
             scenario.steps.iter().flat_map(scenario::failpoints).collect();
-        let decodes = watch.is_on() || cluster.experiments.is_some();
+        let has_round_trips = scenario.steps.iter().any(|step| awaited_by(step).is_some());
+        let round_trips = if has_round_trips { booted.round_trips() } else { None };
+        let Booted { mut nodes, age, notes, traffic, failure } = booted;
+        let decodes = has_round_trips || watch.is_on() || cluster.experiments.is_some();
         let run_context = Rc::new(RunContext {
             traffic: RefCell::new(decodes.then(|| Rc::unwrap_or_clone(traffic))),
+            round_trips: RefCell::new(round_trips),
             failpoints: failpoints.into_iter().map(run::intern).collect(),
             nodes: setup.nodes,
             age,

@@ -95,7 +95,7 @@ impl Simulation {
             booted_at: Some(monitor.run_context.date.shift(EPOCH)),
             effects: Effects {
                 experiments: judgement.experiments,
-                ..effects::of(monitor, &scenario)
+                ..effects::of(monitor, &scenario, &outcome.unfired)
             },
             requests: request_counts(&world, &scenario),
             skipped_tests: judgement.skipped_tests,

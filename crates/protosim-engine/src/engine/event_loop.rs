@@ -380,6 +380,7 @@ impl<P: Process, O: Observer<P>> World<P, O> {
         if self.breakpoints.waits_for(WorldEvent::Event, kind) {
             let mut observation = Observation::at_node(WorldEvent::Event, kind, node);
             observation.identity = event.identity();
+            observation.peer = event.peer();
             self.breakpoints.observe(self.now, observation);
         }
     }

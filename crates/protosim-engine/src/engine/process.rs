@@ -47,6 +47,11 @@ pub trait Event: fmt::Debug {
     fn identity(&self) -> Option<u64> {
         None
     }
+
+    /// The other node that it concerns, if any. A fault that it triggers can select that as `peer`.
+    fn peer(&self) -> Option<NodeIndex> {
+        None
+    }
 }
 
 /// The identity of an event that has a text: a hash of it.

@@ -132,6 +132,13 @@ pub const CRASH_POINT: &str = "CrashPoint";
 /// that location, such as `WAL.Save`. It happens only while a trigger waits for it.
 pub const REACHED: &str = "Reached";
 
+/// The kind of an event at which a request is about to leave a machine. Its text names the round
+/// trip, such as `web -> db: BEGIN`. It happens only while a trigger waits for it.
+pub const REQUEST: &str = "Request";
+
+/// As [`REQUEST`], for the reply that is about to leave the server.
+pub const REPLY: &str = "Reply";
+
 /// An event to wait for.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 #[serde(deny_unknown_fields)]
@@ -142,7 +149,8 @@ pub struct Trigger {
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub kind: Option<String>,
     /// The text of an event that a protocol reports, or of a crash point. Any, if it is
-    /// missing. For `Reached`, a function or a line of a program.
+    /// missing. For `Reached`, a function or a line of a program. For `Request` and `Reply`, the
+    /// name of a round trip.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub text: Option<String>,
     /// The node to which it happens: the sender for `sent`, the receiver for `delivered`. Any node,

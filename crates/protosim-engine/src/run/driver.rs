@@ -618,8 +618,9 @@ impl<'a, G: Driven> Driver<'a, G> {
         (outcome, std::mem::take(&mut self.world.observer_mut().watch))
     }
 
-    /// The steps that had no effect, with the reasons.
-    fn unfired(&self) -> Vec<Unfired> {
+    /// The steps that have had no effect so far, with the reasons.
+    #[must_use]
+    pub fn unfired(&self) -> Vec<Unfired> {
         let unfired = |(step, state): (usize, &StepState)| match state {
             StepState::Waiting => Some(Unfired { step, skipped: None }),
             StepState::Skipped(skipped) => Some(Unfired { step, skipped: Some(*skipped) }),

@@ -29,6 +29,9 @@ pub struct Effects {
     pub machines: BTreeMap<String, Hits>,
     /// The hits between each pair of machines that exchanged packets.
     pub connections: BTreeMap<String, Hits>,
+    /// For each distinct request of an application, the runs that disrupted it in each way.
+    #[serde(default, skip_serializing_if = "BTreeMap::is_empty")]
+    pub round_trips: BTreeMap<String, Hits>,
     /// The runs that carried out a planned experiment instead.
     #[serde(default, skip_serializing_if = "ExperimentCounts::is_empty")]
     pub experiments: ExperimentCounts,
@@ -89,6 +92,7 @@ impl Effects {
         self.disconnected_runs += other.disconnected_runs;
         add_hits(&mut self.machines, &other.machines);
         add_hits(&mut self.connections, &other.connections);
+        add_hits(&mut self.round_trips, &other.round_trips);
         self.experiments.merge(&other.experiments);
     }
 

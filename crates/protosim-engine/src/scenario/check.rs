@@ -15,7 +15,7 @@ use super::{Scenario, UntypedStep};
 use crate::engine::clock::SKEW_PPM_MAX;
 use crate::engine::random::MILLION;
 use crate::engine::{Kinds, Span};
-use crate::faults::plan::{CRASH_POINT, REACHED, REPORTED, number_of};
+use crate::faults::plan::{CRASH_POINT, REACHED, REPLY, REPORTED, REQUEST, number_of};
 use crate::faults::{Fault, Gate, PlanError, Selector, StepDuration, Trigger, WorldEventName};
 use crate::names::{NodeNames, Party};
 use crate::system::System;
@@ -216,10 +216,10 @@ impl Check<'_> {
         if trigger.identity.is_some() && !has_identity {
             self.validation.refuse_field(&path.field("identity"), "this event has no identity");
         }
-        let has_text = [REPORTED, CRASH_POINT, REACHED].contains(&kind);
+        let has_text = [REPORTED, CRASH_POINT, REACHED, REQUEST, REPLY].contains(&kind);
         if trigger.text.is_some() && !(is_event && has_text) {
-            let message =
-                "only a `Reported` event has a text, or a program's `CrashPoint` or `Reached`";
+            let message = "only a `Reported` event has a text, or a program's `CrashPoint`, \
+                           `Reached`, `Request` or `Reply`";
             self.validation.refuse_field(&path.field("text"), message);
         }
 

@@ -46,7 +46,37 @@ fn fault_rows(effects: &Effects, runs: u64, is_verbose: bool) -> Vec<Row> {
     };
     rows.extend(table("machines", &effects.machines, is_verbose));
     rows.extend(table("connections", &effects.connections, is_verbose));
+    rows.extend(round_trip_rows(&effects.round_trips, is_verbose));
     rows
+}
+
+/// How many of the planned faults at round trips have happened, and which have not.
+fn round_trip_rows(round_trips: &BTreeMap<String, Hits>, is_verbose: bool) -> Vec<Row> {
+    if round_trips.is_empty() {
+        return Vec::new();
+    }
+    let tried = |hits: &Hits| hits.values().filter(|runs| **runs > 0).count();
+    let planned: usize = round_trips.values().map(Hits::len).sum();
+    let all_tried: usize = round_trips.values().map(tried).sum();
+    let mut lines =
+        vec![format!("{} distinct · {all_tried} of {planned} faults tried", round_trips.len())];
+
+    let mut listed = Vec::from_iter(round_trips);
+    listed.retain(|(_, hits)| is_verbose || tried(hits) < hits.len());
+    listed.sort_by_key(|(_, hits)| tried(hits));
+    let shown = if is_verbose { listed.len() } else { listed.len().min(NAMES_SHOWN) };
+    for (name, hits) in &listed[..shown] {
+        let untried = hits.iter().filter(|(_, runs)| **runs == 0).map(|(kind, _)| kind.as_str());
+        lines.push(match tried(hits) {
+            0 => format!("`{name}`: none tried"),
+            some if some == hits.len() => format!("`{name}`: all tried"),
+            _ => format!("`{name}`: all but {}", Vec::from_iter(untried).join(", ")),
+        });
+    }
+    if shown < listed.len() {
+        lines.push(format!("{} more have untried faults: see -v", listed.len() - shown));
+    }
+    labeled("round trips", lines)
 }
 
 /// One row for each group of targets with the same result.

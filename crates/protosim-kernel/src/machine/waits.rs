@@ -1,7 +1,7 @@
 //! The methods that explain a hang. None of them changes a run.
 
 use super::Machine;
-use crate::net::{ConnectionStatus, resource};
+use crate::net::{ConnectionStatus, Packet, resource};
 use crate::process::inspection::Inspection;
 use crate::process::waits::{self, ProcessStatus};
 
@@ -16,6 +16,13 @@ impl Machine {
     #[must_use]
     pub fn connections(&self) -> Vec<ConnectionStatus> {
         resource::connections(&self.kernel)
+    }
+
+    /// The timeout in nanoseconds of the call that waits for the connection of an incoming TCP
+    /// segment. `None` if no call waits for it, or if that call would wait forever.
+    #[must_use]
+    pub fn socket_timeout(&self, segment: &Packet) -> Option<u64> {
+        waits::socket_timeout(&self.kernel, segment)
     }
 
     /// Forks the machine, to look at stacks and memory.

@@ -12,6 +12,7 @@ use crate::descriptors::{FileId, Object};
 use crate::event::Job;
 use crate::fs;
 use crate::kernel::Kernel;
+use crate::net::Packet;
 use crate::net::resource::{self, Resource};
 use crate::poll::Notifier;
 
@@ -104,6 +105,17 @@ pub(crate) fn processes(kernel: &Kernel) -> Vec<ProcessStatus> {
         });
     }
     all
+}
+
+pub(crate) fn socket_timeout(kernel: &Kernel, segment: &Packet) -> Option<u64> {
+    let is_socket =
+        |file: &Resource| matches!(file, Resource::Connection(own) if own.receives(segment));
+    kernel.tasks.threads.iter().find_map(|(tid, thread)| {
+        let State::Blocked(blocked) = &thread.state else { return None };
+        let timeout = blocked.until?.saturating_sub(blocked.attempt.started);
+        let WaitTarget::Files(files) = target(kernel, *tid, blocked) else { return None };
+        files.iter().any(is_socket).then_some(timeout)
+    })
 }
 
 fn status(kernel: &Kernel, tid: Pid) -> ThreadStatus {

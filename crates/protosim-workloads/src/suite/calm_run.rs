@@ -124,6 +124,12 @@ impl CalmRun {
         tests
     }
 
+    /// The last test that has begun to use the network by this time.
+    pub(super) fn test_at(&self, time: Time) -> Option<&String> {
+        let contact = self.record.contacts.iter().rfind(|contact| contact.first_packet <= time)?;
+        Some(&contact.test)
+    }
+
     /// Whether the suite sends a request such as `POST` to a server.
     #[must_use]
     pub const fn writes_over_http(&self) -> bool {

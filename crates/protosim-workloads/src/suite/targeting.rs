@@ -12,6 +12,7 @@ use std::sync::{Arc, OnceLock};
 
 use protosim_cluster::Cluster;
 use protosim_cluster::config::FaultKind;
+use protosim_cluster::round_trips::awaited_by;
 use protosim_cluster::scenario::{Drawn, Scenario};
 use protosim_engine::engine::{NodeSet, Span, Time};
 use protosim_engine::faults::{Fault, Gate, Selector, Trigger, WorldEventName};
@@ -93,6 +94,9 @@ impl Targeting {
 
         let mut calm = self.whole.get_or_init(|| CalmRun::of(cluster, &[]));
         let groups = self.groups.get_or_init(|| groups(cluster, calm));
+        if scenario.steps.iter().any(|step| awaited_by(step).is_some()) {
+            return select_for_round_trips(cluster, groups, calm, scenario);
+        }
         if let Some(group) = choose(groups, scenario)
             && let Some(alone) = group.alone.get_or_init(|| group.run_alone(cluster))
         {
@@ -121,6 +125,38 @@ fn groups(cluster: &Cluster, whole: &CalmRun) -> Vec<Group> {
         alone: OnceLock::new(),
     });
     groups.collect()
+}
+
+/// Selects the groups in which the round trips of a scenario first occur.
+fn select_for_round_trips(
+    cluster: &Arc<Cluster>,
+    groups: &[Group],
+    whole: &CalmRun,
+    scenario: &mut Scenario,
+) {
+    let mut needed = Vec::new();
+    for round_trip in &cluster.round_trips().under_load {
+        if scenario.steps.iter().any(|step| awaited_by(step) == Some(&round_trip.name)) {
+            needed.extend(whole.test_at(round_trip.first_at));
+        }
+    }
+    let mut tests = Vec::new();
+    for group in groups.iter().filter(|group| group.tests.iter().any(|test| needed.contains(&test)))
+    {
+        if group.alone.get_or_init(|| group.run_alone(cluster)).is_none() {
+            return;
+        }
+        tests.extend_from_slice(&group.tests);
+    }
+    if tests.is_empty() {
+        return;
+    }
+    Selection { tests }.store(scenario);
+    // Later occurrences may belong to other tests.
+    let aimed = scenario.steps.iter_mut().filter(|step| awaited_by(step).is_some());
+    for trigger in aimed.filter_map(|step| step.on.as_mut()) {
+        trigger.nth = 1;
+    }
 }
 
 /// Draws a group, if possible one that uses a victim of the scenario. `None` for the whole suite.

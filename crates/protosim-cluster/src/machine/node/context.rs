@@ -18,11 +18,12 @@ use protosim_kernel::{self as kernel, Core, Storage};
 use protosim_linux::Host;
 
 use super::volumes::VolumeChange;
-use crate::config::{Config, Date, MachineConfig};
+use crate::config::{Config, Date, FaultMix, MachineConfig};
 use crate::dns::Zone;
 use crate::experiment::Proxy;
 use crate::http_faults::HttpFaults;
 use crate::machine::provision;
+use crate::round_trips::RoundTripTracker;
 use crate::scenario::Keeps;
 use crate::time_skip;
 
@@ -63,6 +64,8 @@ pub(crate) struct RunContext {
     pub(crate) http_faults: RefCell<HttpFaults>,
     /// The decoders of all database connections, unless nothing in this world needs them.
     pub(crate) traffic: RefCell<Option<Traffic>>,
+    /// Names the requests on all connections, unless nothing in this world needs that.
+    pub(crate) round_trips: RefCell<Option<RoundTripTracker>>,
     /// For each machine with a shared volume, the changes of the others that it has not seen yet.
     pub(crate) unseen: RefCell<BTreeMap<NodeIndex, Vec<VolumeChange>>>,
 }
@@ -93,6 +96,9 @@ impl RunContext {
             zone: RefCell::new(Zone::new(config)),
             // Any run may use a statement that was prepared during the boot.
             traffic: RefCell::new(Some(Traffic::default())),
+            round_trips: RefCell::new(
+                (config.faults.mix == FaultMix::Application).then(RoundTripTracker::default),
+            ),
             unseen: RefCell::new(sharing.map(|(node, _)| (node, Vec::new())).collect()),
         }
     }

@@ -9,8 +9,8 @@
 use std::net::Ipv4Addr;
 
 use protosim_databases::wire::{self, Decoded};
-use protosim_engine::engine::NodeIndex;
 use protosim_engine::engine::process::Context;
+use protosim_engine::engine::{NodeIndex, Time};
 use protosim_engine::run::NOT_SIMULATED;
 use protosim_kernel::Packet;
 
@@ -39,7 +39,7 @@ pub struct Message {
 
 impl Message {
     /// The statements or replies of a database connection that this packet is the first to
-    /// complete. Only runs with listeners or with experiments decode them.
+    /// complete. Only runs with listeners, experiments or faults at round trips decode them.
     #[must_use]
     pub fn decoded(&self) -> &[wire::Event] {
         match &self.decoded {
@@ -60,6 +60,9 @@ impl Node {
         if self.outages.is_on() {
             self.machine.outbox.extend(self.outages.refuse(&packet, self.machine.uptime));
         } else if !self.agents.iter_mut().any(|agent| agent.on_packet(&mut self.machine, &packet)) {
+            if let Some(tracker) = &mut *self.run_context.round_trips.borrow_mut() {
+                tracker.on_receive(own, &packet, &self.machine.kernel);
+            }
             self.machine.kernel.receive(packet);
         }
     }
@@ -107,15 +110,14 @@ impl Node {
         for node in NodeIndex::first(*nodes) {
             if is_broadcast && node != sender || address(node.number()) == to {
                 let decoded = decoded.clone();
+                let message = Message { sender, packet: packet.clone(), identity, ends, decoded };
+                self.announce_round_trip(node, &message, context);
                 if *splits_segments && let Some(parts) = packet.split(identity) {
-                    for (packet, decoded) in parts.into_iter().zip([None, decoded]) {
+                    for (packet, decoded) in parts.into_iter().zip([None, message.decoded]) {
                         context.send(node, Message { sender, packet, identity, ends, decoded });
                     }
                 } else {
-                    context.send(
-                        node,
-                        Message { sender, packet: packet.clone(), identity, ends, decoded },
-                    );
+                    context.send(node, message);
                 }
                 has_receiver |= !off.get().contains(node);
             }
@@ -124,6 +126,23 @@ impl Node {
         // On Linux, `connect` fails once no host has answered the ARP requests.
         if !has_receiver && let Some(error) = unanswered {
             self.local_replies.push_back((self.machine.uptime + Packet::UNANSWERED_AFTER, error));
+        }
+    }
+
+    /// Reports a request or a reply before it leaves, so that a fault can still catch it.
+    fn announce_round_trip(
+        &self,
+        to: NodeIndex,
+        message: &Message,
+        context: &mut Context<'_, Self>,
+    ) {
+        let RunContext { config, round_trips, .. } = &*self.run_context;
+        let now = Time::from_ns(self.machine.now);
+        if let Some(tracker) = &mut *round_trips.borrow_mut()
+            && let Some(event) = tracker.on_send(config, now, to, message)
+            && context.is_awaited(&event)
+        {
+            context.event(event);
         }
     }
 

@@ -5,18 +5,21 @@
 
 mod tracker;
 
+use std::collections::BTreeMap;
+
 use protosim_engine::engine::NodeIndex;
-use protosim_engine::run::{Effects, Hits};
+use protosim_engine::run::{Effects, Hits, Unfired};
 
 use self::tracker::Target;
 pub(super) use self::tracker::Tracker;
 use super::Monitor;
 use crate::cluster::Cluster;
 use crate::config::{Config, FaultKind};
+use crate::round_trips::awaited_by;
 use crate::scenario::{Drawn, Scenario, fault_kinds};
 
 /// The effects of a run that has ended.
-pub(super) fn of(monitor: &Monitor, scenario: &Scenario) -> Effects {
+pub(super) fn of(monitor: &Monitor, scenario: &Scenario, unfired: &[Unfired]) -> Effects {
     let tracker = monitor.record.tracker.as_ref().expect("only a boot has no tracker");
     let cluster = &monitor.cluster;
     let config = &*cluster.config;
@@ -34,6 +37,7 @@ pub(super) fn of(monitor: &Monitor, scenario: &Scenario) -> Effects {
         effective_runs: (searches_schedules && tracker.has_preempted()).into(),
         concurrent_runs: tracker.is_concurrent().into(),
         disconnected_runs: tracker.is_disconnected().into(),
+        round_trips: round_trips(scenario, unfired),
         ..Effects::default()
     };
     for target in tracker.targets() {
@@ -49,6 +53,20 @@ pub(super) fn of(monitor: &Monitor, scenario: &Scenario) -> Effects {
         }
     }
     effects
+}
+
+/// Which of the sweep's faults at round trips this run has injected. Their comments name them.
+fn round_trips(scenario: &Scenario, unfired: &[Unfired]) -> BTreeMap<String, Hits> {
+    let mut table = scenario.cluster.fixed.round_trip_plan.clone();
+    for (index, step) in scenario.steps.iter().enumerate() {
+        if unfired.iter().all(|unfired| unfired.step != index)
+            && let Some(hits) = awaited_by(step).and_then(|name| table.get_mut(name))
+            && let Some(runs) = hits.get_mut(&step.why)
+        {
+            *runs = 1;
+        }
+    }
+    table
 }
 
 /// The kinds that seeds like this one can draw, or else those that the scenario lists.

@@ -4,6 +4,7 @@ use std::net::SocketAddr;
 
 use super::{Connection, State};
 use crate::clock::Nanos;
+use crate::net::Packet;
 
 /// One end of a TCP connection.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -29,6 +30,11 @@ impl ConnectionStatus {
     #[must_use]
     pub const fn is_opposite(&self, other: &Self) -> bool {
         self.own_tag == other.peer_tag && self.peer_tag == other.own_tag
+    }
+
+    /// Whether a segment is meant for this end.
+    pub(crate) fn receives(&self, segment: &Packet) -> bool {
+        segment.stream_position().is_some_and(|(tags, _)| tags == (self.peer_tag, self.own_tag))
     }
 }
 
