@@ -21,6 +21,7 @@ use protosim_engine::scenario::{Overrides, Profile};
 use protosim_kernel::Packet;
 use protosim_linux::{DeterminismWarning, HostView, SpinLoop, Survey, ViewChanges};
 
+use crate::auditor::Auditors;
 use crate::config::Config;
 use crate::experiment::{Experiments, Planned};
 use crate::history::History;
@@ -48,6 +49,8 @@ pub struct Cluster {
     pub experiments: Option<Box<dyn Experiments>>,
     /// What must hold, besides that no program crashes or logs a forbidden line.
     pub oracles: Vec<Arc<dyn Oracle>>,
+    /// Creates the auditors of each run.
+    pub auditors: Auditors,
     /// Coverage marks with their names.
     pub marks: Vec<(&'static str, Mark)>,
     /// The settings that vary between seeds.
@@ -116,6 +119,7 @@ impl Cluster {
             nemesis,
             workloads: Vec::new(),
             oracles: Vec::new(),
+            auditors: |_, _| Vec::new(),
             marks: Vec::new(),
             parameters: None,
             pool: Pool::default(),

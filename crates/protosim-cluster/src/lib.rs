@@ -31,6 +31,7 @@
 //! | [`scenario`] | the section `cluster` of a scenario |
 //! | [`history`] | operations and answers, and the kinds of anomalies among them |
 //! | [`oracle`] | the trait [`Oracle`](oracle::Oracle), which judges a run |
+//! | [`auditor`] | the trait through which `protosim-health` finds leaks and retry storms |
 //! | [`machine`] | one machine: its kernel, its supervisor, and its share of the workload |
 //! | [`workload`] | the traits through which a workload takes part in a run |
 //! | [`experiment`] | the traits for seeds that each run a planned experiment |
@@ -46,6 +47,7 @@
 //! The small modules: `dns` is the name server, `packet_text` describes payloads for reports, and
 //! `syscall_log` helps to find where two runs of one scenario diverge.
 
+pub mod auditor;
 mod bridges;
 mod cluster;
 pub mod config;
@@ -73,6 +75,6 @@ pub use cluster::{Cluster, Mark, Parameters};
 pub use nemesis::Nemesis;
 pub use runner::Runner;
 pub use simulation::{
-    Monitor, Roles, Run, Screen, Simulation, SimulationError, Wait, World, not_ready,
+    Branch, Monitor, Roles, Run, Screen, Simulation, SimulationError, Wait, World, not_ready,
     unfinished_clients,
 };

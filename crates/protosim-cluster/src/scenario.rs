@@ -131,6 +131,9 @@ pub struct Section {
     /// Whether two in five drawn requests are `admin` commands. Otherwise the seed decides.
     #[serde(skip_serializing_if = "std::ops::Not::not")]
     pub maintenance: bool,
+    /// Whether the run ends by comparing its idle traffic with that of a twin without faults.
+    #[serde(skip_serializing_if = "std::ops::Not::not")]
+    pub idle_traffic: bool,
     /// Which unsynced changes survive a power loss.
     #[serde(skip_serializing_if = "Keeps::is_default")]
     pub(crate) keeps: Keeps,
@@ -355,6 +358,7 @@ impl sut::Cluster for Section {
         let settings = std::iter::once(Settings::new()).chain(self.settings.keys().map(reset));
         let mut all = vec![Self { size: 0, ..self.clone() }, Self { fresh: false, ..self.clone() }];
         all.push(Self { split: false, ..self.clone() });
+        all.push(Self { idle_traffic: false, ..self.clone() });
         all.push(Self { maintenance: false, ..self.clone() });
         all.extend(settings.map(|settings| Self { settings, ..self.clone() }));
         all.retain(|other| other != self);

@@ -129,6 +129,10 @@ impl Search for Programs {
     }
 
     fn rules_out(cluster: &Arc<Cluster>, scenario: &Scenario, property: &str) -> bool {
+        if let Some(audited) = cluster.config.health.iter().find(|other| other.name() == property) {
+            let auditors = (cluster.auditors)(&cluster.config, scenario);
+            return !auditors.iter().any(|auditor| auditor.properties().contains(audited));
+        }
         cluster.workloads.iter().any(|workload| workload.rules_out(scenario, property))
     }
 

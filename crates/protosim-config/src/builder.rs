@@ -159,6 +159,7 @@ impl<'a> Builder<'a> {
             config.date = Some(date.or_else(|error| text.refuse(error))?);
         }
         config.faults = self.faults(&config)?;
+        config.health = self.manifest.properties.enabled();
         config.dns = self.dns(&config)?;
         for mock in self.mocks() {
             mock.check_upstream(&config)?;

@@ -16,6 +16,7 @@ use crate::checks::CheckTable;
 use crate::container::Definition;
 use crate::faults::FaultsTable;
 use crate::mock::MockTable;
+use crate::properties::PropertiesTable;
 use crate::value::{OneOrMany, Several, Spanned, Table, Text, Word};
 use crate::workload::Entry;
 
@@ -77,6 +78,9 @@ pub(crate) struct Manifest {
     /// An invariant of your own, written as a command.
     #[serde(default)]
     pub(crate) checks: BTreeMap<String, CheckTable>,
+    /// Turns off built-in properties, such as `no-retry-storm = false`.
+    #[serde(default)]
+    pub(crate) properties: PropertiesTable,
     /// The tables in `[workload]`, which their registrations parse.
     #[serde(skip)]
     pub(crate) workloads: Vec<Entry>,

@@ -33,6 +33,7 @@ mod lookup;
 mod mock;
 mod parse;
 mod placeholders;
+mod properties;
 mod renamed;
 mod schema;
 mod scope;

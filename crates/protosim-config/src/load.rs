@@ -59,6 +59,7 @@ pub fn load(path: &Path, registry: &[Registration], flags: Flags) -> Result<Arc<
 
     let mut cluster =
         Cluster::new(config.finish(flags, &source.directory)?, Arc::new(StandardNemesis));
+    cluster.auditors = protosim_health::auditors;
     // The process that repeats the first seeds of a sweep reads these files again.
     for file in manifest.compose_files.iter().chain([&source.path]) {
         let target = file.canonicalize().unwrap_or_else(|_| file.clone());

@@ -24,7 +24,7 @@ use protosim_engine::engine::{Span, Time};
 use protosim_kernel::{Job, Machine};
 
 use self::graph::Graph;
-pub use self::runtime::call_site;
+pub use self::runtime::{Goroutine, call_site, callers, goroutines};
 
 /// A running machine to examine.
 #[derive(Debug)]

@@ -49,6 +49,12 @@ impl Stack {
         outer.find(|(_, origin)| *origin > Origin::Runtime).map(|(frame, _)| frame)
     }
 
+    /// The named frames of the program and of its libraries.
+    pub(crate) fn without_runtime(mut self) -> Vec<Frame> {
+        self.frames.retain(|(frame, origin)| *origin > Origin::Runtime && frame.function != "??");
+        self.frames.into_iter().map(|(frame, _)| frame).collect()
+    }
+
     /// Whether the name of any function contains one of these strings.
     pub(crate) fn mentions(&self, parts: &[&str]) -> bool {
         self.frames.iter().any(|(frame, _)| contains_any(&frame.function, parts))

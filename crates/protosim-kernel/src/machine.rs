@@ -12,6 +12,7 @@ mod crashes;
 mod debugging;
 mod disk;
 mod stalls;
+mod usage;
 mod waits;
 
 pub use self::stalls::{Census, Hold, Stall};

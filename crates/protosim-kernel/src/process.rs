@@ -21,11 +21,13 @@
 //! - `runtime` extends the search for race conditions to Go, Python and Java.
 //! - Debugging: `tracing` hooks into the scheduler, `tracee` copies a process, and `core_dump`
 //!   saves one. `ptrace` serves the leak checker of the sanitizers.
+//! - Leaks: `usage` lists what each process holds, and `call_stacks` shows where it comes from.
 //!
 //! A *turn* is what a thread executes between two entries into the kernel.
 
 pub(crate) mod address_space;
 pub(crate) mod audit;
+pub(crate) mod call_stacks;
 pub(crate) mod capabilities;
 mod core_dump;
 pub(crate) mod credentials;
@@ -64,6 +66,7 @@ pub(crate) mod system;
 pub(crate) mod time;
 mod tracee;
 mod tracing;
+pub(crate) mod usage;
 pub(crate) mod waits;
 pub(crate) mod warm_start;
 
@@ -188,6 +191,8 @@ pub(crate) struct Thread {
     spared_until: Nanos,
     /// Why its next turn follows a pause, if it does.
     activation: Option<Activation>,
+    /// When `clone` has created it. Zero for the first thread of a program.
+    started: Nanos,
     cpu_time: Nanos,
 }
 
@@ -252,6 +257,7 @@ impl Thread {
             may_spin: false,
             spared_until: 0,
             activation: Some(Activation::Start),
+            started: 0,
             cpu_time: 0,
         }
     }

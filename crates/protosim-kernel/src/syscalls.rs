@@ -103,8 +103,11 @@ pub(crate) fn made_no_progress(number: Sysno, result: Result<u64, Errno>) -> boo
 }
 
 /// Whether a syscall only checks for events. An event loop that makes no other calls is spinning on
-/// an event that it never consumes.
+/// an event that it never consumes, such as the end of a stream.
 pub(crate) fn only_looks(number: Sysno, result: Result<u64, Errno>) -> bool {
+    if matches!(number, Sysno::read | Sysno::recvfrom | Sysno::recvmsg) {
+        return matches!(result, Ok(0) | Err(Errno::ENOTCONN));
+    }
     has_trait(number, Trait::Polls) || number == Sysno::epoll_ctl && result.is_err()
 }
 

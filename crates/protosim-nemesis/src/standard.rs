@@ -22,6 +22,7 @@ use crate::named::featured_kind;
 use crate::pacing::{Duty, round};
 use crate::patterns::Theme;
 use crate::plan::{EVEN_PPM, FRESH_PPM, Plan, small};
+use crate::repetition::{self, Repetition};
 use crate::rotation::{RunKind, Turn};
 use crate::wall_clocks::offset_wall_clocks;
 use crate::{catch_up, recovery, round_trips};
@@ -61,8 +62,11 @@ impl Nemesis for StandardNemesis {
             RunKind::Recovery if config.faults.mix == FaultMix::Database => {
                 catch_up::aim(config, &mut scenario)
             }
+            RunKind::Repetition => repetition::replace_faults(config, &mut scenario, index),
             // The other kinds of an application need a survey: see `aim_at_round_trips`.
-            RunKind::Random | RunKind::RoundTrips | RunKind::Recovery | RunKind::Repetition => {}
+            RunKind::Random | RunKind::RoundTrips | RunKind::Recovery => {
+                repetition::draw_idle_traffic(config, &mut scenario);
+            }
         }
         scenario
     }
@@ -96,7 +100,9 @@ impl Nemesis for StandardNemesis {
         scenario: &mut Scenario,
         sites: &dyn Fn() -> &'a [Site],
     ) {
-        crate::code::add(config, scenario, sites);
+        if Repetition::of(scenario).is_none() {
+            crate::code::add(config, scenario, sites);
+        }
     }
 }
 

@@ -24,6 +24,7 @@ mod environment;
 mod fault_mix;
 mod file;
 mod hangs;
+mod health;
 mod host_changes;
 mod idle;
 mod images;

@@ -7,6 +7,7 @@
 //! - `faults`, `fault_kind`, `dns`: which faults seeds may draw, and how often.
 //! - `focus`: parses the *focus*, the code at which the user wants faults aimed.
 //! - `date`: the day of the boot.
+//! - `health`: the built-in properties that a test can turn off.
 //! - `load`: how much work the clients do, and for how long.
 //! - `secrets`: the inherited values that reports must not show.
 
@@ -17,10 +18,12 @@ mod dns;
 mod fault_kind;
 mod faults;
 mod focus;
+mod health;
 mod load;
 mod machine;
 mod secrets;
 
+use std::collections::BTreeSet;
 use std::net::Ipv4Addr;
 use std::path::{Path, PathBuf};
 use std::sync::Arc;
@@ -39,6 +42,7 @@ pub use self::dns::Dns;
 pub use self::fault_kind::FaultKind;
 pub use self::faults::{FaultMix, Faults};
 pub use self::focus::patterns;
+pub use self::health::HealthProperty;
 pub use self::load::{Background, IdleRequests, Load};
 pub use self::machine::{Check, HISTORY_FILE, Holds, MachineConfig, Program, Readiness, address};
 pub use self::secrets::Secrets;
@@ -73,6 +77,8 @@ pub struct Config {
     pub date: Option<Date>,
     /// The faults that seeds draw.
     pub faults: Faults,
+    /// The properties that auditors check.
+    pub health: BTreeSet<HealthProperty>,
     /// What machines see of the real computer.
     pub host: Options,
     /// The settings of the command line.
@@ -159,6 +165,7 @@ impl Config {
             timeout,
             recovery: timeout.times(30).max(Span::from_secs(30)),
             faults: Faults::default(),
+            health: BTreeSet::new(),
             host: Options::default(),
             flags: Flags::default(),
             sources: Vec::new(),

@@ -28,5 +28,6 @@ pub(crate) use self::event::KINDS as EVENT_KINDS;
 pub use self::event::{Event, HTTP_REQUEST, HttpRequest, UNSYNCED, Violation, WORK_ARRIVED};
 pub(crate) use self::node::RunContext;
 pub use self::node::{Blueprint, Execution, Message, Node, NodeCommand};
+pub use self::outage::RESET_BURST;
 pub(crate) use self::supervisor::{CRASH_LOOP, exit_text};
 pub use self::supervisor::{Exited, FACT, Goal, Purpose, StatusReport, Supervisor};

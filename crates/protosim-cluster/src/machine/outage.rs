@@ -8,9 +8,10 @@
 use protosim_engine::engine::Span;
 use protosim_kernel::Packet;
 
-/// Resets are limited, as those of a firewall often are: to this many at once, and one more in each
-/// interval. A client that connects again without a pause would otherwise stop the simulated time.
-const BURST: u64 = 50;
+/// An outage sends this many resets at once, and then only one in each interval.
+///
+/// Minutes of a retry storm would take too long to simulate. The burst suffices to detect one.
+pub const RESET_BURST: u64 = 2_000;
 const INTERVAL: Span = Span::from_ms(200);
 
 /// The active outages of a machine.
@@ -41,7 +42,7 @@ impl Outages {
     /// The reset for a packet that does not reach the machine, if it has one and the rate limit
     /// allows it. `now` is the machine's uptime in nanoseconds.
     pub(super) fn refuse(&mut self, packet: &Packet, now: u64) -> Option<Packet> {
-        if self.refilled_at >= now + INTERVAL.times(BURST).as_ns() {
+        if self.refilled_at >= now + INTERVAL.times(RESET_BURST).as_ns() {
             return None;
         }
         let reset = packet.refusal()?;

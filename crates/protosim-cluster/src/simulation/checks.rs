@@ -48,6 +48,7 @@ impl Simulation {
             if is_end || check.holds == Holds::Always {
                 let mut fork = self.fork();
                 fork.world.monitor_mut().meter.purpose = Some("checks");
+                fork.world.monitor_mut().record.auditors.clear();
                 let result = fork.examine(node, &check, is_end);
                 if is_end {
                     self.world.monitor_mut().notes.adopt_from_check(&fork.world.monitor().notes);

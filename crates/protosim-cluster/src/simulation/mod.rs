@@ -10,6 +10,7 @@
 //! - `exec`, `checks`, `inspection`: run extra commands, the user's checks, and debugging tools.
 //! - `databases`: finds the databases of the servers, and reads their rows.
 //! - `twins`: forks without the later faults, which show what should have happened.
+//! - `audits`, `branch`: call the auditors, and give them forks to experiment with.
 //! - `snapshot`: lets new runs begin at any moment of this one.
 //! - `survey`: a few runs that find code locations for faults to aim at.
 //! - `round_trip_survey`: a run that finds requests for faults to aim at.
@@ -18,7 +19,9 @@
 //! - `profile`: finds the thread that makes a run slow.
 //! - `meter`: sums the real time of all runs by program and phase.
 
+mod audits;
 mod boot;
+mod branch;
 mod caveats;
 mod checks;
 mod databases;
@@ -45,6 +48,7 @@ mod wait;
 
 pub use self::boot::not_ready;
 pub(crate) use self::boot::{Booted, boot, learn_spin_loops};
+pub use self::branch::Branch;
 pub use self::inspection::Screen;
 pub use self::monitor::{Monitor, Run, World};
 pub use self::roles::Roles;

@@ -19,7 +19,9 @@ use protosim_engine::engine::{
 use protosim_engine::faults::{Fault, FaultId};
 use protosim_engine::format;
 use protosim_engine::model::process_of;
-use protosim_engine::run::{self, Coverage, Finding, LostWrite, MachineFile, Totals, intern};
+use protosim_engine::run::{
+    self, Coverage, Finding, LostWrite, MachineFile, NOT_SIMULATED, Totals, intern,
+};
 use protosim_engine::sut::Seen;
 use protosim_kernel::Core;
 
@@ -27,12 +29,13 @@ use super::effects::Tracker;
 use super::meter::Meter;
 use super::profile::Profile;
 use super::transcript::{LineKind, Transcript};
+use crate::auditor::{Alert, Auditor};
 use crate::cluster::Cluster;
 use crate::config::FaultKind;
 use crate::history::{Answer, History, Operation, Outages};
 use crate::machine::{Event, Message, Node, NodeCommand, RunContext, is_assertion_mark};
 use crate::oracle::{Facts, Memory, Servers};
-use crate::scenario::Programs;
+use crate::scenario::{Programs, Scenario};
 use crate::tap::Tap;
 use crate::workload::Recorder;
 
@@ -110,7 +113,9 @@ pub(crate) struct Record {
     outages: Outages,
     pub(super) lost_writes: Vec<LostWrite>,
     /// The recorders of the workloads. A boot has none.
-    recorders: Vec<Box<dyn Recorder>>,
+    pub(super) recorders: Vec<Box<dyn Recorder>>,
+    /// A boot has none, and neither has a fork that only serves its run.
+    pub(super) auditors: Vec<Box<dyn Auditor>>,
     /// Finds the faults that hit work. A boot has none.
     pub(super) tracker: Option<Tracker>,
     /// The number of requests, if a workload counts them itself.
@@ -335,6 +340,31 @@ impl Monitor {
         }
     }
 
+    fn on_line(&mut self, now: Time, node: NodeIndex, line: &str) {
+        for auditor in &mut self.record.auditors {
+            auditor.line(now, node, line);
+        }
+        let name = self.cluster.config.name(node.number());
+        if let Some(tap) = &mut self.tap {
+            tap.line(now, name, line);
+        }
+        let is_starting = self.record.starting.contains(node);
+        let kind = if is_starting { LineKind::Startup } else { LineKind::Log };
+        self.notes.transcript.push(now, node, line, kind);
+    }
+
+    fn audit_step(&mut self, now: Time, index: NodeIndex, node: &Node) {
+        for position in 0..self.record.auditors.len() {
+            match self.record.auditors[position].after_step(now, index, node) {
+                Some(Alert::Violation(finding)) => self.record.report(*finding),
+                Some(Alert::Throttled(what)) => {
+                    self.mark(intern(&format!("{NOT_SIMULATED}{what}")))
+                }
+                None => {}
+            }
+        }
+    }
+
     fn tap_syscalls(&mut self, now: Time, node: &Node) {
         if let Some(tap) = &mut self.tap {
             tap.syscalls(now, &node.machine, &node.syscalls.take());
@@ -344,10 +374,11 @@ impl Monitor {
 
 impl Record {
     /// The empty record of a run.
-    pub(super) fn new(cluster: &Cluster, tracker: Tracker) -> Self {
+    pub(super) fn new(cluster: &Cluster, scenario: &Scenario, tracker: Tracker) -> Self {
         let workloads = cluster.workloads.iter().cloned();
         Self {
             recorders: workloads.filter_map(|workload| workload.recorder()).collect(),
+            auditors: (cluster.auditors)(&cluster.config, scenario),
             tracker: Some(tracker),
             ..Self::default()
         }
@@ -418,6 +449,9 @@ impl run::Monitor<Programs> for Monitor {
 impl Observer<Node> for Monitor {
     fn packet_sent(&mut self, now: Time, packet: &Packet<Message>) {
         self.track(|tracker| tracker.packet_sent(now, packet));
+        for auditor in &mut self.record.auditors {
+            auditor.packet_sent(now, packet.name.from, packet.name.to, &packet.message.packet);
+        }
         if let Some(tap) = &mut self.tap {
             tap.packet(now, packet.name.from, packet.name.to, &packet.message.packet);
         }
@@ -443,6 +477,9 @@ impl Observer<Node> for Monitor {
 
     fn packet_delivered(&mut self, now: Time, packet: &Packet<Message>) {
         self.track(|tracker| tracker.packet_delivered(now, packet));
+        for auditor in &mut self.record.auditors {
+            auditor.packet_delivered(now, packet.name.from, packet.name.to, &packet.message.packet);
+        }
         if let Some(tap) = &mut self.tap {
             tap.packet_ends(now, packet, None);
         }
@@ -485,15 +522,7 @@ impl Observer<Node> for Monitor {
             }
         }
         match event {
-            Event::Logged(line) => {
-                let name = self.cluster.config.name(node.number());
-                if let Some(tap) = &mut self.tap {
-                    tap.line(now, name, line);
-                }
-                let is_starting = self.record.starting.contains(node);
-                let kind = if is_starting { LineKind::Startup } else { LineKind::Log };
-                return self.notes.transcript.push(now, node, line, kind);
-            }
+            Event::Logged(line) => return self.on_line(now, node, line),
             Event::Sent(commands) => {
                 for (micros, text) in commands {
                     let at = now.as_ns().saturating_sub(u64::from(*micros) * 1_000);
@@ -566,6 +595,7 @@ impl Observer<Node> for Monitor {
     fn after_step(&mut self, now: Time, node: NodeIndex, nodes: Nodes<'_, Node>) {
         self.track(|tracker| tracker.after_step(now, node, nodes.latest(node)));
         self.tap_syscalls(now, nodes.latest(node));
+        self.audit_step(now, node, nodes.latest(node));
         self.meter.sample(nodes.latest(node));
         let limit = self.cluster.config.flags.run_limit;
         let elapsed = self.profile.sample(nodes.latest(node));

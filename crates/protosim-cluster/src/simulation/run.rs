@@ -32,7 +32,7 @@ use crate::scenario::{self, Programs, Scenario, Section};
 use crate::tap::Tap;
 
 /// A run with more events has no verdict.
-const EVENTS_MAX: u64 = 5_000_000;
+pub(super) const EVENTS_MAX: u64 = 5_000_000;
 
 /// All that watches a run for the user.
 #[derive(Default)]
@@ -161,7 +161,8 @@ impl Simulation {
         }
 
         watch.run_begins(cluster);
-        let record = Record::new(cluster, Tracker::new(&cluster.config, scenario, &nodes));
+        let record =
+            Record::new(cluster, scenario, Tracker::new(&cluster.config, scenario, &nodes));
         let mut monitor = Monitor::new(cluster, &run_context, notes, record);
         // The fork of an inspection must be able to go on.
         let is_inspected = tap.as_ref().is_some_and(|tap| tap.inspector().is_some());
@@ -233,22 +234,25 @@ impl Simulation {
         self.run_phases_until(time);
     }
 
-    /// Runs the phases, and the user's checks whenever they are due.
+    /// Runs the phases, and the user's checks and the auditors whenever they are due.
     fn run_phases_until(&mut self, time: Time) {
         while !self.has_ended() {
-            let check_due = self.check_due.filter(|due| *due <= time);
+            let pauses = self.check_due.into_iter().chain(self.next_inspection());
+            let due = pauses.min().filter(|due| *due <= time);
             let mut phases = self.phases.clone();
-            let pause = self.drive(|run| phases.run_until(run, check_due.unwrap_or(time)));
+            let pause = self.drive(|run| phases.run_until(run, due.unwrap_or(time)));
             self.phases = phases;
             match pause {
-                Ok(Pause::Limit) if check_due.is_some() => {
+                Ok(Pause::Limit) if due.is_none() => return,
+                Ok(Pause::Limit) if due == self.check_due => {
                     self.check_due = self.next_check();
                     self.check(false);
                 }
-                Ok(Pause::Limit) => return,
+                Ok(Pause::Limit) => self.run_due_inspections(),
                 Ok(Pause::FinalChecks) => {
                     self.check_due = None;
                     self.check(true);
+                    self.conclude_audits();
                 }
                 Ok(Pause::Done) => self.ended = Some(Ok(())),
                 Err(ended) => self.ended = Some(Err(ended)),

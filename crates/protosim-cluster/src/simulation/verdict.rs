@@ -13,7 +13,7 @@ use protosim_engine::engine::Time;
 use protosim_engine::engine::clock::EPOCH;
 use protosim_engine::model::HistoryVerdict;
 use protosim_engine::run::{
-    Controls, Driver, Effects, Ended, Finding, Monitor as _, Outcome, ProgramDetails,
+    Controls, Driver, Effects, Ended, Finding, FindingKind, Monitor as _, Outcome, ProgramDetails,
     RequestCounts, Verdict,
 };
 use protosim_linux::{CodeLocation, Host};
@@ -47,7 +47,8 @@ impl Simulation {
     /// again.
     pub(crate) fn finish_with(mut self, controls: &mut Controls) -> (Outcome, Observers) {
         self.run_until(Time::MAX);
-        let judgement = self.judge_workloads();
+        let mut judgement = self.judge_workloads();
+        judgement.properties.extend(self.finish_audits());
         let mut extent = Extent {
             has_booted: self.failure.is_none(),
             has_reached_end: matches!(self.ended, Some(Ok(()))),
@@ -221,7 +222,8 @@ fn judge(
             unknown = unknown.or_else(|| Some("an oracle has withdrawn its verdict".to_owned()));
         }
     }
-    if let Some(stuck) = findings.iter_mut().find(|finding| finding.kind.is_slowness()) {
+    if let Some(stuck) = findings.iter_mut().find(|finding| finding.kind == FindingKind::NoProgress)
+    {
         hang::explain(run.world, stuck);
     }
     let mut findings = findings.into_iter();

@@ -397,6 +397,11 @@ impl<P: Process, O: Observer<P>> World<P, O> {
         }
     }
 
+    /// Moves [`Setup::events_max`], so that `count` more events can happen.
+    pub(crate) const fn allow_events(&mut self, count: u64) {
+        self.setup.events_max = self.counters.events.saturating_add(count);
+    }
+
     fn run(&mut self, limit: Time, events_max: u64) -> Stop {
         loop {
             // A breakpoint has interrupted the effects of the last step.

@@ -240,6 +240,14 @@ impl<'a, G: Driven> Driver<'a, G> {
         self.notify(Notice::FaultsStop(healed));
     }
 
+    /// Frees a fork from the remaining steps and the limits of its run. It may have `events` more.
+    pub fn leave_scenario(&mut self, events: u64) {
+        self.progress.scheduler.disarm(self.world);
+        self.progress.until = None;
+        self.progress.redraw = None;
+        self.world.allow_events(events);
+    }
+
     /// Passes a notice to the listener, such as the start of a phase.
     pub fn notify(&mut self, notice: Notice<'_>) {
         let now = self.world.now();

@@ -9,10 +9,10 @@ mod native;
 mod python;
 
 use protosim_kernel::platform::Frame;
-use protosim_kernel::{Inspection, ProcessStatus};
+use protosim_kernel::{CallStack, Inspection, Job, Machine, ProcessStatus};
 
 use crate::stack::Stack;
-use crate::thread::{Thread, Wait};
+use crate::thread::{Thread, ThreadId, Wait};
 
 /// Whether the process may be stuck although none of its syscalls has been blocked for long.
 pub(crate) fn hides_waits(process: &ProcessStatus) -> bool {
@@ -49,10 +49,54 @@ pub fn call_site(inspection: &mut Inspection, tid: u32) -> Option<Frame> {
         return Some(script.site().unwrap_or(innermost).clone());
     }
 
-    let frames = inspection.native_stack(tid);
+    compiled_stack(inspection.native_stack(tid)).site().cloned()
+}
+
+/// The frames above a recorded syscall that do not belong to a runtime, innermost first.
+#[must_use]
+pub fn callers(call: &CallStack) -> Vec<Frame> {
+    if !call.python.is_empty() {
+        return Stack::new(call.python.clone(), python::origin).without_runtime();
+    }
+    // These frames would show only the inside of Node.js, and not the script.
+    if call
+        .native
+        .iter()
+        .any(|frame| frame.file.contains("bin/node") || frame.file.contains("libnode"))
+    {
+        return Vec::new();
+    }
+    compiled_stack(call.native.clone()).without_runtime()
+}
+
+fn compiled_stack(frames: Vec<Frame>) -> Stack {
     let is_go = frames.iter().any(|frame| frame.function.starts_with("syscall."));
-    let stack = Stack::new(frames, if is_go { go::origin_by_name } else { native::origin });
-    stack.site().cloned()
+    Stack::new(frames, if is_go { go::origin_by_name } else { native::origin })
+}
+
+/// A goroutine that runs code from outside Go's standard library.
+#[derive(Debug)]
+pub struct Goroutine {
+    /// Later goroutines tend to have higher IDs.
+    pub id: u64,
+    /// Its frames in that code, innermost first.
+    pub frames: Vec<Frame>,
+}
+
+/// The goroutines of all Go programs in these jobs. The machine is forked, but not changed.
+pub fn goroutines(machine: &mut Machine, jobs: &[Job]) -> Vec<Goroutine> {
+    let mut all = Vec::new();
+    for process in machine.processes() {
+        if !jobs.contains(&process.job) || !go::is_used_by(&process) {
+            continue;
+        }
+        for thread in go::goroutines(&mut machine.inspect(), &process) {
+            if let ThreadId::Goroutine(id) = thread.id {
+                all.push(Goroutine { id, frames: thread.stack.without_runtime() });
+            }
+        }
+    }
+    all
 }
 
 fn read_u32(inspection: &mut Inspection, process: &ProcessStatus, address: u64) -> Option<u32> {

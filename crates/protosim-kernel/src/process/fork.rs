@@ -132,6 +132,7 @@ fn create_once(call: &mut Call<'_>, request: Request) -> Outcome<Pid> {
     let tid = tasks.new_pid();
     let pid = if is_thread { call.pid } else { tid };
     let mut child = Thread::new(pid, call.thread().name.clone(), call.free_vector_area());
+    child.started = call.kernel.now();
 
     // The child resumes from the same syscall with the same registers, but sees the result 0.
     call.activate_vectors();

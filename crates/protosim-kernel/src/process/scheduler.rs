@@ -17,6 +17,7 @@ use std::rc::Rc;
 
 use xxhash_rust::xxh3::xxh3_64_with_seed;
 
+use super::call_stacks::{self, CallStacks};
 use super::delivery::SignalOutcome;
 use super::holds::{self, Holds};
 use super::interleaving::Recorder;
@@ -100,6 +101,9 @@ pub(crate) struct Scheduler {
     pub(crate) hash: u64,
     /// Counts the turns of all threads.
     pub(crate) turns: u64,
+    /// The sum of the backoffs of threads that were polling or spinning.
+    throttled: Nanos,
+    pub(crate) call_stacks: CallStacks,
     pub(crate) switches: ContextSwitches,
     /// The attached debugger.
     pub(crate) tracer: Option<Rc<RefCell<Tracer>>>,
@@ -109,6 +113,22 @@ pub(crate) struct Scheduler {
     pub(crate) is_frozen: bool,
     /// Whether the platform has failed, after which nothing runs.
     has_failed: bool,
+}
+
+impl Scheduler {
+    pub(crate) const fn busy_time(&self) -> Nanos {
+        self.turns * CALL_TIME + self.throttled
+    }
+
+    /// Slows down a thread that polls or spins.
+    fn throttle(&mut self, thread: &mut Thread, now: Nanos) {
+        let backoff = thread.back_off();
+        thread.state = State::Running { from: now + backoff };
+        // A spinlock is not to blame while a fault holds its owner.
+        if now >= self.holds_end {
+            self.throttled += backoff;
+        }
+    }
 }
 
 /// The reason why a thread last trapped, for reports.
@@ -390,9 +410,9 @@ fn execute(call: &mut Call<'_>, is_resuming: bool) {
         Trap::Spinning => {
             // Each look at a spin loop takes many single steps, so the first backoff is long
             // already.
-            let thread = call.thread();
+            let thread = call.kernel.tasks.thread(call.tid);
             thread.polls = thread.polls.max(POLLS_WITHOUT_BACKOFF + SPIN_HEAD_START);
-            thread.state = State::Running { from: now + thread.back_off() };
+            call.kernel.scheduler.throttle(thread, now);
         }
         Trap::Failed(failure) => {
             let program = call.process().program.clone();
@@ -456,6 +476,7 @@ fn serve(call: &mut Call<'_>) {
     };
 
     record(call, result, caller[Registers::PC], caller[Registers::SP]);
+    call_stacks::record(call, result);
     let made_no_progress = !call.attempt.is_retry && table::made_no_progress(call.number, result);
     if !made_no_progress && !table::is_local(call.number) {
         call.kernel.wait_queues.notify(Channel::Anything);
@@ -481,7 +502,7 @@ fn serve(call: &mut Call<'_>) {
 
     // Slow down busy loops, so that simulated time passes at a bearable real cost.
     if made_no_progress || !call.attempt.is_retry && table::only_looks(call.number, result) {
-        thread.state = State::Running { from: now + thread.back_off() };
+        call.kernel.scheduler.throttle(thread, now);
     } else {
         thread.polls = 0;
         let is_repeat = thread.repeats.syscall == call.number && !call.attempt.is_retry;

@@ -15,6 +15,7 @@ pub(crate) mod exit {
     pub(crate) const BAD_HISTORY: i32 = 11;
     pub(crate) const NO_PROGRESS: i32 = 12;
     pub(crate) const CRASH: i32 = 13;
+    pub(crate) const COST: i32 = 16;
     pub(crate) const UNKNOWN: i32 = 20;
     pub(crate) const REPLAY_DIFFERS: i32 = 30;
     pub(crate) const INTERRUPTED: i32 = 130;

@@ -176,6 +176,11 @@ impl Node {
         self.agents.iter().find_map(|agent| <dyn Any>::downcast_ref(&**agent))
     }
 
+    /// Its simulated Linux.
+    pub const fn kernel(&self) -> &kernel::Machine {
+        &self.machine.kernel
+    }
+
     /// The supervisor of its programs.
     pub const fn supervisor(&self) -> &Supervisor {
         &self.machine.supervisor

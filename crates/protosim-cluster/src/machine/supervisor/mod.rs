@@ -244,7 +244,7 @@ impl Supervisor {
 
     /// Whether time was skipped a moment ago. The programs have missed their heartbeats through no
     /// fault of their own, so they may complain or exit.
-    pub(crate) const fn is_catching_up(&self) -> bool {
+    pub const fn is_catching_up(&self) -> bool {
         self.catches_up_until.is_some()
     }
 

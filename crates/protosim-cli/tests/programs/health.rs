@@ -1,0 +1,87 @@
+//! Leaks, dead threads, silenced traffic, retry storms and busy loops, and their look-alikes.
+
+use crate::support::{Output, Project, exit};
+
+/// The first seed that repeats one fault.
+const REPETITION: &str = "run --seed 9";
+
+fn project() -> Project {
+    let config = "parameters.mode = 'healthy'\nfaults.mix = 'application'\n\
+        [machines.hub]\nrun = 'python3 -S {dir}/health.py hub'\nready.port = 80\ntrusted = true\n\
+        [machines.agent]\nafter = ['hub']\nrun = 'python3 -S {dir}/health.py {mode}'\n";
+    let project = Project::new("agent", config);
+    project.write("health.py", include_str!("health.py"));
+    project
+}
+
+fn run(project: &Project, mode: &str) -> Output {
+    project.run(&format!("{REPETITION} --set mode={mode}"))
+}
+
+#[test]
+fn leak_is_plotted_with_the_call_that_creates_it() {
+    let report = run(&project(), "socket").exits(exit::COST).redacted();
+    let (opening, _) = report.split_once("`[properties]`").unwrap();
+    insta::assert_snapshot!(opening);
+}
+
+#[test]
+#[ignore = "slow, so only .ci/run runs it"]
+fn threads_zombies_and_memory_leak_too() {
+    let project = project();
+    run(&project, "thread").has(exit::COST, &["leaks threads", "on_error"]).lacks("leaks memory");
+    run(&project, "zombie").has(exit::COST, &["leaks zombie processes", "on_error"]);
+    run(&project, "memory").has(exit::COST, &["no-memory-leak", "`mmap`", "on_error"]);
+}
+
+#[test]
+#[ignore = "slow, so only .ci/run runs it"]
+fn growth_is_no_leak_if_it_is_bounded_or_released_or_stored_data() {
+    let project = project();
+    for mode in ["pool", "idle-timeout", "data"] {
+        run(&project, mode).exits(exit::OK);
+    }
+}
+
+#[test]
+#[ignore = "slow, so only .ci/run runs it"]
+fn dead_thread_is_reported_unless_it_is_replaced() {
+    let project = project();
+    run(&project, "dies").has(exit::CRASH, &["no-dead-thread", "ConnectionRefusedError"]);
+    run(&project, "replaced").exits(exit::OK);
+}
+
+#[test]
+#[ignore = "slow, so only .ci/run runs it"]
+fn heartbeat_must_resume_but_may_back_off_first() {
+    let project = project();
+    run(&project, "gives-up").has(exit::COST, &["agent no longer sends `GET /alive` to hub:80"]);
+    run(&project, "backs-off").exits(exit::OK);
+}
+
+#[test]
+#[ignore = "slow, so only .ci/run runs it"]
+fn retries_need_a_backoff() {
+    let project = project();
+    let storm = "agent retries hub:80 without a backoff";
+    run(&project, "storm").has(exit::COST, &[storm, "times per second", "`connect`, called from"]);
+    run(&project, "ignores-503").has(exit::COST, &[storm, "`HTTP/1.1 503 Busy`"]);
+    run(&project, "backoff").exits(exit::OK);
+}
+
+#[test]
+fn polling_a_closed_connection_is_a_busy_loop() {
+    run(&project(), "ignores-eof").has(exit::COST, &["agent is in a busy loop", "`recvfrom`"]);
+}
+
+#[test]
+#[ignore = "slow, so only .ci/run runs it"]
+fn properties_are_turned_off_one_by_one() {
+    let project = project();
+    project.append_config(
+        "[properties]\nno-retry-storm = false\nno-memory-leak = false\nno-dead-thread = false",
+    );
+    run(&project, "storm").has(exit::OK, &["the full rate of a retry storm from agent"]);
+    run(&project, "memory").exits(exit::OK);
+    run(&project, "dies").has(exit::COST, &["traffic-resumes"]);
+}

@@ -1,0 +1,161 @@
+//! Finds a thread that dies of an uncaught exception while its server keeps running.
+//!
+//! To the kernel, that is an ordinary exit. But Python, Java and Ruby announce it on standard error.
+//! In Go, Node.js and .NET such an error ends the process, and Rust's panics have their own property.
+
+use protosim_cluster::auditor::{Alert, Audit, Auditor};
+use protosim_cluster::config::{Config, HealthProperty};
+use protosim_cluster::machine::{Node, output};
+use protosim_cluster::{Simulation, World};
+use protosim_engine::engine::{NodeIndex, NodeSet, Span, Time};
+use protosim_engine::format;
+use protosim_engine::run::{Finding, FindingKind};
+use protosim_kernel::Job;
+
+use crate::servers;
+
+const PROPERTY: HealthProperty = HealthProperty::NoDeadThread;
+
+/// How Python and Java begin their report.
+const HEADING_START: &str = "Exception in thread ";
+/// How the first line of Ruby's report ends.
+const HEADING_END: &str = " terminated with exception (report_on_exception is true):";
+
+/// The lines that follow a heading within this time are its stack trace. A pool may also start a
+/// replacement this long before the heading.
+const REPORT_TIME: Span = Span::from_ms(20);
+/// How long a watchdog may take to replace the thread, or to end the process.
+const REPLACEMENT_TIME: Span = Span::from_secs(65);
+
+/// A long stack trace keeps this many lines at each end.
+const LINES_AT_EACH_END: usize = 7;
+
+#[derive(Clone, Debug)]
+struct Death {
+    node: NodeIndex,
+    at: Time,
+    /// The runtime's report, beginning with its heading.
+    lines: Vec<String>,
+    /// The machine's monotonic clock. It is known from the end of the step on, as are the services.
+    uptime: Option<u64>,
+    services: Vec<Job>,
+}
+
+#[derive(Clone, Debug)]
+pub(crate) struct DeadThreads {
+    judged: NodeSet,
+    deaths: Vec<Death>,
+}
+
+impl DeadThreads {
+    pub(crate) fn new(config: &Config) -> Self {
+        Self { judged: servers::under_test(config), deaths: Vec::new() }
+    }
+}
+
+impl Auditor for DeadThreads {
+    fn properties(&self) -> &[HealthProperty] {
+        if self.judged.is_empty() { &[] } else { &[PROPERTY] }
+    }
+
+    fn line(&mut self, now: Time, node: NodeIndex, line: &str) {
+        if !self.judged.contains(node) {
+            return;
+        }
+        if line.starts_with(HEADING_START) || line.ends_with(HEADING_END) {
+            let lines = vec![line.to_owned()];
+            self.deaths.push(Death { node, at: now, lines, uptime: None, services: Vec::new() });
+        } else if let Some(death) = self.deaths.iter_mut().rfind(|death| death.node == node)
+            && now.since(death.at) <= REPORT_TIME
+        {
+            death.lines.push(line.to_owned());
+        }
+    }
+
+    fn after_step(&mut self, _: Time, _: NodeIndex, node: &Node) -> Option<Alert> {
+        if self.deaths.is_empty() {
+            return None;
+        }
+        if node.supervisor().is_catching_up() {
+            self.deaths.retain(|death| death.uptime.is_some());
+        }
+        for death in self.deaths.iter_mut().rev().take_while(|death| death.uptime.is_none()) {
+            death.uptime = Some(node.kernel().clocks().monotonic);
+            death.services = servers::services(node);
+        }
+        None
+    }
+
+    fn conclude(&mut self, simulation: &mut Simulation) -> Audit {
+        self.deaths.retain(|death| death.survivor(simulation.world()).is_some());
+        if self.deaths.is_empty() {
+            return Ok(Vec::new());
+        }
+        let mut branch = simulation.branch();
+        branch.run_for(REPLACEMENT_TIME)?;
+
+        let mut findings = Vec::new();
+        for death in &self.deaths {
+            if let Some(node) = death.survivor(branch.world())
+                && !death.is_replaced(node)
+            {
+                findings.push(death.finding(node));
+            }
+        }
+        Ok(findings)
+    }
+}
+
+impl Death {
+    /// The machine, unless its services have restarted since.
+    fn survivor<'a>(&self, world: &'a World) -> Option<&'a Node> {
+        let node = world.process(self.node)?;
+        (!self.services.is_empty() && servers::services(node) == self.services).then_some(node)
+    }
+
+    /// The kernel does not know what a thread is for, so any younger one may be the replacement.
+    fn is_replaced(&self, node: &Node) -> bool {
+        let earliest = self.uptime.unwrap_or(0).saturating_sub(REPORT_TIME.as_ns());
+        let processes = servers::processes(node);
+        let mut starts = processes.iter().flat_map(|process| process.threads.values());
+        starts.any(|started| *started >= earliest)
+    }
+
+    /// The thread's name, without the numbers that vary between runs.
+    fn thread_name(&self) -> String {
+        let heading = &self.lines[0];
+        let name = match heading.strip_prefix(HEADING_START) {
+            // Java quotes the name, and Python ends it with a colon.
+            Some(rest) => rest.trim_start_matches('"').split(['"', ':']).next(),
+            // Ruby prints `#<Thread:0x7f3c /app/worker.rb:12 run>`.
+            None => heading.split(' ').nth(1).and_then(|source| source.rsplit('/').next()),
+        };
+        let words = name.unwrap_or_default().replace(['-', '_', ':', '#', '(', ')'], " ");
+        output::constant(&words)
+    }
+
+    fn finding(&self, node: &Node) -> Finding {
+        let machine = &node.supervisor().config;
+        let mut lines = self.lines.clone();
+        // Python underlines the failing expression of each frame.
+        lines.retain(|line| !line.trim_matches([' ', '^', '~']).is_empty());
+        if lines.len() > 2 * LINES_AT_EACH_END + 1 {
+            lines.drain(LINES_AT_EACH_END..lines.len() - LINES_AT_EACH_END);
+            lines.insert(LINES_AT_EACH_END, "  ...".to_owned());
+        }
+        let message = format!(
+            "A thread on {} dies of an uncaught exception at {}, and the server runs on without \
+             it.\n\n    {}",
+            machine.name,
+            format::time(self.at),
+            lines.join("\n    "),
+        );
+        Finding {
+            kind: FindingKind::Panic,
+            property: PROPERTY.name(),
+            place: format!("`{}` on {}", self.thread_name(), machine.group),
+            message,
+            at: self.at,
+        }
+    }
+}

@@ -1,0 +1,94 @@
+//! Finds resources that grow with each repetition of a fault.
+//!
+//! The run itself has only a few repetitions, and two `census`es among them. Whatever has grown in
+//! between is a *suspect*. Most suspects are pools or caches that are still filling up, so the
+//! `soak` test goes on in a branch until they level off. For those that never do, `origin` finds the
+//! code that creates them, and `report` plots their growth.
+
+mod census;
+mod origin;
+mod report;
+mod soak;
+
+use protosim_cluster::Simulation;
+use protosim_cluster::auditor::{Audit, Auditor};
+use protosim_cluster::config::{Config, HealthProperty};
+use protosim_cluster::scenario::Scenario;
+use protosim_engine::engine::Time;
+use protosim_nemesis::Repetition;
+
+use self::census::Census;
+use self::soak::Soak;
+
+/// The number of faults before the first census. The first error loads code and fills caches.
+const WARM_UP: u64 = 1;
+/// The number of faults before the second one.
+const OBSERVED: u64 = Repetition::COUNT - 1;
+
+#[derive(Clone, Debug)]
+enum Stage {
+    WarmingUp,
+    Observing { baseline: Census },
+    Done,
+}
+
+#[derive(Clone, Debug)]
+pub(crate) struct Leaks {
+    properties: Vec<HealthProperty>,
+    repetition: Repetition,
+    stage: Stage,
+}
+
+impl Leaks {
+    /// `None` unless the scenario repeats a fault, and the test looks for leaks.
+    pub(crate) fn new(config: &Config, scenario: &Scenario) -> Option<Self> {
+        let mut properties = HealthProperty::LEAKS.to_vec();
+        properties.retain(|property| config.health.contains(property));
+        if properties.is_empty() {
+            return None;
+        }
+        Some(Self { properties, repetition: Repetition::of(scenario)?, stage: Stage::WarmingUp })
+    }
+
+    fn investigate(&self, simulation: &mut Simulation, baseline: &Census) -> Audit {
+        let mut soak = Soak::begin(simulation, &self.repetition, baseline, &self.properties);
+        let mut findings = Vec::new();
+        let mut reported_groups = Vec::new();
+        for leak in soak.run()? {
+            // Leaks come in the order of `Resource`, so a machine's first one is the likely cause of
+            // its others.
+            let group = &simulation.config().machines[leak.node.index()].group;
+            if reported_groups.contains(&group) {
+                continue;
+            }
+            reported_groups.push(group);
+            let origin = origin::find(soak.branch.fork(), &self.repetition, &leak)?;
+            findings.push(report::finding(simulation, &self.repetition, &leak, origin.as_ref()));
+        }
+        Ok(findings)
+    }
+}
+
+impl Auditor for Leaks {
+    fn properties(&self) -> &[HealthProperty] {
+        &self.properties
+    }
+
+    fn next_inspection(&self) -> Option<Time> {
+        let faults = match self.stage {
+            Stage::WarmingUp => WARM_UP,
+            Stage::Observing { .. } => OBSERVED,
+            Stage::Done => return None,
+        };
+        // The servers have had the most rest just before the next fault.
+        Some(Time::from_ns(self.repetition.start(faults).as_ns() - 1))
+    }
+
+    fn inspect(&mut self, simulation: &mut Simulation) -> Audit {
+        if let Stage::Observing { baseline } = std::mem::replace(&mut self.stage, Stage::Done) {
+            return self.investigate(simulation, &baseline);
+        }
+        self.stage = Stage::Observing { baseline: Census::take(&mut simulation.branch()) };
+        Ok(Vec::new())
+    }
+}

@@ -1,0 +1,115 @@
+//! Describes a leak, and plots its growth.
+
+use protosim_cluster::Simulation;
+use protosim_engine::engine::NodeSet;
+use protosim_engine::format;
+use protosim_engine::run::{Finding, FindingKind};
+use protosim_nemesis::Repetition;
+
+use super::OBSERVED;
+use super::census::Resource;
+use super::origin::Origin;
+use super::soak::{FINAL_REST, Growth};
+use crate::call_sites;
+
+/// The length of the longest bar, in characters.
+const PLOT_WIDTH: u64 = 40;
+
+pub(super) fn finding(
+    simulation: &Simulation,
+    repetition: &Repetition,
+    leak: &Growth,
+    origin: Option<&Origin>,
+) -> Finding {
+    let config = simulation.config();
+    let machine = &config.machines[leak.node.index()];
+    let what = name(leak.resource);
+    let selectors = repetition.fault.selectors().into_iter();
+    let victims = selectors.filter_map(|word| config.names.possible(word));
+    let fault = format::fault(
+        &repetition.fault,
+        victims.fold(NodeSet::EMPTY, NodeSet::union),
+        config.names,
+    );
+
+    let mut message = format!("{} leaks {what} while this fault repeats: {fault}.", machine.name);
+    let frames = match origin {
+        None => &[][..],
+        Some(Origin::BlockedIn(frames)) => {
+            message += &format!("\n\nThey are blocked in:{}", call_sites::trace(frames));
+            frames
+        }
+        // Any allocation may be the one that makes a heap grow, so it is no part of the signature.
+        Some(Origin::CreatedBy(site)) if leak.resource == Resource::Memory => {
+            message += &format!("\n\nIt grows most often in {}", site.text());
+            &[]
+        }
+        Some(Origin::CreatedBy(site)) => {
+            message += &format!("\n\nThey are created by {}", site.text());
+            &site.frames
+        }
+    };
+    message += &format!("\n\n{}\n\n{}", plot(leak), comparison(leak));
+
+    let mut place = format!("{what} on {}", machine.group);
+    if let Some(frame) = frames.first() {
+        place += &format!(", in `{}`", frame.function);
+    }
+    let property = leak.resource.property().name();
+    Finding { kind: FindingKind::Cost, property, place, message, at: simulation.now() }
+}
+
+fn name(resource: Resource) -> String {
+    let name = match resource {
+        Resource::Connections { port } => return format!("connections to port {port}"),
+        Resource::Processes => "processes",
+        Resource::Zombies => "zombie processes",
+        Resource::AcceptedConnections => "accepted connections",
+        Resource::Goroutines => "goroutines",
+        Resource::Threads => "threads",
+        Resource::Sockets => "sockets",
+        Resource::Pipes => "pipes",
+        Resource::Files => "open files",
+        Resource::OtherDescriptors => "file descriptors",
+        Resource::Memory => "memory",
+    };
+    name.to_owned()
+}
+
+fn quantity(resource: Resource, amount: u64) -> String {
+    const MIB: u64 = 1 << 20;
+
+    if resource == Resource::Memory {
+        format!("{}.{} MiB", format::count(amount / MIB), amount % MIB * 10 / MIB)
+    } else {
+        format::count(amount)
+    }
+}
+
+/// A bar for each census. The bars show the growth, because a runtime may begin with gigabytes.
+fn plot(leak: &Growth) -> String {
+    let base = leak.points[0].amount;
+    let range = leak.last().amount - base;
+    let mut text = format!("    faults  {}", name(leak.resource));
+    for point in &leak.points {
+        let length = (point.amount - base) * (PLOT_WIDTH - 1) / range;
+        let bar = String::from_iter((0..=length).map(|_| '#'));
+        text +=
+            &format!("\n    {:>6}  {bar} {}", point.faults, quantity(leak.resource, point.amount));
+    }
+    text
+}
+
+fn comparison(leak: &Growth) -> String {
+    let last = leak.last();
+    let mut text = format!(
+        "The faults after the first {OBSERVED} ran in a fork, which had not recovered after \
+         {FINAL_REST} of rest. A twin with the same load but without those faults ends with {}.",
+        quantity(leak.resource, last.in_twin),
+    );
+    let increase = last.in_twin.saturating_sub(leak.points[1].amount);
+    if !leak.resource.grows_with_data() && leak.is_excessive(increase, last.faults - OBSERVED) {
+        text += " So the leak goes on without faults too.";
+    }
+    text
+}

@@ -1,0 +1,172 @@
+//! Tells leaks from pools, caches and stored data, by repeating the fault in a branch of the run.
+//!
+//! A suspect is cleared as soon as it levels off, grows no faster than in a fault-free twin, or is
+//! released during a long rest. So a healthy server rarely pays for more than the first checkpoint.
+
+use protosim_cluster::config::HealthProperty;
+use protosim_cluster::{Branch, Simulation};
+use protosim_engine::engine::{NodeIndex, Span};
+use protosim_engine::run::Ended;
+use protosim_nemesis::Repetition;
+
+use super::census::{Census, Resource};
+use super::{OBSERVED, WARM_UP};
+
+/// The numbers of faults after which the suspects are counted again.
+const CHECKPOINTS: [u64; 5] = [10, 20, 30, 40, 50];
+
+/// A leak may depend on timing, so it only needs to occur in one of this many faults.
+const FAULTS_PER_LEAK: u64 = 3;
+/// Allocators take memory in chunks, so slower growth than this cannot be told from noise.
+const BYTES_PER_FAULT: u64 = 64 << 10;
+
+/// Most idle timeouts and keepalives take at most five minutes.
+pub(super) const FINAL_REST: Span = Span::from_secs(6 * 60);
+
+/// The amount of a resource after some number of faults.
+#[derive(Clone, Copy, Debug)]
+pub(super) struct Point {
+    pub(super) faults: u64,
+    pub(super) amount: u64,
+    /// The amount at the same time in the twin, whose faults have ended at [`OBSERVED`].
+    pub(super) in_twin: u64,
+}
+
+/// A resource of one server that has grown so far.
+#[derive(Clone, Debug)]
+pub(super) struct Growth {
+    pub(super) resource: Resource,
+    pub(super) node: NodeIndex,
+    /// At least two.
+    pub(super) points: Vec<Point>,
+}
+
+impl Growth {
+    pub(super) fn last(&self) -> Point {
+        self.points[self.points.len() - 1]
+    }
+
+    /// Whether an increase is too large for this many faults.
+    pub(super) fn is_excessive(&self, increase: u64, faults: u64) -> bool {
+        if self.resource == Resource::Memory {
+            increase >= faults * BYTES_PER_FAULT
+        } else {
+            increase * FAULTS_PER_LEAK >= faults
+        }
+    }
+
+    /// Whether the resource has kept growing since the last point.
+    fn continues_to(&self, next: Point) -> bool {
+        let last = self.last();
+        let mut increase = next.amount.saturating_sub(last.amount);
+        if self.resource.grows_with_data() {
+            increase = increase.saturating_sub(next.in_twin.saturating_sub(last.in_twin));
+        }
+        self.is_excessive(increase, next.faults - last.faults)
+    }
+}
+
+pub(super) struct Soak<'a> {
+    repetition: &'a Repetition,
+    /// The branch in which the fault goes on.
+    pub(super) branch: Branch,
+    twin: Branch,
+    faults: u64,
+    suspects: Vec<Growth>,
+}
+
+impl<'a> Soak<'a> {
+    /// Finds the suspects of a run that has had [`OBSERVED`] faults.
+    pub(super) fn begin(
+        simulation: &mut Simulation,
+        repetition: &'a Repetition,
+        baseline: &Census,
+        properties: &[HealthProperty],
+    ) -> Self {
+        let mut branch = simulation.branch();
+        branch.sustain_load();
+        let census = Census::take(&mut branch);
+
+        let mut suspects = Vec::new();
+        for (resource, node) in census.keys() {
+            let point = |faults, amount| Point { faults, amount, in_twin: amount };
+            let before = baseline.get(resource, node);
+            let after = census.get(resource, node);
+            let points = vec![point(WARM_UP, before), point(OBSERVED, after)];
+            let growth = Growth { resource, node, points };
+            if properties.contains(&resource.property())
+                && growth.is_excessive(after.saturating_sub(before), OBSERVED - WARM_UP)
+            {
+                suspects.push(growth);
+            }
+        }
+        Self { repetition, twin: branch.fork(), branch, faults: OBSERVED, suspects }
+    }
+
+    /// Returns the suspects that are leaks.
+    pub(super) fn run(&mut self) -> Result<Vec<Growth>, Ended> {
+        for checkpoint in CHECKPOINTS {
+            if !self.suspects.is_empty() {
+                tracing::debug!(checkpoint, suspects = ?self.suspects, "repeating the fault");
+                self.advance_to(checkpoint)?;
+            }
+        }
+        if !self.suspects.is_empty() {
+            self.rest()?;
+        }
+        Ok(std::mem::take(&mut self.suspects))
+    }
+
+    fn advance_to(&mut self, faults: u64) -> Result<(), Ended> {
+        let count = faults - std::mem::replace(&mut self.faults, faults);
+        repeat(&mut self.branch, self.repetition, count)?;
+        let census = Census::take(&mut self.branch);
+        // The twin can only clear suspects, so it need not run if none is left without it.
+        self.suspects.retain(|suspect| {
+            let amount = census.get(suspect.resource, suspect.node);
+            suspect.continues_to(Point { faults, amount, ..suspect.last() })
+        });
+        if self.suspects.is_empty() {
+            return Ok(());
+        }
+
+        self.twin.run_for(self.repetition.period().times(count))?;
+        let twin = Census::take(&mut self.twin);
+        self.suspects.retain_mut(|suspect| {
+            let amount = census.get(suspect.resource, suspect.node);
+            let point = Point { faults, amount, in_twin: twin.get(suspect.resource, suspect.node) };
+            let continues = suspect.continues_to(point);
+            suspect.points.push(point);
+            continues
+        });
+        Ok(())
+    }
+
+    /// Clears the suspects that lose half of their growth once the servers are left alone.
+    fn rest(&mut self) -> Result<(), Ended> {
+        let mut rested = self.branch.fork();
+        rested.stop_load();
+        rested.run_for(FINAL_REST)?;
+        let census = Census::take(&mut rested);
+        self.suspects.retain(|suspect| {
+            let halfway = suspect.points[0].amount.midpoint(suspect.last().amount);
+            census.get(suspect.resource, suspect.node) > halfway
+        });
+        Ok(())
+    }
+}
+
+/// Injects the fault `count` times, each followed by its rest.
+pub(super) fn repeat(
+    branch: &mut Branch,
+    repetition: &Repetition,
+    count: u64,
+) -> Result<(), Ended> {
+    for _ in 0..count {
+        branch.inject(&repetition.fault);
+        branch.run_for(repetition.length)?;
+        branch.heal();
+        branch.run_for(repetition.rest)?;
+    }
+    Ok(())
+}

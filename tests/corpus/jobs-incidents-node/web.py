@@ -1,0 +1,1 @@
+../jobs-incidents/web.py
