@@ -20,7 +20,8 @@ use crate::value::{Result, Several, Spanned, Table, duration, within};
 /// The keys that each workload with clients has in its table.
 #[derive(Debug, Deserialize, JsonSchema)]
 pub struct ClientKeys {
-    /// The number of client machines. Defaults to 3 for a model and for jobs, and otherwise to 1.
+    /// The number of client machines. Defaults to 3 for a model and for jobs, to 2 for a store with
+    /// a `driver`, and otherwise to 1.
     clients: Option<Spanned<u8>>,
     /// Additional environment variables for the clients.
     #[serde(default)]

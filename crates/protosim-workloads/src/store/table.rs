@@ -340,7 +340,9 @@ impl StoreTable {
         // object, or else the first one, is usually a plain write.
         if templates.groups.iter().all(|group| group.bulk.is_empty()) {
             for group in &mut templates.groups {
-                group.bulk.extend(group.first.last().or_else(|| group.others.first()).cloned());
+                // Filling an object again may reset a counter whose replies are judged.
+                let filler = if templates.promises.is_empty() { group.first.last() } else { None };
+                group.bulk.extend(filler.or_else(|| group.others.first()).cloned());
             }
         }
 

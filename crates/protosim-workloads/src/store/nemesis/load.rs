@@ -114,11 +114,25 @@ impl<'a> Load<'a> {
         }
 
         let total = most * small(self.stream.within(60, 100)) / 100;
-        let mut inserted = vec![Batch { rounds: (total / variety).max(1), ..Batch::of(commands) }];
-        let count = self.stream.place(3);
-        inserted.extend(self.maintenance_round(count));
-        let end = index + inserted.len();
-        self.batches.splice(index..index, inserted);
+        let bulk = Batch { rounds: (total / variety).max(1), ..Batch::of(commands) };
+        let later = self.batches.split_off(index);
+
+        // The ordinary commands of these sequences are postponed. They could drop the objects, and
+        // they test more once those are large.
+        let mut postponed = Vec::new();
+        for batch in self.batches.iter_mut().skip(self.store.templates.creation_length()) {
+            let own = batch.commands.extract_if(.., |command| bulk.count(command.owner) > 0);
+            postponed.push(Batch::of(own.collect()));
+        }
+        self.batches.push(bulk);
+        self.batches.extend(postponed);
+        self.batches.retain(|batch| !batch.commands.is_empty());
+
+        let count = self.stream.place(4);
+        let maintenance = self.maintenance_round(count);
+        self.batches.extend(maintenance);
+        let end = self.batches.len();
+        self.batches.extend(later);
         end
     }
 

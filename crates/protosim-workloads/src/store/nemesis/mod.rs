@@ -10,6 +10,8 @@ mod faults;
 mod load;
 mod theme;
 
+use std::ops::Range;
+
 use protosim_cluster::Nemesis;
 use protosim_cluster::config::{Config, FaultKind};
 use protosim_cluster::scenario::{Scenario, Section};
@@ -130,12 +132,14 @@ fn scenario(config: &Config, store: &Store, seed: Seed, overrides: &Overrides) -
     if !is_calm && !batches.is_empty() {
         aim(&mut faults, theme, &batches, &targets, stream);
         add_unaimed_faults(&mut faults.plan, store, theme, seed);
-        ending = draw_ending(config, store, stream);
+        ending = draw_ending(config, store, theme, stream);
     }
 
     // Two thirds of the backups begin during the load, and the others after it.
     let during = batches.get(stream.place(batches.len() * 3 / 2 + 1)).map(|batch| batch.at);
-    let has_backup = theme == Theme::Backup || store.has_backup && stream.chance_ppm(MIXED_PPM);
+    // A backup needs several twins, and in a deep run, each would repeat the bulk commands.
+    let may_back_up = store.has_backup && theme != Theme::Deep;
+    let has_backup = theme == Theme::Backup || may_back_up && stream.chance_ppm(MIXED_PPM);
     let backup = has_backup.then(|| during.unwrap_or(end));
 
     let mut section = Section::of(config);
@@ -175,7 +179,7 @@ struct Targets {
     /// The maintenance that a stop interrupts.
     interruptions: Vec<usize>,
     /// The batches that a replica misses.
-    absence: std::ops::Range<usize>,
+    absence: Range<usize>,
 }
 
 /// Gives the batches their final order and their times.
@@ -184,8 +188,8 @@ fn arrange(load: &mut Load<'_>, theme: Theme, config: &Config, stream: &mut Stre
     if load.batches.is_empty() {
         return targets;
     }
-    // Further maintenance could repair what the repeated one has broken.
-    if !matches!(theme, Theme::Maintenance | Theme::Overlap) {
+    // The other themes place their own maintenance. More could repair what that has broken.
+    if matches!(theme, Theme::Stops | Theme::CatchUp | Theme::Backup) {
         load.scatter_maintenance();
     }
 
@@ -264,9 +268,13 @@ fn add_unaimed_faults(plan: &mut Plan<'_>, store: &Store, theme: Theme, seed: Se
     }
 }
 
-fn draw_ending(config: &Config, store: &Store, stream: &mut Stream) -> Ending {
+fn draw_ending(config: &Config, store: &Store, theme: Theme, stream: &mut Stream) -> Ending {
     let allowed = &config.machines[store.primary.index()].faults;
     let mut endings = vec![(2, Ending::Terminate), (1, Ending::Kill), (2, Ending::PowerLoss)];
     endings.retain(|(_, ending)| allowed.contains(&ending.kind()));
+    if theme == Theme::Deep && store.durability.is_some() && endings.len() > 1 {
+        // Each batch that the store loses would cost a twin of the whole deep run.
+        endings.retain(|(_, ending)| *ending != Ending::PowerLoss);
+    }
     if endings.is_empty() { Ending::Terminate } else { *stream.pick_weighted(&endings) }
 }

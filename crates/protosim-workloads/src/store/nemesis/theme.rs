@@ -30,11 +30,12 @@ impl Theme {
     /// all that apply to the store.
     pub(super) fn of(seed: Seed, config: &Config, store: &Store, clients: u8) -> Self {
         let has_sequences = !store.templates.groups.is_empty();
+        let has_replicas = config.load.servers.len() > 1;
         let shares = [
             (Self::Stops, 3, true),
             (Self::Maintenance, 3, has_sequences && !store.templates.shared.is_empty()),
             (Self::Overlap, 2, has_sequences && clients > 1),
-            (Self::CatchUp, 3, config.load.servers.len() > 1),
+            (Self::CatchUp, 3, has_replicas),
             (Self::Deep, 1, has_sequences && store.bulk_commands > 0),
             (Self::Backup, 2, store.has_backup),
         ];
@@ -46,7 +47,13 @@ impl Theme {
         }
 
         let size = deck.len() as u64;
-        Seed::new(seed.number() / size).stream("themes").shuffle(&mut deck);
-        deck[small(seed.number() % size) as usize]
+        let deal = seed.number() / size;
+        Seed::new(deal).stream("themes").shuffle(&mut deck);
+        let theme = deck[small(seed.number() % size) as usize];
+        // A deep run costs as much as several others, and finds less without a replica.
+        if theme == Self::Deep && !has_replicas && deal % 3 != 1 {
+            return Self::Stops;
+        }
+        theme
     }
 }
