@@ -159,7 +159,7 @@ impl<'a> Builder<'a> {
             config.date = Some(date.or_else(|error| text.refuse(error))?);
         }
         config.faults = self.faults(&config)?;
-        config.health = self.manifest.properties.enabled();
+        config.health = self.manifest.properties.enabled(self.mix);
         config.dns = self.dns(&config)?;
         for mock in self.mocks() {
             mock.check_upstream(&config)?;

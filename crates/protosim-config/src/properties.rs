@@ -2,7 +2,7 @@
 
 use std::collections::BTreeSet;
 
-use protosim_cluster::config::HealthProperty;
+use protosim_cluster::config::{FaultMix, HealthProperty};
 use schemars::JsonSchema;
 use serde::Deserialize;
 
@@ -11,7 +11,8 @@ use serde::Deserialize;
 pub(crate) struct PropertiesTable {
     /// Whether to report leaked descriptors, connections, threads and processes. Defaults to true.
     no_resource_leak: Option<bool>,
-    /// Whether to report memory that grows with each repetition of a fault. Defaults to true.
+    /// Whether to report memory that grows with each repetition of a fault. Defaults to true
+    /// with the `application` mix, and otherwise to false.
     no_memory_leak: Option<bool>,
     /// Whether to report a thread that dies of an uncaught exception. Defaults to true.
     no_dead_thread: Option<bool>,
@@ -24,10 +25,12 @@ pub(crate) struct PropertiesTable {
 }
 
 impl PropertiesTable {
-    pub(crate) fn enabled(&self) -> BTreeSet<HealthProperty> {
+    pub(crate) fn enabled(&self, mix: FaultMix) -> BTreeSet<HealthProperty> {
+        // A database's memory grows for minutes, so clearing it would double the cost of a sweep.
+        let no_memory_leak = self.no_memory_leak.unwrap_or(mix == FaultMix::Application);
         let keys = [
             (HealthProperty::NoResourceLeak, self.no_resource_leak),
-            (HealthProperty::NoMemoryLeak, self.no_memory_leak),
+            (HealthProperty::NoMemoryLeak, Some(no_memory_leak)),
             (HealthProperty::NoDeadThread, self.no_dead_thread),
             (HealthProperty::TrafficResumes, self.traffic_resumes),
             (HealthProperty::NoRetryStorm, self.no_retry_storm),
