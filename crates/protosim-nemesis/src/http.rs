@@ -7,7 +7,7 @@
 use protosim_cluster::config::{Config, FaultKind};
 use protosim_cluster::machine::HTTP_REQUEST;
 use protosim_cluster::scenario::Scenario;
-use protosim_engine::engine::{NodeIndex, Span, Stream};
+use protosim_engine::engine::{NodeIndex, Span, Stream, Time};
 use protosim_engine::faults::{
     Fault, HttpFailure, Selector, Step, StepDuration, Trigger, WorldEventName,
 };
@@ -66,10 +66,16 @@ pub(crate) fn replace_faults(config: &Config, scenario: &mut Scenario, index: u6
     if steps.is_empty() {
         return;
     }
+    // Background work may reach its next call only after a timeout or a backoff.
+    if config.load.background.is_some() {
+        let end = Time::ZERO.plus(config.load.duration).plus(Span::from_ms(LENGTHS.1));
+        steps.push(Step::at(end, Action::Fault(Fault::Wait {})));
+    }
     scenario.steps = steps;
     scenario.duration = config.load.duration.plus(Span::from_ms(LENGTHS.1).times(3));
     scenario.network = scenario.network.without_faults();
     scenario.cluster.boot = false;
+    scenario.cluster.fresh = false;
 }
 
 /// Any of the failures, on this mock.

@@ -25,22 +25,29 @@ const EARLY_REQUESTS_MAX: u32 = 6;
 /// The pause before each of the later requests.
 const REQUEST_GAP: Span = Span::from_secs(1);
 
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+/// What happens between the early requests and the later ones.
+#[derive(Clone, Copy, Debug)]
 enum Period {
-    /// Only this one also drops idle connections, because the wait for that is expensive.
-    Hours,
-    Days,
+    Skipped(Skip),
+    /// Idle connections are dropped. After a skip, that could break a token's overdue renewal, which
+    /// would really have had time for another attempt.
+    Simulated,
+}
+
+#[derive(Clone, Copy, Debug)]
+enum Skip {
+    HoursOrDays,
     UntilMidnight,
     UntilEndOfMonth,
     UntilDstChange,
 }
 
 const PERIODS: [Period; 5] = [
-    Period::UntilEndOfMonth,
-    Period::Hours,
-    Period::UntilMidnight,
-    Period::UntilDstChange,
-    Period::Days,
+    Period::Skipped(Skip::UntilEndOfMonth),
+    Period::Simulated,
+    Period::Skipped(Skip::HoursOrDays),
+    Period::Skipped(Skip::UntilDstChange),
+    Period::Skipped(Skip::UntilMidnight),
 ];
 
 /// Daylight saving time changes on the first Sunday from this day on, at this hour in UTC.
@@ -78,24 +85,25 @@ pub(crate) fn replace_faults(config: &Config, scenario: &mut Scenario, index: u6
         ..Step::after(Span::ZERO, Action::Fault(fault))
     };
 
-    let mut rest = config.recovery_timeout();
-    let mut drops = Vec::new();
-    if period == Period::Hours {
-        rest = rest.max(IDLE_TIMEOUT.plus(config.load.duration));
-        drops = connection_drops(config);
+    let mut steps = vec![answered()];
+    match period {
+        Period::Skipped(skip) => {
+            // Half of the later requests precede a boundary of the calendar, and half follow it.
+            let lead = CATCH_UP.plus(REQUEST_GAP.times(requests.after.len() as u64 / 2));
+            let boot = config.date.unwrap_or_default();
+            let round = index / PERIODS.len() as u64;
+            let (skip, why) = skip.fault(boot, lead, round, &mut scenario.seed.stream("idle"));
+            steps.push(wait(config.recovery_timeout()));
+            steps.extend(requests.before.iter().map(|operation| request(Span::ZERO, operation)));
+            steps.extend([answered(), fault(skip, why), wait(CATCH_UP)]);
+        }
+        Period::Simulated => {
+            steps.push(wait(IDLE_TIMEOUT.plus(config.load.duration)));
+            for drop in connection_drops(config) {
+                steps.push(fault(drop, "a load balancer's timeout expires"));
+            }
+        }
     }
-    let mut steps = vec![answered(), wait(rest)];
-    steps.extend(drops.into_iter().map(|drop| fault(drop, "a load balancer's timeout expires")));
-    steps.extend(requests.before.iter().map(|operation| request(Span::ZERO, operation)));
-    steps.push(answered());
-
-    // Half of the later requests precede a boundary of the calendar, and half follow it.
-    let later = REQUEST_GAP.times(requests.after.len() as u64);
-    let lead = CATCH_UP.plus(later.percent(50));
-    let boot = config.date.unwrap_or_default();
-    let round = index / PERIODS.len() as u64;
-    let (skip, why) = period.skip(boot, lead, round, &mut scenario.seed.stream("idle"));
-    steps.extend([fault(skip, why), wait(CATCH_UP)]);
     steps.extend(requests.after.iter().map(|operation| request(REQUEST_GAP, operation)));
 
     if let Some(workload) = &mut scenario.workload {
@@ -103,9 +111,10 @@ pub(crate) fn replace_faults(config: &Config, scenario: &mut Scenario, index: u6
     }
     scenario.steps = steps;
     // This is only a limit: the fault phase ends after the last request.
-    scenario.duration = rest.plus(HOUR);
+    scenario.duration = config.recovery_timeout().plus(config.load.duration.times(20)).plus(HOUR);
     scenario.network = scenario.network.without_faults();
     scenario.cluster.boot = false;
+    scenario.cluster.fresh = false;
 }
 
 /// A connection inside the cluster is reset at its next use. One to an outside API crosses the
@@ -120,9 +129,9 @@ fn connection_drops(config: &Config) -> Vec<Fault> {
     drops.collect()
 }
 
-impl Period {
+impl Skip {
     /// The fault and its reason. A skip to a boundary of the calendar stops `lead` before it.
-    fn skip(
+    fn fault(
         self,
         boot: Date,
         lead: Span,
@@ -139,8 +148,7 @@ impl Period {
             Fault::SkipTime { by: None, to: Some(eve.timestamp(offset)) }
         };
         match self {
-            Self::Hours => (by(stream.within(2, 13)), "hours pass"),
-            Self::Days => (by(stream.within(2 * 24, 9 * 24)), "days pass"),
+            Self::HoursOrDays => (by(stream.magnitude(2, 9 * 24)), "time passes"),
             Self::UntilMidnight => (until(0, &|_| true), "the day ends"),
             Self::UntilEndOfMonth => (until(0, &|date| date.day() == 1), "the month ends"),
             Self::UntilDstChange => {
@@ -168,17 +176,17 @@ mod tests {
     #[test]
     fn skips_stop_just_before_the_boundaries_of_the_calendar() {
         let boot = Date::try_from("2028-02-10".to_owned()).unwrap();
-        for (period, round, expected) in [
-            (Period::UntilMidnight, 0, "2028-02-10T23:59:59Z"),
-            (Period::UntilEndOfMonth, 0, "2028-02-29T23:59:59Z"),
-            (Period::UntilDstChange, 0, "2028-11-05T05:59:59Z"),
-            (Period::UntilDstChange, 1, "2028-10-29T00:59:59Z"),
-            (Period::UntilDstChange, 2, "2028-03-12T06:59:59Z"),
-            (Period::UntilDstChange, 3, "2028-03-26T00:59:59Z"),
+        for (skip, round, expected) in [
+            (Skip::UntilMidnight, 0, "2028-02-10T23:59:59Z"),
+            (Skip::UntilEndOfMonth, 0, "2028-02-29T23:59:59Z"),
+            (Skip::UntilDstChange, 0, "2028-11-05T05:59:59Z"),
+            (Skip::UntilDstChange, 1, "2028-10-29T00:59:59Z"),
+            (Skip::UntilDstChange, 2, "2028-03-12T06:59:59Z"),
+            (Skip::UntilDstChange, 3, "2028-03-26T00:59:59Z"),
         ] {
             let stream = &mut Seed::new(0).stream("idle");
-            let (skip, _) = period.skip(boot, Span::from_secs(1), round, stream);
-            assert_eq!(skip, Fault::SkipTime { by: None, to: Some(expected.to_owned()) });
+            let (fault, _) = skip.fault(boot, Span::from_secs(1), round, stream);
+            assert_eq!(fault, Fault::SkipTime { by: None, to: Some(expected.to_owned()) });
         }
     }
 }
