@@ -64,6 +64,13 @@ impl Disruption {
         }
     }
 
+    /// Whether another fault leaves the same state. If a request has no effect, losing its reply is
+    /// like a reset, and a kill is like one at the previous request. Restarts are expensive.
+    pub(crate) const fn is_redundant(self, round_trip: &RoundTrip) -> bool {
+        matches!(self, Self::LostReply | Self::CallerKill | Self::ServerKill)
+            && !round_trip.may_have_effect
+    }
+
     /// Whether the test allows it, and the round trip can have it.
     pub(crate) fn applies(self, config: &Config, round_trip: &RoundTrip) -> bool {
         let allows = |kind, nodes: NodeSet| {

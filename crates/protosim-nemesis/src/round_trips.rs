@@ -45,7 +45,9 @@ pub(crate) fn aim(
     index: u64,
 ) {
     let lists = Disruption::ALL.map(|disruption| {
-        let applies = |round_trip: &&RoundTrip| disruption.applies(config, round_trip);
+        let applies = |round_trip: &&RoundTrip| {
+            disruption.applies(config, round_trip) && !disruption.is_redundant(round_trip)
+        };
         (disruption, round_trips.iter().filter(applies).collect())
     });
     let size_max = BATCH_SIZE_MAX.min(config.load.requests) as usize;

@@ -41,6 +41,8 @@ pub struct RoundTrip {
     pub callers: NodeSet,
     /// The machines that have received it. They belong to one group too.
     pub servers: NodeSet,
+    /// False if it certainly changes nothing by itself, like a statement within a transaction.
+    pub may_have_effect: bool,
     /// When it first occurred.
     pub first_at: Time,
     /// The number of replies with data.

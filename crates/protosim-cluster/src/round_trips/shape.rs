@@ -16,7 +16,8 @@ const MAX_BYTES: usize = 48;
 
 /// The shape of the request that begins with `data`, in which a database decoder has found `events`.
 pub(super) fn of_request(data: &[u8], events: &[Event]) -> String {
-    let mut parts: Vec<_> = events.iter().map(of_event).collect();
+    let mut parts: Vec<_> =
+        events.iter().filter(|event| !is_prepare(event)).map(of_event).collect();
     // The size of a batch is a value too.
     parts.dedup();
     if !parts.is_empty() {
@@ -32,6 +33,31 @@ pub(super) fn of_request(data: &[u8], events: &[Event]) -> String {
         // Only their sizes tell encrypted and binary requests apart.
         None => format!("up to {} bytes", data.len().next_power_of_two()),
     }
+}
+
+/// Whether a request only prepares statements. Drivers do that on some executions and not on
+/// others, and a fault at the execution has the same effect.
+pub(super) fn only_prepares(events: &[Event]) -> bool {
+    !events.is_empty() && events.iter().all(is_prepare)
+}
+
+const fn is_prepare(event: &Event) -> bool {
+    matches!(event, Event::Prepare(_))
+}
+
+/// Whether a request may have an effect that outlasts its connection.
+pub(super) fn may_have_effect(events: &[Event]) -> bool {
+    let may_commit = |event: &Event| {
+        let Event::Statement(statement) = event else { return false };
+        match statement.kind {
+            Kind::Commit => true,
+            Kind::Begin | Kind::Rollback => false,
+            Kind::Read if statement.engine == Engine::Redis => false,
+            // Even a `SELECT` may call a function that writes.
+            Kind::Read | Kind::LockingRead | Kind::Write | Kind::Other => !statement.in_transaction,
+        }
+    };
+    events.is_empty() || events.iter().any(may_commit)
 }
 
 /// Whether a request only commits. All transactions share that shape.

@@ -31,6 +31,7 @@ struct Connection {
     /// The shape and the name of the latest request.
     shape: String,
     name: String,
+    may_have_effect: bool,
     is_answered: bool,
 }
 
@@ -83,6 +84,7 @@ impl RoundTripTracker {
         let mut text = connection.name.clone();
         let first = || RoundTrip { name: text.clone(), first_at: now, ..RoundTrip::default() };
         let round_trip = self.seen.entry(text.clone()).or_insert_with(first);
+        round_trip.may_have_effect |= connection.may_have_effect;
         round_trip.callers.insert(connection.caller);
         round_trip.servers.insert(connection.server);
         if is_request {
@@ -124,6 +126,7 @@ impl Connection {
             reply_bytes: 0,
             shape: String::new(),
             name: String::new(),
+            may_have_effect: false,
             // A server's greeting answers no request.
             is_answered: true,
         }
@@ -134,7 +137,11 @@ impl Connection {
         if !advance(&mut self.request_bytes, packet) || !self.is_answered {
             return false;
         }
+        if shape::only_prepares(events) {
+            return false;
+        }
         self.is_answered = false;
+        self.may_have_effect = shape::may_have_effect(events);
 
         let previous = std::mem::take(&mut self.shape);
         self.shape = shape::of_request(packet.data(), events);
