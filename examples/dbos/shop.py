@@ -1,0 +1,44 @@
+"""`POST /ID` starts the checkout of an order, and `GET /STATUS` lists the orders with a status."""
+
+import os
+import uuid
+from http.server import BaseHTTPRequestHandler, ThreadingHTTPServer
+from urllib.request import Request, urlopen
+
+from dbos import DBOS, SetWorkflowID
+
+DBOS(config={"name": "shop", "system_database_url": "postgresql://shop@db/postgres"})
+
+
+@DBOS.step(retries_allowed=True, max_attempts=1000, max_interval_seconds=10)
+def call_partner(action, order, key):
+    headers = {"Idempotency-Key": f"{key}-{action}"}
+    request = Request(f"http://api.partner.example/{action}", order.encode(), headers)
+    urlopen(request, timeout=5).close()
+
+
+@DBOS.workflow()
+def checkout(order):
+    # The bug: a recovery runs this function again, so the interrupted step gets another key.
+    key = DBOS.workflow_id if os.environ["STABLE_KEYS"] == "yes" else uuid.uuid4()
+    call_partner("reserve", order, key)
+    call_partner("charge", order, key)
+    DBOS.sleep(1)
+    call_partner("ship", order, key)
+
+
+class Handler(BaseHTTPRequestHandler):
+    def do_POST(self):
+        order = self.path[1:]
+        with SetWorkflowID(order):
+            DBOS.start_workflow(checkout, order)
+        self.wfile.write(b"HTTP/1.0 202 Accepted\r\n\r\n")
+
+    def do_GET(self):
+        workflows = DBOS.list_workflows(status=self.path[1:])
+        orders = "".join(f"{workflow.workflow_id}\n" for workflow in workflows)
+        self.wfile.write(f"HTTP/1.0 200 OK\r\n\r\n{orders}".encode())
+
+
+DBOS.launch()
+ThreadingHTTPServer(("", 8000), Handler).serve_forever()
