@@ -164,6 +164,7 @@ def help_entries(section):
     for name, text in re.findall(r"^ {2,6}(\S+(?: \S+)*)(.*\n(?: {7}.*\n|\n)*)", section, re.M):
         text, *values = re.split(r"^ +- ", text, flags=re.M)
         values = [re.sub(r"^([\w-]+)", r"`\1`", value) for value in values]
+        text = text.replace("Possible values:", "")
         yield name, "<br>".join(map(prose, [text, *values]))
 
 
