@@ -1,10 +1,14 @@
 """Installs packages and measures CPU time, for the scripts of this directory."""
 
+import contextlib
 import ctypes
+import math
 import os
+import signal
 import struct
 import subprocess
 import sys
+import tempfile
 from pathlib import Path
 
 ROOT = Path(__file__).resolve().parent.parent
@@ -24,6 +28,26 @@ def open_counter():
     if counter < 0:
         sys.exit("cannot count CPU time: set the sysctl kernel.perf_event_paranoid to 2 or less")
     return lambda: int.from_bytes(os.read(counter, 8), "little") / 1e9
+
+
+def run_with_budget(command, directory, cpu, budget):
+    """Runs protosim, interrupts it after `budget` seconds of the counter `cpu`, and returns its
+    output. `directory` also holds its cache."""
+    end = cpu() + budget
+    with tempfile.TemporaryFile("w+") as output:
+        process = subprocess.Popen(list(map(str, command)), stdout=output,
+                                   stderr=output, cwd=directory,
+                                   env=os.environ | {"XDG_CACHE_HOME": str(directory)})
+        while process.poll() is None:
+            if cpu() > end:
+                process.send_signal(signal.SIGINT)
+                end = math.inf
+            with contextlib.suppress(subprocess.TimeoutExpired):
+                process.wait(0.25)
+        output.seek(0)
+        if process.returncode in (2, 14):
+            sys.exit(output.read())
+        return output.read()
 
 
 def log(text):

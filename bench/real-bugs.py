@@ -10,7 +10,6 @@ core. With 0 for --ranges, --shrink or --control, that column of the table stays
 
 import argparse
 import collections
-import contextlib
 import json
 import lzma
 import math
@@ -18,15 +17,14 @@ import os
 import re
 import shlex
 import shutil
-import signal
 import statistics
 import subprocess
 import sys
-import tempfile
 import urllib.request
 from pathlib import Path
 
-from common import CONDA, NPM, PACKAGES, PIP, ROOT, debian_version, install_once, log, open_counter
+from common import PACKAGES, ROOT, debian_version, log, open_counter, run_with_budget
+from releases import PYTHON_QUEUES, install_release
 
 PAGE = ROOT / "docs/real-bugs.md"
 RANGE = 1_000_000
@@ -34,15 +32,6 @@ RANGE = 1_000_000
 DEBIAN = {"etcd-server": "3.4.23", "nats-server": "2.9.10", "libzookeeper-java": "3.8.0",
           "openjdk-17-jre-headless": "", "postgresql-15": "", "python3-kazoo": "", "python3-psycopg2": "",
           "python3-redis": ""}
-
-# Job libraries from PyPI, and the further packages that their reports name.
-PYTHON_QUEUES = {"apscheduler": ["redis"], "saq": ["psycopg[binary,pool]"], "dramatiq": ["redis"],
-                 "rq": ["redis"], "celery": ["redis", "packaging"]}
-
-# The dependencies at the time of the reports. The newest releases get the newest ones.
-PINNED = {"celery=5.3.6": ["kombu==5.3.7", "redis==5.0.8"], "bullmq=6.1.2": ["ioredis@5.11.1"],
-          "bullmq=6.9.0": ["ioredis@5.11.1"], "dramatiq=1.14.0": ["redis==5.0.8"],
-          "rq=1.12.0": ["redis==5.0.8"], "rq=1.16.1": ["redis==5.0.8"]}
 
 # `affected` and `control` are a package with a version, flags, or both. `symptom` matches the
 # property and the place of a failure. Its scenario must have one of the faults in `needs`, and
@@ -154,22 +143,9 @@ def require_debian(name):
 def install(subject):
     """Installs the package of a subject, and returns the flags that select it."""
     package, *flags = shlex.split(subject)
-    name, version = package.split("=")
-    directory = options.packages.resolve() / f"{name}-{version}"
-    if name in DEBIAN:
+    if package.split("=")[0] in DEBIAN:
         return flags
-    setting = f"packages={directory}"
-    if name == "pysyncobj":
-        install_once(PIP, directory, f"{name}=={version}")
-    elif name in PYTHON_QUEUES:
-        install_once(PIP, directory / "lib/python", f"{name}=={version}", *PYTHON_QUEUES[name],
-                     *PINNED.get(package, []))
-    elif name == "bullmq":
-        install_once(NPM, directory, f"{name}@{version}", *PINNED.get(package, ["ioredis"]))
-    else:
-        install_once(CONDA, directory, package)
-        setting = f"lib={directory}/lib" if name == "libsqlite" else f"bin={directory}/bin"
-    return ["--set", setting, *flags]
+    return [*install_release(package, options.packages), *flags]
 
 
 def newest(package):
@@ -216,22 +192,7 @@ def unpack_from_unstable(name):
 
 
 def protosim(arguments, budget=math.inf):
-    """Runs a command, interrupts it after `budget` core-seconds, and returns its output."""
-    end = cpu() + budget
-    with tempfile.TemporaryFile("w+") as output:
-        process = subprocess.Popen([options.protosim, *map(str, arguments)], stdout=output,
-                                   stderr=output, cwd=options.out,
-                                   env=os.environ | {"XDG_CACHE_HOME": str(options.out)})
-        while process.poll() is None:
-            if cpu() > end:
-                process.send_signal(signal.SIGINT)
-                end = math.inf
-            with contextlib.suppress(subprocess.TimeoutExpired):
-                process.wait(0.25)
-        output.seek(0)
-        if process.returncode in (2, 14):
-            sys.exit(output.read())
-        return output.read()
+    return run_with_budget([options.protosim, *arguments], options.out, cpu, budget)
 
 
 def flags_of(row, subject):
