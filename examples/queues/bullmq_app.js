@@ -1,6 +1,6 @@
 const http = require("node:http");
 const { setTimeout: sleep } = require("node:timers/promises");
-const { Queue, Worker } = require("bullmq");
+const { Queue, QueueScheduler, Worker } = require("bullmq");
 
 const connection = { host: "redis", maxRetriesPerRequest: null };
 
@@ -30,6 +30,11 @@ function web() {
 }
 
 function worker() {
+  // In BullMQ 1, a separate object handles delayed and stalled jobs.
+  if (QueueScheduler) {
+    const scheduler = new QueueScheduler("jobs", { connection, maxStalledCount: 10 });
+    scheduler.on("error", (it) => console.log(it.message));
+  }
   const worker = new Worker("jobs", work, { connection, maxStalledCount: 10 });
   worker.on("error", (it) => console.log(it.message));
   process.on("SIGTERM", () => worker.close().then(() => process.exit()));

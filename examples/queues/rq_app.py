@@ -29,6 +29,8 @@ def state(job):
     found = queue.fetch_job(job)
     if not found:
         return []
+    if not hasattr(found, "results"):  # Before RQ 1.12.
+        return [found.get_status(), found.exc_info or ""]
     # `exc_info` has only the latest result, so a success would hide an earlier failure.
     errors = [result.exc_string for result in found.results() if result.exc_string]
     return [found.get_status(), *errors]
