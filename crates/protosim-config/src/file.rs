@@ -106,7 +106,8 @@ pub(crate) struct Group {
     /// Marks a dependency that is not under test. It suffers outages, but never loses its data.
     #[serde(default)]
     pub(crate) trusted: bool,
-    /// Replaces `run` by a mock of an HTTP API, such as that of a payment provider.
+    /// Makes the machine a mock of an HTTP API, such as a payment provider. Use it instead of
+    /// `run`.
     pub(crate) mock: Option<Spanned<MockTable>>,
     /// Groups or machines that must be ready before this one first starts.
     #[serde(default)]

@@ -30,16 +30,16 @@ const METHODS: [&str; 8] = ["GET", "HEAD", "POST", "PUT", "PATCH", "DELETE", "OP
 #[derive(Debug, Deserialize, JsonSchema)]
 #[serde(deny_unknown_fields)]
 pub(crate) struct MockTable {
-    /// Its TCP port, which accepts both HTTP and HTTPS. Defaults to 80 and 443.
+    /// The port to serve both HTTP and HTTPS on. Defaults to 80 and 443.
     port: Option<u16>,
     /// Replies by method and path, such as `"GET /v1/charges/*"`. The first match in the file wins.
     #[serde(default)]
     routes: BTreeMap<Text, Route>,
     /// The body of the reply if no route matches. Defaults to `{}`, or to a 404 if there are routes.
     reply: Option<Text>,
-    /// A server of the cluster, such as `s3:9000`, that gets the requests which match no route.
+    /// A server in the cluster, such as `s3:9000`, to forward unmatched requests to.
     upstream: Option<Text>,
-    /// The name of a header. Of the calls with an equal value of it, only the first one acts.
+    /// The header that carries an idempotency key. Only the first call with each key takes effect.
     #[serde(default)]
     idempotency: String,
 }
@@ -48,9 +48,9 @@ pub(crate) struct MockTable {
 #[derive(Debug, Deserialize, JsonSchema)]
 #[serde(deny_unknown_fields, expecting = "a table with `body`, `status` or `headers`")]
 struct Route {
-    /// Its body, in which `{call}` is the number of the call. Defaults to an empty one.
+    /// The response body, in which `{call}` is the call's number. Empty by default.
     body: Option<Text>,
-    /// Its status. From 300 on, the call does not act. Defaults to 200.
+    /// The status code. With 300 or above, the call has no effect. Defaults to 200.
     status: Option<Spanned<u16>>,
     /// Additional headers. `Content-Type` is `application/json` unless it is listed.
     #[serde(default)]

@@ -45,14 +45,14 @@ struct JobsTable {
     submit: Text,
     /// A command that prints the ID of each finished job, once for each time that it was done.
     done: Text,
-    /// A command that prints the ID of each job that the application has given up.
+    /// A command that prints the IDs of abandoned jobs, such as those in a dead-letter queue.
     failed: Option<Text>,
-    /// A command that prints the state of the job `{id}`, for the report of a failure.
+    /// A command that prints the status of job `{id}`, for failure reports.
     state: Option<Text>,
     /// A command that prints a line for each effect of each job, with the job's ID. A job that is
     /// done must have the same lines as without faults, in any order. `expect` applies to each line.
     effects: Option<Text>,
-    /// How often an accepted job must be done. Defaults to `exactly-once`.
+    /// The delivery guarantee for an accepted job. Defaults to `exactly-once`.
     #[serde(default)]
     expect: Delivery,
     /// How long jobs may take after the faults have stopped. Defaults to 5m.

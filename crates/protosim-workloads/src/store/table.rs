@@ -110,13 +110,15 @@ struct StoreTable {
     /// The maximum number of `@bulk` commands in a deep run. Defaults to 2,000 with a `driver`, and
     /// otherwise to 0, which disables deep runs.
     bulk_commands: Option<Spanned<u32>>,
-    /// An age, and the commands that make earlier ones durable.
+    /// For a store that may lose recent writes: the age after which a write must survive, and the
+    /// commands that make earlier writes durable. By default, every acknowledged write must
+    /// survive.
     durable_after: Several<String>,
-    /// A command that makes a durable backup on the first of `servers`, while its programs run.
+    /// A command that takes a durable backup on the first of `servers`, while the store is running.
     backup: Option<Text>,
-    /// A command that replaces their data by that backup while they are stopped.
+    /// A command that restores that backup, while the store is stopped.
     restore: Option<Text>,
-    /// How long a client may take to answer before it is restarted.
+    /// How long a client may take to answer before it is restarted. Defaults to 10 times `timeout`.
     request_timeout: Option<Spanned<Span>>,
     #[serde(skip)]
     installed: OnceLock<Installed>,
