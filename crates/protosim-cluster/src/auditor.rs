@@ -12,7 +12,7 @@ use protosim_engine::run::{Ended, Finding};
 use protosim_kernel::Packet;
 
 use crate::config::{Config, HealthProperty};
-use crate::machine::Node;
+use crate::machine::{Event, Node};
 use crate::scenario::Scenario;
 use crate::simulation::Simulation;
 
@@ -34,8 +34,8 @@ pub trait Auditor: Debug + DynClone {
     /// A packet has arrived.
     fn packet_delivered(&mut self, now: Time, from: NodeIndex, to: NodeIndex, packet: &Packet) {}
 
-    /// A program has logged a line.
-    fn line(&mut self, now: Time, index: NodeIndex, line: &str) {}
+    /// A machine has reported an event.
+    fn event(&mut self, now: Time, index: NodeIndex, event: &Event) {}
 
     /// A machine has made a step.
     fn after_step(&mut self, now: Time, index: NodeIndex, node: &Node) -> Option<Alert> {

@@ -16,13 +16,13 @@ use std::time::Duration;
 use protosim_diagnostic::Diagnostic;
 use protosim_engine::engine::Seed;
 use protosim_engine::model::HistoryVerdict;
-use protosim_engine::run::{Costs, HostChanges};
+use protosim_engine::run::{Costs, Finding, HostChanges};
 use protosim_engine::scenario::{Overrides, Profile};
 use protosim_kernel::Packet;
 use protosim_linux::{DeterminismWarning, HostView, SpinLoop, Survey, ViewChanges};
 
 use crate::auditor::Auditors;
-use crate::config::Config;
+use crate::config::{Config, HealthProperty};
 use crate::experiment::{Experiments, Planned};
 use crate::history::History;
 use crate::machine::{Agent, ClientSettings};
@@ -101,6 +101,8 @@ pub(crate) struct Learned {
     pub(crate) warnings: Vec<DeterminismWarning>,
     /// The real time of the slowest run that the user has been told about.
     pub(crate) slowest_reported: Duration,
+    /// What auditors have found, by the seed and the trace hash of the run, and by their property.
+    pub(crate) audits: BTreeMap<(u64, u128, HealthProperty), Vec<Finding>>,
     /// The debugging tools for the next run.
     pub(crate) tap: Option<Box<dyn Tap>>,
     pub(crate) inspection_error: Option<Diagnostic>,
@@ -174,6 +176,7 @@ impl Cluster {
         let overrides = &Overrides { profile, ..*overrides };
         let mut scenario = self.nemesis.draw(&self.config, seed, overrides);
         scenario.cluster.attach(&self.workloads);
+        scenario.cluster.fixed.has_drawn_requests = overrides.requests.is_none();
         if profile != Profile::Calm {
             if scenario.cluster.fixed.drawn == Drawn::Nothing {
                 scenario.cluster.set_drawn(Drawn::Faults);

@@ -160,6 +160,8 @@ pub(crate) struct Fixed {
     pub(crate) timeout: Span,
     requesting_clients: u8,
     pub(crate) drawn: Drawn,
+    /// Whether the seed has chosen the number of requests, and not the user.
+    pub(crate) has_drawn_requests: bool,
     /// All faults that seeds like this one aim at round trips, each with zero hits.
     pub(crate) round_trip_plan: BTreeMap<String, Hits>,
     /// They validate and shrink their entries in [`Section::workloads`].

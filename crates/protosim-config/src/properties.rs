@@ -9,14 +9,16 @@ use serde::Deserialize;
 #[derive(Debug, Default, Deserialize, JsonSchema)]
 #[serde(deny_unknown_fields, rename_all = "kebab-case")]
 pub(crate) struct PropertiesTable {
-    /// Whether to report leaked descriptors, connections, threads and processes. Defaults to true.
+    /// Whether to report leaked descriptors, connections, threads and processes. Sweeps of suites
+    /// and stores do not check this. Defaults to true.
     no_resource_leak: Option<bool>,
-    /// Whether to report memory that grows with each repetition of a fault. Defaults to true
-    /// with the `application` mix, and otherwise to false.
+    /// Whether to report memory that grows with each repetition of a fault. Sweeps of suites and
+    /// stores do not check this. Defaults to true with the `application` mix, or else to false.
     no_memory_leak: Option<bool>,
     /// Whether to report a thread that dies of an uncaught exception. Defaults to true.
     no_dead_thread: Option<bool>,
-    /// Whether to report periodic traffic that stays silent after the faults. Defaults to true.
+    /// Whether to report periodic traffic that stays silent after the faults. Sweeps of suites and
+    /// stores do not check this. Defaults to true.
     traffic_resumes: Option<bool>,
     /// Whether to report retries without a backoff. Defaults to true.
     no_retry_storm: Option<bool>,

@@ -26,7 +26,7 @@ const BUSY_PERCENT: u64 = 70;
 const BUSY_MAX: Span = Span::from_secs(5);
 /// The kernel cannot slow down a loop that also does something, such as logging an error. Five
 /// seconds of that would take a real minute, so this many syscalls suffice too.
-const SYSCALLS_MAX: u64 = 1_000_000;
+const SYSCALLS_MAX: u64 = 2_000_000;
 
 /// The counters of a machine at one moment.
 #[derive(Clone, Copy, Debug)]

@@ -5,7 +5,7 @@
 
 use protosim_cluster::auditor::{Alert, Audit, Auditor};
 use protosim_cluster::config::{Config, HealthProperty};
-use protosim_cluster::machine::{Node, output};
+use protosim_cluster::machine::{Event, Node, output};
 use protosim_cluster::{Simulation, World};
 use protosim_engine::engine::{NodeIndex, NodeSet, Span, Time};
 use protosim_engine::format;
@@ -58,7 +58,8 @@ impl Auditor for DeadThreads {
         if self.judged.is_empty() { &[] } else { &[PROPERTY] }
     }
 
-    fn line(&mut self, now: Time, node: NodeIndex, line: &str) {
+    fn event(&mut self, now: Time, node: NodeIndex, event: &Event) {
+        let Event::Logged(line) = event else { return };
         if !self.judged.contains(node) {
             return;
         }
@@ -97,7 +98,7 @@ impl Auditor for DeadThreads {
         let mut findings = Vec::new();
         for death in &self.deaths {
             if let Some(node) = death.survivor(branch.world())
-                && !death.is_replaced(node)
+                && !death.is_replaced(node, &self.deaths)
             {
                 findings.push(death.finding(node));
             }
@@ -113,12 +114,16 @@ impl Death {
         (!self.services.is_empty() && servers::services(node) == self.services).then_some(node)
     }
 
-    /// The kernel does not know what a thread is for, so any younger one may be the replacement.
-    fn is_replaced(&self, node: &Node) -> bool {
+    /// The kernel does not know what a thread is for, so any that has started soon after the death,
+    /// and is still alive, may be the replacement.
+    fn is_replaced(&self, node: &Node, all: &[Self]) -> bool {
+        // While a fault lasts, each replacement may die in turn.
+        let last_death = all.iter().rfind(|other| other.node == self.node).unwrap_or(self);
+        let latest = last_death.uptime.unwrap_or(0) + REPLACEMENT_TIME.as_ns();
         let earliest = self.uptime.unwrap_or(0).saturating_sub(REPORT_TIME.as_ns());
         let processes = servers::processes(node);
         let mut starts = processes.iter().flat_map(|process| process.threads.values());
-        starts.any(|started| *started >= earliest)
+        starts.any(|started| (earliest..=latest).contains(started))
     }
 
     /// The thread's name, without the numbers that vary between runs.

@@ -62,6 +62,8 @@ impl Nemesis for StandardNemesis {
             RunKind::Recovery if config.faults.mix == FaultMix::Database => {
                 catch_up::aim(config, &mut scenario)
             }
+            // A repetition needs its own number of requests.
+            RunKind::Repetition if overrides.requests.is_some() => {}
             RunKind::Repetition => repetition::replace_faults(config, &mut scenario, index),
             // The other kinds of an application need a survey: see `aim_at_round_trips`.
             RunKind::Random | RunKind::RoundTrips | RunKind::Recovery => {

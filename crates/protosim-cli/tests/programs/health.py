@@ -36,6 +36,9 @@ def get(path):
 def on_error():
     if MODE == "socket" or MODE == "pool" and len(kept) < 20:
         kept.append(socket())
+    elif MODE == "fatal":
+        kept.append(socket())
+        assert len(kept) < 15, "the pool is exhausted"
     elif MODE == "thread":
         _thread.start_new_thread(time.sleep, (10**6,))
     elif MODE == "zombie":

@@ -85,3 +85,22 @@ fn properties_are_turned_off_one_by_one() {
     run(&project, "memory").exits(exit::OK);
     run(&project, "dies").has(exit::COST, &["traffic-resumes"]);
 }
+
+#[test]
+#[ignore = "slow, so only .ci/run runs it"]
+fn leak_that_kills_its_server_does_not_pass() {
+    run(&project(), "fatal").has(exit::CRASH, &["the pool is exhausted", "a suspected leak"]);
+}
+
+#[test]
+#[ignore = "slow, so only .ci/run runs it"]
+fn retry_storm_is_seen_through_the_tls_of_a_mock() {
+    let config = "faults.mix = 'application'\n[machines.'api.example']\nmock = {}\n\
+        [machines.agent]\nafter = ['api.example']\nrun = 'python3 {dir}/agent.py'";
+    let project = Project::new("https", config);
+    let agent = "import http.client, time\napi = http.client.HTTPSConnection('api.example')\n\
+        while True: api.request('GET', '/'); reply = api.getresponse(); reply.read(); \
+        time.sleep(3 if reply.status == 200 else 0)";
+    project.write("agent.py", agent);
+    project.run(REPETITION).has(exit::COST, &["agent retries api.example without a backoff"]);
+}

@@ -8,6 +8,7 @@ use super::wait::has_corrupt_file;
 use crate::auditor::{Audit, Auditor};
 use crate::config::HealthProperty;
 use crate::oracle::{Checked, Property};
+use crate::pool::lock;
 
 impl Simulation {
     pub(super) fn next_inspection(&self) -> Option<Time> {
@@ -18,7 +19,7 @@ impl Simulation {
     pub(super) fn run_due_inspections(&mut self) {
         let now = self.now();
         self.audit(|auditor, run| match auditor.next_inspection() {
-            Some(due) if due <= now => auditor.inspect(run),
+            Some(due) if due <= now => run.memoized(auditor, |auditor, run| auditor.inspect(run)),
             Some(_) | None => Ok(Vec::new()),
         });
     }
@@ -26,8 +27,28 @@ impl Simulation {
     pub(super) fn conclude_audits(&mut self) {
         // A program may refuse to work with a corrupt file. Such a run has a caveat.
         if !self.drive(|run| has_corrupt_file(run)) {
-            self.audit(|auditor, run| auditor.conclude(run));
+            self.audit(|auditor, run| run.memoized(auditor, |auditor, run| auditor.conclude(run)));
         }
+    }
+
+    /// Confirming a violation costs many times as much as its run, which a report repeats often.
+    fn memoized(
+        &mut self,
+        auditor: &mut dyn Auditor,
+        method: fn(&mut dyn Auditor, &mut Self) -> Audit,
+    ) -> Audit {
+        let Some(&property) = auditor.properties().first() else { return method(auditor, self) };
+        let key = (self.scenario.seed.number(), self.world.trace_hash(), property);
+        if self.world.monitor().run_context.may_reuse
+            && let Some(findings) = lock(&self.cluster.learned).audits.get(&key)
+        {
+            return Ok(findings.clone());
+        }
+        let findings = method(auditor, self)?;
+        if !findings.is_empty() && self.is_reproducible() {
+            lock(&self.cluster.learned).audits.insert(key, findings.clone());
+        }
+        Ok(findings)
     }
 
     /// Calls the auditors in order, until one of them ends the run.

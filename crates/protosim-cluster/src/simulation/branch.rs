@@ -4,7 +4,7 @@ use std::sync::Arc;
 
 use protosim_engine::engine::{NodeIndex, Span};
 use protosim_engine::faults::{Fault, TriggerContext};
-use protosim_engine::run::Ended;
+use protosim_engine::run::{Ended, Finding};
 use protosim_engine::sut::Cluster as _;
 use protosim_kernel::Machine;
 
@@ -50,6 +50,12 @@ impl Branch {
     #[must_use]
     pub const fn world(&self) -> &World {
         &self.0.world
+    }
+
+    /// The first violation that a machine has reported, such as a crash.
+    #[must_use]
+    pub fn violation(&self) -> Option<&Finding> {
+        self.0.world.monitor().record.findings.first()
     }
 
     /// The kernel of a machine, unless that has no power.

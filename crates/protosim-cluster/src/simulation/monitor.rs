@@ -341,9 +341,6 @@ impl Monitor {
     }
 
     fn on_line(&mut self, now: Time, node: NodeIndex, line: &str) {
-        for auditor in &mut self.record.auditors {
-            auditor.line(now, node, line);
-        }
         let name = self.cluster.config.name(node.number());
         if let Some(tap) = &mut self.tap {
             tap.line(now, name, line);
@@ -358,7 +355,7 @@ impl Monitor {
             match self.record.auditors[position].after_step(now, index, node) {
                 Some(Alert::Violation(finding)) => self.record.report(*finding),
                 Some(Alert::Throttled(what)) => {
-                    self.mark(intern(&format!("{NOT_SIMULATED}{what}")))
+                    self.mark(intern(&format!("{NOT_SIMULATED}{what}")));
                 }
                 None => {}
             }
@@ -516,6 +513,9 @@ impl Observer<Node> for Monitor {
         if !(self.is_executing && matches!(event, Event::Started(_))) {
             for recorder in &mut self.record.recorders {
                 recorder.event(now, node, event);
+            }
+            for auditor in &mut self.record.auditors {
+                auditor.event(now, node, event);
             }
             if let Some(tap) = &mut self.tap {
                 tap.event(now, node, event);

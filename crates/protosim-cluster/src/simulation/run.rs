@@ -145,6 +145,7 @@ impl Simulation {
             keeps: scenario.cluster.keeps.clone(),
             mutation: controls.mutation,
             wait_max: controls.wait_max,
+            may_reuse: controls.may_reuse,
             ..RunContext::new(host, &cluster.config)
         });
         if let Some(node) = nodes.first() {

@@ -161,7 +161,8 @@ fn request_counts(world: &World, scenario: &Scenario) -> RequestCounts {
     let begun: u64 = clients.map(|client| u64::from(client.next)).sum();
     // The steps of a scenario may add requests of their own.
     let sent = begun.min(planned);
-    let is_raised = planned > world.monitor().cluster.config.load.requests.into();
+    let is_raised = !scenario.cluster.fixed.has_drawn_requests
+        && planned > world.monitor().cluster.config.load.requests.into();
     let tolerated = if is_raised { 0 } else { UNSENT_TOLERATED.max(planned / 2) };
     RequestCounts { planned, sent, falls_short: planned - sent > tolerated }
 }

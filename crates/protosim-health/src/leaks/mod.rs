@@ -52,9 +52,15 @@ impl Leaks {
 
     fn investigate(&self, simulation: &mut Simulation, baseline: &Census) -> Audit {
         let mut soak = Soak::begin(simulation, &self.repetition, baseline, &self.properties);
+        let leaks = soak.run()?;
+        // A crash frees the leaked resources, and must not pass for a recovery.
+        if let Some(violation) = soak.branch.violation() {
+            return Ok(vec![report::violation_in_soak(simulation, violation, soak.faults)]);
+        }
+
         let mut findings = Vec::new();
         let mut reported_groups = Vec::new();
-        for leak in soak.run()? {
+        for leak in leaks {
             // Leaks come in the order of `Resource`, so a machine's first one is the likely cause of
             // its others.
             let group = &simulation.config().machines[leak.node.index()].group;

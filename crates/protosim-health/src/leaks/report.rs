@@ -49,7 +49,11 @@ pub(super) fn finding(
             &site.frames
         }
     };
-    message += &format!("\n\n{}\n\n{}", plot(leak), comparison(leak));
+    message += &format!(
+        "\n\n{}\n\nThe faults after the first {OBSERVED} ran in a fork of this run. The twin had the \
+         same load without them.\nMost of the growth remained after {FINAL_REST} of rest.",
+        plot(leak),
+    );
 
     let mut place = format!("{what} on {}", machine.group);
     if let Some(frame) = frames.first() {
@@ -57,6 +61,21 @@ pub(super) fn finding(
     }
     let property = leak.resource.property().name();
     Finding { kind: FindingKind::Cost, property, place, message, at: simulation.now() }
+}
+
+/// A violation that only the further repetitions have caused.
+pub(super) fn violation_in_soak(
+    simulation: &Simulation,
+    violation: &Finding,
+    faults: u64,
+) -> Finding {
+    let message = format!(
+        "{}\n\nThis happened at {} in a fork of this run, which repeated the fault up to {faults} \
+         times to confirm a suspected leak.",
+        violation.message,
+        format::time(violation.at),
+    );
+    Finding { message, at: simulation.now(), ..violation.clone() }
 }
 
 fn name(resource: Resource) -> String {
@@ -96,20 +115,11 @@ fn plot(leak: &Growth) -> String {
         let bar = String::from_iter((0..=length).map(|_| '#'));
         text +=
             &format!("\n    {:>6}  {bar} {}", point.faults, quantity(leak.resource, point.amount));
-    }
-    text
-}
-
-fn comparison(leak: &Growth) -> String {
-    let last = leak.last();
-    let mut text = format!(
-        "The faults after the first {OBSERVED} ran in a fork, which had not recovered after \
-         {FINAL_REST} of rest. A twin with the same load but without those faults ends with {}.",
-        quantity(leak.resource, last.in_twin),
-    );
-    let increase = last.in_twin.saturating_sub(leak.points[1].amount);
-    if !leak.resource.grows_with_data() && leak.is_excessive(increase, last.faults - OBSERVED) {
-        text += " So the leak goes on without faults too.";
+        if point.faults > OBSERVED
+            && let Some(in_twin) = point.in_twin
+        {
+            text += &format!(" (twin: {})", quantity(leak.resource, in_twin));
+        }
     }
     text
 }

@@ -13,7 +13,11 @@ use super::census::{Census, Resource};
 use super::{OBSERVED, WARM_UP};
 
 /// The numbers of faults after which the suspects are counted again.
-const CHECKPOINTS: [u64; 5] = [10, 20, 30, 40, 50];
+const CHECKPOINTS: [u64; 4] = [10, 20, 30, 40];
+
+/// No pool grows by this much. Further faults might only hit the limit of 1,024 descriptors, which
+/// would look like leveling off.
+const RUNAWAY_GROWTH: u64 = 400;
 
 /// A leak may depend on timing, so it only needs to occur in one of this many faults.
 const FAULTS_PER_LEAK: u64 = 3;
@@ -28,8 +32,9 @@ pub(super) const FINAL_REST: Span = Span::from_secs(6 * 60);
 pub(super) struct Point {
     pub(super) faults: u64,
     pub(super) amount: u64,
-    /// The amount at the same time in the twin, whose faults have ended at [`OBSERVED`].
-    pub(super) in_twin: u64,
+    /// The amount at the same time in the twin, whose faults have ended at [`OBSERVED`]. `None`
+    /// if the twin has not run that far.
+    pub(super) in_twin: Option<u64>,
 }
 
 /// A resource of one server that has grown so far.
@@ -47,7 +52,7 @@ impl Growth {
     }
 
     /// Whether an increase is too large for this many faults.
-    pub(super) fn is_excessive(&self, increase: u64, faults: u64) -> bool {
+    fn is_excessive(&self, increase: u64, faults: u64) -> bool {
         if self.resource == Resource::Memory {
             increase >= faults * BYTES_PER_FAULT
         } else {
@@ -55,12 +60,19 @@ impl Growth {
         }
     }
 
+    fn is_runaway(&self) -> bool {
+        self.resource != Resource::Memory
+            && self.last().amount - self.points[0].amount >= RUNAWAY_GROWTH
+    }
+
     /// Whether the resource has kept growing since the last point.
     fn continues_to(&self, next: Point) -> bool {
         let last = self.last();
         let mut increase = next.amount.saturating_sub(last.amount);
-        if self.resource.grows_with_data() {
-            increase = increase.saturating_sub(next.in_twin.saturating_sub(last.in_twin));
+        if self.resource.grows_with_data()
+            && let Some((before, after)) = last.in_twin.zip(next.in_twin)
+        {
+            increase = increase.saturating_sub(after.saturating_sub(before));
         }
         self.is_excessive(increase, next.faults - last.faults)
     }
@@ -71,7 +83,8 @@ pub(super) struct Soak<'a> {
     /// The branch in which the fault goes on.
     pub(super) branch: Branch,
     twin: Branch,
-    faults: u64,
+    /// How often it has occurred there.
+    pub(super) faults: u64,
     suspects: Vec<Growth>,
 }
 
@@ -89,7 +102,7 @@ impl<'a> Soak<'a> {
 
         let mut suspects = Vec::new();
         for (resource, node) in census.keys() {
-            let point = |faults, amount| Point { faults, amount, in_twin: amount };
+            let point = |faults, amount| Point { faults, amount, in_twin: Some(amount) };
             let before = baseline.get(resource, node);
             let after = census.get(resource, node);
             let points = vec![point(WARM_UP, before), point(OBSERVED, after)];
@@ -103,13 +116,18 @@ impl<'a> Soak<'a> {
         Self { repetition, twin: branch.fork(), branch, faults: OBSERVED, suspects }
     }
 
-    /// Returns the suspects that are leaks.
+    /// Returns the suspects that are leaks. It ends early if a server crashes in the branch.
     pub(super) fn run(&mut self) -> Result<Vec<Growth>, Ended> {
         for checkpoint in CHECKPOINTS {
-            if !self.suspects.is_empty() {
-                tracing::debug!(checkpoint, suspects = ?self.suspects, "repeating the fault");
-                self.advance_to(checkpoint)?;
+            if self.suspects.iter().any(Growth::is_runaway) {
+                self.suspects.retain(Growth::is_runaway);
+                break;
             }
+            if self.suspects.is_empty() || self.branch.violation().is_some() {
+                return Ok(Vec::new());
+            }
+            tracing::debug!(checkpoint, suspects = ?self.suspects, "repeating the fault");
+            self.advance_to(checkpoint)?;
         }
         if !self.suspects.is_empty() {
             self.rest()?;
@@ -124,17 +142,23 @@ impl<'a> Soak<'a> {
         // The twin can only clear suspects, so it need not run if none is left without it.
         self.suspects.retain(|suspect| {
             let amount = census.get(suspect.resource, suspect.node);
-            suspect.continues_to(Point { faults, amount, ..suspect.last() })
+            suspect.continues_to(Point { faults, amount, in_twin: None })
         });
         if self.suspects.is_empty() {
             return Ok(());
         }
 
-        self.twin.run_for(self.repetition.period().times(count))?;
-        let twin = Census::take(&mut self.twin);
+        // A report needs one comparison, and a verdict needs them all only for stored data.
+        let has_data = self.suspects.iter().any(|suspect| suspect.resource.grows_with_data());
+        let mut twin = None;
+        if faults == CHECKPOINTS[0] || has_data {
+            self.twin.run_for(self.repetition.period().times(count))?;
+            twin = Some(Census::take(&mut self.twin));
+        }
         self.suspects.retain_mut(|suspect| {
             let amount = census.get(suspect.resource, suspect.node);
-            let point = Point { faults, amount, in_twin: twin.get(suspect.resource, suspect.node) };
+            let in_twin = twin.as_ref().map(|twin| twin.get(suspect.resource, suspect.node));
+            let point = Point { faults, amount, in_twin };
             let continues = suspect.continues_to(point);
             suspect.points.push(point);
             continues

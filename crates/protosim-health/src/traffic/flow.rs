@@ -11,15 +11,13 @@ use protosim_engine::engine::{NodeIndex, Span, Time};
 use protosim_engine::run::Ended;
 
 use super::capture::{self, Endpoint, Message};
+use crate::servers::FIRST_EPHEMERAL_PORT;
 
 /// A periodic flow appears in each of this many consecutive windows.
 const WINDOWS: u64 = 3;
 
 /// Packets that follow each other more closely are parts of one message.
 const MESSAGE_GAP: Span = Span::from_ms(45);
-
-/// The start of `ip_local_port_range`.
-const FIRST_EPHEMERAL_PORT: u16 = 32_768;
 
 /// The words that name a message are among its first bytes.
 const HEAD_LENGTH: usize = 64;

@@ -49,6 +49,8 @@ pub(crate) struct RunContext {
     pub(crate) mutation: Option<Mutation>,
     /// While a failure shrinks: the longest wait for progress after the faults.
     pub(crate) wait_max: Option<Span>,
+    /// Whether the run may skip work that an earlier one has done with the same inputs.
+    pub(crate) may_reuse: bool,
     /// The code locations for which the triggers of the scenario wait.
     pub(crate) failpoints: Vec<&'static str>,
     /// Set in the runs of an experiment.
@@ -88,6 +90,7 @@ impl RunContext {
             keeps: Keeps::default(),
             mutation: None,
             wait_max: None,
+            may_reuse: false,
             failpoints: Vec::new(),
             proxy: RefCell::default(),
             off: Cell::default(),

@@ -166,7 +166,7 @@ pub struct Supervisor {
     /// The code locations at which a stall has held a thread.
     pub(crate) held_at: BTreeSet<&'static str>,
     /// The faults that its programs have run into during the current step, such as a disk error.
-    pub(crate) encountered: Vec<FaultKind>,
+    pub encountered: Vec<FaultKind>,
     /// Whether it has reported a violation that ends the run.
     has_failed: bool,
     /// The number of setup steps that have succeeded.
