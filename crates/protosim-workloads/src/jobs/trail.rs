@@ -181,9 +181,12 @@ impl Trail {
     /// A paragraph with the sightings of a job and all faults, in order.
     pub(crate) fn timeline(&self, job: JobId, config: &Config) -> String {
         let name = |node: NodeIndex| config.name(node.number());
-        let seen = self.of(job).iter().map(|Sighting { at, from, to, text, .. }| match to {
-            Some(to) => (*at, format!("{} → {}  {text}", name(*from), name(*to))),
-            None => (*at, format!("{} logs  {text}", name(*from))),
+        let seen = self.of(job).iter().map(|Sighting { at, from, to, text, is_repeated }| {
+            let again = if *is_repeated { " (repeated)" } else { "" };
+            match to {
+                Some(to) => (*at, format!("{} → {}  {text}{again}", name(*from), name(*to))),
+                None => (*at, format!("{} logs  {text}{again}", name(*from))),
+            }
         });
         let faults = self.incidents.iter().map(|Incident { fault, nodes, begin, end, .. }| {
             let mut line = format!("FAULT  {}", format::fault(fault, *nodes, config.names));

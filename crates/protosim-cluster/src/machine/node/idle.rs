@@ -14,6 +14,16 @@ use crate::time_skip::CATCH_UP;
 /// restart, and this many more.
 const SPARE_TURNS: u64 = 20_000;
 
+/// The kernel slows down a loop that only reads the clock, so that takes time instead of turns.
+const BUSY_TIME_MAX: Span = Span::from_secs(20);
+
+/// The values that the kernel's counters may reach during a catch-up period.
+#[derive(Clone, Copy, Debug, Default)]
+pub(super) struct CatchUpBudget {
+    turns: u64,
+    busy_time: u64,
+}
+
 /// What happens to the packets of a dropped connection.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(super) enum Dropped {
@@ -33,7 +43,10 @@ impl Node {
         if skip > 0 {
             self.skipped = total;
             self.uptime_at_boot += skip;
-            self.turns_at_skip = self.machine.kernel.turns();
+            self.catch_up_budget = CatchUpBudget {
+                turns: 2 * self.machine.kernel.turns() + SPARE_TURNS,
+                busy_time: self.machine.kernel.busy_time() + BUSY_TIME_MAX.as_ns(),
+            };
             supervisor.catches_up_until = Some(uptime + CATCH_UP.as_ns());
         }
         uptime
@@ -42,8 +55,10 @@ impl Node {
     /// Whether a fixed-rate timer seems to run once for each tick of the skipped time. That would
     /// cost as much as simulating all of it.
     pub(crate) fn replays_missed_ticks(&self) -> bool {
+        let kernel = &self.machine.kernel;
+        let CatchUpBudget { turns, busy_time } = self.catch_up_budget;
         self.supervisor().is_catching_up()
-            && self.machine.kernel.turns() > 2 * self.turns_at_skip + SPARE_TURNS
+            && (kernel.turns() > turns || kernel.busy_time() > busy_time)
     }
 
     /// Drops the accepted connections that have been silent for `timeout`. Neither end is told.

@@ -79,8 +79,7 @@ pub struct Node {
     dropped_streams: BTreeMap<(u32, u32), idle::Dropped>,
     /// The skipped time that its monotonic clock has followed.
     skipped: Span,
-    /// The kernel's count of thread turns at the last skip.
-    turns_at_skip: u64,
+    catch_up_budget: idle::CatchUpBudget,
     /// Only a mock has one.
     pending_request: Option<mock::PendingRequest>,
     pub(crate) sanitizer_reports: sanitizer::Reports,
@@ -132,7 +131,7 @@ impl Node {
             outages: Outages::default(),
             dropped_streams: BTreeMap::new(),
             skipped: Span::ZERO,
-            turns_at_skip: 0,
+            catch_up_budget: idle::CatchUpBudget::default(),
             pending_request: None,
             queries: Queries::default(),
             local_replies: VecDeque::new(),
