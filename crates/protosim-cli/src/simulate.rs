@@ -12,7 +12,7 @@ use std::sync::Arc;
 
 use clap::ArgMatches;
 use protosim_cluster::Cluster;
-use protosim_cluster::config::{Config, FaultMix, Flags};
+use protosim_cluster::config::{Config, FaultKind, FaultMix, Flags};
 use protosim_cluster::scenario::Programs;
 use protosim_diagnostic::Diagnostic;
 use protosim_engine::format::counted;
@@ -116,6 +116,13 @@ fn report_mix(config: &Config) {
     let mut line = format!("fault mix: {mix}");
     if mix == FaultMix::Database && looks_like_application {
         line += " (for deploys and outages, set `faults.mix = \"application\"`)";
+    }
+    let expects_idle = mix == FaultMix::Application || config.load.background.is_some();
+    if expects_idle
+        && config.faults.kinds.contains(&FaultKind::Idle)
+        && let Err(reason) = config.check_allowed(FaultKind::Idle)
+    {
+        line += &format!("\nnote: no seed lets hours pass: {}", reason.message);
     }
     print_diagnostic(&line);
 }

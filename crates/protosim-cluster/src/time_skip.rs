@@ -4,7 +4,7 @@
 //! machine adds the skipped time to its own clocks at its next step.
 //!
 //! A skip stands for an idle period, but no program can send its heartbeats during it. So a
-//! *catch-up period* follows, in which programs may complain or exit, and are restarted.
+//! *catch-up period* follows, in which servers may complain or exit, and are restarted.
 
 use std::time::UNIX_EPOCH;
 

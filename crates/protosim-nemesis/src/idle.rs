@@ -55,14 +55,18 @@ struct DstRule {
     month: u8,
     earliest_day: u8,
     hour: u64,
-    why: &'static str,
 }
 
-const DST_RULES: [DstRule; 4] = [
-    DstRule { month: 11, earliest_day: 1, hour: 6, why: "daylight saving time ends in New York" },
-    DstRule { month: 10, earliest_day: 25, hour: 1, why: "daylight saving time ends in Europe" },
-    DstRule { month: 3, earliest_day: 8, hour: 7, why: "daylight saving time begins in New York" },
-    DstRule { month: 3, earliest_day: 25, hour: 1, why: "daylight saving time begins in Europe" },
+/// The rules of New York, and those of the European Union.
+const DST_RULES: [[DstRule; 2]; 2] = [
+    [
+        DstRule { month: 3, earliest_day: 8, hour: 7 },
+        DstRule { month: 11, earliest_day: 1, hour: 6 },
+    ],
+    [
+        DstRule { month: 3, earliest_day: 25, hour: 1 },
+        DstRule { month: 10, earliest_day: 25, hour: 1 },
+    ],
 ];
 
 /// Replaces the faults of a scenario, if the test allows that. `index` counts the seeds of this
@@ -139,21 +143,29 @@ impl Skip {
         stream: &mut Stream,
     ) -> (Fault, &'static str) {
         let by = |hours| Fault::SkipTime { by: Some(HOUR.times(hours)), to: None };
-        let until = |hour: u64, is_wanted: &dyn Fn(Date) -> bool| {
+        // `boundary` gives its hour, on the days that have one. The nearest is the least likely to
+        // outlast the test's own certificates and fixtures.
+        let until = |boundary: &dyn Fn(Date) -> Option<u64>| {
             let mut eve = boot;
-            while !is_wanted(eve.next_day()) {
+            let hour = loop {
+                if let Some(hour) = boundary(eve.next_day()) {
+                    break hour;
+                }
                 eve = eve.next_day();
-            }
+            };
             let offset = Span::from_ns(HOUR.times(24 + hour).as_ns() - lead.as_ns());
             Fault::SkipTime { by: None, to: Some(eve.timestamp(offset)) }
         };
         match self {
             Self::HoursOrDays => (by(stream.magnitude(2, 9 * 24)), "time passes"),
-            Self::UntilMidnight => (until(0, &|_| true), "the day ends"),
-            Self::UntilEndOfMonth => (until(0, &|date| date.day() == 1), "the month ends"),
+            Self::UntilMidnight => (until(&|_| Some(0)), "the day ends"),
+            Self::UntilEndOfMonth => {
+                (until(&|date| (date.day() == 1).then_some(0)), "the month ends")
+            }
             Self::UntilDstChange => {
-                let rule = &DST_RULES[small(round % DST_RULES.len() as u64) as usize];
-                (until(rule.hour, &|date| rule.applies_on(date)), rule.why)
+                let rules = &DST_RULES[small(round % DST_RULES.len() as u64) as usize];
+                let change = |date| Some(rules.iter().find(|rule| rule.applies_on(date))?.hour);
+                (until(&change), "daylight saving time changes")
             }
         }
     }
@@ -175,15 +187,15 @@ mod tests {
     /// The changes of daylight saving time are those that `zdump -v` prints.
     #[test]
     fn skips_stop_just_before_the_boundaries_of_the_calendar() {
-        let boot = Date::try_from("2028-02-10".to_owned()).unwrap();
-        for (skip, round, expected) in [
-            (Skip::UntilMidnight, 0, "2028-02-10T23:59:59Z"),
-            (Skip::UntilEndOfMonth, 0, "2028-02-29T23:59:59Z"),
-            (Skip::UntilDstChange, 0, "2028-11-05T05:59:59Z"),
-            (Skip::UntilDstChange, 1, "2028-10-29T00:59:59Z"),
-            (Skip::UntilDstChange, 2, "2028-03-12T06:59:59Z"),
-            (Skip::UntilDstChange, 3, "2028-03-26T00:59:59Z"),
+        for (skip, boot, round, expected) in [
+            (Skip::UntilMidnight, "2028-02-10", 0, "2028-02-10T23:59:59Z"),
+            (Skip::UntilEndOfMonth, "2028-02-10", 0, "2028-02-29T23:59:59Z"),
+            (Skip::UntilDstChange, "2028-04-01", 0, "2028-11-05T05:59:59Z"),
+            (Skip::UntilDstChange, "2028-04-01", 1, "2028-10-29T00:59:59Z"),
+            (Skip::UntilDstChange, "2028-02-10", 2, "2028-03-12T06:59:59Z"),
+            (Skip::UntilDstChange, "2028-02-10", 3, "2028-03-26T00:59:59Z"),
         ] {
+            let boot = Date::try_from(boot.to_owned()).unwrap();
             let stream = &mut Seed::new(0).stream("idle");
             let (fault, _) = skip.fault(boot, Span::from_secs(1), round, stream);
             assert_eq!(fault, Fault::SkipTime { by: None, to: Some(expected.to_owned()) });

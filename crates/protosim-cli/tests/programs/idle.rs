@@ -34,21 +34,36 @@ fn stale_token_is_found_but_expired_records_are_not_lost_jobs() {
 #[test]
 fn watchdog_is_not_blamed_for_the_skip() {
     let output = project(SHOP).run(&format!("{IDLE_SEED} --set variant=watchdog"));
-    output.has(exit::OK, &["it exited right after `skip-time`"]);
+    output.has(exit::OK, &["in the minute after `skip-time`"]);
 }
 
 #[test]
 fn exits_count_again_after_the_catch_up_period() {
-    let file = "machines.db.run = 'sleep 1h; sleep 61; exit 3'\n\
-        workload.suite.command = 'curl -fs protosim/skip-time/2h; sleep 70'";
+    let project = project("machines.db.run = 'sleep 1h; sleep 61; exit 3'");
+    let steps = r#"[{"at": "1s", "do": {"skip-time": {"by": "2h"}}}]"#;
+    project.write("late.json", format!(r#"{{"format": 1, "duration": "70s", "steps": {steps}}}"#));
+    project.run("run late.json").has(exit::CRASH, &["exits with code 3"]);
+}
+
+#[test]
+fn skip_of_a_suite_excuses_nothing() {
+    let file = "machines.db.run = 'sleep 1h; exit 3'\n\
+        workload.suite.command = 'curl -fs protosim/skip-time/2h; sleep 1'";
     project(file).run_calm_with_logs().has(exit::CRASH, &["exits with code 3"]);
+}
+
+#[test]
+fn skip_that_expires_unlisted_jobs_has_no_verdict() {
+    let steps = r#"{"at": "1s", "do": {"request": {"from": "c0", "operation": "submit 7700001"}}},
+        {"at": "5s", "do": {"skip-time": {"by": "2h"}}}"#;
+    project(SHOP).run_steps(steps, "").has(exit::UNKNOWN, &["itself may have broken jobs"]);
 }
 
 #[test]
 #[ignore = "slow, so only .ci/run runs it"]
 fn run_ends_early_if_a_timer_replays_a_month_of_ticks() {
     let output = project(SHOP).run(&format!("{IDLE_SEED} --set variant=fixed-rate"));
-    output.has(exit::OK, &["a timer seems to replay all missed ticks"]);
+    output.has(exit::UNKNOWN, &["shop stays busy after `skip-time`"]);
 }
 
 #[test]

@@ -14,6 +14,10 @@ const DAY: u64 = 24 * 60 * 60;
 /// What TLS libraries say about a certificate from the future.
 const NOT_YET_VALID: [&str; 4] = ["not yet valid", "not valid yet", "NotYetValid", "NotValidYet"];
 
+/// What they say about one from the past.
+const EXPIRED: [&str; 4] =
+    ["certificate has expired", "certificate expired", "CertificateExpired", "CERT_HAS_EXPIRED"];
+
 /// A day from 2000 to 2099, as `YYYY-MM-DD`. It begins at midnight UTC.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 #[serde(try_from = "String", into = "String")]
@@ -61,9 +65,17 @@ impl Date {
         wall.plus(self.since_1970).minus(Self::default().since_1970)
     }
 
-    /// Advice for a failure whose text shows that this day is too early.
+    /// Advice for a failure whose text shows that a certificate does not fit the date.
     pub(crate) fn hint(self, text: &str) -> Option<String> {
-        if !NOT_YET_VALID.iter().any(|phrase| text.contains(phrase)) {
+        // Go has one message for both cases.
+        let is_early = NOT_YET_VALID.iter().any(|phrase| text.contains(phrase));
+        if EXPIRED.iter().any(|phrase| text.contains(phrase)) && !is_early {
+            return Some(format!(
+                "\n\nThe cluster boots on {self}, and seeds with `skip-time` go up to eight months \
+                 further. Test certificates must be valid for that long."
+            ));
+        }
+        if !is_early {
             return None;
         }
         Some(format!(

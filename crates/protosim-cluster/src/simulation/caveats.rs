@@ -28,10 +28,8 @@ pub(super) fn of(run: &Driver<'_, Programs>, cluster: &Cluster) -> Vec<&'static 
     {
         caveats.push("a service that keeps crashing without any fault: see `--logs -`");
     }
-    if machines().any(|machine| machine.has_exited_after_skip) {
-        caveats.push(
-            "the old state of a program: it exited right after `skip-time`, and was restarted",
-        );
+    if machines().any(|machine| machine.was_excused) {
+        caveats.push("an exit, an abort or a forbidden line in the minute after `skip-time`");
     }
 
     // Only a location that the user has named counts. Seeds draw many that no thread reaches.

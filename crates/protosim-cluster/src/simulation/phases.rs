@@ -108,11 +108,7 @@ impl Phases {
                 }
             }
 
-            if run.world.nodes().any(|node| run.world.view().latest(node).replays_missed_ticks()) {
-                run.waive("the run after `skip-time`: a timer seems to replay all missed ticks");
-                self.phase = Phase::Done;
-                self.has_run_final_checks = true;
-            }
+            limit_catching_up(run, &cluster.config)?;
 
             let is_done = matches!(self.phase, Phase::Done);
             let is_last_chance = is_done
@@ -347,6 +343,17 @@ impl Phases {
         self.due = Some(run.world.now());
         Ok(())
     }
+}
+
+/// Ends the run without a verdict if a server would take too long to catch up after a time skip.
+fn limit_catching_up(run: &Run<'_>, config: &Config) -> Result<(), Ended> {
+    let is_busy = |node: &NodeIndex| run.world.view().latest(*node).replays_missed_ticks();
+    let Some(node) = run.world.nodes().find(is_busy) else { return Ok(()) };
+    Err(Ended::Budget(format!(
+        "{} stays busy after `skip-time`. If a timer replays its missed ticks, and this is no \
+         retry storm, leave `idle` out of `faults.kinds`",
+        config.name(node.number())
+    )))
 }
 
 /// A container that has just recovered needs more time to show that it keeps running.

@@ -117,15 +117,21 @@ class Handler(BaseHTTPRequestHandler):
         target = f"{self.command} {self.path.partition('?')[0]}"
         for route in settings["routes"]:
             if fnmatchcase(target, route["pattern"]):
-                acts = self.command not in SAFE_METHODS and route["status"] < 300
-                number = act(self.key, self.text) if acts else len(calls)
+                number = act(self.key, self.text) if self.acts(route["status"]) else len(calls)
                 body = route["body"].replace("{call}", str(number)).encode()
                 return Reply(route["status"], {**JSON_HEADERS, **route["headers"]}.items(), body)
         if settings["upstream"]:
-            return self.forward()
+            reply = self.forward()
+            # Only the upstream server knows what an idempotency key does there.
+            if self.acts(reply.status):
+                act(None, self.text[:ANNOUNCED_CHARS])
+            return reply
         message = f"the mock has no route for {target}"
         self.log_message("error: %s", message)
         return error(404, message)
+
+    def acts(self, status):
+        return self.command not in SAFE_METHODS and status < 300
 
     def forward(self):
         try:

@@ -40,8 +40,7 @@ pub(crate) struct MockTable {
     /// A server in the cluster, such as `s3:9000`, to forward unmatched requests to.
     upstream: Option<Text>,
     /// The header that carries an idempotency key. Only the first call with each key takes effect.
-    #[serde(default)]
-    idempotency: String,
+    idempotency: Option<Text>,
 }
 
 /// The reply to the requests that match a route.
@@ -72,7 +71,7 @@ impl MockTable {
             "ports": ports,
             "routes": self.routes(&scope.values)?,
             "upstream": self.upstream.as_ref().map(|text| text.get_ref()),
-            "idempotency": self.idempotency,
+            "idempotency": self.idempotency.as_ref().map_or("", |name| name.get_ref()),
         });
         scope.files.push(("/data/mock.json".to_owned(), settings.to_string()));
         scope.files.push((PATH.to_owned(), include_str!("mock.py").to_owned()));
@@ -96,6 +95,13 @@ impl MockTable {
 
         if self.upstream.is_some() {
             without_effect("reply", self.reply.as_ref(), "`upstream` answers instead")?;
+            if routes.is_empty() {
+                without_effect(
+                    "idempotency",
+                    self.idempotency.as_ref(),
+                    "it applies only to routes",
+                )?;
+            }
         } else if self.reply.is_some() || routes.is_empty() {
             let reply = self.reply.as_ref().map(|text| text.fill(values)).transpose()?;
             let body = reply.as_deref().unwrap_or("{}");

@@ -19,6 +19,7 @@ use super::effects::JobEffects;
 use super::id::JobId;
 use super::promise::Jobs;
 use super::recorder::JobRecorder;
+use super::time_skips;
 use crate::shared::final_requests::FinalRequests;
 
 #[derive(Clone, Debug)]
@@ -41,6 +42,18 @@ impl WorkerTest {
         if finished.is_empty() {
             return;
         }
+        if simulation
+            .world()
+            .monitor()
+            .recorder::<JobRecorder>()
+            .trail
+            .time_skips()
+            .next()
+            .is_some()
+        {
+            return simulation
+                .waive("the effects of jobs: after `skip-time`, they may have expired");
+        }
         let mut twin = simulation.twin(Time::ZERO);
         twin.coordinator::<Self>().resubmitted.clone_from(&finished);
         twin.run_until(Time::MAX);
@@ -53,6 +66,15 @@ impl WorkerTest {
         }
         let trail = &simulation.world().monitor().recorder::<JobRecorder>().trail;
         judgement.findings.extend(actual.compare(&expected, &self.jobs, trail));
+    }
+
+    fn unfair_skip(&self, world: &World) -> Option<String> {
+        let listings = &self.jobs.config.load.idle_requests.as_ref()?.before;
+        let history = world.monitor().history();
+        let mut skips = world.monitor().recorder::<JobRecorder>().trail.time_skips();
+        skips.find_map(|skip| {
+            time_skips::unfairness(skip, &history.entries, self.jobs.within, listings)
+        })
     }
 
     /// If a probe is done, stops its worker.
@@ -106,6 +128,12 @@ impl Coordinator for WorkerTest {
             properties: self.jobs.properties(),
             ..Judgement::default()
         };
+        if !judgement.findings.is_empty()
+            && let Some(reason) = self.unfair_skip(simulation.world())
+        {
+            judgement.findings.clear();
+            judgement.unknown = Some(reason);
+        }
         self.compare_effects(simulation, &mut judgement);
         judgement
     }

@@ -12,6 +12,7 @@
 //! - `ledger`, `verdict`: compare submitted and finished jobs, and word the violations.
 //! - `pacing`: when clients submit their jobs.
 //! - `effects`: compares what each job has done with a fault-free twin.
+//! - `time_skips`: keeps a program from being blamed for a skip that strikes its work.
 //! - `id`, `scan`: the IDs of jobs, and a fast search for them.
 //! - `recorder`, `trail`, `excerpt`: follow those IDs through packets and logs, for the report.
 
@@ -27,6 +28,7 @@ mod recorder;
 mod scan;
 mod signature;
 mod table;
+mod time_skips;
 mod trail;
 mod verdict;
 

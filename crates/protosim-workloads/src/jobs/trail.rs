@@ -164,6 +164,14 @@ impl Trail {
         })
     }
 
+    /// The times of all `skip-time` faults.
+    pub(super) fn time_skips(&self) -> impl Iterator<Item = Time> {
+        let incidents = self.incidents.iter();
+        incidents
+            .filter(|incident| matches!(incident.fault, Fault::SkipTime { .. }))
+            .map(|skip| skip.begin)
+    }
+
     /// The sightings of all jobs.
     pub(super) fn all(&self) -> impl Iterator<Item = (JobId, &Sighting)> {
         self.sightings.iter().flat_map(|(job, all)| all.iter().map(|seen| (*job, seen)))

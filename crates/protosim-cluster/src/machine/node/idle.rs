@@ -47,7 +47,10 @@ impl Node {
                 turns: 2 * self.machine.kernel.turns() + SPARE_TURNS,
                 busy_time: self.machine.kernel.busy_time() + BUSY_TIME_MAX.as_ns(),
             };
-            supervisor.catches_up_until = Some(uptime + CATCH_UP.as_ns());
+            // A suite goes on testing at once, so nothing may be overlooked.
+            if !supervisor.config.is_client() && !self.run_context.config.load.is_self_paced {
+                supervisor.catches_up_until = Some(uptime + CATCH_UP.as_ns());
+            }
         }
         uptime
     }

@@ -113,7 +113,7 @@ impl Supervisor {
                 self.events.push(Event::Ready);
             }
             Purpose::Service(_) if task.may_exit || self.is_catching_up() => {
-                self.has_exited_after_skip |= self.is_catching_up();
+                self.was_excused |= self.is_catching_up();
                 self.stage = Stage::Stopped;
                 self.wait_until = Some(now + self.restart_delay(now).as_ns());
                 if !is_success {
@@ -208,8 +208,13 @@ impl Supervisor {
         }
         self.report_panics();
         let Some(mut task) = self.tasks.get(&job).cloned() else { return false };
+        // A watchdog often aborts a process that has missed its heartbeats.
+        if signal == SIGABRT && self.is_catching_up() {
+            self.was_excused = true;
+            return false;
+        }
         // Servers that rely on a restart often abort on purpose.
-        let may_abort = task.may_exit && task.panic.is_none() || self.is_catching_up();
+        let may_abort = task.may_exit && task.panic.is_none();
         if may_abort && signal == SIGABRT || task.purpose == Purpose::Exec || self.has_failed {
             return false;
         }

@@ -33,11 +33,10 @@ impl Supervisor {
 
         // A line may arrive after its program was killed.
         let mut purpose = None;
-        let may_panic = self.is_catching_up();
         if let Some(task) = self.tasks.get_mut(&job) {
             purpose = Some(task.purpose);
             task.tail.push(now, &line);
-            if !may_panic && task.panic.as_mut().is_some_and(|panic| panic.push(&line)) {
+            if task.panic.as_mut().is_some_and(|panic| panic.push(&line)) {
                 self.report_panics();
                 return;
             }
@@ -59,7 +58,11 @@ impl Supervisor {
         if leads {
             self.events.push(Event::Leads);
         }
-        self.events.extend(violation);
+        if self.is_catching_up() {
+            self.was_excused |= violation.is_some();
+        } else {
+            self.events.extend(violation);
+        }
     }
 
     fn on_fact(&mut self, job: Job, name: &str, value: &str) {
@@ -73,8 +76,8 @@ impl Supervisor {
     }
 
     fn check_forbidden(&self, line: &str) -> Option<Event> {
-        // A program is right to complain about a corrupt file, or about a missed heartbeat.
-        if self.has_corrupt_file || self.is_catching_up() {
+        // A program is right to complain about a corrupt file.
+        if self.has_corrupt_file {
             return None;
         }
         let config = &self.config;

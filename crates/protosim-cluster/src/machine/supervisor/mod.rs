@@ -157,8 +157,8 @@ pub struct Supervisor {
     pub(crate) has_corrupt_file: bool,
     /// Set during the catch-up period after a time skip.
     pub(crate) catches_up_until: Option<u64>,
-    /// Whether a service has exited during such a period.
-    pub(crate) has_exited_after_skip: bool,
+    /// Whether an exit, an abort or a forbidden line was tolerated during such a period.
+    pub(crate) was_excused: bool,
     /// The named values that its programs have published for invariants.
     pub(crate) facts: Facts,
     /// `None` unless it is a server with an image.
@@ -209,7 +209,7 @@ impl Supervisor {
             was_ready: false,
             has_corrupt_file: false,
             catches_up_until: None,
-            has_exited_after_skip: false,
+            was_excused: false,
             facts: Facts::new(),
             held_at: BTreeSet::new(),
             encountered: Vec::new(),
