@@ -292,6 +292,7 @@ impl<P: Process, O: Observer<P>, R: Resolver<P, O>> Injection<'_, P, O, R> {
     }
 
     /// Starts a disk fault.
+    #[expect(clippy::too_many_lines, reason = "one arm for each fault")]
     fn on_disk(&mut self, fault: &Fault) -> Result<Started, Skipped> {
         let dice = self.context.dice;
         let mode = DiskFailureMode::default();
