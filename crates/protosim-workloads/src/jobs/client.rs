@@ -41,6 +41,9 @@ const LINGER_PPM: u32 = 250_000;
 /// If a probe is not done after this many timeouts, it may be lost, so another one follows.
 const PROBE_TIMEOUTS: u64 = 8;
 
+/// An effect may trail its job, as with an outbox. The list must not change for this many timeouts.
+const STABLE_TIMEOUTS: u64 = 10;
+
 impl Workload for Jobs {
     fn name(&self) -> &'static str {
         NAME
@@ -186,7 +189,7 @@ struct Ending {
 enum Stage {
     /// The jobs of the run must be done.
     Draining,
-    /// The effects of those jobs are being listed.
+    /// The effects of those jobs are listed until they stop changing.
     ListingEffects,
     /// A probe of this round must be done. It was the last of these attempts.
     Probing { round: u32, attempt: u32 },
@@ -409,10 +412,17 @@ impl Ending {
                     return self.begin_probes(now);
                 }
                 self.stage = Stage::ListingEffects;
+                self.began = now;
                 self.queue.push_back(Operation::of(EFFECTS));
                 Some(Span::ZERO)
             }
-            Stage::ListingEffects => self.begin_probes(now),
+            Stage::ListingEffects => {
+                if self.ledger.are_effects_stable || now - self.began >= self.within.as_ns() {
+                    return self.begin_probes(now);
+                }
+                self.queue.push_back(Operation::of(EFFECTS));
+                Some(jobs.config.timeout.times(STABLE_TIMEOUTS))
+            }
             Stage::Probing { round, attempt } if !has_submitted => {
                 self.check_probe(jobs, machine, round, attempt)
             }

@@ -60,7 +60,12 @@ impl WorkerTest {
 
         let expected = JobEffects::of(&twin.world().monitor().history());
         if expected.jobs() != finished {
-            simulation.waive("the effects of some jobs: they are not done in a run without faults");
+            let reason = if expected.is_listed() {
+                "it does not finish the same jobs"
+            } else {
+                twin.interruption()
+            };
+            judgement.unknown = Some(format!("the fault-free twin shows no effects: {reason}"));
         } else if expected.is_blank() {
             judgement.unknown = Some("`effects` prints no line with the ID of a job".to_owned());
         }

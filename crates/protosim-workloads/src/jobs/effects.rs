@@ -6,7 +6,7 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use protosim_cluster::history::{History, output};
+use protosim_cluster::history::{Entry, History, output};
 use protosim_cluster::machine::reason;
 use protosim_engine::engine::Time;
 use protosim_engine::run::{Finding, FindingKind};
@@ -22,7 +22,7 @@ pub(super) const SAME_EFFECTS: &str = "same-job-effects";
 /// How often each line occurs. Their order does not count, because steps may run in parallel.
 type Lines = BTreeMap<String, u32>;
 
-/// The output of `effects` for the jobs that were done by then.
+/// The last output of `effects` for the jobs that were done by then.
 #[derive(Debug, Default)]
 pub(super) struct JobEffects {
     by_job: BTreeMap<JobId, Lines>,
@@ -32,19 +32,19 @@ pub(super) struct JobEffects {
 impl JobEffects {
     /// It has no jobs if the run has ended before that command.
     pub(super) fn of(history: &History) -> Self {
-        let mut ledger = Ledger::default();
-        for entry in &history.entries {
-            ledger.record(&entry.input, output(entry));
-            if entry.input.function() == EFFECTS
-                && let Some(text) = output(entry).and_then(|output| output.value().as_str())
-            {
-                return Self {
-                    by_job: ledger.finished().map(|job| (job, lines_of(job, text))).collect(),
-                    listed_at: Time::from_ns(entry.call.unsigned_abs()),
-                };
-            }
+        let entries = &history.entries;
+        let is_listing =
+            |entry: &Entry| entry.input.function() == EFFECTS && output(entry).is_some();
+        let Some(last) = entries.iter().rposition(is_listing) else { return Self::default() };
+        let ledger = Ledger::of(&entries[..=last]);
+        Self {
+            by_job: ledger.finished().map(|job| (job, lines_of(job, ledger.effects()))).collect(),
+            listed_at: Time::from_ns(entries[last].call.unsigned_abs()),
         }
-        Self::default()
+    }
+
+    pub(super) fn is_listed(&self) -> bool {
+        self.listed_at > Time::ZERO
     }
 
     pub(super) fn jobs(&self) -> Vec<JobId> {

@@ -66,6 +66,9 @@ pub(super) struct Ledger {
     latest: Lists,
     /// The lists before the first probe. Stopping a worker after that is not a fair fault.
     drained: Option<Lists>,
+    /// The latest output of `effects`, and whether the one before it was the same.
+    effects: Option<String>,
+    pub(super) are_effects_stable: bool,
     /// The round of the latest probe.
     round: u32,
     /// Whether its time is up.
@@ -137,6 +140,11 @@ impl Ledger {
                 }
             }
             (FAILED, _, Some(_)) => self.latest.failed = listed.collect(),
+            (EFFECTS, _, Some(output)) => {
+                let text = output.value().as_str().map(str::to_owned);
+                self.are_effects_stable = text == self.effects;
+                self.effects = text;
+            }
             _ => {}
         }
     }
@@ -156,6 +164,10 @@ impl Ledger {
         let is_extra = |job, count| self.submitted.get(job).is_some_and(|most| count > most);
         let extra = lists.done.iter().filter(|(job, count)| is_extra(*job, *count));
         extra.map(|(job, _)| *job).collect()
+    }
+
+    pub(super) fn effects(&self) -> &str {
+        self.effects.as_deref().unwrap_or_default()
     }
 
     /// The jobs that were submitted once, and are done.
