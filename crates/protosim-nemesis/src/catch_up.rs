@@ -12,6 +12,7 @@ use protosim_engine::scenario::Action;
 
 use crate::patterns::{apart, event};
 use crate::plan::{EVEN_PPM, Plan, small};
+use crate::wall_clocks::offset_wall_clocks;
 
 /// Replaces the faults of a scenario, if the cluster has several servers and allows that.
 pub(crate) fn aim(config: &Config, scenario: &mut Scenario) {
@@ -22,6 +23,7 @@ pub(crate) fn aim(config: &Config, scenario: &mut Scenario) {
     plan.interrupt_catch_up();
     if plan.steps.len() > 1 {
         scenario.steps = plan.steps.into_iter().map(|step| step.map(Action::Fault)).collect();
+        offset_wall_clocks(config, scenario);
     }
 }
 

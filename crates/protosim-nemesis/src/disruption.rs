@@ -26,6 +26,9 @@ const TIMEOUT_MIN: Span = Span::from_ms(100);
 const LATE_PERCENT: u64 = 120;
 const VERY_LATE_PERCENT: u64 = 220;
 
+/// A cut of this length loses a reply, and ends before TCP would send it again.
+const BRIEF_CUT: Span = Span::from_ms(20);
+
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) enum Disruption {
     /// The connection breaks before the server gets the request.
@@ -86,7 +89,7 @@ impl Disruption {
         match self {
             Self::Reset => server_allows(FaultKind::Outage),
             Self::LostReply => {
-                server_allows(FaultKind::Outage) && server_allows(FaultKind::Packets)
+                server_allows(FaultKind::Outage) && server_allows(FaultKind::Partition)
             }
             Self::CallerKill => allows(FaultKind::Kill, round_trip.callers),
             Self::LateReply => server_allows(FaultKind::Packets),
@@ -128,16 +131,20 @@ impl Plan<'_> {
             Disruption::Reset => Fault::Outage { node: peer, silent: false },
             Disruption::CallerKill => Fault::Kill { node: peer },
             Disruption::ServerKill => Fault::Kill { node: server.clone() },
-            // Acknowledgements and resets still pass.
-            Disruption::LostReply | Disruption::LateReply | Disruption::VeryLateReply => {
+            Disruption::LostReply => Fault::Cut { from: server.clone(), to: peer },
+            // Acknowledgements still pass, so the connection survives.
+            Disruption::LateReply | Disruption::VeryLateReply => {
                 Fault::Hold { from: server.clone(), to: peer, kinds: vec!["Data".to_owned()] }
             }
         };
         let span = self.length_of(disruption, round_trip);
-        self.add(Step { gate, ..Step::on(on, fault) }, span, disruption.name());
+        let step = Step { gate, ..Step::on(on, fault) };
         if disruption == Disruption::LostReply {
-            let outage = Step::after(Span::ZERO, Fault::Outage { node: server, silent: false });
+            self.add(step, BRIEF_CUT, disruption.name());
+            let outage = Step::after(BRIEF_CUT, Fault::Outage { node: server, silent: false });
             self.add(outage, span, "its connection breaks");
+        } else {
+            self.add(step, span, disruption.name());
         }
         span
     }

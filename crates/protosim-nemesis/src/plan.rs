@@ -18,6 +18,7 @@ use protosim_engine::names::NodeNames;
 use protosim_engine::scenario::{Action, Overrides};
 
 use crate::pacing::round;
+use crate::wall_clocks::offset_wall_clocks;
 
 /// The share of runs that begin before the files of the boot are synced.
 pub const FRESH_PPM: u32 = 250_000;
@@ -64,7 +65,7 @@ impl<'a> Plan<'a> {
         }
     }
 
-    /// Makes these steps the only faults of a scenario, and spreads its requests over the plan.
+    /// Puts these steps in place of the random faults, and spreads the requests over the plan.
     pub(crate) fn replace_faults(self, scenario: &mut Scenario, overrides: &Overrides) {
         let Self { config, duration, .. } = self;
         let clients = scenario.names().clients;
@@ -79,6 +80,7 @@ impl<'a> Plan<'a> {
         scenario.duration = duration.plus(config.load.duration).plus(longest.unwrap_or_default());
         scenario.network = scenario.network.without_faults();
         scenario.steps = self.steps.into_iter().map(|step| step.map(Action::Fault)).collect();
+        offset_wall_clocks(config, scenario);
     }
 
     /// Adds the steps of the swarm, and returns the latencies and loss rates that it has drawn for

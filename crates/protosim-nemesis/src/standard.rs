@@ -60,7 +60,7 @@ impl Nemesis for StandardNemesis {
             RunKind::HttpFaults => crate::http::replace_faults(config, &mut scenario, index),
             RunKind::TimePasses => crate::idle::replace_faults(config, &mut scenario, index),
             RunKind::Recovery if config.faults.mix == FaultMix::Database => {
-                catch_up::aim(config, &mut scenario)
+                catch_up::aim(config, &mut scenario);
             }
             // A repetition needs its own number of requests.
             RunKind::Repetition if overrides.requests.is_some() => {}

@@ -14,16 +14,22 @@ const MAX_WORDS: usize = 4;
 /// A longer shape is cut off, and ends with a hash of the whole.
 const MAX_BYTES: usize = 48;
 
+type Redact<'a> = dyn Fn(String) -> String + 'a;
+
 /// The shape of the request that begins with `data`, in which a database decoder has found `events`.
-pub(super) fn of_request(data: &[u8], events: &[Event]) -> String {
-    let mut parts: Vec<_> =
-        events.iter().filter(|event| !is_prepare(event)).map(of_event).collect();
+/// `redact` hides secrets, which it could no longer recognize once they are masked or cut off.
+pub(super) fn of_request(data: &[u8], events: &[Event], redact: &Redact<'_>) -> String {
+    let mut parts: Vec<_> = events
+        .iter()
+        .filter(|event| !is_prepare(event))
+        .map(|event| of_event(event, redact))
+        .collect();
     // The size of a batch is a value too.
     parts.dedup();
     if !parts.is_empty() {
         return abridged(parts.join("; "));
     }
-    match packet_text::text(data) {
+    match packet_text::text(data).map(redact) {
         Some(text) if is_http(data) => {
             let mut words = text.split([' ', '?']);
             let method = words.next().unwrap_or_default();
@@ -84,24 +90,24 @@ pub(super) fn is_empty_reply(data: &[u8], events: &[Event]) -> bool {
     }
 }
 
-fn of_event(event: &Event) -> String {
+fn of_event(event: &Event, redact: &Redact<'_>) -> String {
     match event {
-        Event::Statement(command) if command.engine == Engine::Redis => of_redis(command),
-        Event::Statement(statement) => without_numbers(&statement.shape()),
+        Event::Statement(command) if command.engine == Engine::Redis => of_redis(command, redact),
+        Event::Statement(statement) => without_numbers(&redact(statement.shape())),
         Event::Prepare(_) | Event::Login { .. } | Event::Encrypted(_) | Event::Reply(_) => {
-            without_numbers(&event.to_string())
+            without_numbers(&redact(event.to_string()))
         }
     }
 }
 
-fn of_redis(command: &Statement) -> String {
+fn of_redis(command: &Statement, redact: &Redact<'_>) -> String {
     let first = command.parameters.first().map_or("", String::as_str);
     if !command.text.starts_with("EVAL") {
-        return first_words(&format!("{} {first}", command.text));
+        return first_words(&redact(format!("{} {first}", command.text)));
     }
     // Some libraries have a script for each operation, and others pass it as an argument.
     let arguments = command.parameters.get(1..).unwrap_or_default().join(" ");
-    format!("{} {} {}", command.text, short_hash(first), first_words(&arguments))
+    format!("{} {} {}", command.text, short_hash(first), first_words(&redact(arguments)))
 }
 
 fn is_http(data: &[u8]) -> bool {
@@ -145,7 +151,8 @@ mod tests {
 
     #[test]
     fn shapes_have_no_values() {
-        let shape = |data: &[u8]| of_request(data, &[]);
+        let shape = |data: &[u8]| of_request(data, &[], &|text| text.replace("horse.9", "SECRET"));
+        assert_eq!(shape(b"login horse.9"), "login SECRET");
         assert_eq!(shape(b"PUT /orders/6f1c-ab/pay?by=ann HTTP/1.1\r\n\r\nx"), "PUT /orders/*/pay");
         assert_eq!(shape(br#"{"f": "add", "value": 17}"#), "f add value");
         assert_eq!(shape(b"finish job:7\n"), "finish job:*");

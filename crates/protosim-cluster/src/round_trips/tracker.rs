@@ -144,13 +144,15 @@ impl Connection {
         self.may_have_effect = shape::may_have_effect(events);
 
         let previous = std::mem::take(&mut self.shape);
-        self.shape = shape::of_request(packet.data(), events);
+        self.shape = shape::of_request(packet.data(), events, &|mut text| {
+            config.redact(&mut text);
+            text
+        });
         let group = |node: NodeIndex| &config.machines[node.index()].group;
         self.name = format!("{}{ARROW}{}: {}", group(self.caller), group(self.server), self.shape);
         if shape::is_commit(events) {
             self.name += &format!(" after {previous}");
         }
-        config.redact(&mut self.name);
         true
     }
 

@@ -127,13 +127,21 @@ fn groups(cluster: &Cluster, whole: &CalmRun) -> Vec<Group> {
     groups.collect()
 }
 
-/// Selects the groups in which the round trips of a scenario first occur.
+const fn runs_whole_suite(scenario: &Scenario) -> bool {
+    scenario.seed.number() % WHOLE_SUITE_PERIOD == WHOLE_SUITE_PERIOD - 1
+}
+
+/// Selects the groups in which the round trips of a scenario first occur, and one more after them.
+/// Only a later test can notice damage such as a broken connection pool.
 fn select_for_round_trips(
     cluster: &Arc<Cluster>,
     groups: &[Group],
     whole: &CalmRun,
     scenario: &mut Scenario,
 ) {
+    if runs_whole_suite(scenario) {
+        return;
+    }
     let mut needed = Vec::new();
     for round_trip in &cluster.round_trips().under_load {
         if scenario.steps.iter().any(|step| awaited_by(step) == Some(&round_trip.name)) {
@@ -141,15 +149,13 @@ fn select_for_round_trips(
         }
     }
     let mut tests = Vec::new();
-    for group in groups.iter().filter(|group| group.tests.iter().any(|test| needed.contains(&test)))
-    {
+    let is_needed = |group: &Group| group.tests.iter().any(|test| needed.contains(&test));
+    let Some(last) = groups.iter().rposition(is_needed) else { return };
+    for group in groups.iter().filter(|group| is_needed(group)).chain(groups.get(last + 1)) {
         if group.alone.get_or_init(|| group.run_alone(cluster)).is_none() {
             return;
         }
         tests.extend_from_slice(&group.tests);
-    }
-    if tests.is_empty() {
-        return;
     }
     Selection { tests }.store(scenario);
     // Later occurrences may belong to other tests.
@@ -161,7 +167,7 @@ fn select_for_round_trips(
 
 /// Draws a group, if possible one that uses a victim of the scenario. `None` for the whole suite.
 fn choose<'a>(groups: &'a [Group], scenario: &Scenario) -> Option<&'a Group> {
-    if groups.is_empty() || scenario.seed.number() % WHOLE_SUITE_PERIOD == WHOLE_SUITE_PERIOD - 1 {
+    if groups.is_empty() || runs_whole_suite(scenario) {
         return None;
     }
     let names = scenario.names();
