@@ -26,8 +26,8 @@ const FRONTEND: Frontend = Frontend {
     lists_advanced_options: true,
     lists_replicas: false,
     profile_help: Some(
-        "The faults to inject: swarm (the default), calm (none), harsh-disk (also disk errors and \
-         corruption), or mixed (the default of a sweep with only a duration)",
+        "The faults to inject: swarm (the default), calm (none), or harsh-disk (also disk errors \
+         and corruption)",
     ),
     has_default_sweep: true,
 };

@@ -223,6 +223,7 @@ impl Conclusion<'_> {
                 let mut report = super::shrink::report(system, &shrunk, stopwatch.ns());
                 report.context.next_steps.push(self.by_seed(failure));
                 directory.warn(report.write_file(out));
+                report.mention_page(&out.with_extension("html"));
                 return report;
             }
             if system.host_changes().stop_reason().is_none() {
@@ -253,7 +254,9 @@ impl Conclusion<'_> {
         if path.exists() {
             report.add_file(&path);
             if needs_page {
-                directory.warn(report.write_page(&failure_directory.join(REPORT)));
+                let page = failure_directory.join(REPORT);
+                directory.warn(report.write_page(&page));
+                report.mention_page(&page);
             }
         }
         report

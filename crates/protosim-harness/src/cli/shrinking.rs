@@ -49,7 +49,7 @@ impl Shrinking<'_> {
             }
             if since_line.borrow_mut().lap(PROGRESS_INTERVAL) || progress.runs == 1 {
                 print_diagnostic(&format!(
-                    "shrinking for {}, {}: the best has {} (from {}) and {}",
+                    "shrinking for {}, {}: now at {} (from {}) and {}",
                     wall(stopwatch.ns()),
                     counted(progress.runs, "run"),
                     counted(progress.best.steps.len() as u64, "step"),

@@ -90,8 +90,7 @@ pub(super) struct Length {
 impl Length {
     pub(super) fn options(frontend: Frontend) -> [Arg; 2] {
         const SEEDS_HELP: &str = "The range of seeds, such as 0..20000; the end is exclusive. An \
-            open range, such as 0.., runs until `--duration`, `--max-failures` or Ctrl-C stops \
-            it. With only `--duration`, the time is divided among all profiles";
+            open range, such as 0.., runs until `--duration`, `--max-failures` or Ctrl-C stops it";
         const FAILURES_HELP: &str = "Stop after this many failures";
 
         let seeds = Arg::new("seeds").long("seeds").value_name("A..B").value_parser(parse_seeds);
@@ -420,7 +419,7 @@ impl<'a> RunningSweep<'a> {
             done if done.end == plan.seeds.end || search.is_some() => {}
             done if done.is_empty() && !changes.exposed.is_empty() => {}
             done if done.is_empty() => print_diagnostic("stopped after the regressions"),
-            done => print_diagnostic(&format!("stopped after the seeds {done:?}")),
+            done => print_diagnostic(&format!("stopped after seeds {done:?}")),
         }
     }
 

@@ -171,6 +171,13 @@ impl<'a> Report<'a> {
         steps.extend(self.launcher.next_steps(path, &self.outcome));
     }
 
+    /// Points the reader to the HTML report at `path`, unless it could not be written.
+    pub fn mention_page(&mut self, path: &Path) {
+        if path.exists() {
+            self.note += &text::row("report", &path.display().to_string());
+        }
+    }
+
     /// Finds out when the failure became inevitable, in at most `runs` runs or until `is_over`.
     pub fn add_decision(&mut self, runs: u64, is_over: &dyn Fn() -> bool) {
         let explanation = &mut self.context.explanation;
