@@ -272,6 +272,7 @@ fn mistakes_in_the_keys_have_a_location_and_a_remedy() {
         "templates.a = '> true'\ndump.a = 'true'",
         "templates.a = '@uniq true'\ndump.a = 'true'",
         "templates.a = 'true {wait 1s}'\ndump.a = 'true'",
+        "templates.a = 'a {wait 0.5s} b'\ndump.a = 'a'\ndriver = 'redis'",
         "templates.a = ''\ndump.a = 'true'",
         "templates.a = 'a'\ndump.a = 'a'\ntype = 'set'",
         "templates.a = 'a'\ndump.a = 'a'\ndriver = 'sqlite'",

@@ -4,9 +4,11 @@
 //! back. Each sequence is judged separately. Commands of one batch may overlap, so their replies
 //! need only differ.
 
+use std::cmp::Reverse;
 use std::collections::BTreeMap;
 
 use protosim_cluster::oracle::Property;
+use protosim_cluster::workload::Judgement;
 use protosim_engine::format;
 use protosim_engine::run::{Finding, FindingKind};
 use serde_json::Value;
@@ -35,7 +37,22 @@ struct Issued<'a> {
 #[derive(PartialEq, Eq, PartialOrd, Ord)]
 enum Key {
     Text(String),
-    Integers(Vec<i128>),
+    Words(Vec<Word>),
+}
+
+/// A number in any base, or an ID.
+#[derive(Debug, PartialEq, Eq, PartialOrd, Ord)]
+enum Word {
+    Negative(Reverse<Magnitude>),
+    Positive(Magnitude),
+}
+
+/// The derived order is the numeric one: a longer word is greater.
+#[derive(Debug, PartialEq, Eq, PartialOrd, Ord)]
+struct Magnitude {
+    length: usize,
+    whole: String,
+    fraction: String,
 }
 
 impl ReplyRule {
@@ -46,7 +63,7 @@ impl ReplyRule {
         }
     }
 
-    pub(super) fn property(self) -> Vec<Property> {
+    fn property(self) -> Vec<Property> {
         let meaning = match self {
             Self::Unique => "No reply to a `@unique` template repeats",
             Self::Increasing => "The replies to an `@increasing` template grow",
@@ -60,18 +77,22 @@ impl ReplyRule {
             return None;
         }
         let text = reply.to_string();
-        let integers = integers(&text);
-        match self {
-            Self::Increasing if !integers.is_empty() => Some(Key::Integers(integers)),
-            Self::Unique | Self::Increasing => Some(Key::Text(text)),
-        }
+        Some(match self {
+            Self::Unique => Key::Text(text),
+            Self::Increasing => Key::Words(words(&text)),
+        })
     }
 }
 
-/// The first violation of a promise, if there is one.
-pub(super) fn judge(coordinator: &StoreCoordinator, promise: &ReplyPromise) -> Option<Finding> {
+/// Adds the first violation of a promise. Its property counts as checked once two replies have met.
+pub(super) fn judge(
+    coordinator: &StoreCoordinator,
+    promise: &ReplyPromise,
+    judgement: &mut Judgement,
+) {
     let StoreCoordinator { store, script, journal, .. } = coordinator;
     let mut issued = BTreeMap::<Owner, BTreeMap<Key, Issued<'_>>>::new();
+    let mut has_compared = false;
     for point in 0..journal.points.len() {
         // If a stop may undo a command, the store may also give its reply again.
         let mut lossy_stops = journal.comparisons.iter().filter(|comparison| {
@@ -89,14 +110,26 @@ pub(super) fn judge(coordinator: &StoreCoordinator, promise: &ReplyPromise) -> O
             let Some(key) = promise.rule.key(reply) else { continue };
 
             let earlier = issued.entry(command.owner).or_default();
+            if !has_compared && !earlier.is_empty() {
+                has_compared = true;
+                judgement.properties.extend(promise.rule.property());
+            }
             let new = Issued { point, command, response };
             if let Some(old) = earlier.get(&key) {
-                return Some(finding(promise, "repeats an earlier one", [old, &new]));
+                return judgement.findings.push(finding(
+                    promise,
+                    "repeats an earlier one",
+                    [old, &new],
+                ));
             }
             if promise.rule == ReplyRule::Increasing
                 && let Some((_, old)) = earlier.range(&key..).rfind(|(_, old)| old.point < point)
             {
-                return Some(finding(promise, "is less than an earlier one", [old, &new]));
+                return judgement.findings.push(finding(
+                    promise,
+                    "is less than an earlier one",
+                    [old, &new],
+                ));
             }
             earlier.insert(key, new);
         }
@@ -110,7 +143,6 @@ pub(super) fn judge(coordinator: &StoreCoordinator, promise: &ReplyPromise) -> O
             }
         }
     }
-    None
 }
 
 fn finding(promise: &ReplyPromise, problem: &str, replies: [&Issued<'_>; 2]) -> Finding {
@@ -138,24 +170,41 @@ fn is_empty(reply: &Value) -> bool {
     }
 }
 
-/// The integers in a text. A hyphen within a word, as in the ID `1700-2`, is not a minus sign.
-fn integers(text: &str) -> Vec<i128> {
-    let mut integers = Vec::new();
-    for word in text.split(|letter: char| !letter.is_alphanumeric() && letter != '-') {
-        if let Ok(integer) = word.parse() {
-            integers.push(integer);
-        } else {
-            let parts = word.split(|letter: char| !letter.is_ascii_digit());
-            integers.extend(parts.filter_map(|digits| digits.parse::<i128>().ok()));
+/// The words of a text. A hyphen between two, as in the ID `1700-2`, is not a minus sign.
+fn words(text: &str) -> Vec<Word> {
+    let mut words = Vec::new();
+    for token in text.split(|letter: char| !letter.is_alphanumeric() && !"-.".contains(letter)) {
+        for (index, part) in token.split('-').filter(|part| !part.is_empty()).enumerate() {
+            let (whole, fraction) = part.split_once('.').unwrap_or((part, ""));
+            let magnitude =
+                Magnitude { length: whole.len(), whole: whole.into(), fraction: fraction.into() };
+            words.push(if index == 0 && token.starts_with('-') {
+                Word::Negative(Reverse(magnitude))
+            } else {
+                Word::Positive(magnitude)
+            });
         }
     }
-    integers
+    words
 }
 
 #[cfg(test)]
 mod tests {
+    use super::words;
+
     #[test]
-    fn only_a_leading_hyphen_is_a_minus_sign() {
-        assert_eq!(super::integers(r#"[["-3"],"1700-2","job-10",9]"#), [-3, 1700, 2, 10, 9]);
+    fn numbers_and_ids_have_their_natural_order() {
+        let pairs = [
+            ("[[9]]", "[[10]]"),
+            ("-10", "-9"),
+            ("-1", "0"),
+            ("1.25", "1.5"),
+            ("1700-9", "1700-10"),
+            ("0/99", "0/A0"),
+            ("12:00:01+02", "12:00:01.1+02"),
+        ];
+        for (less, greater) in pairs {
+            assert!(words(less) < words(greater), "{less} < {greater}");
+        }
     }
 }

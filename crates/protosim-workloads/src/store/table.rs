@@ -372,10 +372,7 @@ impl StoreTable {
             let error = Diagnostic::new(format!("`{line}` is not part of any sequence"));
             return text.refuse(error.hint("put `{id}` into it, or move it to `setup`"));
         }
-        if source.contains("{wait ") && self.driver.is_none() {
-            let error = Diagnostic::new(format!("only a `driver` can wait, in `{line}`"));
-            return text.refuse(error.hint("let the command itself sleep"));
-        }
+        text.locate(self.check_waits(source))?;
 
         for annotation in annotations {
             let template = template.clone();
@@ -393,6 +390,24 @@ impl StoreTable {
             group.others.push(template);
         } else {
             templates.shared.push(template);
+        }
+        Ok(())
+    }
+
+    /// Refuses a `{wait 50ms}` that would reach the store as text.
+    fn check_waits(&self, line: &str) -> Result<(), Diagnostic> {
+        for rest in line.split("{wait ").skip(1) {
+            if self.driver.is_none() {
+                let error = Diagnostic::new(format!("only a `driver` can wait, in `{line}`"));
+                return Err(error.hint("let the command itself sleep"));
+            }
+            let length = rest.split('}').next().unwrap_or_default();
+            let number = length.strip_suffix("ms").or_else(|| length.strip_suffix('s'));
+            let has_choice = length.contains('{');
+            if !has_choice && number.is_none_or(|number| number.parse::<u32>().is_err()) {
+                let error = Diagnostic::new(format!("cannot wait for `{length}`, in `{line}`"));
+                return Err(error.hint("use a whole number of `ms` or `s`, as in `{wait 50ms}`"));
+            }
         }
         Ok(())
     }

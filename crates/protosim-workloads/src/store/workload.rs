@@ -177,8 +177,7 @@ impl Coordinator for StoreCoordinator {
         }
 
         for promise in &self.store.templates.promises {
-            judgement.properties.extend(promise.rule.property());
-            judgement.findings.extend(replies::judge(self, promise));
+            replies::judge(self, promise, &mut judgement);
         }
         judgement
     }

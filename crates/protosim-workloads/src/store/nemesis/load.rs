@@ -94,8 +94,13 @@ impl<'a> Load<'a> {
             return;
         }
         let count = 2 + self.stream.place(3);
+        // Two at once can race with each other, but a stop between them cannot be judged.
+        let most_at_once = if self.stream.below(4) == 0 { 2 } else { 1 };
         for command in self.store.templates.draw_shared(count, &mut self.stream) {
             let index = self.index_between(15, 80);
+            if self.batches[index].count(None) >= most_at_once {
+                continue;
+            }
             let commands = &mut self.batches[index].commands;
             // In the first half, so that the other clients still have work to do.
             commands.insert(self.stream.place(commands.len().div_ceil(2)), command);

@@ -34,8 +34,10 @@ use super::templates::Batch;
 const SMALL_PPM: u32 = 250_000;
 const SMALL_MAX: u16 = 10;
 
-/// The share of runs with a single client. Only its commands have a known order.
+/// The share of runs with a single client. Only its commands have a known order, in which a
+/// hole can show. That matters most if the store may lose acknowledged commands.
 const ONE_CLIENT_PPM: u32 = 250_000;
+const ONE_CLIENT_IF_LOSSY_PPM: u32 = 750_000;
 
 /// The share of runs that borrow an ingredient of another theme, such as a backup.
 const MIXED_PPM: u32 = 150_000;
@@ -102,13 +104,10 @@ impl Store {
 fn scenario(config: &Config, store: &Store, seed: Seed, overrides: &Overrides) -> Scenario {
     let stream = &mut seed.stream("store");
     let is_calm = overrides.profile == Profile::Calm;
-    let mut clients = overrides.clients.unwrap_or(config.names.clients);
-    let theme = Theme::of(seed, config, store, clients);
-    // A server that takes one connection at a time would let a second client of a deep run time out.
-    let prefers_one = theme == Theme::Deep || stream.chance_ppm(ONE_CLIENT_PPM);
-    if prefers_one && theme != Theme::Overlap && overrides.clients.is_none() {
-        clients = 1;
-    }
+    let most_clients = overrides.clients.unwrap_or(config.names.clients);
+    let theme = Theme::of(seed, config, store, most_clients);
+    let is_single = prefers_one_client(store, theme, stream) && overrides.clients.is_none();
+    let clients = if is_single { 1 } else { most_clients };
 
     let count = sequence_count(store, theme, overrides, stream);
     let mut load = Load::draw(store, count, seed.stream("commands"));
@@ -163,6 +162,15 @@ const fn pace(config: &Config) -> Span {
     config.timeout.percent(10)
 }
 
+fn prefers_one_client(store: &Store, theme: Theme, stream: &mut Stream) -> bool {
+    // A server that takes one connection at a time would let a second client time out.
+    if theme == Theme::Deep {
+        return true;
+    }
+    let ppm = if store.durability.is_some() { ONE_CLIENT_IF_LOSSY_PPM } else { ONE_CLIENT_PPM };
+    stream.chance_ppm(ppm) && theme != Theme::Overlap
+}
+
 fn sequence_count(store: &Store, theme: Theme, overrides: &Overrides, stream: &mut Stream) -> u16 {
     let needs_volume = matches!(theme, Theme::CatchUp | Theme::Deep);
     let mut count = store.sequences.into();
@@ -202,7 +210,10 @@ fn arrange(load: &mut Load<'_>, theme: Theme, config: &Config, stream: &mut Stre
         Theme::Maintenance => targets.interruptions = load.repeat_maintenance(),
         Theme::Overlap => {
             let mut overlaps: Vec<_> = (0..load.batches.len()).collect();
-            overlaps.retain(|index| load.batches[*index].has_overlap());
+            overlaps.retain(|index| {
+                let batch = &load.batches[*index];
+                batch.has_overlap() && batch.count(None) <= 1
+            });
             if !overlaps.is_empty() && stream.below(2) == 0 {
                 targets.stops.push(*stream.pick(&overlaps));
             }

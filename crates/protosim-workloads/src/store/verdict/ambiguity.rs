@@ -11,6 +11,8 @@ use crate::store::floor::Floor;
 use crate::store::journal::{self, Continuation};
 use crate::store::templates::Owner;
 
+pub(super) const CAVEAT: &str = "sequences that were interrupted between overlapping commands";
+
 impl Judge<'_> {
     /// Whether the dump may show `owner` between two commands of one batch.
     pub(super) fn may_be_within_batch(
@@ -80,7 +82,11 @@ impl Judge<'_> {
 
             let before = self.twin(point)?;
             let count = self.commands(point).filter(|(command, _)| command.owner == owner).count();
-            if count > 1 || self.agrees(owner, &before) {
+            if self.agrees(owner, &before) {
+                return Ok(true);
+            }
+            if count > 1 {
+                self.caveats.insert(CAVEAT);
                 return Ok(true);
             }
         }

@@ -119,7 +119,7 @@ impl<'a> Judge<'a> {
 
         for owner in open.clone() {
             if self.may_be_within_batch(owner, &floor)? {
-                self.caveats.insert("sequences that were interrupted between overlapping commands");
+                self.caveats.insert(ambiguity::CAVEAT);
                 open.remove(&owner);
             } else if self.lacks_only_unacknowledged(owner)? {
                 open.remove(&owner);
