@@ -40,7 +40,8 @@ def charge(order):
 def resubmit():
     while True:
         time.sleep(30)
-        with contextlib.suppress(RedisError, charge.OperationalError):
+        # After a timeout, `delay` can raise more than the documented errors.
+        with contextlib.suppress(Exception):
             for order in outbox.smembers("unpaid"):
                 charge.delay(order)
 
