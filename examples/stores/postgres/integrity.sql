@@ -30,6 +30,6 @@ SELECT DISTINCT format(
                   <> (SELECT count(*) FILTER (WHERE %3$s) FROM %2$s)',
     format('an index of %s is wrong for %s', name, condition), name, condition)
 FROM tested JOIN pg_index ON indrelid = name,
-    unnest(ARRAY['a = 2', 'a > 2', 'b = ''x''', 'c @> ARRAY[1]',
+    unnest(ARRAY['a = 2', 'a > 2', 'a IS NULL', 'b IS NULL', 'b = ''x''', 'c @> ARRAY[1]',
                  'int4range(a::int, a::int + 1) @> 2']) condition
 WHERE kind = 'r' AND NOT indisprimary \gexec

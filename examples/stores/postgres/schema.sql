@@ -18,3 +18,8 @@ SELECT format($$
     CREATE TABLE %1$slate (a int, b text);
     ALTER TABLE %1$slate REPLICA IDENTITY FULL;
 $$, 'seq00' || number) FROM generate_series(0, 7) number \gexec
+
+-- Real tables also have columns that the stream does not carry.
+ALTER TABLE seq000keyed ADD derived int GENERATED ALWAYS AS (a + 1) STORED;
+ALTER TABLE seq001plain ADD dropped int;
+ALTER TABLE seq001plain DROP dropped;
