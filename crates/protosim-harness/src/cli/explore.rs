@@ -92,6 +92,8 @@ struct Progress {
     /// The signatures of the failures, and the numbers of their first schedules.
     failures: BTreeMap<String, u64>,
     effects: Effects,
+    /// The number of runs with each caveat.
+    caveats: BTreeMap<String, u64>,
 }
 
 impl Progress {
@@ -131,6 +133,9 @@ impl Progress {
         if let Some(details) = &outcome.programs {
             self.effects.merge(&details.effects);
         }
+        for caveat in outcome.caveats() {
+            *self.caveats.entry(caveat).or_default() += 1;
+        }
         if let Verdict::Unknown(_) = outcome.verdict {
             self.unknown += 1;
             self.exit_code = worse(self.exit_code, Verdict::UNKNOWN);
@@ -164,6 +169,8 @@ pub(super) struct ExploreRecord<'a> {
     failures: &'a BTreeMap<String, u64>,
     /// What the faults have hit, if real programs have run.
     effects: &'a Effects,
+    /// The number of runs with each caveat.
+    caveats: &'a BTreeMap<String, u64>,
     wall_ns: u64,
 }
 
@@ -240,6 +247,7 @@ pub(super) fn run(
         unknown: progress.unknown,
         failures: &progress.failures,
         effects: &progress.effects,
+        caveats: &progress.caveats,
         wall_ns: stopwatch.ns(),
     };
     directory.write_record(SUMMARY, &record);
@@ -335,6 +343,9 @@ fn text_of(record: &ExploreRecord<'_>, plan: &ExplorePlan, known: &Known) -> Str
     }
     for (label, value) in effects::rows(record.effects, runs, false) {
         text += &row(label, &value);
+    }
+    for (caveat, runs) in record.caveats {
+        text += &row("caveat", &format!("{} {caveat}", counted(*runs, "run")));
     }
     if record.exit_code == Verdict::UNKNOWN && record.effects.is_vacuous() {
         for (label, value) in effects::hint(record.effects) {

@@ -105,13 +105,18 @@ fn scenario(config: &Config, store: &Store, seed: Seed, overrides: &Overrides) -
     let stream = &mut seed.stream("store");
     let is_calm = overrides.profile == Profile::Calm;
     let most_clients = overrides.clients.unwrap_or(config.names.clients);
-    let theme = Theme::of(seed, config, store, most_clients);
+    let mut theme = Theme::of(seed, config, store, most_clients);
+    // `explore` stops a calm run at every crash point. So that run must be short, and have no
+    // overlapping commands, between which a stop cannot be judged.
+    if is_calm && matches!(theme, Theme::Overlap | Theme::Deep) {
+        theme = Theme::Stops;
+    }
     let is_single = prefers_one_client(store, theme, stream) && overrides.clients.is_none();
     let clients = if is_single { 1 } else { most_clients };
 
     let count = sequence_count(store, theme, overrides, stream);
     let mut load = Load::draw(store, count, seed.stream("commands"));
-    if theme == Theme::Overlap || clients > 1 && stream.chance_ppm(MIXED_PPM) {
+    if theme == Theme::Overlap || clients > 1 && stream.chance_ppm(MIXED_PPM) && !is_calm {
         load.overlap();
     }
     let targets = arrange(&mut load, theme, config, stream);
