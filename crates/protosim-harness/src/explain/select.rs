@@ -77,6 +77,13 @@ impl<'a> Subject<'a> {
         }
     }
 
+    /// The first long number in the finding's headline, such as the ID of a job.
+    pub(super) fn id(&self) -> Option<&str> {
+        const DIGITS_MIN: usize = 7;
+        let mut words = self.finding.message.lines().next()?.split(' ');
+        words.find(|word| word.len() >= DIGITS_MIN && word.parse::<u64>().is_ok())
+    }
+
     /// Whether the finding lists the request that begins or ends here. A finding about a history
     /// has a line `<begin> .. <end>` for each operation.
     pub(super) fn lists(&self, entry: &Entry) -> bool {

@@ -53,7 +53,7 @@ pub(super) fn suspects(
     }
 
     let answers = answers(trace, subject);
-    let repetition = nearest.and_then(|nearest| repetition(trace, nearest.fault));
+    let repetition = nearest.and_then(|nearest| repetition(trace, nearest.fault, subject.id()));
     if causes.is_empty() && (repetition.is_none() || answers.len() == ANSWERS) {
         for answer in answers {
             causes.push(remarked(answer.server_step, Some(answer.text)));
@@ -108,11 +108,16 @@ fn numbered_statements(trace: &CausalTrace) -> Vec<Statement<'_>> {
     statements
 }
 
-/// A statement that a server gets just before `fault`, and again after it.
-fn repetition(trace: &CausalTrace, fault: usize) -> Option<Repetition> {
-    let all = numbered_statements(trace);
+/// A statement that a server gets just before `fault`, and again after it. If the finding is about
+/// one `id`, the statement must contain it, because concurrent work is retried too.
+fn repetition(trace: &CausalTrace, fault: usize, id: Option<&str>) -> Option<Repetition> {
+    let mut all = numbered_statements(trace);
+    if let Some(id) = id {
+        all.retain(|statement| statement.text.contains(id));
+    }
     let (before, after) = all.split_at(all.partition_point(|statement| statement.index < fault));
-    if let Some(server) = struck_node(trace, fault)
+    if id.is_none()
+        && let Some(server) = struck_node(trace, fault)
         && let Some(retry) = retry_on(server, before, after)
     {
         return Some(retry);
