@@ -11,7 +11,7 @@ from pathlib import Path
 from .programs import CORPUS, REPOSITORY, CorpusError
 
 # A pass, four kinds of violation, and unknown. Nondeterminism (14) is not a planted bug.
-VERDICT_EXIT_CODES = {0, 10, 11, 12, 13, 20}
+VERDICT_EXIT_CODES = {0, 10, 11, 12, 13, 16, 20}
 
 
 def children_cpu_seconds():

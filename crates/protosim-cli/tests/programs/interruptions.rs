@@ -58,7 +58,7 @@ fn shrink_shows_progress_and_keeps_its_best_result_after_any_signal() {
         project
             .run_and_meanwhile(
                 "shrink long.json --jobs 1",
-                "test -e shrunk.json && grep -q best target/log",
+                "test -e shrunk.json && grep -q now.at target/log",
                 &kill,
             )
             .has(code, &["(from 40)"]);
