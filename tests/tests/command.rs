@@ -139,10 +139,7 @@ fn a_sweep_without_an_end_ends_when_its_time_is_up() {
     let record: Value = serde_json::from_str(&stdout).unwrap();
     let seeds = record["seeds"].as_u64().unwrap();
     assert_eq!((code, seeds > 0), (0, true));
-    assert!(
-        stderr.contains(&format!("after seeds 0..{seeds}")),
-        "where to go on from: {stderr}"
-    );
+    assert!(stderr.contains(&format!("after seeds 0..{seeds}")), "where to go on from: {stderr}");
 }
 
 #[test]
