@@ -1,5 +1,7 @@
 """What the tests of all Python libraries share: the job, and a web server that submits it."""
 
+import functools
+import os
 import time
 from http.client import HTTPException
 from http.server import BaseHTTPRequestHandler, ThreadingHTTPServer
@@ -27,6 +29,19 @@ def record(job):
 def work(job):
     time.sleep(duration(job))
     record(job)
+
+
+@functools.cache
+def entropy():
+    """Drawn on first use, because seeds share the boot."""
+    return os.urandom(251)
+
+
+def pick(job, features):
+    """Varies with the seed, but not with the other jobs, so that failures can be shrunk."""
+    name = list(features)[entropy()[job % len(entropy())] % len(features)]
+    print(f"job {job} uses {name}", flush=True)
+    return features[name]
 
 
 def serve(submit, failed=list, state=None):

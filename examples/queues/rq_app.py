@@ -3,18 +3,19 @@ import threading
 import time
 from datetime import timedelta
 
-from redis import Redis, RedisError
-from rq import Queue, Retry, Worker
+from redis import RedisError
+from rq import Retry, Worker
 from rq.registry import clean_registries
 
 import common
-
-redis = Redis("redis", socket_connect_timeout=5, socket_timeout=70, health_check_interval=10)
-queue = Queue(connection=redis, default_timeout=60)
+from rq_features import FEATURES, queue, queues, redis
 
 
 def submit(job):
-    options = {"job_id": str(job), "retry": Retry(3) if job % 2 else None}
+    if job % 2 == 0:
+        common.pick(job, FEATURES)(job)
+        return
+    options = {"job_id": str(job), "retry": Retry(3) if job % 4 == 1 else None}
     if delay := common.delay(job):
         queue.enqueue_in(timedelta(seconds=delay), common.work, job, **options)
     else:
@@ -22,11 +23,11 @@ def submit(job):
 
 
 def failed():
-    return queue.failed_job_registry.get_job_ids()
+    return [job for each in queues for job in each.failed_job_registry.get_job_ids()]
 
 
 def state(job):
-    found = queue.fetch_job(job)
+    found = queue.fetch_job(job) or queues[0].fetch_job(job)
     if not found:
         return []
     if not hasattr(found, "results"):  # Before RQ 1.12.
@@ -41,7 +42,8 @@ def clean():
     while True:
         time.sleep(30)
         with contextlib.suppress(RedisError):
-            clean_registries(queue)
+            for each in queues:
+                clean_registries(each)
 
 
 def web():
@@ -50,6 +52,8 @@ def web():
 
 
 def worker():
-    own = Worker([queue], connection=redis, default_worker_ttl=75)
+    own = Worker(queues, connection=redis, default_worker_ttl=75)
+    if not hasattr(own, "maintenance_interval"):  # Before RQ 1.14, it is fixed at 10 minutes.
+        Worker.should_run_maintenance_tasks = True
     own.maintenance_interval = 30
     own.work(with_scheduler=True)
