@@ -228,15 +228,14 @@ impl Agent for Client {
 
     fn on_message(&mut self, machine: &mut Machine, message: &dyn Any) {
         if let Some(Conclude { entries }) = message.downcast_ref() {
-            self.ending =
-                Some(Ending { ledger: Ledger::of(entries), ..self.ending_at(machine.now) });
+            self.ending = Some(self.ending_at(machine.now, Ledger::of(entries)));
         } else if let Some(Resubmit(jobs)) = message.downcast_ref() {
             self.ending = Some(Ending {
                 queue: jobs.iter().map(|job| ledger::about(SUBMIT, *job)).collect(),
-                within: self.jobs.within,
+                within: self.jobs.time_for(jobs.len() as u64),
                 sole_property: Some(SAME_EFFECTS),
                 lingers: false,
-                ..self.ending_at(machine.now)
+                ..self.ending_at(machine.now, Ledger::default())
             });
         } else {
             return;
@@ -279,22 +278,24 @@ impl Agent for Client {
 }
 
 impl Client {
-    /// An ending that begins `now`, and knows of no job yet.
-    fn ending_at(&self, now: u64) -> Ending {
+    /// An ending that begins `now`, and waits for the jobs in `ledger`.
+    fn ending_at(&self, now: u64, ledger: Ledger) -> Ending {
         let ClientSettings { seed, sole_property, wait_max, .. } = self.settings;
+        let allowed = self.jobs.time_for(ledger.job_count());
         let within = match wait_max {
             // A job comes back when its lease ends, which a short wait would miss.
             Some(most) if !matches!(sole_property, Some(NO_DUPLICATE | SAME_EFFECTS)) => {
-                self.jobs.within.min(most)
+                allowed.min(most)
             }
-            Some(_) | None => self.jobs.within,
+            Some(_) | None => allowed,
         };
         Ending {
-            ledger: Ledger::default(),
+            ledger,
             stage: Stage::Draining,
             within,
             sole_property,
             lingers: self.jobs.delivery != Delivery::AtLeastOnce
+                && allowed == self.jobs.within
                 && seed.stream("linger").chance_ppm(LINGER_PPM),
             queue: VecDeque::new(),
             began: now,

@@ -111,6 +111,11 @@ impl Ledger {
         ledger
     }
 
+    /// The number of submitted jobs, apart from the probes.
+    pub(super) fn job_count(&self) -> u64 {
+        self.submitted.keys().filter(|job| job.round().is_none()).count() as u64
+    }
+
     /// Takes an operation, and its result if it has succeeded.
     pub(super) fn record(&mut self, operation: &Operation, output: Option<&Output>) {
         let listed = output.map(|output| output.value().to_string()).unwrap_or_default();

@@ -43,6 +43,12 @@ pub(super) struct Jobs {
 }
 
 impl Jobs {
+    /// How long this many jobs may take. The user chose `within` for at most `requests` jobs, but a
+    /// run that looks for leaks submits more, and may leave a longer backlog.
+    pub(super) fn time_for(&self, job_count: u64) -> Span {
+        self.within.times((job_count / u64::from(self.config.load.requests)).max(1))
+    }
+
     /// Whether the test has the optional command with this key.
     pub(super) fn has_command(&self, key: &str) -> bool {
         self.config.machines.iter().any(|machine| machine.commands.contains_key(key))

@@ -59,7 +59,7 @@ struct JobsTable {
     within: Option<Spanned<Span>>,
     /// The groups or machines that must each be able to do a job alone. Defaults to `worker`.
     workers: Option<Vec<Text>>,
-    /// The maximum number of jobs in a run. Defaults to 12.
+    /// The maximum number of jobs in an ordinary run. Defaults to 12.
     requests: Option<Spanned<u32>>,
     /// How long each of these commands may run before it is killed. Defaults to 10 times `timeout`.
     request_timeout: Option<Spanned<Span>>,

@@ -122,7 +122,7 @@ impl Jobs {
     fn describe(&self, problem: Problem, job: JobId, history: &History, trail: &Trail) -> Finding {
         use FindingKind::{NoProgress, Safety};
         let config = &*self.config;
-        let within = self.within;
+        let within = self.time_for(Ledger::of(&history.entries).job_count());
         let place = self.place(problem, job, history, trail);
         let is_accepted =
             |entry: &&Entry| entry.input == about(SUBMIT, job) && output(entry).is_some();
