@@ -30,7 +30,7 @@ use protosim_harness::scenario::{Expectation, Workload};
 use serde_json::{Map, Value};
 
 use crate::cluster::Cluster;
-use crate::config::{Config, FaultKind, Remedies};
+use crate::config::{Config, FaultKind, HealthProperty, Remedies};
 use crate::history::{Answer, History, Operation};
 use crate::machine::{EVENT_KINDS, Event, HttpRequest, Message, Node, NodeCommand, Work, output};
 use crate::packet_text;
@@ -124,8 +124,10 @@ impl Search for Programs {
         cluster.seed_plan(overrides)
     }
 
-    fn is_experiment(scenario: &Scenario) -> bool {
+    fn is_experiment(scenario: &Scenario, property: &str) -> bool {
+        // A leak has one fault already, and each further run would repeat it dozens of times.
         scenario.cluster.experiment.is_some()
+            || HealthProperty::LEAKS.iter().any(|leak| leak.name() == property)
     }
 
     fn rules_out(cluster: &Arc<Cluster>, scenario: &Scenario, property: &str) -> bool {

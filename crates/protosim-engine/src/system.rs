@@ -247,8 +247,9 @@ pub trait Interface: Debug + Send + Sync {
     /// How many seeds have planned experiments, if any. The first call may take a whole run.
     fn seed_plan(&self, overrides: &Overrides) -> Option<SeedPlan>;
 
-    /// Whether `scenario` is such an experiment. It is minimal, and its findings explain themselves.
-    fn is_experiment(&self, scenario: &Scenario) -> bool;
+    /// Whether a violation of `property` in `scenario` comes from a controlled experiment. Such a
+    /// scenario needs no shrinking, and the finding explains itself.
+    fn is_experiment(&self, scenario: &Scenario, property: &str) -> bool;
 
     /// Whether it is clear without a run that `scenario` cannot violate `property`.
     fn rules_out(&self, scenario: &Scenario, property: &str) -> bool;
@@ -388,8 +389,8 @@ impl<G: Search + ScenarioRules + Reporting> Interface for Typed<G> {
         G::seed_plan(&self.service, overrides)
     }
 
-    fn is_experiment(&self, scenario: &Scenario) -> bool {
-        G::is_experiment(&scenario.typed())
+    fn is_experiment(&self, scenario: &Scenario, property: &str) -> bool {
+        G::is_experiment(&scenario.typed(), property)
     }
 
     fn rules_out(&self, scenario: &Scenario, property: &str) -> bool {

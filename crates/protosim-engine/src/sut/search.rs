@@ -55,8 +55,9 @@ pub trait Search: Operations {
         None
     }
 
-    /// Whether `scenario` is such an experiment. It is minimal, and its findings explain themselves.
-    fn is_experiment(scenario: &Scenario<Self>) -> bool {
+    /// Whether a violation of `property` in `scenario` comes from a controlled experiment. Such a
+    /// scenario needs no shrinking, and the finding explains itself.
+    fn is_experiment(scenario: &Scenario<Self>, property: &str) -> bool {
         false
     }
 

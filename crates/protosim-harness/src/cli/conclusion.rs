@@ -209,7 +209,8 @@ impl Conclusion<'_> {
         } else {
             DEFAULT_SHRINK_LIMIT
         });
-        let is_minimal = shrunk.is_some() || system.is_experiment(&scenario);
+        let is_minimal =
+            shrunk.is_some() || system.is_experiment(&scenario, failure.finding.property);
         if !is_minimal && limit > Span::ZERO && !is_interrupted() {
             let seed = failure.seed.number();
             let property = failure.finding.property;

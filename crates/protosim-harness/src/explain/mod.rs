@@ -70,7 +70,7 @@ impl Explanation {
             return Self { title, ..Self::default() };
         }
 
-        if system.is_experiment(scenario)
+        if system.is_experiment(scenario, finding.property)
             && outcome.programs.as_ref().is_some_and(|details| details.suspects.is_empty())
         {
             return Self { title, ..Self::default() };
