@@ -2,6 +2,11 @@
 //!
 //! To the kernel, that is an ordinary exit. But Python, Java and Ruby announce it on standard error.
 //! In Go, Node.js and .NET such an error ends the process, and Rust's panics have their own property.
+//!
+//! A thread that serves a single connection is not missed afterward. The kernel does not know what a
+//! thread is for, so a death is excused if it coincides with the end of an incoming connection.
+
+use std::collections::BTreeMap;
 
 use protosim_cluster::auditor::{Alert, Audit, Auditor};
 use protosim_cluster::config::{Config, HealthProperty};
@@ -10,8 +15,9 @@ use protosim_cluster::{Simulation, World};
 use protosim_engine::engine::{NodeIndex, NodeSet, Span, Time};
 use protosim_engine::format;
 use protosim_engine::run::{Finding, FindingKind};
-use protosim_kernel::Job;
+use protosim_kernel::{Control, Job, Packet};
 
+use crate::packets::{FIRST_EPHEMERAL_PORT, has_control};
 use crate::servers;
 
 const PROPERTY: HealthProperty = HealthProperty::NoDeadThread;
@@ -26,6 +32,8 @@ const HEADING_END: &str = " terminated with exception (report_on_exception is tr
 const REPORT_TIME: Span = Span::from_ms(20);
 /// How long a watchdog may take to replace the thread, or to end the process.
 const REPLACEMENT_TIME: Span = Span::from_secs(65);
+/// How long a busy handler may take to notice that its connection was reset.
+const HANDLING_TIME: Span = Span::from_secs(10);
 
 /// A long stack trace keeps this many lines at each end.
 const LINES_AT_EACH_END: usize = 7;
@@ -45,17 +53,49 @@ struct Death {
 pub(crate) struct DeadThreads {
     judged: NodeSet,
     deaths: Vec<Death>,
+    /// The machines that have accepted a connection.
+    accepting: NodeSet,
+    /// For each machine: until when a dying thread is taken for the handler of a connection.
+    excused_until: BTreeMap<NodeIndex, Time>,
 }
 
 impl DeadThreads {
     pub(crate) fn new(config: &Config) -> Self {
-        Self { judged: servers::under_test(config), deaths: Vec::new() }
+        Self {
+            judged: servers::under_test(config),
+            deaths: Vec::new(),
+            accepting: NodeSet::EMPTY,
+            excused_until: BTreeMap::new(),
+        }
+    }
+
+    fn excuse(&mut self, node: NodeIndex, until: Time) {
+        let latest = self.excused_until.entry(node).or_default();
+        *latest = until.max(*latest);
     }
 }
 
 impl Auditor for DeadThreads {
     fn properties(&self) -> &[HealthProperty] {
         if self.judged.is_empty() { &[] } else { &[PROPERTY] }
+    }
+
+    fn packet_sent(&mut self, now: Time, from: NodeIndex, _: NodeIndex, packet: &Packet) {
+        if has_control(packet, Control::SynAck) {
+            self.accepting.insert(from);
+        }
+        let is_closing = has_control(packet, Control::Fin) || has_control(packet, Control::Reset);
+        if is_closing && packet.ports().0 < FIRST_EPHEMERAL_PORT {
+            // The runtime may close the socket before or after its report.
+            self.deaths.retain(|death| death.node != from || now.since(death.at) > REPORT_TIME);
+            self.excuse(from, now.plus(REPORT_TIME));
+        }
+    }
+
+    fn packet_delivered(&mut self, now: Time, _: NodeIndex, to: NodeIndex, packet: &Packet) {
+        if has_control(packet, Control::Reset) && packet.ports().1 < FIRST_EPHEMERAL_PORT {
+            self.excuse(to, now.plus(HANDLING_TIME));
+        }
     }
 
     fn event(&mut self, now: Time, node: NodeIndex, event: &Event) {
@@ -73,11 +113,16 @@ impl Auditor for DeadThreads {
         }
     }
 
-    fn after_step(&mut self, _: Time, _: NodeIndex, node: &Node) -> Option<Alert> {
+    fn after_step(&mut self, now: Time, index: NodeIndex, node: &Node) -> Option<Alert> {
+        // An outage resets the machine's own connections without any packet.
+        if node.has_outage() && self.accepting.contains(index) {
+            self.excuse(index, now.plus(HANDLING_TIME));
+        }
         if self.deaths.is_empty() {
             return None;
         }
-        if node.supervisor().is_catching_up() {
+        let is_excused = self.excused_until.get(&index).is_some_and(|until| now <= *until);
+        if is_excused || node.supervisor().is_catching_up() {
             self.deaths.retain(|death| death.uptime.is_some());
         }
         for death in self.deaths.iter_mut().rev().take_while(|death| death.uptime.is_none()) {
@@ -139,6 +184,14 @@ impl Death {
         output::constant(&words)
     }
 
+    /// The file with the thread's main function. It tells Python's unnamed threads apart.
+    fn python_module(&self) -> Option<&str> {
+        let frames = self.lines.iter().filter_map(|line| line.trim_start().strip_prefix("File \""));
+        let files = frames.filter_map(|frame| frame.split('"').next()?.rsplit('/').next());
+        // The tracebacks of chained exceptions come first, and begin further down.
+        files.skip_while(|file| *file != "threading.py").find(|file| *file != "threading.py")
+    }
+
     fn finding(&self, node: &Node) -> Finding {
         let machine = &node.supervisor().config;
         let mut lines = self.lines.clone();
@@ -155,12 +208,10 @@ impl Death {
             format::time(self.at),
             lines.join("\n    "),
         );
-        Finding {
-            kind: FindingKind::Panic,
-            property: PROPERTY.name(),
-            place: format!("`{}` on {}", self.thread_name(), machine.group),
-            message,
-            at: self.at,
-        }
+        let place = match (self.thread_name().as_str(), self.python_module()) {
+            ("" | "Thread", Some(module)) => format!("a thread of {module} on {}", machine.group),
+            (name, _) => format!("`{name}` on {}", machine.group),
+        };
+        Finding { kind: FindingKind::Panic, property: PROPERTY.name(), place, message, at: self.at }
     }
 }

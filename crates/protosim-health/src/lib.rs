@@ -18,6 +18,7 @@ mod busy_loops;
 mod call_sites;
 mod dead_threads;
 mod leaks;
+mod packets;
 mod retry_storms;
 mod servers;
 mod traffic;

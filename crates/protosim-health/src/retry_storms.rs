@@ -14,10 +14,11 @@ use protosim_cluster::machine::{Event, Node, RESET_BURST};
 use protosim_engine::engine::{NodeIndex, NodeSet, Span, Time};
 use protosim_engine::format;
 use protosim_engine::run::{Finding, FindingKind};
-use protosim_kernel::{Control, Packet, Transport};
+use protosim_kernel::{Control, Packet};
 
 use crate::call_sites::{self, CallSite};
-use crate::servers::{self, FIRST_EPHEMERAL_PORT};
+use crate::packets::{FIRST_EPHEMERAL_PORT, has_control};
+use crate::servers;
 
 const PROPERTY: HealthProperty = HealthProperty::NoRetryStorm;
 
@@ -228,10 +229,6 @@ impl Auditor for RetryStorms {
             finding.message += &format!("\n\nIt retries with {}", site.text());
         }
     }
-}
-
-fn has_control(packet: &Packet, wanted: Control) -> bool {
-    matches!(packet.header().transport, Transport::Tcp { control, .. } if control == wanted)
 }
 
 /// Describes the failure that a packet reports to its receiver, if any.

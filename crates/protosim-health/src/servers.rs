@@ -5,9 +5,6 @@ use protosim_cluster::machine::{Node, Purpose};
 use protosim_engine::engine::{NodeIndex, NodeSet};
 use protosim_kernel::{Job, ProcessUsage};
 
-/// The start of `ip_local_port_range`. A lower port belongs to a service, and not to its caller.
-pub(crate) const FIRST_EPHEMERAL_PORT: u16 = 32_768;
-
 /// The servers that are not trusted dependencies.
 pub(crate) fn under_test(config: &Config) -> NodeSet {
     let mut nodes = NodeSet::EMPTY;

@@ -21,10 +21,24 @@ def hub():
         connection.close()
 
 
+def proxy():
+    import threading
+
+    def forward(connection):
+        connection.recv(99)
+        connection.send(get("/work"))
+
+    listener = socket()
+    listener.bind(("", 80))
+    listener.listen()
+    while True:
+        threading.Thread(target=forward, args=[socket(fileno=listener._accept()[0])]).start()
+
+
 def get(path):
     connection = socket()
     connection.settimeout(3)
-    connection.connect(("hub", 80))
+    connection.connect(("proxy" if MODE == "uses-proxy" else "hub", 80))
     connection.send(f"GET {path} HTTP/1.1\r\n\r\n".encode())
     reply = connection.recv(99)
     while MODE == "ignores-eof":
@@ -87,4 +101,4 @@ def agent():
         time.sleep(7)
 
 
-hub() if MODE == "hub" else agent()
+{"hub": hub, "proxy": proxy}.get(MODE, agent)()

@@ -27,6 +27,13 @@ fn leak_is_plotted_with_the_call_that_creates_it() {
 
 #[test]
 #[ignore = "slow, so only .ci/run runs it"]
+fn leak_is_reported_without_shrinking() {
+    let sweep = project().run("sweep --seeds 9..10 --set mode=socket");
+    sweep.has(exit::COST, &["leaks sockets"]).lacks("Shrunk");
+}
+
+#[test]
+#[ignore = "slow, so only .ci/run runs it"]
 fn threads_zombies_and_memory_leak_too() {
     let project = project();
     run(&project, "thread").has(exit::COST, &["leaks threads", "on_error"]).lacks("leaks memory");
@@ -49,6 +56,30 @@ fn dead_thread_is_reported_unless_it_is_replaced() {
     let project = project();
     run(&project, "dies").has(exit::CRASH, &["no-dead-thread", "ConnectionRefusedError"]);
     run(&project, "replaced").exits(exit::OK);
+}
+
+#[test]
+#[ignore = "slow, so only .ci/run runs it"]
+fn thread_of_a_single_connection_is_not_missed() {
+    let project = project();
+    project.append_config(
+        "[machines.proxy]\nrun = 'python3 -S {dir}/health.py proxy'\nready.port = 80",
+    );
+    let logs = project.run(&format!("{REPETITION} --set mode=uses-proxy --logs -"));
+    logs.has(exit::OK, &["Exception in thread"]);
+}
+
+#[test]
+#[ignore = "slow, so only .ci/run runs it"]
+fn replies_to_another_client_do_not_replace_a_subscription() {
+    let config = "parameters.mode = 'renews'\nfaults.mix = 'application'\n\
+        [machines.broker]\nrun = 'python3 -S {dir}/feed.py broker'\nready.port = 80\ntrusted = true\n\
+        [machines.publisher]\nafter = ['broker']\nrun = 'python3 -S {dir}/feed.py publisher'\n\
+        [machines.subscriber]\nafter = ['broker']\nrun = 'python3 -S {dir}/feed.py {mode}'\n";
+    let project = Project::new("feed", config);
+    project.write("feed.py", include_str!("feed.py"));
+    run(&project, "gives-up").has(exit::COST, &["subscriber no longer receives data from broker"]);
+    run(&project, "renews").exits(exit::OK);
 }
 
 #[test]

@@ -1,5 +1,7 @@
 //! Records the beginning of each packet with data that one server sends to another.
 
+use std::collections::BTreeMap;
+
 use protosim_cluster::Branch;
 use protosim_cluster::workload::Recorder;
 use protosim_engine::engine::{NodeIndex, NodeSet, Span, Time};
@@ -9,10 +11,26 @@ use protosim_kernel::{Packet, Transport};
 /// Enough to find a command behind a few others in a pipeline.
 const SNAP_LENGTH: usize = 1024;
 
+/// Packets that follow each other more closely are parts of one message.
+const MESSAGE_GAP: Span = Span::from_ms(45);
+
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
 pub(super) struct Endpoint {
     pub(super) node: NodeIndex,
     pub(super) port: u16,
+}
+
+/// How a packet relates to the previous one on its connection.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(super) enum Position {
+    /// The capture has no earlier one.
+    First,
+    /// That one came from the other end.
+    AfterPeer,
+    /// That one came from the same end, a while ago.
+    AfterPause,
+    /// Both are parts of one message.
+    Continuation,
 }
 
 #[derive(Clone, Debug)]
@@ -20,6 +38,7 @@ pub(super) struct Message {
     pub(super) at: Time,
     pub(super) from: Endpoint,
     pub(super) to: Endpoint,
+    pub(super) position: Position,
     pub(super) is_datagram: bool,
     pub(super) data: Vec<u8>,
 }
@@ -28,6 +47,8 @@ pub(super) struct Message {
 struct Capture {
     servers: NodeSet,
     messages: Vec<Message>,
+    /// The sender and the time of each connection's last packet.
+    latest: BTreeMap<[Endpoint; 2], (Endpoint, Time)>,
 }
 
 impl Recorder for Capture {
@@ -37,10 +58,19 @@ impl Recorder for Capture {
             return;
         }
         let (from_port, to_port) = packet.ports();
+        let from = Endpoint { node: from, port: from_port };
+        let to = Endpoint { node: to, port: to_port };
+        let position = match self.latest.insert([from.min(to), from.max(to)], (from, now)) {
+            None => Position::First,
+            Some((sender, _)) if sender != from => Position::AfterPeer,
+            Some((_, at)) if now.since(at) >= MESSAGE_GAP => Position::AfterPause,
+            Some(_) => Position::Continuation,
+        };
         self.messages.push(Message {
             at: now,
-            from: Endpoint { node: from, port: from_port },
-            to: Endpoint { node: to, port: to_port },
+            from,
+            to,
+            position,
             is_datagram: packet.header().transport == Transport::Udp,
             data: data[..data.len().min(SNAP_LENGTH)].to_vec(),
         });
@@ -50,5 +80,6 @@ impl Recorder for Capture {
 /// Lets `span` pass, and returns what the servers have sent each other.
 pub(super) fn messages(branch: &mut Branch, span: Span) -> Result<Vec<Message>, Ended> {
     let servers = NodeSet::first(branch.config().names.servers);
-    Ok(branch.record(Capture { servers, messages: Vec::new() }, span)?.messages)
+    let capture = Capture { servers, messages: Vec::new(), latest: BTreeMap::new() };
+    Ok(branch.record(capture, span)?.messages)
 }

@@ -10,14 +10,11 @@ use protosim_cluster::Branch;
 use protosim_engine::engine::{NodeIndex, Span, Time};
 use protosim_engine::run::Ended;
 
-use super::capture::{self, Endpoint, Message};
-use crate::servers::FIRST_EPHEMERAL_PORT;
+use super::capture::{self, Endpoint, Message, Position};
+use crate::packets::FIRST_EPHEMERAL_PORT;
 
 /// A periodic flow appears in each of this many consecutive windows.
 const WINDOWS: u64 = 3;
-
-/// Packets that follow each other more closely are parts of one message.
-const MESSAGE_GAP: Span = Span::from_ms(45);
 
 /// The words that name a message are among its first bytes.
 const HEAD_LENGTH: usize = 64;
@@ -89,15 +86,21 @@ impl Route {
     }
 }
 
-impl Flow {
+impl Periodic {
     /// The machine for which `message` continues this flow, if it does.
     pub(super) fn owner_of(&self, message: &Message, branch: &Branch) -> Option<NodeIndex> {
         let route = Route::of(message, branch)?;
-        if route.direction != self.direction || !route.serves(self.port) {
+        if route.direction != self.flow.direction || !route.serves(self.flow.port) {
+            return None;
+        }
+        // A machine that merely gets replies from the service has not taken over a subscription.
+        let may_be_reply = route.direction == Direction::Push
+            && matches!(message.position, Position::AfterPeer | Position::Continuation);
+        if may_be_reply && !self.owners.contains_key(&route.owner) {
             return None;
         }
         let text = String::from_utf8_lossy(&message.data);
-        self.words.iter().all(|word| text.contains(word)).then_some(route.owner)
+        self.flow.words.iter().all(|word| text.contains(word)).then_some(route.owner)
     }
 }
 
@@ -106,20 +109,16 @@ pub(super) fn periodic(branch: &mut Branch, period_max: Span) -> Result<Vec<Peri
     let start = branch.world().now();
     let messages = capture::messages(branch, period_max.times(WINDOWS))?;
 
-    let mut latest: BTreeMap<[Endpoint; 2], &Message> = BTreeMap::new();
     let mut times: BTreeMap<(Flow, NodeIndex, NodeIndex), Vec<Time>> = BTreeMap::new();
     for message in &messages {
-        let connection = [message.from.min(message.to), message.from.max(message.to)];
-        let previous = latest.insert(connection, message);
         let Some(Route { direction, port, owner, peer }) = Route::of(message, branch) else {
             continue;
         };
-        let is_new_message = match previous {
-            Some(previous) if previous.from == message.from => {
-                message.at.since(previous.at) >= MESSAGE_GAP
-            }
+        let is_new_message = match message.position {
+            Position::AfterPause => true,
+            Position::Continuation => false,
             // A reply depends on the state of the service, and its request is a flow already.
-            Some(_) | None => direction != Direction::Push,
+            Position::First | Position::AfterPeer => direction != Direction::Push,
         };
         if is_new_message {
             let flow = Flow { direction, port, words: words(&message.data) };

@@ -114,7 +114,7 @@ fn await_flows(
     while !missing.is_empty() && branch.world().now() < deadline {
         for message in capture::messages(branch, slice)? {
             for awaited in &mut missing {
-                if let Some(owner) = awaited.expected.flow.owner_of(&message, branch) {
+                if let Some(owner) = awaited.expected.owner_of(&message, branch) {
                     awaited.resumed.insert(owner);
                 }
             }

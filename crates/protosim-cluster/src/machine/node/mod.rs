@@ -180,6 +180,12 @@ impl Node {
         &self.machine.kernel
     }
 
+    /// Whether an outage is cutting the machine off.
+    #[must_use]
+    pub const fn has_outage(&self) -> bool {
+        self.outages.is_on()
+    }
+
     /// The supervisor of its programs.
     pub const fn supervisor(&self) -> &Supervisor {
         &self.machine.supervisor
