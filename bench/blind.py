@@ -27,8 +27,10 @@ ROUNDS = {
 
 # The tests of each package, with their shares of its budget.
 TESTS = {
-    "redis-server": {"stores/redis/protosim.toml": 3, "stores/redis/server.toml": 1},
-    "postgresql": {"stores/postgres/protosim.toml": 1, "stores/postgres/subscription.toml": 1},
+    "redis-server": {"stores/redis/protosim.toml": 6, "stores/redis/server.toml": 2,
+                     "stores/redis/barrier.toml": 1},
+    "postgresql": {"stores/postgres/protosim.toml": 1, "stores/postgres/subscription.toml": 1,
+                   "stores/postgres/bank.toml": 1},
     "libsqlite": {"stores/sqlite/protosim.toml": 1},
     "bullmq": {"queues/bullmq.toml": 1},
     "rq": {"queues/rq.toml": 1},

@@ -81,7 +81,7 @@ ROWS = {
     16: Row("SAQ 162: no more jobs run", "queues/saq.toml", "saq=0.16.3", "saq=0.26.4",
             "^jobs-complete"),
     17: Row("Dramatiq 527: a delayed job never runs", "queues/dramatiq.toml", "dramatiq=1.14.0",
-            None, "^no-lost-jobs", needs=["outage"]),
+            None, "^no-lost-jobs", needs=["outage"], says=r"default\.DQ"),
     18: Row("BullMQ 2466: a worker takes no more jobs", "queues/bullmq.toml", "bullmq=5.4.2",
             "bullmq=6.9.0", "^jobs-complete"),
     19: Row("BullMQ 4585: a worker takes no more jobs", "queues/bullmq.toml", "bullmq=6.1.2",
