@@ -30,6 +30,17 @@ fn job_that_is_done_later_passes() {
 }
 
 #[test]
+fn backlog_of_more_jobs_than_requests_gets_more_time() {
+    let project = queue("backlog", ":", "requests = 2");
+    // Each job takes 20 s, counted from the first listing.
+    let done =
+        "test -e began || date +%s >began; head -n $((($(date +%s) - $(cat began)) / 20)) queue";
+    project.write("done", done);
+    project.write("six.json", json!({"format": 1, "workload": {"requests": 6}}).to_string());
+    project.run("run six.json").has(exit::OK, &["done exactly once"]);
+}
+
+#[test]
 fn each_way_to_go_wrong_is_its_own_property() {
     let lose = "[ $id = 7700002 ] || echo $id >>done";
     let state = "state = 'echo no row for {id}'";

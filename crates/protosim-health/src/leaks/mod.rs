@@ -69,7 +69,14 @@ impl Leaks {
             }
             reported_groups.push(group);
             let origin = origin::find(soak.branch.fork(), &self.repetition, &leak)?;
-            findings.push(report::finding(simulation, &self.repetition, &leak, origin.as_ref()));
+            let thread_name = origin::thread_name(&soak.branch, &leak);
+            findings.push(report::finding(
+                simulation,
+                &self.repetition,
+                &leak,
+                origin.as_ref(),
+                thread_name,
+            ));
         }
         Ok(findings)
     }

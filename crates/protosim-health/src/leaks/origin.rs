@@ -80,6 +80,28 @@ pub(super) fn find(
     Ok(CallSite::most_frequent(&calls).map(Origin::CreatedBy))
 }
 
+/// The name of the leaked threads, without its numbers, unless they have only that of their process.
+/// In Java, it is the best clue, because stack traces show only the runtime.
+pub(super) fn thread_name(branch: &Branch, leak: &Growth) -> Option<String> {
+    if leak.resource != Resource::Threads {
+        return None;
+    }
+    let processes = branch.world().process(leak.node)?.kernel().processes();
+    let process = processes.iter().max_by_key(|process| process.threads.len())?;
+    let mut threads: Vec<_> = process.threads.iter().collect();
+    threads.sort_by_key(|thread| thread.tid);
+
+    // The older threads may be a large pool.
+    let leaked = usize::try_from(leak.last().amount - leak.points[0].amount).ok()?;
+    let stem =
+        |name: &str| name.trim_end_matches(|letter: char| !letter.is_alphabetic()).to_owned();
+    let names: Vec<_> =
+        threads.iter().rev().take(leaked).map(|thread| stem(&thread.name)).collect();
+    let count = |name: &&String| names.iter().filter(|other| other == name).count();
+    let commonest = names.iter().max_by_key(count)?;
+    (*commonest != stem(&threads[0].name)).then(|| commonest.clone())
+}
+
 /// The kernel's number for the process, thread or open file that a call has created.
 fn created_by(call: &CallStack) -> u64 {
     match call.result {

@@ -20,6 +20,7 @@ pub(super) fn finding(
     repetition: &Repetition,
     leak: &Growth,
     origin: Option<&Origin>,
+    thread_name: Option<String>,
 ) -> Finding {
     let config = simulation.config();
     let machine = &config.machines[leak.node.index()];
@@ -33,6 +34,9 @@ pub(super) fn finding(
     );
 
     let mut message = format!("{} leaks {what} while this fault repeats: {fault}.", machine.name);
+    if let Some(name) = thread_name {
+        message += &format!(" The commonest name among the new ones is `{name}`.");
+    }
     let frames = match origin {
         None => &[][..],
         Some(Origin::BlockedIn(frames)) => {
