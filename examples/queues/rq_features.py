@@ -89,7 +89,11 @@ def dependencies(job):
 
 
 def failed_dependency(job):
-    add(job, work, job, depends_on=Dependency([queue.enqueue(broken)], allow_failure=True))
+    # RQ ignores `allow_failure` for a dependency that has already failed, so it is enqueued last.
+    first = queue.create_job(broken)
+    first.save()
+    add(job, work, job, depends_on=Dependency([first], allow_failure=True))
+    queue.enqueue_job(first)
 
 
 def cancellation(job):
