@@ -21,6 +21,11 @@ const BUDGET: u32 = 2_000;
 /// A hot loop must not use up that budget.
 const TRACED_PER_TURN: u32 = 200;
 
+/// A Python stack trace needs a copy of the process, and so takes milliseconds. After this many
+/// steps with one, only a few steps from each hold on are recorded.
+const SCRIPT_BUDGET: u32 = 300;
+const SCRIPT_STEPS_PER_HOLD: u32 = 24;
+
 /// Keeps the IDs of goroutines apart from those of threads.
 const GOROUTINE_BIT: u32 = 1 << 31;
 
@@ -76,6 +81,7 @@ pub(crate) struct Recorder {
     traced: Vec<PlaceId>,
     pub(crate) bursts: VecDeque<Burst>,
     budget: u32,
+    script_budget: u32,
     /// The names of addresses, because each lookup scans a symbol table.
     variables: BTreeMap<(Space, u64), Option<String>>,
     /// The thread of the last turn, unless the record already says why it has stopped.
@@ -88,6 +94,7 @@ impl Recorder {
             traced,
             bursts: VecDeque::new(),
             budget: BUDGET,
+            script_budget: SCRIPT_BUDGET,
             variables: BTreeMap::new(),
             running: None,
         }
@@ -136,6 +143,11 @@ pub(super) fn run(call: &mut Call<'_>, turn: &mut Turn) -> Trap {
 pub(super) fn note_hold(call: &mut Call<'_>) {
     let Some(recorder) = &mut call.kernel.scheduler.recorder else { return };
     recorder.budget = BUDGET;
+    if recorder.script_budget == 0 {
+        // Steps are missing, so the recorded ones are not what has led to this hold.
+        recorder.bursts.clear();
+    }
+    recorder.script_budget = recorder.script_budget.max(SCRIPT_STEPS_PER_HOLD);
     if let Some(previous) = recorder.running.take()
         && previous != call.tid
     {
@@ -194,6 +206,9 @@ fn note_instruction(call: &mut Call<'_>) {
 }
 
 fn note(call: &mut Call<'_>, action: ThreadAction, variable: Option<String>) {
+    if call.kernel.scheduler.recorder.as_ref().is_some_and(|recorder| recorder.script_budget == 0) {
+        return;
+    }
     let (tid, thread) = match runtime::actor(call) {
         Actor::Runtime if action != ThreadAction::IsHeld => return,
         Actor::Goroutine(id) => (GOROUTINE_BIT | id as u32, format!("goroutine {id}")),
@@ -206,6 +221,9 @@ fn note(call: &mut Call<'_>, action: ThreadAction, variable: Option<String>) {
 
     let recorder = call.kernel.scheduler.recorder.as_mut().expect("the caller has checked it");
     recorder.budget = recorder.budget.saturating_sub(1);
+    if !step.script.is_empty() {
+        recorder.script_budget -= 1;
+    }
     if let Some(burst) = recorder.bursts.back_mut().filter(|burst| burst.tid == tid) {
         return burst.steps.push(step);
     }
