@@ -13,6 +13,7 @@ use protosim_engine::faults::{
 use protosim_engine::format;
 use protosim_engine::scenario::around::{few, situation};
 use protosim_engine::scenario::{Action, Clocks, Overrides, Profile, Scenario};
+use protosim_engine::sut::ScenarioRules as _;
 
 use crate::{Cluster, Protocol, Simple, Spec, Workload};
 
@@ -123,6 +124,8 @@ fn restrict<P: Protocol>(
     if overrides.profile == Profile::Calm {
         remove_faults(scenario);
     }
+    let is_allowed = |fault: &Fault| Simple::allows(spec, fault);
+    scenario.steps.retain(|step| step.action.fault().is_none_or(is_allowed));
     if let Some(latency_max) = spec.rules().latency_max {
         limit_latency(scenario, latency_max);
     }

@@ -60,6 +60,8 @@ pub(crate) struct Rules<P: Protocol> {
     pub(crate) sometimes: Vec<(&'static str, Box<Mark<P>>)>,
     /// Whether all servers are healed when the faults stop, instead of a random majority.
     pub(crate) heals_all: bool,
+    /// Whether faults may stop and restart a node.
+    pub(crate) has_crashes: bool,
     /// The highest latency of a packet, if the test limits it.
     pub(crate) latency_max: Option<Span>,
     /// When a client sends its request again.

@@ -11,7 +11,7 @@ use std::marker::PhantomData;
 
 use protosim_engine::engine::{Mutation, NodeIndex, NodeSet, Seed, Span};
 use protosim_engine::faults::selector::any_of;
-use protosim_engine::faults::{Resolver, Selector, TriggerContext};
+use protosim_engine::faults::{Fault, Resolver, Selector, TriggerContext};
 use protosim_engine::model::HistoryVerdict;
 use protosim_engine::names::{BUSY, NodeNames, Party, split_server, with_server};
 use protosim_engine::run::{Driven, Finding, FindingKind, RunObserver, Watched, Work};
@@ -112,6 +112,18 @@ impl<P: Protocol> Search for Simple<P> {
 }
 
 impl<P: Protocol> ScenarioRules for Simple<P> {
+    fn allows(spec: &Spec<P>, fault: &Fault) -> bool {
+        let stops = matches!(
+            fault,
+            Fault::Crash { .. }
+                | Fault::Drain { .. }
+                | Fault::Kill { .. }
+                | Fault::PowerLoss { .. }
+                | Fault::Terminate { .. }
+        );
+        spec.rules().has_crashes || !stops
+    }
+
     fn ends_of(kind: u8) -> (Party, Party) {
         match kind {
             message_kind::REQUEST => (Party::Client, Party::Server),

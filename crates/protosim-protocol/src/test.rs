@@ -61,6 +61,7 @@ impl<P: Protocol> Untested<P> {
             always: Vec::new(),
             eventually: Vec::new(),
             sometimes: Vec::new(),
+            has_crashes: true,
             latency_max: None,
             retry: P::TIMEOUT.percent(50).max(Span::from_ns(1)),
             give_up: None,
@@ -133,6 +134,13 @@ impl<P: Protocol> Test<P> {
     /// servers stay cut off. A protocol that needs a particular server cannot do that.
     pub fn heal_all_servers(mut self) -> Self {
         self.rules.heals_all = true;
+        self
+    }
+
+    /// No fault stops or restarts a node. Use this for a protocol that does not promise to survive
+    /// the loss of its memory, such as a transport. By default, any server can crash.
+    pub fn no_crashes(mut self) -> Self {
+        self.rules.has_crashes = false;
         self
     }
 

@@ -138,6 +138,12 @@ impl Span {
         Self(s.saturating_mul(1_000_000_000))
     }
 
+    /// The length in milliseconds, rounded down.
+    #[must_use]
+    pub const fn as_ms(self) -> u64 {
+        self.0 / 1_000_000
+    }
+
     /// The length in nanoseconds.
     #[inline]
     #[must_use]

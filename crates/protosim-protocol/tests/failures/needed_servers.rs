@@ -43,3 +43,17 @@ fn servers_that_a_test_sets_are_kept() {
     assert_eq!(shrunk.scenario.cluster.servers(), 5, "a client waits for no server:\n{failed}");
     assert_snapshot!(redact(&failed.text));
 }
+
+#[test]
+fn crashes_can_be_turned_off() {
+    let test = || {
+        protosim_protocol::test::<Fragile>().no_clients().seeds(0..30).always(
+            "never-crashes",
+            |(): &mut (), servers| {
+                if servers.latest().1.has_crashed { Err("it has crashed") } else { Ok(()) }
+            },
+        )
+    };
+    test().outcome().expect_err("a server crashes");
+    test().no_crashes().outcome().unwrap();
+}
