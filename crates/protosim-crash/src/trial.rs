@@ -11,7 +11,8 @@ use crate::options::FaultKind;
 use crate::run::{Abort, Outcome, Run};
 use crate::scope::{Role, Scope};
 
-const BLOCK: u64 = 4096;
+/// A full disk cuts a write short only if it is longer than this.
+pub(crate) const BLOCK: u64 = 4096;
 
 /// In a longer series of writes to one file, blocks are torn only after the last write. That moment
 /// has the unsynced blocks of all the others.

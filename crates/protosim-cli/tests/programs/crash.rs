@@ -50,6 +50,16 @@ fn atomic_replacement_needs_both_syncs() {
 }
 
 #[test]
+fn pass_says_if_no_write_could_be_short() {
+    let write = |size| {
+        let script = format!("dd if=/dev/zero of=t bs={size} count=1; sync t; mv t f");
+        crash(&project(), "--only-faults full-disk", &script)
+    };
+    write(4096).has(exit::OK, &["short writes"]);
+    write(4097).has(exit::OK, &["not tested"]).lacks("short writes");
+}
+
+#[test]
 fn ignored_disk_errors_are_found() {
     for script in ["echo new >t || :; sync t; mv t f", "echo new >t; sync t || :; mv t f"] {
         let found = findings("--only-faults full-disk,io-error", script);

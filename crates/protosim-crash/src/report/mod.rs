@@ -8,6 +8,7 @@ use protosim_engine::run::{FindingKind, Verdict};
 use protosim_harness::cli::{interrupt, print_diagnostic};
 use protosim_harness::report::json::FORMAT;
 use protosim_harness::report::text::INTERRUPTED;
+use protosim_kernel::{CrashPoint, FileChange};
 use schemars::JsonSchema;
 use serde::Serialize;
 
@@ -17,7 +18,7 @@ use crate::oracle::Problem;
 use crate::reference::Reference;
 use crate::run::Abort;
 use crate::scope::Role;
-use crate::trial::Round;
+use crate::trial::{BLOCK, Round};
 use crate::window::{self, WindowCall};
 use crate::worker::{Ledger, Worker};
 use crate::{advice, export};
@@ -119,7 +120,7 @@ pub(crate) fn compile(worker: &mut Worker<'_>, ledger: Ledger) -> Result<CrashRe
         points: worker.cursor.exit(),
         disks: ledger.disks(),
         changed: new.changes.keys().map(|path| test.scope.short(path).to_owned()).collect(),
-        caveats: caveats(reference),
+        caveats: caveats(reference, &worker.cursor.points),
         ..CrashRecord::default()
     };
 
@@ -153,7 +154,7 @@ pub(crate) fn compile(worker: &mut Worker<'_>, ledger: Ledger) -> Result<CrashRe
     Ok(record)
 }
 
-fn caveats(reference: &Reference<'_>) -> Vec<String> {
+fn caveats(reference: &Reference<'_>, points: &[CrashPoint]) -> Vec<String> {
     let args = &reference.launcher.test.args;
     let mut caveats = Vec::new();
     if reference.is_state_blind() {
@@ -167,6 +168,10 @@ fn caveats(reference: &Reference<'_>) -> Vec<String> {
     }
     if args.state.is_none() && changes.values().any(|change| change.before.is_none()) {
         caveats.push("whether new files are complete before the second try (`--state`)");
+    }
+    let is_long_write = |point: &CrashPoint| matches!(&point.change, FileChange::Write(range) if range.end - range.start > BLOCK);
+    if args.allows(FaultKind::FullDisk) && !points.iter().any(is_long_write) {
+        caveats.push("short writes, which need a write of more than 4 KiB");
     }
     if !args.during_recovery {
         caveats.push("a second fault (`--during-recovery`)");
