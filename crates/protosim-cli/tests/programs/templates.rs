@@ -14,6 +14,8 @@ use crate::support::{Output, Project, exit};
 const TEMPLATES: &str = "templates.all = '''\n> set {id} 0\nadd {id} {1|2|3}\nset {id} {a|b}\n\
                          stamp {id}\nsync\n'''\ndump.value = 'get {id}'\nsettle = '10ms'";
 
+const BARRIER: &str = "templates.barrier = '@barrier sync'";
+
 /// `log_store.py` with these mistakes. `machines` and `workload` are further keys of those tables.
 fn store(name: &str, mistakes: &str, machines: &str, workload: &str) -> Project {
     let file = format!(
@@ -132,7 +134,7 @@ fn difference_that_each_restart_shows_is_not_blamed_on_a_power_loss() {
 
 #[test]
 fn difference_leaves_out_what_a_power_loss_may_take() {
-    let project = store("allowed", "miscounts lazy", "", "durable_after = 'sync'");
+    let project = store("allowed", "miscounts lazy", "", BARRIER);
     let batches: &[&[&str]] = &[&["add seq000 2"], &["sync"], &["stamp seq000"]];
     let output = run(&project, batches, &[stop("power-loss", "1s")], None);
     output.has(exit::SAFETY, &["same-after-restart"]).lacks("value/stamp");
@@ -155,8 +157,9 @@ fn power_loss_may_take_only_what_the_promise_allows() {
     run(&store("strict", "lazy", "", ""), batches, &crash, None)
         .has(exit::SAFETY, &["durable", lost]);
     run(&store("kill", "lazy", "", ""), batches, &[stop("kill", "1s")], None).exits(exit::OK);
-    run(&store("barrier", "lazy", "", "durable_after = 'sync'"), batches, &crash, None)
-        .exits(exit::OK);
+    run(&store("barrier", "lazy", "", BARRIER), batches, &crash, None).exits(exit::OK);
+    run(&store("command", "lazy", "", "durable_after = 'sync'"), batches, &crash, None)
+        .has(exit::BAD_INPUT, &["@barrier"]);
     run(&store("young", "lazy", "", "durable_after = '850ms'"), batches, &crash, None)
         .exits(exit::OK);
     run(&store("old", "lazy", "", "durable_after = '750ms'"), batches, &crash, None)
@@ -164,7 +167,7 @@ fn power_loss_may_take_only_what_the_promise_allows() {
     let single = ["lost although later ones are not", "(a power loss)"];
     run(&store("single", "lazy splits", "", ""), batches, &crash, None).has(exit::SAFETY, &single);
     let hole = "a command of seq000 is lost, although a later one of seq001 is not";
-    run(&store("hole", "lazy splits", "", "durable_after = 'sync'"), batches, &crash, None)
+    run(&store("hole", "lazy splits", "", BARRIER), batches, &crash, None)
         .has(exit::SAFETY, &[hole]);
 }
 

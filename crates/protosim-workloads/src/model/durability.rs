@@ -11,16 +11,48 @@
 
 use protosim_cluster::history::{Entry, History, Outages, output};
 use protosim_cluster::oracle::{Oracle, Property};
+use protosim_config::{OneOrMany, Spanned, Values, fill};
 use protosim_engine::engine::{Span, Time};
 use protosim_engine::format;
 use protosim_engine::model::HistoryVerdict;
 
 use super::models::set;
-use crate::shared::durability::Durability;
 
 /// Violated when an element that `durable_after` protects is lost, or an element is lost while a
 /// later one survives.
 const DURABLE: &str = "durable";
+
+/// When an acknowledged change must survive a kill or a power loss.
+#[derive(Debug, Default, PartialEq, Eq)]
+pub(super) struct Durability {
+    /// From this age on, unless a fault may have delayed the sync.
+    pub(super) age: Option<Span>,
+    /// When one of these commands or scripts has succeeded after it.
+    pub(super) commands: Vec<String>,
+}
+
+impl Durability {
+    /// Reads the key. Each item is an age, or a command of the workload as `is_command` decides.
+    pub(super) fn resolve(
+        key: Option<&Spanned<OneOrMany<String>>>,
+        values: &Values,
+        is_command: &dyn Fn(&str) -> bool,
+    ) -> protosim_config::Result<Option<Self>> {
+        let Some(items) = key else { return Ok(None) };
+        let mut durability = Self::default();
+        for item in &items.get_ref().0 {
+            let item = items.locate(fill(item, values))?;
+            if is_command(&item) {
+                durability.commands.push(item);
+            } else if let Ok(age) = item.parse() {
+                durability.age = Some(age);
+            } else {
+                return items.refuse(format!("`{item}` is not a duration, command or script"));
+            }
+        }
+        Ok(Some(durability))
+    }
+}
 
 /// An acknowledged element.
 struct Added {

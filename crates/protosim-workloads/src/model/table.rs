@@ -21,11 +21,11 @@ use protosim_engine::engine::Span;
 use schemars::JsonSchema;
 use serde::Deserialize;
 
+use super::durability::Durability;
 use super::mix::{Mix, NAME};
 use super::specification::Model;
 use super::{drivers, models};
 use crate::shared::driver::{self, Installed};
-use crate::shared::durability::Durability;
 
 const USE_ADMIN: &str = "use `admin` in `[workload.model]`: a list of commands, and of scripts such as \
     `{ name = \"backup\", script = \"./backup\" }`";

@@ -1,13 +1,11 @@
 //! The building blocks that several workloads use.
 //!
 //! - `driver`: installs the built-in Python clients.
-//! - `durability`: reads the key `durable_after`.
 //! - `final_requests`: lets one client test the cluster after the faults.
 //! - `json`: reads the replies of client programs.
 //! - `registers`: checks a history of reads and writes.
 
 pub(crate) mod driver;
-pub(crate) mod durability;
 pub(crate) mod final_requests;
 pub(crate) mod json;
 pub(crate) mod registers;

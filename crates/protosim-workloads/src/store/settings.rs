@@ -8,7 +8,6 @@ use protosim_engine::engine::{NodeIndex, Span};
 use regex::Regex;
 
 use super::templates::{Command, Template, Templates};
-use crate::shared::durability::Durability;
 
 /// The name of this workload.
 pub(crate) const NAME: &str = "store";
@@ -47,9 +46,15 @@ impl Store {
 
     /// Whether the success of this command makes it and all earlier batches durable.
     pub(crate) fn is_barrier(&self, command: &Command) -> bool {
-        self.durability.as_ref().is_some_and(|promise| promise.commands.contains(&command.text))
-            || self.templates.barriers.iter().any(|template| command.is_instance_of(template))
+        self.templates.barriers.iter().any(|template| command.is_instance_of(template))
     }
+}
+
+/// The promise of a store that acknowledges a command before it is durable.
+#[derive(Debug, Default, PartialEq, Eq)]
+pub(crate) struct Durability {
+    /// A command must survive from this age on. Without an age, only barriers protect it.
+    pub(crate) age: Option<Span>,
 }
 
 /// How commands reach a store.

@@ -11,9 +11,8 @@ use std::sync::{Arc, OnceLock};
 use protosim_cluster::Cluster;
 use protosim_cluster::config::{FaultMix, MachineConfig};
 use protosim_config::{
-    Builder, ClientDefaults, Clients, DEFAULT_GRACE, Registration, Result, Role, Scope, Several,
-    Spanned, Table, Text, Values, WorkloadSettings, WorkloadTable, duration, within,
-    without_effect,
+    Builder, ClientDefaults, Clients, DEFAULT_GRACE, Registration, Result, Role, Scope, Spanned,
+    Table, Text, Values, WorkloadSettings, WorkloadTable, duration, within, without_effect,
 };
 use protosim_diagnostic::Diagnostic;
 use protosim_engine::engine::{NodeIndex, Span};
@@ -21,11 +20,10 @@ use regex::Regex;
 use schemars::JsonSchema;
 use serde::Deserialize;
 
-use super::settings::{BACKUP, NAME, RESTORE, ROUND, SERVER, SHELL, Store, Transport};
+use super::settings::{BACKUP, Durability, NAME, RESTORE, ROUND, SERVER, SHELL, Store, Transport};
 use super::templates::{Annotation, Batch, Group, ReplyPromise, SequenceId, Template, Templates};
 use super::workload::StoreWorkload;
 use crate::shared::driver::{self, Driver, Installed, Module, driver_files};
-use crate::shared::durability::Durability;
 
 pub(crate) const REGISTRATION: Registration =
     Registration::new::<StoreTable>(NAME, Role::Exclusive).renamed(&[
@@ -110,10 +108,9 @@ struct StoreTable {
     /// The maximum number of `@bulk` commands in a deep run. Defaults to 2,000 with a `driver`, and
     /// otherwise to 0, which disables deep runs.
     bulk_commands: Option<Spanned<u32>>,
-    /// For a store that may lose recent writes: the age after which a write must survive, and the
-    /// commands that make earlier writes durable. By default, every acknowledged write must
-    /// survive.
-    durable_after: Several<String>,
+    /// For a store that may lose recent writes: the age after which a write must survive. By
+    /// default, every acknowledged write must survive, unless a template has a `@barrier`.
+    durable_after: Option<Text>,
     /// A command that takes a durable backup on the first of `servers`, while the store is running.
     backup: Option<Text>,
     /// A command that restores that backup, while the store is stopped.
@@ -253,11 +250,16 @@ impl StoreTable {
             dump.push((name.get_ref().clone(), self.template(values, text, &line)?));
         }
 
-        let is_shared_command = |command: &str| {
-            templates.shared.iter().any(|template| template.can_produce("", command))
-        };
-        let mut durability =
-            Durability::resolve(self.durable_after.as_ref(), values, &is_shared_command)?;
+        let mut durability = None;
+        if let Some(text) = &self.durable_after {
+            let Ok(age) = text.fill(values)?.parse() else {
+                return text.refuse(
+                    "expected a duration such as `2s`. If a command makes earlier writes durable, \
+                     put `@barrier` before its template",
+                );
+            };
+            durability = Some(Durability { age: Some(age) });
+        }
         if !templates.barriers.is_empty() {
             durability.get_or_insert_default();
         }

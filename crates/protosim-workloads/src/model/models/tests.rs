@@ -12,9 +12,9 @@ use protosim_engine::names::NodeNames;
 use protosim_engine::sut::{ClientEvent, Seen};
 
 use super::{NAMES, named};
+use crate::model::durability::Durability;
 use crate::model::shape::Shape;
 use crate::model::{Mix, NAME};
-use crate::shared::durability::Durability;
 
 /// Steps such as `write k0 7 -> null` follow each other, and step `n` lasts from `10 * n` to
 /// `10 * n + 5`. An answer may be `fail` or `unknown`, and a step `kill` or `power loss`.
