@@ -74,7 +74,8 @@ pub(crate) fn run(args: &InitArgs) -> Result<ExitCode, CliError> {
 fn check_existing(args: &InitArgs) -> Result<ExitCode, CliError> {
     let text = std::fs::read_to_string(CONFIG_FILE)?;
     if !args.command.is_empty() || !text.lines().any(|line| line == SUITE_TABLE) {
-        return Err(CliError::usage(format!("{CONFIG_FILE} exists")).hint("edit it, or remove it"));
+        let hint = "edit it, or remove it and repeat this command to start over";
+        return Err(CliError::usage(format!("{CONFIG_FILE} exists")).hint(hint));
     }
     let trial = Trial::run()?;
     for (key, value) in draft::measured_keys(&trial.calm) {

@@ -170,6 +170,7 @@ impl Conclusion<'_> {
                 && let Some(failure) = failures.iter().find(is_first_new)
             {
                 reports += 1;
+                self.announce(failure);
                 let report = self.explain(failure);
                 let finding = report.outcome.finding().unwrap_or(&failure.finding);
                 record.message = self.system.readable(&finding.message, report.outcome.replicas);
@@ -188,6 +189,18 @@ impl Conclusion<'_> {
         let failure = artefacts::shrunk_failure(&self.directory.path, signature)?;
         let relative = failure.strip_prefix(&self.directory.path).ok()?;
         Some(relative.join(SHRUNK).display().to_string())
+    }
+
+    /// Says what can already be read, if the full report may take minutes.
+    fn announce(&self, failure: &Failure) {
+        let directory = self.directory.path.join(artefacts::directory_of(failure));
+        if self.system.has_costly_runs() && !is_interrupted() && directory.exists() {
+            print_diagnostic(&format!(
+                "rerunning seed {} to find the cause. A first report is in {}",
+                failure.seed.number(),
+                directory.display()
+            ));
+        }
     }
 
     /// The report of a failure. Shrinks it, unless the directory has a shrunk scenario of its
@@ -235,10 +248,17 @@ impl Conclusion<'_> {
 
         let outcome = system.runner().run(&scenario);
         let repeated = outcome.led_by(is_same);
+        // An explanation takes up to a dozen more runs, which can mean minutes.
+        let is_hurried = system.has_costly_runs() && is_interrupted();
         // The sweep has written its page without an explanation.
-        let needs_page = repeated.is_some() && shrunk.is_none() && system.has_costly_runs();
+        let needs_page =
+            repeated.is_some() && shrunk.is_none() && system.has_costly_runs() && !is_hurried;
         let mut report = if let Some(outcome) = repeated {
-            Report::new(system, system, scenario, outcome)
+            if is_hurried {
+                Report::unexplained(system, scenario, outcome)
+            } else {
+                Report::new(system, system, scenario, outcome)
+            }
         } else {
             // Another build, or a nondeterministic system, runs it differently.
             let verdict = Verdict::Fail(Box::new(failure.finding.clone()));

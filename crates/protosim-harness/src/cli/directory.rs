@@ -48,6 +48,8 @@ impl Directory {
         let mut directory =
             Self { path: root.join(RUNS).join(&name), has_warned: Cell::new(false) };
         if let Some(path) = directory.warn(create_new(&root.join(RUNS), &name)) {
+            // Outside a Rust project, nothing else keeps `target` out of Git.
+            directory.warn(fs::write(root.join(".gitignore"), "*\n"));
             #[cfg(unix)]
             directory.warn(point_latest_to(&root, &path));
             directory.path = path;

@@ -56,7 +56,8 @@ impl SweepCosts {
             }
             let (program, ns) = programs[0];
             let (phase, _) = descending(&self.samples.programs[program])[0];
-            let cause = format!("{program} takes {} %, led by {phase}", percent(ns));
+            let cause =
+                format!("{program} takes {} %, and the slowest phase is `{phase}`", percent(ns));
             return vec![(
                 "slow",
                 format!("{} per seed: {cause} (-v has details)", wall(per_seed)),
@@ -121,7 +122,8 @@ mod tests {
 
     #[test]
     fn only_a_long_sweep_with_slow_seeds_gets_a_hint() {
-        let hint = "5.0 s per seed: postgres on db takes 90 %, led by dumps (-v has details)";
+        let hint = "5.0 s per seed: postgres on db takes 90 %, and the slowest phase is `dumps` \
+                    (-v has details)";
         assert_eq!(lines(50, 10, false), [hint]);
         assert!(lines(50, 100, false).is_empty());
         assert!(lines(5, 1, false).is_empty());

@@ -149,7 +149,11 @@ impl<'a> Report<'a> {
         let wall = wall(wall_ns);
         let runs = counted(*runs, "run");
         let more = if *end == End::Shortest { "" } else { ". A shorter one may exist" };
-        let mut note = format!("  Shrunk from {size_before} to {size} in {wall}, {runs}{more}\n");
+        let mut note = if size == size_before {
+            format!("  Found nothing shorter than {size} in {wall}, {runs}{more}\n")
+        } else {
+            format!("  Shrunk from {size_before} to {size} in {wall}, {runs}{more}\n")
+        };
         for (name, times) in &shrunk.others {
             note += &text::row("also seen", &format!("{name}, {}", counted(*times, "time")));
         }
