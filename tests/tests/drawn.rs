@@ -146,6 +146,7 @@ fn plain(number: u64) -> Scenario {
 }
 
 #[test]
+#[ignore = "slow, so only .ci/run runs it"]
 fn a_fault_that_is_taken_out_leaves_the_outcome_of_every_other_packet_alone() {
     let mut runner: Runner = Runner::default();
     let (mut common, mut unlucky, mut taken) = (0, 0, 0);

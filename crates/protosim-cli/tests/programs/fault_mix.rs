@@ -25,6 +25,7 @@ fn drawn_steps(keys: &str) -> String {
 }
 
 #[test]
+#[ignore = "slow, so only .ci/run runs it"]
 fn mix_changes_the_faults_and_grace_does_not() {
     let default = drawn_steps("");
     assert!(default.contains("partition") && !default.contains("outage"), "{default}");

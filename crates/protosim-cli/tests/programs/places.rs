@@ -90,6 +90,7 @@ fn loses_power_at_the_fourth_call(project: &Project, function: &str) {
 }
 
 #[test]
+#[ignore = "slow, so only .ci/run runs it"]
 fn race_between_two_locks_is_shrunk_to_one_hold() {
     C.has_its_race_explained(&C.build());
 }
@@ -166,6 +167,7 @@ fn wrong_names_never_pass() {
 }
 
 #[test]
+#[ignore = "slow, so only .ci/run runs it"]
 fn focus_strikes_the_changed_function() {
     let project = C.build();
     project.write(C.file, C.source.replace("// window", ""));

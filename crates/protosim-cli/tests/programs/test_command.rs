@@ -38,6 +38,7 @@ fn failure_replays_shrinks_and_becomes_a_regression_without_a_file() {
 }
 
 #[test]
+#[ignore = "slow, so only .ci/run runs it"]
 fn thread_that_never_waits_can_miss_its_deadline() {
     let project = with_script(
         "start=${EPOCHREALTIME/[.,]}

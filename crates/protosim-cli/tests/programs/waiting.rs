@@ -43,6 +43,7 @@ fn sweep_that_differs(crashes: bool) -> Output {
 }
 
 #[test]
+#[ignore = "slow, so only .ci/run runs it"]
 fn short_sweep_repeats_its_first_seed_after_the_report() {
     let Output { text, .. } = sweep_that_differs(true);
     let (report, rest) = text.split_once("Another process ran").expect(&text);

@@ -32,6 +32,7 @@ impl Protocol for Fragile {
 }
 
 #[test]
+#[ignore = "slow, so only .ci/run runs it"]
 fn servers_that_a_test_sets_are_kept() {
     let test = protosim_protocol::test::<Fragile>()
         .operations(|draw| draw.small(0, 4))

@@ -147,11 +147,13 @@ fn later_task_may_run_first() {
 }
 
 #[test]
+#[ignore = "slow, so only .ci/run runs it"]
 fn read_may_return_a_part_of_a_request() {
     assert_reports(&found(Mistake::ShortRead), &["arrives in two parts"]);
 }
 
 #[test]
+#[ignore = "slow, so only .ci/run runs it"]
 fn failure_names_the_file_that_a_power_loss_has_damaged() {
     assert_reports(&found(Mistake::NoSync), &["power", "/data/sum"]);
 }

@@ -58,6 +58,7 @@ fn loss_that_needs_two_interrupted_rotations_is_found() {
 }
 
 #[test]
+#[ignore = "slow, so only .ci/run runs it"]
 fn server_may_end_under_a_supervisor() {
     alone(|_| std::thread::sleep(Duration::from_secs(1))).restart().seeds(0..3).run();
 }
