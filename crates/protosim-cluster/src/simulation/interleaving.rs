@@ -71,6 +71,9 @@ pub(super) fn paragraph(node: &Node) -> String {
     let is_alike = |one: &Burst, other: &Burst| one.steps == other.steps;
     let groups: Vec<_> = around_last_hold(&bursts).chunk_by(is_alike).collect();
     let mut text = format!("\n\nThe interleaving on {}:\n", node.supervisor().config.name);
+    if kernel.is_interleaving_truncated() && !bursts.iter().any(is_held) {
+        text += "\n    (Only its start was recorded. To see the race, run fewer tests.)";
+    }
     for group in abridged(&groups, MAX_BURSTS) {
         let Some([burst, others @ ..]) = group else {
             text += "\n    ...";
@@ -88,6 +91,10 @@ pub(super) fn paragraph(node: &Node) -> String {
         }
     }
     text
+}
+
+fn is_held(burst: &Burst) -> bool {
+    burst.steps.iter().any(|step| step.action == ThreadAction::IsHeld)
 }
 
 const fn is_switch(step: &ThreadStep) -> bool {
@@ -123,8 +130,6 @@ fn relevant_bursts(kernel: &Machine) -> Vec<Burst> {
 
 /// A server may run for long after the race, so the end of its record says little.
 fn around_last_hold(bursts: &[Burst]) -> &[Burst] {
-    let is_held =
-        |burst: &Burst| burst.steps.iter().any(|step| step.action == ThreadAction::IsHeld);
     let Some(held) = bursts.iter().rposition(is_held) else { return bursts };
     let resumed = (held + 1..bursts.len()).find(|index| bursts[*index].tid == bursts[held].tid);
     let end = resumed.map_or(bursts.len(), |index| bursts.len().min(index + 1 + CONTEXT));

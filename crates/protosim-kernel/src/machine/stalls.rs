@@ -111,6 +111,12 @@ impl Machine {
         self.kernel.scheduler.recorder.iter().flat_map(|recorder| &recorder.bursts)
     }
 
+    /// Whether the latest steps are missing from [`Self::interleaving`], because they were too many.
+    #[must_use]
+    pub fn is_interleaving_truncated(&self) -> bool {
+        self.kernel.scheduler.recorder.as_ref().is_some_and(|recorder| recorder.script_budget == 0)
+    }
+
     /// Fills [`held_threads`](Self::held_threads) from now on. That makes holds slower.
     pub fn record_holds(&mut self) {
         self.kernel.scheduler.held.get_or_insert_default();

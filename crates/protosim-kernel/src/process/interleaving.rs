@@ -81,7 +81,7 @@ pub(crate) struct Recorder {
     traced: Vec<PlaceId>,
     pub(crate) bursts: VecDeque<Burst>,
     budget: u32,
-    script_budget: u32,
+    pub(crate) script_budget: u32,
     /// The names of addresses, because each lookup scans a symbol table.
     variables: BTreeMap<(Space, u64), Option<String>>,
     /// The thread of the last turn, unless the record already says why it has stopped.

@@ -59,12 +59,13 @@ impl Jobs {
             if !ledger.has_results() {
                 finding.message += "\n\n`done` did not list any jobs. It must print the ID of each \
                                     finished job, exactly as `submit` received it in `{id}`.";
-            } else if finding.property == NO_LOSS && !self.has_command(FAILED) {
-                finding.message += "\n\nIf the queue gave up on purpose, for example after its last \
-                                    retry, list such jobs with the key `failed`.";
             }
             finding.message += &trail.timeline(jobs[0], &self.config);
             finding.message.extend(state(history, jobs[0]));
+            if finding.property == NO_LOSS && !self.has_command(FAILED) {
+                finding.message += "\n\nIf the queue gave up on purpose, for example after its last \
+                                    retry, list such jobs with the key `failed`.";
+            }
             findings.push(finding);
         }
         findings
