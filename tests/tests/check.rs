@@ -116,7 +116,7 @@ fn interrupted_check_ends_with_what_is_known() {
         .unwrap();
     child.stdin.take().unwrap().write_all(history.as_bytes()).unwrap();
     let pid = child.id().to_string();
-    assert!(Command::new("kill").args(["-INT", &pid]).status().unwrap().success());
+    assert!(Command::new("sh").args(["-c", "kill -INT $0", &pid]).status().unwrap().success());
     let done = Done::of(child.wait_with_output().unwrap());
     assert_eq!(done.code, 130, "{}{}", done.printed, done.said);
     assert!(done.printed.starts_with("UNKNOWN  "), "{}", done.printed);

@@ -162,7 +162,7 @@ fn a_sweep_that_is_interrupted_finishes_what_is_under_way_and_says_so() {
     let child = endless(directory.path(), &[]);
     wait_for_results(directory.path());
     let pid = child.id().to_string();
-    assert!(Command::new("kill").args(["-INT", &pid]).status().unwrap().success());
+    assert!(Command::new("sh").args(["-c", "kill -INT $0", &pid]).status().unwrap().success());
     let done = Done::of(child.wait_with_output().unwrap());
     assert_eq!(done.code, 130, "{}", done.said);
     assert!(done.printed.starts_with("INTERRUPTED  "), "{}", done.printed);

@@ -50,7 +50,8 @@ fn signals_end_the_command_while_it_reads() {
         let mut open = child.stdin.take().unwrap();
         open.write_all(&vec![b'\n'; 1 << 18]).unwrap();
         assert!(
-            Command::new("kill")
+            Command::new("sh")
+                .args(["-c", "kill $0 $@"])
                 .args([signal, &child.id().to_string()])
                 .status()
                 .unwrap()
