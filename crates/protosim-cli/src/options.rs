@@ -253,6 +253,9 @@ pub(crate) struct ExecutionArgs {
     /// Marks the second process of a sweep, which has its own entries in the boot cache.
     #[arg(long, hide = true)]
     pub(crate) cross_check: bool,
+    /// The images that a sweep has built, for its second process.
+    #[arg(long, hide = true, value_parser = parse_parameter)]
+    pub(crate) pinned_image: Vec<(String, String)>,
     /// The wall-clock timeout of a boot or a run, after which it ends without a verdict.
     #[arg(long, value_name = "TIME", default_value_t = DEFAULT_RUN_LIMIT)]
     pub(crate) run_limit: Span,
@@ -260,6 +263,11 @@ pub(crate) struct ExecutionArgs {
 
 impl Default for ExecutionArgs {
     fn default() -> Self {
-        Self { cold: false, cross_check: false, run_limit: DEFAULT_RUN_LIMIT }
+        Self {
+            cold: false,
+            cross_check: false,
+            pinned_image: Vec::new(),
+            run_limit: DEFAULT_RUN_LIMIT,
+        }
     }
 }

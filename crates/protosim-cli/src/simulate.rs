@@ -14,6 +14,7 @@ use clap::ArgMatches;
 use protosim_cluster::Cluster;
 use protosim_cluster::config::{Config, FaultKind, FaultMix, Flags};
 use protosim_cluster::scenario::Programs;
+use protosim_config::compose::IMAGE_KEY_PREFIX;
 use protosim_diagnostic::Diagnostic;
 use protosim_engine::format::counted;
 use protosim_engine::sut::SystemUnderTest as _;
@@ -49,7 +50,7 @@ pub(crate) fn simulate(
     let jobs = matches.try_get_one::<u16>("jobs").ok().flatten();
     let recorded = options.images.as_ref().and_then(|images| images.recorded(matches));
     let flags = Flags {
-        recorded: recorded.unwrap_or_default(),
+        recorded: recorded.unwrap_or_else(|| options.execution.pinned_image.clone()),
         parameters: options.config.parameters.clone(),
         faults: options.faults.only_faults.clone(),
         focus: options.focus.patterns.clone(),
@@ -94,6 +95,7 @@ pub(crate) fn simulate(
     if !is_cold {
         system.cross_check_options.push("--cross-check");
     }
+    pin_images(&cluster.config, &mut system);
     let exit_code = subcommand.execute(matches, &system);
 
     if let Some(recording) = recording {
@@ -104,6 +106,16 @@ pub(crate) fn simulate(
         return Err(CliError::usage(error));
     }
     Ok(exit_code)
+}
+
+/// Makes the process that checks determinism use these very images. Its own build could differ,
+/// if only because the build context now contains this command's output.
+fn pin_images(config: &Config, system: &mut System) {
+    for (name, id) in &config.sources {
+        if name.starts_with(IMAGE_KEY_PREFIX) {
+            system.options.push(format!("--pinned-image={name}={id}"));
+        }
+    }
 }
 
 /// Names the fault mix. Only its own key changes it, so a test that looks like that of an

@@ -61,9 +61,12 @@ pub fn check_size(project: &Project) -> Result<()> {
         .hint("list those that the test needs in `services` of protosim.toml"))
 }
 
+/// Begins the name under which a configuration lists an image among its sources.
+pub const IMAGE_KEY_PREFIX: &str = "the image of ";
+
 /// The name under which a failure records the image of a machine group.
 fn image_key(group: &str) -> String {
-    format!("the image of {group}")
+    format!("{IMAGE_KEY_PREFIX}{group}")
 }
 
 /// A service as `docker compose run --entrypoint` changes it.

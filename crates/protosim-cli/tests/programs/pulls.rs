@@ -50,6 +50,13 @@ fn pull_policy_never_is_obeyed() {
 }
 
 #[test]
+fn sweep_checks_determinism_without_building_again() {
+    let (output, calls) = run(&project("{build: .}"), "sweep --seeds 0..1 --shrink-limit 0s");
+    output.has(exit::CRASH, &["building pulls-app"]).lacks("could not check");
+    assert_eq!(calls.matches("build ").count(), 1, "{calls}");
+}
+
+#[test]
 fn replay_uses_the_recorded_image_until_it_is_pruned() {
     let project = project("{build: .}");
     run(&project, CALM).0.exits(exit::CRASH);
