@@ -101,7 +101,12 @@ impl Options {
         let name = project_name(&self.files, &directory, &variables)?;
         variables.insert(PROJECT_NAME.to_owned(), name);
         let document = merge::load(&self.files, &directory, &variables, 0)?;
-        keys::allow_only(&document, keys::TOP)?;
+        keys::allow_only(&document, keys::TOP).map_err(|error| match document.get("services") {
+            Some(_) => error,
+            None => {
+                error.hint("if this is the old version 1 format, move everything below `services:`")
+            }
+        })?;
         Ok((document, variables))
     }
 }
