@@ -467,8 +467,19 @@ pub fn sweep(summary: &Summary, context: &SweepContext, palette: Palette) -> Str
     {
         line(label, value);
     }
+    if matches!(context.verdict(summary), SweepVerdict::Pass) && is_shallow(summary) {
+        line("next", format!("search longer: many bugs take {SHALLOW_SEEDS} seeds or more"));
+    }
 
     format!("{}\n\n{text}", headline(summary, context, palette))
+}
+
+/// A sweep of a suite or an application needs about this many seeds to try each of its strategies.
+const SHALLOW_SEEDS: u64 = 100;
+
+fn is_shallow(summary: &Summary) -> bool {
+    let has_strategies = !summary.tests.is_empty() || !summary.effects.round_trips.is_empty();
+    has_strategies && summary.seeds < SHALLOW_SEEDS
 }
 
 /// The verdict of a sweep, and its speed.
