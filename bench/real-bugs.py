@@ -225,7 +225,8 @@ def shrink(number, flags, seed, known):
     verdict = re.search("^FAIL .*", report, re.M)[0]
     if verdict not in protosim([*flags, "replay", shrunk]):
         sys.exit(f"{shrunk} does not replay")
-    size = re.search(r"Shrunk from .* to .* events, (\d+) faults? and (\d+) request", report)
+    pattern = r"(?:Shrunk from .* to|nothing shorter than) .* events, (\d+) faults? and (\d+) request"
+    size = re.search(pattern, report)
     result = json.loads(shrunk.read_text())
     store = result["cluster"].get("workloads", {}).get("store", {})
     commands = sum(len(batch["commands"]) for batch in store.get("batches", []))
