@@ -57,6 +57,9 @@ fn pass_says_if_no_write_could_be_short() {
     };
     write(4096).has(exit::OK, &["short writes"]);
     write(4097).has(exit::OK, &["not tested"]).lacks("short writes");
+
+    let script = format!("dd if=/dev/zero of=$(mktemp) bs=9000 count=1; {ATOMIC}");
+    crash(&project(), "--only-faults full-disk", &script).has(exit::OK, &["short writes"]);
 }
 
 #[test]

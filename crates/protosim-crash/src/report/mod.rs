@@ -169,7 +169,12 @@ fn caveats(reference: &Reference<'_>, points: &[CrashPoint]) -> Vec<String> {
     if args.state.is_none() && changes.values().any(|change| change.before.is_none()) {
         caveats.push("whether new files are complete before the second try (`--state`)");
     }
-    let is_long_write = |point: &CrashPoint| matches!(&point.change, FileChange::Write(range) if range.end - range.start > BLOCK);
+    // A long write to a cache or a temporary directory says nothing about the files that matter.
+    let scope = &reference.launcher.test.scope;
+    let is_long_write = |point: &CrashPoint| {
+        let FileChange::Write(range) = &point.change else { return false };
+        range.end - range.start > BLOCK && scope.role(&point.path) == Role::Data
+    };
     if args.allows(FaultKind::FullDisk) && !points.iter().any(is_long_write) {
         caveats.push("short writes, which need a write of more than 4 KiB");
     }
