@@ -11,7 +11,7 @@ use protosim_diagnostic::Diagnostic;
 use protosim_harness::cli::print_diagnostic;
 
 use super::draft::{Draft, Suite};
-use super::guess::default_files;
+use super::guess::{default_files, service_of};
 use super::script::{Command, join};
 
 /// The options with a value that make no difference to a simulation.
@@ -46,6 +46,9 @@ pub(super) fn interpret(commands: &[Command]) -> Result<Draft> {
     for command in commands {
         if let Some(arguments) = command.compose_arguments() {
             reader.compose(command, arguments)?;
+        } else if let Some(arguments) = reader.as_compose_exec(command) {
+            reader.run(command, true, &arguments)?;
+            reader.leave_out_host_commands();
         } else if command.words[0] == "docker" || reader.has_stopped {
             leave_out(command);
         } else if !is_listed(INCIDENTAL, &command.words[0]) {
@@ -107,12 +110,28 @@ impl<'a> Reader<'a> {
                 return Ok(());
             }
         }
-        // What has come before, such as a build, has prepared the host.
+        self.leave_out_host_commands();
+        self.has_stopped = false;
+        self.project(command, &global)
+    }
+
+    /// What has come before a container's command, such as a build, has prepared the host.
+    fn leave_out_host_commands(&mut self) {
         for earlier in self.on_host.drain(..) {
             leave_out(earlier);
         }
-        self.has_stopped = false;
-        self.project(command, &global)
+    }
+
+    /// The arguments of a `docker exec` in a container of the project, with its service's name.
+    fn as_compose_exec(&self, command: &Command) -> Option<Vec<String>> {
+        let mut words = command.words.strip_prefix(&["docker", "exec"].map(String::from))?;
+        while let Some("-i" | "-t") = words.first().map(String::as_str) {
+            words = &words[1..];
+        }
+        let (_, rest) = flags(words).ok()?;
+        let mut arguments = words.to_vec();
+        arguments[words.len() - rest.len()] = service_of(&self.draft, rest.first()?)?;
+        Some(arguments)
     }
 
     /// Applies the options before the subcommand.

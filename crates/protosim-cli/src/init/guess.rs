@@ -146,6 +146,26 @@ fn test_service(draft: &Draft) -> Result<Option<String>> {
     Ok(names.into_iter().find(is_for_tests))
 }
 
+/// The service of a container that has a `container_name`, or a name such as `shop-api-1`.
+pub(super) fn service_of(draft: &Draft, container: &str) -> Option<String> {
+    if draft.files.is_empty() {
+        return None;
+    }
+    let unnumbered = container.trim_end_matches(|letter: char| letter.is_ascii_digit());
+    let mut candidates = Vec::new();
+    for (name, service) in Project::load(&draft.options()).ok()?.services {
+        if service.container_name.as_deref() == Some(container) {
+            return Some(name);
+        }
+        if unnumbered.ends_with(&format!("-{name}-")) || unnumbered.ends_with(&format!("_{name}_"))
+        {
+            candidates.push(name);
+        }
+    }
+    // `shop-test-db-1` belongs to `test-db`, and not to `db`.
+    candidates.into_iter().max_by_key(String::len)
+}
+
 /// Leaves out the services that control Docker, which are mostly proxies and dashboards.
 pub(super) fn services(draft: &mut Draft) -> Result<()> {
     if draft.services.is_none()
@@ -179,7 +199,9 @@ pub(super) fn suite(draft: &mut Draft) -> Result<()> {
     // Otherwise the tests may be among the sources of a service.
     for (name, service) in services {
         if draft.suite.is_empty()
-            && let Some(command) = service.build.and_then(|build| usual_command(&build.context))
+            && let Some(build) = service.build
+            && let Some(command) =
+                usual_command(&build.context).or_else(|| nested_pytest(&build.context))
         {
             draft.suite.service = Some(name);
             draft.suite.entrypoint = Some(String::new());
@@ -210,6 +232,14 @@ fn usual_command(directory: &Path) -> Option<String> {
     }
     let mut tests = files_below(&directory.join("tests"), 2).into_iter();
     tests.any(|file| file.extension() == Some("py".as_ref())).then(|| PYTEST.to_owned())
+}
+
+/// Finds Python tests inside a package, such as `project/tests/test_users.py`.
+fn nested_pytest(directory: &Path) -> Option<String> {
+    let is_test = |file: &PathBuf| {
+        file_name(file).starts_with("test_") && file.extension() == Some("py".as_ref())
+    };
+    files_below(directory, 3).iter().any(is_test).then(|| PYTEST.to_owned())
 }
 
 /// Also checks that the services can be simulated.

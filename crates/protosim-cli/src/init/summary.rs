@@ -94,7 +94,7 @@ fn reach_table(config: &Config, calm: &CalmRun) -> String {
         }
     }
     if !unused.is_empty() {
-        text += &format!("  no test -> {}\n", names(config, unused));
+        text += &format!("  no test reaches {}\n", names(config, unused));
     }
     text
 }

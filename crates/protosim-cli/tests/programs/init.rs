@@ -61,6 +61,29 @@ fn file_follows_the_command_line() {
 }
 
 #[test]
+fn suite_is_found_inside_a_package_and_behind_docker_exec() {
+    let project = Project::empty("nested");
+    let services = "services:
+  api: {image: 'oci:shop', build: .}
+  old-api: {image: 'oci:x'}
+  tools: {image: 'oci:x', container_name: toolbox}";
+    project.write("compose.yaml", services);
+    project.write("shop/tests/test_orders.py", "");
+    for (arguments, service) in [
+        ("", "api"),
+        ("-- 'docker compose up -d; docker exec -i -t ci-old-api-1 pytest'", "old-api"),
+        ("-- 'docker compose up -d; docker exec -e A=1 toolbox pytest'", "tools"),
+    ] {
+        init(&project, arguments).has(exit::BAD_INPUT, &["cannot use the image"]);
+        let file = project.read("protosim.toml");
+        assert!(
+            file.contains(&format!("service = {service:?}")) && file.contains("pytest"),
+            "{file}"
+        );
+    }
+}
+
+#[test]
 fn calm_run_proves_the_file() {
     let services = "
   broken: {<<: *sh, command: [exit 1]}
