@@ -241,6 +241,8 @@ fn runner_pytest() {
     );
     let names = ["test_a.py::test_broken", "test_a.py::test_coin"];
     check_runner(&project, "/usr/bin/python3 -m pytest -q", names, "-k nothing");
+    test(&project, 1, "/usr/bin/python3 -m pytest --typo")
+        .has(exit::UNKNOWN, &["no test ran", "unrecognized arguments: --typo"]);
 }
 
 #[test]

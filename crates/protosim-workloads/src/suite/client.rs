@@ -18,10 +18,10 @@ use super::console::{self, Console};
 use super::contacts::Contacts;
 use super::control::Control;
 use super::failure::violation;
-use super::junit;
 use super::launch::{Launch, Reporting};
 use super::plugin::{Plugin, RESUME_FILE};
 use super::results::{self, Test, TestStatus};
+use super::{junit, pytest};
 
 /// The name of the suite among the commands of its machine.
 pub(super) const COMMAND: &str = "suite";
@@ -91,6 +91,8 @@ pub(super) struct SuiteRunner {
     /// Whether the suite is known to name its tests, so that silence means that none has run.
     names_tests: bool,
     has_run_tests: bool,
+    /// Why the test runner has rejected its command line.
+    usage_error: Option<String>,
     pub(super) control: Control,
     pub(super) contacts: Contacts,
     /// How the [`COMMAND`] of the machine reports its tests.
@@ -108,9 +110,11 @@ impl SuiteRunner {
         self.running.as_ref().map_or(!self.has_started, |running| !running.plugin.has_collected)
     }
 
-    /// Whether the suite has exited without running any test.
-    pub(super) const fn has_run_nothing(&self) -> bool {
-        self.running.is_none() && self.names_tests && !self.has_run_tests
+    /// Why the suite has exited without running any test, if it has.
+    pub(super) fn why_no_test_ran(&self) -> Option<&str> {
+        let is_empty = self.running.is_none() && self.names_tests && !self.has_run_tests;
+        let by_choice = is_empty.then_some("the command selects none, or skips them all");
+        self.usage_error.as_deref().or(by_choice)
     }
 
     /// The results so far. If the run `has_failed`, a launch that is still running is to blame.
@@ -128,6 +132,13 @@ impl SuiteRunner {
     fn judge(&mut self, machine: &mut Machine, running: &Running, exited: &Exited) {
         let reporting = running.launch.reporting;
         let mut tests = running.tests();
+        if tests.is_empty()
+            && let Some(error) = pytest::usage_error(exited.exit, &exited.last_lines())
+        {
+            self.usage_error = Some(error.to_owned());
+            return;
+        }
+
         // The output only explains a bad exit code: a runner may have retried a test with success.
         if reporting != Reporting::Plugin && exited.is_success() {
             for test in tests.iter_mut().filter(|test| test.has_failed()) {

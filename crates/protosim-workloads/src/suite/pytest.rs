@@ -1,9 +1,19 @@
 //! Loads protosim's plugin into pytest. It uses variables, which also work behind a wrapper.
 
 use protosim_config::Environment;
+use protosim_kernel::Exit;
 
 const DIRECTORY: &str = "/run/protosim/plugins";
 const MODULE: &str = "protosim_pytest";
+
+const USAGE_EXIT: Exit = Exit::Code(4);
+const USAGE_ERRORS: [&str; 5] = [
+    "error: argument ",
+    "error: unrecognized arguments",
+    "ERROR: file or directory not found",
+    "ERROR: not found",
+    "ERROR: Wrong expression",
+];
 
 /// The path and the contents of the plugin.
 #[must_use]
@@ -30,4 +40,11 @@ pub fn variables(environment: &Environment) -> Environment {
 pub(super) fn is_named_in(arguments: &[String]) -> bool {
     let mut words = arguments.iter().flat_map(|argument| argument.split_whitespace());
     words.any(|word| matches!(word.rsplit('/').next(), Some("pytest" | "py.test" | "pytest-3")))
+}
+
+/// The line with which pytest rejects its command line, among the last lines of its output.
+pub(super) fn usage_error(exit: Exit, output: &str) -> Option<&str> {
+    // An exception in `conftest.py` has the same exit code, and may be a real failure.
+    let is_error = |line: &&str| USAGE_ERRORS.iter().any(|text| line.contains(text));
+    output.lines().find(is_error).filter(|_| exit == USAGE_EXIT).map(str::trim)
 }

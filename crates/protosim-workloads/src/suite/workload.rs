@@ -218,9 +218,8 @@ impl Coordinator for SuiteRun {
         let mut tests = Vec::new();
         for runner in runners(self.clients, simulation.world()) {
             tests.extend(runner.tests(simulation.has_violation()));
-            if runner.has_run_nothing() {
-                let reason = "no test ran: the command selects none, or skips them all";
-                judgement.unknown = Some(reason.to_owned());
+            if let Some(reason) = runner.why_no_test_ran() {
+                judgement.unknown = Some(format!("no test ran: {reason}"));
             }
         }
         // A test that fails under any other fault is not flaky.
