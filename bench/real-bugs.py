@@ -225,7 +225,7 @@ def shrink(number, flags, seed, known):
     verdict = re.search("^FAIL .*", report, re.M)[0]
     if verdict not in protosim([*flags, "replay", shrunk]):
         sys.exit(f"{shrunk} does not replay")
-    pattern = r"(?:Shrunk from .* to|nothing shorter than) .* events, (\d+) faults? and (\d+) request"
+    pattern = r"(?:Shrunk from .* to|nothing shorter than) (?:.* events, )?(\d+) faults? and (\d+) request"
     size = re.search(pattern, report)
     result = json.loads(shrunk.read_text())
     store = result["cluster"].get("workloads", {}).get("store", {})

@@ -295,7 +295,7 @@ def first_report(build, example):
     # The report's own count includes the final requests, which are not up to the shrinker.
     listed = sum("request" in step["do"] for step in shrunk["steps"])
     jobs = listed + shrunk.get("workload", {}).get("requests", 0)
-    faults = re.search(r"(?:Shrunk from .* to|nothing shorter than) .* (\d+) fault", text)[1]
+    faults = re.search(r"(?:Shrunk from .* to|nothing shorter than) (?:.* events, )?(\d+) fault", text)[1]
     return reported, cpu_so_far() - before, f"{shrunk['shrunk_from']}: {faults}, {jobs}"
 
 

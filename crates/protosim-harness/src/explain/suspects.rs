@@ -2,15 +2,16 @@
 //!
 //! These are the fault without which the run passes, the events that the workload blames or else
 //! the contradicting answers, and a statement that a server received both before and after the
-//! fault. Events are identified by their indexes in the trace.
+//! fault. Without such evidence, the last message before the fault hints at the work that it has
+//! interrupted. Events are identified by their indexes in the trace.
 
 use std::collections::BTreeSet;
 
-use protosim_engine::engine::NodeIndex;
+use protosim_engine::engine::{Dropped, NodeIndex, Span};
 use protosim_engine::format;
 use protosim_engine::run::ProgramDetails;
 
-use super::causal_trace::{CausalTrace, Entry, EntryKind};
+use super::causal_trace::{CausalTrace, Entry, EntryKind, Sent};
 use super::cause::Cause;
 use super::nearest::Nearest;
 use super::select::Subject;
@@ -25,6 +26,9 @@ const ANSWERS: usize = 2;
 
 /// The most characters of an answer.
 const CHARS_MAX: usize = 130;
+
+/// The length of a fault is worth mentioning from here on.
+const LONG_FAULT: Span = Span::from_secs(1);
 
 /// The fault that the failure needs, and the best evidence of its effect.
 pub(super) fn suspects(
@@ -64,11 +68,51 @@ pub(super) fn suspects(
         causes.extend([remarked(first, None), remarked(again, Some(remark))]);
     }
     if let Some(nearest) = nearest {
-        causes.push(remarked(nearest.fault, Some("the run passes without this".to_owned())));
+        if causes.is_empty() {
+            causes.extend(interrupted_work(trace, nearest.fault));
+        }
+        let mut cause = remarked(nearest.fault, Some("the run passes without this".to_owned()));
+        // An outage of a second and one of an hour point to different bugs.
+        if let Some(end) = trace.entries[nearest.fault].ended_at
+            && end.since(cause.at) >= LONG_FAULT
+        {
+            cause.what += &format!(", for {}", format::seconds(end.since(cause.at)));
+        }
+        causes.push(cause);
     }
 
     causes.sort_by_key(|cause| cause.at);
     causes
+}
+
+/// The last message that a stopped machine has received, or the first one that an outage has dropped.
+fn interrupted_work(trace: &CausalTrace, fault: usize) -> Option<Cause> {
+    let remarked = |index, remark| Cause {
+        effects: vec![remark],
+        ..wording::cause(trace, index, &BTreeSet::new())
+    };
+    if let Some(node) = struck_node(trace, fault) {
+        let is_message = |entry: &Entry| {
+            entry.node == Some(node) && matches!(entry.kind, EntryKind::Packet { .. })
+        };
+        let index = trace.entries[..fault].iter().rposition(is_message)?;
+        return Some(remarked(index, "its last message before the fault".to_owned()));
+    }
+
+    let Entry { at: began_at, ended_at, .. } = trace.entries[fault];
+    let is_cut = |sent: &&Sent| sent.dropped == Some(Dropped::Cut);
+    for (index, entry) in trace.entries.iter().enumerate() {
+        // A message may have been on its way when the fault began.
+        let is_during = entry.at.plus(trace.late) >= began_at && entry.at <= ended_at?;
+        if is_during && let Some(sent) = entry.messages().find(is_cut) {
+            let message = format::abridged(&sent.text, CHARS_MAX);
+            return Some(remarked(
+                index,
+                format!("sends {message} to {} (cut off)", trace.name(sent.to)),
+            ));
+        }
+    }
+    None
 }
 
 /// A statement that a server has received, such as an SQL query or an HTTP request.

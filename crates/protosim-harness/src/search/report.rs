@@ -149,8 +149,12 @@ impl<'a> Report<'a> {
         let wall = wall(wall_ns);
         let runs = counted(*runs, "run");
         let more = if *end == End::Shortest { "" } else { ". A shorter one may exist" };
-        let mut note = if size == size_before {
+        let mut note = if !size.is_smaller_than(size_before) {
             format!("  Found nothing shorter than {size} in {wall}, {runs}{more}\n")
+        } else if size.events > size_before.events {
+            // A run with fewer faults often gets further, so its events would read as a loss.
+            let [before, after] = [size_before, size].map(|size| size.inputs());
+            format!("  Shrunk from {before} to {after} in {wall}, {runs}{more}\n")
         } else {
             format!("  Shrunk from {size_before} to {size} in {wall}, {runs}{more}\n")
         };

@@ -175,6 +175,9 @@ impl Supervisor {
             hint
         } else if is_success {
             "\n\nA program must stay in the foreground. If it may exit, set `restart`."
+        } else if self.was_ready && !self.is_ready() {
+            "\n\nIt started before, but fails to start again. If another attempt would succeed, \
+             set `restart`."
         } else {
             "\n\nIf it exits on purpose, and relies on a supervisor, set `restart`."
         }

@@ -73,13 +73,20 @@ impl Size {
         };
         (outcome, size)
     }
+
+    /// Whether it is smaller in any respect.
+    pub(crate) const fn is_smaller_than(&self, other: &Self) -> bool {
+        self.faults < other.faults || self.requests < other.requests || self.events < other.events
+    }
+
+    /// Such as `2 faults and 1 request`.
+    pub(crate) fn inputs(&self) -> String {
+        format!("{} and {}", counted(self.faults, "fault"), counted(self.requests, "request"))
+    }
 }
 
 impl fmt::Display for Size {
     fn fmt(&self, formatter: &mut fmt::Formatter<'_>) -> fmt::Result {
-        let Self { faults, requests, events } = *self;
-        let events = counted(events, "event");
-        let faults = counted(faults, "fault");
-        write!(formatter, "{events}, {faults} and {}", counted(requests, "request"))
+        write!(formatter, "{}, {}", counted(self.events, "event"), self.inputs())
     }
 }
