@@ -19,7 +19,6 @@ from common import CONDA, PACKAGES, PIP, ROOT, debian_version, install_once, log
 
 PAGE = ROOT / "docs/results/compatibility.md"
 EXAMPLES = ROOT / "examples/systems"
-SEEDS = 10
 
 # A package is `NAME` from Debian, `NAME=VERSION` from conda-forge, or `NAME==VERSION` from PyPI.
 # The page shows the first one. `bin` is the directory of the programs in a package of conda-forge.
@@ -98,8 +97,8 @@ def measure(name):
     if calm.verdict != "pass":
         return [f"**{calm.verdict}**", "", "", "", ""], False
     # The cold runs serve as the repetition and as the runs on the last core, too.
-    warm = [hashes(name, environment, core, SEEDS) for core in cores[:-1] or cores]
-    cold = hashes(name, environment, cores[-1], SEEDS, "--cold")
+    warm = [hashes(name, environment, core, options.seeds) for core in cores[:-1] or cores]
+    cold = hashes(name, environment, cores[-1], options.seeds, "--cold")
     equal = sum(len({run.line for run in runs}) == 1 for runs in zip(cold, *warm))
     verdicts = collections.Counter(run.verdict for run in cold)
     # The first seed includes a boot in each process.
@@ -108,9 +107,9 @@ def measure(name):
         calm.verdict,
         *(f"{max(0, statistics.median(column)):.1f}" for column in zip(*times)),
         ", ".join(f"{count} {verdict}" for verdict, count in verdicts.most_common()),
-        f"{equal} of {SEEDS}, on {len(cores)} core{'s' if cores[1:] else ''}",
+        f"{equal} of {options.seeds}, on {len(cores)} core{'s' if cores[1:] else ''}",
     ]
-    return cells, equal == SEEDS and not verdicts["unknown"]
+    return cells, equal == options.seeds and not verdicts["unknown"]
 
 
 def write(name, cells):
@@ -127,7 +126,10 @@ parser.add_argument("systems", nargs="*", help="all by default",
                     default=sorted(it.parent.name for it in EXAMPLES.glob("*/protosim.toml")))
 parser.add_argument("--protosim", default=shutil.which("protosim"), type=os.path.abspath)
 parser.add_argument("--packages", type=Path, default=PACKAGES)
+parser.add_argument("--seeds", type=int, default=10, help="the number of seeds with faults")
 options = parser.parse_args()
+if options.seeds < 2:
+    parser.error("--seeds must be at least 2, because the first seed includes a boot")
 if not options.protosim:
     parser.error("it needs `protosim` on the PATH or in --protosim")
 if unknown := [it for it in options.systems if it not in SYSTEMS]:
