@@ -29,6 +29,36 @@ fn fault_and_fatal_line_come_first_without_harmless_losses() {
 }
 
 #[test]
+fn likely_cause_has_the_work_that_a_fault_has_interrupted() {
+    let file = r#"
+        faults.mix = "application"
+        checks.done = { command = "test -e done", on = "worker" }
+        machines.queue = { run = "python3 {dir}/server.py", ready.port = 7000 }
+        machines.worker = { run = "bash -e {dir}/worker", after = ["queue"], restart = true }
+    "#;
+    let project = Project::new("interrupted", file);
+    let queue = [
+        "import socket, time",
+        "worker = (server := socket.create_server(('', 7000))).accept()[0]",
+        r"for line in b'job 17\n', b'go\n': time.sleep(2); worker.send(line)",
+        "time.sleep(999)",
+    ];
+    project.write("server.py", queue.join("\n"));
+    project.write(
+        "worker",
+        "test -e ran || { : >ran; exec </dev/tcp/queue/7000; read; read -t 3; : >done; }; sleep 999",
+    );
+    for (fault, cause) in [
+        (r#""kill": {"node": "worker"}"#, "kill {worker}"),
+        (r#""outage": {"node": "queue", "silent": true}"#, "{queue} for 4.000 s"),
+    ] {
+        let output =
+            project.run_steps(&format!(r#"{{"at": "3s", "do": {{{fault}}}, "for": "4s"}}"#), "");
+        output.exits(exit::SAFETY).has_in_order(&["job 17", "its latest message", cause]);
+    }
+}
+
+#[test]
 fn likely_cause_has_the_lost_writes_that_the_failure_needs() {
     let blamed = |name, recovery: &str| {
         let file = "[machines.db]\nsetup = 'touch a b c d e'\nrun = 'sh {dir}/db'";

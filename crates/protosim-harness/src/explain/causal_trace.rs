@@ -51,8 +51,6 @@ pub(super) struct Entry {
     pub(super) sent: Vec<Sent>,
     /// The part of the scenario that it stands for.
     pub(super) part: Option<Part>,
-    /// The end of a fault that lasts.
-    pub(super) ended_at: Option<Time>,
 }
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -250,7 +248,6 @@ impl CausalTrace {
             writes: Vec::new(),
             sent: Vec::new(),
             part: None,
-            ended_at: None,
         });
         Some(self.entries.len() - 1)
     }
@@ -630,7 +627,6 @@ impl CausalTrace {
             |entry: &&mut Entry| entry.part == Some(Part::Step(step)) && entry.node.is_none();
         if let Some(began) = self.entries.iter_mut().rfind(is_start) {
             began.changes = vec![format!("until {}", format::time(now))];
-            began.ended_at = Some(now);
         }
     }
 }

@@ -6,7 +6,8 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use protosim_engine::engine::Time;
+use protosim_engine::engine::{Span, Time};
+use protosim_engine::faults::StepDuration;
 use protosim_engine::run::Verdict;
 use protosim_engine::scenario::Scenario;
 use protosim_engine::system::System;
@@ -29,6 +30,8 @@ const MISSING_EVENTS_MAX: usize = 4;
 pub(super) struct Nearest {
     /// The index of the fault that it lacks, in the trace of the failing run.
     pub(super) fault: usize,
+    /// How long that fault has lasted, if it has a fixed length and is not a crash.
+    pub(super) duration: Option<Span>,
     /// The name of that fault for `replay --without`.
     part: String,
     /// When the runs diverge.
@@ -72,7 +75,8 @@ impl Nearest {
         {
             by_input.entry(entry.what.clone()).or_default().push(index);
         }
-        Some(Self { fault, part, since, trace, by_input })
+        let duration = duration(scenario, failing, fault);
+        Some(Self { fault, duration, part, since, trace, by_input })
     }
 
     /// The steps of the passing run with the same node and input as a step of the failing one.
@@ -129,6 +133,16 @@ impl Nearest {
             part: self.part,
         }
     }
+}
+
+/// The length of a fault, which ends early if all faults stop or the run fails.
+fn duration(scenario: &Scenario, trace: &CausalTrace, fault: usize) -> Option<Span> {
+    let Entry { at, node: None, part: Some(Part::Step(step)), .. } = trace.entries[fault] else {
+        return None;
+    };
+    let StepDuration::For(planned) = scenario.steps[step].lasts else { return None };
+    let end = trace.healed.map_or(trace.until, |healed| trace.entries[healed].at);
+    Some(planned.min(end.max(at).since(at)))
 }
 
 /// The name of a part, and the scenario without it. `None` for a packet that chance has hit.

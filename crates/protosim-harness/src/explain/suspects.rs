@@ -7,11 +7,11 @@
 
 use std::collections::BTreeSet;
 
-use protosim_engine::engine::{Dropped, NodeIndex, Span};
+use protosim_engine::engine::{NodeIndex, Span};
 use protosim_engine::format;
-use protosim_engine::run::ProgramDetails;
+use protosim_engine::run::{ProgramDetails, Relevance};
 
-use super::causal_trace::{CausalTrace, Entry, EntryKind, Sent};
+use super::causal_trace::{CausalTrace, Entry, EntryKind};
 use super::cause::Cause;
 use super::nearest::Nearest;
 use super::select::Subject;
@@ -69,14 +69,12 @@ pub(super) fn suspects(
     }
     if let Some(nearest) = nearest {
         if causes.is_empty() {
-            causes.extend(interrupted_work(trace, nearest.fault));
+            causes.extend(interrupted_work(trace, nearest));
         }
         let mut cause = remarked(nearest.fault, Some("the run passes without this".to_owned()));
         // An outage of a second and one of an hour point to different bugs.
-        if let Some(end) = trace.entries[nearest.fault].ended_at
-            && end.since(cause.at) >= LONG_FAULT
-        {
-            cause.what += &format!(", for {}", format::seconds(end.since(cause.at)));
+        if let Some(duration) = nearest.duration.filter(|duration| *duration >= LONG_FAULT) {
+            cause.what += &format!(" for {}", format::seconds(duration));
         }
         causes.push(cause);
     }
@@ -85,34 +83,35 @@ pub(super) fn suspects(
     causes
 }
 
-/// The last message that a stopped machine has received, or the first one that an outage has dropped.
-fn interrupted_work(trace: &CausalTrace, fault: usize) -> Option<Cause> {
-    let remarked = |index, remark| Cause {
-        effects: vec![remark],
+/// The last message to the machine that the fault has stopped. If it has stopped none, this takes
+/// the first server that reacts to it, such as a worker that exits during an outage.
+fn interrupted_work(trace: &CausalTrace, nearest: &Nearest) -> Vec<Cause> {
+    let remarked = |index, remark: &str| Cause {
+        effects: vec![remark.to_owned()],
         ..wording::cause(trace, index, &BTreeSet::new())
     };
-    if let Some(node) = struck_node(trace, fault) {
+    let last_message = |node, before| {
         let is_message = |entry: &Entry| {
             entry.node == Some(node) && matches!(entry.kind, EntryKind::Packet { .. })
         };
-        let index = trace.entries[..fault].iter().rposition(is_message)?;
-        return Some(remarked(index, "its last message before the fault".to_owned()));
+        let index = trace.entries[..before].iter().rposition(is_message)?;
+        Some(remarked(index, "its latest message"))
+    };
+    if let Some(node) = struck_node(trace, nearest.fault) {
+        return Vec::from_iter(last_message(node, nearest.fault));
     }
 
-    let Entry { at: began_at, ended_at, .. } = trace.entries[fault];
-    let is_cut = |sent: &&Sent| sent.dropped == Some(Dropped::Cut);
-    for (index, entry) in trace.entries.iter().enumerate() {
-        // A message may have been on its way when the fault began.
-        let is_during = entry.at.plus(trace.late) >= began_at && entry.at <= ended_at?;
-        if is_during && let Some(sent) = entry.messages().find(is_cut) {
-            let message = format::abridged(&sent.text, CHARS_MAX);
-            return Some(remarked(
-                index,
-                format!("sends {message} to {} (cut off)", trace.name(sent.to)),
-            ));
+    for (index, entry) in trace.entries.iter().enumerate().skip(nearest.fault) {
+        if let Some(node) = entry.node.filter(|node| trace.is_server(*node))
+            && let Some(event) =
+                entry.events.iter().find(|event| event.relevance == Relevance::Turn)
+            && nearest.lacks(entry)
+        {
+            let reaction = remarked(index, &format::abridged(&event.text, CHARS_MAX));
+            return last_message(node, index).into_iter().chain([reaction]).collect();
         }
     }
-    None
+    Vec::new()
 }
 
 /// A statement that a server has received, such as an SQL query or an HTTP request.
