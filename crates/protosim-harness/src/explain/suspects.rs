@@ -122,6 +122,11 @@ struct Statement<'a> {
 }
 
 impl Statement<'_> {
+    fn is_read(&self) -> bool {
+        let verb = self.text.split(' ').next().unwrap_or_default();
+        ["GET", "SELECT"].iter().any(|read| verb.eq_ignore_ascii_case(read))
+    }
+
     fn is_same_as(&self, other: &Self) -> bool {
         self.server == other.server && self.text == other.text
     }
@@ -157,6 +162,9 @@ fn repetition(trace: &CausalTrace, fault: usize, id: Option<&str>) -> Option<Rep
     let mut all = numbered_statements(trace);
     if let Some(id) = id {
         all.retain(|statement| statement.text.contains(id));
+    } else {
+        // A test that polls repeats its reads, which does no harm.
+        all.retain(|statement| !statement.is_read());
     }
     let (before, after) = all.split_at(all.partition_point(|statement| statement.index < fault));
     if id.is_none()
