@@ -107,6 +107,15 @@ fn suite_that_cannot_test_the_services_is_told_so() {
 }
 
 #[test]
+fn pass_says_that_compose_may_start_the_suite_earlier() {
+    let services = "
+  app: {<<: *sh, command: [sleep 999]}
+  test: {<<: *sh, command: [exit 0], depends_on: [app]}";
+    let project = Project::compose(services, "workload.suite.service = 'test'");
+    project.run_calm_with_logs().has(exit::OK, &["before its services listen"]);
+}
+
+#[test]
 fn existing_project_gets_no_sample() {
     let project = Project::empty("existing");
     project.write("main.c", "");

@@ -76,6 +76,7 @@ impl Standalone {
             config,
             launches: self.launches,
             targeting: None,
+            may_start_early: false,
         }));
         Ok(Arc::new(cluster))
     }

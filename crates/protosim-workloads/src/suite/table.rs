@@ -16,6 +16,7 @@ use protosim_config::{
     Builder, ClientDefaults, Clients, Definition, Environment, Registration, Result, Role, Scope,
     ServiceUse, Spanned, Text, WorkloadSettings, WorkloadTable, bind, duration, without_effect,
 };
+use protosim_containers::compose::Condition;
 use protosim_diagnostic::Diagnostic;
 use protosim_engine::engine::Span;
 use protosim_requests::RaceSettings;
@@ -74,6 +75,7 @@ struct SuiteTable {
 #[derive(PartialEq)]
 struct Settings {
     races: Option<RaceSettings>,
+    may_start_early: bool,
 }
 
 impl WorkloadTable for SuiteTable {
@@ -111,7 +113,10 @@ impl WorkloadTable for SuiteTable {
         builder.load.is_targeted = self.is_targeted();
         let client = builder.machines.last().expect("a suite has a client");
         builder.load.boots_clients = self.needs_plugin(&client.commands[COMMAND]);
-        Ok(Box::new(Settings { races }))
+        let may_start_early = clients.container.as_ref().is_some_and(|definition| {
+            definition.service.dependencies.values().any(|until| *until == Condition::Started)
+        });
+        Ok(Box::new(Settings { races, may_start_early }))
     }
 }
 
@@ -213,6 +218,7 @@ impl WorkloadSettings for Settings {
             config: Arc::clone(&cluster.config),
             launches: Vec::new(),
             targeting: cluster.config.load.is_targeted.then(Targeting::default),
+            may_start_early: self.may_start_early,
         }));
     }
 }

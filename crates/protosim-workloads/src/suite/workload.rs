@@ -41,6 +41,8 @@ pub(super) struct Suite {
     pub(super) launches: Vec<Launch>,
     /// Set by the key `targeted`.
     pub(super) targeting: Option<Targeting>,
+    /// Whether Compose would start it before a dependency is ready. The simulator always waits.
+    pub(super) may_start_early: bool,
 }
 
 impl Workload for Suite {
@@ -116,6 +118,7 @@ impl Workload for Suite {
             injectors: clients.iter().map(Injector::new).collect(),
             calm_time: Span::ZERO,
             has_exited: false,
+            may_start_early: self.may_start_early,
             resume: self
                 .config
                 .load
@@ -135,6 +138,7 @@ struct SuiteRun {
     calm_time: Span,
     /// Whether all of them were idle at the last poll.
     has_exited: bool,
+    may_start_early: bool,
     /// Set while they wait before their first test.
     resume: Option<Arc<Resume>>,
 }
@@ -196,6 +200,12 @@ impl Coordinator for SuiteRun {
         if self.clients.is_empty() {
             run.waive("the suite: the scenario has too few clients");
             return Ok(None);
+        }
+        if self.may_start_early {
+            run.waive(
+                "a suite that starts before its services listen, as a plain `depends_on` allows: \
+                 use `condition: service_healthy`",
+            );
         }
         if self.calm_time > self.config.load.duration.times(MOSTLY_CALM_FACTOR)
             && !run.scenario.steps.is_empty()
