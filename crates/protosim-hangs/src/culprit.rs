@@ -34,7 +34,8 @@ pub(crate) enum Evidence {
     BlockedCommand,
     /// It belongs to a command, but only sleeps, polls, or waits for its own threads.
     UnfinishedCommand,
-    /// It has waited for long in the user's code, which an idle thread may do too.
+    /// It has waited for long in the user's code or for a library's lock, which an
+    /// idle thread may do too.
     LongWait,
 }
 
@@ -196,7 +197,9 @@ fn evidence_of_long_wait(graph: &Graph<'_>, node: Node<'_>) -> Option<Evidence> 
     }
     let began_in_run = node.since().is_some_and(|since| since > Time::ZERO);
     let awaits_input = matches!(thread.wait, Wait::File(Resource::Other(_)));
-    (origin == Origin::Own && began_in_run && !awaits_input).then_some(Evidence::LongWait)
+    // The idle threads of libraries wait for events or notifications, and seldom for a lock.
+    let is_notable = origin == Origin::Own || origin == Origin::Library && thread.lock().is_some();
+    (is_notable && began_in_run && !awaits_input).then_some(Evidence::LongWait)
 }
 
 fn is_listening(node: Node<'_>) -> bool {

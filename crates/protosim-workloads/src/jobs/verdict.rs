@@ -57,8 +57,8 @@ impl Jobs {
                 finding.message += &format!(" The same goes for {}{more}.", others.join(", "));
             }
             if !ledger.has_results() {
-                finding.message += "\n\n`done` did not list any jobs. It must print the ID of each \
-                                    finished job, exactly as `submit` received it in `{id}`.";
+                finding.message += "\n\n`done` did not list any jobs. If that also happens without \
+                                    faults, check that it prints the `{id}` of each finished job.";
             }
             finding.message += &trail.timeline(jobs[0], &self.config);
             finding.message.extend(state(history, jobs[0]));
