@@ -3,10 +3,12 @@
 //! It fills in a `draft` of the file. The best source is the command line with which the team runs
 //! its tests: `script` splits that into commands, and `command_line` interprets those of Compose.
 //! `guess` supplies the rest from the project's files. A run without faults then proves the draft,
-//! and `summary` describes that run. `needs_docker` warns of suites that cannot work here.
+//! and `summary` describes that run. `needs_docker` warns of suites that cannot work here, and
+//! `build_context` of needless rebuilds.
 //!
 //! An empty directory gets a `sample` instead.
 
+mod build_context;
 mod command_line;
 mod draft;
 mod guess;
@@ -67,6 +69,7 @@ pub(crate) fn run(args: &InitArgs) -> Result<ExitCode, CliError> {
     let trial = prove(&mut draft);
     write(CONFIG_FILE, &draft.to_string())?;
     print(&format!("wrote {CONFIG_FILE}:\n\n{draft}\n"))?;
+    build_context::warn(&draft);
     trial?.report()
 }
 

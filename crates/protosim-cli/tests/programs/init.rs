@@ -84,6 +84,16 @@ fn suite_is_found_inside_a_package_and_behind_docker_exec() {
 }
 
 #[test]
+fn image_that_would_copy_the_results_gets_a_warning() {
+    let project = Project::empty("context");
+    project.write("compose.yaml", "services: {api: {image: 'oci:shop', build: .}}");
+    project.write("Dockerfile", "COPY --chown=app . /app");
+    init(&project, "").has(exit::BAD_INPUT, &["add `target` to"]);
+    project.write(".dockerignore", "target/");
+    init(&project, "").lacks("add `target` to");
+}
+
+#[test]
 fn calm_run_proves_the_file() {
     let services = "
   broken: {<<: *sh, command: [exit 1]}
