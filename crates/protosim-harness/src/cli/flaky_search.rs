@@ -8,7 +8,7 @@ use std::sync::atomic::{AtomicBool, Ordering};
 use clap::{Arg, ArgMatches, Command};
 use protosim_engine::engine::Span;
 
-use crate::report::flakiness;
+use crate::report::flakiness::is_flaky;
 use crate::report::summary::{Known, Summary};
 
 /// The hidden option that marks such a sweep.
@@ -20,6 +20,12 @@ const DEFAULT_SEEDS: u64 = 10_000;
 
 /// The limit once there is a flaky test to report, or if there are no threads to reorder.
 const FEW_SEEDS: u64 = 200;
+
+/// A search gives up after this many runs in which no test has passed.
+const HOPELESS_RUNS: u64 = 32;
+
+/// A search gives up if its first runs all lack a verdict.
+const UNKNOWN_RUNS: u64 = 3;
 
 /// Turns the definition of `sweep` into that of a search for flaky tests.
 #[must_use]
@@ -56,7 +62,7 @@ impl FlakySearch {
         // A known failure must not end the search for new ones.
         let has_known_failure =
             summary.failures.keys().any(|signature| known.contains_key(signature));
-        let has_finding = !has_known_failure && flakiness::has_flaky_test(summary);
+        let has_finding = !has_known_failure && has_flaky_test(summary);
         let limit = if !self.has_default_limits {
             u64::MAX
         } else if has_finding || summary.effects.has_one_schedule() {
@@ -64,7 +70,7 @@ impl FlakySearch {
         } else {
             DEFAULT_SEEDS
         };
-        if summary.seeds >= limit || !has_known_failure && flakiness::is_decided(summary) {
+        if summary.seeds >= limit || !has_known_failure && is_decided(summary) {
             self.is_done.store(true, Ordering::Relaxed);
         }
     }
@@ -74,4 +80,20 @@ impl FlakySearch {
         self.is_done.load(Ordering::Relaxed)
             || self.has_default_limits && wall_ns >= DEFAULT_DURATION.as_ns()
     }
+}
+
+/// Whether any test is flaky.
+fn has_flaky_test(summary: &Summary) -> bool {
+    summary.tests.values().any(|test| is_flaky(test, summary))
+}
+
+/// Whether further seeds are unlikely to change what is known about any test.
+fn is_decided(summary: &Summary) -> bool {
+    if summary.failed == 0 {
+        return summary.passed == 0 && summary.unknown >= UNKNOWN_RUNS;
+    }
+    if summary.tests.is_empty() {
+        return true;
+    }
+    summary.tests.values().all(|test| is_flaky(test, summary) || test.failed >= HOPELESS_RUNS)
 }

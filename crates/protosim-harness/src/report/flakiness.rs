@@ -11,31 +11,9 @@ use super::summary::Summary;
 /// A test "always fails" once it has failed this often without a pass.
 const MIN_FAILURES: u64 = 8;
 
-/// A search gives up after this many runs in which no test has passed.
-const HOPELESS_RUNS: u64 = 32;
-
-/// A search gives up if its first runs all lack a verdict.
-const UNKNOWN_RUNS: u64 = 3;
-
 /// Some runners name only the tests that fail, so a run that passes as a whole counts too.
-const fn is_flaky(test: &TestCounts, summary: &Summary) -> bool {
+pub(crate) const fn is_flaky(test: &TestCounts, summary: &Summary) -> bool {
     test.failed > 0 && (test.passed > 0 || summary.passed > 0)
-}
-
-/// Whether any test is flaky.
-pub(crate) fn has_flaky_test(summary: &Summary) -> bool {
-    summary.tests.values().any(|test| is_flaky(test, summary))
-}
-
-/// Whether further seeds are unlikely to change what is known about any test.
-pub(crate) fn is_decided(summary: &Summary) -> bool {
-    if summary.failed == 0 {
-        return summary.passed == 0 && summary.unknown >= UNKNOWN_RUNS;
-    }
-    if summary.tests.is_empty() {
-        return true;
-    }
-    summary.tests.values().all(|test| is_flaky(test, summary) || test.failed >= HOPELESS_RUNS)
 }
 
 /// The number of stable tests, and a row for each other one. The flaky ones come last.

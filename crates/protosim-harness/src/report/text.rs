@@ -479,7 +479,7 @@ const SHALLOW_SEEDS: u64 = 100;
 
 fn is_shallow(summary: &Summary) -> bool {
     let has_strategies = !summary.tests.is_empty() || !summary.effects.round_trips.is_empty();
-    has_strategies && summary.seeds < SHALLOW_SEEDS
+    has_strategies && summary.seeds < SHALLOW_SEEDS && !summary.effects.has_one_schedule()
 }
 
 /// The verdict of a sweep, and its speed.
