@@ -50,10 +50,10 @@ fn likely_cause_has_the_work_that_a_fault_has_interrupted() {
     );
     for (fault, cause) in [
         (r#""kill": {"node": "worker"}"#, "kill {worker}"),
-        (r#""outage": {"node": "queue", "silent": true}"#, "{queue} for 4.000 s"),
+        (r#""pause": {"node": "queue"}"#, "{queue} for 4.000 s"),
     ] {
         let output =
-            project.run_steps(&format!(r#"{{"at": "3s", "do": {{{fault}}}, "for": "4s"}}"#), "");
+            project.run_steps(&format!(r#"{{"at": "2s", "do": {{{fault}}}, "for": "4s"}}"#), "");
         output.exits(exit::SAFETY).has_in_order(&["job 17", "its latest message", cause]);
     }
 }
