@@ -85,6 +85,17 @@ fn python_deadlock_has_probable_holders() {
 }
 
 #[test]
+fn library_that_deadlocks_in_a_finalizer_has_its_stack_shown() {
+    let file = r#"
+        machines.worker.run = "/usr/bin/python3 -S {dir}/site-packages/pool.py"
+        workload.jobs = { submit = "echo {id}", done = "true", within = "20s", expect = "at-least-once" }
+    "#;
+    let project = Project::new("finalizer", file);
+    project.write("site-packages/pool.py", include_str!("hangs/pool.py"));
+    project.run_calm_with_logs().has(exit::NO_PROGRESS, &["in __del__ (pool.py:", "for the lock"]);
+}
+
+#[test]
 #[ignore = "needs Go"]
 fn go_hangs_name_goroutines() {
     let build = "GOCACHE=$PWD/target/go CGO_ENABLED=0 go build shop.go";

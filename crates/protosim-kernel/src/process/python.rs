@@ -28,5 +28,6 @@ pub(super) fn stack(call: &mut Call<'_>) -> Vec<Frame> {
             line: line.parse().ok(),
         })
     };
-    lines.map_while(frame).collect()
+    // While any thread runs a finalizer for the garbage collector, a remark precedes the frames.
+    lines.skip_while(|line| line.trim() == "Garbage-collecting").map_while(frame).collect()
 }
