@@ -26,6 +26,8 @@ The simulation has no internet access and none of your environment variables. To
 
   protosim run --seed 0 --profile calm --logs -    # shows the output of all programs
   protosim init                                    # tries the file again
+
+If it has the wrong tests, delete it, and say how you run yours: protosim init -- COMMAND
 ";
 
 /// A suite that passes without its services is probably not the one that the user means.
