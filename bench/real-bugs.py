@@ -297,7 +297,9 @@ def measure(number):
         times = [f"{it.seconds:.1f}" if it.seed else f"> {it.seconds:.0f}" for it in searches]
         median = statistics.median_high(it.seconds if it.seed else math.inf for it in searches)
         found = f"**{median:.1f}**" if median < math.inf else "missed"
-        write(number, 3, f"{found} ({', '.join(times)}){remarks(searches)}")
+        if len(times) > 1 or median == math.inf:
+            found += f" ({', '.join(times)})"
+        write(number, 3, found + remarks(searches))
         kept.write_text(next((str(it.seed) for it in searches if it.seed), ""))
     if options.shrink and kept.exists() and kept.read_text():
         known = options.out / f"{number}-{kept.read_text()}.known"
