@@ -33,7 +33,7 @@ fn likely_cause_has_the_work_that_a_fault_has_interrupted() {
     let file = r#"
         faults.mix = "application"
         checks.done = { command = "test -e done", on = "worker" }
-        machines.queue = { run = "python3 {dir}/server.py", ready.port = 7000 }
+        machines.queue = { run = "/usr/bin/python3 {dir}/server.py", ready.port = 7000 }
         machines.worker = { run = "bash -e {dir}/worker", after = ["queue"], restart = true }
     "#;
     let project = Project::new("interrupted", file);
@@ -54,7 +54,7 @@ fn likely_cause_has_the_work_that_a_fault_has_interrupted() {
     ] {
         let output =
             project.run_steps(&format!(r#"{{"at": "2s", "do": {{{fault}}}, "for": "4s"}}"#), "");
-        output.exits(exit::SAFETY).has_in_order(&["job 17", "its latest message", cause]);
+        output.has(exit::SAFETY, &["`job 17`: its latest message", cause]);
     }
 }
 
