@@ -48,7 +48,6 @@ pub(super) fn interpret(commands: &[Command]) -> Result<Draft> {
             reader.compose(command, arguments)?;
         } else if let Some(arguments) = reader.as_compose_exec(command) {
             reader.run(command, true, &arguments)?;
-            reader.leave_out_host_commands();
         } else if command.words[0] == "docker" || reader.has_stopped {
             leave_out(command);
         } else if !is_listed(INCIDENTAL, &command.words[0]) {
@@ -110,25 +109,25 @@ impl<'a> Reader<'a> {
                 return Ok(());
             }
         }
-        self.leave_out_host_commands();
+        // What has come before, such as a build, has prepared the host.
+        for earlier in self.on_host.drain(..) {
+            leave_out(earlier);
+        }
         self.has_stopped = false;
         self.project(command, &global)
     }
 
-    /// What has come before a container's command, such as a build, has prepared the host.
-    fn leave_out_host_commands(&mut self) {
-        for earlier in self.on_host.drain(..) {
-            leave_out(earlier);
-        }
-    }
-
-    /// The arguments of a `docker exec` in a container of the project, with its service's name.
+    /// The arguments of a `docker exec` that runs tests, with the service instead of its container.
     fn as_compose_exec(&self, command: &Command) -> Option<Vec<String>> {
         let mut words = command.words.strip_prefix(&["docker", "exec"].map(String::from))?;
         while let Some("-i" | "-t") = words.first().map(String::as_str) {
             words = &words[1..];
         }
         let (_, rest) = flags(words).ok()?;
+        // Most such commands prepare a database or collect logs, and must not displace the suite.
+        if !rest.iter().skip(1).any(|word| word.contains("test")) {
+            return None;
+        }
         let mut arguments = words.to_vec();
         arguments[words.len() - rest.len()] = service_of(&self.draft, rest.first()?)?;
         Some(arguments)
