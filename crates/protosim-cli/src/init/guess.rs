@@ -141,7 +141,9 @@ fn test_service(draft: &Draft) -> Result<Option<String>> {
         None => draft.options().service_names()?,
     };
     let is_for_tests = |name: &String| {
-        let name = name.trim_end_matches("-service").trim_end_matches("_service");
+        if name.replace('_', "-") == "test-service" {
+            return true;
+        }
         name != "runner" && name.split(['-', '_', '.']).all(|word| TEST_WORDS.contains(&word))
     };
     Ok(names.into_iter().find(is_for_tests))
