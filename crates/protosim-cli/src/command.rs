@@ -1,30 +1,30 @@
-//! Composes and dispatches three command lines: that of `protosim`, of `protosim maelstrom`, and of
-//! a Rust service's test.
+//! Composes and dispatches two command lines: that of `protosim`, and of `protosim maelstrom`.
 //!
-//! All three have the harness's subcommands, such as `run` and `sweep`. They differ in where the
-//! cluster comes from, and only `protosim` has commands of its own.
+//! Both have the subcommands of `protosim-commands`, such as `run` and `sweep`. They differ in
+//! where the cluster comes from, and only `protosim` has commands of its own.
 
+use std::convert::identity;
 use std::ffi::OsString;
 use std::process::ExitCode;
 use std::sync::Arc;
 
-use clap::{ArgMatches, Command, Subcommand as _, ValueEnum};
+use clap::{Args as _, Command, Subcommand as _, ValueEnum};
 use clap_complete::Shell;
 use linearizability_cli::{CheckArgs, CheckRecord};
-use protosim_cluster::Cluster;
 use protosim_cluster::config::Flags;
 use protosim_cluster::scenario::Programs;
+use protosim_commands::{
+    ClusterSource, ConfigArgs, Prepared, definition, root, without_config_file,
+};
 use protosim_crash::{CrashArgs, CrashRecord};
-use protosim_diagnostic::Diagnostic;
-use protosim_engine::command;
 use protosim_engine::system::System;
 use protosim_harness::cli::{self, CliError, Subcommand, print, print_diagnostic, schema};
 use protosim_workloads::REGISTRY;
 use protosim_workloads::maelstrom::{Invocation, Maelstrom};
 
+use crate::docker::{self, DockerArgs};
 use crate::init::InitArgs;
-use crate::options::{self, ClusterSource, ConfigArgs, Options};
-use crate::simulate::simulate;
+use crate::test_command::TestArgs;
 use crate::{check, init, test_command};
 
 const MAELSTROM: &str = "maelstrom";
@@ -68,34 +68,30 @@ enum SchemaSubject {
     Records,
 }
 
-/// The harness's subcommands, with the options for a cluster from `source`.
-fn shared_commands(source: ClusterSource) -> Command {
-    cli::root("protosim")
-        .about("Runs a cluster of unmodified Linux programs under faults, reproducibly.")
-        .subcommands(Subcommand::ALL.map(|subcommand| options::definition(subcommand, source)))
+/// A shared subcommand, with the options that only `protosim` has.
+fn shared_command(subcommand: Subcommand) -> Command {
+    definition(subcommand, ClusterSource::ConfigFile, |command| {
+        let command = TestArgs::augment_args(command);
+        if subcommand == Subcommand::Run { DockerArgs::augment_args(command) } else { command }
+    })
 }
 
 fn protosim_commands() -> Command {
-    OwnCommand::augment_subcommands(
-        shared_commands(ClusterSource::ConfigFile).subcommand(test_command::definition()),
-    )
+    let shared = root().subcommands(Subcommand::ALL.map(shared_command));
+    OwnCommand::augment_subcommands(shared.subcommand(test_command::definition()))
 }
 
 /// Runs `protosim` with the arguments of the process.
 #[must_use]
 pub fn main() -> ExitCode {
-    protosim(process_arguments()).unwrap_or_else(|error| error.report().into())
-}
-
-fn process_arguments() -> Vec<OsString> {
-    std::env::args_os().skip(1).collect()
+    protosim(std::env::args_os().skip(1).collect()).unwrap_or_else(|error| error.report().into())
 }
 
 fn protosim(words: Vec<OsString>) -> Result<ExitCode, CliError> {
-    if let Some(exit_code) = crate::docker::helper(&words) {
+    if let Some(exit_code) = docker::helper(&words) {
         return Ok(exit_code?.into());
     }
-    crate::environment::start_log()?;
+    crate::debug_log::start()?;
 
     // Maelstrom's options may come in any order with ours, so clap cannot parse the line as it is.
     if let [first, rest @ ..] = &*words
@@ -117,13 +113,15 @@ fn protosim(words: Vec<OsString>) -> Result<ExitCode, CliError> {
         return test_command::run(Subcommand::Sweep, ClusterSource::TestCommand, matches);
     }
     if let Some((subcommand, matches)) = Subcommand::matched(&matches) {
-        if test_command::TestArgs::read(matches).has_command() {
+        if TestArgs::read(matches).has_command() {
             return test_command::run(subcommand, ClusterSource::ConfigFile, matches);
         }
+        let source = ClusterSource::ConfigFile;
         let load =
-            |options: &Options, flags| protosim_config::load(&options.config.path, REGISTRY, flags);
+            |config: &ConfigArgs, flags| protosim_config::load(&config.path, REGISTRY, flags);
         let into_system = System::with_options::<Programs>;
-        return simulate(subcommand, ClusterSource::ConfigFile, matches, load, into_system);
+        let prepared = Prepared::new(subcommand, source, matches, load, into_system)?;
+        return docker::confirm_or_simulate(subcommand, matches, prepared);
     }
 
     match cli::arguments(&matches) {
@@ -163,7 +161,9 @@ fn schema_of(subject: SchemaSubject, config: ConfigArgs) -> Result<String, CliEr
 
 /// Runs a subcommand on the cluster that Maelstrom's options among `words` describe.
 fn maelstrom(words: Vec<String>) -> Result<ExitCode, CliError> {
-    let commands = shared_commands(ClusterSource::Maelstrom)
+    let source = ClusterSource::Maelstrom;
+    let commands = root()
+        .subcommands(Subcommand::ALL.map(|subcommand| definition(subcommand, source, identity)))
         .subcommand(schema::definition())
         .bin_name("protosim maelstrom --bin FILE");
     let Invocation { test, words, command } =
@@ -175,7 +175,7 @@ fn maelstrom(words: Vec<String>) -> Result<ExitCode, CliError> {
         |flags| Ok(Arc::clone(workload.insert(Maelstrom::new(test, &words, flags)?)).cluster());
     let repeated = [&[MAELSTROM.to_owned()], &*words].concat();
     let into_system = |cluster, _| System::with_options::<Programs>(cluster, repeated);
-    let exit_code = without_config_file(ClusterSource::Maelstrom, &matches, load, into_system)?;
+    let exit_code = without_config_file(source, &matches, load, into_system)?;
 
     // After a failure, the statistics would include the runs of the shrinker.
     if exit_code == ExitCode::SUCCESS
@@ -187,34 +187,4 @@ fn maelstrom(words: Vec<String>) -> Result<ExitCode, CliError> {
         }
     }
     Ok(exit_code)
-}
-
-/// Runs the command line of a Rust service's test, on the cluster that `load` returns. The commands
-/// that reports recommend repeat the values of the environment `variables`.
-pub fn service_main(
-    load: impl FnOnce(Flags) -> Result<Arc<Cluster>, Diagnostic>,
-    variables: &[&str],
-) -> ExitCode {
-    let commands = shared_commands(ClusterSource::RustTest).subcommand(schema::definition());
-    let launcher = command::complete("cargo run --", variables);
-    let into_system = |cluster, words| System::with_command::<Programs>(cluster, launcher, words);
-
-    let result = cli::parse(commands, process_arguments()).and_then(|matches| {
-        without_config_file(ClusterSource::RustTest, &matches, load, into_system)
-    });
-    result.unwrap_or_else(|error| error.report().into())
-}
-
-/// Dispatches a command line that has only the harness's subcommands and its `schema`.
-fn without_config_file(
-    source: ClusterSource,
-    matches: &ArgMatches,
-    load: impl FnOnce(Flags) -> Result<Arc<Cluster>, Diagnostic>,
-    into_system: impl FnOnce(Arc<Cluster>, Vec<String>) -> System,
-) -> Result<ExitCode, CliError> {
-    if let Some((subcommand, matches)) = Subcommand::matched(matches) {
-        return simulate(subcommand, source, matches, |_, flags| load(flags), into_system);
-    }
-    let cluster = load(Flags::default()).map_err(CliError::usage)?;
-    schema::execute(matches, &into_system(cluster, Vec::new()))
 }

@@ -9,7 +9,7 @@ use protosim_harness::cli::CliError;
 use protosim_harness::search::artefacts::OUTPUT_TAG;
 
 pub(crate) fn run(args: &CrashArgs) -> Result<ExitCode, CliError> {
-    crate::environment::configure_system_calls(false)?;
+    protosim_commands::configure_system_calls(false)?;
     let scripts = [&args.setup, &args.state, &args.recover].into_iter().flatten();
     let words: Vec<_> = args.command.iter().chain(scripts).cloned().collect();
     let host = HostEnvironment::capture(&words).map_err(CliError::usage)?;

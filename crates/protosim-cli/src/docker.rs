@@ -1,23 +1,44 @@
 //! `replay --docker`: repeats a failure on real containers.
 
-use clap::Args;
+use std::process::ExitCode;
 
-pub(crate) use self::platform::{advertise, confirm, helper};
+use clap::{ArgMatches, Args};
+use protosim_commands::Prepared;
+use protosim_harness::cli::{CliError, Subcommand, arguments};
+
+pub(crate) use self::platform::helper;
 
 /// The options of `replay` that concern only a simulated run.
 const SIMULATION_ONLY: &str = "at bisect decision exact exec files format gdb logs pcap perfetto \
     report seed strace trace until without write_scenario";
 
-#[derive(Debug, Default, Args)]
+#[derive(Debug, Args)]
 #[command(next_help_heading = "Real containers")]
 pub(crate) struct DockerArgs {
     /// Repeat the faults of a failure on Docker, in an isolated copy of the Compose project.
     #[arg(long, requires = "path", conflicts_with_all = SIMULATION_ONLY.split(' '))]
-    pub(crate) docker: bool,
+    docker: bool,
     /// The number of attempts on Docker.
     #[arg(long, value_name = "N", default_value_t = 3, requires = "docker")]
     #[arg(value_parser = clap::value_parser!(u16).range(1..))]
-    pub(crate) attempts: u16,
+    attempts: u16,
+}
+
+/// Runs a subcommand on Docker if `--docker` asks for that, and otherwise in the simulator.
+pub(crate) fn confirm_or_simulate(
+    subcommand: Subcommand,
+    matches: &ArgMatches,
+    mut prepared: Prepared<'_>,
+) -> Result<ExitCode, CliError> {
+    if subcommand == Subcommand::Run {
+        let args: DockerArgs = arguments(matches);
+        if args.docker {
+            let Prepared { cluster, system, .. } = &prepared;
+            return Ok(platform::confirm(args.attempts, matches, cluster, system)?.into());
+        }
+    }
+    platform::advertise(&prepared.cluster, &mut prepared.system);
+    prepared.execute()
 }
 
 #[cfg(all(target_os = "linux", any(target_arch = "x86_64", target_arch = "aarch64")))]
@@ -36,7 +57,7 @@ mod platform {
     use protosim_harness::search::artefacts;
 
     /// Lets reports recommend the option, if it works for this cluster.
-    pub(crate) fn advertise(cluster: &Cluster, system: &mut System) {
+    pub(super) fn advertise(cluster: &Cluster, system: &mut System) {
         let option = ReplayOption {
             label: "confirm",
             arguments: "--docker",
@@ -48,7 +69,7 @@ mod platform {
     }
 
     /// Returns the exit code.
-    pub(crate) fn confirm(
+    pub(super) fn confirm(
         attempts: u16,
         matches: &ArgMatches,
         cluster: &Cluster,
@@ -81,7 +102,7 @@ mod platform {
 mod platform {
     use protosim_harness::cli::CliError;
 
-    pub(crate) fn confirm(
+    pub(super) fn confirm(
         _: u16,
         _: &clap::ArgMatches,
         _: &protosim_cluster::Cluster,
@@ -90,7 +111,7 @@ mod platform {
         Err(CliError::usage("--docker needs Linux"))
     }
 
-    pub(crate) const fn advertise(
+    pub(super) const fn advertise(
         _: &protosim_cluster::Cluster,
         _: &mut protosim_engine::system::System,
     ) {

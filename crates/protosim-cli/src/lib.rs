@@ -1,25 +1,23 @@
-//! The `protosim` command, which simulates a cluster of unmodified Linux programs.
+//! The `protosim` command, which simulates unmodified Linux programs.
 //!
-//! It is also a library, so that a test written with `protosim::service` gets the same commands.
-//! This interface is not stable.
+//! No other crate depends on this one. `command` parses the line and dispatches it. `run`, `sweep`
+//! and the other subcommands that Rust tests have too are in `protosim-commands`. This crate adds:
 //!
-//! `command` parses the line and dispatches it. `run`, `sweep` and the other commands of
-//! `protosim-harness` go through `simulate`, with the further flags of `options` and `coverage`.
-//! `test_command` builds a cluster from a command line instead of a file.
-//! `init` writes a first configuration, and `recorded` finds the images of a saved failure.
-//! `check` and `prune` simulate nothing. `environment` reads the variables for troubleshooting.
+//! | module | command |
+//! |---|---|
+//! | `test_command` | `protosim test`, which builds a cluster from a command line instead of a file |
+//! | `crash` | `protosim crash`, whose search is in `protosim-crash` |
+//! | `init` | `protosim init`, which writes a first configuration |
+//! | `docker` | `protosim replay --docker` |
+//! | `check`, `prune` | two commands that simulate nothing |
 
 mod check;
 mod command;
-mod coverage;
 mod crash;
+mod debug_log;
 mod docker;
-mod environment;
 mod init;
-mod options;
 mod prune;
-mod recorded;
-mod simulate;
 mod test_command;
 
-pub use self::command::{main, service_main};
+pub use self::command::main;

@@ -1,9 +1,7 @@
 //! The command `protosim`: simulates the cluster of programs that `protosim.toml` describes.
 //!
-//! The commands are in the library. This file has only what affects the whole process, and must not
-//! be imposed on a test that links that library: an allocator, and the `SIGSEGV` handler of
-//! `catch_counter_reads`. A worker is *in-process* if it handles system calls inside a program's
-//! process.
+//! The commands are in the library. This file has only what affects the whole process: an
+//! allocator, and the `SIGSEGV` handler of `catch_counter_reads`.
 
 /// Gives in-process workers a heap that the simulated processes can map.
 #[global_allocator]

@@ -52,7 +52,7 @@
 //!
 //! | to | see |
 //! |---|---|
-//! | test a service as it is, with its threads, sockets and files | the module `service` |
+//! | test a service as it is, with its threads, sockets and files | the module `service`, with the feature `programs` or `tokio` |
 //! | write a server | [`Protocol`], [`Input`], [`Output`], [`Boot`] |
 //! | draw the workload | [`Untested::operations`], [`Draw`] |
 //! | give the oracle: a model, or an isolation level | [`Unmodelled`] |

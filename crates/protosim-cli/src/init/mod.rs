@@ -24,6 +24,7 @@ use std::sync::Arc;
 use protosim_cluster::Cluster;
 use protosim_cluster::config::Flags;
 use protosim_cluster::scenario::Programs;
+use protosim_commands::CONFIG_FILE;
 use protosim_engine::run::Verdict;
 use protosim_engine::sut::SystemUnderTest as _;
 use protosim_harness::cli::{CliError, print, print_diagnostic};
@@ -32,7 +33,6 @@ use protosim_workloads::suite::CalmRun;
 
 use self::draft::Draft;
 use self::sample::{Starter, write_starter};
-use crate::options::CONFIG_FILE;
 
 const SUITE_TABLE: &str = "[workload.suite]";
 
@@ -52,7 +52,7 @@ pub(crate) fn run(args: &InitArgs) -> Result<ExitCode, CliError> {
         write_starter(args.kind.unwrap_or(Starter::Store))?;
         return Ok(ExitCode::SUCCESS);
     }
-    crate::environment::configure_system_calls(false)?;
+    protosim_commands::configure_system_calls(false)?;
     if Path::new(CONFIG_FILE).exists() {
         return check_existing(args);
     }

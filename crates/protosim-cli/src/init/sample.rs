@@ -3,11 +3,11 @@
 use std::path::Path;
 
 use clap::ValueEnum;
+use protosim_commands::CONFIG_FILE;
 use protosim_harness::cli::{CliError, print};
 use protosim_workloads::REGISTRY;
 
 use super::write;
-use crate::options::CONFIG_FILE;
 
 #[derive(Clone, Copy, Debug, ValueEnum)]
 pub(crate) enum Starter {

@@ -5,6 +5,7 @@ use std::path::PathBuf;
 use clap::{Arg, ArgMatches, Args, Command};
 use protosim_cluster::config::Faults;
 use protosim_cluster::scenario::Programs;
+use protosim_commands::ClusterSource;
 use protosim_diagnostic::Diagnostic;
 use protosim_engine::command::argument;
 use protosim_engine::engine::Span;
@@ -12,8 +13,6 @@ use protosim_engine::sut::SystemUnderTest as _;
 use protosim_harness::cli::{self, Subcommand};
 use protosim_harness::search::artefacts::{self, SCENARIO, SHRUNK};
 use protosim_harness::search::regressions::tested_command;
-
-use crate::options::{self, ClusterSource};
 
 pub(crate) const NAME: &str = "test";
 
@@ -34,15 +33,22 @@ pub(crate) fn definition() -> Command {
         .num_args(1..)
         .required(true)
         .trailing_var_arg(true);
-    cli::flaky_search(options::definition(Subcommand::Sweep, ClusterSource::TestCommand))
-        .name(NAME)
-        .about("Find flaky tests: run a test command under many thread schedules")
-        .override_usage("protosim test [OPTIONS] -- <COMMAND>...")
-        .display_order(0)
-        .mut_args(|option| {
+    let source = ClusterSource::TestCommand;
+    cli::flaky_search(protosim_commands::definition(
+        Subcommand::Sweep,
+        source,
+        TestArgs::augment_args,
+    ))
+    .name(NAME)
+    .about("Find flaky tests: run a test command under many thread schedules")
+    .override_usage("protosim test [OPTIONS] -- <COMMAND>...")
+    .display_order(0)
+    .mut_args(
+        |option| {
             if HIDDEN.contains(&option.get_id().as_str()) { option.hide(true) } else { option }
-        })
-        .arg(words)
+        },
+    )
+    .arg(words)
 }
 
 #[derive(Debug, Default, Args)]
@@ -117,7 +123,7 @@ impl TestArgs {
     }
 
     /// The options that recommended commands must repeat.
-    pub(crate) fn to_repeat(&self) -> Vec<String> {
+    pub(super) fn to_repeat(&self) -> Vec<String> {
         let mut words = Vec::new();
         if let Some(line) = &self.line {
             words.extend(["--test".to_owned(), line.clone()]);

@@ -24,6 +24,7 @@ use std::process::ExitCode;
 
 use clap::ArgMatches;
 use protosim_cluster::scenario::Programs;
+use protosim_commands::{ClusterSource, ConfigArgs, Prepared};
 use protosim_config::HostEnvironment;
 use protosim_diagnostic::Diagnostic;
 use protosim_engine::system::System;
@@ -33,8 +34,7 @@ use protosim_workloads::suite::Standalone;
 pub(crate) use self::args::{NAME, TestArgs, definition};
 use self::plan::Plan;
 pub(crate) use self::recorder::{RECORD_LAUNCH, record_launch};
-use crate::options::{ClusterSource, Options};
-use crate::simulate::simulate;
+use crate::docker;
 
 /// Runs `subcommand` on the test command in `matches`.
 pub(crate) fn run(
@@ -57,13 +57,15 @@ pub(crate) fn run(
         max_delay,
     };
     let into_system = |cluster, options| {
+        let options = [args.to_repeat(), options].concat();
         let mut system = System::with_options::<Programs>(cluster, options);
         system.options.push(format!("--plan={}", plan_file.display()));
         system.tested_command = Some(args.line());
         system
     };
-    let load = |_: &Options, flags| suite.cluster(&host, flags);
-    simulate(subcommand, source, matches, load, into_system)
+    let load = |_: &ConfigArgs, flags| suite.cluster(&host, flags);
+    let prepared = Prepared::new(subcommand, source, matches, load, into_system)?;
+    docker::confirm_or_simulate(subcommand, matches, prepared)
 }
 
 fn prepare(args: &TestArgs) -> Result<(Plan, HostEnvironment), Diagnostic> {

@@ -229,7 +229,7 @@ impl Test {
             let (service, executables) = parts?;
             service.cluster(&executables, flags)
         };
-        protosim_cli::service_main(cluster, &variables)
+        protosim_commands::service_main(cluster, &variables)
     }
 
     fn sweep(self, turn: Turn) -> Result<Sweep, Failed> {

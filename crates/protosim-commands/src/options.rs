@@ -11,14 +11,13 @@ use clap::{Arg, ArgMatches, Args, Command};
 use protosim_cluster::config::FaultKind;
 use protosim_debugger::Capture;
 use protosim_engine::engine::Span;
-use protosim_harness::cli::{Frontend, Subcommand, arguments};
+use protosim_harness::cli::{self, Frontend, Subcommand, arguments};
 
 use crate::coverage::CoverageArgs;
-use crate::docker::DockerArgs;
 use crate::recorded::ImageArgs;
-use crate::test_command::TestArgs;
 
-pub(crate) const CONFIG_FILE: &str = "protosim.toml";
+/// The default of `--config`.
+pub const CONFIG_FILE: &str = "protosim.toml";
 
 const DEFAULT_RUN_LIMIT: Span = Span::from_secs(300);
 
@@ -34,12 +33,14 @@ const FRONTEND: Frontend = Frontend {
 
 /// Where the description of the cluster comes from.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(crate) enum ClusterSource {
+pub enum ClusterSource {
+    /// The file of `--config`.
     ConfigFile,
     /// The command after `protosim test --`.
     TestCommand,
     /// The options of `protosim maelstrom`, which also choose the faults.
     Maelstrom,
+    /// A test written with `protosim::service`.
     RustTest,
 }
 
@@ -47,13 +48,11 @@ pub(crate) enum ClusterSource {
 enum Group {
     Config,
     Images,
-    Test,
     Faults,
     Focus,
     Execution,
     Coverage,
     Capture,
-    Docker,
 }
 
 impl Group {
@@ -64,9 +63,6 @@ impl Group {
             if matches!(subcommand, Subcommand::Run | Subcommand::Shrink) {
                 groups.push(Self::Images);
             }
-        }
-        if matches!(source, ClusterSource::ConfigFile | ClusterSource::TestCommand) {
-            groups.push(Self::Test);
         }
         if subcommand == Subcommand::Scenario {
             return groups;
@@ -91,16 +87,25 @@ impl Group {
         }
         if subcommand == Subcommand::Run {
             groups.push(Self::Capture);
-            if source == ClusterSource::ConfigFile {
-                groups.push(Self::Docker);
-            }
         }
         groups
     }
 }
 
-/// A subcommand of the harness, with the options for a cluster from `source`.
-pub(crate) fn definition(subcommand: Subcommand, source: ClusterSource) -> Command {
+/// The command `protosim`, without subcommands.
+#[must_use]
+pub fn root() -> Command {
+    cli::root("protosim")
+        .about("Runs a cluster of unmodified Linux programs under faults, reproducibly.")
+}
+
+/// A subcommand of the harness, with the options for a cluster from `source`. `extend` adds the
+/// caller's own options.
+pub fn definition(
+    subcommand: Subcommand,
+    source: ClusterSource,
+    extend: impl FnOnce(Command) -> Command,
+) -> Command {
     let mut command = subcommand.definition(FRONTEND);
     // Clap replaces the description of a command with the doc comment of each group that is added.
     let about = Resettable::from(command.get_about().cloned());
@@ -110,16 +115,14 @@ pub(crate) fn definition(subcommand: Subcommand, source: ClusterSource) -> Comma
         command = match group {
             Group::Config => ConfigArgs::augment_args(command),
             Group::Images => ImageArgs::augment_args(command),
-            Group::Test => TestArgs::augment_args(command),
             Group::Faults => FaultArgs::augment_args(command),
             Group::Focus => FocusArgs::augment_args(command),
             Group::Execution => ExecutionArgs::augment_args(command),
             Group::Coverage => CoverageArgs::augment_args(command),
-            Group::Docker => DockerArgs::augment_args(command),
             Group::Capture => Capture::augment_args(command),
         };
     }
-    command.about(about).long_about(long_about)
+    extend(command).about(about).long_about(long_about)
 }
 
 /// The values of all groups. A group that the subcommand lacks has its defaults.
@@ -127,12 +130,10 @@ pub(crate) fn definition(subcommand: Subcommand, source: ClusterSource) -> Comma
 pub(crate) struct Options {
     pub(crate) config: ConfigArgs,
     pub(crate) images: Option<ImageArgs>,
-    pub(crate) test: TestArgs,
     pub(crate) faults: FaultArgs,
     pub(crate) focus: FocusArgs,
     pub(crate) execution: ExecutionArgs,
     pub(crate) coverage: CoverageArgs,
-    pub(crate) real: DockerArgs,
     pub(crate) capture: Option<Capture>,
 }
 
@@ -148,12 +149,10 @@ impl Options {
             match group {
                 Group::Config => options.config = arguments(matches),
                 Group::Images => options.images = Some(arguments(matches)),
-                Group::Test => options.test = TestArgs::read(matches),
                 Group::Faults => options.faults = arguments(matches),
                 Group::Focus => options.focus = arguments(matches),
                 Group::Execution => options.execution = arguments(matches),
                 Group::Coverage => options.coverage = arguments(matches),
-                Group::Docker => options.real = arguments(matches),
                 Group::Capture => options.capture = Some(arguments(matches)),
             }
         }
@@ -162,7 +161,7 @@ impl Options {
 
     /// The options that change what a seed does. Reports repeat them in the commands they recommend.
     pub(crate) fn to_repeat(&self) -> Vec<String> {
-        let mut words = self.test.to_repeat();
+        let mut words = Vec::new();
         let mut push = |option: &str, value: String| words.extend([option.to_owned(), value]);
         if self.config.path != Path::new(CONFIG_FILE) {
             push("--config", self.config.path.display().to_string());
@@ -180,16 +179,17 @@ impl Options {
     }
 }
 
+/// The configuration file and its parameters.
 // These are global so that they may also follow a nested subcommand, such as `scenario show`.
 #[derive(Debug, Args)]
 #[command(next_help_heading = "Cluster")]
-pub(crate) struct ConfigArgs {
+pub struct ConfigArgs {
     /// The file that describes the cluster.
     #[arg(id = "config", long, value_name = "FILE", global = true, default_value = CONFIG_FILE)]
-    pub(crate) path: PathBuf,
+    pub path: PathBuf,
     /// Override a parameter in the configuration file.
     #[arg(long = "set", value_name = "NAME=VALUE", global = true, value_parser = parse_parameter)]
-    pub(crate) parameters: Vec<(String, String)>,
+    pub parameters: Vec<(String, String)>,
 }
 
 impl Default for ConfigArgs {

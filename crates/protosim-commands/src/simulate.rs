@@ -1,0 +1,193 @@
+//! Runs one of the harness's subcommands, such as `sweep`, on a cluster of programs.
+//!
+//! The harness knows nothing about programs. So this file loads the cluster, and sets up what only
+//! programs have: captures of logs and system calls, a focus, and code coverage.
+
+use std::path::PathBuf;
+use std::process::ExitCode;
+use std::sync::Arc;
+
+use clap::ArgMatches;
+use protosim_cluster::Cluster;
+use protosim_cluster::config::{Config, FaultKind, FaultMix, Flags};
+use protosim_cluster::scenario::Programs;
+use protosim_config::compose::IMAGE_KEY_PREFIX;
+use protosim_diagnostic::Diagnostic;
+use protosim_engine::format::counted;
+use protosim_engine::sut::SystemUnderTest as _;
+use protosim_engine::system::System;
+use protosim_harness::cli::{CliError, Subcommand, print_diagnostic, schema};
+use protosim_harness::search::artefacts;
+
+use crate::coverage::Recording;
+use crate::options::{ClusterSource, ConfigArgs, Options};
+
+/// A subcommand whose cluster is loaded. The caller may still adjust the system.
+#[derive(Debug)]
+pub struct Prepared<'a> {
+    /// The cluster that the subcommand will simulate.
+    pub cluster: Arc<Cluster>,
+    /// The same cluster, wrapped for the harness.
+    pub system: System,
+    subcommand: Subcommand,
+    matches: &'a ArgMatches,
+    is_cold: bool,
+    recording: Option<Recording>,
+}
+
+impl<'a> Prepared<'a> {
+    /// Prepares `subcommand` for the cluster that `load` returns. `into_system` wraps that cluster
+    /// for the harness, and gets the options that recommended commands must repeat.
+    ///
+    /// # Errors
+    ///
+    /// When the cluster cannot be loaded, or an option does not fit it.
+    pub fn new(
+        subcommand: Subcommand,
+        source: ClusterSource,
+        matches: &'a ArgMatches,
+        load: impl FnOnce(&ConfigArgs, Flags) -> Result<Arc<Cluster>, Diagnostic>,
+        into_system: impl FnOnce(Arc<Cluster>, Vec<String>) -> System,
+    ) -> Result<Self, CliError> {
+        let mut options = Options::read(subcommand, source, matches);
+        let is_cold = options.execution.cold;
+        let is_cross_check = options.execution.cross_check;
+
+        // Programs must not see the simulator's output, or one run could change the next.
+        let mut outputs = vec!["target".into(), Programs::REGRESSIONS.into()];
+        let mut tap = None;
+        if let Some(capture) = options.capture.take() {
+            outputs.extend(capture.paths().cloned());
+            tap = capture.create(matches.contains_id("at")).map_err(CliError::usage)?;
+        }
+        let recording = options.coverage.start()?;
+
+        // Not every subcommand has `--jobs`.
+        let jobs = matches.try_get_one::<u16>("jobs").ok().flatten();
+        let recorded = options.images.as_ref().and_then(|images| images.recorded(matches));
+        let flags = Flags {
+            recorded: recorded.unwrap_or_else(|| options.execution.pinned_image.clone()),
+            parameters: options.config.parameters.clone(),
+            faults: options.faults.only_faults.clone(),
+            focus: options.focus.patterns.clone(),
+            coverage: recording.as_ref().map(|recording| Arc::clone(&recording.coverage)),
+            outputs,
+            is_cold,
+            // The purpose of `hashes` is to compare real executions.
+            caches_boots: !is_cold && (is_cross_check || subcommand != Subcommand::Hashes),
+            is_cross_check,
+            jobs: jobs.map_or_else(|| Flags::default().jobs, |jobs| usize::from(*jobs)),
+            run_limit: options.execution.run_limit,
+        };
+        crate::environment::configure_system_calls(is_cold)?;
+
+        let cluster = load(&options.config, flags).map_err(CliError::usage)?;
+        for kind in &options.faults.only_faults {
+            let checked = cluster.nemesis.check_kind(&cluster.config, *kind);
+            checked.map_err(|error| CliError::usage(error.of_option("--only-faults")))?;
+        }
+        if let Some(tap) = tap {
+            cluster.record_next_run(tap).map_err(CliError::usage)?;
+        }
+        if subcommand == Subcommand::Sweep {
+            // Maelstrom's own options choose its faults, and a mix needs servers.
+            let draws_faults =
+                cluster.experiments.as_ref().is_none_or(|plan| plan.mixes_with_faults());
+            if draws_faults
+                && source != ClusterSource::Maelstrom
+                && !cluster.config.servers().is_empty()
+            {
+                report_mix(&cluster.config);
+            }
+            report_focus(&cluster, &options)?;
+        }
+
+        let system = into_system(Arc::clone(&cluster), options.to_repeat());
+        Ok(Self { cluster, system, subcommand, matches, is_cold, recording })
+    }
+
+    /// Runs the subcommand, and returns its exit code.
+    ///
+    /// # Errors
+    ///
+    /// When `--exec` or `--gdb` could not inspect the run.
+    pub fn execute(self) -> Result<ExitCode, CliError> {
+        let Self { cluster, mut system, subcommand, matches, is_cold, recording } = self;
+        if !is_cold {
+            system.cross_check_options.push("--cross-check");
+        }
+        pin_images(&cluster.config, &mut system);
+        let exit_code = subcommand.execute(matches, &system);
+
+        if let Some(recording) = recording {
+            let out = matches.get_one::<PathBuf>("out").cloned();
+            recording.finish(out.unwrap_or_else(|| artefacts::root(&system)));
+        }
+        if let Some(error) = cluster.inspection_error() {
+            return Err(CliError::usage(error));
+        }
+        Ok(exit_code)
+    }
+}
+
+/// Dispatches a command line that has only the harness's subcommands and its `schema`.
+///
+/// # Errors
+///
+/// As [`Prepared::new`] and [`Prepared::execute`].
+pub fn without_config_file(
+    source: ClusterSource,
+    matches: &ArgMatches,
+    load: impl FnOnce(Flags) -> Result<Arc<Cluster>, Diagnostic>,
+    into_system: impl FnOnce(Arc<Cluster>, Vec<String>) -> System,
+) -> Result<ExitCode, CliError> {
+    if let Some((subcommand, matches)) = Subcommand::matched(matches) {
+        let load = |_: &ConfigArgs, flags| load(flags);
+        return Prepared::new(subcommand, source, matches, load, into_system)?.execute();
+    }
+    let cluster = load(Flags::default()).map_err(CliError::usage)?;
+    schema::execute(matches, &into_system(cluster, Vec::new()))
+}
+
+/// Makes the process that checks determinism use these very images. Its own build could differ,
+/// if only because the build context now contains this command's output.
+fn pin_images(config: &Config, system: &mut System) {
+    for (name, id) in &config.sources {
+        if name.starts_with(IMAGE_KEY_PREFIX) {
+            system.options.push(format!("--pinned-image={name}={id}"));
+        }
+    }
+}
+
+/// Names the fault mix. Only its own key changes it, so a test that looks like that of an
+/// application gets a reminder.
+fn report_mix(config: &Config) {
+    let mix = config.faults.mix;
+    let has_dependencies = config.machines.iter().any(|machine| machine.is_trusted);
+    let looks_like_application =
+        has_dependencies || config.load.background.is_some() || config.load.is_self_paced;
+    let mut line = format!("fault mix: {mix}");
+    if mix == FaultMix::Database && looks_like_application {
+        line += " (for deploys and outages, set `faults.mix = \"application\"`)";
+    }
+    let expects_idle = mix == FaultMix::Application || config.load.background.is_some();
+    if expects_idle
+        && config.faults.kinds.contains(&FaultKind::Idle)
+        && let Err(reason) = config.check_allowed(FaultKind::Idle)
+    {
+        line += &format!("\nnote: no seed lets hours pass: {}", reason.message);
+    }
+    print_diagnostic(&line);
+}
+
+/// Says how much code the focus matches, so that a useless pattern shows before a long sweep.
+fn report_focus(cluster: &Arc<Cluster>, options: &Options) -> Result<(), CliError> {
+    match cluster.check_focus().map_err(CliError::usage)? {
+        None if options.focus.patterns.is_empty() => {}
+        None | Some(0) => print_diagnostic(
+            "warning: the first runs never reached the code in `focus`, so no faults target it",
+        ),
+        Some(count) => print_diagnostic(&format!("focus: {}", counted(count as u64, "place"))),
+    }
+    Ok(())
+}
