@@ -10,13 +10,13 @@
 #![expect(clippy::disallowed_methods, reason = "the user types in real time")]
 
 use std::io::{self, BufRead as _, IsTerminal as _, Write as _};
-use std::process::{Command, Stdio};
 use std::sync::mpsc::{Receiver, channel};
 
 use protosim_cluster::Simulation;
 use protosim_diagnostic::Diagnostic;
 use protosim_engine::engine::Span;
 use protosim_engine::format;
+use rustix::termios::{self, OptionalActions, Termios};
 
 /// How often the screen is updated, in virtual time.
 const INTERVAL: Span = Span::from_us(500);
@@ -27,35 +27,31 @@ const END_OF_FILE: u8 = 0x04;
 /// Rows and columns, if standard input is not a terminal.
 const DEFAULT_SIZE: [u16; 2] = [24, 80];
 
-/// Runs `stty` on the user's terminal, if there is one.
-fn stty(arguments: &[&str]) -> Option<String> {
-    let output = Command::new("stty").args(arguments).stdin(Stdio::inherit()).output().ok()?;
-    output.status.success().then(|| String::from_utf8_lossy(&output.stdout).trim().to_owned())
-}
-
 /// Keeps the real terminal in raw mode, so that the simulated one handles echo and Ctrl-C.
 struct RawMode {
-    saved_settings: String,
+    saved_settings: Termios,
 }
 
 impl RawMode {
-    fn enter() -> Option<Self> {
-        let mode = Self { saved_settings: stty(&["-g"])? };
-        stty(&["raw", "-echo"])?;
-        Some(mode)
+    fn enter() -> io::Result<Self> {
+        let saved_settings = termios::tcgetattr(io::stdin())?;
+        let mut raw = saved_settings.clone();
+        raw.make_raw();
+        termios::tcsetattr(io::stdin(), OptionalActions::Drain, &raw)?;
+        Ok(Self { saved_settings })
     }
 }
 
 impl Drop for RawMode {
     fn drop(&mut self) {
-        stty(&[&self.saved_settings]);
+        // This fails only if the terminal is gone.
+        termios::tcsetattr(io::stdin(), OptionalActions::Drain, &self.saved_settings).ok();
     }
 }
 
 fn terminal_size() -> Option<[u16; 2]> {
-    let text = stty(&["size"])?;
-    let (rows, columns) = text.split_once(' ')?;
-    Some([rows.parse().ok()?, columns.parse().ok()?])
+    let size = termios::tcgetwinsize(io::stdin()).ok()?;
+    Some([size.ws_row, size.ws_col])
 }
 
 /// The user's input, at most a line at a time.
@@ -101,8 +97,8 @@ pub(super) fn run(fork: &mut Simulation, machine: &str) -> Result<(), Diagnostic
     ));
 
     let raw_mode = RawMode::enter();
-    if raw_mode.is_none() {
-        tracing::debug!("stty failed, so the shell gets its input line by line");
+    if let Err(error) = &raw_mode {
+        tracing::debug!(%error, "no raw mode, so the shell gets its input line by line");
     }
     let keyboard = keyboard();
     let mut keys = Vec::new();
