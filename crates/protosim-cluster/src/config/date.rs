@@ -7,6 +7,7 @@ use protosim_engine::engine::clock::EPOCH;
 use protosim_engine::engine::{Span, WallTime};
 use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
+use time::{UtcDateTime, Weekday};
 
 /// In seconds.
 const DAY: u64 = 24 * 60 * 60;
@@ -38,20 +39,23 @@ impl Date {
         Self { since_1970: self.since_1970.plus(Span::from_secs(DAY)) }
     }
 
+    fn calendar(self) -> time::Date {
+        (UtcDateTime::UNIX_EPOCH + Duration::from_nanos(self.since_1970.as_ns())).date()
+    }
+
     /// The month, from 1.
     pub fn month(self) -> u8 {
-        self.to_string()[5..7].parse().expect("a date is `YYYY-MM-DD`")
+        self.calendar().month().into()
     }
 
     /// The day of the month, from 1.
     pub fn day(self) -> u8 {
-        self.to_string()[8..].parse().expect("a date is `YYYY-MM-DD`")
+        self.calendar().day()
     }
 
     /// Whether it is a Sunday.
-    pub const fn is_sunday(self) -> bool {
-        // 1970 began on a Thursday.
-        self.since_1970.as_ns() / Span::from_secs(DAY).as_ns() % 7 == 3
+    pub fn is_sunday(self) -> bool {
+        self.calendar().weekday() == Weekday::Sunday
     }
 
     /// The time at `offset` after the start of this day, in the format of RFC 3339.
@@ -101,8 +105,7 @@ impl TryFrom<String> for Date {
 
 impl fmt::Display for Date {
     fn fmt(&self, formatter: &mut fmt::Formatter<'_>) -> fmt::Result {
-        let text = self.timestamp(Span::ZERO);
-        formatter.write_str(text.split('T').next().unwrap_or_default())
+        self.calendar().fmt(formatter)
     }
 }
 
@@ -117,4 +120,18 @@ impl From<Date> for String {
 pub fn tomorrow() -> String {
     let today = UNIX_EPOCH.elapsed().unwrap_or_default().as_secs() / DAY;
     Date { since_1970: Span::from_secs((today + 1) * DAY) }.to_string()
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn day_after_a_sunday_in_february_is_a_leap_day() {
+        let sunday = Date::try_from("2044-02-28".to_owned()).unwrap();
+        let leap_day = sunday.next_day();
+        assert!(sunday.is_sunday() && !leap_day.is_sunday());
+        assert_eq!((leap_day.month(), leap_day.day()), (2, 29));
+        assert_eq!(leap_day.next_day().to_string(), "2044-03-01");
+    }
 }
