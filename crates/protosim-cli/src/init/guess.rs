@@ -1,9 +1,11 @@
 //! Guesses what the user's command line leaves open: the Compose files, the suite, and the
 //! services that are not under test. All paths start at the current directory.
 
+use std::ffi::OsStr;
 use std::fs;
 use std::path::{Path, PathBuf};
 
+use ignore::WalkBuilder;
 use protosim_config::Result;
 use protosim_config::compose::{check_size, is_awaited};
 use protosim_containers::compose::{Condition, Project, Service, find_files};
@@ -52,7 +54,7 @@ const DEPENDENCIES: &str = "activemq adminer azurite cassandra clickhouse-server
     redis redis-cluster redis-sentinel redis-stack redis-stack-server redpanda scylla timescaledb \
     rabbitmq valkey vault zookeeper";
 
-/// These have the files of other projects.
+/// These have the files of other projects, even if they are committed.
 const FOREIGN_DIRECTORIES: [&str; 6] =
     ["deps", "node_modules", "site-packages", "target", "vendor", "venv"];
 
@@ -66,20 +68,23 @@ pub(super) fn entries(directory: &Path) -> Vec<PathBuf> {
     entries
 }
 
-/// The project's files, down to `depth` levels of directories.
+/// The project's files, down to `depth` levels of directories, in the order of their names. Hidden
+/// files and those in `.gitignore` are left out.
 pub(super) fn files_below(directory: &Path, depth: usize) -> Vec<PathBuf> {
-    let mut files = Vec::new();
-    for path in entries(directory) {
-        if path.is_file() {
-            files.push(path.strip_prefix(".").unwrap_or(&path).to_owned());
-        } else if depth > 0
-            && !path.is_symlink()
-            && !FOREIGN_DIRECTORIES.contains(&file_name(&path))
-        {
-            files.extend(files_below(&path, depth - 1));
-        }
-    }
+    let walk = WalkBuilder::new(directory)
+        // Only the project's own rules count. A repository of dotfiles above it may ignore everything.
+        .parents(false)
+        .git_global(false)
+        .require_git(false)
+        .max_depth(Some(depth + 1))
+        .filter_entry(|entry| !FOREIGN_DIRECTORIES.contains(&file_name(entry.path())))
+        .sort_by_file_name(OsStr::cmp)
+        .build();
+    // An unreadable directory only makes the guess worse.
+    let files = walk.flatten().filter(|entry| entry.path().is_file());
     files
+        .map(|file| file.path().strip_prefix(".").unwrap_or_else(|_| file.path()).to_owned())
+        .collect()
 }
 
 fn file_name(path: &Path) -> &str {

@@ -132,7 +132,10 @@ fn existing_project_gets_no_sample() {
     init(&project, "").has(exit::BAD_INPUT, &["no Compose file"]);
     project.write("ci/compose.1.yml", "");
     project.write("ci/compose.2.yml", "");
-    init(&project, "").has(exit::BAD_INPUT, &["ci/compose.1.yml, ci/compose.2.yml"]);
+    project.write("ci/compose.generated.yml", "");
+    project.write("ci/.gitignore", "*.generated.yml");
+    project.write("ci/vendor/compose.yml", "");
+    init(&project, "").has(exit::BAD_INPUT, &["ci/compose.1.yml, ci/compose.2.yml\n"]);
     assert_eq!(project.shell("ls").text, "ci\nmain.c\n");
 }
 
