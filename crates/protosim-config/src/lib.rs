@@ -10,8 +10,8 @@
 //! A *workload* says what clients do, and a *parameter* is a placeholder whose value seeds choose.
 //! The other modules, by purpose:
 //!
-//! - Syntax: `value` keeps source positions, `placeholders` fills in `{name}`, `renamed` recognizes
-//!   old keys, and `schema` describes the file to editors.
+//! - Syntax: `value` keeps source positions, `placeholders` fills in `{name}`, and `schema`
+//!   describes the file to editors.
 //! - Machines: `layout` names them, `servers`, `clients` and `mock` build them, and `container` and
 //!   `volumes` apply Docker's rules.
 //! - Commands: `scope` resolves them for one machine, and `lookup` finds their programs on the
@@ -34,7 +34,6 @@ mod mock;
 mod parse;
 mod placeholders;
 mod properties;
-mod renamed;
 mod schema;
 mod scope;
 mod servers;

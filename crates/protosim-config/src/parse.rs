@@ -15,16 +15,15 @@ use toml::de::{DeTable, DeValue, Deserializer, ValueDeserializer};
 
 use crate::clients::{ClientKeys, Clients};
 use crate::file::Manifest;
+use crate::schema;
 use crate::value::Result;
 use crate::workload::{Entry, Registration, Role};
-use crate::{renamed, schema};
 
 /// A key that is at most this many edits away from a valid one is probably a typo.
 const TYPO_DISTANCE: usize = 2;
 
 pub(crate) fn parse(text: &str, registry: &[Registration]) -> Result<Manifest> {
     let mut root = DeTable::parse(text).map_err(|error| explain(&error, &[]))?;
-    renamed::refuse(root.get_ref(), registry)?;
 
     let workloads = root.get_mut().remove("workload");
     let mut manifest = Manifest::deserialize(Deserializer::from(root))

@@ -100,7 +100,6 @@ pub enum Role {
 pub struct Registration {
     pub(crate) name: &'static str,
     pub(crate) role: Role,
-    pub(crate) renamed: &'static [(&'static str, &'static str)],
     pub(crate) parse: fn(ValueDeserializer<'_>) -> Result<Box<dyn WorkloadTable>, toml::de::Error>,
     pub(crate) schema: fn(&mut SchemaGenerator) -> Schema,
 }
@@ -115,16 +114,9 @@ impl Registration {
         Self {
             name,
             role,
-            renamed: &[],
             parse: |value| Ok(Box::new(T::deserialize(value)?)),
             schema: T::json_schema,
         }
-    }
-
-    /// Adds former keys, such as `workload.old` or `machines.*.old`, each with advice for its user.
-    #[must_use]
-    pub const fn renamed(self, renamed: &'static [(&'static str, &'static str)]) -> Self {
-        Self { renamed, ..self }
     }
 
     pub(crate) fn has_clients(&self) -> bool {

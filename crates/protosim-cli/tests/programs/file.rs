@@ -51,65 +51,9 @@ fn program_for_another_architecture_is_refused() {
 }
 
 #[test]
-fn old_keys_name_their_replacements() {
-    let old_keys = [
-        "faults = ['kill']",
-        "focus = ['wal.*']",
-        "boot_faults = false",
-        "boot_percent = 20",
-        "split_segments = true",
-        "wrong_clocks = true",
-        "[dns]",
-        "machines.db.faults = ['kill']",
-        "machines.db.stand_in = {}",
-        "machines.db.check = 'true'",
-        "machines.db.backup = 'true'",
-        "machines.db.restore = 'true'",
-        "workload.check = 'true'",
-        "workload.driver = 'redis'",
-        "workload.client = 'sh'",
-        "workload.model = 'set'",
-        "workload.servers = ['db']",
-        "workload.isolation = 'serializable'",
-        "workload.operations = ['read']",
-        "workload.keys = 2",
-        "workload.sizes = [1]",
-        "workload.commands = ['SAVE']",
-        "workload.scripts.backup = 'true'",
-        "workload.durable_after = '1s'",
-        "workload.requests = 9",
-        "workload.give_up = '1s'",
-        "workload.suite = 'true'",
-        "workload.service = 'tests'",
-        "workload.command = 'true'",
-        "workload.submit = 'true {id}'",
-        "workload.done = 'true'",
-        "workload.failed = 'true'",
-        "workload.state = 'true {id}'",
-        "workload.expect = 'at-most-once'",
-        "workload.within = '1m'",
-        "workload.workers = ['db']",
-        "workload.templates.all = 'true'",
-        "workload.domains.v = '1|2'",
-        "workload.dump.all = 'true'",
-        "workload.mask = ['time']",
-        "workload.sequences = 9",
-        "workload.clients = 2",
-        "workload.duration = '1s'",
-        "workload.warmup = '1s'",
-        "workload.settle = '1s'",
-        "workload.children_may_crash = true",
-        "workload.environment.A = 'b'",
-        "workload.files.a = 'b'",
-        "workload.setup = 'true'",
-        "workload.model.model = 'set'",
-        "workload.model.commands = ['SAVE']",
-        "workload.model.scripts.backup = 'true'",
-        "workload.model.give_up = '1s'",
-        "workload.model.check = 'true'",
-        "workload.suite.suite = 'true'",
-    ];
-    assert_snapshot!(Project::empty("old").config_errors("machines.db.run = 'sh'", &old_keys));
+fn key_outside_its_workload_table_is_refused() {
+    let keys = ["workload.driver = 'redis'", "workload.done = 'true'", "workload.setup = 'true'"];
+    assert_snapshot!(Project::empty("outside").config_errors("machines.db.run = 'sh'", &keys));
 }
 
 #[test]

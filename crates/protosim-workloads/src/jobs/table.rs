@@ -24,11 +24,7 @@ use super::ledger::{DONE, EFFECTS, FAILED, STATE, SUBMIT};
 use super::promise::{Delivery, JOB_ID, Jobs, NAME};
 use crate::shared::DEFAULT_WITHIN;
 
-pub(crate) const REGISTRATION: Registration = Registration::new::<JobsTable>(NAME, Role::Requests)
-    .renamed(&[(
-        "workload.submit",
-        "rename `[workload]` to `[workload.jobs]`, and set `faults.mix = \"application\"`",
-    )]);
+pub(crate) const REGISTRATION: Registration = Registration::new::<JobsTable>(NAME, Role::Requests);
 
 const DEFAULT_WORKERS: &str = "worker";
 const DEFAULT_CLIENTS: u8 = 3;

@@ -27,18 +27,7 @@ use super::specification::Model;
 use super::{drivers, models};
 use crate::shared::driver::{self, Installed};
 
-const USE_ADMIN: &str = "use `admin` in `[workload.model]`: a list of commands, and of scripts such as \
-    `{ name = \"backup\", script = \"./backup\" }`";
-
-pub(crate) const REGISTRATION: Registration = Registration::new::<ModelTable>(NAME, Role::Requests)
-    .renamed(&[
-        ("workload.model", "rename `[workload]` to `[workload.model]`, and this key to `type`"),
-        ("workload.model.model", "use `type`"),
-        ("workload.commands", USE_ADMIN),
-        ("workload.scripts", USE_ADMIN),
-        ("workload.model.commands", USE_ADMIN),
-        ("workload.model.scripts", USE_ADMIN),
-    ]);
+pub(crate) const REGISTRATION: Registration = Registration::new::<ModelTable>(NAME, Role::Requests);
 
 const DEFAULT_CLIENTS: u8 = 3;
 const DEFAULT_KEYS: u8 = 2;

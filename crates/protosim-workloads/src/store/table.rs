@@ -26,11 +26,7 @@ use super::workload::StoreWorkload;
 use crate::shared::driver::{self, Driver, Installed, Module, driver_files};
 
 pub(crate) const REGISTRATION: Registration =
-    Registration::new::<StoreTable>(NAME, Role::Exclusive).renamed(&[
-        ("workload.templates", "move it and the other keys of `[workload]` to `[workload.store]`"),
-        ("machines.*.backup", "move it to `[workload.store]`"),
-        ("machines.*.restore", "move it to `[workload.store]`"),
-    ]);
+    Registration::new::<StoreTable>(NAME, Role::Exclusive);
 
 /// These pass the commands on as they are.
 const DRIVERS: [Driver; 5] = [

@@ -31,18 +31,7 @@ use super::workload::{NAME, Suite};
 use crate::shared::DEFAULT_WITHIN;
 
 pub(crate) const REGISTRATION: Registration =
-    Registration::new::<SuiteTable>(NAME, Role::Independent).renamed(&[
-        (
-            "workload.suite",
-            "use `command` in `[workload.suite]`, and set `faults.mix = \"application\"`",
-        ),
-        (
-            "workload.service",
-            "move it to `[workload.suite]`, and set `faults.mix = \"application\"`",
-        ),
-        ("workload.command", "move it to `[workload.suite]`"),
-        ("workload.suite.suite", "use `command`"),
-    ]);
+    Registration::new::<SuiteTable>(NAME, Role::Independent);
 
 /// Each client runs a command, such as your tests, which must exit with 0.
 #[derive(Debug, Deserialize, JsonSchema)]
