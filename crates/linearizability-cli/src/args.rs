@@ -52,9 +52,6 @@ pub struct CheckArgs {
     /// The output format.
     #[arg(long, value_name = "FORMAT", default_value = "human")]
     pub(super) format: Output,
-    /// Earlier versions needed it. The format is recognized now.
-    #[arg(long, hide = true)]
-    input_format: Option<String>,
 }
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq, ValueEnum)]

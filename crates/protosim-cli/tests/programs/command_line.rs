@@ -1,4 +1,4 @@
-//! The command line itself: help pages, former spellings, colors, and the names of faults.
+//! The command line itself: help pages, colors, and the names of faults.
 
 use std::path::Path;
 
@@ -18,33 +18,13 @@ fn help_pages() {
 }
 
 #[test]
-fn former_spellings_name_their_replacements() {
-    let project = Project::new("spellings", IDLE);
-    let lines = [
-        "run --scenario a.json",
-        "--scenario a.json",
-        "sweep --shrink=0s",
-        "shrink latest --budget 1s",
-        "shrink latest --to a.json",
-        "scenario schema",
-        "sweep --only-faults kill,decay",
-        "sweep --only-faults crash",
-    ];
-    assert_snapshot!(lines.map(|line| project.run(line).error_for(line)).concat());
-}
-
-#[test]
-fn former_fault_names_name_their_replacements() {
+fn crash_fault_suggests_power_loss_or_kill() {
     let project = Project::new("names", IDLE);
-    let steps = [
-        r#"{"at": "1s", "do": {"crash": {"node": "db"}}}"#,
-        r#"{"at": "1s", "do": {"power-loss": {"nodes": "db"}}}"#,
-        r#"{"at": "1s", "do": {"decay": {"node": "db"}}}"#,
-        r#"{"at": "1s", "do": {"delay": {}}}"#,
-    ];
-    let mut errors = steps.map(|step| project.run_steps(step, "").error_for(step)).concat();
-    errors += &project.config_errors(IDLE, &["faults.kinds = ['kill', 'decay']"]);
-    assert_snapshot!(errors);
+    let remedy = ["use `power-loss` for a machine, or `kill` for its programs"];
+    project.run("sweep --only-faults crash").has(exit::BAD_INPUT, &remedy);
+
+    let step = r#"{"at": "1s", "do": {"crash": {"node": "db"}}}"#;
+    project.run_steps(step, "").has(exit::BAD_INPUT, &remedy);
 }
 
 #[test]

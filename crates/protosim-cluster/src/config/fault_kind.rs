@@ -169,16 +169,13 @@ impl FromStr for FaultKind {
         if let Some(kind) = Self::ALL.into_iter().find(|kind| kind.name() == name) {
             return Ok(kind);
         }
-        let remedy = match name {
-            "decay" => "it was renamed to `bit-rot`",
-            "crash" => "use `power-loss` for a machine, or `kill` for its programs",
-            _ => {
-                // This is serde's wording, which the loader of the file turns into "did you mean".
-                let kinds = Self::ALL.map(|kind| format!("`{kind}`")).join(", ");
-                return Err(format!("unknown fault kind `{name}`, expected one of {kinds}"));
-            }
-        };
-        Err(format!("unknown fault kind `{name}`: {remedy}"))
+        if name == "crash" {
+            let remedy = "use `power-loss` for a machine, or `kill` for its programs";
+            return Err(format!("unknown fault kind `{name}`: {remedy}"));
+        }
+        // This is serde's wording, which the loader of the file turns into "did you mean".
+        let kinds = Self::ALL.map(|kind| format!("`{kind}`")).join(", ");
+        Err(format!("unknown fault kind `{name}`, expected one of {kinds}"))
     }
 }
 

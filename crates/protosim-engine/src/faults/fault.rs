@@ -555,10 +555,6 @@ impl Fault {
         "drop-idle",
     ];
 
-    /// Former names, each with its replacement, for error messages.
-    pub const RENAMED: [(&'static str, &'static str); 2] =
-        [("decay", "bit-rot"), ("delay", "delay-packet")];
-
     /// The index of the kind of fault in [`Self::NAMES`].
     #[must_use]
     pub const fn index(&self) -> usize {

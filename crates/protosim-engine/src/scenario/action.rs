@@ -193,11 +193,6 @@ impl<'de> Deserialize<'de> for Name {
             }
 
             fn visit_str<R: Error>(self, text: &str) -> Result<Name, R> {
-                if let Some((old, new)) = Fault::RENAMED.iter().find(|(old, _)| *old == text) {
-                    // It begins like serde's own error, so it gets the same position in the file.
-                    let message = format!("unknown variant `{old}`: it was renamed to `{new}`");
-                    return Err(R::custom(message));
-                }
                 let known = NAMES.into_iter().find(|name| *name == text);
                 known.map(Name).ok_or_else(|| R::unknown_variant(text, &NAMES))
             }

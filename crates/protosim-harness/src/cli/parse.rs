@@ -2,7 +2,7 @@
 //!
 //! Options may precede their subcommand, so that reports can print one prefix, such as
 //! `protosim --set sync=no`, before every command that they recommend. Without a subcommand, the
-//! line means `run`. A former spelling gets an error that names its replacement.
+//! line means `run`.
 
 use std::ffi::OsString;
 
@@ -20,7 +20,7 @@ const ROOT_OPTIONS: [&str; 4] = ["-h", "--help", "-V", "--version"];
 ///
 /// # Errors
 ///
-/// If the line uses a former spelling.
+/// If the line asks for `check`, and this executable does not have that subcommand.
 pub fn parse(command: Command, mut words: Vec<OsString>) -> Result<ArgMatches, CliError> {
     if let Some(index) = subcommand_index(&command, &words) {
         words[..=index].rotate_right(1);
@@ -34,21 +34,9 @@ pub fn parse(command: Command, mut words: Vec<OsString>) -> Result<ArgMatches, C
         Err(error) => error,
     };
 
-    // Only a line that clap refuses is searched. In a valid line, the same word may be a value.
-    if error.use_stderr()
-        && let Some(subcommand) = words.first().and_then(|word| word.to_str())
-    {
-        if subcommand == "check" && !has_check {
-            return Err(CliError::usage("this program has no command `check`")
-                .hint("use `protosim check FILE`"));
-        }
-        for word in words.iter().filter_map(|word| word.to_str()) {
-            let old = word.split_once('=').map_or(word, |(option, _)| option);
-            if let Some(new) = replacement(subcommand, old) {
-                return Err(CliError::usage(format!("`{old}` is no longer accepted here"))
-                    .hint(format!("use {new}")));
-            }
-        }
+    if error.use_stderr() && !has_check && words.first().is_some_and(|word| word == "check") {
+        return Err(CliError::usage("this program has no command `check`")
+            .hint("use `protosim check FILE`"));
     }
     error.exit()
 }
@@ -68,16 +56,5 @@ fn subcommand_index(command: &Command, words: &[OsString]) -> Option<usize> {
             return Some(index);
         }
         index += if word.strip_prefix("--").is_some_and(takes_value) { 2 } else { 1 };
-    }
-}
-
-/// The current spelling of a `word` that `subcommand` used to accept.
-fn replacement(subcommand: &str, word: &str) -> Option<&'static str> {
-    match (subcommand, word) {
-        (_, "--scenario") => Some("`run FILE`"),
-        ("sweep" | "merge", "--shrink") | ("shrink", "--budget") => Some("`--shrink-limit`"),
-        ("shrink", "--to") => Some("`--out`"),
-        ("scenario", "schema") => Some("`schema scenario` or `schema records`"),
-        _ => None,
     }
 }

@@ -119,7 +119,6 @@ enum TraceDetail {
     /// Every packet and write too.
     Full,
     /// The steps of a scenario and their effects.
-    #[value(alias = "story")]
     Steps,
 }
 
