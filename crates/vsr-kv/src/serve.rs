@@ -121,7 +121,7 @@ fn open(directory: &Path, configuration: &Configuration) -> Result<Files, Failed
     })
 }
 
-/// Warns if other users can read the data. Older versions have created such files.
+/// Warns if other users can read the data.
 fn warn_if_readable(directory: &Path) {
     let allows = |path: &Path, bits| path.metadata().is_ok_and(|it| it.mode() & bits == bits);
     if allows(directory, 0o001) && allows(&directory.join("checkpoints"), 0o004) {

@@ -297,16 +297,6 @@ fn readable_text_has_one_step_on_a_line_and_no_defaults() {
 }
 
 #[test]
-fn names_of_earlier_releases_are_still_read() {
-    let old = r#"{"format": 1, "story": ["Once."], "cluster": {"founding": true},
-        "fates": [{"from": "r0", "to": "r1", "kind": "Commit", "identity": 1, "fate": "lost"}]}"#;
-    let new = r#"{"format": 1, "description": ["Once."], "cluster": {"bootstrap": true},
-        "packet_faults": [
-            {"from": "r0", "to": "r1", "kind": "Commit", "identity": 1, "fault": "lost"}]}"#;
-    assert_eq!(parse(old).unwrap(), parse(new).unwrap());
-}
-
-#[test]
 fn bootstrap_is_accepted_with_corruption_on_a_minority() {
     for budget in ["nothing", "scattered"] {
         let text =

@@ -7,7 +7,8 @@ use vsr_sim::scenario::parse;
 #[test]
 fn scenario_reads_as_sentences() {
     let text = r#"{
-            "format": 1, "title": "A title.", "story": ["First sentence.", "Second sentence."],
+            "format": 1, "title": "A title.",
+            "description": ["First sentence.", "Second sentence."],
             "cluster": { "replicas": 3, "clients": 2 }, "duration": "5s",
             "steps": [
                 { "at": "1s", "do": { "partition": { "sides": [["r0", "r1"], ["r2"]] } }, "for": "30ms", "why": "apart" },

@@ -52,7 +52,6 @@ pub struct Cluster {
     pub timeouts: TimeoutSpans,
     /// Whether the disks are formatted one by one, so that the replicas must found the cluster.
     #[serde(skip_serializing_if = "std::ops::Not::not")]
-    #[serde(alias = "founding")]
     pub bootstrap: bool,
     /// The replica that begins as the only member, with a state from a backup. The others begin
     /// with new disks, and join.

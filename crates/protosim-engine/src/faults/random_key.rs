@@ -2,8 +2,8 @@
 //!
 //! The key is a hash of the step's action rather than its index, so that removing one step leaves
 //! the choices of all others unchanged. Every recorded seed and stored scenario depends on it, so
-//! the hashed text is frozen: it is the action's JSON as version 0.2 spelled it. If you rename a
-//! fault or one of its fields, add the old spelling here.
+//! the hashed text is frozen: it is the action's JSON, with a fixed spelling for a few faults. If
+//! you rename a fault or one of its fields, add the old spelling here.
 
 use serde::Serialize;
 use xxhash_rust::xxh3::xxh3_64;

@@ -71,7 +71,7 @@ pub struct Scenario<S: Sections = Untyped> {
     #[serde(default)]
     pub title: String,
     /// What happens in the run, one sentence for each event.
-    #[serde(default, alias = "story")]
+    #[serde(default)]
     pub description: Vec<String>,
     /// The bugs with which this scenario fails: names of planted bugs. It does not affect the run.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
@@ -104,7 +104,7 @@ pub struct Scenario<S: Sections = Untyped> {
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub workload: Option<S::Workload>,
     /// Faults of single packets. They override the rates.
-    #[serde(default, alias = "fates", skip_serializing_if = "Vec::is_empty")]
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub packet_faults: Vec<NamedPacketFault>,
     /// The longest time before the faults stop.
     #[serde(default = "default_duration")]

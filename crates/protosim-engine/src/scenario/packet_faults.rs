@@ -28,7 +28,6 @@ pub struct NamedPacketFault {
     #[serde(default)]
     pub nth: u32,
     /// What happens to the packet.
-    #[serde(alias = "fate")]
     pub fault: PacketFault,
 }
 
