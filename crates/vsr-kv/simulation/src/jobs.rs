@@ -32,7 +32,7 @@ const IS_COPY: &str = "is a copy";
 type Nodes = [usize; NODES];
 
 impl Operator {
-    /// Does a job, unless it returns why not. A cluster of the last release is upgraded instead.
+    /// Does a job, unless it returns why not. A cluster of the older build is upgraded instead.
     pub(crate) fn work(&mut self, name: &str, seed: u32) -> Result<(), String> {
         let (name, job): (_, fn(&mut Self, Nodes)) = match name {
             _ if self.jobs == JOBS_MAX => return Err("the operator has gone home".to_owned()),
