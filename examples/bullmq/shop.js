@@ -4,7 +4,7 @@ const http = require("node:http");
 const { setTimeout: sleep } = require("node:timers/promises");
 const { Queue, Worker } = require("bullmq");
 
-// Without probes, a connection would wait for ever after a failover.
+// Enables TCP keep-alive, as a production deployment should.
 const connection = { host: "redis", maxRetriesPerRequest: null, keepAlive: 10_000 };
 const log = (error) => console.log(error.message);
 
