@@ -61,8 +61,7 @@ fn swept() -> TempDir {
     directory
 }
 
-#[test]
-#[ignore = "slow, so only .ci/run runs it"]
+#[test_kind::slow]
 fn slices_in_any_order_give_the_summary_of_the_whole() {
     let directory = swept();
     let whole = merged(directory.path(), "whole");
@@ -87,8 +86,7 @@ fn slices_in_any_order_give_the_summary_of_the_whole() {
     assert!(again.said.contains("third contains the results of another search"), "{}", again.said);
 }
 
-#[test]
-#[ignore = "slow, so only .ci/run runs it"]
+#[test_kind::slow]
 fn a_killed_sweep_continues_and_ends_like_one_that_was_never_killed() {
     let directory = tempfile::tempdir().unwrap();
     let sweep = "sweep --seeds 0..800 --shrink-limit 0s --out";
@@ -128,8 +126,7 @@ fn a_killed_sweep_continues_and_ends_like_one_that_was_never_killed() {
     assert_eq!(failures("killed"), failures("whole"));
 }
 
-#[test]
-#[ignore = "slow, so only .ci/run runs it"]
+#[test_kind::slow]
 fn one_signature_is_shrunk_once_and_reported_once_to_each_system() {
     let directory = swept();
     let merge =
@@ -181,8 +178,7 @@ fn signatures(findings: &Value) -> Vec<String> {
 }
 
 /// Both bugs violate the same property.
-#[test]
-#[ignore = "slow, so only .ci/run runs it"]
+#[test_kind::slow]
 fn a_known_failure_hides_no_other_one() {
     let directory = tempfile::tempdir().unwrap();
     let both = format!("{STALE_READS},{FOLLOWER_READS}");

@@ -16,8 +16,7 @@ use vsr_tests::mutants::{
 /// The limit of seeds for each bug: many times the measured number.
 const SEEDS: u64 = 300;
 
-#[test]
-#[ignore = "compiles the simulator again"]
+#[test_kind::slow]
 fn three_planted_bugs_are_found() {
     let directory = Path::new(env!("CARGO_TARGET_TMPDIR")).join("canaries");
     let patches = Patch::with_undetected(&["N-15", "N-01", "S-01"].map(String::from)).unwrap();

@@ -300,8 +300,7 @@ fn a_stored_history_gets_a_verdict_or_a_line_number() {
 }
 
 /// Every scenario in the repository passes.
-#[test]
-#[ignore = "slow, so only .ci/run runs it"]
+#[test_kind::slow]
 fn every_kept_scenario_passes() {
     let kept = Path::new(env!("CARGO_MANIFEST_DIR")).join("../scenarios");
     let mut count = 0;

@@ -15,8 +15,7 @@ use vsr_sim::scenario::{Overrides, draw};
 use vsr_sim::scenario::{Scenario, file};
 
 /// Short scenarios, with a few requests for each client. Everything else is as drawn.
-#[test]
-#[ignore = "slow, so only .ci/run runs it"]
+#[test_kind::slow]
 fn a_thousand_drawn_scenarios_are_the_same_runs_once_they_were_written_and_read() {
     let mut runner: Runner = Runner::default();
     let overrides = Overrides { requests: Some(12), ..Overrides::default() };
@@ -145,8 +144,7 @@ fn plain(number: u64) -> Scenario {
     scenario
 }
 
-#[test]
-#[ignore = "slow, so only .ci/run runs it"]
+#[test_kind::slow]
 fn a_fault_that_is_taken_out_leaves_the_outcome_of_every_other_packet_alone() {
     let mut runner: Runner = Runner::default();
     let (mut common, mut unlucky, mut taken) = (0, 0, 0);
@@ -170,8 +168,7 @@ fn a_fault_that_is_taken_out_leaves_the_outcome_of_every_other_packet_alone() {
     // Otherwise, shrinking would not remove parts of a run but draw a new one.
 }
 
-#[test]
-#[ignore = "slow, so only .ci/run runs it"]
+#[test_kind::slow]
 fn a_client_that_is_taken_out_leaves_the_outcome_of_every_other_packet_alone() {
     let mut runner: Runner = Runner::default();
     let (mut common, mut unlucky) = (0, 0);

@@ -30,8 +30,7 @@ fn resumed_exploration_has_the_result_of_a_whole_one() {
     }
 }
 
-#[test]
-#[ignore = "slow, so only .ci/run runs it"]
+#[test_kind::slow]
 fn faults_after_inputs_find_everything() {
     let directory = tempfile::tempdir().unwrap();
     let found = |more: &[&str]| {

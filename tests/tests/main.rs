@@ -10,6 +10,7 @@ mod explore;
 mod guide;
 mod regressions;
 mod replay;
+mod report;
 mod scenarios;
 mod schema;
 mod simulator;
@@ -23,6 +24,6 @@ fn every_file_beside_this_one_is_a_module() {
         let name = entry.expect("a file").file_name().into_string().expect("text");
         let Some(module) = name.strip_suffix(".rs") else { continue };
         let is_known = include_str!("main.rs").contains(&format!("\nmod {module};\n"));
-        assert!(is_known || ["main", "report"].contains(&module), "{name} has no line in main.rs");
+        assert!(is_known || module == "main", "{name} has no line in main.rs");
     }
 }

@@ -37,7 +37,7 @@ fn failing_run(directory: &Path) {
     assert_eq!(done.code, 10, "{done:?}");
 }
 
-#[test]
+#[test_kind::needs(chromium)]
 fn a_reader_sees_the_violation_and_travels_in_time() {
     let directory = tempfile::tempdir().unwrap();
     failing_run(directory.path());
@@ -62,7 +62,7 @@ fn a_reader_sees_the_violation_and_travels_in_time() {
 }
 
 /// The limit is far above the usual time, which is below one second.
-#[test]
+#[test_kind::needs(chromium)]
 fn a_run_of_a_hundred_thousand_events_opens_within_seconds() {
     let directory = tempfile::tempdir().unwrap();
     let size = ["--replicas", "5", "--clients", "8", "--requests", "6000"];
@@ -78,7 +78,7 @@ fn a_run_of_a_hundred_thousand_events_opens_within_seconds() {
     assert!(found["opened"].as_f64() < Some(10_000.0), "{found}");
 }
 
-#[test]
+#[test_kind::needs(chromium)]
 fn a_checked_history_shows_the_contradiction_in_real_time() {
     let directory = tempfile::tempdir().unwrap();
     let history = r#"{"process":0,"f":"put","key":"x","value":"1","call":0,"return":10}
@@ -100,7 +100,7 @@ fn a_checked_history_shows_the_contradiction_in_real_time() {
     assert_eq!((&found["unplaced"], &found["bars"]), (&json!("get x -> 1"), &json!(3)));
 }
 
-#[test]
+#[test_kind::needs(chromium)]
 fn a_small_protocol_gets_the_same_report_from_its_inspect_method() {
     let directory = tempfile::tempdir().unwrap();
     let raft = command::example("raft");

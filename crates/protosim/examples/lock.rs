@@ -337,8 +337,7 @@ mod tests {
         super::test(false).seeds(0..40).run();
     }
 
-    #[test]
-    #[ignore = "slow, so only .ci/run runs it"]
+    #[test_kind::slow]
     fn tokens_are_safe_under_more_seeds() {
         super::test(false).seeds(40..300).run();
         super::test(false).request_timeout(super::HOLD).seeds(20..100).run();
@@ -350,8 +349,7 @@ mod tests {
         super::test(false).request_timeout(super::HOLD).seeds(0..20).run();
     }
 
-    #[test]
-    #[ignore = "slow, so only .ci/run runs it"]
+    #[test_kind::slow]
     fn trusted_lease_is_found() {
         let failed = super::test(true).seeds(0..500).shrink_runs(100).outcome().unwrap_err();
         assert!(failed.to_string().contains("linearizable"), "{failed}");

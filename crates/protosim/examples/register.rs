@@ -170,8 +170,7 @@ mod tests {
         test(0).seeds(0..2).run();
     }
 
-    #[test]
-    #[ignore = "slow, so only .ci/run runs it"]
+    #[test_kind::slow]
     fn register_is_linearizable_under_more_seeds() {
         test(0).seeds(2..10).run();
     }
@@ -183,21 +182,18 @@ mod tests {
         assert!(failed.text.contains("no order explains"), "{failed}");
     }
 
-    #[test]
-    #[ignore = "slow, so only .ci/run runs it"]
+    #[test_kind::slow]
     fn read_that_is_not_written_back_is_found() {
         // It takes two reads during one slow write.
         assert_found(test(1).clients(6).requests(200).faults([FaultKind::Packets]), 10);
     }
 
-    #[test]
-    #[ignore = "slow, so only .ci/run runs it"]
+    #[test_kind::slow]
     fn missing_fsync_is_found() {
         assert_found(test(2), 10);
     }
 
-    #[test]
-    #[ignore = "slow, so only .ci/run runs it"]
+    #[test_kind::slow]
     fn write_to_a_single_server_is_found() {
         assert_found(test(3), 0);
     }

@@ -93,14 +93,12 @@ mod tests {
         test(NEW).requests(12).seeds(0..6).run();
     }
 
-    #[test]
-    #[ignore = "slow, so only .ci/run runs it"]
+    #[test_kind::slow]
     fn servers_can_upgrade_under_more_seeds() {
         test(NEW).requests(12).seeds(6..40).run();
     }
 
-    #[test]
-    #[ignore = "slow, so only .ci/run runs it"]
+    #[test_kind::slow]
     fn format_that_the_old_version_cannot_read_is_found() {
         let test = test(HASTY).requests(12).seeds(0..50).shrink_runs(150);
         let failed = test.outcome().expect_err("the count is lost");

@@ -56,8 +56,7 @@ fn a_flag_moves_nothing_but_its_own_part() {
     }
 }
 
-#[test]
-#[ignore = "slow, so only .ci/run runs it"]
+#[test_kind::slow]
 fn most_seeds_have_three_replicas_or_more_and_all_make_sense() {
     let mut large = 0;
     for number in 0..2_000 {

@@ -88,8 +88,7 @@ fn correct_service_passes() {
     assert_eq!(many.unwrap_err().text, "invalid settings: 9 replicas: expected 1 to 7");
 }
 
-#[test]
-#[ignore = "slow, so only .ci/run runs it"]
+#[test_kind::slow]
 fn answers_that_contradict_the_model_fail() {
     let miscounts = |sum: &mut u64, operation: &u8| {
         *sum += u64::from(*operation);

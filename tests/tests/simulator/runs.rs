@@ -41,8 +41,7 @@ fn calm_runs_answer_every_request() {
 
 /// Pruned runs have the same outcomes as complete ones, under all faults, and are rarely
 /// repeated.
-#[test]
-#[ignore = "slow, so only .ci/run runs it"]
+#[test_kind::slow]
 fn pruned_runs_have_the_same_outcome_as_complete_runs() {
     let (mut complete_runner, mut pruning_runner): (Runner, Runner) = Default::default();
     pruning_runner.prune_from(0, 0);

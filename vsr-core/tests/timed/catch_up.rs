@@ -46,8 +46,7 @@ fn quorum_needs_a_replica_that_was_away(mut world: World, missed: u64, timeout: 
     assert!(is_answered, "no answer in {timeout:?}: {}", world.describe());
 }
 
-#[test]
-#[ignore = "slow, so only .ci/run runs it"]
+#[test_kind::slow]
 fn quorum_answers_once_a_member_has_fetched_a_large_state() {
     // Round trips of 5 ms; and a link of 10 MB/s, on which the transfer takes longer than any view
     // lasts without progress.
@@ -62,8 +61,7 @@ fn quorum_answers_once_a_member_has_fetched_a_large_state() {
     }
 }
 
-#[test]
-#[ignore = "slow, so only .ci/run runs it"]
+#[test_kind::slow]
 fn quorum_answers_once_a_member_has_fetched_a_long_log() {
     let mut configuration = Configuration::of(3);
     configuration.pipeline_max = 64;
@@ -203,8 +201,7 @@ fn replica_catches_up_where_disks_limit_the_load() {
 
 /// 64 MiB of state, a constant load, ten minutes without r2. It catches up, and the cluster
 /// survives the next failure.
-#[test]
-#[ignore = "slow, so only .ci/run runs it"]
+#[test_kind::slow]
 fn replica_that_was_away_for_minutes_can_replace_another_one() {
     let mut configuration = Configuration::of(3);
     configuration.slots = 1 << 14;

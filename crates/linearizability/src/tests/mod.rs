@@ -198,8 +198,7 @@ fn later_contradiction_does_not_explain_an_earlier_one() {
     assert!(!assert_long(&Queue::default(), &recorder.finish(), &(Dequeue, None)));
 }
 
-#[test]
-#[ignore = "slow, so only .ci/run runs it"]
+#[test_kind::slow]
 fn long_set() {
     let idle = (SetInput::Contains(0), SetOutput::Is(false));
     run(|draw| assert_long(&Set::new(), &draw.set(true), &idle), "long set");

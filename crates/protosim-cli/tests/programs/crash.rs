@@ -137,8 +137,7 @@ fn each_try_gets_the_standard_input() {
     project().shell(script).exits(exit::OK);
 }
 
-#[test]
-#[ignore = "slow, so only .ci/run runs it"]
+#[test_kind::slow]
 fn timestamps_random_names_caches_and_logs_raise_no_alarm() {
     let script = "echo run >>g; mkdir -p .cache; test -e .cache/a || echo a >.cache/a
         t=$(mktemp -p .); echo at $(date +%s.%N) by $$ >$t; sync $t; mv $t f";
@@ -147,8 +146,7 @@ fn timestamps_random_names_caches_and_logs_raise_no_alarm() {
     assert!(findings("--during-recovery", ATOMIC).is_empty());
 }
 
-#[test]
-#[ignore = "slow, so only .ci/run runs it"]
+#[test_kind::slow]
 fn sqlite_passes_with_its_state_and_gets_a_hint_without() {
     let project = Project::empty("sqlite");
     let script = "import sqlite3, sys

@@ -61,8 +61,7 @@ fn contents_and_changes(config: &str, fill: &str, change: &str) -> String {
     lines.join("\n")
 }
 
-#[test]
-#[ignore = "needs PostgreSQL"]
+#[test_kind::needs(postgres)]
 fn postgres_rows() {
     let psql = "psql -q -h /tmp -p 6000 -U app";
     let fill = format!(
@@ -83,8 +82,7 @@ fn postgres_rows() {
     insta::assert_snapshot!(contents_and_changes(POSTGRES, &fill, &change));
 }
 
-#[test]
-#[ignore = "needs MariaDB"]
+#[test_kind::needs(mariadb)]
 fn mariadb_rows() {
     let config = r#"[machines.db]
         environment.MARIADB_ROOT_PASSWORD_FILE = "/data/password"
@@ -114,8 +112,7 @@ fn mariadb_rows() {
     insta::assert_snapshot!(contents_and_changes(config, &fill, &change));
 }
 
-#[test]
-#[ignore = "needs Redis"]
+#[test_kind::needs(redis)]
 fn redis_keys() {
     let server = "[machines.db]\nrun = 'redis-server --requirepass secret'\nready.port = 6379";
     let locked = server.replace("secret", "$(uname)");
@@ -171,8 +168,7 @@ fn sqlite_files_have_the_rows_that_sqlite_reads() {
     }
 }
 
-#[test]
-#[ignore = "needs PostgreSQL"]
+#[test_kind::needs(postgres)]
 fn trace_shows_the_values_of_a_statement_that_the_boot_has_prepared() {
     let app = r#"[machines.app]
         after = ["db"]
@@ -206,8 +202,7 @@ fn application(database: &str, handler: &str, before: &str, after: &str) -> Proj
     project
 }
 
-#[test]
-#[ignore = "needs PostgreSQL"]
+#[test_kind::needs(postgres)]
 fn race_is_found_although_the_suite_drops_its_tables() {
     let sql = "psql -h db -p 6000 -U app postgres -Atc";
     let handler = format!("{sql} \"UPDATE t SET n = $({sql} 'SELECT n + 1 FROM t')\"");
@@ -216,8 +211,7 @@ fn race_is_found_although_the_suite_drops_its_tables() {
     project.run("run --seed 0").has(exit::BAD_HISTORY, &["n is 1 instead of 2"]);
 }
 
-#[test]
-#[ignore = "needs PostgreSQL"]
+#[test_kind::needs(postgres)]
 fn pass_says_that_tls_has_hidden_the_statements() {
     let certificate = "'openssl req -x509 -nodes -newkey ec -pkeyopt ec_paramgen_curve:P-256 \
         -subj /CN=db -out pg/server.crt -keyout pg/server.key; echo ssl=on >> pg/postgresql.conf'";
@@ -229,8 +223,7 @@ fn pass_says_that_tls_has_hidden_the_statements() {
 }
 
 /// Only the application's `AUTH` command reveals the password.
-#[test]
-#[ignore = "needs Redis"]
+#[test_kind::needs(redis)]
 fn dump_command_replaces_a_database_that_cannot_be_read() {
     let database = "[machines.db]\nrun = 'redis-server --requirepass $(uname)'\nready.port = 6379";
     let client = "redis-cli -h db -a Linux --no-auth-warning";

@@ -115,8 +115,7 @@ fn finds_the_fee(project: &Project, module: &str, balance: &str) {
     ]);
 }
 
-#[test]
-#[ignore = "needs gdb and a C compiler"]
+#[test_kind::needs(gdb)]
 fn gdb_runs_a_c_program_backwards() {
     let project = bank("bank.c", "cc -g -pthread");
     finds_the_fee(&project, "", "balance");
@@ -130,22 +129,19 @@ fn gdb_runs_a_c_program_backwards() {
         .has_in_order(&["$1 = 4", "$2 = 3", "$3 = 2", "usleep(", "audit();", "usleep(", "history"]);
 }
 
-#[test]
-#[ignore = "needs gdb"]
+#[test_kind::needs(gdb)]
 fn gdb_runs_a_rust_program_backwards() {
     finds_the_fee(&bank("bank.rs", "rustc -g --edition 2024"), "bank::", "*balance");
 }
 
-#[test]
-#[ignore = "needs gdb and Go"]
+#[test_kind::needs(gdb, go)]
 fn gdb_stops_a_go_program() {
     let project = bank("bank.go", "GOCACHE=$PWD/../cache go build -gcflags '-N -l'");
     let output = run_gdb(&project, "", "break main.withdraw; continue; thread apply all backtrace");
     output.has(exit::OK, &["main.withdraw (amount=500)", "main.teller ()", "runtime.sysmon ()"]);
 }
 
-#[test]
-#[ignore = "needs gdb and a C compiler"]
+#[test_kind::needs(gdb)]
 fn crash_leaves_a_core_file() {
     let gdb = "gdb -nx -batch bank target/protosim/latest/failures/*/core \
                -ex backtrace -ex 'print balance' -ex 'thread 2' -ex backtrace";

@@ -34,8 +34,7 @@ fn disk_fault_lasts_as_planned_across_a_power_loss() {
     }
 }
 
-#[test]
-#[ignore = "slow, so only .ci/run runs it"]
+#[test_kind::slow]
 fn explore_loses_one_block_of_twelve() {
     let config =
         concat!(env!("CARGO_MANIFEST_DIR"), "/../../tests/corpus/store-pages/protosim.toml");

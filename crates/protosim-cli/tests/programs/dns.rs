@@ -62,8 +62,7 @@ fn old_address_serves_for_twice_the_time_to_live() {
     assert_eq!(stale.exits(exit::OK).text.matches("served by web-0").count(), 20);
 }
 
-#[test]
-#[ignore = "slow, so only .ci/run runs it"]
+#[test_kind::slow]
 fn seeds_find_each_mistake() {
     let project = project("seeds", FILE);
     let sweep = |mistake| {

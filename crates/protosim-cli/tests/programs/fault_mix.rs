@@ -24,8 +24,7 @@ fn drawn_steps(keys: &str) -> String {
     steps
 }
 
-#[test]
-#[ignore = "slow, so only .ci/run runs it"]
+#[test_kind::slow]
 fn mix_changes_the_faults_and_grace_does_not() {
     let default = drawn_steps("");
     assert!(default.contains("partition") && !default.contains("outage"), "{default}");

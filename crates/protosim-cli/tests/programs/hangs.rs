@@ -95,8 +95,7 @@ fn library_that_deadlocks_in_a_finalizer_has_its_stack_shown() {
     project.run_calm_with_logs().has(exit::NO_PROGRESS, &["in __del__ (pool.py:", "for the lock"]);
 }
 
-#[test]
-#[ignore = "needs Go"]
+#[test_kind::needs(go)]
 fn go_hangs_name_goroutines() {
     let build = "GOCACHE=$PWD/target/go CGO_ENABLED=0 go build shop.go";
     let project = shop("shop.go", include_str!("hangs/shop.go"), build, "{dir}/shop");
@@ -107,8 +106,7 @@ fn go_hangs_name_goroutines() {
     opens_with(&run(&project, "fetch"), &["main.fetch (shop.go:36)", "waits for c0:8000"]);
 }
 
-#[test]
-#[ignore = "needs a JDK"]
+#[test_kind::needs(java)]
 fn java_deadlock_spans_a_monitor_and_a_lock() {
     let project =
         shop("Shop.java", include_str!("hangs/Shop.java"), "javac Shop.java", "java Shop");

@@ -25,15 +25,13 @@ fn leak_is_plotted_with_the_call_that_creates_it() {
     insta::assert_snapshot!(opening);
 }
 
-#[test]
-#[ignore = "slow, so only .ci/run runs it"]
+#[test_kind::slow]
 fn leak_is_reported_without_shrinking() {
     let sweep = project().run("sweep --seeds 9..10 --set mode=socket");
     sweep.has(exit::COST, &["leaks sockets"]).lacks("Shrunk");
 }
 
-#[test]
-#[ignore = "slow, so only .ci/run runs it"]
+#[test_kind::slow]
 fn threads_zombies_and_memory_leak_too() {
     let project = project();
     run(&project, "thread").has(exit::COST, &["leaks threads", "on_error"]).lacks("leaks memory");
@@ -41,8 +39,7 @@ fn threads_zombies_and_memory_leak_too() {
     run(&project, "memory").has(exit::COST, &["no-memory-leak", "`mmap`", "on_error"]);
 }
 
-#[test]
-#[ignore = "slow, so only .ci/run runs it"]
+#[test_kind::slow]
 fn growth_is_no_leak_if_it_is_bounded_or_released_or_stored_data() {
     let project = project();
     for mode in ["pool", "idle-timeout", "data"] {
@@ -50,16 +47,14 @@ fn growth_is_no_leak_if_it_is_bounded_or_released_or_stored_data() {
     }
 }
 
-#[test]
-#[ignore = "slow, so only .ci/run runs it"]
+#[test_kind::slow]
 fn dead_thread_is_reported_unless_it_is_replaced() {
     let project = project();
     run(&project, "dies").has(exit::CRASH, &["no-dead-thread", "ConnectionRefusedError"]);
     run(&project, "replaced").exits(exit::OK);
 }
 
-#[test]
-#[ignore = "slow, so only .ci/run runs it"]
+#[test_kind::slow]
 fn thread_of_a_single_connection_is_not_missed() {
     let project = project();
     project.append_config(
@@ -69,8 +64,7 @@ fn thread_of_a_single_connection_is_not_missed() {
     logs.has(exit::OK, &["Exception in thread"]);
 }
 
-#[test]
-#[ignore = "slow, so only .ci/run runs it"]
+#[test_kind::slow]
 fn replies_to_another_client_do_not_replace_a_subscription() {
     let config = "parameters.mode = 'renews'\nfaults.mix = 'application'\n\
         [machines.broker]\nrun = 'python3 -S {dir}/feed.py broker'\nready.port = 80\ntrusted = true\n\
@@ -82,16 +76,14 @@ fn replies_to_another_client_do_not_replace_a_subscription() {
     run(&project, "renews").exits(exit::OK);
 }
 
-#[test]
-#[ignore = "slow, so only .ci/run runs it"]
+#[test_kind::slow]
 fn heartbeat_must_resume_but_may_back_off_first() {
     let project = project();
     run(&project, "gives-up").has(exit::COST, &["agent no longer sends `GET /alive` to hub:80"]);
     run(&project, "backs-off").exits(exit::OK);
 }
 
-#[test]
-#[ignore = "slow, so only .ci/run runs it"]
+#[test_kind::slow]
 fn retries_need_a_backoff() {
     let project = project();
     let storm = "agent retries hub:80 without a backoff";
@@ -105,8 +97,7 @@ fn polling_a_closed_connection_is_a_busy_loop() {
     run(&project(), "ignores-eof").has(exit::COST, &["agent is in a busy loop", "`recvfrom`"]);
 }
 
-#[test]
-#[ignore = "slow, so only .ci/run runs it"]
+#[test_kind::slow]
 fn properties_are_turned_off_one_by_one() {
     let project = project();
     project.append_config(
@@ -117,14 +108,12 @@ fn properties_are_turned_off_one_by_one() {
     run(&project, "dies").has(exit::COST, &["traffic-resumes"]);
 }
 
-#[test]
-#[ignore = "slow, so only .ci/run runs it"]
+#[test_kind::slow]
 fn leak_that_kills_its_server_does_not_pass() {
     run(&project(), "fatal").has(exit::CRASH, &["the pool is exhausted", "a suspected leak"]);
 }
 
-#[test]
-#[ignore = "slow, so only .ci/run runs it"]
+#[test_kind::slow]
 fn retry_storm_is_seen_through_the_tls_of_a_mock() {
     let config = "faults.mix = 'application'\n[machines.'api.example']\nmock = {}\n\
         [machines.agent]\nafter = ['api.example']\nrun = 'python3 {dir}/agent.py'";

@@ -121,8 +121,7 @@ fn failure_that_no_longer_repeats_names_the_changed_paths() {
     }
 }
 
-#[test]
-#[ignore = "only a boot that takes seconds is cached"]
+#[test_kind::slow]
 fn boot_that_differs_from_the_cached_one_names_the_changed_path() {
     let config = "[machines.db]\nrun = 'sleep 1000'\n\
                   setup = 'cat {dir}/settings; for n in $(seq 200); do sh {dir}/count; done'";

@@ -59,8 +59,7 @@ fn skip_that_expires_unlisted_jobs_has_no_verdict() {
     project(SHOP).run_steps(steps, "").has(exit::UNKNOWN, &["itself may have broken jobs"]);
 }
 
-#[test]
-#[ignore = "slow, so only .ci/run runs it"]
+#[test_kind::slow]
 fn run_ends_early_if_a_timer_replays_a_month_of_ticks() {
     let output = project(SHOP).run(&format!("{IDLE_SEED} --set variant=fixed-rate"));
     output.has(exit::UNKNOWN, &["shop stays busy after `skip-time`"]);

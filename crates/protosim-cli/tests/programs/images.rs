@@ -84,8 +84,7 @@ fn unusable_image_is_an_error_and_leaves_the_cache_valid() {
     project.run_calm_with_logs().exits(exit::OK);
 }
 
-#[test]
-#[ignore = "needs Buildah and a registry"]
+#[test_kind::needs(buildah, registry)]
 fn images_of_real_tools_run_from_each_source() {
     let project = Project::new("real", FILE);
     project.build_image("programs echo");

@@ -139,8 +139,7 @@ fn existing_project_gets_no_sample() {
     assert_eq!(project.shell("ls").text, "ci\nmain.c\n");
 }
 
-#[test]
-#[ignore = "needs Make"]
+#[test_kind::needs(make)]
 fn recipe_is_not_executed_and_sees_no_secret() {
     let project = Project::empty("make");
     project.write("compose.yaml", "services: {api: {image: 'oci:missing'}}");

@@ -67,8 +67,7 @@ fn shrink_shows_progress_and_keeps_its_best_result_after_any_signal() {
     }
 }
 
-#[test]
-#[ignore = "takes eight seconds"]
+#[test_kind::slow]
 fn suspension_does_not_count_against_the_run_limit() {
     let config = "recovery = '1h'\n[machines.db]\nready.port = 1\n\
                   run = 'echo begun; while true; do cd .; done'";

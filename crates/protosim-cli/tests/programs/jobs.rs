@@ -184,8 +184,7 @@ fn deploy_has_a_grace_period() {
     slow_worker("overlap", "grace = '10s'\noverlap = true").run(sweep).has(exit::SAFETY, &["LOST"]);
 }
 
-#[test]
-#[ignore = "slow, so only .ci/run runs it"]
+#[test_kind::slow]
 fn outages_last_from_milliseconds_to_minutes() {
     let file = "faults.mix = 'application'\nmachines.db = { run = 'sleep 9999', trusted = true }";
     let project = Project::new("lengths", file);
@@ -262,8 +261,7 @@ fn job_timeline_has_no_retransmissions() {
 }
 
 /// Tells each connection its number, and keeps it open.
-#[test]
-#[ignore = "a program for the simulated machines"]
+#[test_kind::program]
 #[expect(clippy::disallowed_methods, reason = "an ordinary program")]
 fn counter() {
     use std::io::Write as _;
@@ -279,8 +277,7 @@ fn counter() {
 }
 
 /// Prints what it receives, and connects again after an error.
-#[test]
-#[ignore = "a program for the simulated machines"]
+#[test_kind::program]
 #[expect(clippy::disallowed_methods, reason = "an ordinary program")]
 fn listener() {
     use std::io::{self, Write as _};

@@ -137,8 +137,7 @@ impl Node {
     }
 }
 
-#[test]
-#[ignore = "a program for the simulated machines"]
+#[test_kind::program]
 fn node() {
     let Ok(storage) = std::env::var("STORAGE") else { return };
     let is_counter = std::env::args().any(|argument| argument.ends_with("counter"));
@@ -172,7 +171,7 @@ struct NodeTest {
 /// Tests [`node`] with its state in `storage`: a `file` or `synced-file` of its own, or one of
 /// Maelstrom's shared services, such as `lin-kv`.
 fn run(storage: &str, workload: &str, more: &str) -> NodeTest {
-    let script = r#"STORAGE=$2 exec "$1" --ignored --exact maelstrom::node "$3" 3>&1 >&2"#;
+    let script = r#"STORAGE=$2 exec "$1" --ignored --exact maelstrom::node::program "$3" 3>&1 >&2"#;
     let project = with_script(&format!("{storage}-{workload}"), script);
     let program = std::env::current_exe().unwrap();
     let options = format!("-w {workload} --bin node --time-limit 2 --rate 20 {more}");

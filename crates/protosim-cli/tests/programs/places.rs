@@ -89,8 +89,7 @@ fn loses_power_at_the_fourth_call(project: &Project, function: &str) {
     assert!(!after.contains("reaches"), "{after}");
 }
 
-#[test]
-#[ignore = "slow, so only .ci/run runs it"]
+#[test_kind::slow]
 fn race_between_two_locks_is_shrunk_to_one_hold() {
     C.has_its_race_explained(&C.build());
 }
@@ -105,8 +104,7 @@ fn inlined_function_is_no_gap() {
     C.has_its_lines_covered(&C.build());
 }
 
-#[test]
-#[ignore = "needs Go"]
+#[test_kind::needs(go)]
 fn stripped_go_has_functions_and_lines() {
     let project = GO.build();
     GO.has_its_race_explained(&project);
@@ -114,8 +112,7 @@ fn stripped_go_has_functions_and_lines() {
     loses_power_at_the_fourth_call(&project, "account.serve");
 }
 
-#[test]
-#[ignore = "needs gdb"]
+#[test_kind::needs(gdb)]
 fn debugger_runs_back_across_a_hold() {
     let project = C.build();
     project.run(RACES).exits(exit::SAFETY);
@@ -166,8 +163,7 @@ fn wrong_names_never_pass() {
     project.run("sweep --focus since:nothing").has(exit::BAD_INPUT, &["name a commit"]);
 }
 
-#[test]
-#[ignore = "slow, so only .ci/run runs it"]
+#[test_kind::slow]
 fn focus_strikes_the_changed_function() {
     let project = C.build();
     project.write(C.file, C.source.replace("// window", ""));

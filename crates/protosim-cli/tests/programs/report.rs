@@ -152,8 +152,7 @@ fn shows(found: &Value, part: &str, text: &str) {
     assert!(found[part].to_string().contains(text), "no `{text}` in `{part}` of {found}");
 }
 
-#[test]
-#[ignore = "it needs Chromium and Python, so only .ci/run runs it"]
+#[test_kind::needs(chromium)]
 fn page_of_a_store_names_the_unsynced_write() {
     let project = Project::empty("store");
     project.run("init store").exits(exit::OK);
@@ -163,8 +162,7 @@ fn page_of_a_store_names_the_unsynced_write() {
     shows(&found, "painted", "server.py");
 }
 
-#[test]
-#[ignore = "it needs Chromium and Python, so only .ci/run runs it"]
+#[test_kind::needs(chromium)]
 fn page_of_jobs_names_the_repeated_call_and_a_command_that_works() {
     let project = Project::empty("jobs");
     project.run("init jobs").exits(exit::OK);
@@ -178,8 +176,7 @@ fn page_of_jobs_names_the_repeated_call_and_a_command_that_works() {
     assert!(output.text.contains("123457"), "{}", output.text);
 }
 
-#[test]
-#[ignore = "it needs Chromium and Redis, so only .ci/run runs it"]
+#[test_kind::needs(chromium, redis)]
 fn page_of_sentinel_has_commands_and_the_clock_of_the_logs() {
     let found = read_example("sentinel", "", "redis-", "+switch-master");
     assert_eq!(found["lanes"], json!(["redis-0", "redis-1", "redis-2"]));
@@ -194,16 +191,14 @@ fn page_of_sentinel_has_commands_and_the_clock_of_the_logs() {
     }
 }
 
-#[test]
-#[ignore = "it needs Chromium and etcd, so only .ci/run runs it"]
+#[test_kind::needs(chromium, etcd)]
 fn page_of_etcd_shows_which_member_has_answered() {
     let found = read_example("etcd", "--set reads=serializable ", "etcd-", "");
     shows(&found, "violated", "linearizable");
     shows(&found, "painted", "POST /v3/kv/");
 }
 
-#[test]
-#[ignore = "it needs Chromium and PostgreSQL, so only .ci/run runs it"]
+#[test_kind::needs(chromium, postgres)]
 fn page_of_orders_names_the_repeated_statement() {
     let found = read_example("orders", "", "the same as at", "");
     shows(&found, "painted", "INSERT INTO payments");

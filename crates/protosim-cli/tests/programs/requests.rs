@@ -32,8 +32,7 @@ fn double_click_loses_an_update_in_sqlite() {
     assert_snapshot!(output.exits(exit::BAD_HISTORY).redacted());
 }
 
-#[test]
-#[ignore = "takes a few seconds"]
+#[test_kind::slow]
 fn stored_race_replays_until_it_is_fixed() {
     let project = likes("wal", &format!("./send POST /reset; {LIKE}; ./send POST /reset"));
     project.run("sweep --out out").has(exit::BAD_HISTORY, &["wrong count: posts.likes)"]);
@@ -46,8 +45,7 @@ fn stored_race_replays_until_it_is_fixed() {
     project.run("sweep").has(exit::OK, &["pairs: 1 raced", "skipped as a fixture: POST /reset"]);
 }
 
-#[test]
-#[ignore = "takes a few seconds"]
+#[test_kind::slow]
 fn two_successes_fail_if_either_order_refuses_one() {
     let output = likes("single", &format!("{LIKE}/ann; {LIKE}/bob")).run("run --seed 1");
     output.has(exit::BAD_HISTORY, &["POST /like/ann and POST /like/bob both succeed"]);
@@ -66,8 +64,7 @@ fn kill_between_two_commits_is_not_repaired_by_a_retry() {
     output.has(exit::BAD_HISTORY, &["Partial write", "the server is killed before"]);
 }
 
-#[test]
-#[ignore = "takes a few seconds"]
+#[test_kind::slow]
 fn data_outside_a_known_database_needs_a_dump() {
     let project = likes("memory", LIKE);
     project.run("run --seed 0").has(exit::UNKNOWN, &["Set `dump`"]);
@@ -86,8 +83,7 @@ fn suite_without_requests_is_told_so() {
     project.run("sweep").has(exit::BAD_INPUT, &["add `races = true`"]);
 }
 
-#[test]
-#[ignore = "needs PostgreSQL and psycopg2"]
+#[test_kind::needs(postgres, psycopg2)]
 fn example_has_five_mistakes_and_their_fixes() {
     let project = Project::empty("tickets");
     let example = concat!(env!("CARGO_MANIFEST_DIR"), "/../../examples/tickets");

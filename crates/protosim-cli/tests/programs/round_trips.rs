@@ -62,8 +62,7 @@ fn summary_lists_the_untried_faults() {
     ]);
 }
 
-#[test]
-#[ignore = "slow, so only .ci/run runs it"]
+#[test_kind::slow]
 fn any_hundred_seeds_try_each_fault_at_each_round_trip() {
     application(WORK).run("sweep --seeds 1234..1334").has(exit::OK, &["10 of 10 faults tried"]);
 }
@@ -89,8 +88,7 @@ fn replicas_get_different_wall_clocks_and_faults_while_they_catch_up() {
     }
 }
 
-#[test]
-#[ignore = "a program for the simulated machines"]
+#[test_kind::program]
 #[expect(clippy::disallowed_methods, reason = "an ordinary program")]
 fn echo() {
     if std::env::var("ECHO").is_err() {

@@ -35,14 +35,12 @@ fn python_thread_loses_the_interpreter_lock_within_a_statement() {
     python().run(&sweep("racy", 300)).has(exit::SAFETY, &["racy (", "seats.py:13)"]);
 }
 
-#[test]
-#[ignore = "slow, and needs Python 3.10 or later"]
+#[test_kind::slow]
 fn python_statement_that_is_atomic_on_linux_stays_atomic() {
     python().run(&sweep("atomic", 30)).exits(exit::OK);
 }
 
-#[test]
-#[ignore = "needs Go"]
+#[test_kind::needs(go)]
 fn goroutines_of_a_single_thread_run_in_every_order() {
     let project = suite("go-order", "GOMAXPROCS=1 ./order");
     project.write("order.go", include_str!("runtimes/order.go"));
@@ -56,24 +54,21 @@ fn goroutines_of_a_single_thread_run_in_every_order() {
     project.run(&sweep("none", 40)).exits(exit::OK);
 }
 
-#[test]
+#[test_kind::needs(java)]
 #[cfg(target_arch = "x86_64")]
-#[ignore = "needs a JDK"]
 fn java_thread_is_preempted_between_two_atomic_operations() {
     let project = java();
     project.run(&sweep("racy", 300)).has(exit::SAFETY, &["in Seats.racy (Seats.java:22)"]);
     project.run("replay latest --exact --set mode=racy").has(exit::SAFETY, &["as recorded"]);
 }
 
-#[test]
-#[ignore = "needs a JDK"]
+#[test_kind::needs(java)]
 fn java_monitor_still_excludes_other_threads() {
     java().run(&sweep("locked", 14)).exits(exit::OK);
 }
 
-#[test]
+#[test_kind::needs(java)]
 #[cfg(target_arch = "x86_64")]
-#[ignore = "needs a JDK"]
 fn java_thread_that_spins_waits_for_one_that_is_held() {
     let project = suite("java-gate", "java Gate");
     project.write("Gate.java", include_str!("runtimes/Gate.java"));

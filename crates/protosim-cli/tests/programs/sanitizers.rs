@@ -57,14 +57,12 @@ fn check_address_and_thread(compiler: &str) {
     assert_reports(&project, "race", &["data race at app.c:13 and app.c:5", "Previous", "SUMMARY"]);
 }
 
-#[test]
-#[ignore = "slow"]
+#[test_kind::slow]
 fn sanitizers_of_gcc_start_and_fail_the_run() {
     check_address_and_thread("gcc");
 }
 
-#[test]
-#[ignore = "needs clang and llvm-symbolizer"]
+#[test_kind::needs(clang, llvm)]
 fn sanitizers_of_clang_start_and_fail_the_run() {
     check_address_and_thread("clang");
 }
@@ -75,8 +73,7 @@ fn undefined_behavior_fails_a_server_that_keeps_running() {
     assert_reports(&project, "overflow", &["undefined behavior at app.c:14", "integer overflow"]);
 }
 
-#[test]
-#[ignore = "needs Go"]
+#[test_kind::needs(go)]
 fn report_of_gos_race_detector_fails_a_server() {
     let project = Project::new("go-race", SERVER);
     let program = r#"package main

@@ -160,8 +160,9 @@ fn run_reports_all_properties_that_it_violates() {
 fn crash_is_named_after_its_fatal_line_and_its_process() {
     let child = std::env::current_exe().unwrap();
     let crash = |name, fatal: &str, last: &str| {
-        let script =
-            format!("echo {fatal}; seq 50; echo {last}; $1 --ignored --exact store::aborts; :");
+        let script = format!(
+            "echo {fatal}; seq 50; echo {last}; $1 --ignored --exact store::aborts::program; :"
+        );
         let file = format!("machines.db.run = 'STORE_SYNC=1 sh {{dir}}/start {}'", child.display());
         let project = Project::new(name, &file);
         project.write("start", script);
@@ -174,8 +175,7 @@ fn crash_is_named_after_its_fatal_line_and_its_process() {
     assert_ne!(first, crash("third", "FATAL: no lock", "see the manual"));
 }
 
-#[test]
-#[ignore = "slow, so only .ci/run runs it"]
+#[test_kind::slow]
 fn scenarios_and_reports_have_the_names_of_the_user() {
     let project = store("names");
     let report = project.run("sweep --seeds 0..60 --max-failures 1 --jobs 1");
@@ -237,8 +237,7 @@ const MISTAKES: [Mistake; 8] = [
     },
 ];
 
-#[test]
-#[ignore = "slow, and it needs Python, so only .ci/run runs it"]
+#[test_kind::slow]
 fn mistakes_in_the_first_server_have_different_signatures() {
     let project = Project::empty("mistakes");
     project.run("init");

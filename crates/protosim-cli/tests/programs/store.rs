@@ -25,8 +25,7 @@ const TIMEOUT: Option<Duration> = Some(Duration::from_secs(1));
 
 /// Keeps each register in a file. With `STORE_BACKEND`, it forwards requests to that address
 /// instead.
-#[test]
-#[ignore = "a program for the simulated machines"]
+#[test_kind::program]
 fn server() {
     let Ok(sync) = std::env::var("STORE_SYNC") else { return };
     let is_restarted = File::create_new("started").is_err();
@@ -73,8 +72,7 @@ fn server() {
     }
 }
 
-#[test]
-#[ignore = "a program for the simulated machines"]
+#[test_kind::program]
 fn client() {
     if std::env::var("STORE_SYNC").is_err() {
         return;
@@ -131,7 +129,7 @@ fn sweep_finds_a_missing_sync_and_its_regression_passes_with_the_fix() {
 fn shrinker_removes_a_request_that_only_triggers_a_fault() {
     // Any restart fails, because `ls` then lists a file.
     let project = store("trigger");
-    let file = project.read("protosim.toml").replace("::server'", "::server\"'");
+    let file = project.read("protosim.toml").replace("::server::program'", "::server::program\"'");
     let run = "forbid = ['^started']\nrun = 'sh -c \"ls; exec ";
     project.write("protosim.toml", file.replace("run = '", run));
     let write =
@@ -183,15 +181,13 @@ fn report_names_a_server_that_listens_on_loopback() {
     project.run(CALM).has(exit::NO_PROGRESS, &["7000 of store is open only on loopback"]);
 }
 
-#[test]
-#[ignore = "slow, so only .ci/run runs it"]
+#[test_kind::slow]
 fn sweep_finds_a_loss_during_recovery() {
     let found = store("recovery").run("--set sync=rewrite sweep --seeds 0..40 --max-failures 1");
     found.has(exit::BAD_HISTORY, &["store crashes (power loss"]);
 }
 
-#[test]
-#[ignore = "slow, so only .ci/run runs it"]
+#[test_kind::slow]
 fn explore_cuts_the_power_after_each_call_and_during_the_recovery() {
     let project = store("explore");
     let write = |at, value| {
@@ -242,16 +238,14 @@ fn server_may_refuse_to_work_after_bit_rot() {
     Project::new("refusal", &file).run_steps(steps, "--trace grid").has(exit::OK, &expected);
 }
 
-#[test]
-#[ignore = "slow, so only .ci/run runs it"]
+#[test_kind::slow]
 fn store_that_only_reads_after_a_restart_has_not_recovered() {
     let arguments =
         "--set sync=until-restart sweep --seeds 0..40 --max-failures 1 --shrink-limit 0s";
     store("read-only").run(arguments).has(exit::NO_PROGRESS, &["c0 gets no result for `write k0 "]);
 }
 
-#[test]
-#[ignore = "slow, so only .ci/run runs it"]
+#[test_kind::slow]
 fn cold_runs_equal_those_from_a_snapshot() {
     let project = store("cold");
     let hashes = project.run("hashes --seeds 0..30");
@@ -290,8 +284,7 @@ fn server_may_stop_after_an_error_of_its_disk() {
     project.run_steps(steps, "--trace grid").has(exit::OK, &expected);
 }
 
-#[test]
-#[ignore = "a program for the simulated machines"]
+#[test_kind::program]
 fn aborts() {
     if std::env::var("STORE_SYNC").is_ok() {
         std::process::abort();
@@ -307,8 +300,7 @@ fn crash_has_a_backtrace() {
         .has(exit::CRASH, &["is killed by SIGABRT", "Stack trace of", "aborts"]);
 }
 
-#[test]
-#[ignore = "a program for the simulated machines"]
+#[test_kind::program]
 fn spins() {
     static IS_SET: AtomicBool = AtomicBool::new(false);
     if std::env::var("STORE_SYNC").is_ok() {

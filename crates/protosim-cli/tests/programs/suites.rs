@@ -66,8 +66,7 @@ fn suite_without_machines_is_searched_for_flaky_tests() {
     project.run("replay latest").has(exit::SAFETY, &["as recorded"]);
 }
 
-#[test]
-#[ignore = "needs curl and Redis"]
+#[test_kind::needs(redis)]
 fn suite_reaches_published_ports_and_injects_faults() {
     let services = "
   db: {<<: *sh, command: [sleep 2; exec redis-server --protected-mode no], ports: ['7000:6379']}";

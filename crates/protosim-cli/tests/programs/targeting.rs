@@ -28,8 +28,7 @@ def test_alone(db): pass
 def test_dependent(db): assert done
 ";
 
-#[test]
-#[ignore = "needs pytest and Redis"]
+#[test_kind::needs(pytest, redis)]
 fn seeds_run_the_network_tests_that_pass_alone() {
     let project = Project::new("targeted", CONFIG);
     project.write("test_db.py", TESTS);

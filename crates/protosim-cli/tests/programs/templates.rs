@@ -62,8 +62,7 @@ fn twin_starts_just_before_its_stop_and_equals_one_that_repeats_the_whole_run() 
 }
 
 /// Stamps have the time and a random number, so only a twin can know them.
-#[test]
-#[ignore = "slow, so only .ci/run runs it"]
+#[test_kind::slow]
 fn correct_store_passes_with_all_faults() {
     let replica = "copy = { run = 'python3 -IS {dir}/store.py follow', ready.port = 7000 }";
     let workload = "servers = ['db', 'copy']\nbackup = 'cp all.log backup || : >backup; sync'\n\

@@ -37,8 +37,7 @@ fn failure_replays_shrinks_and_becomes_a_regression_without_a_file() {
     test(&project, 1, "true").has(exit::OK, &["it belongs to `sh suite`"]);
 }
 
-#[test]
-#[ignore = "slow, so only .ci/run runs it"]
+#[test_kind::slow]
 fn thread_that_never_waits_can_miss_its_deadline() {
     let project = with_script(
         "start=${EPOCHREALTIME/[.,]}
@@ -230,8 +229,7 @@ fn check_runner(project: &Project, command: &str, [broken, coin]: [&str; 2], not
     assert_eq!(project.shell(list).text, files);
 }
 
-#[test]
-#[ignore = "needs pytest"]
+#[test_kind::needs(pytest)]
 fn runner_pytest() {
     let project = Project::empty("project");
     project.write(
@@ -245,8 +243,7 @@ fn runner_pytest() {
         .has(exit::UNKNOWN, &["no test ran", "unrecognized arguments: --typo"]);
 }
 
-#[test]
-#[ignore = "needs pytest"]
+#[test_kind::needs(pytest)]
 fn attempt_that_pytest_reruns_is_a_failure() {
     let project = Project::empty("project");
     project.write("test_a.py", "def test_retried(): assert False");
@@ -259,8 +256,7 @@ fn attempt_that_pytest_reruns_is_a_failure() {
     test(&project, 1, "/usr/bin/python3 -m pytest -q").has(exit::SAFETY, &["test_retried` fails"]);
 }
 
-#[test]
-#[ignore = "runs Cargo"]
+#[test_kind::slow]
 fn runner_cargo() {
     let project = Project::empty("project");
     project.write("Cargo.toml", "package = { name = 'a', edition = '2021' }\n[workspace]");
@@ -279,8 +275,7 @@ fn runner_cargo() {
     test(&project, 1, "cargo test").has(exit::BAD_INPUT, &["do not build"]);
 }
 
-#[test]
-#[ignore = "needs Go"]
+#[test_kind::needs(go)]
 fn runner_go() {
     let project = Project::empty("project");
     project.write("go.mod", "module example\n");
@@ -303,8 +298,7 @@ fn runner_go() {
     );
 }
 
-#[test]
-#[ignore = "needs Node.js"]
+#[test_kind::needs(node)]
 fn runner_node() {
     let project = Project::empty("project");
     project.write(
@@ -330,8 +324,7 @@ fn java_project(annotation: &str) -> Project {
     project
 }
 
-#[test]
-#[ignore = "needs Java and Debian's junit5"]
+#[test_kind::needs(java, junit5)]
 fn runner_junit_console() {
     let project = java_project("org.junit.jupiter.api.Test");
     let jar = "/usr/share/java/junit-platform-console-standalone.jar";
@@ -340,8 +333,7 @@ fn runner_junit_console() {
     check_runner(&project, &command, JAVA_TESTS, "-t nothing");
 }
 
-#[test]
-#[ignore = "needs Maven, with Debian's plugins and junit4"]
+#[test_kind::needs(maven, junit4)]
 fn runner_maven() {
     let project = java_project("org.junit.Test");
     project.write(

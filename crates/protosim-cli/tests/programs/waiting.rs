@@ -42,8 +42,7 @@ fn sweep_that_differs(crashes: bool) -> Output {
     ))
 }
 
-#[test]
-#[ignore = "slow, so only .ci/run runs it"]
+#[test_kind::slow]
 fn short_sweep_repeats_its_first_seed_after_the_report() {
     let Output { text, .. } = sweep_that_differs(true);
     let (report, rest) = text.split_once("Another process ran").expect(&text);
@@ -98,8 +97,7 @@ fn verbose_sweep_names_the_program_and_the_phase_that_take_time() {
     assert!(line.is_some_and(|line| line.contains("checks")), "{}", output.text);
 }
 
-#[test]
-#[ignore = "only a boot that takes seconds is cached"]
+#[test_kind::slow]
 fn second_process_of_a_sweep_caches_a_boot_of_its_own() {
     let config = "[machines.db]\nrun = 'sleep 1000'\n\
                   setup = 'for n in $(seq 200); do sh {dir}/count; done'";

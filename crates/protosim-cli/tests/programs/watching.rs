@@ -54,8 +54,7 @@ fn project_with(program: &str) -> Project {
     Project::new(program, &file)
 }
 
-#[test]
-#[ignore = "a program that other tests simulate"]
+#[test_kind::program]
 #[expect(clippy::disallowed_methods, clippy::print_stdout, reason = "an ordinary program")]
 fn guest() {
     use std::sync::atomic::{AtomicBool, Ordering::SeqCst};
@@ -127,8 +126,7 @@ fn output_of_a_sweep_does_not_change_its_runs() {
     assert_eq!(project.run("hashes --seeds 5..6").text, before);
 }
 
-#[test]
-#[ignore = "takes five seconds"]
+#[test_kind::slow]
 fn slow_run_names_its_busiest_thread() {
     let config = "[machines.db]\nrun = 'sleep 3; while true; do cd .; done'\n\
                   [workload.suite]\ncommand = 'sleep 1000'";

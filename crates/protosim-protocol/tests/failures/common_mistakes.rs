@@ -125,14 +125,12 @@ fn stuck_deadline_is_reported() {
     assert_snapshot!(report_of(test(Some(Mistake::StuckDeadline))));
 }
 
-#[test]
-#[ignore = "slow, so only .ci/run runs it"]
+#[test_kind::slow]
 fn missing_reply_is_reported() {
     assert_snapshot!(report_of(test(Some(Mistake::NoReply))));
 }
 
-#[test]
-#[ignore = "slow, so only .ci/run runs it"]
+#[test_kind::slow]
 fn needed_server_that_stays_cut_off_is_reported() {
     assert_snapshot!(report_of(test(Some(Mistake::OnlyFirstReplies))));
     test(Some(Mistake::OnlyFirstReplies)).heal_all_servers().outcome().unwrap();
@@ -182,8 +180,7 @@ fn empty_range_of_seeds_is_no_pass() {
     assert_snapshot!(report_of(test(None).seeds(5..5)));
 }
 
-#[test]
-#[ignore = "slow, so only .ci/run runs it"]
+#[test_kind::slow]
 fn packets_that_multiply_are_reported() {
     // Each run has many events, so one without shrinking is enough.
     let test = test(Some(Mistake::Echo)).seeds(1..2).shrink_runs(0);

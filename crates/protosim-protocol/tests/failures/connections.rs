@@ -81,8 +81,7 @@ fn test() -> Test<Counter> {
         .eventually("all-connected", Span::from_secs(2), is_complete)
 }
 
-#[test]
-#[ignore = "slow, so only .ci/run runs it"]
+#[test_kind::slow]
 fn connections_have_no_gaps_and_come_back() {
     test()
         .sometimes("two-connections-to-one-peer", |servers| {

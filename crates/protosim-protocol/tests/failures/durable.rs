@@ -93,8 +93,7 @@ fn telling_too_early_is_found() {
     assert_snapshot!(redact(&failed.text));
 }
 
-#[test]
-#[ignore = "slow, so only .ci/run runs it"]
+#[test_kind::slow]
 fn mutate_misses_lost_writes_without_the_invariant() {
     for (test, expected) in
         [(test(true), Detection::Noticed), (without_invariant(true), Detection::Missed)]

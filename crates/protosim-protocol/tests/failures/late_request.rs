@@ -49,8 +49,7 @@ fn failure_of(seed: u64) -> Option<Failed> {
 }
 
 /// Either the network delays a packet by chance, or a fault holds it back.
-#[test]
-#[ignore = "slow, so only .ci/run runs it"]
+#[test_kind::slow]
 fn late_packets_are_named() {
     let mut delayed = false;
     let mut held = false;

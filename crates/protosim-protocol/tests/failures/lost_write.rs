@@ -57,8 +57,7 @@ fn test() -> Test<Register> {
         .servers(1)
 }
 
-#[test]
-#[ignore = "slow, so only .ci/run runs it"]
+#[test_kind::slow]
 fn lost_write_is_explained() {
     let failed = test().outcome().expect_err("a write is lost");
     // The causes must have the request, the step that answers too early, and the crash.

@@ -66,8 +66,7 @@ fn a_test_without_a_model_misses_wrong_answers() {
 }
 
 /// The counter forgets everything in a crash, so some seeds fail by themselves.
-#[test]
-#[ignore = "slow, so only .ci/run runs it"]
+#[test_kind::slow]
 fn a_bug_of_the_code_does_not_count_as_a_noticed_mistake() {
     let test = test::<Counter>().operations(|_| 1).model(|_| (), count);
     let review = test.servers(1).seeds(0..60).mutate().unwrap();

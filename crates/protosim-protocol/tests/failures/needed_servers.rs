@@ -31,8 +31,7 @@ impl Protocol for Fragile {
     }
 }
 
-#[test]
-#[ignore = "slow, so only .ci/run runs it"]
+#[test_kind::slow]
 fn servers_that_a_test_sets_are_kept() {
     let test = protosim_protocol::test::<Fragile>()
         .operations(|draw| draw.small(0, 4))

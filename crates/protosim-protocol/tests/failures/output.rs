@@ -49,8 +49,7 @@ fn assert_prints(flags: &[&str], part: &str, test: fn()) {
     assert!(ended.status.success() && text.contains(part), "{text}");
 }
 
-#[test]
-#[ignore = "waits for ten seconds"]
+#[test_kind::slow]
 fn long_exploration_shows_progress_although_output_is_captured() {
     assert_prints(&["--ignored"], " s, at stage ", || {
         // The base runs come first, on the thread of the test.

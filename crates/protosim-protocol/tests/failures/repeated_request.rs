@@ -26,8 +26,7 @@ impl Protocol for Counter {
     }
 }
 
-#[test]
-#[ignore = "slow, so only .ci/run runs it"]
+#[test_kind::slow]
 fn both_executions_are_shown() {
     let count = |count: &mut u64, (): &()| {
         *count += 1;

@@ -118,8 +118,7 @@ mod tests {
         test(&[]).regressions("examples/raft/regressions").seeds(0..40).run();
     }
 
-    #[test]
-    #[ignore = "slow, so only .ci/run runs it"]
+    #[test_kind::slow]
     fn raft_is_linearizable_under_more_seeds() {
         test(&[]).seeds(40..500).run();
     }
@@ -137,15 +136,13 @@ mod tests {
     }
 
     /// About one seed in 300 shows this bug. In that of the README, a client loses a write.
-    #[test]
-    #[ignore = "slow, so only .ci/run runs it"]
+    #[test_kind::slow]
     fn entries_of_earlier_terms_are_not_committed_by_counting() {
         let failed = test(&[Bug::OldTerm]).seeds(1_780..1_790).outcome().unwrap_err();
         assert!(failed.text.contains("seed 1785  committed-writes-stay"), "{failed}");
     }
 
-    #[test]
-    #[ignore = "slow, so only .ci/run runs it"]
+    #[test_kind::slow]
     fn a_deposed_leader_answers_no_reads() {
         let failed = test(&[Bug::StaleRead]).seeds(0..50).outcome().unwrap_err();
         assert!(failed.text.contains("linearizable"), "{failed}");

@@ -129,14 +129,12 @@ fn correct_service_passes() {
     test(Mistake::None).seeds(0..quick_or_full(5, 30)).run();
 }
 
-#[test]
-#[ignore = "slow, so only .ci/run runs it"]
+#[test_kind::slow]
 fn update_between_two_locks_is_lost() {
     assert_reports(&found(Mistake::LostUpdate), &["no order explains"]);
 }
 
-#[test]
-#[ignore = "slow, so only .ci/run runs it"]
+#[test_kind::slow]
 fn read_after_the_lock_was_free_sees_other_requests() {
     assert_reports(&found(Mistake::LateRead), &["no order explains"]);
 }
@@ -146,33 +144,28 @@ fn later_task_may_run_first() {
     assert_reports(&found(Mistake::OrderOfTasks), &["no order explains"]);
 }
 
-#[test]
-#[ignore = "slow, so only .ci/run runs it"]
+#[test_kind::slow]
 fn read_may_return_a_part_of_a_request() {
     assert_reports(&found(Mistake::ShortRead), &["arrives in two parts"]);
 }
 
-#[test]
-#[ignore = "slow, so only .ci/run runs it"]
+#[test_kind::slow]
 fn failure_names_the_file_that_a_power_loss_has_damaged() {
     assert_reports(&found(Mistake::NoSync), &["power", "/data/sum"]);
 }
 
-#[test]
-#[ignore = "slow, so only .ci/run runs it"]
+#[test_kind::slow]
 fn server_that_cannot_restart_is_explained() {
     assert_reports(&found(Mistake::NoRestart), &["the file has an unknown format"]);
 }
 
-#[test]
-#[ignore = "slow, so only .ci/run runs it"]
+#[test_kind::slow]
 fn endless_loop_is_a_failure_like_any_other() {
     let test = test(Mistake::EndlessLoop).clients(1).timeout(protosim::Span::from_ms(10));
     assert_reports(&test.shrink_runs(1).jobs(1).outcome().unwrap_err(), &["requests-answered"]);
 }
 
-#[test]
-#[ignore = "slow, so only .ci/run runs it"]
+#[test_kind::slow]
 fn mutate_finds_that_the_test_needs_each_fsync() {
     let tried = test(Mistake::None).seeds(0..30).mutate().unwrap().tried;
     let missed = tried.iter().filter(|tried| tried.failure.is_none()).map(|tried| tried.mutation);

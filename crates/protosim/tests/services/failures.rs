@@ -57,8 +57,7 @@ fn loss_that_needs_two_interrupted_rotations_is_found() {
     assert_reports(&failed, &["two rotations in a row"]);
 }
 
-#[test]
-#[ignore = "slow, so only .ci/run runs it"]
+#[test_kind::slow]
 fn server_may_end_under_a_supervisor() {
     alone(|_| std::thread::sleep(Duration::from_secs(1))).restart().seeds(0..3).run();
 }

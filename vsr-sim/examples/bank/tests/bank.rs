@@ -15,8 +15,7 @@ fn the_bank_survives() {
 }
 
 /// Lists what the test above does not notice. Add `-- --ignored --nocapture` to read it.
-#[test]
-#[ignore = "it runs the seeds again for each harmless mistake"]
+#[test_kind::program]
 #[expect(clippy::print_stdout, reason = "the output of the test")]
 fn review() {
     let sweep = vsr_sim::sweep::<Bank>().operations(BankOperations).model(specification);
@@ -129,8 +128,7 @@ impl StateMachine for Careful {
 }
 
 /// Reading all balances reveals money that moved twice, even without faults.
-#[test]
-#[ignore = "slow, so only .ci/run runs it"]
+#[test_kind::slow]
 fn a_bank_that_repeats_transfers_fails_the_model() {
     let sweep = vsr_sim::sweep::<Eager>().operations(BankOperations).model(specification);
     let failed = sweep.seeds(0..300).outcome().unwrap_err();

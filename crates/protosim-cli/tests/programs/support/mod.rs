@@ -26,11 +26,11 @@ pub(crate) mod exit {
 /// The arguments for one run without faults.
 pub(crate) const CALM: &str = "run --seed 0 --profile calm";
 
-/// The command that runs an ignored test of this executable as a program in a simulated machine.
+/// The command that runs a `#[test_kind::program]` of this executable in a simulated machine.
 ///
-/// Such a test returns at once unless an environment variable of its own is set, because
+/// Such a program returns at once unless an environment variable of its own is set, because
 /// `cargo test -- --ignored` runs it on the host too.
-pub(crate) fn guest_command(test: &str) -> String {
+pub(crate) fn guest_command(program: &str) -> String {
     let executable = std::env::current_exe().unwrap();
-    format!("{} --ignored --exact {test}", executable.display())
+    format!("{} --ignored --exact {program}::program", executable.display())
 }

@@ -76,8 +76,7 @@ fn probes_fail_while_commands_fail() -> Tested {
 }
 
 /// A node on a volume that is too small for `--memory-max`. It has a mount namespace of its own.
-#[test]
-#[ignore = "needs user namespaces, so only .ci/run runs it"]
+#[test_kind::needs(user_namespaces)]
 fn node_on_a_small_volume_refuses_writes_until_the_volume_grows() -> Tested {
     /// Formats and serves in `$1`, and grows the volume when the standard input ends.
     const NODE: &str = r#"
