@@ -1,9 +1,9 @@
-//! How many seeds or cases a randomized test runs: a few in `cargo test`, and all in `.ci/run`.
+//! How many seeds or cases a randomized test runs: a few by default, and all in CI's slow tests.
 
-/// Returns `full` if the tests were built with the environment variable `FULL_TESTS`.
+/// Returns `full` if the environment variable `FULL_TESTS` is set.
 ///
-/// The choice is made at compile time, because some test executables also run in simulated
-/// machines, which do not inherit the environment.
-pub const fn quick_or_full<T: Copy>(quick: T, full: T) -> T {
-    if option_env!("FULL_TESTS").is_some() { full } else { quick }
+/// Simulated machines do not inherit the environment, so a test executable that runs in one always
+/// gets `quick`.
+pub fn quick_or_full<T>(quick: T, full: T) -> T {
+    if std::env::var_os("FULL_TESTS").is_some() { full } else { quick }
 }

@@ -11,18 +11,11 @@ use std::collections::{BTreeSet, VecDeque};
 use test_effort::quick_or_full;
 
 /// The number of histories for each model.
-pub(crate) const HISTORIES: usize = match option_env!("LINEARIZABILITY_HISTORIES") {
-    Some(digits) => parse(digits.as_bytes()),
-    None => quick_or_full(400, 3_000),
-};
-
-const fn parse(digits: &[u8]) -> usize {
-    let (mut number, mut index) = (0, 0);
-    while index < digits.len() {
-        number = number * 10 + (digits[index] - b'0') as usize;
-        index += 1;
+pub(crate) fn count() -> usize {
+    match std::env::var_os("LINEARIZABILITY_HISTORIES") {
+        Some(digits) => digits.to_string_lossy().parse().expect("a number of histories"),
+        None => quick_or_full(400, 3_000),
     }
-    number
 }
 
 /// The largest number of operations. Brute force is factorial.

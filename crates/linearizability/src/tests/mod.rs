@@ -15,7 +15,7 @@ use crate::{
     SetInput, SetOutput, Symbols, Verdict, Violation, check, explain, verify,
 };
 use brute_force::{contradict, is_linearizable};
-use histories::{Draw, HISTORIES};
+use histories::Draw;
 
 /// Relaxes all operations except `kept`: their outputs and returns are removed.
 fn relax<M: Model>(
@@ -104,11 +104,11 @@ where
     expected
 }
 
-/// Runs `HISTORIES` histories. Both verdicts must be frequent.
+/// Runs many histories. Both verdicts must be frequent.
 fn run(mut agree: impl FnMut(&mut Draw) -> bool, name: &str) {
     let mut draw = Draw::new(name);
-    let linearizable = (0..HISTORIES).filter(|_| agree(&mut draw)).count();
-    let share = linearizable * 100 / HISTORIES;
+    let linearizable = (0..histories::count()).filter(|_| agree(&mut draw)).count();
+    let share = linearizable * 100 / histories::count();
     assert!((10..=90).contains(&share), "{share} % are linearizable: too few of one kind");
 }
 
@@ -211,7 +211,7 @@ fn long_set() {
 fn touching_operations_of_a_process_are_in_order() {
     let (mut draw, model) = (Draw::new("touching"), Register { initial: 0 });
     let (mut found, mut all) = (0, 0);
-    for _ in 0..HISTORIES {
+    for _ in 0..histories::count() {
         let history = draw.touching();
         let is_ordered = is_linearizable(&model, &history);
         let every: Vec<usize> = (0..history.len()).collect();
@@ -229,7 +229,7 @@ fn touching_operations_of_a_process_are_in_order() {
             }
         }
     }
-    assert!(found * 2 > all && all * 20 > HISTORIES, "{found} of {all} violations");
+    assert!(found * 2 > all && all * 20 > histories::count(), "{found} of {all} violations");
 }
 
 #[test]

@@ -15,8 +15,10 @@ use verifier::{Record, verify};
 
 /// The number of random histories in each test.
 fn histories() -> u64 {
-    std::env::var_os("HISTORIES")
-        .map_or(quick_or_full(100, 500), |count| count.to_str().unwrap().parse().unwrap())
+    match std::env::var_os("HISTORIES") {
+        Some(count) => count.to_str().unwrap().parse().unwrap(),
+        None => quick_or_full(100, 500),
+    }
 }
 
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
