@@ -5,6 +5,7 @@
 
 use std::process::{Command, ExitCode};
 
+use libtest_mimic::{Arguments, Trial};
 use protosim_engine::scenario::Profile;
 use protosim_protocol::{Boot, Input, LocalTime, Output, Protocol, Request, Span};
 
@@ -51,6 +52,14 @@ fn main() -> ExitCode {
             .model(|()| (), |(): &mut (), ()| ());
         return test.servers(1).clients(1).profile(Profile::Calm).main();
     }
+    let trial = Trial::test("second_process_reveals_nondeterminism", || {
+        second_process_reveals_nondeterminism();
+        Ok(())
+    });
+    libtest_mimic::run(&Arguments::from_args(), vec![trial]).exit_code()
+}
+
+fn second_process_reveals_nondeterminism() {
     let directory = tempfile::tempdir().expect("a directory for the sweep");
     let program = std::env::current_exe().expect("a test knows where it is");
     let sweep = Command::new(program)
@@ -62,5 +71,4 @@ fn main() -> ExitCode {
     let printed = String::from_utf8_lossy(&sweep.stdout);
     assert_eq!(sweep.status.code(), Some(14), "{printed}");
     assert!(printed.contains("Another process ran the same scenario differently."), "{printed}");
-    ExitCode::SUCCESS
 }

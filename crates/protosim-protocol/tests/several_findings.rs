@@ -6,6 +6,7 @@ use std::fs;
 use std::path::Path;
 use std::process::{Command, ExitCode};
 
+use libtest_mimic::{Arguments, Trial};
 use protosim_engine::scenario::Profile;
 use protosim_protocol::{Boot, Input, LocalTime, Output, Protocol, Servers, Test};
 use serde_json::{Value, json};
@@ -120,10 +121,17 @@ fn main() -> ExitCode {
     if std::env::var_os(COMMAND).is_some() {
         return test().main();
     }
+    let trial = Trial::test("each_finding_of_a_run_counts", || {
+        each_finding_of_a_run_counts();
+        Ok(())
+    });
+    libtest_mimic::run(&Arguments::from_args(), vec![trial]).exit_code()
+}
+
+fn each_finding_of_a_run_counts() {
     let directory = tempfile::tempdir().unwrap();
     let both = run_reports_both_findings(directory.path());
     known_failure_hides_no_further_one(directory.path(), &both);
     expected_failure_excuses_no_further_one(directory.path(), &both);
     runs_with_other_findings_are_not_equal(both["seed"].as_u64().unwrap());
-    ExitCode::SUCCESS
 }
