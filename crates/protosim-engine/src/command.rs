@@ -82,8 +82,8 @@ mod tests {
         let optimized = "cargo run --release -p protosim --example raft --";
         assert_eq!(with_profile(command, Some("release")), optimized);
         assert_eq!(with_profile(optimized, Some("debug")), command);
-        let fast = "cargo run --profile fast -p protosim --example raft --";
-        assert_eq!(with_profile(optimized, Some("fast")), fast);
+        let quick = "cargo run --profile quick -p protosim --example raft --";
+        assert_eq!(with_profile(optimized, Some("quick")), quick);
         assert_eq!(with_profile("vsr-sim", Some("release")), "vsr-sim");
         assert_eq!(with_profile(command, None), command);
     }

@@ -43,7 +43,7 @@ impl Mutants {
     pub fn build(checkout: &Path, patches: &[Patch]) -> Result<Self, String> {
         let mut cargo = Command::new(env!("CARGO"));
         cargo.current_dir(checkout).args(["build", "--quiet", "--locked"]);
-        cargo.args(["--profile", "fast", "-p", "vsr-sim"]);
+        cargo.args(["--profile", "quick", "-p", "vsr-sim"]);
         let options =
             ["-Copt-level=2", "-Clto=off", "-Ccodegen-units=16", "-Cincremental=../cache"];
         Self::compile(checkout, patches, &checkout.join("target/mutants"), cargo, &options)

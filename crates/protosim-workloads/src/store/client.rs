@@ -228,7 +228,7 @@ pub(super) fn announcement(planned: Time) -> String {
 /// The outcome of a command from a template, unless the line is something else.
 fn parse_reply(line: &str) -> Option<Reply> {
     // A run has thousands of these lines. A derived parser would be compiled in this crate, which
-    // is not optimized.
+    // only `release` optimizes.
     let mut reply: Value = line.parse().ok()?;
     let outcome = take_field(&mut reply, "outcome", "Outcome")?;
     let error =

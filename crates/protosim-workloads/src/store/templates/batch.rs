@@ -73,7 +73,7 @@ impl SequenceId {
 
     /// The first ID in a text.
     pub(crate) fn of(text: &str) -> Owner {
-        // This crate is not optimized. Unlike an iterator, a slice pattern costs no call per byte.
+        // Without optimization, an iterator costs a call for each byte, and a slice pattern none.
         let mut rest = text.as_bytes();
         loop {
             match rest {
