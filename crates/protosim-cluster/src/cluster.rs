@@ -2,9 +2,6 @@
 //!
 //! It also draws the parameters of each seed, and collects what runs on different threads learn
 //! about the programs.
-//!
-//! A *survey* watches a few runs to find the instructions at which threads share memory. The *tap*
-//! is the observer through which the debugging tools watch a run.
 
 #![expect(clippy::disallowed_types, reason = "the workers of a cluster share what they learn")]
 

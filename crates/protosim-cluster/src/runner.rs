@@ -4,10 +4,7 @@
 //! run that first meets one is not reproducible. That run starts again from a new boot, with a
 //! breakpoint in the loop, and all workers learn about it.
 //!
-//! A *survey* watches a few runs to find the instructions at which threads share memory.
-//!
-//! A *watch* holds the listeners that write traces and reports. A *tap* records for the debugging
-//! tools.
+//! A *watch* holds the listeners that write traces and reports.
 
 use std::env::consts::ARCH;
 use std::io::{self, Write as _};

@@ -1,7 +1,6 @@
 //! The section `cluster` of a scenario file: its keys, their validation, and how they shrink.
 //!
-//! It also validates the code locations that steps name. A *failpoint* is a location at which a
-//! trigger waits for a thread.
+//! It also validates the code locations that steps name.
 
 use std::collections::BTreeMap;
 use std::sync::Arc;

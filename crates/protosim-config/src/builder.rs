@@ -3,10 +3,9 @@
 //! The servers come first (`servers.rs`). Each workload then adds its clients (`clients.rs`) and
 //! describes its load. The settings that depend on all machines come last.
 //!
-//! The file is `protosim.toml`, and the `Manifest` is its parsed form. A *parameter* is a
-//! placeholder such as `{name}` whose value seeds may choose. A *workload* says what clients do. A
-//! machine's *position* is its index in the cluster, and its *scope* has the placeholders,
-//! variables and files with which its commands are resolved.
+//! The file is `protosim.toml`, and the `Manifest` is its parsed form. A machine's *position* is
+//! its index in the cluster, and its *scope* has the placeholders, variables and files with which
+//! its commands are resolved.
 
 use std::cell::RefCell;
 use std::path::Path;

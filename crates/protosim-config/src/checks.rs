@@ -2,7 +2,7 @@
 //!
 //! While it builds each machine of `protosim.toml`, the builder asks here for the checks that run
 //! on it. Their commands are resolved in the machine's `Scope`, which has its placeholders and its
-//! environment. A *position* is an index among all machines, with the servers first.
+//! environment.
 
 use std::sync::Arc;
 

@@ -1,8 +1,7 @@
 //! The client machines of a workload, and the keys that all workloads with clients share.
 //!
-//! A *workload* is a table `[workload.NAME]` of `protosim.toml`, which says what clients do. The
-//! parser splits the shared keys off that table. The workload later calls `add_clients`, and adds
-//! only its own commands. A *position* is an index among all machines, with the servers first.
+//! A workload is a table `[workload.NAME]` of `protosim.toml`. The parser splits the shared keys
+//! off that table. The workload later calls `add_clients`, and adds only its own commands.
 
 use std::ops::Range;
 

@@ -7,8 +7,7 @@
 //! This crate knows no workload by name. The caller passes a [`Registration`] for each table that
 //! `[workload]` may contain.
 //!
-//! A *workload* says what clients do, and a *parameter* is a placeholder whose value seeds choose.
-//! The other modules, by purpose:
+//! A *parameter* is a placeholder whose value seeds choose. The other modules, by purpose:
 //!
 //! - Syntax: `value` keeps source positions, `placeholders` fills in `{name}`, and `schema`
 //!   describes the file to editors.

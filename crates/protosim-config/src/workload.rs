@@ -1,7 +1,6 @@
 //! How a workload adds its table to `protosim.toml`.
 //!
-//! A *workload* is what clients do during a run, and how their results are judged. Other crates
-//! implement these traits, and pass a `Registration` for each workload to the loader.
+//! Other crates implement these traits, and pass a `Registration` for each workload to the loader.
 //!
 //! The table is parsed once, into a [`WorkloadTable`]. For each choice of the file's parameters, that
 //! adds its machines and commands to a [`Builder`], and returns [`WorkloadSettings`]. Those of the

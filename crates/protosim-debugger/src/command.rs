@@ -1,8 +1,8 @@
 //! `--exec MACHINE COMMAND`: runs one shell command in a fork of the run.
 //!
-//! A *fork* is a copy of the whole cluster at the moment that the user has chosen, so the command
-//! cannot change the run itself. A command that fails or never ends is only reported. It is an
-//! error if the command cannot start at that moment.
+//! The fork is made at the moment that the user has chosen, so the command cannot change the run
+//! itself. A command that fails or never ends is only reported. It is an error if the command
+//! cannot start at that moment.
 
 use protosim_cluster::{Simulation, SimulationError};
 use protosim_diagnostic::Diagnostic;

@@ -1,9 +1,9 @@
 //! Stops time in a run, and starts the tool that the user has asked for. Each tool works in forks,
 //! so the run itself stays as it was.
 //!
-//! A *fork* is a copy of the whole cluster. `--exec` and `--gdb` create an `Inspection`, and the
-//! cluster calls `inspect` with the time of `--at`, if any. The result `None` means that this
-//! attempt at the run might not repeat exactly, so the cluster must start it again first.
+//! `--exec` and `--gdb` create an `Inspection`, and the cluster calls `inspect` with the time of
+//! `--at`, if any. The result `None` means that this attempt at the run might not repeat exactly,
+//! so the cluster must start it again first.
 
 use protosim_cluster::Simulation;
 use protosim_cluster::tap::Inspector;

@@ -9,8 +9,7 @@
 //! | `command`, `shell` | `--exec` | a command or a shell on a machine, in a fork of the run |
 //! | `gdb` | `--gdb` | time-travel debugging of one process |
 //!
-//! A *tap* observes a run, and a *fork* is a copy of the whole cluster. `options` parses the
-//! command line, and `inspection` stops the run for `--exec` and `--gdb`.
+//! `options` parses the command line, and `inspection` stops the run for `--exec` and `--gdb`.
 
 mod capture;
 mod command;

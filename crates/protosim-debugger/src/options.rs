@@ -1,6 +1,4 @@
 //! The debugging options of the commands that simulate a single run.
-//!
-//! The *tap* is the observer through which the debugging tools watch a run.
 
 use std::path::PathBuf;
 use std::sync::Arc;

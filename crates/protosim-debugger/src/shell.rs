@@ -3,9 +3,8 @@
 //! It connects the user's terminal to a simulated one. Simulated time stands still while a program
 //! waits for the keyboard.
 //!
-//! A *fork* is a copy of the whole cluster, so nothing that the user does changes the run itself.
-//! The loop in `run` passes on the keys, advances the fork by one `INTERVAL`, and prints the new
-//! output.
+//! Nothing that the user does in a fork changes the run itself. The loop in `run` passes on the
+//! keys, advances the fork by one `INTERVAL`, and prints the new output.
 
 #![expect(clippy::disallowed_methods, reason = "the user types in real time")]
 

@@ -3,9 +3,8 @@
 //! Keeping both versions lets checkers compare what a disk holds with what it should hold. A *zone
 //! id* identifies one zone of one node.
 //!
-//! A *zone* is a separately addressed area of a disk, such as a log. A read takes the healthy
-//! bytes, and then applies the overlays. A write updates both, and an overlay goes away once they
-//! agree. Offsets and sizes are in bytes.
+//! A read takes the healthy bytes, and then applies the overlays. A write updates both, and an
+//! overlay goes away once they agree. Offsets and sizes are in bytes.
 
 use std::collections::BTreeMap;
 

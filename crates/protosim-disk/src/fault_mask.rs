@@ -4,8 +4,7 @@
 //! loss the other nodes can repair. Unmarked sectors stay healthy.
 //!
 //! These marks are the *fault budget*: the damage that a correct cluster must survive. A disk with
-//! a budget asks `allows` before it corrupts a sector, and otherwise withholds the fault. A *zone*
-//! is a separately addressed area of a disk, such as a log.
+//! a budget asks `allows` before it corrupts a sector, and otherwise withholds the fault.
 
 use std::ops::Range;
 

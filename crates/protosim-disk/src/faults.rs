@@ -1,14 +1,11 @@
 //! Disk faults: corrupt sectors, and requests that fail, are lost or go to the wrong place.
 //!
 //! A *zone id* identifies one zone of one node in the tables of [`Disk`]. A *slot* is the key of a
-//! pending request. Each random decision about a request reads its own *lane* of the request's
-//! dice, so that decisions do not affect each other.
+//! pending request.
 //!
-//! A *zone* is a separately addressed area of a disk, and *dice* are a hash of the seed and the
-//! request's identity. Faults come from the steps of a scenario, or at random with the disk's
-//! rates, which are in parts per million. Each leaves an *incident* for traces and checkers. A
-//! *silent* fault gives stale or misplaced bytes without an error. A *late* write lands after its
-//! process has crashed.
+//! Faults come from the steps of a scenario, or at random with the disk's rates, which are in parts
+//! per million. Each leaves an *incident* for traces and checkers. A *silent* fault gives stale or
+//! misplaced bytes without an error. A *late* write lands after its process has crashed.
 
 use protosim_engine::engine::disk::{
     Corruption, CorruptionTarget, DiskIncident, DiskIncidentKind, Read, Resolution, Write,

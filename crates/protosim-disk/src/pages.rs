@@ -1,9 +1,8 @@
 //! Sparse storage for the healthy content of one zone, and arithmetic on sectors. A *page* holds
 //! the bytes of one sector.
 //!
-//! A *zone* is a separately addressed area of a simulated disk, such as a log. *Healthy* means what
-//! was written: the disk keeps corruption elsewhere, and lays it over these bytes after a read.
-//! Offsets and sizes are in bytes.
+//! *Healthy* means what was written: the disk keeps corruption elsewhere, and lays it over these
+//! bytes after a read. Offsets and sizes are in bytes.
 
 /// The size of a sector, which a crash never tears.
 pub const SECTOR_SIZE: usize = 4096;

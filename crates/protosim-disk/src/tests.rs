@@ -1,5 +1,5 @@
 //! Tests of the sector disk without the engine: they start and finish requests by hand, and check
-//! the bytes after crashes, hangs and faults. A *zone* is a separately addressed area of a disk.
+//! the bytes after crashes, hangs and faults.
 
 use protosim_engine::engine::disk::{Corruption, CorruptionTarget, DiskIncidentKind, Disks as _};
 use protosim_engine::engine::node::Incarnation;

@@ -1,7 +1,7 @@
 //! The standard streams of jobs. To a program they look like pipes that are never full.
 //!
-//! A *job* is a command that the simulator has started, with all its descendants. The simulator
-//! supplies its input, and receives each line of its output as an [`Event::Line`].
+//! The simulator supplies a job's input, and receives each line of its output as an
+//! [`Event::Line`].
 
 use std::collections::{BTreeMap, VecDeque};
 

@@ -2,9 +2,6 @@
 //!
 //! The kernel queues [`Event`]s while it runs, and [`Machine::run`](crate::Machine::run) returns
 //! them. One call of that method is a *step*.
-//!
-//! A *failpoint* is a code location at which a step ends, so that the simulator can inject a fault
-//! there. A *hold* is a fault that pauses one thread while the others run.
 
 use std::fmt;
 

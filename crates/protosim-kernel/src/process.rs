@@ -2,7 +2,7 @@
 //!
 //! This file has the data, and the submodules have the syscalls and the scheduler. A thread is only
 //! a set of registers here. The memory of a process lives in the platform, and is identified by a
-//! [`Space`]. A *job* is a command that the simulator has started, with all its descendants.
+//! [`Space`].
 //!
 //! The submodules, by purpose:
 //!
@@ -22,8 +22,6 @@
 //! - Debugging: `tracing` hooks into the scheduler, `tracee` copies a process, and `core_dump`
 //!   saves one. `ptrace` serves the leak checker of the sanitizers.
 //! - Leaks: `usage` lists what each process holds, and `call_stacks` shows where it comes from.
-//!
-//! A *turn* is what a thread executes between two entries into the kernel.
 
 pub(crate) mod address_space;
 pub(crate) mod audit;

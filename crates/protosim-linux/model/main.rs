@@ -1,8 +1,7 @@
 //! Runs the real handover of a migrating worker under `loom`. See `docs/internals/in-process.md`.
 //!
-//! A *worker* is a coroutine that runs simulations. To save context switches, it moves between the
-//! thread that started it, its *owner*, and the *stubs*: the real processes of simulated programs.
-//! Only the winner of its *resume token* may run it. A *ticket* matches a reply with its request.
+//! To save context switches, a worker moves between its owner thread and the stubs. Only the winner
+//! of its *resume token* may run it. A *ticket* matches a reply with its request.
 //!
 //! The state machine and the semaphore are the production files. Threads stand for the owner thread
 //! and the stubs, condition variables for futexes, and a list of steps for the worker. Its progress

@@ -1,7 +1,6 @@
 //! Code locations as scenarios name them, and the results of a survey.
 //!
-//! A *survey* watches a few runs to find the instructions at which threads share memory. Later runs
-//! preempt threads there, to provoke race conditions.
+//! Later runs preempt threads at the instructions that a survey finds, to provoke race conditions.
 
 use std::fmt;
 use std::str::FromStr;

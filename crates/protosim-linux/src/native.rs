@@ -4,8 +4,7 @@
 //! and the [`memo`] of earlier executions. Each machine gets a [`platform`], which runs each of its
 //! processes in a [`stub`].
 //!
-//! A *stub* is a real process into which a program is loaded, and which passes its system calls to
-//! the simulator. The other modules, by purpose:
+//! The other modules, by purpose:
 //!
 //! - Processes: `pool` tracks them, `mailbox` carries requests to them, and `mapping` and
 //!   `shared_memory` manage their memory, whose dirty pages `write_tracker` finds.

@@ -1,8 +1,7 @@
 //! The constants of Linux that the stub needs. It has no libc to take them from.
 //!
-//! The *stub* is the freestanding executable into which each simulated program is loaded. These
-//! values are for its real system calls, and are the same on x86-64 and ARM64. A name such as
-//! `MAP_SHARED_FIXED` is the union of the flags that it lists.
+//! These values are for the stub's real system calls, and are the same on x86-64 and ARM64. A name
+//! such as `MAP_SHARED_FIXED` is the union of the flags that it lists.
 
 pub(crate) const SIGILL: i32 = 4;
 pub(crate) const SIGTRAP: i32 = 5;

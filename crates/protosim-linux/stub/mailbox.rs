@@ -1,9 +1,5 @@
 //! The memory through which the simulator and one stub communicate. Both sides compile this file.
 //!
-//! A *stub* is the simulator's code in the process of a simulated program, the *guest*. A *worker*
-//! is a coroutine of the simulator, which a stub may resume in its own process to save a context
-//! switch.
-//!
 //! The two take turns. The simulator fills in requests and posts the stub's semaphore. The stub
 //! executes them, lets the guest run if it was asked to, and posts the simulator's semaphore.
 //!

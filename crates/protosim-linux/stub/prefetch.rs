@@ -2,10 +2,9 @@
 //!
 //! This only affects speed. The simulator requests whatever is missing.
 //!
-//! This code runs in the process of a simulated program, the *guest*, whenever that stops. A table
-//! from the simulator says which arguments of each syscall point to memory. The copies go to the
-//! *mailbox*, which both sides map, each with an entry of its offset there, its address and its
-//! length.
+//! This code runs in the process of a guest whenever that stops. A table from the simulator says
+//! which arguments of each syscall point to memory. The copies go to the *mailbox*, which both
+//! sides map, each with an entry of its offset there, its address and its length.
 
 use crate::linux::SIGSYS;
 use crate::mailbox::{DATA_HALF, PAGE, PREFETCH_TABLE, PrefetchTable, prefetch_rule as rule};

@@ -1,7 +1,6 @@
 //! The semaphore with which the simulator and its stubs wake each other.
 //!
-//! A *stub* is the real process of a simulated program. It shares two of these with the simulator:
-//! one announces requests, and the other replies.
+//! A stub shares two of these with the simulator: one announces requests, and the other replies.
 //!
 //! The package in `model/` compiles this file with the atomics of `loom`, so it takes them from its
 //! parent. The callers make the `futex` calls.

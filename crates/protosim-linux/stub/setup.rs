@@ -1,9 +1,8 @@
 //! Sets up the first stub of a machine: it maps its mailbox, empties its address space, catches all
 //! faults, and installs the seccomp filter. All other stubs are forks of it.
 //!
-//! A *stub* is a real process into which the simulator loads a program, and its *mailbox* is the
-//! memory that the two share. The entry point calls `start`, which ends with a trapped syscall.
-//! That enters the signal handler, which sends the first reply and waits for requests.
+//! The entry point calls `start`, which ends with a trapped syscall. That enters the signal
+//! handler, which sends the first reply and waits for requests.
 
 use core::sync::atomic::{AtomicU64, Ordering};
 

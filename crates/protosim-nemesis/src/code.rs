@@ -3,11 +3,9 @@
 //! The locations, called *sites*, come from a survey, which has to run the programs. So these faults
 //! are added to a finished scenario, and only a seed that gets some asks for the survey.
 //!
-//! A *survey* watches a few runs for instructions at which threads share memory. A *stall* pauses
-//! one thread there, and the thread is *overtaken* if another one changes that memory meanwhile. A
-//! *stop* is a kill, a `SIGTERM` or a power loss. The *focus* is the code that the user has asked
-//! faults to aim at. *Operators* send administrative commands. Shares are in parts per million
-//! (ppm).
+//! A stall pauses one thread there, and the thread is *overtaken* if another one changes that
+//! memory meanwhile. A *stop* is a kill, a `SIGTERM` or a power loss. *Operators* send
+//! administrative commands. Shares are in parts per million (ppm).
 
 use protosim_cluster::config::{Config, FaultKind};
 use protosim_cluster::scenario::{Drawn, Scenario, Section};

@@ -6,9 +6,7 @@
 //!
 //! A pattern appends *steps* to the scenario. Each is a fault that waits for its *gate*, a time or
 //! the previous step, and then for its trigger `on`. A server *stops* by a kill, a `SIGTERM` or a
-//! power loss. A *crash point* is a change or a sync on its disk, and a *stall* pauses one of its
-//! threads. *Operators* send the administrative commands. The *swarm* is the engine's generic fault
-//! generator, whose steps the plan already has.
+//! power loss. *Operators* send the administrative commands.
 
 use protosim_cluster::config::{Config, FaultKind, FaultMix};
 use protosim_engine::engine::{Span, Stream, Time};

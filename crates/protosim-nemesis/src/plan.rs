@@ -1,7 +1,7 @@
 //! The fault steps of one run while they are drawn, and the building blocks of all patterns.
 //!
-//! The *swarm* is the engine's generic fault generator. It is made for protocols, so its steps are
-//! adapted to programs here. [`Plan::push`] drops or redirects what the test does not allow.
+//! The engine's swarm is made for protocols, so its steps are adapted to programs here.
+//! [`Plan::push`] drops or redirects what the test does not allow.
 //!
 //! A *step* is a fault that waits for its *gate*, a time or the previous step, and then for its
 //! trigger `on`. A *selector* names its machines: a single one, `leader`, `replica` for any server,

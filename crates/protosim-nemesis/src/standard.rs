@@ -2,11 +2,9 @@
 //!
 //! It draws the size of the run first, then the faults, and last the settings of the machines.
 //!
-//! A *nemesis* turns a seed into a *scenario*: all that a run is a function of. The faults begin as
-//! those of the *swarm*, the engine's generic generator. A *theme* then keeps them or replaces them
-//! by timed patterns, and each later stage may add or replace again. The *mix* is the family of
-//! faults that the user has selected, and a *calm* run has none. Shares are in parts per million
-//! (ppm).
+//! The faults begin as those of the engine's swarm. A *theme* then keeps them or replaces them by
+//! timed patterns, and each later stage may add or replace again. The *mix* is the family of faults
+//! that the user has selected, and a *calm* run has none. Shares are in parts per million (ppm).
 
 use protosim_cluster::Nemesis;
 use protosim_cluster::config::{Config, FaultKind, FaultMix};

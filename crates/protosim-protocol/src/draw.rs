@@ -4,7 +4,7 @@
 //! Tables of pairs hold a weight and a choice.
 //!
 //! The engine's `draw_swarm` picks the faults. This file tells it which nodes to target and which
-//! events to wait for. A *regression* is the stored scenario of an earlier failure.
+//! events to wait for.
 
 use protosim_engine::engine::{DiskRates, NodeIndex, Seed, Span};
 use protosim_engine::faults::{

@@ -3,8 +3,7 @@
 //! The engine calls the monitor for everything that happens. Its first finding stops the run. The
 //! history is checked only at the end, when the runner calls [`Monitor::judge`].
 //!
-//! A *finding* is a violated property. A *coverage mark* is a named situation that runs should
-//! reach. The *memory* of an invariant is what it keeps between its checks.
+//! The *memory* of an invariant is what it keeps between its checks.
 
 use std::any::Any;
 use std::panic::{AssertUnwindSafe, catch_unwind};

@@ -1,6 +1,6 @@
 //! The store workload: commands are drawn from templates, and dumps of the state are compared.
 //!
-//! After a stop, the store is compared with a *twin*: a fork of the run without that fault.
+//! After a stop, the store is compared with a twin without that fault.
 //!
 //! The store is `log_store.py`, whose arguments plant bugs: it `miscounts` when it replays its log,
 //! is `lazy` about syncing, or `splits` its log into several files. With `follow`, it is a replica.

@@ -4,9 +4,6 @@
 //! It is built from `protosim.toml`, a Compose service or a test in Rust, and never changes during
 //! a run. The machine's supervisor (its init system) follows it to start programs and judge their
 //! exits.
-//!
-//! An *agent* is the simulator's own code for a workload on this machine. A *signature* identifies
-//! a failure by the violated property and its cause.
 
 use std::collections::BTreeMap;
 use std::net::Ipv4Addr;

@@ -5,7 +5,7 @@
 //!
 //! - `machine`, `container`: the programs of one machine; its settings if it runs an image.
 //! - `faults`, `fault_kind`, `dns`: which faults seeds may draw, and how often.
-//! - `focus`: parses the *focus*, the code at which the user wants faults aimed.
+//! - `focus`: parses the code at which the user wants faults aimed.
 //! - `date`: the day of the boot.
 //! - `health`: the built-in properties that a test can turn off.
 //! - `load`: how much work the clients do, and for how long.

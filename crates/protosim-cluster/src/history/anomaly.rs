@@ -3,8 +3,6 @@
 //! The name follows from the history and from the outages of servers. An acknowledged change that a
 //! read misses is *lost* if a server has stopped since the change was last seen, and *stale* if
 //! not.
-//!
-//! A *signature* identifies a failure by the violated property and its cause.
 
 use linearizability::{Completion, Evidence, Model};
 use protosim_engine::engine::Time;

@@ -3,9 +3,6 @@
 //! A client can print a violation as a line of JSON. Any program can use an assertion SDK of
 //! Antithesis, which writes JSON lines to the file that `ANTITHESIS_SDK_LOCAL_OUTPUT` names. The
 //! machine passes each such line here, and gets `None` if it reports nothing.
-//!
-//! A *coverage mark* is a named situation that runs count. A *signature* is the key by which a
-//! sweep groups failures.
 
 use protosim_engine::run::{FindingKind, intern};
 use serde_json::Value;

@@ -3,10 +3,6 @@
 //! Events appear in traces, can trigger the faults of a scenario, and build the history that
 //! oracles judge. The text of each enters the trace hash, so changing its wording changes that
 //! hash.
-//!
-//! A *crash point* is a moment after which a power loss can leave different files. A *fact* is a
-//! named value that a server publishes for invariants. An *agent* is a workload's code on one
-//! machine, and a *coverage mark* is a named situation that runs count.
 
 use std::any::Any;
 use std::sync::Arc;

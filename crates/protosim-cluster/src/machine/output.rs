@@ -1,8 +1,8 @@
 //! Finds the reason for a failure in a program's output.
 //!
 //! The supervisor keeps a [`Tail`] of each program. Its lines go into the message of a failure, and
-//! its error goes into the *signature*, the text by which a sweep groups failures. Log formats
-//! vary, so all of this is heuristic. A *frame* is a line of a stack trace.
+//! its error goes into the signature. Log formats vary, so all of this is heuristic. A *frame* is a
+//! line of a stack trace.
 
 use std::collections::VecDeque;
 

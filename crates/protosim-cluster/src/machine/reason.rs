@@ -1,8 +1,7 @@
 //! Reduces the text of an error to the words that are the same whenever its bug strikes.
 //!
-//! These words go into a *signature*, by which a sweep groups failures. Numbers and quoted values
-//! vary between runs, and are dropped. An HTTP status stays: the 503 of an outage must not excuse
-//! the 404 of lost data.
+//! These words go into a signature. Numbers and quoted values vary between runs, and are dropped.
+//! An HTTP status stays: the 503 of an outage must not excuse the 404 of lost data.
 
 /// Later words often quote data, or the lower-level error that a fault has caused.
 const MAX_WORDS: usize = 8;

@@ -2,8 +2,6 @@
 //!
 //! A boot has a world of its own. It starts the machines in the order of their dependencies, waits
 //! until they are ready, warms them up, and lets the workloads prepare.
-//!
-//! The *tap* is the observer through which the debugging tools watch a run.
 
 use std::cell::RefCell;
 use std::io::{self, Write as _};

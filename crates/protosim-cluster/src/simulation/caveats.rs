@@ -1,7 +1,7 @@
 //! The ways in which a run can pass without testing what its user meant it to.
 //!
 //! When the last phase ends, each text from here is added to the outcome as something that was not
-//! checked. The run still passes. A *stall* is the fault that suspends one thread.
+//! checked. The run still passes.
 
 use protosim_engine::faults::Fault;
 use protosim_engine::run::Driver;

@@ -4,8 +4,7 @@
 //! fork so that the run stays unchanged. For a shell, it calls `open_terminal` once and then
 //! `use_terminal` in a loop.
 //!
-//! The *tap* is the observer through which these tools watch a run. A *spin loop* waits without a
-//! system call. A real timer detects it, so the run that first meets one must start again.
+//! A real timer detects a spin loop, so the run that first meets one must start again.
 
 use std::collections::BTreeMap;
 use std::sync::Arc;

@@ -2,7 +2,7 @@
 //!
 //! The kernel records *bursts*: what one thread has done until another one ran. A shrunk scenario
 //! stops threads at very few code locations, so it also *traces* those that use the same memory.
-//! These come from the *survey*, a few runs that sample the memory accesses of all threads.
+//! These come from the survey.
 
 use std::sync::Arc;
 

@@ -1,11 +1,8 @@
 //! Observes a boot or a run: the engine reports every event, packet and fault here.
 //!
 //! The monitor builds the history, collects findings and coverage marks, and checks invariants on
-//! the *facts* (named values) that servers publish. It passes what it sees on to the recorders of
-//! workloads and to the debugging tap, and stops the world at the first violation.
-//!
-//! The *tap* is the observer through which the debugging tools watch a run. A *signature*
-//! identifies a failure by the violated property and its cause.
+//! the facts that servers publish. It passes what it sees on to the recorders of workloads and to
+//! the debugging tap, and stops the world at the first violation.
 
 use std::any::Any;
 use std::collections::BTreeMap;

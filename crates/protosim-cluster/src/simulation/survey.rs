@@ -3,9 +3,8 @@
 //! These are where the threads of servers and suites share memory, or the code of the user's focus.
 //! The runs have fixed seeds, so a scenario stays a function of its own seed.
 //!
-//! It runs at most once for a cluster, when its result is first needed. The *focus* is a list of
-//! functions or lines that the user wants tested. A *turn* is what a thread executes between two
-//! entries into the kernel, and limits the work without a real clock.
+//! It runs at most once for a cluster, when its result is first needed. Counting turns limits the
+//! work without a real clock.
 
 use std::rc::Rc;
 use std::sync::Arc;

@@ -3,9 +3,7 @@
 //! A run fails if it has a finding. Otherwise its verdict is unknown if anything could not be
 //! judged. A failure of the simulator itself always makes it unknown.
 //!
-//! The *tap* is the observer through which the debugging tools watch a run.
-//!
-//! A *finding* is a violation of a property. The first one becomes the verdict.
+//! The first finding becomes the verdict.
 
 use std::fs::File;
 

@@ -3,10 +3,8 @@
 //! A recording covers the boot and then the run, whose time starts at zero again. Text files use
 //! those two times, as reports do. Packet captures and Perfetto traces need one continuous clock.
 //!
-//! The *tap* is the observer through which the debugging tools watch a run.
-//!
-//! The cluster calls it for each log line, system call, packet and fault. `pcap` and `perfetto`
-//! encode these for the two tools, and `sink` is where each output goes.
+//! The cluster calls the tap for each log line, system call, packet and fault. `pcap` and
+//! `perfetto` encode these for the two tools, and `sink` is where each output goes.
 
 mod pcap;
 mod perfetto;

@@ -1,5 +1,5 @@
-//! A position within one turn, which can move in both directions. A turn is what a thread executes
-//! between two entries into the kernel, and a `Tracee` is a private copy of its process.
+//! A position within one turn, which can move in both directions. A `Tracee` is a private copy of
+//! the turn's process.
 //!
 //! Nothing counts instructions. So a position is known by the moves that lead to it from the start
 //! of its turn, and going back means repeating them on another copy. A *scout* is a temporary copy

@@ -1,8 +1,8 @@
 //! `--gdb`: time-travel debugging of one process, served to gdb on a loopback port.
 //!
-//! A *turn* is what a thread executes between two entries into the kernel. `timeline` records the
-//! turns of a machine, `cursor` moves within one turn, `replay` moves across turns, and `remote`
-//! speaks gdb's protocol. This file chooses the process, and waits for gdb to connect.
+//! `timeline` records the turns of a machine, `cursor` moves within one turn, `replay` moves across
+//! turns, and `remote` speaks gdb's protocol. This file chooses the process, and waits for gdb to
+//! connect.
 //!
 //! `arch` encodes registers for gdb. A *moment* is the simulated time that the user has chosen with
 //! `--at`.

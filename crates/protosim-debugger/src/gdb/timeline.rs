@@ -1,12 +1,11 @@
-//! The turns of one machine in a whole run. A turn is what a thread executes between two entries
-//! into the kernel.
+//! The turns of one machine in a whole run.
 //!
 //! No memory is recorded. The run is deterministic, so a fork of its start can reach any turn
 //! again.
 //!
 //! The gdb server uses `search` to find the turns that hit a breakpoint, and `capture` to get a
-//! copy of the process in one of them. Both run a *fork*, a copy of the cluster, with a `Tracer`
-//! attached to the machine's kernel.
+//! copy of the process in one of them. Both run a fork, with a `Tracer` attached to the machine's
+//! kernel.
 
 use std::cell::RefCell;
 use std::collections::BTreeMap;

@@ -7,7 +7,7 @@
 //!
 //! The event loop reports each observation here, and returns to its caller while a hit is waiting.
 //! The *subject* of a message or an event is a number for what it is about, such as an operation or
-//! a view. A *zone* is a named region of a disk.
+//! a view.
 
 use super::network::PacketName;
 use super::node::{NodeIndex, NodeSet};

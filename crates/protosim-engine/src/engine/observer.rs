@@ -1,8 +1,8 @@
 //! Observers of a world. All methods have empty defaults, so unused ones cost nothing.
 //!
-//! A *world* is the simulated nodes with their network and disks. It owns one observer, and calls
-//! it from within the event loop. Checkers and traces are built on this. A *step* is one call of a
-//! process with one input. Its *effects*, such as packets and writes, are carried out afterwards.
+//! A world owns one observer, and calls it from within the event loop. Checkers and traces are
+//! built on this. A *step* is one call of a process with one input. Its *effects*, such as packets
+//! and writes, are carried out afterwards.
 
 use super::disk::{DiskContent, DiskIncident, Resolution, Write};
 use super::network::{Dropped, Packet};

@@ -4,9 +4,8 @@
 //! Events run one at a time, in exact order. Between events the driver may change the world: see
 //! [`super::control`].
 //!
-//! The *driver* is the code that owns the world and calls `run_until`. A *step* gives one input to
-//! the process of a node, which answers with *effects* such as packets. The *blueprint* is the data
-//! from which processes are booted.
+//! A *step* gives one input to the process of a node, which answers with *effects* such as packets.
+//! The *blueprint* is the data from which processes are booted.
 
 use std::any::Any;
 use std::collections::VecDeque;

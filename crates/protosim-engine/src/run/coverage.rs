@@ -1,7 +1,7 @@
 //! Coverage: which interesting situations runs reached, and how often.
 //!
-//! A *mark* is the name of such a situation. A fault that strikes an idle cluster proves little, so
-//! a sweep reports the marks that it reached and those that it missed.
+//! A fault that strikes an idle cluster proves little, so a sweep reports the marks that it reached
+//! and those that it missed.
 
 use std::fmt;
 

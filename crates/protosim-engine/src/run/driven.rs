@@ -1,9 +1,8 @@
 //! The parts of a system that the driver of a run needs: a monitor that checks the run, a way to
 //! find nodes by role, and a way to give work to clients.
 //!
-//! The *driver* executes the steps of a scenario, and is the same for all systems. A client's
-//! operations are numbered: it draws its own from the seed, except for those that steps *list*. A
-//! *finding* is a violated property with its evidence.
+//! A client's operations are numbered: it draws its own from the seed, except for those that steps
+//! *list*.
 
 use super::{Coverage, Finding, RunObserver};
 use crate::engine::{NodeIndex, NodeSet, Observer, Time, World};

@@ -5,8 +5,6 @@
 //! and polls between them: it gives work to restarted clients, and checks whether the phase is
 //! over. Slices scale with the *suspicion timeout*, after which the system suspects a silent
 //! server.
-//!
-//! A *signature* identifies a failure by the violated property and its cause.
 
 use std::fmt;
 

@@ -2,7 +2,7 @@
 //!
 //! Each system classifies its own types in these terms. `ClientEvent`s form the history that is
 //! checked for wrong answers. `Relevance` helps to pick the few steps that a report shows for a
-//! *finding*, a violated property.
+//! finding.
 
 /// The part of an event that all systems share: its effect on a client's request.
 #[derive(Clone, Debug)]

@@ -1,8 +1,7 @@
 //! The outcome of a run: the verdict, and what reports need.
 //!
 //! Every run returns one. A sweep adds them up, and compares two of the same seed to detect
-//! nondeterminism. A *finding* is a violated property with its evidence, and its *signature* is the
-//! hash by which failures are grouped. A *step* is an entry of the scenario, usually a fault.
+//! nondeterminism. A *step* is an entry of the scenario, usually a fault.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::ops::Deref;

@@ -1,8 +1,7 @@
 //! Prepares a new world for a scenario.
 //!
-//! A *world* is the simulated nodes with their network and disks. A system's runner builds it from
-//! the result of `setup`, and calls `prepare` before the first event. The scenario's steps are not
-//! applied here: they follow during the run.
+//! A system's runner builds a world from the result of `setup`, and calls `prepare` before the
+//! first event. The scenario's steps are not applied here: they follow during the run.
 
 use super::Controls;
 use crate::engine::random::Keyed;

@@ -2,9 +2,6 @@
 //!
 //! A stored scenario reaches a rare situation in which a bug once hid, and the next bug is often
 //! near it. A system joins the steps of [`situation`] with those of [`few`].
-//!
-//! The *gate* of a step is its earliest time, often relative to the step before it. Its *trigger*
-//! is the event for which it then waits.
 
 use super::Action;
 use crate::engine::{Span, Stream, Time};

@@ -5,8 +5,6 @@
 //! called its *sections*: `cluster`, `workload`, `budget` and the expectations. Doc comments of
 //! fields become the descriptions in the JSON Schema.
 //!
-//! A *signature* identifies a failure by the violated property and its cause.
-//!
 //! The submodules:
 //!
 //! - `action`, `packet_faults`: what a step does, and the faults of single packets.

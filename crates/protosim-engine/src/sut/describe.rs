@@ -2,9 +2,6 @@
 //!
 //! These functions are called only while a listener watches a run, so passing seeds of a sweep
 //! do not pay for them.
-//!
-//! The *service* is the definition of the test, which all runs share. An *explanation* is the short
-//! list of steps that a report shows for a failure.
 
 use super::{EventOf, MessageOf, Relevance, SystemUnderTest};
 

@@ -1,8 +1,7 @@
 //! The requests of a system's clients: how they are written, and how their history is checked.
 //!
 //! Operations are text in scenario files, so the shrinker can turn drawn requests into steps and
-//! remove them one by one. A *history* is the requests and answers of a run with their times. The
-//! *service* is the definition of the test, which all runs share.
+//! remove them one by one. A *history* is the requests and answers of a run with their times.
 
 use std::fmt::Debug;
 

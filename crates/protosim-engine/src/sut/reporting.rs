@@ -1,8 +1,7 @@
 //! The parts of a report that differ between systems. All of them have defaults.
 //!
-//! The harness writes the same reports for every system, and asks here for the wording. A *finding*
-//! is a violated property, and its *explanation* is the short list of steps that led to it. The
-//! *service* is the definition of the test.
+//! The harness writes the same reports for every system, and asks here for the wording. The
+//! *explanation* of a finding is the short list of steps that led to it.
 
 use std::collections::BTreeSet;
 

@@ -3,7 +3,7 @@
 //! A `kind` is an index into the `MESSAGE_KINDS` or `EVENT_KINDS` of the system's nodes.
 //!
 //! The *identity* of a message or an event is a number for what it is about, such as operation 7.
-//! Triggers and packet faults refer to it. The *service* is the definition of the test.
+//! Triggers and packet faults refer to it.
 
 use super::SystemUnderTest;
 use crate::engine::Process as _;

@@ -1,8 +1,8 @@
 //! How sweeps and the shrinker draw and run the scenarios of a system.
 //!
 //! A sweep calls `draw` for each seed, and gives the scenario to a `Runner` of its thread. The
-//! shrinker runs smaller variants of a failing one. The *service* is the definition of the test,
-//! which all runs share. A *mutation* is a deliberate bug that shows whether the test would notice.
+//! shrinker runs smaller variants of a failing one. A *mutation* is a deliberate bug that shows
+//! whether the test would notice.
 
 use super::Operations;
 use crate::engine::{Mutation, PacketFault, PacketName, Seed};

@@ -1,7 +1,7 @@
 //! The end of `sweep` and `merge`: shrinks and explains the failures, and reports the results.
 //!
-//! Failures with the same cause share a *signature*, and only one failure of each signature is
-//! explained. The results go to stdout, to HTML, JSON and `JUnit` files, and to GitHub Actions.
+//! Only one failure of each signature is explained. The results go to stdout, to HTML, JSON and
+//! `JUnit` files, and to GitHub Actions.
 
 use std::collections::BTreeMap;
 

@@ -3,8 +3,6 @@
 //! It starts from short fault-free *base runs*. A *schedule* is a base run with faults at chosen
 //! moments, and a *stage* is a group of schedules, such as all with one fault. Their order is
 //! fixed, so an exploration can resume from the number of schedules that are done.
-//!
-//! A *signature* identifies a failure by the violated property and its cause.
 
 use std::collections::BTreeMap;
 use std::ops::ControlFlow;

@@ -2,8 +2,6 @@
 //!
 //! An *annotation* is a specially formatted line of output, which GitHub shows as an error of the
 //! job. The *job summary* is a Markdown file that GitHub shows on the page of the workflow run.
-//!
-//! A *signature* identifies a failure by the violated property and its cause.
 
 use std::fs::File;
 use std::io::Write as _;

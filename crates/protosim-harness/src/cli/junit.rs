@@ -1,9 +1,8 @@
 //! The result of a sweep as `JUnit` XML, which most CI systems show.
 //!
 //! `sweep` and `merge` write it to `junit.xml` when they end. A test for each seed would swamp the
-//! reader, so all seeds share one, and each *signature* (a group of failures with one cause) adds
-//! another. A known failure counts as skipped. A *regression* is a stored scenario with its
-//! expected result.
+//! reader, so all seeds share one, and each signature adds another. A known failure counts as
+//! skipped.
 
 use std::io;
 use std::time::Duration;

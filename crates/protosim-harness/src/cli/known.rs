@@ -1,6 +1,6 @@
 //! `--known`: a list of failures that must not fail a search, such as bugs that are still open.
 //!
-//! Each is identified by its *signature*, a hash of the violated property and its cause.
+//! Each is identified by its signature.
 
 use std::path::PathBuf;
 

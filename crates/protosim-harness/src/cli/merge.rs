@@ -1,9 +1,7 @@
 //! `merge`: combines the results of several sweeps, such as the slices of a CI matrix.
 //!
-//! Each input directory holds *shards*: the results of one build for one range of seeds. The
-//! command joins them, copies the files of their failures, and then ends like a sweep.
-//!
-//! A *signature* identifies a failure by the violated property and its cause.
+//! Each input directory holds shards. The command joins them, copies the files of their failures,
+//! and then ends like a sweep.
 
 use std::fs;
 use std::io;

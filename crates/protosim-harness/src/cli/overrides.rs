@@ -3,8 +3,7 @@
 //! They are built by hand rather than derived, because their help depends on the [`Frontend`].
 //!
 //! The frontend says which options an executable lists. The values become `Settings`, which
-//! commands apply whenever they draw the scenario of a seed. A *profile* selects the kinds of
-//! faults.
+//! commands apply whenever they draw the scenario of a seed.
 
 use clap::{Arg, ArgMatches, ValueEnum, value_parser};
 use protosim_engine::scenario::{Overrides, Profile};

@@ -1,7 +1,7 @@
 //! `sweep`: replays the stored regressions, and then runs many seeds on all cores.
 //!
 //! Results are saved every few seconds as a *shard*, from which a killed sweep can resume. Failures
-//! are grouped by their *signature*, and only the shortest runs of each group keep their files. At
+//! are grouped by their signature, and only the shortest runs of each group keep their files. At
 //! the end, `conclusion.rs` shrinks and reports them.
 
 use std::collections::BTreeSet;

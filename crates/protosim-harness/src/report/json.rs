@@ -2,8 +2,6 @@
 //!
 //! Commands print these as their JSON output. The doc comments of the fields also become the
 //! descriptions in the JSON Schema of the records.
-//!
-//! A *signature* identifies a failure by the violated property and its cause.
 
 use std::collections::BTreeMap;
 

@@ -1,7 +1,7 @@
 //! A scenario in sentences, for readers who don't want to run it.
 //!
-//! A step waits for its *gate*, such as a time, and then for its *trigger*, an event of the run.
-//! Its sentence has the form `GATE, when TRIGGER: ACTION, for DURATION (REASON)`.
+//! A step waits for its gate, and then for its trigger. Its sentence has the form
+//! `GATE, when TRIGGER: ACTION, for DURATION (REASON)`.
 
 use protosim_engine::engine::PacketFault;
 use protosim_engine::faults::{

@@ -1,11 +1,10 @@
 //! The summary of many runs.
 //!
 //! A sweep adds each outcome to a [`Summary`], from which all its reports are made. Failures are
-//! grouped by *signature*, a hash of the violated property and its cause. Only a few examples of
-//! each are kept, chosen so that summaries can be merged in any order.
+//! grouped by signature. Only a few examples of each are kept, chosen so that summaries can be
+//! merged in any order.
 //!
-//! A *caveat* says what a passing run has not checked. A fault is *withheld* if it was due but not
-//! permitted. A *mark* is a named situation that runs should reach.
+//! A fault is *withheld* if it was due but not permitted.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::num::Wrapping;

@@ -2,9 +2,7 @@
 //! commands to copy.
 //!
 //! Commands and tests print [`run`] for a single run, [`unmet`] for a regression, and [`sweep`] for
-//! a summary. A *mark* is a named situation whose occurrences are counted as coverage.
-//!
-//! A *signature* identifies a failure by the violated property and its cause.
+//! a summary.
 
 use std::collections::BTreeMap;
 

@@ -1,9 +1,9 @@
 //! Reads and writes scenario files. Unknown fields are errors, and every error has a line and a
 //! column.
 //!
-//! A *scenario* is everything that a run is a function of. Reading checks the format version,
-//! parses the JSON with the section types of the `System` under test, and then validates the
-//! values. So the code that runs a scenario can assume that it is valid.
+//! Reading checks the format version, parses the JSON with the section types of the `System` under
+//! test, and then validates the values. So the code that runs a scenario can assume that it is
+//! valid.
 
 use std::fs;
 use std::io::{self, Write as _};

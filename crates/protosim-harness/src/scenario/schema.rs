@@ -3,7 +3,7 @@
 //!
 //! `schema scenario` prints it, so that editors can complete and check handwritten files. In the
 //! types, nodes, message kinds and disk zones are plain strings. This file patches their valid
-//! values into the derived schema. A *trigger* is the event for which a step waits.
+//! values into the derived schema.
 
 use protosim_engine::engine::{Kinds, Seed};
 use protosim_engine::names::NodeNames;

@@ -5,8 +5,6 @@
 //! target/SYSTEM/runs/NAME/             the output of one command
 //!     failures/SIGNATURE-seed-N/       the files of one failure
 //! ```
-//!
-//! A *signature* identifies a failure by the violated property and its cause.
 
 use std::fs;
 use std::path::{Path, PathBuf};

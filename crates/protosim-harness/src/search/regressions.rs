@@ -3,8 +3,6 @@
 //!
 //! A regression is *unmet* if its result differs from the expected one. It is *stale* if it passes,
 //! but one of its faults never strikes, so that it may no longer test anything.
-//!
-//! A *signature* identifies a failure by the violated property and its cause.
 
 use std::fs;
 use std::io;

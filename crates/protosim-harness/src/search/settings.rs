@@ -1,7 +1,7 @@
 //! The settings of a sweep that override what its seeds would draw.
 //!
-//! A *profile* selects the kinds of faults. A sweep has one profile, or is *mixed*: then the seed
-//! number picks the profile, so that any range of seeds has about the same mix.
+//! A sweep has one profile, or is *mixed*: then the seed number picks the profile, so that any
+//! range of seeds has about the same mix.
 
 use protosim_engine::engine::Seed;
 use protosim_engine::scenario::{Overrides, Profile};

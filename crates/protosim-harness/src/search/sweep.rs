@@ -3,8 +3,6 @@
 //!
 //! The command `sweep` and tests both call [`sweep`]. It also checks determinism: some seeds run
 //! twice, and fail if the two runs differ.
-//!
-//! A *signature* identifies a failure by the violated property and its cause.
 
 use std::hint::black_box;
 use std::ops::{ControlFlow, Range};

@@ -3,8 +3,8 @@
 //! All that a program learns about them follows from their paths and contents. Real timestamps
 //! would make a run differ between hosts, so they only decide whether Python's bytecode is stale.
 //!
-//! The *host* is the real computer. The kernel does no I/O itself, so `read`, `stat` and path
-//! lookups come here, and these functions ask the `Platform`.
+//! The kernel does no I/O itself, so `read`, `stat` and path lookups come here, and these functions
+//! ask the `Platform`.
 
 use std::sync::Arc;
 

@@ -1,6 +1,4 @@
 //! The methods that the debugger and the interactive shell use.
-//!
-//! A *turn* is what one thread executes between two entries into the kernel.
 
 use std::cell::RefCell;
 use std::rc::Rc;

@@ -1,8 +1,8 @@
 //! The methods that pause single threads to expose race conditions, and that set failpoints.
 //!
-//! A *hold* is one pause of one thread. A *stall* holds threads at a *place*: a named code
-//! location, such as a function or a source line. A *failpoint* is a place at which the machine
-//! returns to the simulator, so that a fault can be injected exactly there.
+//! A *stall* holds threads at a *place*: a named code location, such as a function or a source
+//! line. A *failpoint* is a place at which the machine returns to the simulator, so that a fault
+//! can be injected exactly there.
 
 use std::collections::BTreeSet;
 

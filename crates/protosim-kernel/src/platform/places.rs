@@ -1,11 +1,10 @@
 //! The types with which the kernel and a platform refer to a program's code.
 //!
 //! A *place* is a named code location, such as a function or a source line, at which a fault can
-//! stop a thread. A *survey* samples memory accesses, to find the places at which threads share
-//! data.
+//! stop a thread.
 //!
 //! The *platform* executes programs for the kernel, and it alone knows their symbols. It runs a
-//! thread for one *turn* at a time: up to its next entry into the kernel.
+//! thread for one turn at a time.
 
 use std::fmt;
 use std::ops::Range;

@@ -2,8 +2,8 @@
 //! [`Platform::probe`](super::Platform::probe), which the debugger uses.
 //!
 //! The kernel fills in a `Probe`, and the platform, which executes programs, runs one thread with
-//! it. The thread gets at most to the end of its *turn*: its next entry into the kernel.
-//! Watchpoints work by protecting pages, so the request includes the protections to restore.
+//! it. The thread gets at most to the end of its turn. Watchpoints work by protecting pages, so the
+//! request includes the protections to restore.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::ops::Range;

@@ -4,8 +4,8 @@
 //! [`reset_process`] discards the old program, and [`load`] maps the new one. Only the first can
 //! fail.
 //!
-//! A *job* is a command that the simulator starts, with all its descendants. No real `execve` takes
-//! place: the kernel asks the platform for an empty address space, and fills it itself.
+//! No real `execve` takes place: the kernel asks the platform for an empty address space, and fills
+//! it itself.
 
 use std::collections::BTreeMap;
 

@@ -3,9 +3,6 @@
 //! The record is a list of *bursts*: what one thread has done until another one ran. It has the
 //! instructions at which faults have stopped threads, and those at the *traced* code locations.
 //! These have breakpoints that the scheduler never sees, so they cost no simulated time.
-//!
-//! A *turn* is what a thread executes between two entries into the kernel, a *tripwire* is a
-//! breakpoint that ends it, and a *hold* is a fault that pauses one thread.
 
 use std::collections::{BTreeMap, VecDeque};
 

@@ -3,9 +3,8 @@
 //! If another thread changes that memory during the pause, the two may race. Stalls use this to
 //! decide when to resume the thread, and reports show the old and the new value.
 //!
-//! A *stall* is the fault that causes such a pause. The kernel cannot see single stores, so it
-//! calls `update` after each *turn* of another thread, when that enters the kernel again. A new
-//! value is attributed to that thread.
+//! The kernel cannot see single stores, so it calls `update` after each turn of another thread. A
+//! new value is attributed to that thread.
 
 use crate::call::Call;
 use crate::platform::{Access, Registers, Space};

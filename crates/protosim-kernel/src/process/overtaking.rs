@@ -1,11 +1,10 @@
 //! Records where threads were held, and what the others did meanwhile. That never changes a run.
 //!
-//! A *hold* is a fault that pauses one thread, and a thread that runs during the pause *overtakes*
-//! it. Failure reports use these records to explain a race condition. Recording is off unless the
-//! simulator asks for it, because unwinding stacks is slow.
+//! A thread that runs during a hold *overtakes* the held thread. Failure reports use these records
+//! to explain a race condition. Recording is off unless the simulator asks for it, because
+//! unwinding stacks is slow.
 //!
-//! The scheduler calls `note_turn` after each *turn*: what a thread executes between two entries
-//! into the kernel.
+//! The scheduler calls `note_turn` after each turn.
 
 use super::operand::Operand;
 use super::{Pid, holds, python};

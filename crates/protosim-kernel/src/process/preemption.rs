@@ -6,8 +6,6 @@
 //! and passes them to [`end_turn`] afterwards.
 //!
 //! A held thread is *overtaken* when another one changes the memory that it was about to use.
-//!
-//! A *turn* is one such run of a thread, up to its next entry into the kernel.
 
 use super::operand::Operand;
 use super::{Pid, State, interleaving, overtaking};

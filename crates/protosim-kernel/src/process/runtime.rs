@@ -10,8 +10,7 @@
 //! | `java` | the machine code is generated | the interpreter traps in the user's classes |
 //!
 //! The runtime always makes the switch itself, so each resulting order is possible on Linux.
-//! Without a schedule, nothing here changes a process. A *turn* is what a thread executes between
-//! two entries into the kernel.
+//! Without a schedule, nothing here changes a process.
 
 mod budget;
 mod go;

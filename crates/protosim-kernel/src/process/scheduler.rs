@@ -8,7 +8,7 @@
 //! it traps ([`execute`]), or one attempt at a syscall ([`serve`]).
 //!
 //! A *local* syscall, such as `getpid`, changes nothing that blocked calls wait for. Any other one
-//! that makes progress notifies [`Channel::Anything`]. A *hold* is a fault that pauses one thread.
+//! that makes progress notifies [`Channel::Anything`].
 
 use std::cell::RefCell;
 use std::collections::VecDeque;

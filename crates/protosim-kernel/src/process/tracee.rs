@@ -1,8 +1,7 @@
 //! A copy of a process, which a debugger can read, and run to the end of one turn.
 //!
-//! A *turn* is what one thread executes between two entries into the kernel. The copy has no
-//! kernel, so it cannot get past a syscall, and nothing that it does affects the run. Core dumps
-//! and Python stack traces use such copies too.
+//! The copy has no kernel, so it cannot get past a syscall, and nothing that it does affects the
+//! run. Core dumps and Python stack traces use such copies too.
 
 use std::collections::BTreeMap;
 

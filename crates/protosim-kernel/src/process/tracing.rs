@@ -1,8 +1,7 @@
 //! The debugger's hook in the scheduler. It observes a machine without changing its run.
 //!
-//! A *turn* is what one thread executes between two visits of the kernel. It depends on nothing but
-//! its process. So the machine only notes in which turns a breakpoint is hit, and a debugger steps
-//! through a [copy](Tracee) of such a turn.
+//! A turn depends on nothing but its process. So the machine only notes in which turns a breakpoint
+//! is hit, and a debugger steps through a [copy](Tracee) of such a turn.
 
 use std::cell::RefCell;
 use std::rc::Rc;

@@ -4,8 +4,6 @@
 //! before its first contact with the outside. Up to there, it has clocks, a seed, process IDs and
 //! inode numbers of its own, and its threads run in a fixed order. Its system calls are executed as
 //! usual and take their usual time, so faults can still strike it.
-//!
-//! A *job* is a command that the simulator has started, with all its descendants.
 
 use std::mem::swap;
 

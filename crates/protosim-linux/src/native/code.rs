@@ -7,9 +7,8 @@
 //! apart, and a *position* is an offset in that file. Unlike an address, it is the same in all
 //! processes.
 //!
-//! A *turn* is what a thread executes between two entries into the simulated kernel. `Code::arm`
-//! sets its breakpoints beforehand, and `Code::visit` handles those that it must not notice. A
-//! *tripwire* is a breakpoint that ends the turn, so that a fault can strike at that instruction.
+//! `Code::arm` sets its breakpoints beforehand, and `Code::visit` handles those that it must not
+//! notice.
 
 use std::collections::BTreeMap;
 use std::fs::File;

@@ -4,7 +4,7 @@
 //! examines the CPU. A compiler must do that before anything else. So such memory is not really
 //! executable until the simulator has inspected its first instructions in single steps.
 //!
-//! Until then it is *guarded*. A *position* is an offset in the file that holds all patched copies.
+//! Until then it is *guarded*.
 
 use std::ops::Range;
 

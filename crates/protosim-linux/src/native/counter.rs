@@ -4,9 +4,9 @@
 //! `rdtsc` and one that may not. A hypervisor traps that write, which makes up a quarter of the
 //! cost of a guest's system call.
 //!
-//! *Guests*, the simulated programs, may never use `rdtsc`, because it would show them the real
-//! time. Within `without`, the simulator's thread gives it up too, so both sides of a switch agree.
-//! If the thread reads the counter after all, a signal handler turns it back on.
+//! Guests may never use `rdtsc`, because it would show them the real time. Within `without`, the
+//! simulator's thread gives it up too, so both sides of a switch agree. If the thread reads the
+//! counter after all, a signal handler turns it back on.
 
 use std::cell::Cell;
 use std::sync::OnceLock;

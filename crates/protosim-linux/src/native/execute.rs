@@ -1,4 +1,4 @@
-//! Runs a thread for one *turn*: until the simulated kernel has something to do.
+//! Runs a thread for one turn, until the simulated kernel has something to do.
 //!
 //! The real process stops more often than that. Each of these layers hides some of its stops from
 //! the one above:
@@ -11,14 +11,8 @@
 //! | `resume` | the breakpoints of coverage and surveys, and the faults that find dirty pages |
 //! | `exchange` | one round trip to the stub |
 //!
-//! A *tripwire* ends the turn at a given visit of a code location. A *position* identifies an
-//! instruction of a file, wherever that is mapped.
-//!
-//! A *survey* watches a few runs to find the instructions at which threads share memory.
-//!
-//! The *guest* is the simulated program, and the *stub* is the simulator's code in its process.
-//! They are reached through a *mailbox* in shared memory. A *detour* is a system call that has been
-//! patched to jump to the stub.
+//! A *position* identifies an instruction of a file, wherever that is mapped. A *detour* is a
+//! system call that has been patched to jump to the stub.
 
 mod probe;
 

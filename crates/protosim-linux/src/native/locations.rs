@@ -5,9 +5,6 @@
 //!
 //! A thread's turn sets the breakpoints that it needs. They stay until a turn that does not want
 //! them hits them. So machines and forks with different locations can take turns on the same code.
-//!
-//! A *stall* suspends a thread at a location, and a *failpoint* triggers a fault there. A *turn* is
-//! what a thread executes between two entries into the simulated kernel.
 
 use std::collections::BTreeMap;
 

@@ -1,12 +1,11 @@
 //! Applies the simulated kernel's `mmap`, `munmap`, `mprotect` and `mremap` to a real process.
 //!
 //! The kernel has chosen all addresses already, and the calls are only queued in the stub. An
-//! executable mapping of a file gets the patched copy of that file instead. A *position* is an
-//! offset in the file that holds these copies.
+//! executable mapping of a file gets the patched copy of that file instead.
 //!
-//! The *stub* is the simulator's code in that process. Executable memory without a patched copy
-//! counts as *generated* code. It is *guarded*: mapped without `PROT_EXEC` at first, so that the
-//! simulator can inspect it for instructions such as `cpuid`.
+//! Executable memory without a patched copy counts as *generated* code. It is *guarded*: mapped
+//! without `PROT_EXEC` at first, so that the simulator can inspect it for instructions such as
+//! `cpuid`.
 
 use std::io;
 use std::ops::Range;

@@ -7,11 +7,6 @@
 //! - *Breakpoints* come and go. A table with one byte for each offset records their purposes.
 //!
 //! [`Module::refresh`] rebuilds any part of the copy from the file and these three.
-//!
-//! A *survey* watches a few runs to find the instructions at which threads share memory.
-//!
-//! The *stub* is the simulator's code inside each process, which otherwise learns of a system call
-//! through a signal.
 
 use std::fs::File;
 use std::io;

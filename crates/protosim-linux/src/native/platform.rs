@@ -5,10 +5,8 @@
 //! so most methods cannot fail. The first failure is kept instead, and ends the next turn of a
 //! thread.
 //!
-//! A *stub* is a real process that executes the simulator's requests. A *turn* is what a thread
-//! executes between two entries into the kernel. The submodule `image` saves all processes in the
-//! boot cache, and restores them. `starts` skips the start of a program that has started in the
-//! same way before, with a process from `saved`.
+//! The submodule `image` saves all processes in the boot cache, and restores them. `starts` skips
+//! the start of a program that has started in the same way before, with a process from `saved`.
 
 mod image;
 mod saved;

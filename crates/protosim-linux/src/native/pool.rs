@@ -1,11 +1,11 @@
 //! Keeps track of the real processes of one machine and of its forks, so that none outlives them.
 //!
-//! Each process talks to the simulator through a *mailbox* in shared memory. The pool allocates the
-//! mailboxes, and reuses one only after its process has been reaped.
+//! Each process talks to the simulator through a mailbox. The pool allocates the mailboxes, and
+//! reuses one only after its process has been reaped.
 //!
-//! These processes are called *stubs*, and the programs in them *guests*. Mailboxes normally have a
-//! memory file of their own. If the simulator handles system calls inside the stubs, as a
-//! *migrating worker*, they are on its heap instead, in the *arena* that all stubs map.
+//! Mailboxes normally have a memory file of their own. If the simulator handles system calls inside
+//! the stubs, as a *migrating worker*, they are on its heap instead, in the *arena* that all stubs
+//! map.
 
 use std::alloc::{self, Layout};
 use std::cell::{OnceCell, RefCell};

@@ -9,9 +9,8 @@
 //! A loop in which only some states repeat may wait and count, or it may compute. It is taken for a
 //! spin loop only after a long time.
 //!
-//! A *turn* lasts until the thread enters the simulated kernel, and no other thread runs meanwhile.
-//! The code that runs it feeds single steps to a `CycleFinder`, and hits of known loops to
-//! `BreakpointHits`. When either reports spinning, it ends the turn.
+//! No other thread runs during a turn. The code that runs it feeds single steps to a `CycleFinder`,
+//! and hits of known loops to `BreakpointHits`. When either reports spinning, it ends the turn.
 
 use std::cmp::Reverse;
 use std::collections::BTreeMap;

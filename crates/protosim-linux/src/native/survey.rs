@@ -6,8 +6,6 @@
 //! armed again a few times when another thread runs. The idea of sampling by code, which gives rare
 //! instructions the same attention as hot ones, is from `DataCollider` (Erickson et al., OSDI
 //! 2010).
-//!
-//! A *module* is a patched program, and a *position* identifies an instruction among all modules.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;

@@ -4,7 +4,7 @@
 //! dirty, and repeats the instruction. The program notices nothing. Soft-dirty bits and
 //! `userfaultfd` would avoid the signal, but many hosts and containers lack them.
 //!
-//! A *stub* is the real process. An *offset* is a position in the machine's shared memory.
+//! An *offset* is a position in the machine's shared memory.
 
 use std::ops::Range;
 

@@ -1,13 +1,11 @@
 //! The stub's code for x86-64: assembly, signal contexts and syscall numbers.
 //!
-//! The *stub* shares a process with a simulated program, the *guest*. Its signal handler copies the
-//! guest's registers from a `Context` to the *mailbox*, which the simulator reads, and back. It
-//! also serves clock reads by itself, up to a limit for each *turn*: the time between two entries
-//! into the simulated kernel.
+//! The stub's signal handler copies the guest's registers from a `Context` to the *mailbox*, which
+//! the simulator reads, and back. It also serves clock reads by itself, up to a limit for each
+//! turn.
 //!
 //! The assembly follows the System V ABI, in which arguments arrive in `rdi`, `rsi` and `rdx`. The
-//! *gate* is the only `syscall` instruction that the seccomp filter lets through. A *worker* is a
-//! coroutine of the simulator that may run in this process: see `docs/internals/in-process.md`.
+//! *gate* is the only `syscall` instruction that the seccomp filter lets through.
 //!
 //! A worker's memory is the *arena*, which a protection key locks while the guest runs. After a
 //! fault, a worker returns to its *owner thread* in the simulator.

@@ -1,8 +1,8 @@
 //! Runs commands on a simulated machine.
 //!
 //! These helpers play the simulator for a single machine: they run it, collect its events, and move
-//! its clocks to its next deadline. The command is usually the test's own executable, and a *job*
-//! is a started command with its descendants. Times are in nanoseconds.
+//! its clocks to its next deadline. The command is usually the test's own executable. Times are in
+//! nanoseconds.
 
 use std::fmt::Write as _;
 

@@ -1,7 +1,4 @@
 //! Short forms of the calls on sockets and pipes, for probes.
-//!
-//! A *probe* is a test function that prints what it observes with `note`, so that its output on
-//! Linux can be compared with that on the simulated kernel.
 
 #![expect(dead_code, reason = "two executables use different parts")]
 

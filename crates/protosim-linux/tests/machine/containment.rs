@@ -1,9 +1,8 @@
 //! Nothing escapes: each test tries one way out with harmless input, and looks at the host
 //! afterwards.
 //!
-//! The *host* is the real computer. `GUESTS` are the programs that try: this executable runs one of
-//! them when a test starts it again. The *mailbox* is the memory that a guest's process shares with
-//! the simulator, and the *stub* is the simulator's code in that process.
+//! `GUESTS` are the programs that try: this executable runs one of them when a test starts it
+//! again.
 
 use std::io::{BufRead as _, BufReader, ErrorKind};
 use std::net::{TcpListener, TcpStream, UdpSocket};

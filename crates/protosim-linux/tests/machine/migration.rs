@@ -1,9 +1,8 @@
 //! The guards around in-process system calls.
 //!
-//! To save context switches, a *worker* of the simulator runs inside a *stub*, the real process of
-//! a simulated program. It must still be able to start commands, an overflow of its stack must be
-//! reported, and the program must not be able to unlock its memory. `GUESTS` are the functions that
-//! run when a test starts this executable again.
+//! To save context switches, a worker runs inside a stub. It must still be able to start commands,
+//! an overflow of its stack must be reported, and the program must not be able to unlock its
+//! memory. `GUESTS` are the functions that run when a test starts this executable again.
 
 use std::arch::asm;
 use std::hint::black_box;

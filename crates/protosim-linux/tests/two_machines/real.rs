@@ -1,8 +1,8 @@
 //! Runs probes on Linux, in network namespaces on a bridge.
 //!
-//! A *probe* is a pair of programs on two machines, with at most one fault. Only `--record` comes
-//! here, to get the output that the simulator must match. `run` starts this executable again in new
-//! namespaces for each probe, where `stage` builds the network and injects the fault.
+//! Only `--record` comes here, to get the output that the simulator must match. `run` starts this
+//! executable again in new namespaces for each probe, where `stage` builds the network and injects
+//! the fault.
 
 use std::io::{BufRead as _, BufReader};
 use std::process::{Child, Command, Stdio};

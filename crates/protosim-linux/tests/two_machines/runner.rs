@@ -1,8 +1,7 @@
 //! Records probes, and compares the simulator with the records.
 //!
-//! A *probe* is a pair of programs on two machines, and `linux.txt` has what each has printed on
-//! Linux. This executable also starts itself: with `--play` as one of the two programs, and with
-//! `--stage` to build the real network around them.
+//! `linux.txt` has what each probe has printed on Linux. This executable also starts itself: with
+//! `--play` as one of the two programs, and with `--stage` to build the real network around them.
 
 use std::collections::BTreeMap;
 use std::fmt::Write as _;

@@ -1,8 +1,7 @@
 //! Runs probes on two simulated machines.
 //!
-//! A *probe* is a pair of programs, with at most one fault. This file is a minimal network and
-//! event loop for them. The caller compares the output of the first machine with a recording from
-//! Linux.
+//! This file is a minimal network and event loop for the two programs of a probe. The caller
+//! compares the output of the first machine with a recording from Linux.
 
 use std::collections::BTreeMap;
 use std::net::Ipv4Addr;

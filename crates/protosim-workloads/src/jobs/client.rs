@@ -3,9 +3,8 @@
 //! During the faults, each client only submits jobs. Afterwards the first client goes through the
 //! [`Stage`]s of the ending. There it submits *probes*: new jobs, one *round* for each worker.
 //!
-//! An *agent* is code of the simulator that a machine polls in each step. A *listing* runs the
-//! commands `done` and `failed`, and the `Ledger` compares it with the submissions. `within` is how
-//! long jobs may take without faults.
+//! A *listing* runs the commands `done` and `failed`, and the `Ledger` compares it with the
+//! submissions. `within` is how long jobs may take without faults.
 
 use std::any::Any;
 use std::collections::VecDeque;

@@ -1,8 +1,8 @@
 //! Compares the effects of each finished job with those that it has in a fault-free twin.
 //!
 //! A workflow can report success although a recovery has skipped or repeated one of its steps. The
-//! user's `effects` command prints a line for each effect. The *twin* is a fork of the run from
-//! before its first fault, which gets the same jobs. So the test needs no model of the workflow.
+//! user's `effects` command prints a line for each effect. The twin starts before the first fault
+//! of the run, and gets the same jobs. So the test needs no model of the workflow.
 
 use std::collections::{BTreeMap, BTreeSet};
 

@@ -1,9 +1,8 @@
 //! The cluster that the options of `protosim maelstrom` describe, and its workload.
 //!
-//! This takes the place of `protosim.toml`. One value is both the workload and the *nemesis*, which
-//! draws the faults of a seed. Only the nodes run programs, each with a `Relay` between its
-//! standard streams and the network. Clients and Maelstrom's services, such as `lin-kv`, are
-//! simulator code.
+//! This takes the place of `protosim.toml`. One value is both the workload and the nemesis. Only
+//! the nodes run programs, each with a `Relay` between its standard streams and the network.
+//! Clients and Maelstrom's services, such as `lin-kv`, are simulator code.
 
 use std::path::Path;
 use std::sync::Arc;

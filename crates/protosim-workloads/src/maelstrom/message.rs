@@ -1,7 +1,7 @@
 //! A Maelstrom message: a line of JSON for nodes, a datagram on the network, and a text in reports.
 //!
-//! Nodes never open a socket. The simulator's code on each machine, its *agent*, sends their lines
-//! as datagrams from port 0 to port 0, which tells them apart from the traffic of programs.
+//! Nodes never open a socket. The agent on each machine sends their lines as datagrams from port 0
+//! to port 0, which tells them apart from the traffic of programs.
 
 use std::net::Ipv4Addr;
 

@@ -3,9 +3,9 @@
 //! After the faults, the first client also makes the *final* requests, which must succeed. A model
 //! is *opaque* if the simulator cannot tell its reads from its changes, as in tests written in Rust.
 //!
-//! An *agent* is code of the simulator that its machine polls in each step. This one writes a line
-//! of JSON to the program's input, and turns its reply into an event of the history. The `Mix` has
-//! the settings of the test, and the `Shape` the pattern of load that this seed has drawn.
+//! This agent writes a line of JSON to the program's input, and turns its reply into an event of
+//! the history. The `Mix` has the settings of the test, and the `Shape` the pattern of load that
+//! this seed has drawn.
 
 use std::any::Any;
 use std::collections::{BTreeMap, VecDeque};

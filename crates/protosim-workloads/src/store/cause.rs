@@ -1,7 +1,7 @@
 //! Why two dumps of a store are compared. The cause names the property that a difference violates.
 //!
-//! A *dump* is the store's state, as the user's commands read it. Each dump that is taken for a
-//! comparison carries its cause, which also decides how many of the latest commands it may lack.
+//! Each dump that is taken for a comparison carries its cause, which also decides how many of the
+//! latest commands it may lack.
 
 use protosim_cluster::config::FaultKind;
 use protosim_engine::faults::Fault;

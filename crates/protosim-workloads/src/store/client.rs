@@ -3,10 +3,8 @@
 //! The coordinator sends it a list of commands. It hands them to the client's program, which is a
 //! driver, the user's own client or a shell, and reports all outcomes together.
 //!
-//! An *agent* is code of the simulator that its machine polls in each step, and the *coordinator*
-//! steers all clients of a run. A list is either this client's share of a *batch* of drawn
-//! commands, or a *dump*, which reads the state. Only batches enter the history. A *driver* is a
-//! built-in client.
+//! A list is either this client's share of a batch of drawn commands, or a dump. Only batches enter
+//! the history. A *driver* is a built-in client.
 
 use std::any::Any;
 use std::sync::Arc;

@@ -4,12 +4,7 @@
 //! batches. A stop of the store puts a recovery and a dump at its front, and the end of the faults
 //! appends the final dumps. All results go into the [`Journal`], which is judged after the run.
 //!
-//! The terms:
-//!
-//! - A *sequence* is a few commands on objects of their own. A *batch* is sent together.
-//! - A *dump* reads the state. It has a part for each *owner*: a sequence, or the shared state.
-//! - A *point* is a recorded moment between batches. A *twin* is a fork that repeats the run up to
-//!   a point and has no further faults, so its dump shows the correct state.
+//! A *point* is a recorded moment between batches.
 
 use std::collections::VecDeque;
 use std::rc::Rc;

@@ -1,6 +1,6 @@
 //! Decides which commands had to survive a stop, according to the store's durability promise.
 //!
-//! A *point* is a moment between two batches. An *owner* is a sequence, or the shared state.
+//! A *point* is a moment between two batches.
 
 use std::collections::BTreeSet;
 

@@ -2,9 +2,8 @@
 //!
 //! The coordinator writes the journal during the run, and the verdict reads it afterwards.
 //!
-//! A *batch* is a set of commands that are sent together. A *dump* is the state that was read back,
-//! with one JSON tree for each *owner*: a sequence of commands, or the state that all share. The
-//! expected dump comes from a `Twin`. *Masks* cover the paths that the user allows to differ.
+//! A dump has one JSON tree for each owner. The expected dump comes from a `Twin`. *Masks* cover
+//! the paths that the user allows to differ.
 
 use std::collections::BTreeMap;
 use std::rc::Rc;

@@ -1,7 +1,6 @@
 //! Words the findings of one comparison: what differs in the dump, and which commands led there.
 //!
-//! An *owner* is a sequence of commands, or the state that all share. One bug usually affects many
-//! owners, so a finding shows only the one with the fewest commands.
+//! One bug usually affects many owners, so a finding shows only the one with the fewest commands.
 //!
 //! The verdict has already decided what is wrong. A *dump* is the state that was read from the
 //! store. A *pattern* is a path in it with `*` for the parts that vary with the seed, by which

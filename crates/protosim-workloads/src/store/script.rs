@@ -2,7 +2,7 @@
 //!
 //! A scenario lists every command, so that a replay needs no random draw and the shrinker can
 //! remove single ones. The cluster keeps this part as plain JSON, because it knows no workload's
-//! types. A *batch* is a set of commands that are sent together.
+//! types.
 
 use protosim_cluster::config::FaultKind;
 use protosim_cluster::scenario::Scenario;

@@ -1,8 +1,7 @@
 //! The validated contents of `[workload.store]`, which all runs share.
 //!
-//! Seeds draw commands from *templates* such as `SET {id} {1|2}`. A *sequence* is a few of them
-//! with the same `{id}`. A *dump* reads the store's state, which must be the same after a restart,
-//! on a replica and in a backup.
+//! Seeds draw commands from *templates* such as `SET {id} {1|2}`. The dump must be the same after a
+//! restart, on a replica and in a backup.
 
 use protosim_engine::engine::{NodeIndex, Span};
 use regex::Regex;

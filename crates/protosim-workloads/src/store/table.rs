@@ -1,9 +1,8 @@
 //! The table `[workload.store]`: command templates, dumps, masks and backups.
 //!
-//! A *template* is a command with choices, and a *sequence* is a few drawn commands with the same
-//! `{id}`. The loader of `protosim.toml` calls `prepare` to install a built-in client, and
-//! `resolve` to check the keys and add the client machines. `install` adds the workload to the
-//! cluster, and replaces its *nemesis*, which draws the faults.
+//! The loader of `protosim.toml` calls `prepare` to install a built-in client, and `resolve` to
+//! check the keys and add the client machines. `install` adds the workload to the cluster, and
+//! replaces its nemesis.
 
 use std::any::Any;
 use std::sync::{Arc, OnceLock};

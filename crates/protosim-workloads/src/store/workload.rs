@@ -1,9 +1,8 @@
 //! Connects the parts of the store workload to a simulation, and runs the twins for its verdict.
 //!
 //! During a run, the coordinator sends batches of commands and records *dumps* of the store's
-//! state. `judge` then needs to know what each dump should have been. A *twin* shows that: a fork
-//! that repeats the run up to some moment, has no further faults, and dumps at the same simulated
-//! time.
+//! state. `judge` then needs to know what each dump should have been. A twin shows that: it has no
+//! further faults, and dumps at the same simulated time.
 
 use std::rc::Rc;
 use std::sync::Arc;

@@ -1,9 +1,8 @@
 //! The agent that starts the suite on a client, serves its control requests, and judges its exit.
 //!
-//! An *agent* is code of the simulator that its machine calls in each step. The *suite* is the
-//! user's test command, which consists of one or more programs: its *launches*. A *control
-//! request*, such as `curl protosim/kill/db`, asks for a fault. The agent cannot reach other
-//! machines, so it queues the request until the workload sends `Respond`.
+//! The *suite* is the user's test command, which consists of one or more programs: its *launches*.
+//! A *control request*, such as `curl protosim/kill/db`, asks for a fault. The agent cannot reach
+//! other machines, so it queues the request until the workload sends `Respond`.
 
 use std::any::Any;
 use std::collections::VecDeque;

@@ -1,8 +1,7 @@
 //! Reads the results of a test suite from the JUnit XML that it has written.
 //!
 //! When the suite exits, its machine's files are searched, so the user need not name a path. Each
-//! failed test becomes a violation with its own *signature*, the key by which a sweep groups
-//! failures.
+//! failed test becomes a violation with its own signature.
 
 use protosim_cluster::machine::Machine;
 use quick_xml::Reader;

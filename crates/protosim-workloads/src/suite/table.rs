@@ -3,9 +3,9 @@
 //! A suite runs in the image of a service, as with `docker compose run`, or else on the host's system
 //! in a writable copy of the file's directory.
 //!
-//! The *suite* is the user's test command. The loader of `protosim.toml` calls `resolve` to add the
-//! client machines that run it, and `install` to add the workload to the finished cluster.
-//! `PROTOSIM_URL` tells the tests where they can request faults.
+//! The loader of `protosim.toml` calls `resolve` to add the client machines that run it, and
+//! `install` to add the workload to the finished cluster. `PROTOSIM_URL` tells the tests where they
+//! can request faults.
 
 use std::any::Any;
 use std::sync::Arc;

@@ -1,8 +1,7 @@
 //! The suite's part in a run: the faults that it asks for, its caveats, and its test results.
 //!
-//! The *suite* is the user's test command, which each client machine starts by itself. The
-//! simulation calls `drain` and then `verify` after the faults, and `judge` at the end. A *caveat*,
-//! added with `waive`, says what a passing run has not checked.
+//! Each client machine starts the suite by itself. The simulation calls `drain` and then `verify`
+//! after the faults, and `judge` at the end. Caveats are added with `waive`.
 
 use std::collections::BTreeMap;
 use std::sync::Arc;

@@ -1,8 +1,7 @@
 //! Properties of the facts that servers show.
 //!
-//! A *fact* is a named value that a server publishes with `Machine::show`. The closures of
-//! `always`, `eventually` and `sometimes` read them. `alone` builds a test without clients, and
-//! `rest` never returns.
+//! The closures of `always`, `eventually` and `sometimes` read the facts that servers publish.
+//! `alone` builds a test without clients, and `rest` never returns.
 
 use std::fs::{self, File};
 use std::io;

@@ -2,7 +2,7 @@
 //!
 //! The engine steps one machine at a time, and shows it no other. So whatever crosses machines
 //! without a packet is kept here, in cells. A *world* is the engine's state for one boot or run,
-//! and the *monitor* is its observer. A *spin loop* waits for another thread without a system call.
+//! and the *monitor* is its observer.
 
 use std::cell::{Cell, RefCell};
 use std::collections::BTreeMap;

@@ -2,8 +2,8 @@
 //! workloads, or as an event to the trace.
 //!
 //! The supervisor is the machine's init system, and an agent is a workload's code on this machine.
-//! A *job* is a started program with its children. The output of `exec_job`, a check or a command
-//! of the user, is kept for its caller instead of being logged.
+//! The output of `exec_job`, a check or a command of the user, is kept for its caller instead of
+//! being logged.
 //!
 //! Output is parsed before its secrets are redacted: a variable may have a value such as `WARNING`.
 

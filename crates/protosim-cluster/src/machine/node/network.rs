@@ -3,8 +3,7 @@
 //! Some packets never enter that network: queries to the name server, requests to the machine's own
 //! agents, and those that an outage drops.
 //!
-//! An *agent* is a workload's code on this machine. It may take an incoming packet before the
-//! kernel sees it.
+//! An agent may take an incoming packet before the kernel sees it.
 
 use std::net::Ipv4Addr;
 

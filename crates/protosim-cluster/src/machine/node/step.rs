@@ -3,9 +3,8 @@
 //! A step sets the kernel's clocks, delivers the input, and runs the programs until none can go on.
 //!
 //! Between runs of the kernel, the supervisor (init system) and the agents (workload code) may give
-//! the programs more to do. The step ends early where a fault may want to strike: at a *crash
-//! point*, after which a power loss can leave different files, or at a *failpoint*, a code location
-//! for which the scenario waits.
+//! the programs more to do. The step ends early where a fault may want to strike: at a crash point,
+//! or at a failpoint.
 
 use protosim_engine::engine::process::{Context, Input, MessageInfo, Process};
 use protosim_engine::engine::{

@@ -3,8 +3,8 @@
 //! Times are readings of the machine's monotonic clock.
 //!
 //! The decision depends on why the program was started, its `Purpose`. A *service* should keep
-//! running, and a *probe* tests readiness. A program that an *agent* (workload code on this
-//! machine) has started is handed back to that agent.
+//! running, and a *probe* tests readiness. A program that an agent has started is handed back to
+//! that agent.
 
 use std::sync::Arc;
 

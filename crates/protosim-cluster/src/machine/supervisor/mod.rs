@@ -1,8 +1,7 @@
 //! The init system of a machine: it starts and stops the programs, and judges how they end.
 //!
-//! A *service* is a long-running program from the key `run`. A *job* is the kernel's handle for a
-//! started program and its children, and a [`Task`] is what the supervisor knows about one. An
-//! *agent* is a workload's code on this machine. This file has the state.
+//! A *service* is a long-running program from the key `run`. A [`Task`] is what the supervisor
+//! knows about a job. This file has the state.
 //!
 //! - `startup`: runs the setup, starts the services, and tests readiness.
 //! - `exits`: decides whether an exit or a crash leads to a restart or fails the run.

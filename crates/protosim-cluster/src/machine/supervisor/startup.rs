@@ -3,8 +3,7 @@
 //! The node calls [`Supervisor::advance`] in every step. After a kill or a power loss, the same
 //! code starts the services again. Times are readings of the machine's monotonic clock.
 //!
-//! A *service* is a long-running program from the key `run`, and a *probe* is the command that
-//! tests readiness. `lifecycle` is set for containers, and adds Docker's rules.
+//! `lifecycle` is set for containers, and adds Docker's rules.
 
 use std::sync::Arc;
 

@@ -1,8 +1,8 @@
 //! The disk faults that the injector can request.
 //!
 //! The injector translates the faults of a scenario into these, and the disk model carries them
-//! out. A *zone* is a named region of a disk. Only the sectors that the system must be able to lose
-//! *may become corrupt*, so the model can refuse a fault.
+//! out. Only the sectors that the system must be able to lose *may become corrupt*, so the model
+//! can refuse a fault.
 
 use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};

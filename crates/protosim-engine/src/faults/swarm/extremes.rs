@@ -4,9 +4,8 @@
 //! A share of the plans gets some. They come from a random stream of their own, so that all other
 //! steps stay the same.
 //!
-//! The *subject* is the node at which the trigger of a step occurs, and a *zone* is a named region
-//! of a disk. `within` draws uniformly, and `magnitude` makes each order of magnitude about equally
-//! likely.
+//! The *subject* is the node at which the trigger of a step occurs. `within` draws uniformly, and
+//! `magnitude` makes each order of magnitude about equally likely.
 
 use super::{EVEN_PPM, MIN_DELAY_NS, PlanGenerator, to_u32};
 use crate::engine::{Seed, Span};

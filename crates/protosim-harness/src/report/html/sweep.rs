@@ -1,8 +1,6 @@
 //! The page of a sweep: its failures, its coverage and its speed.
 //!
 //! This only collects the data as JSON. `page/sweep.js` renders it in the browser.
-//!
-//! A *signature* identifies a failure by the violated property and its cause.
 
 use std::cmp::Reverse;
 

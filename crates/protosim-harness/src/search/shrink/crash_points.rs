@@ -1,5 +1,4 @@
-//! Shrinking passes that tie a *stop* (a power loss or a kill) to a *crash point*: a file operation
-//! after which the stop leaves different files behind.
+//! Shrinking passes that tie a *stop* (a power loss or a kill) to a crash point.
 //!
 //! The window between two system calls is a few microseconds wide, and any edit of a program moves
 //! it. A stop that waits for ``after `rename` of /data/log`` still finds it, and says what matters.

@@ -6,8 +6,7 @@
 //! all earlier candidates new again, so most passes run only once.
 //!
 //! A `simplify` pass repeats while it succeeds, and a `thin` pass removes ever smaller ranges of a
-//! list. A step of a scenario waits for its *gate*, usually a time, and then for its *trigger*, an
-//! event. A *hold* is one suspension of a thread.
+//! list.
 
 use protosim_engine::engine::{Span, Time};
 use protosim_engine::faults::{Gate, Step, StepDuration};

@@ -4,8 +4,7 @@
 //! A step that waits for the fortieth commit would move if requests were removed. So each step gets
 //! the time that it had, and waits for the first event of its kind from just before that time on.
 //!
-//! Each pass runs the scenario once to record these. It returns *candidates* for the shrinker, which
-//! keeps the first one that still fails.
+//! Each pass runs the scenario once to record these. It returns candidates for the shrinker.
 
 use protosim_engine::engine::{DiskRates, NodeIndex, NodeSet, Span, Time};
 use protosim_engine::faults::{Fault, Gate, Selector, Step, StepDuration};

@@ -1,9 +1,8 @@
 //! Removes parts of a scenario: steps, packet faults, clients, servers.
 //!
-//! The shrinker runs the results as *candidates*, and keeps one if it still fails. A removal shifts
-//! the timing of a run, so some candidates are also *reseeded*: tried under other seeds. Functions
-//! return `None` if the scenario would be invalid. Servers are called `r0`, `r1` and so on, and
-//! clients `c0`, `c1`.
+//! The shrinker runs the results as candidates. A removal shifts the timing of a run, so some
+//! candidates are also *reseeded*: tried under other seeds. Functions return `None` if the scenario
+//! would be invalid. Servers are called `r0`, `r1` and so on, and clients `c0`, `c1`.
 
 use std::ops::Range;
 

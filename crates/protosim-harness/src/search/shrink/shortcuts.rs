@@ -1,8 +1,8 @@
 //! Removes steps that only prepare the failure: by making another server the leader, or by shifting
 //! later events in time. None of them can go alone.
 //!
-//! So these passes change several things at once. Each returns *candidates* for the shrinker of real
-//! programs, which keeps the first one that still fails.
+//! So these passes change several things at once. Each returns candidates for the shrinker of real
+//! programs.
 
 use protosim_engine::engine::Time;
 use protosim_engine::faults::{Fault, Gate, Selector, StepDuration};

@@ -1,8 +1,7 @@
 //! Simplifies values: rates become zero, sizes become defaults, spans and counts become smaller.
 //!
-//! Each pass returns *candidates*, and the shrinker keeps the first one that still fails. A
-//! candidate that equals an earlier scenario costs no run, so passes need not avoid those. A step
-//! waits for its *gate*, usually a time, and then for its *trigger* (`on`), if it has one.
+//! Each pass returns candidates for the shrinker. A candidate that equals an earlier scenario costs
+//! no run, so passes need not avoid those.
 
 use protosim_engine::engine::random::MILLION;
 use protosim_engine::engine::{DiskRates, LinkRates, NodeIndex, Span, Time};

@@ -1,5 +1,5 @@
-//! Shrinking passes for race conditions. A *stall* is a fault that *holds* (pauses) threads when
-//! they visit a code location. These passes reduce many holds to the one that matters.
+//! Shrinking passes for race conditions. A stall holds threads when they visit a code location.
+//! These passes reduce many holds to the one that matters.
 //!
 //! Each hold shifts all later ones. So the passes do not try to keep the failure at its moment, but
 //! give one location further chances to cause it.

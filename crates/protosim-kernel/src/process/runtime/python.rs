@@ -5,8 +5,8 @@
 //! kernel stops the holder after a random number of bytecodes, and lets those 5 ms pass. The
 //! interpreter does the rest, so a statement that is atomic in some version of Python stays so.
 //!
-//! A *tripwire* is a breakpoint with a countdown. Counting is slow, so most runs count only some
-//! kinds of bytecodes, and get further into a thread's work.
+//! Counting is slow, so most runs count only some kinds of bytecodes, and get further into a
+//! thread's work.
 
 mod modules;
 

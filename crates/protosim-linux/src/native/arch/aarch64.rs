@@ -1,10 +1,9 @@
 //! The simulator's knowledge of ARM64: breakpoints, single steps, stack frames, and the meaning of
 //! the signal that has stopped a guest. `x86_64.rs` has the same items.
 //!
-//! A *guest* is a simulated program. `instruction` decodes its jumps, `accesses` its loads and
-//! stores, and `sites` lists where it may race with another thread. `sensitive` patches and
-//! emulates the instructions that would reveal the host. `migration` is a placeholder for a feature
-//! of x86-64.
+//! `instruction` decodes a guest's jumps, `accesses` its loads and stores, and `sites` lists where
+//! it may race with another thread. `sensitive` patches and emulates the instructions that would
+//! reveal the host. `migration` is a placeholder for a feature of x86-64.
 
 mod accesses;
 #[path = "../../../stub/arch/aarch64/instruction.rs"]

@@ -1,8 +1,6 @@
 //! The simulator's knowledge of x86-64: breakpoints, single steps, stack frames, and the meaning of
 //! the signal that has stopped a guest. `aarch64.rs` has the same items.
 //!
-//! A *guest* is a simulated program, and the *stub* is the simulator's code in its process.
-//!
 //! - `sensitive` patches and emulates the instructions that would reveal the host, and `cpuid`
 //!   describes the CPU that guests see instead.
 //! - `accesses` decodes loads and stores, and `sites` lists where a function may race with another

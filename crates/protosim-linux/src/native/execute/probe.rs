@@ -3,10 +3,9 @@
 //!
 //! A watchpoint protects its pages, because debug registers would need `ptrace`.
 //!
-//! The gdb server moves through a process with `run_with`. It gets at most to the end of the
-//! *turn*, where the thread enters the simulated kernel, and a `Trap` says why it does. The stops
-//! that the probe itself causes are hidden from the rest of the simulator, so debugging does not
-//! change a run.
+//! The gdb server moves through a process with `run_with`. It gets at most to the end of the turn,
+//! and a `Trap` says why the turn has ended. The stops that the probe itself causes are hidden from
+//! the rest of the simulator, so debugging does not change a run.
 
 use nix::libc::{PROT_NONE, PROT_WRITE, SIGSEGV, SIGTRAP};
 use protosim_kernel::platform::{Failure, Pace, Probe, Registers, Trap};

@@ -6,10 +6,8 @@
 //! checkpoint on. During the *playback* of a cached boot, there are neither processes nor a
 //! backlog.
 //!
-//! A *survey* watches a few runs to find the instructions at which threads share memory.
-//!
-//! A *turn* is what a thread executes between two entries into the kernel. A *checkpoint* is a
-//! stopped copy of the processes after a turn, and the *archive* is the file of a cached boot.
+//! A *checkpoint* is a stopped copy of the processes after a turn, and the *archive* is the file of
+//! a cached boot.
 
 use std::cell::RefCell;
 use std::hash::Hash;

@@ -3,9 +3,8 @@
 //! As a value, a request can be hashed, and can wait in a backlog until real processes are needed.
 //! The kernel's own types do not implement `serde`, so the `Stored` types mirror them.
 //!
-//! The *platform* executes programs for the simulated kernel. A *turn* is what a thread executes
-//! between two entries into that kernel. If a turn has run before from the same state, its stored
-//! `Effects` are applied instead. Should it have to run after all, its `Ending` must be the same.
+//! If a turn has run before from the same state, its stored `Effects` are applied instead. Should
+//! it have to run after all, its `Ending` must be the same.
 
 use std::ops::Range;
 

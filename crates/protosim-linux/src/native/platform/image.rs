@@ -2,10 +2,10 @@
 //!
 //! This is what CRIU does, but a stub has no state other than its memory and its vector registers.
 //! An [`Image`] describes the mappings. The pages that a process has changed are *blobs* in the
-//! cache file, the [`Archive`]. Patched programs, or *modules*, are built again from their files.
+//! cache file, the [`Archive`]. Modules are built again from their files.
 //!
-//! A *stub* is the real process that holds one simulated address space. Descriptors, threads and
-//! signals belong to the simulated kernel, which rebuilds them by running the boot again.
+//! Descriptors, threads and signals belong to the simulated kernel, which rebuilds them by running
+//! the boot again.
 
 use std::collections::BTreeSet;
 use std::fs::{self, File};

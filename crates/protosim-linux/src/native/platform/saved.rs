@@ -1,8 +1,7 @@
 //! The stopped processes from which the programs of one machine, and of its forks, resume.
 //!
 //! Each is named by its *state*, a hash of all requests that it has executed. Its value is the
-//! number of *turns*, or stretches between two system calls, that it has spared so far. Only the
-//! most valuable ones are kept.
+//! number of turns that it has spared so far. Only the most valuable ones are kept.
 
 use std::cell::RefCell;
 use std::cmp::Reverse;

@@ -8,8 +8,6 @@
 //! The kernel still executes every system call, and cannot tell a remembered reply from a real one.
 //! So no run depends on this cache. Making starts equal is the kernel's task. The module `memo`
 //! applies the same idea to whole machines.
-//!
-//! A *turn* is what a thread executes between two entries into the kernel.
 
 use std::cell::RefCell;
 use std::collections::BTreeMap;

@@ -3,8 +3,6 @@
 //!
 //! The lists below are separated by spaces. Those of sources hold substrings, and most others
 //! prefixes.
-//!
-//! A *survey* watches a few runs to find the instructions at which threads share memory.
 
 use super::function::Function;
 use super::runtime::PYTHON_INTERPRETER;

@@ -1,9 +1,9 @@
 //! The instructions of ARM64 that cannot simply be moved. The stub and the simulator both compile
 //! this file.
 //!
-//! The *stub*, which is the simulator's code in a program's process, takes a single step by running
-//! a copy of the instruction elsewhere. `Flow` says what it must correct for that. The simulator
-//! uses the same decoder to find calls, and safe places for breakpoints.
+//! The stub takes a single step by running a copy of the instruction elsewhere. `Flow` says what it
+//! must correct for that. The simulator uses the same decoder to find calls, and safe places for
+//! breakpoints.
 
 use core::arch::asm;
 

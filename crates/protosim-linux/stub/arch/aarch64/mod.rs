@@ -3,10 +3,9 @@
 //! In the assembly, arguments arrive in `x0`, `x1` and `x2`. The *gate* is the only `svc`
 //! instruction that the seccomp filter lets through.
 //!
-//! The *stub* shares a process with a simulated program, the *guest*. Its signal handler copies the
-//! guest's registers from a `Context` to the *mailbox*, which the simulator reads, and back. It
-//! also serves clock reads by itself, up to a limit for each *turn*: the time between two entries
-//! into the simulated kernel. `step` emulates single steps, with the decoder in `instruction`.
+//! The stub's signal handler copies the guest's registers from a `Context` to the *mailbox*, which
+//! the simulator reads, and back. It also serves clock reads by itself, up to a limit for each
+//! turn. `step` emulates single steps, with the decoder in `instruction`.
 
 mod instruction;
 mod step;

@@ -5,9 +5,8 @@
 //! from an exclusive load to its store, and the copy of the store gets a load of its own. That is
 //! atomic, because no other thread runs.
 //!
-//! The *stub* is the simulator's code in a program's process. Its signal handler calls `begin`
-//! before it resumes a thread for one step, and `end` at the next signal, so the simulator never
-//! sees the address of the copy.
+//! The stub's signal handler calls `begin` before it resumes a thread for one step, and `end` at
+//! the next signal, so the simulator never sees the address of the copy.
 
 use core::sync::atomic::{AtomicU64, Ordering::Relaxed};
 

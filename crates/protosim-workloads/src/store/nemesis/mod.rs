@@ -1,8 +1,7 @@
 //! Draws the scenario of a store: its batches of commands, a backup, and stops aimed at batches.
 //!
-//! It replaces the usual *nemesis*, the code that turns a seed into faults, because stops must be
-//! timed against the commands. A *sequence* is a few commands on objects of their own, and a
-//! *batch* is a set of commands that are sent together. Shares are in parts per million.
+//! It replaces the usual nemesis, because stops must be timed against the commands. Shares are in
+//! parts per million.
 //!
 //! Each seed has a `theme`, for which `load` arranges the batches and `faults` aims at them.
 

@@ -3,9 +3,9 @@
 //! A scenario file has only the text of each command. An ID in that text, such as `seq007`, says to
 //! which sequence the command belongs.
 //!
-//! A *sequence* is a short test on objects of its own. Most batches have at most one of its
-//! commands. If the store stops within such a batch, each sequence must be in its state from before
-//! or after it. Several commands of one sequence go to different clients, and so race.
+//! Most batches have at most one command of each sequence. If the store stops within such a batch,
+//! each sequence must be in its state from before or after it. Several commands of one sequence go
+//! to different clients, and so race.
 
 use std::collections::BTreeMap;
 use std::fmt;

@@ -3,8 +3,8 @@
 //! Seeds draw commands from templates. The shrinker goes the other way: it matches a command against
 //! a template to recover its choices, and then tries simpler ones.
 //!
-//! `{id}` becomes the name of the command's *sequence*, a few commands that work on the same
-//! objects. A *domain* is a named choice that several templates share.
+//! `{id}` becomes the name of the command's sequence. A *domain* is a named choice that several
+//! templates share.
 
 use std::collections::BTreeMap;
 use std::ops::Range;

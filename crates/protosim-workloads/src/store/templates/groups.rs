@@ -2,10 +2,6 @@
 //!
 //! Each sequence picks one group of templates, and draws a few commands from it. Batch `n` holds
 //! command `n` of every sequence.
-//!
-//! A *template* is a command with choices, such as `SET {id} {1|2}`. A *sequence* is a short test
-//! with its own `{id}`, so that many can share one store. The commands of a *batch* are sent
-//! together.
 
 use protosim_engine::engine::Stream;
 

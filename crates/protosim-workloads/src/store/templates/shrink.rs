@@ -3,8 +3,7 @@
 //! A run has thousands of candidates, and the shrinker stops at the first that still fails. So they
 //! are built lazily, from a shared copy of the batches.
 //!
-//! A *batch* is a set of commands that are sent together. A command's `owner` is its *sequence*, a
-//! short test on objects of its own. Sequences are mostly independent, so halving them is tried
+//! A command's `owner` is its sequence. Sequences are mostly independent, so halving them is tried
 //! first.
 
 use std::rc::Rc;

@@ -1,15 +1,12 @@
 //! Decides whether a dump is a state that the store may have.
 //!
-//! A *point* is a moment between two batches. A *twin* repeats the run up to a point, and so shows
-//! the correct state there. Each *owner*, a sequence or the shared state, is judged separately.
+//! A *point* is a moment between two batches. Each owner is judged separately.
 //!
 //! A sequence usually has at most one command in a batch. So wherever a stop cuts the commands off,
 //! each sequence must match the twin of some point. The durability promise decides how early that
 //! point may be: see [`Floor`]. `ambiguity` has the exceptions.
 //!
-//! This runs after the run has ended. A *dump* is the state that was read from the store, a
-//! *sequence* is a few commands on objects of their own, and a *batch* is the commands that were
-//! sent together.
+//! This runs after the run has ended.
 
 mod ambiguity;
 

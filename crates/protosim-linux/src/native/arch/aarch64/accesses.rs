@@ -1,7 +1,5 @@
 //! Decodes which memory an instruction reads and writes, for watchpoints and for surveys. The
 //! classes and bit fields are those of the section "Loads and Stores" in Arm's index by encoding.
-//!
-//! A *survey* watches a few runs to find the instructions at which threads share memory.
 
 use protosim_kernel::platform::{Access, Registers};
 

@@ -1,9 +1,9 @@
 //! The interface of in-process system calls, which only x86-64 implements. Hardly any ARM CPU has
 //! protection keys, so workers stay on their own threads, and no stub maps an arena.
 //!
-//! On x86-64, a *worker*, which runs simulations, moves into the real process of a program, its
-//! *stub*, to handle a system call there. Its memory, the *arena*, is mapped in both. The functions
-//! here always answer that the caller is an ordinary thread, so that their callers need no `cfg`.
+//! On x86-64, a worker moves into the stub of a program to handle a system call there. The
+//! functions here always answer that the caller is an ordinary thread, so that their callers need
+//! no `cfg`.
 
 pub use std::alloc::System as Allocator;
 use std::ops::Range;

@@ -4,9 +4,8 @@
 //! to be emulated, even if the program has moved its code.
 //!
 //! `find` runs once for each executable, when it is first mapped. `emulate` runs when a thread
-//! faults. It takes time and randomness from the thread's *turn*: its execution up to the next
-//! entry into the simulated kernel, during which it may read the clock only a limited number of
-//! times.
+//! faults. It takes time and randomness from the thread's turn, during which it may read the clock
+//! only a limited number of times.
 
 use memchr::memchr_iter;
 use protosim_kernel::platform::{Registers, Turn};

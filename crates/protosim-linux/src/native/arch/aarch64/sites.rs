@@ -2,8 +2,6 @@
 //! thread. These are memory accesses, atomic operations, and calls, which may take a lock.
 //!
 //! `bytes` is always a whole executable, and functions are ranges of offsets in it.
-//!
-//! A *survey* watches a few runs to find the instructions at which threads share memory.
 
 use std::ops::Range;
 

@@ -1,6 +1,4 @@
 //! Decodes which memory an instruction reads and writes, for watchpoints and for surveys.
-//!
-//! A *survey* watches a few runs to find the instructions at which threads share memory.
 
 use iced_x86::{Decoder, DecoderOptions, InstructionInfoFactory, OpAccess, Register, UsedMemory};
 use protosim_kernel::platform::{Access, Registers};

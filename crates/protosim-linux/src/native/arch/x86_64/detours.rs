@@ -1,8 +1,8 @@
 //! Lets the most common system calls jump to the stub, which is much cheaper than a signal.
 //!
-//! The *stub* is the simulator's code inside a program's process. It normally learns of a system
-//! call through the `SIGSYS` of a seccomp filter. This file computes the patches when an executable
-//! is first mapped, and the caller applies them to its copy of the code.
+//! The stub normally learns of a system call through the `SIGSYS` of a seccomp filter. This file
+//! computes the patches when an executable is first mapped, and the caller applies them to its copy
+//! of the code.
 //!
 //! Most of them are `mov eax, NUMBER; syscall`. A jump replaces the first of these instructions, so
 //! no other jump can lead into its middle. Its trampoline lies in the rest of the last page of

@@ -1,8 +1,5 @@
 //! In-process system calls: the simulated kernel runs inside the process whose guest has called it.
 //!
-//! A *guest* is a simulated program. Its real process is a *stub*, which takes the simulator's
-//! requests from a *mailbox* in shared memory.
-//!
 //! A system call otherwise costs two context switches, with cold caches after each. Read the design
 //! page, `docs/internals/in-process.md`, before you change anything here.
 //!

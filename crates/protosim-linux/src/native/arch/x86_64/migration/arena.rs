@@ -10,10 +10,9 @@
 //! Region 0 is the *common region*, and has no worker. It begins with the two entry points that
 //! stubs call. Its heap holds the main thread's objects and the copy of the executable.
 //!
-//! A *worker* is a coroutine that runs simulations, and a *stub* is the real process of a simulated
-//! program, the *guest*. With its stack and heap in the arena, a worker can *migrate* into a stub,
-//! and handle system calls there without a context switch. The *mailboxes*, which carry its
-//! requests to the stubs, are on that heap too.
+//! With its stack and heap in the arena, a worker can *migrate* into a stub, and handle system
+//! calls there without a context switch. The *mailboxes*, which carry its requests to the stubs,
+//! are on that heap too.
 
 use std::fs::File;
 use std::io;

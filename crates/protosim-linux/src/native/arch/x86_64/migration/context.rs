@@ -1,10 +1,9 @@
 //! The assembly that moves execution between stacks: those of a worker, of its owner thread, and of
 //! a stub.
 //!
-//! A *worker* is a coroutine that runs simulations, with a stack in shared memory (the *arena*). It
-//! is resumed either by the thread that started it, its *owner*, or by a *stub*: the real process
-//! of a simulated program, which then *hosts* it. A stub maps only a part of the simulator's
-//! memory, so a worker that faults there repeats the instruction on its owner thread.
+//! A worker has its stack in the arena. It is resumed either by its owner thread, or by a stub,
+//! which then *hosts* it. A stub maps only a part of the simulator's memory, so a worker that
+//! faults there repeats the instruction on its owner thread.
 //!
 //! All functions follow the System V ABI. Arguments arrive in `rdi`, `rsi` and `rdx`, and a callee
 //! preserves `rbx`, `rbp` and `r12` to `r15`.

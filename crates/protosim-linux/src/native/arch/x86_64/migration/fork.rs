@@ -1,7 +1,6 @@
 //! Lets a worker use `std::process::Command`, which calls `fork` where `posix_spawn` is not enough.
 //!
-//! A *worker* is a coroutine that runs simulations. It can move from the thread that started it,
-//! its *owner*, into the processes of simulated programs, which all map its *region* of memory.
+//! A worker can move from its owner thread into stubs, which all map its *region* of memory.
 //!
 //! A worker's stack is shared memory, so a parent and its child would overwrite each other's
 //! frames. For that reason, children do not inherit it. This module wraps the executable's calls of

@@ -1,8 +1,7 @@
 //! Decides who runs a worker: one of its stubs, or its owner thread. Never two of them at once.
 //!
-//! A *worker* is a coroutine that runs simulations, and its *owner* is the thread that started it.
-//! A *stub* is the real process of a simulated program. The worker *parks* when it has a request
-//! for a stub, and continues inside that process, which saves a context switch.
+//! The worker *parks* when it has a request for a stub, and continues inside that process, which
+//! saves a context switch.
 //!
 //! After a worker has parked, its resumer *releases* it by publishing a resume token. The first to
 //! *claim* that token resumes it. Usually that is the stub that replies to the worker's request. If

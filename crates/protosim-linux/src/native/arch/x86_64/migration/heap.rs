@@ -1,10 +1,8 @@
 //! The global allocator that keeps a worker's objects in its region of the arena, where stubs can
 //! reach them.
 //!
-//! A *worker* is a coroutine that runs simulations. It moves between the thread that started it,
-//! its *owner*, and the real processes of simulated programs, the *stubs*. They all map the
-//! *arena*, which has one *region* for each worker and a common one, but stubs do not map libc's
-//! heap.
+//! A worker moves between its owner thread and the stubs. They all map the arena, which has one
+//! *region* for each worker and a common one, but stubs do not map libc's heap.
 //!
 //! The thread that has enabled migration allocates in the common region, and all other threads use
 //! libc. Any thread may use or free any object. A worker that touches one of libc's merely returns

@@ -1,9 +1,7 @@
 //! Copies the read-only parts of the simulator's executable into the arena. Stubs map the copy at
 //! the address of the original, so a worker finds its code and constants in every process.
 //!
-//! A *stub* is the real process of a simulated program, the *guest*. A *worker* is a coroutine of
-//! the simulator that moves into stubs to handle their system calls, and the *arena* is the memory
-//! that they share. The copy is made once, when the first worker starts.
+//! The copy is made once, when the first worker starts.
 //!
 //! Any other address of the simulator must fault in a stub. If a guest had memory there, the worker
 //! would silently use that instead. So this module also finds the *reserved range*: all of the
