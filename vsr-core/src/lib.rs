@@ -7,6 +7,45 @@
 //!
 //! The protocol is "Viewstamped Replication Revisited" by Liskov and Cowling (2012), with durable
 //! state. Comments with "Deviation:" explain each difference from the paper.
+//!
+//! # Source layout
+//!
+//! Start with `io`, the contract of a replica, and then read `on_prepare` in `replica/normal.rs`.
+//! All handlers have the same shape: they discard messages that do not apply, assert the
+//! preconditions, and do one thing. `docs/vsr/protocol.md` describes the protocol itself.
+//!
+//! - `number`, `time`, `checksum`, `configuration`: basic types.
+//! - `quorum`: the only place that counts votes.
+//! - `header`, `message`, `wire`, `batch`: log headers, messages, their encoding, and several
+//!   requests in one entry.
+//! - `superblock`, `journal`, `token`: the promise and the log on disk, and the IDs of disk
+//!   requests.
+//! - `formatting`, `slot_recovery`: a new disk, and the state of each log slot after a restart.
+//! - `checkpoint`, `paged_map`: the state and the client table, which are equal on all replicas.
+//! - `client_table`, `state_machine`, `client`: exactly-once execution, the user's code, the
+//!   client.
+//! - `view_state`, `timeout`, `jitter`: the status and the views, and deadlines.
+//! - `timeline`: which primary wrote which part of the log.
+//!
+//! Each part of the protocol has its own file in `replica/`:
+//!
+//! - `request`, `normal`, `execution`: requests, prepares and commits (section 4.1 of the paper).
+//! - `view_change`, `log_selection`, `log_install`: votes, and the log of a new view (section 4.2).
+//! - `distrust`: a start on a disk that may be an old copy (section 4.3).
+//! - `recovery`, `log_recovery`, `disk_reads`, `corruption`: restarts, and corrupt entries.
+//! - `repair`, `checkpoint`, `state_transfer`: fetching entries, and taking and fetching
+//!   checkpoints.
+//! - `identity`, `membership`, `fork`: the bootstrap, changes of members, and forked logs.
+//! - `read`, `clocks`, `sessions`: reads without the log, cluster time, and the reuse of sessions.
+//! - `handover`, `stall`: a primary that is about to stop, and a hung disk.
+//! - `comparison`, `salvage`: finding a replica with a wrong state, backups, and the last disk.
+//!
+//! # Invariants of the code
+//!
+//! - The crate is `no_std`, and has no `unsafe` code. Its only randomness is seeded jitter.
+//! - `status`, `view` and `log_view` change only in `view_state.rs`.
+//! - Matches over the crate's own enums list every variant.
+//! - Rare code is `#[cold]`, so that frequent code fits into the instruction cache.
 #![no_std]
 #![warn(clippy::alloc_instead_of_core, clippy::std_instead_of_alloc, clippy::std_instead_of_core)]
 

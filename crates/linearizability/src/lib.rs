@@ -57,6 +57,19 @@
 //! assert_eq!(evidence.operations, [1, 2]);
 //! assert_eq!(evidence.attempts[0].reason, "can't read 0 from register 1");
 //! ```
+//!
+//! # Implementation
+//!
+//! - `read` recognizes the format and the model of a file, and pairs each call with its completion.
+//! - `models` has registers, queues and other objects as sequential specifications.
+//! - `engine` checks the history of one object: by sorting if possible, and otherwise by search.
+//! - `explain` finds the operation that cannot be linearized, and those that contradict it.
+//! - `transactions` checks isolation levels.
+//! - `workloads` checks sets and counters that converge, IDs, logs with offsets, and watches.
+//!
+//! The checker replays each order that it finds before it accepts it. Tests compare every engine
+//! and isolation level with brute force on thousands of small histories, and an independent
+//! verifier checks the proof of each anomaly in them.
 
 mod check;
 mod engine;

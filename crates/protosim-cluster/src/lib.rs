@@ -46,6 +46,37 @@
 //!
 //! The small modules: `dns` is the name server, `packet_text` describes payloads for reports, and
 //! `syscall_log` helps to find where two runs of one scenario diverge.
+//!
+//! # Design
+//!
+//! **Forks.** All state of a run is in its world, and in the agents, coordinators and recorders of
+//! its workloads. Workloads and oracles themselves are immutable, and forks share them. To check
+//! for any cluster that a fork changes nothing, run
+//! `cargo run -p protosim-workloads --example forks -- FILE 20`.
+//!
+//! **Boot.** The cluster boots with a fixed seed and no faults, and syncs its files. Each run forks
+//! the booted machines into a new world, whose time starts at zero. The machines' clocks keep
+//! running, and packets that were in flight are sent again. A cold run uses the booted machines
+//! directly, and has the same hash. For faults during the first start, a second set of snapshots
+//! holds the cluster after its setup.
+//!
+//! **Identity.** A packet's identity is derived from the input that caused it: a packet, a request,
+//! or the time of a deadline. So removing a request leaves the delays and losses of other packets
+//! unchanged. The hash of a machine's system calls enters the trace hash after each step.
+//!
+//! **Observers** add no event, so they change no hash. This holds for the tracker of hits in
+//! `simulation/effects`, and for the decoders of database traffic. A boot always decodes, because a
+//! run may execute what the boot has prepared. A run decodes only for a trace, a report, or a test
+//! with experiments.
+//!
+//! **Containers** are ordinary machines, whose supervisor adds Docker's rules. The kernel outlives
+//! its container: each start gets a new PID namespace, and a deploy resets the writable layer.
+//!
+//! **Names.** Scenarios in memory call the servers `r0`, `r1` and so on. Files and reports have the
+//! user's names instead, and `NodeNames` translates between the two.
+//!
+//! **Rust tests** use the same JSON lines as any other client. An operation is sent as the ID of
+//! the random draw that generates it, so this crate does not depend on the test's types.
 
 pub mod auditor;
 mod bridges;

@@ -6,7 +6,7 @@
 //!
 //! A crash resolves each write under way by its outcome, oldest first: it is kept, lost or torn. In
 //! a torn write each sector of 4 KiB is either old or new. A lost write may still reach the disk
-//! later, under the next process.
+//! later, under the next process, but never over newer data.
 //!
 //! Disks also have faults. Corrupt sectors are overlays on the healthy bytes and disappear when
 //! they are overwritten. [`Disk::limit`] restricts the sectors that may become corrupt.

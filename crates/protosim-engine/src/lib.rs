@@ -14,6 +14,19 @@
 //!
 //! `model` checks what clients have seen against a sequential specification, and `fields` holds the
 //! state that a server shows. `names`, `format` and `command` word nodes, values and command lines.
+//!
+//! # Determinism
+//!
+//! Each use of randomness has its own named `ChaCha8` stream. The random decisions for a packet or
+//! a write come from a keyed hash of its identity instead, so removing one fault does not change
+//! the other decisions. All values are integers, all maps are ordered, and every event enters the
+//! trace hash.
+//!
+//! # Runaway code
+//!
+//! The code under test must not bring down a sweep. A panic is a finding, even if a checker called
+//! that code, and so is a flood of packets or disk requests. Only a step that never returns ends
+//! the process: see `run/watchdog.rs`.
 
 #![expect(
     clippy::disallowed_macros,

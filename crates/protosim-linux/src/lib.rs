@@ -25,6 +25,31 @@
 //! This file is the portable interface. `native` implements it, and `unsupported.rs` takes its
 //! place on other systems. `pattern` and `location` parse the names that users give to code, and
 //! `coverage` has the results of code coverage. The stub is a separate executable, in `stub/`.
+//!
+//! # Design
+//!
+//! The threads of a program are only sets of registers in the kernel. The stub copies memory for
+//! the kernel, so the simulator needs no `ptrace` permission. The seccomp filter lets the stub
+//! itself change its own memory, fork, and open files for reading, and nothing else.
+//!
+//! **The simulator does not trust the mailbox,** because a wild pointer of a guest can reach it.
+//! Each reply must carry the ticket of its request, clocks and offsets are checked, and Linux must
+//! confirm each process ID. A mismatch ends the run without a verdict.
+//!
+//! **Most system calls need neither a signal nor a context switch** on x86-64: see
+//! `docs/internals/in-process.md`. On ARM64, without protection keys, in Rust tests, and with
+//! `--cold`, a call costs two context switches, and the hashes are the same. Either way, requests
+//! to the stub are batched until the program resumes.
+//!
+//! **Breakpoints are shared,** because all processes of a worker map one copy of each program. A
+//! breakpoint alone never changes a run: the kernel tells each turn which locations end it, and the
+//! turn passes all others unnoticed.
+//!
+//! **A snapshot** keeps its processes stopped. A run forks each one when it first needs it, and
+//! restores the parts of the machine's shared memory that the previous run has changed.
+//!
+//! **The host may change.** Each path that was read is checked with `stat` before a failure counts,
+//! and now and then after a pass. `view.rs` describes the consequences.
 
 #![cfg_attr(
     native,

@@ -4,6 +4,9 @@
 //! again and again. The engine sends packets of a connection again when they are lost, so they are
 //! late instead. Only a cut link or a crash loses them. The receiver notices the gap or the
 //! silence, and the connection breaks. Each end learns that on its own, one of them often later.
+//!
+//! A packet's identity comes from its message alone, not from its sequence number, so losing one
+//! packet does not change the random draws of the others.
 
 use std::collections::{BTreeMap, VecDeque};
 

@@ -5,6 +5,23 @@
 //!
 //! This library is the program `vsr-kv`, so that `vsr-chaos` can contain it. To replicate
 //! a service of your own, use [`vsr_node`].
+//!
+//! # Implementation
+//!
+//! - `server`, `connection`: client connections, with their requests, transactions and permissions.
+//! - `syntax`, `command`: commands as clients send them, and as the log stores them.
+//! - `batch`: turns the commands of many connections into one operation.
+//! - `store`: the replicated state, with deadlines and watches. It depends on the log alone.
+//!
+//! Time reaches the store through `apply_at`. Each log header records the median of the wall
+//! clocks, and these timestamps never decrease.
+//!
+//! At a lower feature level, a new version requests only old commands, and its replies and
+//! checkpoints equal those of the old version.
+//!
+//! Next to `src/`, `simulation/` runs the executable in `protosim`, and `chaos/` injects faults
+//! into real processes. `planted/` has planted bugs, and `clients/` tests real client libraries. CI
+//! runs neither of these two.
 
 mod backup;
 mod batch;

@@ -65,6 +65,21 @@
 //! | `vsr_messages_total{kind}` | messages sent to other replicas |
 //! | `vsr_lost_inputs_total` | messages that an overloaded replica has lost. It has no label |
 //! | `vsr_client_refusals_total` | requests that an overloaded cluster has refused. They are repeated. It has no label |
+//!
+//! # Implementation
+//!
+//! One thread owns the replica (`node.rs`). It takes all waiting inputs in a round, and then
+//! performs their effects in order. Two more threads own the disk, one for the log and one for
+//! checkpoints (`disk.rs`), so a disk that hangs does not stop the heartbeats. Connections are
+//! tokio tasks.
+//!
+//! A node refuses a connection from another cluster if the logs of both sides contain an operation.
+//! All other rules about identity are in `vsr-core`, where the simulator tests them.
+//!
+//! A node makes a higher feature level durable before it uses it (`level.rs`). It then talks only
+//! to nodes that support this level, which adopt it when the node connects to them. So an old
+//! version never receives an entry in the new format. To such a node, an upgrade looks like a
+//! partition, which the protocol survives.
 
 pub mod backup;
 pub mod client;

@@ -6,6 +6,10 @@
 //! `plan` decides which processes to simulate. Compilers are not among them: `build` runs `cargo`,
 //! `go`, `maven` and `gradle` on the host, and `recorder` intercepts the test processes that they
 //! start. `scripts` and `java` add the files in `plugins/` to test runners.
+//!
+//! Where a plugin can pause the runner before its first test, the boot ends there, so runs do not
+//! repeat the runner's start. `host.rs` in `protosim-config` gives the machine the host's variables
+//! and overlays.
 
 mod args;
 mod build;
