@@ -21,7 +21,7 @@ const RUNS: usize = 3;
 
 fn main() {
     let own = std::env::var("LINEARIZABILITY")
-        .unwrap_or_else(|_| "../target/release/linearizability".to_owned());
+        .unwrap_or_else(|_| "../../target/release/linearizability".to_owned());
     let directory = std::env::temp_dir().join("linearizability-bench");
     fs::create_dir_all(&directory).expect("the directory for temporary files is writable");
     let argument = std::env::args().nth(1).and_then(|count| count.parse().ok());

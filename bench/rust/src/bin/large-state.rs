@@ -2,7 +2,7 @@
 //! and the longest step.
 //!
 //! ```text
-//! cargo run --release --manifest-path bench/Cargo.toml --bin large-state
+//! cargo run --release --manifest-path bench/rust/Cargo.toml --bin large-state
 //! ```
 //!
 //! One replica executes random updates of values with 100 bytes. The disk is memory that keeps only

@@ -10,7 +10,7 @@ pub mod processor;
 mod window;
 
 pub use peers::{by_madsim, by_turmoil};
-#[path = "../../../crates/protosim-protocol/tests/world/broadcast.rs"]
+#[path = "../../../../crates/protosim-protocol/tests/world/broadcast.rs"]
 mod broadcast;
 
 use protosim_engine::engine::{LinkRates, Seed, Setup, Span, Time, World};

@@ -2,7 +2,7 @@
 //!
 //! `cargo run --release --bin sim-engine -- [VALUES]`
 
-#[path = "../../../crates/protosim-protocol/tests/world/broadcast.rs"]
+#[path = "../../../../crates/protosim-protocol/tests/world/broadcast.rs"]
 mod broadcast;
 
 use std::time::Instant;
