@@ -30,7 +30,7 @@ def adapt_chapters(items):
         if "Chapter" in item:
             chapter = item["Chapter"]
             chapter["content"] = RELATIVE_LINK.sub(
-                lambda link: adapt(link, chapter["path"]), chapter["content"])
+                lambda link, path=chapter["path"]: adapt(link, path), chapter["content"])
             adapt_chapters(chapter["sub_items"])
 
 

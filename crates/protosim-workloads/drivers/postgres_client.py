@@ -34,7 +34,8 @@ class Postgres(sql.Sql):
     def create_table(self):
         """Any of the servers may have been elected as the primary."""
         refusals = []
-        for self.server in self.options.servers:
+        for server in self.options.servers:
+            self.server = server
             try:
                 return self.run(sql.SCHEMA)
             except psycopg2.Error as error:
@@ -75,7 +76,8 @@ if client.options.setup:
 else:
     postgres_connection.set_timeout(client.options.timeout)
     # A new backend costs more than many transactions, so the snapshot has one for each client.
-    for client.server in client.options.servers:
+    for server in client.options.servers:
+        client.server = server
         with contextlib.suppress(driver.Refused, *client.errors):
             client.register_read("k0")
     client.serve()

@@ -83,7 +83,8 @@ def count_during(title, cluster, mode, ports, faults, may_fail, may_skip):
     for fault in [*faults, lambda: None]:
         for client in clients:
             goal = len(client.numbers()) + 50
-            wait_until(lambda: len(client.numbers()) >= goal, f"{client.name} during {title}")
+            wait_until(lambda client=client, goal=goal: len(client.numbers()) >= goal,
+                       f"{client.name} during {title}")
         fault()
     for client, thread in zip(clients, threads):
         client.is_stopping = True

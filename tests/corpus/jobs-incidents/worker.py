@@ -11,9 +11,9 @@ started = time.monotonic()
 day = datetime.date.today()
 
 
-def post(url, text, headers={}):
+def post(url, text, headers=None):
     timeout = None if "no-timeout" in BUGS else 10
-    with urlopen(Request(url, text.encode(), headers), timeout=timeout) as response:
+    with urlopen(Request(url, text.encode(), headers or {}), timeout=timeout) as response:
         return response.read().decode()
 
 

@@ -5,8 +5,8 @@ from http.client import HTTPException
 from urllib.request import Request, urlopen
 
 
-def post(url, text, headers={}):
-    with urlopen(Request(url, text.encode(), headers), timeout=10) as response:
+def post(url, text, headers=None):
+    with urlopen(Request(url, text.encode(), headers or {}), timeout=10) as response:
         return response.read().decode()
 
 
