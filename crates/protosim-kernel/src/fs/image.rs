@@ -52,6 +52,14 @@ impl PartialEq for Image {
 
 impl Eq for Image {}
 
+impl From<&[u8]> for Image {
+    fn from(bytes: &[u8]) -> Self {
+        let mut image = Self { size: bytes.len() as u64, pages: BTreeMap::new() };
+        image.write(0, bytes);
+        image
+    }
+}
+
 impl Image {
     pub(super) fn page(&self, number: u64) -> &[u8] {
         self.pages.get(&number).map_or(ZEROS, |page| &page[..])

@@ -20,9 +20,10 @@ pub struct ConnectionStatus {
     /// Whether the last data went from the connecting end to the accepting end. In most protocols,
     /// a reply is then due.
     pub is_unanswered: bool,
-    /// The initial sequence numbers of the two ends. Unlike ports, they are not reused.
-    own_tag: u32,
-    peer_tag: u32,
+    /// The initial sequence number of this end. Unlike a port, it is not reused.
+    pub own_tag: u32,
+    /// The initial sequence number of the other end.
+    pub peer_tag: u32,
 }
 
 impl ConnectionStatus {
