@@ -4,22 +4,56 @@
 //! of its lock, the thread that it joins, or a single-threaded process at the other end of its pipe
 //! or connection. So no thread has more than one edge, and a cycle without a timeout is a deadlock.
 
+use std::collections::BTreeMap;
+use std::net::Ipv4Addr;
+
 use protosim_engine::engine::Time;
-use protosim_kernel::{ConnectionStatus, ProcessStatus, Resource};
+use protosim_kernel::{ConnectionStatus, Job, ProcessStatus, Resource};
 
 use crate::thread::{Holder, Thread, ThreadId, Wait, connections};
 use crate::{Expectation, Subject, runtime};
 
 pub(crate) struct Graph<'a> {
-    machines: &'a [Subject<'a>],
+    machines: Vec<MachineStatus<'a>>,
     processes: Vec<Process>,
     /// A wait that began by this time is a long one.
     cutoff: Time,
 }
 
+/// A [`Subject`] as plain data, so that the analysis does not need a running kernel.
+pub(crate) struct MachineStatus<'a> {
+    pub(crate) name: &'a str,
+    pub(crate) group: &'a str,
+    pub(crate) addresses: Vec<Ipv4Addr>,
+    pub(crate) is_suspect: bool,
+    pub(crate) expectations: BTreeMap<Job, Expectation>,
+    pub(crate) clock_offset: i128,
+    /// All of its TCP connections, including those that no process has open.
+    pub(crate) connections: Vec<ConnectionStatus>,
+}
+
+impl<'a> MachineStatus<'a> {
+    fn of(subject: &Subject<'a>) -> Self {
+        Self {
+            name: subject.name,
+            group: subject.group,
+            addresses: subject.addresses.clone(),
+            is_suspect: subject.is_suspect,
+            expectations: subject.expectations.clone(),
+            clock_offset: subject.clock_offset,
+            connections: subject.kernel.connections(),
+        }
+    }
+
+    /// Converts a reading of its monotonic clock. Anything before the run becomes zero.
+    pub(crate) fn time(&self, monotonic: u64) -> Time {
+        Time::from_ns(u64::try_from(i128::from(monotonic) - self.clock_offset).unwrap_or(0))
+    }
+}
+
 pub(crate) struct Process {
     /// An index in [`Graph::machines`].
-    machine: usize,
+    pub(crate) machine: usize,
     pub(crate) status: ProcessStatus,
     pub(crate) threads: Vec<Thread>,
 }
@@ -27,7 +61,7 @@ pub(crate) struct Process {
 /// A thread in its context.
 #[derive(Clone, Copy)]
 pub(crate) struct Node<'a> {
-    pub(crate) machine: &'a Subject<'a>,
+    pub(crate) machine: &'a MachineStatus<'a>,
     pub(crate) process: &'a Process,
     pub(crate) thread: &'a Thread,
 }
@@ -53,11 +87,21 @@ impl Node<'_> {
 }
 
 impl<'a> Graph<'a> {
-    pub(crate) fn collect(machines: &'a mut [Subject<'_>], cutoff: Time) -> Self {
+    pub(crate) const fn new(
+        machines: Vec<MachineStatus<'a>>,
+        processes: Vec<Process>,
+        cutoff: Time,
+    ) -> Self {
+        Self { machines, processes, cutoff }
+    }
+
+    pub(crate) fn collect(subjects: &mut [Subject<'a>], cutoff: Time) -> Self {
+        let machines: Vec<_> = subjects.iter().map(MachineStatus::of).collect();
         let mut processes = Vec::new();
-        for (index, machine) in machines.iter_mut().enumerate() {
+        for (index, subject) in subjects.iter_mut().enumerate() {
+            let machine = &machines[index];
             let mut inspection = None;
-            for status in machine.kernel.processes() {
+            for status in subject.kernel.processes() {
                 let mut threads: Vec<_> =
                     status.threads.iter().map(|thread| Thread::new(status.pid, thread)).collect();
                 // Stacks cost forks, which most processes of a healthy server are not worth.
@@ -65,13 +109,13 @@ impl<'a> Graph<'a> {
                     || runtime::hides_waits(&status)
                     || threads.iter().any(|thread| may_be_stuck(machine, thread, cutoff));
                 if machine.is_suspect && needs_stacks {
-                    let inspection = inspection.get_or_insert_with(|| machine.kernel.inspect());
+                    let inspection = inspection.get_or_insert_with(|| subject.kernel.inspect());
                     threads = runtime::threads(inspection, &status);
                 }
                 processes.push(Process { machine: index, status, threads });
             }
         }
-        Self { machines, processes, cutoff }
+        Self::new(machines, processes, cutoff)
     }
 
     pub(crate) fn nodes(&self) -> impl Iterator<Item = Node<'_>> {
@@ -90,7 +134,7 @@ impl<'a> Graph<'a> {
         &self,
         node: Node<'_>,
         connection: &ConnectionStatus,
-    ) -> Option<&Subject<'_>> {
+    ) -> Option<&MachineStatus<'_>> {
         let address = connection.peer.ip().to_canonical();
         if address.is_loopback() {
             return Some(&self.machines[node.process.machine]);
@@ -103,7 +147,7 @@ impl<'a> Graph<'a> {
         let Some(connection) = node.thread.connection() else { return false };
         let Some(peer) = self.peer(node, connection) else { return false };
         connection.is_established
-            && !peer.kernel.connections().iter().any(|other| other.is_opposite(connection))
+            && !peer.connections.iter().any(|other| other.is_opposite(connection))
     }
 
     /// The thread that must act before `node` can continue.
@@ -158,7 +202,7 @@ impl<'a> Graph<'a> {
 }
 
 /// Judges by the kernel's view alone.
-fn may_be_stuck(machine: &Subject<'_>, thread: &Thread, cutoff: Time) -> bool {
+fn may_be_stuck(machine: &MachineStatus<'_>, thread: &Thread, cutoff: Time) -> bool {
     let awaits_clients =
         matches!(thread.wait, Wait::Events(_) | Wait::File(Resource::Listener { .. }))
             && thread.connection().is_none();

@@ -45,13 +45,6 @@ pub struct Subject<'a> {
     pub kernel: &'a mut Machine,
 }
 
-impl Subject<'_> {
-    /// Converts a reading of its monotonic clock. Anything before the run becomes zero.
-    fn time(&self, monotonic: u64) -> Time {
-        Time::from_ns(u64::try_from(i128::from(monotonic) - self.clock_offset).unwrap_or(0))
-    }
-}
-
 /// What a program should have done by now.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Expectation {
