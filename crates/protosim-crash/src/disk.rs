@@ -22,9 +22,13 @@ pub(crate) struct Disk {
 
 impl Disk {
     pub(crate) fn of(machine: &mut Machine, baseline: &mut Machine, scope: &Scope) -> Self {
-        let mut disk = Self::default();
         let is_ignored = |path: &str| scope.role(path) == Role::Ignored;
-        for mut difference in machine.fork().differences(baseline, &is_ignored) {
+        Self::from_differences(machine.fork().differences(baseline, &is_ignored), scope)
+    }
+
+    pub(crate) fn from_differences(differences: Vec<Difference>, scope: &Scope) -> Self {
+        let mut disk = Self::default();
+        for mut difference in differences {
             if difference.before.is_none() {
                 disk.created.insert(difference.path.clone());
             }

@@ -16,6 +16,7 @@ use crate::options::Program;
 use crate::precedents::Precedents;
 use crate::reference::Reference;
 use crate::run::{Abort, LINE_CHARS, Outcome, Run, Stage};
+use crate::scope::Scope;
 
 /// The most files that the evidence of one problem lists.
 const FILES_MAX: usize = 3;
@@ -179,42 +180,23 @@ impl<'a> Oracle<'a> {
 
     fn compare_files(&mut self, disk: &Disk, lineage: Lineage) -> Result<Assessment, Abort> {
         let wrong = self.files_not_new(disk, lineage)?;
-        let is_damaged = |file: &&Difference| file.before.is_some() && file.after != file.before;
-        let damaged: Vec<_> = wrong.iter().filter(is_damaged).cloned().collect();
-        Ok(if !damaged.is_empty() {
-            Assessment::not_new(Some(Problem::NeitherOldNorNew), self.describe(&damaged))
-        } else if wrong.is_empty() {
-            Assessment::NEW
-        } else {
-            Assessment::not_new(None, self.describe(&wrong))
-        })
+        Ok(assess_files(&wrong, &self.reference.new.disk, &self.reference.launcher.test.scope))
     }
 
     /// The files that lack their new contents, with what `disk` has instead. Leftovers do not count.
     fn files_not_new(&mut self, disk: &Disk, lineage: Lineage) -> Result<Vec<Difference>, Abort> {
         let scope = &self.reference.launcher.test.scope;
         let new = Rc::clone(&self.reference.new);
-        // A tool often starts a log or a history in the home, besides its real work. But if it
-        // removes a file, the new one may be the only copy, as in a trash directory.
-        let exempts_dotfiles = new.disk.changes.keys().any(|path| !scope.is_dotfile(path))
-            && new.disk.changes.values().all(|change| change.after.is_some());
-        let expected = new.disk.changes.values().filter(|change| {
-            change.before.is_some() || !exempts_dotfiles || !scope.is_dotfile(&change.path)
-        });
-        let collateral = disk.changes.values().filter(|change| {
-            change.before.is_some() && !new.disk.changes.contains_key(&change.path)
-        });
-
         let mut wrong = Vec::new();
-        for change in expected {
-            let found = disk.at(change);
-            let is_new = found == change.after.as_ref()
-                || lineage == Lineage::OtherRun && self.may_vary_to(change, found)?;
-            if !is_new {
-                wrong.push(Difference { after: found.cloned(), ..change.clone() });
+        for file in differing_files(disk, &new.disk, scope) {
+            if lineage == Lineage::OtherRun
+                && let Some(change) = new.disk.changes.get(&file.path)
+                && self.may_vary_to(change, file.after.as_ref())?
+            {
+                continue;
             }
+            wrong.push(file);
         }
-        wrong.extend(collateral.cloned());
         Ok(wrong)
     }
 
@@ -266,7 +248,7 @@ impl<'a> Oracle<'a> {
                     !(disk.at(file) == new.at(file) && is_done_twice)
                 });
             }
-            self.describe(&wrong)
+            describe(&wrong, &self.reference.new.disk, &launcher.test.scope)
         };
         // A command such as `rm a b` complains about the part that is done, and does the rest.
         if shortcomings.is_empty() && run.outcome.exit.is_some() {
@@ -307,28 +289,65 @@ impl<'a> Oracle<'a> {
         }
         Ok(None)
     }
+}
 
-    fn describe(&self, files: &[Difference]) -> Vec<String> {
-        let scope = &self.reference.launcher.test.scope;
-        let line = |file: &Difference| {
-            let path = scope.short(&file.path);
-            let found = disk::describe(file.after.as_ref());
-            let old = disk::describe(file.before.as_ref());
-            let new = disk::describe(self.reference.new.disk.at(file));
-            if file.before.is_some() && file.after == file.before {
-                format!("{path} is unchanged")
-            } else if file.after.is_some() && (found == old || found == new) {
-                format!("{path} has different contents: {found} (old: {old}, new: {new})")
-            } else {
-                format!("{path} is {found} (old: {old}, new: {new})")
-            }
-        };
-        let mut lines: Vec<_> = files.iter().take(FILES_MAX).map(line).collect();
-        if files.len() > FILES_MAX {
-            lines.push(format!("and {}", counted((files.len() - FILES_MAX) as u64, "more file")));
+/// The files that must match `new` but differ from it in any byte, with their contents in `disk`.
+fn differing_files(disk: &Disk, new: &Disk, scope: &Scope) -> Vec<Difference> {
+    // A tool often starts a log or a history in the home, besides its real work. But if it
+    // removes a file, the new one may be the only copy, as in a trash directory.
+    let exempts_dotfiles = new.changes.keys().any(|path| !scope.is_dotfile(path))
+        && new.changes.values().all(|change| change.after.is_some());
+    let expected = new.changes.values().filter(|change| {
+        change.before.is_some() || !exempts_dotfiles || !scope.is_dotfile(&change.path)
+    });
+    let collateral = disk
+        .changes
+        .values()
+        .filter(|change| change.before.is_some() && !new.changes.contains_key(&change.path));
+
+    let mut wrong = Vec::new();
+    for change in expected {
+        let found = disk.at(change);
+        if found != change.after.as_ref() {
+            wrong.push(Difference { after: found.cloned(), ..change.clone() });
         }
-        lines
     }
+    wrong.extend(collateral.cloned());
+    wrong
+}
+
+/// The verdict on a disk on which the files in `wrong` lack their new contents.
+fn assess_files(wrong: &[Difference], new: &Disk, scope: &Scope) -> Assessment {
+    let is_damaged = |file: &&Difference| file.before.is_some() && file.after != file.before;
+    let damaged: Vec<_> = wrong.iter().filter(is_damaged).cloned().collect();
+    if !damaged.is_empty() {
+        Assessment::not_new(Some(Problem::NeitherOldNorNew), describe(&damaged, new, scope))
+    } else if wrong.is_empty() {
+        Assessment::NEW
+    } else {
+        Assessment::not_new(None, describe(wrong, new, scope))
+    }
+}
+
+fn describe(files: &[Difference], new: &Disk, scope: &Scope) -> Vec<String> {
+    let line = |file: &Difference| {
+        let path = scope.short(&file.path);
+        let found = disk::describe(file.after.as_ref());
+        let old = disk::describe(file.before.as_ref());
+        let new = disk::describe(new.at(file));
+        if file.before.is_some() && file.after == file.before {
+            format!("{path} is unchanged")
+        } else if file.after.is_some() && (found == old || found == new) {
+            format!("{path} has different contents: {found} (old: {old}, new: {new})")
+        } else {
+            format!("{path} is {found} (old: {old}, new: {new})")
+        }
+    };
+    let mut lines: Vec<_> = files.iter().take(FILES_MAX).map(line).collect();
+    if files.len() > FILES_MAX {
+        lines.push(format!("and {}", counted((files.len() - FILES_MAX) as u64, "more file")));
+    }
+    lines
 }
 
 /// Whether `found` has all the words on which two runs without faults agree.

@@ -139,10 +139,10 @@ impl<'a> Cursor<'a> {
         scope: &Scope,
     ) -> Result<Vec<Fault>, Abort> {
         let mut faults = match round {
-            Round::DiskErrors => return Ok(self.disk_errors(moment)),
+            Round::DiskErrors => return Ok(disk_errors(&self.points, moment)),
             _ if moment == 0 => return Ok(Vec::new()),
             Round::Kills => return Ok(vec![Fault::Kill]),
-            Round::TornWrites if self.is_within_series(moment) => return Ok(Vec::new()),
+            Round::TornWrites if is_within_series(&self.points, moment) => return Ok(Vec::new()),
             Round::PowerLosses | Round::TornWrites => Vec::new(),
             Round::Recoveries => vec![Fault::Kill],
         };
@@ -150,35 +150,6 @@ impl<'a> Cursor<'a> {
         states.retain(|state| state.is_torn() == (round == Round::TornWrites));
         faults.extend(states.into_iter().map(Fault::PowerLoss));
         Ok(faults)
-    }
-
-    fn is_within_series(&self, moment: usize) -> bool {
-        let Some(first) = moment.checked_sub(SERIES_MAX + 1) else { return false };
-        let Some(series) = self.points.get(first..=moment) else { return false };
-        series.iter().all(|point| {
-            point.inode == series[0].inode && matches!(point.change, FileChange::Write(_))
-        })
-    }
-
-    /// The errors for the sync in progress, and for the next call.
-    fn disk_errors(&self, moment: usize) -> Vec<Fault> {
-        let mut faults = Vec::new();
-        let current = moment.checked_sub(1).and_then(|index| self.points.get(index));
-        if current.is_some_and(|point| point.change == FileChange::Sync) {
-            faults.extend([false, true].map(|reboots| Fault::IoError { reboots }));
-        }
-        match self.points.get(moment).map(|point| &point.change) {
-            Some(FileChange::Write(range)) if range.end - range.start > BLOCK => {
-                // With room for a part, the write is short instead of failing.
-                let part = ((range.end - range.start) / 2).max(BLOCK);
-                faults.extend([0, part].map(Fault::FullDisk));
-            }
-            Some(FileChange::Create | FileChange::Write(_) | FileChange::Resize(1..)) => {
-                faults.push(Fault::FullDisk(0));
-            }
-            _ => {}
-        }
-        faults
     }
 
     /// `None` if the fault is a disk error that fails no call at this moment.
@@ -214,6 +185,35 @@ impl<'a> Cursor<'a> {
         }
         Ok(Some(Aftermath { machine: run.machine, reaction: Some(run.outcome) }))
     }
+}
+
+fn is_within_series(points: &[CrashPoint], moment: usize) -> bool {
+    let Some(first) = moment.checked_sub(SERIES_MAX + 1) else { return false };
+    let Some(series) = points.get(first..=moment) else { return false };
+    series
+        .iter()
+        .all(|point| point.inode == series[0].inode && matches!(point.change, FileChange::Write(_)))
+}
+
+/// The errors for the sync in progress, and for the next call.
+fn disk_errors(points: &[CrashPoint], moment: usize) -> Vec<Fault> {
+    let mut faults = Vec::new();
+    let current = moment.checked_sub(1).and_then(|index| points.get(index));
+    if current.is_some_and(|point| point.change == FileChange::Sync) {
+        faults.extend([false, true].map(|reboots| Fault::IoError { reboots }));
+    }
+    match points.get(moment).map(|point| &point.change) {
+        Some(FileChange::Write(range)) if range.end - range.start > BLOCK => {
+            // With room for a part, the write is short instead of failing.
+            let part = ((range.end - range.start) / 2).max(BLOCK);
+            faults.extend([0, part].map(Fault::FullDisk));
+        }
+        Some(FileChange::Create | FileChange::Write(_) | FileChange::Resize(1..)) => {
+            faults.push(Fault::FullDisk(0));
+        }
+        _ => {}
+    }
+    faults
 }
 
 fn reboot(machine: &mut Machine, state: CrashState) {

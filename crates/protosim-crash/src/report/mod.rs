@@ -13,9 +13,9 @@ use schemars::JsonSchema;
 use serde::Serialize;
 
 use crate::diagnosis::{self, Cause, Group};
-use crate::options::{FaultKind, Program};
+use crate::options::{FaultKind, Program, Test};
 use crate::oracle::Problem;
-use crate::reference::Reference;
+use crate::reference::Completed;
 use crate::run::Abort;
 use crate::scope::Role;
 use crate::trial::{BLOCK, Round};
@@ -120,7 +120,7 @@ pub(crate) fn compile(worker: &mut Worker<'_>, ledger: Ledger) -> Result<CrashRe
         points: worker.cursor.exit(),
         disks: ledger.disks(),
         changed: new.changes.keys().map(|path| test.scope.short(path).to_owned()).collect(),
-        caveats: caveats(reference, &worker.cursor.points),
+        caveats: caveats(test, &reference.new, &worker.cursor.points, reference.is_state_blind()),
         ..CrashRecord::default()
     };
 
@@ -154,15 +154,20 @@ pub(crate) fn compile(worker: &mut Worker<'_>, ledger: Ledger) -> Result<CrashRe
     Ok(record)
 }
 
-fn caveats(reference: &Reference<'_>, points: &[CrashPoint]) -> Vec<String> {
-    let args = &reference.launcher.test.args;
+fn caveats(
+    test: &Test,
+    new: &Completed,
+    points: &[CrashPoint],
+    is_state_blind: bool,
+) -> Vec<String> {
+    let Test { args, scope, .. } = test;
     let mut caveats = Vec::new();
-    if reference.is_state_blind() {
+    if is_state_blind {
         caveats.push("atomicity and durability: `--state` prints the same before and after");
     } else if !args.durable {
         caveats.push("whether a success survives a power loss (`--durable`)");
     }
-    let changes = &reference.new.disk.changes;
+    let changes = &new.disk.changes;
     if args.state.is_none() && changes.len() > 1 {
         caveats.push("whether the files are consistent with each other (`--state`)");
     }
@@ -170,7 +175,6 @@ fn caveats(reference: &Reference<'_>, points: &[CrashPoint]) -> Vec<String> {
         caveats.push("whether new files are complete before the second try (`--state`)");
     }
     // A long write to a cache or a temporary directory says nothing about the files that matter.
-    let scope = &reference.launcher.test.scope;
     let is_long_write = |point: &CrashPoint| {
         let FileChange::Write(range) = &point.change else { return false };
         range.end - range.start > BLOCK && scope.role(&point.path) == Role::Data
@@ -181,7 +185,7 @@ fn caveats(reference: &Reference<'_>, points: &[CrashPoint]) -> Vec<String> {
     if !args.during_recovery {
         caveats.push("a second fault (`--during-recovery`)");
     }
-    let unsupported = reference.new.command.unsupported.iter();
+    let unsupported = new.command.unsupported.iter();
     let unsupported = unsupported.map(|feature| format!("{feature}, which is not simulated"));
     caveats.into_iter().map(str::to_owned).chain(unsupported).collect()
 }
