@@ -241,3 +241,111 @@ fn holds_up_server(graph: &Graph<'_>, node: Node<'_>) -> bool {
         None => thread.lock().is_some() || thread.stack.mentions(GO_HANDLERS),
     }
 }
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use crate::graph::Process;
+    use crate::test_support::{
+        CUTOFF, command, graph, held_by, mutex, queue, request, server, thread, tids,
+    };
+
+    const LISTENER: Wait = Wait::File(Resource::Listener { backlog: 0 });
+
+    fn blame(processes: impl IntoIterator<Item = Process>) -> Option<(Evidence, Vec<u32>)> {
+        find(&graph(processes)).map(|culprits| (culprits.evidence, tids(&culprits.nodes)))
+    }
+
+    #[test]
+    fn lock_cycle_is_a_deadlock_at_once_unless_it_has_a_timeout() {
+        let waiter = |tid, holder| thread(tid, held_by(holder), "take").since_second(CUTOFF + 1);
+        let with_victim = server([waiter(1, 2), waiter(2, 3), waiter(3, 2)]);
+        assert_eq!(blame([with_victim]), Some((Evidence::Deadlock, vec![2, 3])));
+        assert_eq!(blame([server([waiter(1, 2), waiter(2, 1).with_timeout()])]), None);
+    }
+
+    #[test]
+    fn cycle_over_a_connection_is_a_deadlock_only_after_a_long_wait() {
+        let both_read_since = |second| {
+            let reader = |tid, end: &Resource| {
+                server([thread(tid, Wait::File(end.clone()), "main").since_second(second)])
+                    .with_file(end)
+            };
+            let [outgoing, incoming] = request();
+            blame([reader(1, &outgoing), reader(2, &incoming).on_db()])
+        };
+        assert_eq!(both_read_since(CUTOFF), Some((Evidence::Deadlock, vec![1, 2])));
+        assert_eq!(both_read_since(CUTOFF + 1), None);
+    }
+
+    #[test]
+    fn idle_server_is_not_blamed() {
+        let signal_pipe = Wait::File(Resource::Pipe { is_writer: false, partners: vec![4] });
+        let pool = server([
+            thread(1, LISTENER, "main"),
+            thread(2, queue(), "worker").since_second(0),
+            thread(3, queue(), "lib_worker"),
+        ]);
+        assert_eq!(blame([pool, server([thread(4, signal_pipe, "lib_wait")])]), None);
+    }
+
+    #[test]
+    fn abandoned_lock_outranks_a_longer_wait_for_another_lock() {
+        let process = command([
+            thread(1, mutex(0xa, Holder::Unknown), "main"),
+            thread(2, mutex(0xb, Holder::Gone(9)), "take").since_second(5),
+        ]);
+        assert_eq!(blame([process]), Some((Evidence::AbandonedLock, vec![2])));
+    }
+
+    #[test]
+    fn request_is_half_open_only_if_the_peer_has_lost_the_connection() {
+        let [outgoing, incoming] = request();
+        let client = || command([thread(1, Wait::File(outgoing.clone()), "query")]);
+        let db = || server([thread(2, Wait::Sleep, "main")]).on_db();
+        assert_eq!(blame([client(), db()]), Some((Evidence::HalfOpen, vec![1])));
+        assert_eq!(
+            blame([client(), db().with_file(&incoming)]),
+            Some((Evidence::NoReply, vec![1]))
+        );
+    }
+
+    #[test]
+    fn blocked_handler_outranks_its_client_and_a_thread_that_was_already_idle() {
+        let [outgoing, incoming] = request();
+        let db = server([
+            thread(2, LISTENER, "main"),
+            thread(3, queue(), "worker").since_second(1),
+            thread(4, queue(), "handle").since_second(3),
+        ]);
+        let client = command([thread(1, Wait::File(outgoing), "query")]);
+        let graph = graph([client, db.on_db().with_file(&incoming)]);
+        let culprits = find(&graph).unwrap();
+        assert_eq!(culprits.evidence, Evidence::BlockedServer);
+        assert_eq!(tids(&culprits.nodes), [4]);
+        assert_eq!(tids(&culprits.others), [1]);
+    }
+
+    #[test]
+    fn polling_main_thread_is_listed_before_an_idle_helper() {
+        let poller = thread(1, Wait::Sleep, "main").since_second(CUTOFF + 1);
+        let process = command([poller, thread(2, queue(), "logger")]);
+        assert_eq!(blame([process]), Some((Evidence::BlockedCommand, vec![1, 2])));
+    }
+
+    #[test]
+    fn sleeping_command_may_only_be_slow() {
+        let (evidence, _) = blame([command([thread(1, Wait::Sleep, "main")])]).unwrap();
+        assert_eq!(evidence.certainty(), Certainty::Possible);
+    }
+
+    #[test]
+    fn own_code_displaces_libraries_and_the_longest_wait_comes_first() {
+        let waiter = |tid, function, second| {
+            thread(tid, mutex(0xa, Holder::Unknown), function).since_second(second)
+        };
+        let process =
+            command([waiter(1, "lib_flush", 1), waiter(2, "take", 5), waiter(3, "put", 3)]);
+        assert_eq!(blame([process]), Some((Evidence::Lock, vec![3, 2])));
+    }
+}

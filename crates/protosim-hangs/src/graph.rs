@@ -215,3 +215,35 @@ fn sole_thread<'a>(mut nodes: impl Iterator<Item = Node<'a>>) -> Option<Node<'a>
     let is_alone = nodes.next().is_none() && first.process.status.threads.len() == 1;
     is_alone.then_some(first)
 }
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use crate::test_support::{graph, held_by, server, thread, tids};
+
+    fn first_chain(processes: impl IntoIterator<Item = Process>) -> Vec<u32> {
+        let graph = graph(processes);
+        tids(&graph.chain(graph.nodes().next().unwrap()))
+    }
+
+    #[test]
+    fn chain_follows_joins_and_locks_on_its_own_machine() {
+        let waiters =
+            server([thread(1, Wait::Join(Some(2)), "main"), thread(2, held_by(3), "take")]);
+        let same_id = server([thread(3, held_by(4), "main"), thread(4, Wait::Sleep, "nap")]);
+        let holder = server([thread(3, Wait::Sleep, "main")]);
+        assert_eq!(first_chain([waiters, same_id.on_db(), holder]), [1, 2, 3]);
+    }
+
+    #[test]
+    fn process_is_a_blocker_only_if_it_has_a_single_thread() {
+        let parent = || server([thread(1, Wait::Children(vec![2]), "main")]);
+        let child = || server([2, 3].map(|tid| thread(tid, Wait::Sleep, "nap")));
+        assert_eq!(first_chain([parent(), server([thread(2, Wait::Sleep, "nap")])]), [1, 2]);
+        assert_eq!(first_chain([parent(), child()]), [1]);
+
+        let mut with_hidden_thread = child();
+        with_hidden_thread.threads.pop();
+        assert_eq!(first_chain([parent(), with_hidden_thread]), [1]);
+    }
+}

@@ -15,6 +15,8 @@ mod report;
 mod runtime;
 mod signature;
 mod stack;
+#[cfg(test)]
+mod test_support;
 mod thread;
 
 use std::collections::BTreeMap;

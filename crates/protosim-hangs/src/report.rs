@@ -227,3 +227,81 @@ fn frames(stack: &Stack) -> String {
     lines.extend(callers.take(OUTER_FRAMES).map(|(frame, _)| frame.to_string()));
     lines.iter().map(|line| format!("\n    {line}")).collect()
 }
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use crate::culprit::find;
+    use crate::test_support::{command, graph, held_by, mutex, stack, thread};
+    use crate::thread::Thread;
+
+    fn report(threads: impl IntoIterator<Item = Thread>) -> String {
+        let graph = graph([command(threads.into_iter().map(|thread| thread.since_second(0)))]);
+        render(&graph, &find(&graph).unwrap())
+    }
+
+    #[test]
+    fn deadlock_shows_its_cycle_then_the_stacks_and_then_its_victims() {
+        let text = report([
+            thread(1, held_by(2), "std_lock refund main"),
+            thread(2, held_by(1), "audit"),
+            thread(3, held_by(1), "browse").with_timeout(),
+        ]);
+        let expected = "\
+Deadlock:
+
+    app-0: thread 1 (`shop`) in refund (a.c:7)
+        waits for the mutex at 0x2, held by thread 2 (since the boot, without a timeout)
+    app-0: thread 2 (`shop`) in audit (a.c:7)
+        waits for the mutex at 0x1, held by thread 1 (since the boot, without a timeout)
+
+Stack of thread 1 on app-0:
+
+    std_lock (/src/a.c:7)
+    refund (/src/a.c:7)
+    main (/src/a.c:7)
+
+Stack of thread 2 on app-0:
+
+    audit (/src/a.c:7)
+
+Also waiting:
+
+    app-0: thread 3 (`shop`) in browse (a.c:7)
+        waits for the mutex at 0x1, held by thread 1 (since the boot)";
+        assert_eq!(text, expected);
+    }
+
+    #[test]
+    fn inferred_holder_makes_a_deadlock_probable_and_is_explained() {
+        let holder = Holder::Inferred { thread: ThreadId::Kernel(2), reason: "it has a pointer" };
+        let text =
+            report([thread(1, mutex(0xa, holder), "refund"), thread(2, held_by(1), "audit")]);
+        assert!(text.starts_with("Probable deadlock:"), "{text}");
+        assert!(text.contains("probably held by thread 2"), "{text}");
+        assert!(text.ends_with("is inferred:\nit has a pointer."), "{text}");
+    }
+
+    #[test]
+    fn repeated_and_surplus_waits_are_only_counted_but_a_cycle_is_complete() {
+        let pool = report((1..=6).map(|tid| thread(tid, mutex(0xa, Holder::Unknown), "take")));
+        assert_eq!(pool.matches("waits for").count(), 1, "{pool}");
+        assert!(pool.contains("5 more threads"), "{pool}");
+
+        let many =
+            report((1..=6).map(|tid| thread(tid, mutex(tid.into(), Holder::Unknown), "take")));
+        assert_eq!(many.matches("waits for").count(), MAX_WAITS, "{many}");
+        assert_eq!(many.matches("Stack of").count(), 1, "{many}");
+
+        let cycle = report((1..=6).map(|tid| thread(tid, held_by(tid % 6 + 1), "take")));
+        assert_eq!(cycle.matches("waits for").count(), 6, "{cycle}");
+    }
+
+    #[test]
+    fn long_stack_keeps_the_blocking_call_and_the_frames_around_the_site() {
+        let inner = "std_1 std_2 std_3 std_4 lib_5 lib_6 lib_7 lib_8";
+        let text = frames(&stack(&format!("{inner} site std_call a b c d e f")));
+        let text = text.replace(" (/src/a.c:7)", "").replace("\n    ", " ");
+        assert_eq!(text, " std_1 std_2 std_3 ... 2 more frames lib_6 lib_7 lib_8 site a b c d e");
+    }
+}

@@ -93,3 +93,52 @@ fn site(node: Node<'_>) -> String {
         None => format!("{} on {}", file_name(&node.process.status.program), node.machine.group),
     }
 }
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use crate::culprit::find;
+    use crate::test_support::{command, graph, held_by, mutex, request, thread};
+    use crate::thread::{Holder, Thread};
+
+    fn signature(threads: impl IntoIterator<Item = Thread>) -> String {
+        let graph = graph([command(threads)]);
+        of(&graph, &find(&graph).unwrap())
+    }
+
+    #[test]
+    fn deadlock_has_one_signature_whatever_its_ids_victims_and_known_holders() {
+        let expected = "deadlock in audit (a.c:7) and refund (a.c:7)";
+        let known = [thread(1, held_by(2), "refund"), thread(2, held_by(1), "audit")];
+        assert_eq!(signature(known), expected);
+
+        let unknown = [
+            thread(7, mutex(0xa, Holder::Unknown), "browse").since_second(5),
+            thread(8, mutex(0xa, Holder::Unknown), "audit"),
+            thread(9, mutex(0xb, Holder::Unknown), "refund"),
+        ];
+        assert_eq!(signature(unknown), expected);
+    }
+
+    #[test]
+    fn waits_in_one_helper_are_distinguished_by_their_callers() {
+        let cycle =
+            [thread(1, held_by(2), "lock refund"), thread(2, held_by(1), "lock std_call audit")];
+        assert_eq!(signature(cycle), "deadlock in lock (a.c:7), called by audit and refund");
+    }
+
+    #[test]
+    fn lock_wait_is_named_after_a_holder_that_is_blocked_too() {
+        let with_holder =
+            |wait| signature([thread(1, held_by(2), "take"), thread(2, wait, "save")]);
+        assert_eq!(with_holder(Wait::Sleep), "lock held in save (a.c:7)");
+        assert_eq!(with_holder(Wait::Nothing), "lock wait in take (a.c:7)");
+    }
+
+    #[test]
+    fn event_loop_without_a_site_is_named_after_machine_groups() {
+        let [outgoing, _] = request();
+        let event_loop = thread(1, Wait::Events(vec![outgoing]), "std_poll");
+        assert_eq!(signature([event_loop]), "half-open connection to db in shop on app");
+    }
+}

@@ -73,3 +73,16 @@ pub(crate) fn file_name(path: &str) -> &str {
 pub(crate) fn abbreviated(frame: &Frame) -> String {
     Frame { file: file_name(&frame.file).to_owned(), ..frame.clone() }.to_string()
 }
+
+#[cfg(test)]
+mod tests {
+    use crate::test_support::stack;
+
+    #[test]
+    fn site_is_the_innermost_own_frame_or_else_that_of_a_library() {
+        let site = |functions| stack(functions).site().map(|frame| frame.function.clone());
+        assert_eq!(site("std_park lib_get take main").as_deref(), Some("take"));
+        assert_eq!(site("std_park lib_get lib_run").as_deref(), Some("lib_get"));
+        assert_eq!(site("std_park std_start"), None);
+    }
+}

@@ -213,3 +213,31 @@ fn origin(frame: &Frame, standard_library: &str) -> Origin {
         Origin::Own
     }
 }
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn dump_yields_the_state_the_frames_and_the_awaited_mutex() {
+        let lines = [
+            "goroutine 18 [semacquire, 2 minutes]:",
+            "sync.(*Mutex).lockSlow(0xc090)",
+            "\t/go/src/sync/mutex.go:171 +0x165 fp=0xc728 sp=0xc6d8 pc=0x45d2a5",
+            "main.(*Shop).refund(0xc0a0?, 0x1)",
+            "\t/app/shop.go:19 +0x25",
+            "created by main.main",
+            "\t/app/shop.go:50 +0x8",
+        ]
+        .map(str::to_owned);
+        let goroutine = Goroutine::parse(&lines).unwrap();
+        assert_eq!(goroutine.id, 18);
+        assert_eq!(goroutine.state, "semacquire");
+        assert_eq!(goroutine.mutex(), Some(0xc090));
+
+        let [lock, refund] = &goroutine.calls[..] else { panic!("expected two calls") };
+        assert_eq!(lock.locals, Some(0xc6d8..0xc728));
+        assert_eq!(refund.frame.to_string(), "main.(*Shop).refund (/app/shop.go:19)");
+        assert_eq!(refund.first_argument, None, "a value with a question mark may be stale");
+    }
+}

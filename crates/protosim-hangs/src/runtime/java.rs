@@ -167,3 +167,24 @@ fn origin(frame: &Frame) -> Origin {
         Origin::Own
     }
 }
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn thread_holds_the_monitors_that_it_has_locked_except_the_one_it_waits_on() {
+        for nid in ["0x65", "101"] {
+            let lines = [
+                &format!("\"main\" #1 prio=5 tid=0x5fef nid={nid} in Object.wait()"),
+                "\t- waiting on <0x0a> (a java.lang.Object)",
+                "\t- locked <0x0a> (a java.lang.Object)",
+                "\t- locked <0x0b> (a java.lang.Object)",
+            ]
+            .map(str::to_owned);
+            let section = Section::parse(&lines).unwrap();
+            assert_eq!(section.tid, 101);
+            assert_eq!([0xa, 0xb, 0xc].map(|monitor| section.holds(monitor)), [false, true, false]);
+        }
+    }
+}
