@@ -144,3 +144,39 @@ pub(crate) fn hint(group: &Group<'_>, test: &Test) -> Option<&'static str> {
          pass `--ignore PATH`.",
     )
 }
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use crate::test_support::{absolute, points, scope};
+
+    fn fix(cause: Cause, calls: &str, path: &str) -> String {
+        let diagnosis = Diagnosis { cause, path: absolute(path), origin: 0, opening: 1 };
+        let [_, fix] = explain(&diagnosis, &points(calls), &scope());
+        fix
+    }
+
+    #[test]
+    fn fix_names_the_calls_between_which_the_sync_belongs() {
+        assert_eq!(
+            fix(Cause::NoSyncBeforeRename, "write t, rename t f", "f"),
+            "`fsync` the file after `write` (call 1), and before `renameat` (call 2)."
+        );
+    }
+
+    #[test]
+    fn fix_names_the_directory_to_sync() {
+        for (path, directory) in [
+            ("f", "the working directory"),
+            ("data/f", "the directory data"),
+            ("/etc/f", "the directory /etc"),
+        ] {
+            assert_eq!(
+                fix(Cause::NoDirectorySync, &format!("create {path}"), path),
+                format!(
+                    "Open and `fsync` {directory} after `openat` (call 1), and before the exit."
+                )
+            );
+        }
+    }
+}

@@ -345,3 +345,116 @@ fn new_path(point: &CrashPoint) -> &str {
         }
     }
 }
+
+#[cfg(test)]
+mod tests {
+    use protosim_kernel::Landed;
+
+    use super::*;
+    use crate::test_support::{absolute, disk, inode, points, scope};
+    use crate::trial::Trial;
+
+    /// The failures of one run, each with a moment and a fault.
+    fn failures(calls: &str, trials: &[(usize, Fault)]) -> Vec<Failure> {
+        let failure = |(moment, fault)| Failure {
+            recovery: None,
+            points: points(calls).into(),
+            trial: Trial { moment, fault },
+            problem: Problem::NeitherOldNorNew,
+            evidence: Vec::new(),
+            ignores_error: false,
+        };
+        trials.iter().cloned().map(failure).collect()
+    }
+
+    /// The cause and the path of each group, and the numbers of its origin and its opening call.
+    /// The command creates the file `new`.
+    fn causes(failures: &[Failure]) -> Vec<String> {
+        let describe = |group: &Group<'_>| {
+            let Diagnosis { cause, path, origin, opening } = &group.diagnosis;
+            format!("{cause:?} {} {}-{}", scope().short(path), origin + 1, opening + 1)
+        };
+        group(failures, &disk(&[("new", "-", "data")]), true).iter().map(describe).collect()
+    }
+
+    fn loses(names: &[&str], landed: &Landed) -> Fault {
+        let file = |name: &&str| LostContents {
+            inode: inode(name),
+            path: absolute(name),
+            landed: landed.clone(),
+        };
+        Fault::PowerLoss(CrashState { undone_from: None, files: names.iter().map(file).collect() })
+    }
+
+    #[test]
+    fn kill_is_blamed_on_the_call_that_opens_the_unsafe_window() {
+        for (calls, moments, expected) in [
+            ("sync f, truncate f, write f, write f", 2..=3, "WriteInPlace f 2-2"),
+            ("create t, write t, remove f, rename t f", 3..=3, "RemovedBeforeReplaced f 3-3"),
+            ("create new, write new", 1..=1, "IncompleteNewFile new 1-1"),
+            ("create lock, write f, remove lock", 1..=2, "Leftover lock 1-1"),
+            ("rename a b, rename c d", 1..=1, "SeveralSteps b 1-1"),
+        ] {
+            let kills: Vec<_> = moments.map(|moment| (moment, Fault::Kill)).collect();
+            assert_eq!(causes(&failures(calls, &kills)), [expected]);
+        }
+    }
+
+    #[test]
+    fn lost_contents_need_a_sync_before_the_call_that_relies_on_them() {
+        for (calls, name, expected) in [
+            ("create f.tmp, write f.tmp, rename f.tmp f", "f", "NoSyncBeforeRename f 2-3"),
+            ("create new, write new, remove f", "new", "NoFileSync new 2-3"),
+        ] {
+            let trials = [3, 4].map(|moment| (moment, loses(&[name], &Landed::Nothing)));
+            assert_eq!(causes(&failures(calls, &trials)), [expected]);
+        }
+    }
+
+    #[test]
+    fn undone_names_are_blamed_on_the_latest_one_that_is_needed() {
+        let undo =
+            |call| Fault::PowerLoss(CrashState { undone_from: Some(call), files: Vec::new() });
+        let failures =
+            failures("create t, write t, sync t, rename t f", &[(5, undo(4)), (5, undo(1))]);
+        assert_eq!(causes(&failures), ["NoDirectorySync f 4-5"]);
+    }
+
+    #[test]
+    fn loss_of_several_files_is_not_reported_if_one_of_them_explains_it() {
+        let one = (3, loses(&["b"], &Landed::Nothing));
+        let both = (3, loses(&["b", "a"], &Landed::Nothing));
+        let failures = failures("write a, write b.tmp, rename b.tmp b", &[one, both]);
+        assert_eq!(causes(&failures), ["NoSyncBeforeRename b 2-3"]);
+    }
+
+    #[test]
+    fn torn_writes_are_grouped_by_file_extension() {
+        let trials = [(1, "a.db"), (2, "b.db"), (3, "c.wal")]
+            .map(|(moment, name)| (moment, loses(&[name], &Landed::TornAt(4096))));
+        let failures = failures("write a.db, write b.db, write c.wal", &trials);
+        assert_eq!(causes(&failures), ["TornWrite a.db 1-1", "TornWrite c.wal 3-3"]);
+    }
+
+    #[test]
+    fn disk_error_is_ignored_if_the_command_succeeds_and_otherwise_mishandled() {
+        let calls = "create t, write t, sync t, rename t f";
+        let mut failures =
+            failures(calls, &[(1, Fault::FullDisk(0)), (3, Fault::IoError { reboots: true })]);
+        failures[1].ignores_error = true;
+        failures[1].problem = Problem::FalseSuccess;
+        // The more severe problem comes first.
+        assert_eq!(causes(&failures), ["MishandledError t 2-2", "IgnoredError t 3-3"]);
+    }
+
+    #[test]
+    fn group_shows_its_worst_problem_with_only_the_faults_that_cause_it() {
+        let trials = [(1, Fault::Kill), (2, loses(&[], &Landed::Nothing)), (2, Fault::FullDisk(0))];
+        let mut failures = failures("truncate f, write f, write f", &trials);
+        failures[0].problem = Problem::SecondTryFails;
+        let [group] = &group(&failures, &disk(&[]), true)[..] else { panic!("expected one group") };
+        assert_eq!(group.example.trial, failures[1].trial);
+        assert_eq!(group.faults, [FaultKind::PowerLoss, FaultKind::FullDisk].into());
+        assert_eq!(group.moments, [1, 2, 3].into());
+    }
+}

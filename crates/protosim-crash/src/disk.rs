@@ -102,3 +102,41 @@ pub(crate) fn describe(contents: Option<&Contents>) -> String {
         Some(Contents::Special) => "a special file".to_owned(),
     }
 }
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use crate::test_support::{absolute, disk, file};
+
+    #[test]
+    fn hash_covers_the_contents_of_data_but_only_the_emptiness_of_temporary_files() {
+        let hash = |path, contents| disk(&[(path, "-", contents)]).hash;
+        assert_ne!(hash("f", "100"), hash("f", "200"));
+        assert_eq!(hash("/tmp/pid", "100"), hash("/tmp/pid", "200"));
+        assert_ne!(hash("/tmp/pid", "100"), hash("/tmp/pid", ""));
+        assert_ne!(hash("/tmp/pid", "100"), disk(&[]).hash);
+    }
+
+    #[test]
+    fn original_is_lost_if_it_is_gone_and_no_complete_copy_exists() {
+        let removed = ("f.txt", "text", "-");
+        let new = disk(&[removed, ("f.txt.gz", "-", "zip")]);
+        let empty_copy = ("f.txt.gz", "-", "");
+        assert_eq!(disk(&[removed, empty_copy]).lost_original(&new), Some(&*absolute("f.txt")));
+        assert_eq!(new.lost_original(&new), None);
+        assert_eq!(disk(&[empty_copy]).lost_original(&new), None);
+        assert_eq!(disk(&[removed, ("backup", "-", "text")]).lost_original(&new), None);
+    }
+
+    #[test]
+    fn varying_file_may_have_other_bytes_but_must_not_be_truncated_or_zeroed() {
+        let one = file(&"a".repeat(4100));
+        let other = file(&"b".repeat(4102));
+        let is_plausible =
+            |letter: &str, size| resembles(&file(&letter.repeat(size)), &one, &other);
+        assert!(is_plausible("c", 4098));
+        assert!(!is_plausible("c", 4096), "a full disk cuts a file at the end of a block");
+        assert!(!is_plausible("c", 2000));
+        assert!(!is_plausible("\0", 4100));
+    }
+}

@@ -29,6 +29,8 @@ mod report;
 mod run;
 mod scope;
 mod search;
+#[cfg(test)]
+mod test_support;
 mod trial;
 mod window;
 mod worker;

@@ -382,3 +382,64 @@ fn differing_lines(found: &[String], old: &[String], new: &[String]) -> Vec<Stri
     }
     text
 }
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use crate::test_support::{disk, scope};
+
+    fn assess(found: &Disk, new: &Disk) -> Assessment {
+        assess_files(&differing_files(found, new, &scope()), new, &scope())
+    }
+
+    fn lines(text: &str) -> Vec<String> {
+        text.lines().map(str::to_owned).collect()
+    }
+
+    #[test]
+    fn existing_files_must_be_old_or_new() {
+        let new = disk(&[("f", "old", "newer")]);
+        let old = assess(&disk(&[]), &new);
+        assert!(!old.is_new);
+        assert_eq!(old.problem, None);
+
+        // The command does not change `g` without a fault.
+        let damaged = assess(&disk(&[("f", "old", ""), ("g", "old", "-")]), &new);
+        assert_eq!(damaged.problem, Some(Problem::NeitherOldNorNew));
+        let expected = [
+            "f is empty (old: 3 bytes, new: 5 bytes)",
+            "g is missing (old: 3 bytes, new: 3 bytes)",
+        ];
+        assert_eq!(damaged.evidence, expected);
+    }
+
+    #[test]
+    fn incomplete_new_file_is_only_unfinished_and_a_leftover_does_not_count() {
+        let new = disk(&[("f", "-", "new")]);
+        let unfinished = assess(&disk(&[("f", "-", "n")]), &new);
+        assert!(!unfinished.is_new);
+        assert_eq!(unfinished.problem, None);
+        assert!(assess(&disk(&[("f", "-", "new"), ("f.tmp", "-", "n")]), &new).is_new);
+    }
+
+    #[test]
+    fn new_dotfile_counts_only_if_it_is_the_only_change_or_a_file_is_removed() {
+        let dotfile = ("/home/me/.history", "-", "line");
+        let edit = ("f", "old", "new");
+        let removal = ("f", "old", "-");
+        assert!(assess(&disk(&[edit]), &disk(&[edit, dotfile])).is_new);
+        assert!(!assess(&disk(&[]), &disk(&[dotfile])).is_new);
+        assert!(!assess(&disk(&[removal]), &disk(&[removal, dotfile])).is_new);
+    }
+
+    #[test]
+    fn state_may_vary_only_in_the_words_that_vary_without_faults() {
+        let one = lines("17|alice\n42|bob");
+        let other = lines("23|bob\n58|alice");
+        assert!(fits(&lines("11|bob\n99|alice"), &one, &other));
+        assert!(!fits(&lines("11|bob\n99|bob"), &one, &other));
+        let with_extra_row = lines("17|alice\n42|bob\n99|bob");
+        assert!(!fits(&with_extra_row, &one, &other));
+        assert!(!fits(&lines("42|bob\n17|alice"), &one, &one), "a stable state must match exactly");
+    }
+}

@@ -276,3 +276,21 @@ impl Run<'_> {
         }
     }
 }
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn excerpt_begins_at_the_first_error_and_omits_stack_frames() {
+        let stderr = "starting\nError: bad header\n  at read\n  at main\n\n1\n2\n3\n4\n5";
+        let outcome = Outcome {
+            exit: Some(Exit::Code(3)),
+            stdout: vec!["progress".to_owned()],
+            stderr: stderr.lines().map(str::to_owned).collect(),
+            ..Outcome::default()
+        };
+        let expected = ["it exits with code 3", "| Error: bad header", "| 1", "| 2", "| 3", "| 4"];
+        assert_eq!(outcome.describe("it"), expected);
+    }
+}

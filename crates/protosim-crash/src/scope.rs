@@ -104,3 +104,33 @@ fn absolute(directory: &str, path: &Path) -> String {
     }
     result.to_string_lossy().into_owned()
 }
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use crate::test_support::{absolute, test_with};
+
+    #[test]
+    fn temporary_directories_caches_and_ignored_paths_are_not_data() {
+        let scope = test_with("--ignore log --ignore ../history").scope;
+        for (role, paths) in [
+            (Role::Data, ["f", "log2", "cache/f", "/tmpfile"]),
+            (Role::Temporary, ["/tmp/f", "/var/tmp/f", "/run/lock", "/dev/shm/f"]),
+            (Role::Ignored, ["log/today", "/home/me/history", ".ruff_cache/f", "a/__pycache__/f"]),
+        ] {
+            for path in paths {
+                assert_eq!(scope.role(&absolute(path)), role, "{path}");
+            }
+        }
+    }
+
+    #[test]
+    fn working_directory_holds_data_even_in_a_temporary_cache() {
+        let command = Command { directory: "/tmp/.cache/app".to_owned(), ..Command::default() };
+        let scope = Scope::new(&command, &[], &[]);
+        assert_eq!(scope.role("/tmp/.cache/app/f"), Role::Data);
+        assert_eq!(scope.role("/tmp/.cache/other"), Role::Ignored);
+        // The comparison of two disks does not descend into an ignored directory.
+        assert_eq!(scope.role("/tmp/.cache"), Role::Temporary);
+    }
+}

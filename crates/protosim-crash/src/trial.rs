@@ -220,3 +220,37 @@ fn reboot(machine: &mut Machine, state: CrashState) {
     machine.set_persistence(Persistence::Chosen(state));
     machine.lose_power(0);
 }
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use crate::test_support::points;
+
+    #[test]
+    fn disk_errors_strike_only_syncs_and_calls_that_need_space() {
+        let points = points("create t, truncate t, sync t, rename t f");
+        let io_errors = [false, true].map(|reboots| Fault::IoError { reboots });
+        assert_eq!(disk_errors(&points, 0), [Fault::FullDisk(0)]);
+        assert_eq!(disk_errors(&points, 3), io_errors);
+        for moment in [1, 2, 4, 5] {
+            assert_eq!(disk_errors(&points, moment), [], "moment {moment}");
+        }
+    }
+
+    #[test]
+    fn only_a_write_of_more_than_a_block_is_cut_short() {
+        let points = points("write f 4096, write f 4097");
+        assert_eq!(disk_errors(&points, 0), [Fault::FullDisk(0)]);
+        assert_eq!(disk_errors(&points, 1), [0, 4096].map(Fault::FullDisk));
+    }
+
+    #[test]
+    fn series_is_torn_only_after_its_first_four_writes_and_its_last_one() {
+        for next in ["sync f", "write g"] {
+            let points = points(&("write f, ".repeat(7) + next));
+            let torn: Vec<_> =
+                (1..=8).filter(|moment| !is_within_series(&points, *moment)).collect();
+            assert_eq!(torn, [1, 2, 3, 4, 7, 8], "before {next}");
+        }
+    }
+}

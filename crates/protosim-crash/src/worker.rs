@@ -310,3 +310,18 @@ impl<'a> Worker<'a> {
         }
     }
 }
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use crate::test_support::test_with;
+
+    #[test]
+    fn common_faults_strike_early_in_a_long_run_and_each_round_covers_all_moments() {
+        let tasks = tasks(100, &test_with("").args);
+        let index = |round, moment| tasks.iter().position(|task| *task == (round, moment)).unwrap();
+        assert!(index(Round::DiskErrors, 0) < index(Round::Kills, 100));
+        assert!(index(Round::DiskErrors, 100) < index(Round::TornWrites, 0));
+        assert_eq!(tasks.len(), 4 * 101);
+    }
+}

@@ -241,3 +241,43 @@ fn finding(
         export,
     })
 }
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use crate::test_support::{disk, points, test_with};
+
+    fn lists(caveat: &str, options: &str, calls: &str) -> bool {
+        let new = Completed {
+            disk: disk(&[("f", "old", "new"), ("g", "old", "new")]),
+            ..Completed::default()
+        };
+        caveats(&test_with(options), &new, &points(calls), false)
+            .iter()
+            .any(|text| text.contains(caveat))
+    }
+
+    #[test]
+    fn pass_lists_each_unused_option_as_a_caveat() {
+        for (option, value) in [("--durable", ""), ("--during-recovery", ""), ("--state", "dump")] {
+            assert!(lists(option, "", "write f"), "{option}");
+            assert!(!lists(option, &format!("{option} {value}"), "write f"), "{option}");
+        }
+    }
+
+    #[test]
+    fn short_writes_are_a_caveat_unless_a_data_file_has_a_long_write() {
+        assert!(lists("short writes", "", "write f 4096"));
+        assert!(lists("short writes", "", "write /tmp/f 9000"));
+        assert!(!lists("short writes", "", "write f 4097"));
+    }
+
+    #[test]
+    fn incomplete_search_does_not_pass() {
+        assert_eq!(CrashRecord::default().concluded(0).exit_code, 0);
+        let record = CrashRecord::unknown("out of time".to_owned()).concluded(0);
+        assert_eq!(record.exit_code, Verdict::UNKNOWN);
+        let text = record.text();
+        assert!(text.contains("UNKNOWN") && text.contains("out of time"), "{text}");
+    }
+}
