@@ -3,6 +3,8 @@
 //! The claims about file systems follow the recordings of ext4, xfs and btrfs that
 //! `docs/reference/linux.md` describes.
 
+use std::path::Path;
+
 use protosim_kernel::{CrashPoint, FileChange, Landed};
 
 use crate::diagnosis::{Cause, Diagnosis, Group};
@@ -16,7 +18,8 @@ const ATOMIC_REPLACEMENT: &str = "Write a temporary file in the same directory, 
 /// The explanation of a cause, and its fix. Calls are numbered from 1, as in the window.
 pub(crate) fn explain(diagnosis: &Diagnosis, points: &[CrashPoint], scope: &Scope) -> [String; 2] {
     let path = scope.short(&diagnosis.path);
-    let directory = match diagnosis.path.rsplit_once('/').map(|(above, _)| scope.short(above)) {
+    let parent = Path::new(&diagnosis.path).parent().and_then(Path::to_str);
+    let directory = match parent.map(|parent| scope.short(parent)) {
         Some(".") | None => "the working directory".to_owned(),
         Some(other) => format!("the directory {other}"),
     };
@@ -170,6 +173,7 @@ mod tests {
             ("f", "the working directory"),
             ("data/f", "the directory data"),
             ("/etc/f", "the directory /etc"),
+            ("/f", "the directory /"),
         ] {
             assert_eq!(
                 fix(Cause::NoDirectorySync, &format!("create {path}"), path),
