@@ -17,6 +17,7 @@ mod gdb;
 mod inspection;
 mod options;
 mod shell;
+mod terminal;
 
 use std::io::{self, Write as _};
 

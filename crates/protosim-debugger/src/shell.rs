@@ -15,7 +15,8 @@ use protosim_cluster::Simulation;
 use protosim_diagnostic::Diagnostic;
 use protosim_engine::engine::Span;
 use protosim_engine::format;
-use rustix::termios::{self, OptionalActions, Termios};
+
+use crate::terminal::{self, RawMode};
 
 /// How often the screen is updated, in virtual time.
 const INTERVAL: Span = Span::from_us(500);
@@ -25,33 +26,6 @@ const END_OF_FILE: u8 = 0x04;
 
 /// Rows and columns, if standard input is not a terminal.
 const DEFAULT_SIZE: [u16; 2] = [24, 80];
-
-/// Keeps the real terminal in raw mode, so that the simulated one handles echo and Ctrl-C.
-struct RawMode {
-    saved_settings: Termios,
-}
-
-impl RawMode {
-    fn enter() -> io::Result<Self> {
-        let saved_settings = termios::tcgetattr(io::stdin())?;
-        let mut raw = saved_settings.clone();
-        raw.make_raw();
-        termios::tcsetattr(io::stdin(), OptionalActions::Drain, &raw)?;
-        Ok(Self { saved_settings })
-    }
-}
-
-impl Drop for RawMode {
-    fn drop(&mut self) {
-        // This fails only if the terminal is gone.
-        termios::tcsetattr(io::stdin(), OptionalActions::Drain, &self.saved_settings).ok();
-    }
-}
-
-fn terminal_size() -> Option<[u16; 2]> {
-    let size = termios::tcgetwinsize(io::stdin()).ok()?;
-    Some([size.ws_row, size.ws_col])
-}
 
 /// The user's input, at most a line at a time.
 fn keyboard() -> Receiver<Vec<u8>> {
@@ -88,7 +62,7 @@ pub(super) fn run(fork: &mut Simulation, machine: &str) -> Result<(), Diagnostic
     let refuse =
         |error| Diagnostic::new(format!("at {now}, {error}")).hint("choose another moment");
     let node = fork
-        .open_terminal(machine, &command, terminal_size().unwrap_or(DEFAULT_SIZE))
+        .open_terminal(machine, &command, terminal::size().unwrap_or(DEFAULT_SIZE))
         .map_err(refuse)?;
     crate::say(&format!(
         "This is {machine} at {now}, in a fork of the run. Time passes only while a command runs:\n\
