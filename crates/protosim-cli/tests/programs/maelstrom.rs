@@ -180,7 +180,7 @@ fn run(storage: &str, workload: &str, more: &str) -> NodeTest {
     NodeTest { project, output }
 }
 
-#[test]
+#[test_kind::slow]
 fn each_workload_passes_a_right_node_and_fails_a_wrong_one() {
     let sweep = "--node-count 2 --concurrency 2n --test-count 2 --jobs 1 --count-failures";
     run("file", "echo", sweep)

@@ -74,7 +74,7 @@ fn correct_store_passes_with_all_faults() {
         .has(exit::OK, &["power-loss", "kill", "comparison"]);
 }
 
-#[test]
+#[test_kind::slow]
 fn difference_is_shrunk_to_its_arguments_and_named_by_its_path() {
     let project = store("", "miscounts", "", "");
     let output = project.run("sweep --profile calm --jobs 1");
@@ -148,7 +148,7 @@ fn command_that_reaches_only_the_restarted_store_is_no_false_alarm() {
     output.has(exit::OK, &["a command whose outcome is unknown"]);
 }
 
-#[test]
+#[test_kind::slow]
 fn power_loss_may_take_only_what_the_promise_allows() {
     let batches: &[&[&str]] = &[&["set seq000 a"], &["sync"], &["set seq000 b", "set seq001 b"]];
     let crash = [stop("power-loss", "1s")];

@@ -139,7 +139,7 @@ fn read_after_the_lock_was_free_sees_other_requests() {
     assert_reports(&found(Mistake::LateRead), &["no order explains"]);
 }
 
-#[test]
+#[test_kind::slow]
 fn later_task_may_run_first() {
     assert_reports(&found(Mistake::OrderOfTasks), &["no order explains"]);
 }

@@ -144,7 +144,7 @@ fn a_bank_that_repeats_transfers_fails_the_model() {
 ///
 /// The test finds it, shrinks it, and reproduces it with the printed command. The correct bank
 /// passes with the same file.
-#[test]
+#[test_kind::slow]
 fn a_transfer_that_is_done_again_after_a_restart_is_found_and_comes_back() {
     let sweep = vsr_sim::sweep::<Careful>().operations(BankOperations).model(specification);
     // Other seeds notice it without a restart, when they restore a backup.
@@ -164,7 +164,7 @@ fn a_transfer_that_is_done_again_after_a_restart_is_found_and_comes_back() {
 
     let told =
         |label| failed.text.lines().find_map(|line| line.trim().strip_prefix(label)).unwrap();
-    let me = "a_transfer_that_is_done_again_after_a_restart_is_found_and_comes_back";
+    let me = "a_transfer_that_is_done_again_after_a_restart_is_found_and_comes_back::slow";
     let (variable, command) = told("reproduce ").split_once(" cargo test ").unwrap();
     assert!(command.ends_with(me), "{command}");
     let (name, path) = variable.trim().split_once('=').unwrap();
@@ -241,7 +241,9 @@ fn a_seed_in_the_environment_is_the_only_one_that_runs() {
 /// Runs a test of this file alone, as `cargo test` does, with these environment variables.
 fn test(name: &str, variables: &[(&str, &str)]) -> Output {
     let mut command = Command::new(std::env::current_exe().expect("a test is an executable"));
-    command.args(["--exact", name, "--nocapture"]).envs(variables.iter().copied());
+    command
+        .args(["--include-ignored", "--exact", name, "--nocapture"])
+        .envs(variables.iter().copied());
     command.output().expect("a test can be run")
 }
 
