@@ -41,7 +41,8 @@ fn executable(name: &str) -> String {
 
 /// Builds all commands that tests run. Returns the directory of the profile.
 ///
-/// Cargo runs only once, so it never replaces a command that another test is running.
+/// Cargo runs once in each process, so it does not replace a command that another thread is
+/// running. Under nextest each test is a process, and the later calls find nothing to build.
 fn build() -> PathBuf {
     static IS_BUILT: OnceLock<bool> = OnceLock::new();
     let is_built = IS_BUILT.get_or_init(|| cargo_build().status().expect("cargo runs").success());

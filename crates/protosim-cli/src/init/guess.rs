@@ -72,7 +72,7 @@ pub(super) fn entries(directory: &Path) -> Vec<PathBuf> {
 /// files and those in `.gitignore` are left out.
 pub(super) fn files_below(directory: &Path, depth: usize) -> Vec<PathBuf> {
     let walk = WalkBuilder::new(directory)
-        // Only the project's own rules count. A repository of dotfiles above it may ignore everything.
+        // Only the project's rules count: a dotfiles repository above it may ignore everything.
         .parents(false)
         .git_global(false)
         .require_git(false)

@@ -1,4 +1,4 @@
-//! A shell and gdb at a moment of a run. The ignored tests need gdb, and compilers for C and Go.
+//! A shell and gdb at a moment of a run.
 
 use std::io::{BufRead as _, BufReader};
 

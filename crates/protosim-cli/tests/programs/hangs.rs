@@ -1,4 +1,4 @@
-//! The report of a hang. The ignored tests need Go or Java.
+//! The report of a hang.
 //!
 //! The programs in `hangs/` are one shop in five languages. The modes `refund` and `audit` are two
 //! different deadlocks with the main thread. `browse` adds a thread that only queues up behind them.

@@ -1,4 +1,4 @@
-//! Stalls and failpoints at code locations, and coverage. The ignored tests need Go or gdb.
+//! Stalls and failpoints at code locations, and coverage.
 //!
 //! The programs in `places/` are one bank in three languages. With `mode=racy`, `serve` relies on a
 //! balance that it read before it released its lock, so two tellers can overdraw the account.

@@ -1,4 +1,4 @@
-//! Races between the HTTP requests of a suite. The ignored test needs PostgreSQL and psycopg2.
+//! Races between the HTTP requests of a suite.
 
 use insta::assert_snapshot;
 

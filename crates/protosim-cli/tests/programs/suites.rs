@@ -1,4 +1,4 @@
-//! An existing test suite as the workload. The ignored test needs curl and Redis.
+//! An existing test suite as the workload.
 
 use insta::assert_snapshot;
 

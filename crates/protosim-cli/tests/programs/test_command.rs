@@ -1,4 +1,4 @@
-//! `protosim test -- COMMAND`. The ignored tests need the real test runners.
+//! `protosim test -- COMMAND`.
 
 use std::path::Path;
 
