@@ -18,12 +18,12 @@ use protosim_engine::scenario::{Overrides, Profile};
 use protosim_kernel::Packet;
 use protosim_linux::{DeterminismWarning, HostView, SpinLoop, Survey, ViewChanges};
 
-use crate::auditor::Auditors;
 use crate::config::{Config, HealthProperty};
 use crate::experiment::{Experiments, Planned};
 use crate::history::History;
 use crate::machine::{Agent, ClientSettings};
 use crate::nemesis::Nemesis;
+use crate::observer::Auditors;
 use crate::oracle::{Oracle, Servers};
 use crate::pool::{Pool, lock};
 use crate::round_trips::RoundTrips;

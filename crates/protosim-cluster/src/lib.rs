@@ -31,12 +31,12 @@
 //! | [`scenario`] | the section `cluster` of a scenario |
 //! | [`history`] | operations and answers, and the kinds of anomalies among them |
 //! | [`oracle`] | the trait [`Oracle`](oracle::Oracle), which judges a run |
-//! | [`auditor`] | the trait through which `protosim-health` finds leaks and retry storms |
+//! | [`observer`] | the events of a run, and the trait for all that watch them |
 //! | [`machine`] | one machine: its kernel, its supervisor, and its share of the workload |
 //! | [`workload`] | the traits through which a workload takes part in a run |
 //! | [`experiment`] | the traits for seeds that each run a planned experiment |
 //! | [`round_trips`] | the distinct requests between machines, at which faults can aim |
-//! | [`tap`] | the traits through which `protosim-debugger` observes a run |
+//! | [`tap`] | the traits through which `protosim-debugger` records a run |
 //! | `nemesis` | the trait [`Nemesis`], which draws the faults of a seed |
 //! | `pool` | the threads that own machines |
 //! | `cluster` | [`Cluster`], which joins all of these |
@@ -49,7 +49,7 @@
 //!
 //! # Design
 //!
-//! **Forks.** All state of a run is in its world, and in the agents, coordinators and recorders of
+//! **Forks.** All state of a run is in its world, and in the agents, coordinators and observers of
 //! its workloads. Workloads and oracles themselves are immutable, and forks share them. To check
 //! for any cluster that a fork changes nothing, run
 //! `cargo run -p protosim-workloads --example forks -- FILE 20`.
@@ -64,10 +64,10 @@
 //! or the time of a deadline. So removing a request leaves the delays and losses of other packets
 //! unchanged. The hash of a machine's system calls enters the trace hash after each step.
 //!
-//! **Observers** add no event, so they change no hash. This holds for the tracker of hits in
-//! `simulation/effects`, and for the decoders of database traffic. A boot always decodes, because a
-//! run may execute what the boot has prepared. A run decodes only for a trace, a report, or a test
-//! with experiments.
+//! **Observers** add no event, so they change no hash. Neither does the model of traffic, which
+//! annotates each packet as it is sent. It always follows connections. A boot also decodes them,
+//! because a run may execute what the boot has prepared. A run decodes only for a trace, a report,
+//! experiments, a fault at a round trip, or an observer that asks for it.
 //!
 //! **Containers** are ordinary machines, whose supervisor adds Docker's rules. The kernel outlives
 //! its container: each start gets a new PID namespace, and a deploy resets the writable layer.
@@ -78,7 +78,6 @@
 //! **Rust tests** use the same JSON lines as any other client. An operation is sent as the ID of
 //! the random draw that generates it, so this crate does not depend on the test's types.
 
-pub mod auditor;
 mod bridges;
 mod cluster;
 pub mod config;
@@ -88,6 +87,7 @@ pub mod history;
 mod http_faults;
 pub mod machine;
 mod nemesis;
+pub mod observer;
 pub mod oracle;
 mod packet_text;
 mod pool;

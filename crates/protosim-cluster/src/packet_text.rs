@@ -1,11 +1,11 @@
 //! Describes packets in a few words, for traces and reports.
 //!
 //! A packet of a database connection comes with its `decoded` statements or replies. Any other
-//! payload can be anything, so these functions guess. They recognize plain text, HTTP, and the
-//! streams that Redis sends to subscribers and replicas. In other data they look for readable words.
+//! payload is shown as text if it is text, and otherwise by its readable words.
 
 use protosim_engine::format::abridged;
 use protosim_kernel::{Control, Packet, Transport};
+use protosim_traffic::payload::{MAX_SEARCHED, text, words};
 
 /// How many bytes of a payload a trace shows.
 const MAX_SHOWN: usize = 72;
@@ -13,14 +13,8 @@ const MAX_SHOWN: usize = 72;
 /// How many characters of decoded statements a trace shows. Those of an ORM are long.
 const MAX_DECODED: usize = 400;
 
-/// How many bytes of a payload are searched for text.
-const MAX_SEARCHED: usize = 1024;
-
 /// The maximum length of a [`statement`], in bytes.
 const MAX_STATEMENT: usize = 96;
-
-/// Shorter runs of printable bytes occur by chance in binary data.
-const MIN_WORD: usize = 6;
 
 /// One line for a trace: the kind, the ports, and the start of the payload.
 pub(crate) fn summary(packet: &Packet, decoded: Option<String>) -> String {
@@ -94,51 +88,6 @@ fn single_line(text: &str) -> Option<String> {
 
 fn size(data: &[u8]) -> String {
     if data.len() == 1 { "1 byte".to_owned() } else { format!("{} bytes", data.len()) }
-}
-
-/// The start of data that is text, without the framing of RESP and the headers of HTTP.
-pub(crate) fn text(data: &[u8]) -> Option<String> {
-    if !data.iter().take(MAX_SHOWN).all(|byte| is_printable(*byte) || byte.is_ascii_whitespace()) {
-        return None;
-    }
-    let text = String::from_utf8_lossy(&data[..data.len().min(MAX_SEARCHED)]);
-    Some(resp(&text).or_else(|| http(&text)).unwrap_or_else(|| text.into_owned()))
-}
-
-/// The words in binary data, as `strings` would find them.
-fn words(data: &[u8]) -> String {
-    let is_word = |run: &&[u8]| {
-        let letters = run.iter().filter(|byte| byte.is_ascii_alphanumeric()).count();
-        run.len() >= MIN_WORD && 3 * letters > 2 * run.len()
-    };
-    let runs = data[..data.len().min(MAX_SEARCHED)].split(|byte| !is_printable(*byte));
-    String::from_utf8_lossy(&runs.filter(is_word).collect::<Vec<_>>().join(&b' ')).into_owned()
-}
-
-const fn is_printable(byte: u8) -> bool {
-    matches!(byte, b' '..=b'~')
-}
-
-/// The words of commands or replies in the protocol of Redis.
-fn resp(text: &str) -> Option<String> {
-    let is_length = |line: &str| {
-        line.strip_prefix(['*', '$']).is_some_and(|number| number.parse::<u32>().is_ok())
-    };
-    let (first, _) = text.split_once("\r\n")?;
-    if !is_length(first) && !first.starts_with(['+', '-', ':', '$']) {
-        return None;
-    }
-    let words = text.lines().filter(|line| !is_length(line)).collect::<Vec<_>>().join(" ");
-    (!words.is_empty()).then_some(words)
-}
-
-/// The first line of a request or a response, and its body.
-fn http(text: &str) -> Option<String> {
-    let (first, _) = text.split_once("\r\n")?;
-    let without = |version| first.strip_prefix(version).or_else(|| first.strip_suffix(version));
-    let first = ["HTTP/1.1", "HTTP/1.0"].into_iter().find_map(without)?.trim();
-    let body = text.split_once("\r\n\r\n").map_or("", |(_, body)| body);
-    Some(format!("{first} {body}").trim_end().to_owned())
 }
 
 #[cfg(test)]

@@ -4,9 +4,8 @@
 use protosim_engine::engine::{Span, Time};
 use protosim_engine::format;
 use protosim_harness::report::event_at::SharedText;
-use protosim_kernel::TracedCall;
 
-use crate::machine::Machine;
+use crate::observer::RunEvent;
 use crate::tap::Tap;
 
 /// Appends one line for each call to a shared buffer.
@@ -40,7 +39,8 @@ impl Tap for SyscallLog {
         self.is_booting = false;
     }
 
-    fn syscalls(&mut self, now: Time, machine: &Machine, calls: &[TracedCall]) {
+    fn observe(&mut self, now: Time, event: &RunEvent<'_>) {
+        let RunEvent::Syscalls(machine, calls) = *event else { return };
         let phase = if self.is_booting { "boot " } else { "" };
         let name = &machine.supervisor.config.name;
         for call in calls {

@@ -349,7 +349,7 @@ impl Operations for Programs {
 
 /// The statements or replies in a packet of a database connection.
 fn decoded_text(cluster: &Cluster, message: &Message) -> Option<String> {
-    let events = message.decoded.as_ref()?.events.iter();
+    let events = message.annotation.decoded.as_ref()?.events.iter();
     let mut text = Vec::from_iter(events.map(ToString::to_string)).join("; ");
     cluster.config.redact(&mut text);
     Some(text)

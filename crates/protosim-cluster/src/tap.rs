@@ -1,4 +1,4 @@
-//! The interface through which debugging tools observe a run. `protosim-debugger` implements it.
+//! The interface through which debugging tools record a run. `protosim-debugger` implements it.
 //!
 //! A command hands a `Tap` to the cluster, and the next run calls it as things happen. A boot or a
 //! run may have to start again, for example after it has found a loop that spins without system
@@ -9,15 +9,15 @@ use std::io::{self, Write as _};
 use std::sync::Arc;
 
 use protosim_diagnostic::Diagnostic;
-use protosim_engine::engine::{self, Dropped, NodeIndex, NodeSet, Span, Time};
-use protosim_engine::faults::{Fault, FaultId};
-use protosim_kernel::{Packet, TracedCall};
+use protosim_engine::engine::{Span, Time};
 
-use crate::machine::{Event, Machine, Message};
+use crate::machine::Machine;
+use crate::observer::RunEvent;
 use crate::simulation::{Simulation, World};
 
 /// Records a boot and the run that follows it, without changing them.
 ///
+/// It gets the same events as an [observer](crate::observer), but is not copied into forks.
 /// Times start at zero with the boot, and again with the run.
 #[expect(unused_variables, reason = "the names document the arguments")]
 pub trait Tap: Debug + Send {
@@ -33,38 +33,8 @@ pub trait Tap: Debug + Send {
     /// The boot has ended after `duration`, and the run begins.
     fn end_boot(&mut self, duration: Span);
 
-    /// A machine has made these calls, in a step that began at `now`.
-    fn syscalls(&mut self, now: Time, machine: &Machine, calls: &[TracedCall]);
-
-    /// A program has logged a line.
-    fn line(&mut self, now: Time, machine: &str, line: &str) {}
-
-    /// A machine has sent a packet, which may still be lost.
-    fn packet(&mut self, now: Time, from: NodeIndex, to: NodeIndex, packet: &Packet) {}
-
-    /// A fault begins.
-    fn fault(&mut self, now: Time, description: &str) {}
-
-    /// The same as a value, with the nodes that it has hit. It has an `id` if it lasts.
-    fn fault_begins(&mut self, now: Time, fault: &Fault, nodes: NodeSet, id: Option<FaultId>) {}
-
-    /// The fault with this `id` has ended. Without an `id`, all have.
-    fn faults_end(&mut self, now: Time, id: Option<FaultId>) {}
-
-    /// A packet has arrived, unless it was `dropped`.
-    fn packet_ends(
-        &mut self,
-        now: Time,
-        packet: &engine::Packet<Message>,
-        dropped: Option<Dropped>,
-    ) {
-    }
-
-    /// A machine has reported an event.
-    fn event(&mut self, now: Time, node: NodeIndex, event: &Event) {}
-
-    /// A machine loses power.
-    fn lose_power(&mut self, machine: &str) {}
+    /// Takes the next event of the boot or the run.
+    fn observe(&mut self, now: Time, event: &RunEvent<'_>);
 
     /// Shows the final state of a run that has booted, just before [`Self::finish`].
     fn end_run(&mut self, world: &World) {}

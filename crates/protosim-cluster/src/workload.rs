@@ -8,7 +8,7 @@
 //! | [`Workload`] | shared by all runs, immutable | holds the settings, and creates the other parts |
 //! | [`Agent`] | one for each machine of a run | starts commands there, and reads their output |
 //! | [`Coordinator`] | one for each run | takes part in the phases, with access to all machines |
-//! | [`Recorder`] | one for each run | observes packets, events and faults as they happen |
+//! | [`Observer`] | one for each run | observes packets, events and faults as they happen |
 //!
 //! The last three are cloned when a run forks, so they must hold all of the workload's state.
 
@@ -18,8 +18,7 @@ use std::fmt::Debug;
 use std::sync::Arc;
 
 use dyn_clone::DynClone;
-use protosim_engine::engine::{NodeIndex, NodeSet, Time};
-use protosim_engine::faults::{Fault, FaultId};
+use protosim_engine::engine::{NodeIndex, Time};
 use protosim_engine::run::{
     ExperimentCounts, Finding, Outcome, PropertyResult, Symptoms, TestCounts,
 };
@@ -30,7 +29,8 @@ use serde_json::Value;
 
 use crate::cluster::Cluster;
 use crate::history::{History, Operation};
-use crate::machine::{Agent, ClientSettings, Counters, Event};
+use crate::machine::{Agent, ClientSettings, Counters};
+use crate::observer::Observer;
 use crate::oracle::Property;
 use crate::scenario::Scenario;
 use crate::simulation::{Run, Simulation, World};
@@ -47,8 +47,9 @@ pub trait Workload: Debug + Send + Sync {
     /// Creates the coordinator, at the start of a run.
     fn coordinator(self: Arc<Self>, scenario: &Scenario) -> Box<dyn Coordinator>;
 
-    /// Creates the recorder, at the start of a run.
-    fn recorder(self: Arc<Self>) -> Option<Box<dyn Recorder>> {
+    /// Creates the observer, at the start of a run. The coordinator reads it through
+    /// [`Monitor::observer`](crate::Monitor::observer).
+    fn observer(self: Arc<Self>) -> Option<Box<dyn Observer>> {
         None
     }
 
@@ -188,22 +189,3 @@ pub struct Judgement {
     /// What its experiment has tried.
     pub experiments: ExperimentCounts,
 }
-
-/// Observes a run without changing it. A coordinator reads its recorder through
-/// [`Monitor::recorder`](crate::Monitor::recorder).
-#[expect(unused_variables, reason = "the names document the arguments")]
-pub trait Recorder: Any + Debug + DynClone {
-    /// A machine has reported an event.
-    fn event(&mut self, now: Time, node: NodeIndex, event: &Event) {}
-
-    /// A machine has sent a packet, which may still be lost.
-    fn packet_sent(&mut self, now: Time, from: NodeIndex, to: NodeIndex, packet: &Packet) {}
-
-    /// A fault has hit `nodes`. It has an `id` if it lasts.
-    fn fault_begins(&mut self, now: Time, fault: &Fault, nodes: NodeSet, id: Option<FaultId>) {}
-
-    /// The fault with this `id` has ended. Without an `id`, all have.
-    fn faults_end(&mut self, now: Time, id: Option<FaultId>) {}
-}
-
-dyn_clone::clone_trait_object!(Recorder);

@@ -1,13 +1,16 @@
 //! What can be observed in both a simulated and a real run: connections, messages and log lines.
 
-use std::collections::BTreeMap;
+use std::collections::BTreeSet;
 use std::time::Duration;
 
 use protosim_cluster::machine::output;
-use protosim_engine::engine::{NodeIndex, NodeSet};
+use protosim_engine::engine::{NodeIndex, NodeSet, Span, Time};
+use protosim_kernel::Control;
+use protosim_traffic::http::Head;
+use protosim_traffic::{Endpoint, Position, Traffic};
 
 /// After this much silence, further data in the same direction is a new message.
-const MESSAGE_GAP: Duration = Duration::from_millis(80);
+const MESSAGE_GAP: Span = Span::from_ms(80);
 
 /// How many bytes of a message identify it.
 const MAX_BYTES: usize = 256;
@@ -96,46 +99,36 @@ pub(crate) struct Segment<'a> {
     pub(crate) data: &'a [u8],
 }
 
-#[derive(Debug, Default)]
-struct Progress {
-    end: Option<u32>,
-    /// The time of its last data, unless the other side has answered since.
-    spoke_at: Option<Duration>,
-}
-
 /// Groups packets into messages, because a real network splits and repeats them differently.
 #[derive(Debug, Default)]
-pub(crate) struct Conversations(BTreeMap<Flow, Progress>);
-
-/// Compares sequence numbers, which wrap around.
-pub(crate) const fn is_after(new: u32, old: u32) -> bool {
-    new.wrapping_sub(old).cast_signed() > 0
+pub(crate) struct Conversations {
+    traffic: Traffic,
+    /// The requests for connections, with their sequence numbers. Each is an event only once.
+    attempts: BTreeSet<(Flow, Option<u32>)>,
 }
 
 impl Conversations {
     /// The event that a packet begins, if any.
     pub(crate) fn observe(&mut self, at: Duration, segment: Segment<'_>) -> Option<Event> {
         let Segment { flow, is_syn, end, data } = segment;
+        let segment = protosim_traffic::Segment {
+            from: Endpoint { port: flow.from_port, tag: flow.link.from.number().into() },
+            to: Endpoint { port: flow.to_port, tag: flow.link.to.number().into() },
+            control: end.and(Some(Control::Ack)),
+            end: end.unwrap_or(0).into(),
+            data,
+        };
         if is_syn {
-            let earlier = self.0.insert(flow, Progress { end, spoke_at: None });
-            if earlier.is_some_and(|earlier| earlier.end == end) {
+            if !self.attempts.insert((flow, end)) {
                 return None;
             }
-            self.0.remove(&flow.reversed());
+            self.traffic.forget(segment.connection());
             return Some(Event { at, channel: Channel::Connect(flow.link), text: String::new() });
         }
-        if data.is_empty() {
-            return None;
-        }
 
-        let progress = self.0.entry(flow).or_default();
-        if end.zip(progress.end).is_some_and(|(new, old)| !is_after(new, old)) {
-            return None;
-        }
-        progress.end = end;
-        let spoke_at = progress.spoke_at.replace(at);
-        self.0.entry(flow.reversed()).or_default().spoke_at = None;
-        if spoke_at.is_some_and(|earlier| at < earlier + MESSAGE_GAP) {
+        let now = Time::from_ns(u64::try_from(at.as_nanos()).unwrap_or(u64::MAX));
+        let position = self.traffic.observe(now, &segment, &|text| text).position?;
+        if matches!(position, Position::AfterOwn(silence) if silence < MESSAGE_GAP) {
             return None;
         }
         Some(Event { at, channel: Channel::Message(flow.link), text: readable(data) })
@@ -144,8 +137,8 @@ impl Conversations {
 
 /// The printable words of a payload. Of HTTP, only the first line counts: headers have dates.
 fn readable(data: &[u8]) -> String {
+    let data = Head::of(data).map_or(data, |head| head.line.as_bytes());
     let text = String::from_utf8_lossy(&data[..data.len().min(MAX_BYTES)]);
-    let text = text.lines().next().filter(|line| line.contains("HTTP/1.")).unwrap_or(&text);
     let words = text.split(|letter: char| !letter.is_ascii_graphic());
     words.filter(|word| !word.is_empty()).collect::<Vec<_>>().join(" ")
 }

@@ -9,11 +9,12 @@ use std::sync::mpsc::Sender;
 use std::time::Duration;
 
 use protosim_cluster::config::{FaultKind, MachineConfig};
-use protosim_cluster::machine::{Machine, Message};
+use protosim_cluster::machine::Machine;
+use protosim_cluster::observer::{PacketStage, RunEvent, Transit};
 use protosim_cluster::tap::Tap;
-use protosim_engine::engine::{Dropped, NodeIndex, NodeSet, Packet, Span, Time};
+use protosim_engine::engine::{Dropped, NodeIndex, NodeSet, Span, Time};
 use protosim_engine::faults::{Fault, FaultId};
-use protosim_kernel::TracedCall;
+use protosim_kernel::Transport;
 use protosim_workloads::suite::{RESUME_FILE, pytest};
 
 use crate::action::{Action, NetworkFault, action_for};
@@ -182,8 +183,6 @@ impl Tap for Recorder {
         false
     }
 
-    fn syscalls(&mut self, _: Time, _: &Machine, _: &[TracedCall]) {}
-
     fn restart(&mut self) {
         *self = Self::new(self.servers, self.planned.clone(), self.result.clone());
     }
@@ -201,6 +200,33 @@ impl Tap for Recorder {
         self.recording.includes_boot = includes_boot;
     }
 
+    fn observe(&mut self, now: Time, event: &RunEvent<'_>) {
+        match *event {
+            RunEvent::Machine { node, event, .. } => self.event(now, node, event),
+            RunEvent::Packet(PacketStage::Delivered, packet) => {
+                self.packet_ends(now, &packet, None);
+            }
+            RunEvent::Packet(PacketStage::Dropped(reason), packet) => {
+                self.packet_ends(now, &packet, Some(reason));
+            }
+            RunEvent::FaultBegins { fault, nodes, id, .. } => {
+                self.fault_begins(now, fault, nodes, id);
+            }
+            RunEvent::FaultsEnd(id) => self.recording.end_faults(elapsed(now), id),
+            RunEvent::Packet(..)
+            | RunEvent::Syscalls(..)
+            | RunEvent::Step(..)
+            | RunEvent::PowerLoss(_) => {}
+        }
+    }
+
+    fn finish(mut self: Box<Self>, machines: Vec<Machine>) {
+        self.recording.machines = machines.into_iter().map(real_config).collect();
+        self.result.send(self.recording).ok();
+    }
+}
+
+impl Recorder {
     fn event(&mut self, now: Time, node: NodeIndex, event: &protosim_cluster::machine::Event) {
         use protosim_cluster::machine::Event::{Logged, Lost, Started};
         let recording = &mut self.recording;
@@ -221,9 +247,9 @@ impl Tap for Recorder {
         }
     }
 
-    fn packet_ends(&mut self, now: Time, packet: &Packet<Message>, dropped: Option<Dropped>) {
+    fn packet_ends(&mut self, now: Time, packet: &Transit<'_>, dropped: Option<Dropped>) {
         let recording = &mut self.recording;
-        let link = Link { from: packet.name.from, to: packet.name.to };
+        let link = Link { from: packet.from, to: packet.to };
         match dropped {
             Some(Dropped::Cut) => recording.add_cut(link),
             Some(Dropped::Lost | Dropped::Listed) => {
@@ -233,10 +259,13 @@ impl Tap for Recorder {
             Some(Dropped::NodeDown) | None => {}
         }
 
-        let contents = &packet.message.packet;
+        let contents = packet.packet;
         let (from_port, to_port) = contents.ports();
-        #[expect(clippy::cast_possible_truncation, reason = "sequence numbers wrap around")]
-        let end = contents.stream_position().map(|(_, end)| end as u32);
+        let mut end = None;
+        if let Transport::Tcp { sequence, .. } = contents.header().transport {
+            let length = u32::try_from(contents.data().len()).expect("a segment is small");
+            end = Some(sequence.wrapping_add(length));
+        }
         let segment = Segment {
             flow: Flow { link, from_port, to_port },
             is_syn: end.is_some() && !contents.continues_connection(),
@@ -302,14 +331,5 @@ impl Tap for Recorder {
             recording.outdated = recording.outdated.union(nodes);
         }
         recording.push(elapsed(now), action);
-    }
-
-    fn faults_end(&mut self, now: Time, id: Option<FaultId>) {
-        self.recording.end_faults(elapsed(now), id);
-    }
-
-    fn finish(mut self: Box<Self>, machines: Vec<Machine>) {
-        self.recording.machines = machines.into_iter().map(real_config).collect();
-        self.result.send(self.recording).ok();
     }
 }

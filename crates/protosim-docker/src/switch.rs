@@ -10,9 +10,10 @@ use std::time::Duration;
 
 use etherparse::TcpHeader;
 use protosim_engine::engine::{NodeIndex, NodeSet};
+use protosim_traffic::is_after;
 
 use crate::action::NetworkFault;
-use crate::event::{Conversations, Event, Flow, Link, Segment, is_after};
+use crate::event::{Conversations, Event, Flow, Link, Segment};
 use crate::frame::{Frame, Route};
 
 /// What the receiver of a flow has seen, and so expects of a forged segment.

@@ -6,9 +6,8 @@
 use std::collections::BTreeSet;
 
 use protosim_cluster::Simulation;
-use protosim_cluster::auditor::{Alert, Auditor};
 use protosim_cluster::config::{Config, HealthProperty};
-use protosim_cluster::machine::Node;
+use protosim_cluster::observer::{Alert, Observer, RunEvent};
 use protosim_engine::engine::{NodeIndex, NodeSet, Span, Time};
 use protosim_engine::format;
 use protosim_engine::run::{Finding, FindingKind};
@@ -43,6 +42,34 @@ struct Stretch {
     last: Sample,
 }
 
+impl Stretch {
+    const fn new(sample: Sample) -> Self {
+        Self { first: sample, last: sample }
+    }
+
+    /// Takes the next sample. If that completes a busy loop, returns its length and its syscalls.
+    fn extend(&mut self, sample: Sample, is_excused: bool) -> Option<(Span, u64)> {
+        let interval = sample.at.since(self.last.at);
+        if interval < SAMPLE_INTERVAL {
+            return None;
+        }
+        let busy = Span::from_ns(sample.busy_time.saturating_sub(self.last.busy_time));
+        if busy < interval.percent(BUSY_PERCENT) || is_excused {
+            *self = Self::new(sample);
+            return None;
+        }
+
+        self.last = sample;
+        let elapsed = sample.at.since(self.first.at);
+        let syscalls = sample.syscalls - self.first.syscalls;
+        if elapsed < BUSY_MAX && syscalls < SYSCALLS_MAX {
+            return None;
+        }
+        *self = Self::new(sample);
+        Some((elapsed, syscalls))
+    }
+}
+
 #[derive(Clone, Debug)]
 pub(crate) struct BusyLoops {
     judged: NodeSet,
@@ -61,33 +88,17 @@ impl BusyLoops {
     }
 }
 
-impl Auditor for BusyLoops {
+impl Observer for BusyLoops {
     fn properties(&self) -> &[HealthProperty] {
         if self.judged.is_empty() { &[] } else { &[PROPERTY] }
     }
 
-    fn after_step(&mut self, now: Time, index: NodeIndex, node: &Node) -> Option<Alert> {
+    fn observe(&mut self, now: Time, event: &RunEvent<'_>) -> Option<Alert> {
+        let RunEvent::Step(index, node) = *event else { return None };
         let kernel = node.kernel();
         let sample = Sample { at: now, busy_time: kernel.busy_time(), syscalls: kernel.turns() };
-        let empty = Stretch { first: sample, last: sample };
-        let stretch = self.stretches[index.index()].get_or_insert(empty);
-        let interval = now.since(stretch.last.at);
-        if interval < SAMPLE_INTERVAL {
-            return None;
-        }
-        let busy = Span::from_ns(sample.busy_time.saturating_sub(stretch.last.busy_time));
-        if busy < interval.percent(BUSY_PERCENT) || node.supervisor().is_catching_up() {
-            *stretch = empty;
-            return None;
-        }
-
-        stretch.last = sample;
-        let elapsed = now.since(stretch.first.at);
-        let syscalls = sample.syscalls - stretch.first.syscalls;
-        if elapsed < BUSY_MAX && syscalls < SYSCALLS_MAX {
-            return None;
-        }
-        *stretch = empty;
+        let stretch = self.stretches[index.index()].get_or_insert_with(|| Stretch::new(sample));
+        let (elapsed, syscalls) = stretch.extend(sample, node.supervisor().is_catching_up())?;
 
         let machine = &node.supervisor().config;
         let is_throttled = syscalls < SYSCALLS_MAX;
@@ -126,5 +137,46 @@ impl Auditor for BusyLoops {
             finding.message += &format!("`{}` and ", Vec::from_iter(others).join("`, `"));
         }
         finding.message += &site.text();
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    /// The seconds at which a loop is reported, given the load of each second in percent.
+    fn reports(loads: &[u64], syscalls_per_second: u64, is_excused: bool) -> Vec<u64> {
+        let mut sample = Sample { at: Time::ZERO, busy_time: 0, syscalls: 0 };
+        let mut stretch = Stretch::new(sample);
+        let mut seconds = Vec::new();
+        for (second, load) in (1..).zip(loads) {
+            sample.at = sample.at.plus(Span::from_secs(1));
+            sample.busy_time += Span::from_secs(1).percent(*load).as_ns();
+            sample.syscalls += syscalls_per_second;
+            if stretch.extend(sample, is_excused).is_some() {
+                seconds.push(second);
+            }
+        }
+        seconds
+    }
+
+    #[test]
+    fn loop_is_reported_once_for_every_five_busy_seconds() {
+        assert_eq!(reports(&[70; 11], 100, false), [5, 10]);
+    }
+
+    #[test]
+    fn calmer_interval_restarts_the_count() {
+        assert_eq!(reports(&[99, 99, 99, 99, 69, 99, 99, 99, 99, 99], 100, false), [10]);
+    }
+
+    #[test]
+    fn flood_of_syscalls_is_reported_sooner() {
+        assert_eq!(reports(&[99; 3], 1_000_000, false), [2]);
+    }
+
+    #[test]
+    fn catching_up_with_skipped_time_is_no_loop() {
+        assert!(reports(&[99; 11], 100, true).is_empty());
     }
 }

@@ -8,16 +8,17 @@
 
 use std::collections::BTreeMap;
 
-use protosim_cluster::auditor::{Alert, Audit, Auditor};
 use protosim_cluster::config::{Config, HealthProperty};
 use protosim_cluster::machine::{Event, Node, output};
+use protosim_cluster::observer::{Alert, Audit, Observer, PacketStage, RunEvent, Transit};
 use protosim_cluster::{Simulation, World};
 use protosim_engine::engine::{NodeIndex, NodeSet, Span, Time};
 use protosim_engine::format;
 use protosim_engine::run::{Finding, FindingKind};
-use protosim_kernel::{Control, Job, Packet};
+use protosim_kernel::{Control, Job};
+use protosim_traffic::Side;
 
-use crate::packets::{FIRST_EPHEMERAL_PORT, has_control};
+use crate::packets::has_control;
 use crate::servers;
 
 const PROPERTY: HealthProperty = HealthProperty::NoDeadThread;
@@ -73,33 +74,30 @@ impl DeadThreads {
         let latest = self.excused_until.entry(node).or_default();
         *latest = until.max(*latest);
     }
-}
 
-impl Auditor for DeadThreads {
-    fn properties(&self) -> &[HealthProperty] {
-        if self.judged.is_empty() { &[] } else { &[PROPERTY] }
+    fn is_excused(&self, now: Time, node: NodeIndex) -> bool {
+        self.excused_until.get(&node).is_some_and(|until| now <= *until)
     }
 
-    fn packet_sent(&mut self, now: Time, from: NodeIndex, _: NodeIndex, packet: &Packet) {
+    fn packet_sent(&mut self, now: Time, Transit { from, packet, annotation, .. }: Transit<'_>) {
         if has_control(packet, Control::SynAck) {
             self.accepting.insert(from);
         }
         let is_closing = has_control(packet, Control::Fin) || has_control(packet, Control::Reset);
-        if is_closing && packet.ports().0 < FIRST_EPHEMERAL_PORT {
+        if is_closing && annotation.sender == Some(Side::Server) {
             // The runtime may close the socket before or after its report.
             self.deaths.retain(|death| death.node != from || now.since(death.at) > REPORT_TIME);
             self.excuse(from, now.plus(REPORT_TIME));
         }
     }
 
-    fn packet_delivered(&mut self, now: Time, _: NodeIndex, to: NodeIndex, packet: &Packet) {
-        if has_control(packet, Control::Reset) && packet.ports().1 < FIRST_EPHEMERAL_PORT {
+    fn packet_delivered(&mut self, now: Time, Transit { to, packet, annotation, .. }: Transit<'_>) {
+        if has_control(packet, Control::Reset) && annotation.sender == Some(Side::Client) {
             self.excuse(to, now.plus(HANDLING_TIME));
         }
     }
 
-    fn event(&mut self, now: Time, node: NodeIndex, event: &Event) {
-        let Event::Logged(line) = event else { return };
+    fn on_line(&mut self, now: Time, node: NodeIndex, line: &str) {
         if !self.judged.contains(node) {
             return;
         }
@@ -113,21 +111,45 @@ impl Auditor for DeadThreads {
         }
     }
 
-    fn after_step(&mut self, now: Time, index: NodeIndex, node: &Node) -> Option<Alert> {
+    fn after_step(&mut self, now: Time, index: NodeIndex, node: &Node) {
         // An outage resets the machine's own connections without any packet.
         if node.has_outage() && self.accepting.contains(index) {
             self.excuse(index, now.plus(HANDLING_TIME));
         }
         if self.deaths.is_empty() {
-            return None;
+            return;
         }
-        let is_excused = self.excused_until.get(&index).is_some_and(|until| now <= *until);
-        if is_excused || node.supervisor().is_catching_up() {
+        if self.is_excused(now, index) || node.supervisor().is_catching_up() {
             self.deaths.retain(|death| death.uptime.is_some());
         }
         for death in self.deaths.iter_mut().rev().take_while(|death| death.uptime.is_none()) {
             death.uptime = Some(node.kernel().clocks().monotonic);
             death.services = servers::services(node);
+        }
+    }
+}
+
+impl Observer for DeadThreads {
+    fn properties(&self) -> &[HealthProperty] {
+        if self.judged.is_empty() { &[] } else { &[PROPERTY] }
+    }
+
+    fn observe(&mut self, now: Time, event: &RunEvent<'_>) -> Option<Alert> {
+        match *event {
+            RunEvent::Packet(PacketStage::Sent, transit) => self.packet_sent(now, transit),
+            RunEvent::Packet(PacketStage::Delivered, transit) => {
+                self.packet_delivered(now, transit);
+            }
+            RunEvent::Machine { node, event: Event::Logged(line), .. } => {
+                self.on_line(now, node, line);
+            }
+            RunEvent::Step(index, node) => self.after_step(now, index, node),
+            RunEvent::Packet(..)
+            | RunEvent::Machine { .. }
+            | RunEvent::Syscalls(..)
+            | RunEvent::PowerLoss(_)
+            | RunEvent::FaultBegins { .. }
+            | RunEvent::FaultsEnd(_) => {}
         }
         None
     }
@@ -213,5 +235,84 @@ impl Death {
             (name, _) => format!("`{name}` on {}", machine.group),
         };
         Finding { kind: FindingKind::Panic, property: PROPERTY.name(), place, message, at: self.at }
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use crate::test_network::{APP, DB, Network, PORTS, WEB};
+
+    const HEADING: &str = "Exception in thread Thread-1 (serve):";
+
+    fn network() -> Network<DeadThreads> {
+        Network::new(DeadThreads {
+            judged: NodeSet::only(APP),
+            deaths: Vec::new(),
+            accepting: NodeSet::EMPTY,
+            excused_until: BTreeMap::new(),
+        })
+    }
+
+    #[test]
+    fn death_is_excused_if_an_incoming_connection_closes_with_it() {
+        for port in PORTS {
+            for (delay, deaths) in [(Span::from_ms(1), 0), (Span::from_secs(1), 1)] {
+                let mut network = network();
+                let request = network.request(WEB, APP, port, "one");
+                network.log(APP, HEADING);
+                network.wait(delay);
+                network.reply(&request, "");
+                assert_eq!(network.observer.deaths.len(), deaths, "{port}, {delay}");
+            }
+        }
+    }
+
+    #[test]
+    fn outgoing_or_refused_connection_is_no_excuse() {
+        let mut network = network();
+        let request = network.request(APP, DB, 5432, "poll");
+        network.log(APP, HEADING);
+        network.send(&request.replaced_by(Control::Fin).unwrap());
+        network.send(&request.refusal().unwrap());
+        network.refuse(WEB, APP, 80);
+        assert_eq!(network.observer.deaths.len(), 1);
+        assert!(!network.observer.is_excused(network.now, APP));
+    }
+
+    #[test]
+    fn reset_from_a_client_excuses_deaths_for_ten_seconds() {
+        for port in PORTS {
+            let mut network = network();
+            let request = network.request(WEB, APP, port, "one");
+            network.send(&request.replaced_by(Control::Reset).unwrap());
+            let times = [10, 11].map(|seconds| network.now.plus(Span::from_secs(seconds)));
+            assert_eq!(times.map(|at| network.observer.is_excused(at, APP)), [true, false]);
+        }
+    }
+
+    #[test]
+    fn stack_trace_has_only_the_next_lines_of_a_judged_machine() {
+        let trace = [HEADING, "  File \"/lib/threading.py\", line 9", "  File \"/app/poll.py\""];
+        let mut network = network();
+        for line in trace {
+            network.log(APP, line);
+            network.log(DB, line);
+        }
+        network.wait(Span::from_secs(1));
+        network.log(APP, "still serving");
+        let [death] = &network.observer.deaths[..] else { panic!("one thread has died") };
+        assert_eq!(death.lines, trace);
+        assert_eq!(death.python_module(), Some("poll.py"));
+    }
+
+    #[test]
+    fn threads_of_python_java_and_ruby_are_named_without_numbers() {
+        let mut network = network();
+        network.log(APP, HEADING);
+        network.log(APP, "Exception in thread \"pool-2-thread-7\" java.io.IOException: closed");
+        network.log(APP, &format!("#<Thread:0x7f3c /app/worker.rb:12 run>{HEADING_END}"));
+        let names = Vec::from_iter(network.observer.deaths.iter().map(Death::thread_name));
+        assert_eq!(names, ["Thread serve", "pool thread", "worker.rb"]);
     }
 }

@@ -8,9 +8,9 @@
 //! | `leaks` | resources that grow with each fault | those that repeat one fault |
 //! | `traffic` | heartbeats, polls and subscriptions that never resume | those with `idle_traffic` |
 //!
-//! Each module is an [`Auditor`]. They use only packets, log lines and the simulated kernel's tables,
-//! so programs need no instrumentation. Watching a run is cheap. A suspicion is then tested in a
-//! [`Branch`](protosim_cluster::Branch), which may take much longer than the run itself.
+//! Each module is an [`Observer`]. They use only packets, log lines and the simulated kernel's
+//! tables, so programs need no instrumentation. Watching a run is cheap. A suspicion is then tested
+//! in a [`Branch`](protosim_cluster::Branch), which may take much longer than the run itself.
 //!
 //! This crate makes no promise of stability.
 
@@ -21,22 +21,24 @@ mod leaks;
 mod packets;
 mod retry_storms;
 mod servers;
+#[cfg(test)]
+mod test_network;
 mod traffic;
 
-use protosim_cluster::auditor::Auditor;
 use protosim_cluster::config::{Config, HealthProperty};
+use protosim_cluster::observer::Observer;
 use protosim_cluster::scenario::Scenario;
 
 /// The auditors of one run.
 #[must_use]
-pub fn auditors(config: &Config, scenario: &Scenario) -> Vec<Box<dyn Auditor>> {
+pub fn auditors(config: &Config, scenario: &Scenario) -> Vec<Box<dyn Observer>> {
     // The run of an experiment only repeats a trial whose verdict is known.
     if scenario.cluster.experiment.is_some() {
         return Vec::new();
     }
 
     // These two watch even if they are turned off, to tell the user what was slowed down.
-    let mut all: Vec<Box<dyn Auditor>> = vec![
+    let mut all: Vec<Box<dyn Observer>> = vec![
         Box::new(retry_storms::RetryStorms::new(config)),
         Box::new(busy_loops::BusyLoops::new(config)),
     ];

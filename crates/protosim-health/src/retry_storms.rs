@@ -8,16 +8,17 @@ use std::collections::BTreeMap;
 use std::sync::Arc;
 
 use protosim_cluster::Simulation;
-use protosim_cluster::auditor::{Alert, Auditor};
 use protosim_cluster::config::{Config, FaultKind, HealthProperty, MachineConfig};
-use protosim_cluster::machine::{Event, Node, RESET_BURST};
+use protosim_cluster::machine::{Event, HttpRequest, Node, RESET_BURST};
+use protosim_cluster::observer::{Alert, Observer, PacketStage, RunEvent, Transit};
 use protosim_engine::engine::{NodeIndex, NodeSet, Span, Time};
 use protosim_engine::format;
 use protosim_engine::run::{Finding, FindingKind};
 use protosim_kernel::{Control, Packet};
+use protosim_traffic::{Side, payload};
 
 use crate::call_sites::{self, CallSite};
-use crate::packets::{FIRST_EPHEMERAL_PORT, has_control};
+use crate::packets::has_control;
 use crate::servers;
 
 const PROPERTY: HealthProperty = HealthProperty::NoRetryStorm;
@@ -31,18 +32,6 @@ const STORM_RETRIES: u64 = RESET_BURST / 10;
 /// A request from another machine justifies this many attempts, so a proxy is not blamed for the
 /// haste of its clients.
 const ATTEMPTS_PER_REQUEST: u64 = 4;
-
-/// The first bytes of the HTTP and Redis replies that ask a client to come back later.
-const ERROR_REPLIES: [&[u8]; 8] = [
-    b"HTTP/1.1 5",
-    b"HTTP/1.0 5",
-    b"HTTP/1.1 429",
-    b"HTTP/1.0 429",
-    b"-LOADING ",
-    b"-READONLY ",
-    b"-CLUSTERDOWN ",
-    b"-MASTERDOWN ",
-];
 
 const SENDING_SYSCALLS: &[&str] = &["connect", "sendto", "sendmsg"];
 
@@ -92,6 +81,57 @@ impl RetryStorms {
         }
     }
 
+    fn packet_sent(&mut self, now: Time, Transit { from, to, packet, .. }: Transit<'_>) {
+        if self.streaks.is_empty() || packet.data().is_empty() && !has_control(packet, Control::Syn)
+        {
+            return;
+        }
+        let (own_port, port) = packet.ports();
+        self.on_attempt(now, Route { caller: from, callee: to, port: Some(port) }, Some(own_port));
+    }
+
+    fn packet_delivered(&mut self, now: Time, transit: Transit<'_>) {
+        let Transit { from, to, packet, annotation, .. } = transit;
+        let (port, own_port) = packet.ports();
+        let route = Route { caller: to, callee: from, port: Some(port) };
+        if let Some(error) = error_in(packet) {
+            self.on_failure(now, route, Some(own_port), error);
+        } else if !self.streaks.is_empty() && packet.data().len() > 1 {
+            // PostgreSQL declines TLS with one byte, before it refuses the connection.
+            self.on_data(route, own_port, annotation.sender);
+        }
+    }
+
+    fn on_mock_request(&mut self, now: Time, mock: NodeIndex, request: &HttpRequest) {
+        // A mock answers one request at a time, so the previous one has met no fault.
+        if let Some(succeeded) = self.encrypted.remove(&mock) {
+            self.streaks.remove(&succeeded);
+        }
+        if request.is_encrypted
+            && let Some(caller) = request.sender
+        {
+            let route = Route { caller, callee: mock, port: None };
+            self.encrypted.insert(mock, route);
+            self.on_attempt(now, route, None);
+        }
+    }
+
+    fn after_step(&mut self, now: Time, index: NodeIndex, node: &Node) -> Option<Alert> {
+        if !self.encrypted.is_empty()
+            && node.supervisor().encountered.contains(&FaultKind::Http)
+            && let Some(route) = self.encrypted.remove(&index)
+        {
+            self.on_failure(now, route, None, "an injected HTTP error".to_owned());
+        }
+        let (route, streak) = self.storm.take()?;
+        if !self.judged.contains(route.caller) || node.supervisor().is_catching_up() {
+            let group = &self.machines[route.caller.index()].group;
+            return Some(Alert::Throttled(format!("the full rate of a retry storm from {group}")));
+        }
+        self.culprit = Some(route.caller);
+        Some(Alert::Violation(Box::new(self.finding(now, route, &streak))))
+    }
+
     fn on_failure(&mut self, now: Time, route: Route, own_port: Option<u16>, error: String) {
         let streak = self.streaks.entry(route).or_insert_with(|| Streak {
             began: now,
@@ -106,12 +146,12 @@ impl RetryStorms {
         streak.failed_port = own_port;
     }
 
-    fn on_data(&mut self, route: Route, own_port: u16) {
+    fn on_data(&mut self, route: Route, own_port: u16, sender: Option<Side>) {
         if self.streaks.get(&route).is_some_and(|streak| streak.failed_port != Some(own_port)) {
             self.streaks.remove(&route);
         }
         // Only a request prompts attempts. A loop may well get replies from a queue in each round.
-        if own_port >= FIRST_EPHEMERAL_PORT {
+        if sender != Some(Side::Client) {
             return;
         }
         for (other, streak) in &mut self.streaks {
@@ -166,60 +206,29 @@ impl RetryStorms {
     }
 }
 
-impl Auditor for RetryStorms {
+impl Observer for RetryStorms {
     fn properties(&self) -> &[HealthProperty] {
         if self.judged.is_empty() { &[] } else { &[PROPERTY] }
     }
 
-    fn packet_sent(&mut self, now: Time, from: NodeIndex, to: NodeIndex, packet: &Packet) {
-        if self.streaks.is_empty() || packet.data().is_empty() && !has_control(packet, Control::Syn)
-        {
-            return;
+    fn observe(&mut self, now: Time, event: &RunEvent<'_>) -> Option<Alert> {
+        match *event {
+            RunEvent::Packet(PacketStage::Sent, transit) => self.packet_sent(now, transit),
+            RunEvent::Packet(PacketStage::Delivered, transit) => {
+                self.packet_delivered(now, transit);
+            }
+            RunEvent::Machine { node, event: Event::HttpRequest(request), .. } => {
+                self.on_mock_request(now, node, request);
+            }
+            RunEvent::Step(index, node) => return self.after_step(now, index, node),
+            RunEvent::Packet(..)
+            | RunEvent::Machine { .. }
+            | RunEvent::Syscalls(..)
+            | RunEvent::PowerLoss(_)
+            | RunEvent::FaultBegins { .. }
+            | RunEvent::FaultsEnd(_) => {}
         }
-        let (own_port, port) = packet.ports();
-        self.on_attempt(now, Route { caller: from, callee: to, port: Some(port) }, Some(own_port));
-    }
-
-    fn packet_delivered(&mut self, now: Time, from: NodeIndex, to: NodeIndex, packet: &Packet) {
-        let (port, own_port) = packet.ports();
-        let route = Route { caller: to, callee: from, port: Some(port) };
-        if let Some(error) = error_in(packet) {
-            self.on_failure(now, route, Some(own_port), error);
-        } else if !self.streaks.is_empty() && packet.data().len() > 1 {
-            // PostgreSQL declines TLS with one byte, before it refuses the connection.
-            self.on_data(route, own_port);
-        }
-    }
-
-    fn event(&mut self, now: Time, mock: NodeIndex, event: &Event) {
-        let Event::HttpRequest(request) = event else { return };
-        // A mock answers one request at a time, so the previous one has met no fault.
-        if let Some(succeeded) = self.encrypted.remove(&mock) {
-            self.streaks.remove(&succeeded);
-        }
-        if request.is_encrypted
-            && let Some(caller) = request.sender
-        {
-            let route = Route { caller, callee: mock, port: None };
-            self.encrypted.insert(mock, route);
-            self.on_attempt(now, route, None);
-        }
-    }
-
-    fn after_step(&mut self, now: Time, index: NodeIndex, node: &Node) -> Option<Alert> {
-        if !self.encrypted.is_empty()
-            && node.supervisor().encountered.contains(&FaultKind::Http)
-            && let Some(route) = self.encrypted.remove(&index)
-        {
-            self.on_failure(now, route, None, "an injected HTTP error".to_owned());
-        }
-        let (route, streak) = self.storm.take()?;
-        if !self.judged.contains(route.caller) || node.supervisor().is_catching_up() {
-            let group = &self.machines[route.caller.index()].group;
-            return Some(Alert::Throttled(format!("the full rate of a retry storm from {group}")));
-        }
-        self.culprit = Some(route.caller);
-        Some(Alert::Violation(Box::new(self.finding(now, route, &streak))))
+        None
     }
 
     fn explain(&self, simulation: &mut Simulation, finding: &mut Finding) {
@@ -237,13 +246,89 @@ fn error_in(packet: &Packet) -> Option<String> {
         [] if has_control(packet, Control::Reset) => {
             Some("a refused or reset connection".to_owned())
         }
-        data @ [b'H' | b'-', ..] if ERROR_REPLIES.iter().any(|start| data.starts_with(start)) => {
-            let line = data.split(u8::is_ascii_control).next()?;
-            Some(format!("`{}`", String::from_utf8_lossy(line)))
+        data => payload::unavailability(data),
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use crate::test_network::{APP, DB, Network, PORTS, WEB, machines};
+
+    /// Whether this many rounds, one in each millisecond, add up to a storm.
+    fn is_storm(rounds: u64, mut round: impl FnMut(&mut Network<RetryStorms>)) -> bool {
+        let mut network = Network::new(RetryStorms {
+            machines: machines(),
+            judged: NodeSet::only(APP),
+            streaks: BTreeMap::new(),
+            encrypted: BTreeMap::new(),
+            storm: None,
+            culprit: None,
+        });
+        for _ in 0..rounds {
+            round(&mut network);
+            network.wait(Span::from_ms(1));
         }
-        [b'E', _, _, _, _, fields @ ..] if fields.starts_with(b"SFATAL\0") => {
-            Some("a fatal error from PostgreSQL".to_owned())
+        network.observer.storm.is_some()
+    }
+
+    #[test]
+    fn storm_begins_with_the_200th_retry() {
+        assert!(!is_storm(200, |network| network.refuse(APP, DB, 80)));
+        assert!(is_storm(201, |network| network.refuse(APP, DB, 80)));
+    }
+
+    #[test]
+    fn short_backoff_suffices() {
+        assert!(!is_storm(300, |network| {
+            network.refuse(APP, DB, 80);
+            network.wait(PAUSE_MAX);
+        }));
+    }
+
+    #[test]
+    fn success_ends_a_streak() {
+        assert!(!is_storm(300, |network| {
+            network.refuse(APP, DB, 80);
+            let request = network.request(APP, DB, 80, "get");
+            network.reply(&request, "ok");
+        }));
+    }
+
+    #[test]
+    fn only_replies_that_ask_to_come_back_later_are_failures() {
+        for (reply, is_failure) in [
+            ("HTTP/1.1 503 Busy\r\n\r\n", true),
+            ("HTTP/1.0 429 Too Many Requests\r\n\r\n", true),
+            ("HTTP/1.1 404 Not Found\r\n\r\n", false),
+            ("-LOADING Redis is loading\r\n", true),
+            ("-ERR unknown command\r\n", false),
+            ("E\0\0\0\x0cSFATAL\0\0", true),
+        ] {
+            let found = is_storm(300, |network| {
+                let request = network.request(APP, DB, 80, "get");
+                network.reply(&request, reply);
+            });
+            assert_eq!(found, is_failure, "{reply}");
         }
-        _ => None,
+    }
+
+    #[test]
+    fn proxy_is_not_blamed_for_the_requests_of_its_clients() {
+        for port in PORTS {
+            assert!(!is_storm(300, |network| {
+                network.request(WEB, APP, port, "get");
+                network.refuse(APP, DB, 80);
+            }));
+        }
+    }
+
+    #[test]
+    fn replies_from_a_queue_justify_no_retry() {
+        assert!(is_storm(300, |network| {
+            let poll = network.request(APP, WEB, 50_051, "next");
+            network.reply(&poll, "job");
+            network.refuse(APP, DB, 80);
+        }));
     }
 }

@@ -6,7 +6,7 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use protosim_databases::wire::{Kind, Statement};
+use protosim_traffic::wire::{Kind, Statement};
 
 use crate::points::is_sql_write;
 use crate::recording::Exchange;

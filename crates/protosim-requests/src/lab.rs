@@ -12,9 +12,9 @@ use protosim_cluster::config::Config;
 use protosim_cluster::experiment::{Experiments, Lab, Planned, Script, Snapshot};
 use protosim_cluster::scenario::Scenario;
 use protosim_cluster::{Cluster, Simulation};
-use protosim_databases::state::State;
 use protosim_engine::engine::Time;
 use protosim_engine::run::Verdict;
+use protosim_traffic::state::State;
 use serde::Deserialize as _;
 use serde_json::{Value, json};
 

@@ -5,7 +5,7 @@
 //!
 //! | module | purpose |
 //! |---|---|
-//! | `recording`, `http` | the requests of one fault-free run of the suite, with their statements |
+//! | `recording` | the requests of one fault-free run of the suite, with their statements |
 //! | `bookkeeping` | the writes that are not the purpose of any request |
 //! | `plan` | the *cases*: pairs of requests to race, and single requests to interrupt |
 //! | `lab` | carries out the case of a seed, from a snapshot just before its first request |
@@ -17,7 +17,6 @@
 
 mod bookkeeping;
 mod compare;
-mod http;
 mod interruption;
 mod lab;
 mod plan;

@@ -8,7 +8,7 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use protosim_databases::wire::{Kind, Statement};
+use protosim_traffic::wire::{Kind, Statement};
 use serde::{Deserialize, Serialize};
 
 use crate::points::{Footprint, is_sql_write};

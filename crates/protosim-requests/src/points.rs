@@ -6,9 +6,9 @@
 
 use std::collections::BTreeSet;
 
-use protosim_databases::wire::{Engine, Kind, Statement};
 use protosim_engine::engine::NodeIndex;
 use protosim_kernel::LockHold;
+use protosim_traffic::wire::{Engine, Kind, Statement};
 
 use crate::bookkeeping::Bookkeeping;
 use crate::proxy::{Activity, Query};

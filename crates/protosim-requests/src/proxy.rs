@@ -13,11 +13,12 @@ use std::rc::Rc;
 use protosim_cluster::config::address;
 use protosim_cluster::experiment::Proxy;
 use protosim_cluster::machine::{Event as MachineEvent, Machine, Message, Purpose};
-use protosim_databases::wire::{ConnectionId, Event, Reply, Statement};
 use protosim_engine::engine::{NodeIndex, Time};
 use protosim_kernel::{Control, TcpClient};
+use protosim_traffic::http::{Request, Response};
+use protosim_traffic::wire::{Event, Reply, Statement};
+use protosim_traffic::{ConnectionId, Side};
 
-use crate::http::{Request, Response};
 use crate::points::Point;
 
 /// Below the ephemeral ports, so no connection of the suite has had it.
@@ -227,7 +228,7 @@ impl TrialProxy {
         open.or_else(|| (0..=last).max_by_key(|index| self.calls[*index].ended))
     }
 
-    /// Logs a packet to a listening port. Returns whether it is at the awaited point.
+    /// Logs a packet from the client of a connection. Returns whether it is at the awaited point.
     fn log(
         &mut self,
         at: Time,
@@ -354,8 +355,8 @@ impl Proxy for TrialProxy {
         }
 
         let now = Time::from_ns(machine.now);
-        if machine.kernel.is_listening(packet.header().to.port())
-            && self.log(now, sender, connection, message.decoded())
+        if message.annotation.sender == Some(Side::Client)
+            && self.log(now, sender, connection, message.annotation.events())
         {
             machine.emit(MachineEvent::Noted("gets nothing more on one connection".to_owned()));
             self.begin_hold(now, [sender, node], Some(connection));
@@ -373,7 +374,7 @@ impl Proxy for TrialProxy {
                 return break_connection(message);
             }
         }
-        self.log_replies(now, connection, message.decoded());
+        self.log_replies(now, connection, message.annotation.events());
         vec![message]
     }
 

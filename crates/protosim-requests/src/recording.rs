@@ -3,23 +3,19 @@
 //! A statement belongs to the request that began last. That can be wrong if tests run in parallel,
 //! but it only guides the choice of pairs, and never decides a verdict.
 
-use std::collections::{BTreeMap, BTreeSet, VecDeque};
+use std::collections::{BTreeMap, BTreeSet};
 use std::net::SocketAddrV4;
 use std::rc::Rc;
 
 use protosim_cluster::experiment::Proxy;
 use protosim_cluster::machine::{Machine, Message};
-use protosim_databases::wire::{ConnectionId, Event, Statement};
 use protosim_engine::engine::{NodeIndex, Span, Time};
-use protosim_kernel::{Control, Packet, Transport};
-
-use crate::http::{NotHttp, Request, Response};
+use protosim_traffic::http::{Conversation, Request};
+use protosim_traffic::wire::{Event, Statement};
+use protosim_traffic::{ConnectionId, Segment, Side};
 
 /// Some frameworks commit just after they have responded.
 const AFTERMATH: Span = Span::from_ms(50);
-
-/// How TLS and HTTP/2 begin.
-const UNREADABLE: [&[u8]; 2] = [b"\x16\x03", b"PRI * HTTP/2"];
 
 /// A request of the suite, and what came of it.
 #[derive(Clone, Debug)]
@@ -47,109 +43,48 @@ pub(crate) struct Recording {
     pub(crate) unix_time: u64,
 }
 
-/// One direction of a connection.
-#[derive(Clone, Debug, Default)]
-struct Stream {
-    unparsed: Vec<u8>,
-    received: u64,
-    /// Segments that have overtaken others, by offset.
-    early: BTreeMap<u64, Vec<u8>>,
-}
-
-impl Stream {
-    fn push(&mut self, packet: &Packet) {
-        let Some((_, end)) = packet.stream_position() else { return };
-        if !packet.data().is_empty() {
-            self.early.insert(end - packet.data().len() as u64, packet.data().to_vec());
-        }
-        while let Some(entry) = self.early.first_entry()
-            && let Some(known) = self.received.checked_sub(*entry.key())
-        {
-            let data = entry.remove();
-            let new = data.get(usize::try_from(known).unwrap_or(usize::MAX)..).unwrap_or_default();
-            self.unparsed.extend(new);
-            self.received += new.len() as u64;
-        }
-    }
-}
-
-#[derive(Clone, Debug, Default)]
-struct Connection {
-    requests: Stream,
-    responses: Stream,
-    began: Time,
-    /// The indexes of its exchanges without a response.
-    waiting: VecDeque<usize>,
-    has_other_protocol: bool,
-}
-
 #[derive(Clone, Debug)]
 pub(crate) struct Recorder {
     pub(crate) recording: Recording,
     /// The number of servers. The clients follow them.
     servers: u8,
-    connections: BTreeMap<ConnectionId, Connection>,
+    /// The suite's connections, each with the time at which its latest request began to arrive.
+    conversations: BTreeMap<ConnectionId, (Conversation, Time)>,
 }
 
 impl Recorder {
     pub(crate) fn new(servers: u8) -> Self {
-        Self { recording: Recording::default(), servers, connections: BTreeMap::new() }
+        Self { recording: Recording::default(), servers, conversations: BTreeMap::new() }
     }
 
-    fn on_request_bytes(&mut self, now: Time, id: ConnectionId, packet: &Packet) {
-        let connection = self.connections.entry(id).or_default();
-        if connection.has_other_protocol {
-            return;
+    fn on_request_bytes(&mut self, now: Time, server: SocketAddrV4, segment: &Segment<'_>) {
+        let (conversation, began) = self.conversations.entry(segment.connection()).or_default();
+        if conversation.is_between_requests() {
+            *began = now;
         }
-        if connection.requests.unparsed.is_empty() {
-            connection.began = now;
-        }
-        connection.requests.push(packet);
-        let bytes = &mut connection.requests.unparsed;
-        loop {
-            let request = match Request::parse(bytes) {
-                Ok(Some(request)) => Rc::new(request),
-                Ok(None) => return,
-                Err(NotHttp) => break,
-            };
-            bytes.drain(..request.bytes.len());
-            connection.waiting.push_back(self.recording.exchanges.len());
+        for request in conversation.read_requests(segment) {
             self.recording.exchanges.push(Exchange {
                 request,
-                server: packet.header().to,
-                began: connection.began,
+                server,
+                began: *began,
                 ended: None,
                 status: None,
                 statements: Vec::new(),
             });
         }
-        connection.has_other_protocol = true;
-        self.recording.has_unreadable |= UNREADABLE.iter().any(|start| bytes.starts_with(start));
+        self.recording.has_unreadable |= conversation.is_unreadable();
     }
 
-    fn on_response_bytes(&mut self, now: Time, id: ConnectionId, packet: &Packet) {
-        let Some(connection) = self.connections.get_mut(&id) else { return };
-        if connection.has_other_protocol {
+    fn on_response_bytes(&mut self, now: Time, segment: &Segment<'_>) {
+        let Some((conversation, _)) = self.conversations.get_mut(&segment.connection()) else {
             return;
-        }
-        connection.responses.push(packet);
-        let has_ended = matches!(
-            packet.header().transport,
-            Transport::Tcp { control: Control::Fin | Control::Reset, .. }
-        );
-        let bytes = &mut connection.responses.unparsed;
-        while let Some(index) = connection.waiting.front() {
-            let exchange = &mut self.recording.exchanges[*index];
-            // A client may hang up as soon as it has the status.
-            if let Some(response) = Response::parse(bytes, &exchange.request, true) {
-                exchange.status = Some(response.status);
+        };
+        for (request, status) in conversation.read_responses(segment) {
+            let mut exchanges = self.recording.exchanges.iter_mut();
+            if let Some(exchange) = exchanges.rfind(|other| Rc::ptr_eq(&other.request, &request)) {
+                exchange.status = Some(status);
                 exchange.ended = Some(now);
             }
-            let Some(response) = Response::parse(bytes, &exchange.request, has_ended) else {
-                break;
-            };
-            bytes.drain(..response.length);
-            connection.waiting.pop_front();
         }
     }
 }
@@ -164,7 +99,7 @@ impl Proxy for Recorder {
         let now = Time::from_ns(machine.now);
         let packet = &message.packet;
         let is_from_client = message.sender.number() >= self.servers;
-        for event in message.decoded() {
+        for event in message.annotation.events() {
             let Event::Statement(statement) = event else { continue };
             if is_from_client {
                 self.recording.direct.push((now, statement.clone()));
@@ -174,15 +109,15 @@ impl Proxy for Recorder {
                 last.statements.push(statement.clone());
             }
         }
-        if let Some(id) = ConnectionId::of(packet) {
+        if packet.continues_connection()
+            && let Some(segment) = Segment::of(packet)
+        {
             if node.number() >= self.servers {
-                self.on_response_bytes(now, id, packet);
+                self.on_response_bytes(now, &segment);
             } else if is_from_client && !packet.data().is_empty() {
                 self.recording.unix_time = machine.kernel.clocks().realtime / 1_000_000_000;
-                self.on_request_bytes(now, id, packet);
-            } else if !packet.data().is_empty()
-                && machine.kernel.is_listening(packet.header().to.port())
-            {
+                self.on_request_bytes(now, packet.header().to, &segment);
+            } else if !packet.data().is_empty() && message.annotation.sender == Some(Side::Client) {
                 self.recording.backends.insert(node);
                 if Request::parse(packet.data()).is_ok() {
                     self.recording.web_servers.insert(node);

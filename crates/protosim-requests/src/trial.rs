@@ -4,9 +4,9 @@ use protosim_cluster::Simulation;
 use protosim_cluster::config::Config;
 use protosim_cluster::experiment::{Script, Snapshot};
 use protosim_cluster::scenario::Scenario;
-use protosim_databases::state::{Database, State, Table};
 use protosim_engine::engine::{NodeIndex, Span, Time};
 use protosim_kernel::Exit;
+use protosim_traffic::state::{Database, State, Table};
 use serde_json::{Value, json};
 
 use crate::bookkeeping::{Bookkeeping, unqualified};

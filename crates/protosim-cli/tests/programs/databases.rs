@@ -1,8 +1,8 @@
 //! Real databases in the simulator: reading their rows, and following their statements.
 
 use protosim_cluster::Simulation;
-use protosim_databases::state::{State, Table};
 use protosim_engine::engine::Time;
+use protosim_traffic::state::{State, Table};
 use serde_json::Value;
 
 use crate::simulation::{calm, load};

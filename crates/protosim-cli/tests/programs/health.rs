@@ -64,6 +64,16 @@ fn thread_of_a_single_connection_is_not_missed() {
     logs.has(exit::OK, &["Exception in thread"]);
 }
 
+#[test]
+fn server_on_an_ephemeral_port_is_not_taken_for_a_client() {
+    let config = "machines.backend.run = 'sleep 1000'\n\
+        machines.proxy = { run = 'python3 -S {dir}/high_port.py proxy', ready.port = 50051 }\n\
+        workload.suite.command = 'python3 -S {dir}/high_port.py client'";
+    let project = Project::new("proxy", config);
+    project.write("high_port.py", include_str!("high_port.py"));
+    project.run_calm_with_logs().has(exit::OK, &["Exception in thread"]);
+}
+
 #[test_kind::slow]
 fn replies_to_another_client_do_not_replace_a_subscription() {
     let config = "parameters.mode = 'renews'\nfaults.mix = 'application'\n\

@@ -57,4 +57,3 @@ mod templates;
 mod test_command;
 mod waiting;
 mod watching;
-mod wire;

@@ -4,12 +4,14 @@
 use std::sync::{Arc, Barrier};
 
 use protosim_cluster::config::Flags;
+use protosim_cluster::observer::{Alert, Observer, PacketStage, RunEvent};
 use protosim_cluster::scenario::Scenario;
 use protosim_cluster::{Cluster, Simulation, SimulationError};
 use protosim_engine::engine::{Seed, Span, Time};
 use protosim_engine::faults::{Fault, Selector};
 use protosim_engine::run::Verdict;
 use protosim_engine::scenario::{Overrides, Profile};
+use protosim_traffic::Detail;
 use test_effort::quick_or_full;
 
 use crate::store::store;
@@ -50,6 +52,38 @@ fn fork_of_a_fork_ends_like_the_straight_run() {
             assert_eq!(outcome.verdict, straight.verdict);
         }
     }
+}
+
+#[derive(Clone, Debug, Default)]
+struct RequestNames(Vec<String>);
+
+impl Observer for RequestNames {
+    fn detail(&self) -> Detail {
+        Detail::Exchanges
+    }
+
+    fn observe(&mut self, _: Time, event: &RunEvent<'_>) -> Option<Alert> {
+        if let RunEvent::Packet(PacketStage::Sent, transit) = event {
+            self.0.push(transit.annotation.request()?.name.clone());
+        }
+        None
+    }
+}
+
+#[test]
+fn added_observer_gets_the_detail_that_it_needs_and_changes_nothing() {
+    let config = "machines.hub = { run = 'python3 -S {dir}/health.py hub', ready.port = 80 }\n\
+        workload.suite.command = 'bash -c \"echo pay job:7 > /dev/tcp/hub/80\"'";
+    let project = Project::new("observer", config);
+    project.write("health.py", include_str!("health.py"));
+    let cluster = load(&project);
+    let mut run = Simulation::boot(&cluster, &calm(&cluster)).unwrap();
+    let unobserved = run.fork();
+
+    run.add_observer(RequestNames::default());
+    run.run_until(Time::MAX);
+    assert_eq!(run.observer::<RequestNames>().0, ["pay job:*"]);
+    assert_eq!(run.finish().trace_hash, unobserved.finish().trace_hash);
 }
 
 #[test]

@@ -14,7 +14,7 @@ const NO_RETRY_STORM: &str = "no-retry-storm";
 /// Violated when a server polls or spins for seconds instead of blocking.
 const NO_BUSY_LOOP: &str = "no-busy-loop";
 
-/// A property that an [auditor](crate::auditor) checks, and that a test can turn off.
+/// A property that an [auditor](crate::observer) checks, and that a test can turn off.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
 #[expect(missing_docs, reason = "`meaning` describes each one")]
 pub enum HealthProperty {

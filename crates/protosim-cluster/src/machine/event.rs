@@ -107,7 +107,7 @@ pub enum Event {
     WorkArrived(String),
     /// A mock has read a request, and has not acted on it yet.
     HttpRequest(HttpRequest),
-    /// An agent reports something to the recorder of its workload.
+    /// An agent reports something to the observer of its workload.
     Reported {
         /// Its description in traces, for which a trigger can wait.
         text: String,

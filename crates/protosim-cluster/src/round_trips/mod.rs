@@ -4,10 +4,8 @@
 //! of the caller and the server, and the request without its values: `worker -> db: COMMIT`. A
 //! trigger waits for a name and not for a packet count, so it survives shrinking and other timing.
 //!
-//! - `shape`: reduces a request to the words that all its executions share.
-//! - `tracker`: pairs requests with replies on all connections of a world.
+//! `protosim-traffic` finds and names the exchanges, and `tracker` counts them.
 
-mod shape;
 mod tracker;
 
 use protosim_engine::engine::{NodeIndex, NodeSet, Span, Time};

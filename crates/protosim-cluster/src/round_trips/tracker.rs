@@ -1,48 +1,26 @@
-//! Pairs requests with their replies, on all TCP connections of one boot or run.
-//!
-//! The machine that has opened a connection is the caller. Its data begins a request, unless it
-//! continues one that is unanswered. The server's next data begins the reply.
+//! Groups the exchanges of one boot or run into round trips.
 
 use std::collections::BTreeMap;
 
-use protosim_databases::wire::{self, ConnectionId};
 use protosim_engine::engine::{NodeIndex, Span, Time};
-use protosim_kernel::{Control, Machine, Packet, Transport};
+use protosim_kernel::Machine;
+use protosim_traffic::{ConnectionId, Exchange, Part, Side};
 
-use super::{ARROW, EMPTY, RoundTrip, shape};
+use super::{ARROW, EMPTY, RoundTrip};
 use crate::config::Config;
-use crate::machine::{Event, Message};
+use crate::machine::{Event, Message, RunContext};
 
 #[derive(Clone, Debug, Default)]
 pub(crate) struct RoundTripTracker {
-    connections: BTreeMap<ConnectionId, Connection>,
     seen: BTreeMap<String, RoundTrip>,
     /// Whether it asks kernels for the timeouts of callers, which is slow.
     measures_timeouts: bool,
 }
 
-#[derive(Clone, Debug)]
-struct Connection {
-    caller: NodeIndex,
-    server: NodeIndex,
-    /// The bytes that each side has sent. A retransmission does not go beyond them.
-    request_bytes: u64,
-    reply_bytes: u64,
-    /// The shape and the name of the latest request.
-    shape: String,
-    name: String,
-    may_have_effect: bool,
-    is_answered: bool,
-}
-
 impl RoundTripTracker {
-    /// A tracker for the same connections that has seen no round trip yet, and measures timeouts.
-    pub(crate) fn for_survey(&self) -> Self {
-        Self {
-            connections: self.connections.clone(),
-            seen: BTreeMap::new(),
-            measures_timeouts: true,
-        }
+    /// A tracker that also measures timeouts.
+    pub(crate) const fn for_survey() -> Self {
+        Self { seen: BTreeMap::new(), measures_timeouts: true }
     }
 
     /// The round trips of this world, in the order of their first occurrence.
@@ -60,37 +38,22 @@ impl RoundTripTracker {
         receiver: NodeIndex,
         message: &Message,
     ) -> Option<Event> {
-        let Message { packet, sender, .. } = message;
-        let Transport::Tcp { control, .. } = packet.header().transport else { return None };
-        let id = ConnectionId::of(packet)?;
-        if control == Control::SynAck {
-            self.connections.entry(id).or_insert_with(|| Connection::new(receiver, *sender));
-        }
-        if packet.data().is_empty() {
-            return None;
-        }
-
-        let connection = self.connections.get_mut(&id)?;
-        let is_request = *sender == connection.caller;
-        let begins = if is_request {
-            connection.take_request(config, packet, message.decoded())
-        } else {
-            connection.take_reply(packet)
+        let part = message.annotation.begins.as_ref()?;
+        let (exchange, caller, server) = match part {
+            Part::Request(exchange) => (exchange, message.sender, receiver),
+            Part::Reply { exchange, .. } => (exchange, receiver, message.sender),
         };
-        if !begins {
-            return None;
-        }
 
-        let mut text = connection.name.clone();
+        let mut text = name(config, caller, server, exchange);
         let first = || RoundTrip { name: text.clone(), first_at: now, ..RoundTrip::default() };
         let round_trip = self.seen.entry(text.clone()).or_insert_with(first);
-        round_trip.may_have_effect |= connection.may_have_effect;
-        round_trip.callers.insert(connection.caller);
-        round_trip.servers.insert(connection.server);
-        if is_request {
+        round_trip.may_have_effect |= exchange.may_have_effect;
+        round_trip.callers.insert(caller);
+        round_trip.servers.insert(server);
+        let Part::Reply { is_empty, .. } = part else {
             return Some(Event::Request { text, peer: receiver });
-        }
-        if shape::is_empty_reply(packet.data(), message.decoded()) {
+        };
+        if *is_empty {
             round_trip.empty_replies += 1;
             text += EMPTY;
         } else {
@@ -100,14 +63,22 @@ impl RoundTripTracker {
     }
 
     /// Takes a packet that the `kernel` of `receiver` is about to get.
-    pub(crate) fn on_receive(&mut self, receiver: NodeIndex, packet: &Packet, kernel: &Machine) {
+    pub(crate) fn on_receive(
+        &mut self,
+        context: &RunContext,
+        receiver: NodeIndex,
+        message: &Message,
+        kernel: &Machine,
+    ) {
+        let Message { packet, sender, annotation, .. } = message;
         if !self.measures_timeouts || packet.data().is_empty() {
             return;
         }
-        let connection = ConnectionId::of(packet).and_then(|id| self.connections.get(&id));
-        if let Some(connection) = connection
-            && connection.caller == receiver
-            && let Some(round_trip) = self.seen.get_mut(&connection.name)
+        let traffic = context.traffic.borrow();
+        if annotation.sender == Some(Side::Server)
+            && let Some(exchange) = ConnectionId::of(packet).and_then(|id| traffic.exchange(id))
+            && let Some(round_trip) =
+                self.seen.get_mut(&name(&context.config, receiver, *sender, exchange))
         {
             // An event loop waits only until its next timer, which may belong to something else.
             // So the longest wait is the best estimate.
@@ -117,55 +88,7 @@ impl RoundTripTracker {
     }
 }
 
-impl Connection {
-    const fn new(caller: NodeIndex, server: NodeIndex) -> Self {
-        Self {
-            caller,
-            server,
-            request_bytes: 0,
-            reply_bytes: 0,
-            shape: String::new(),
-            name: String::new(),
-            may_have_effect: false,
-            // A server's greeting answers no request.
-            is_answered: true,
-        }
-    }
-
-    /// Takes data from the caller. Returns whether it begins a request.
-    fn take_request(&mut self, config: &Config, packet: &Packet, events: &[wire::Event]) -> bool {
-        if !advance(&mut self.request_bytes, packet) || !self.is_answered {
-            return false;
-        }
-        if shape::only_prepares(events) {
-            return false;
-        }
-        self.is_answered = false;
-        self.may_have_effect = shape::may_have_effect(events);
-
-        let previous = std::mem::take(&mut self.shape);
-        self.shape = shape::of_request(packet.data(), events, &|mut text| {
-            config.redact(&mut text);
-            text
-        });
-        let group = |node: NodeIndex| &config.machines[node.index()].group;
-        self.name = format!("{}{ARROW}{}: {}", group(self.caller), group(self.server), self.shape);
-        if shape::is_commit(events) {
-            self.name += &format!(" after {previous}");
-        }
-        true
-    }
-
-    /// Takes data from the server. Returns whether it begins a reply.
-    fn take_reply(&mut self, packet: &Packet) -> bool {
-        advance(&mut self.reply_bytes, packet) && !std::mem::replace(&mut self.is_answered, true)
-    }
-}
-
-/// Moves `sent` to the end of a segment. Returns whether the segment has new bytes.
-fn advance(sent: &mut u64, packet: &Packet) -> bool {
-    let end = packet.stream_position().map_or(0, |(_, end)| end);
-    let is_new = end > *sent;
-    *sent = end.max(*sent);
-    is_new
+fn name(config: &Config, caller: NodeIndex, server: NodeIndex, exchange: &Exchange) -> String {
+    let group = |node: NodeIndex| &config.machines[node.index()].group;
+    format!("{}{ARROW}{}: {}", group(caller), group(server), exchange.name)
 }

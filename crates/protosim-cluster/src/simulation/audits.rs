@@ -1,25 +1,27 @@
-//! Lends a paused run to its [auditors](crate::auditor), and records what they find.
+//! Lends a paused run to its [observers](crate::observer), and records what they find.
 
 use protosim_engine::engine::Time;
 use protosim_engine::run::{Ended, Monitor as _};
 
 use super::run::Simulation;
 use super::wait::has_corrupt_file;
-use crate::auditor::{Audit, Auditor};
 use crate::config::HealthProperty;
+use crate::observer::{Audit, Observer};
 use crate::oracle::{Checked, Property};
 use crate::pool::lock;
 
 impl Simulation {
     pub(super) fn next_inspection(&self) -> Option<Time> {
-        let auditors = self.world.monitor().record.auditors.iter();
-        auditors.filter_map(|auditor| auditor.next_inspection()).min()
+        let observers = self.world.monitor().record.observers.all.iter();
+        observers.filter_map(|observer| observer.next_inspection()).min()
     }
 
     pub(super) fn run_due_inspections(&mut self) {
         let now = self.now();
-        self.audit(|auditor, run| match auditor.next_inspection() {
-            Some(due) if due <= now => run.memoized(auditor, |auditor, run| auditor.inspect(run)),
+        self.audit(|observer, run| match observer.next_inspection() {
+            Some(due) if due <= now => {
+                run.memoized(observer, |observer, run| observer.inspect(run))
+            }
             Some(_) | None => Ok(Vec::new()),
         });
     }
@@ -27,38 +29,43 @@ impl Simulation {
     pub(super) fn conclude_audits(&mut self) {
         // A program may refuse to work with a corrupt file. Such a run has a caveat.
         if !self.drive(|run| has_corrupt_file(run)) {
-            self.audit(|auditor, run| run.memoized(auditor, |auditor, run| auditor.conclude(run)));
+            self.audit(|observer, run| {
+                run.memoized(observer, |observer, run| observer.conclude(run))
+            });
         }
     }
 
     /// Confirming a violation costs many times as much as its run, which a report repeats often.
     fn memoized(
         &mut self,
-        auditor: &mut dyn Auditor,
-        method: fn(&mut dyn Auditor, &mut Self) -> Audit,
+        observer: &mut dyn Observer,
+        method: fn(&mut dyn Observer, &mut Self) -> Audit,
     ) -> Audit {
-        let Some(&property) = auditor.properties().first() else { return method(auditor, self) };
+        let Some(&property) = observer.properties().first() else { return method(observer, self) };
         let key = (self.scenario.seed.number(), self.world.trace_hash(), property);
         if self.world.monitor().run_context.may_reuse
             && let Some(findings) = lock(&self.cluster.learned).audits.get(&key)
         {
             return Ok(findings.clone());
         }
-        let findings = method(auditor, self)?;
+        let findings = method(observer, self)?;
         if !findings.is_empty() && self.is_reproducible() {
             lock(&self.cluster.learned).audits.insert(key, findings.clone());
         }
         Ok(findings)
     }
 
-    /// Calls the auditors in order, until one of them ends the run.
-    fn audit(&mut self, method: impl Fn(&mut dyn Auditor, &mut Self) -> Audit) {
-        let mut auditors = std::mem::take(&mut self.world.monitor_mut().record.auditors);
-        for auditor in &mut auditors {
+    /// Calls the observers in order, until one of them ends the run.
+    fn audit(&mut self, method: impl Fn(&mut dyn Observer, &mut Self) -> Audit) {
+        for index in 0..self.world.monitor().record.observers.all.len() {
             if self.has_ended() {
                 break;
             }
-            match method(&mut **auditor, self) {
+            // The others stay in place, because a fork needs those of the workloads.
+            let mut observer = self.world.monitor_mut().record.observers.all.remove(index);
+            let audit = method(&mut *observer, self);
+            self.world.monitor_mut().record.observers.all.insert(index, observer);
+            match audit {
                 Ok(findings) => {
                     for finding in findings {
                         self.world.monitor_mut().report(finding);
@@ -68,13 +75,12 @@ impl Simulation {
                 Err(ended) => self.ended = Some(Err(ended)),
             }
         }
-        self.world.monitor_mut().record.auditors = auditors;
     }
 
     /// Lets the auditors complete their findings. Returns the properties that they have checked.
     pub(super) fn finish_audits(&mut self) -> Vec<Property> {
         let record = &mut self.world.monitor_mut().record;
-        let auditors = std::mem::take(&mut record.auditors);
+        let auditors = record.observers.remove_auditors();
         let mut findings = std::mem::take(&mut record.findings);
         let mut properties = Vec::new();
         for auditor in &auditors {

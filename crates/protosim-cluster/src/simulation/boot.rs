@@ -9,7 +9,6 @@ use std::rc::Rc;
 use std::sync::Arc;
 use std::time::Duration;
 
-use protosim_databases::wire::Traffic;
 use protosim_diagnostic::Diagnostic;
 use protosim_engine::engine::{NodeIndex, Seed, Setup, Span, Stop, Time, World};
 use protosim_engine::format;
@@ -17,6 +16,7 @@ use protosim_engine::run::{
     Finding, FindingKind, HostChanges, RunObserver, Verdict, Watch, Watched,
 };
 use protosim_linux::{Host, SpinLoop};
+use protosim_traffic::Traffic;
 
 use super::monitor::{Monitor, Notes, Record};
 use crate::cluster::Cluster;
@@ -46,7 +46,7 @@ pub(crate) struct Booted {
     /// The length of the boot.
     pub(super) age: Span,
     pub(super) notes: Notes,
-    /// The database connections that are open.
+    /// The connections of the boot.
     pub(super) traffic: Rc<Traffic>,
     /// The verdict of each run, if the boot has failed. There are no nodes then.
     pub(super) failure: Option<Verdict>,
@@ -65,7 +65,7 @@ impl Booted {
         let monitor = world.monitor_mut();
         let mut notes = std::mem::take(&mut monitor.notes);
         notes.end_boot();
-        let traffic = Rc::new(monitor.run_context.traffic.take().unwrap_or_default());
+        let traffic = Rc::new(monitor.run_context.traffic.take());
         let mut nodes: Vec<_> = world.into_processes().collect();
 
         // A run has a new context and a new network, so the nodes take over what is pending there.
@@ -84,7 +84,7 @@ impl Booted {
         self.failure.is_some()
     }
 
-    /// The requests and the connections of the boot, if the cluster is an application.
+    /// The round trips of the boot, if the cluster is an application.
     pub(super) fn round_trips(&self) -> Option<RoundTripTracker> {
         self.nodes.first()?.run_context.round_trips.borrow().clone()
     }
@@ -189,7 +189,7 @@ fn simulate(
     let goal = if section.boot { Goal::Installed } else { Goal::Running };
     let result = run(&mut world, cluster, goal);
 
-    *tap = world.monitor_mut().tap.take();
+    *tap = world.monitor_mut().record.observers.tap.take();
     let is_reproducible = world.monitor().run_context.is_reproducible();
     let booted = Booted::of(world);
     if let Err(verdict) = result {
@@ -238,7 +238,7 @@ fn world(
         nodes.push(Some(node));
     }
     let mut monitor = Monitor::new(cluster, &run_context, Notes::default(), Record::default());
-    monitor.tap = tap.take();
+    monitor.record.observers.tap = tap.take();
     monitor.meter.purpose = Some("boot");
     let blueprint = Blueprint { nodes: RefCell::new(nodes) };
     let setup = Setup::of(run_context.nodes);

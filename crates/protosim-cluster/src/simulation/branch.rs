@@ -12,7 +12,7 @@ use super::monitor::World;
 use super::phases;
 use super::run::{EVENTS_MAX, Simulation};
 use crate::config::Config;
-use crate::workload::Recorder;
+use crate::observer::Observer;
 
 /// A disposable copy of a run. It has no verdict, and no violation stops it.
 #[derive(Debug)]
@@ -26,7 +26,7 @@ impl Simulation {
         fork.origins.clear();
         fork.drive(|run| run.leave_scenario(EVENTS_MAX));
         let monitor = fork.world.monitor_mut();
-        monitor.record.auditors.clear();
+        monitor.record.observers.remove_auditors();
         monitor.is_executing = true;
         monitor.meter.purpose = Some("health checks");
         Branch(fork)
@@ -114,16 +114,16 @@ impl Branch {
         self.0.drive(|run| run.assign_late(0));
     }
 
-    /// Lets time pass while `recorder` watches, and returns the recorder.
+    /// Lets time pass while `observer` watches, and returns the observer.
     ///
     /// # Errors
     ///
     /// As for [`Self::run_for`].
-    pub fn record<R: Recorder + Clone>(&mut self, recorder: R, span: Span) -> Result<R, Ended> {
-        self.0.world.monitor_mut().record.recorders.push(Box::new(recorder));
+    pub fn record<O: Observer + Clone>(&mut self, observer: O, span: Span) -> Result<O, Ended> {
+        self.0.add_observer(observer);
         self.run_for(span)?;
-        let recorder = self.0.world.monitor().recorder::<R>().clone();
-        self.0.world.monitor_mut().record.recorders.pop();
-        Ok(recorder)
+        let observer = self.0.observer::<O>().clone();
+        self.0.world.monitor_mut().record.observers.all.pop();
+        Ok(observer)
     }
 }

@@ -48,7 +48,7 @@ impl Simulation {
             if is_end || check.holds == Holds::Always {
                 let mut fork = self.fork();
                 fork.world.monitor_mut().meter.purpose = Some("checks");
-                fork.world.monitor_mut().record.auditors.clear();
+                fork.world.monitor_mut().record.observers.remove_auditors();
                 let result = fork.examine(node, &check, is_end);
                 if is_end {
                     self.world.monitor_mut().notes.adopt_from_check(&fork.world.monitor().notes);

@@ -1,17 +1,17 @@
-//! Reads the databases of a run. `protosim-databases` does the work in forks of single machines, so
+//! Reads the databases of a run. `protosim-traffic` does the work in forks of single machines, so
 //! no time passes, and the run does not change.
 
-use protosim_databases::state::{self, Database, DumpError, State};
-use protosim_databases::wire::{Engine, Traffic};
 use protosim_engine::engine::NodeIndex;
 use protosim_kernel::Machine;
+use protosim_traffic::state::{self, Database, DumpError, State};
+use protosim_traffic::wire::Engine;
 
 use super::run::Simulation;
 
 impl Simulation {
     /// Finds the databases that the servers have now. That takes a few logins, so keep the result.
     pub fn databases(&mut self) -> Vec<(NodeIndex, Database)> {
-        let traffic = self.world.monitor().run_context.traffic.borrow().clone().unwrap_or_default();
+        let traffic = self.world.monitor().run_context.traffic.borrow().clone();
         let mut databases = Vec::new();
         for node in NodeIndex::first(self.cluster.config.names.servers) {
             let Some(mut fork) = self.fork_machine(node) else { continue };
@@ -46,7 +46,7 @@ impl Simulation {
     /// The reasons, such as `TLS`, for which the boot or the run has missed statements.
     pub fn undecoded_traffic(&self) -> Vec<(Engine, &'static str)> {
         let traffic = self.world.monitor().run_context.traffic.borrow();
-        traffic.iter().flat_map(Traffic::undecoded).collect()
+        traffic.undecoded().collect()
     }
 
     /// A copy of a machine, unless it is off.

@@ -38,11 +38,11 @@ impl Simulation {
 
     /// The tool that still wants to inspect this run.
     pub(crate) fn inspector(&self) -> Option<Arc<dyn Inspector>> {
-        self.world.monitor().tap.as_ref()?.inspector()
+        self.world.monitor().record.observers.tap.as_ref()?.inspector()
     }
 
     pub(crate) fn end_inspection(&mut self) {
-        if let Some(tap) = &mut self.world.monitor_mut().tap {
+        if let Some(tap) = &mut self.world.monitor_mut().record.observers.tap {
             tap.end_inspection();
         }
     }
@@ -67,9 +67,11 @@ impl Simulation {
 
         // An image may have no shell of its own.
         let mut fork = self.fork_with(machine, &Machine::add_host_tools);
-        fork.world.monitor_mut().tap = self.world.monitor_mut().tap.take();
+        fork.world.monitor_mut().record.observers.tap =
+            self.world.monitor_mut().record.observers.tap.take();
         let result = action(&mut fork);
-        self.world.monitor_mut().tap = fork.world.monitor_mut().tap.take();
+        self.world.monitor_mut().record.observers.tap =
+            fork.world.monitor_mut().record.observers.tap.take();
         Some(result)
     }
 

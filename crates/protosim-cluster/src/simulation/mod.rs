@@ -10,6 +10,7 @@
 //! - `exec`, `checks`, `inspection`: run extra commands, the user's checks, and debugging tools.
 //! - `databases`: finds the databases of the servers, and reads their rows.
 //! - `twins`: forks without the later faults, which show what should have happened.
+//! - `observer_set`: holds the observers, and passes each event to them.
 //! - `audits`, `branch`: call the auditors, and give them forks to experiment with.
 //! - `snapshot`: lets new runs begin at any moment of this one.
 //! - `survey`: a few runs that find code locations for faults to aim at.
@@ -33,6 +34,7 @@ mod inspection;
 pub(crate) mod interleaving;
 mod meter;
 mod monitor;
+mod observer_set;
 mod phases;
 mod profile;
 mod properties;

@@ -1,17 +1,15 @@
 //! Observes a boot or a run: the engine reports every event, packet and fault here.
 //!
 //! The monitor builds the history, collects findings and coverage marks, and checks invariants on
-//! the facts that servers publish. It passes what it sees on to the recorders of workloads and to
-//! the debugging tap, and stops the world at the first violation.
+//! the facts that servers publish. It passes what it sees on to the run's observers as
+//! [`RunEvent`]s, and stops the world at the first violation.
 
-use std::any::Any;
 use std::collections::BTreeMap;
 use std::rc::Rc;
 use std::sync::Arc;
 
 use protosim_engine::engine::{
-    Dropped, Incarnation, Input, Intervention, NodeIndex, NodeSet, Nodes, Observer, Packet, Seed,
-    Time,
+    self, Dropped, Incarnation, Input, Intervention, NodeIndex, NodeSet, Nodes, Packet, Seed, Time,
 };
 use protosim_engine::faults::{Fault, FaultId};
 use protosim_engine::format;
@@ -22,19 +20,17 @@ use protosim_engine::run::{
 use protosim_engine::sut::Seen;
 use protosim_kernel::Core;
 
-use super::effects::Tracker;
 use super::meter::Meter;
+use super::observer_set::ObserverSet;
 use super::profile::Profile;
 use super::transcript::{LineKind, Transcript};
-use crate::auditor::{Alert, Auditor};
 use crate::cluster::Cluster;
 use crate::config::FaultKind;
 use crate::history::{Answer, History, Operation, Outages};
 use crate::machine::{Event, Message, Node, NodeCommand, RunContext, is_assertion_mark};
+use crate::observer::{Alert, PacketStage, RunEvent, Transit};
 use crate::oracle::{Facts, Memory, Servers};
-use crate::scenario::{Programs, Scenario};
-use crate::tap::Tap;
-use crate::workload::Recorder;
+use crate::scenario::Programs;
 
 /// The machines and the network of a run, with a [`Monitor`] as their observer.
 pub type World = run::Watched<Programs>;
@@ -109,12 +105,7 @@ pub(crate) struct Record {
     pub(super) aborted: Option<String>,
     outages: Outages,
     pub(super) lost_writes: Vec<LostWrite>,
-    /// The recorders of the workloads. A boot has none.
-    pub(super) recorders: Vec<Box<dyn Recorder>>,
-    /// A boot has none, and neither has a fork that only serves its run.
-    pub(super) auditors: Vec<Box<dyn Auditor>>,
-    /// Finds the faults that hit work. A boot has none.
-    pub(super) tracker: Option<Tracker>,
+    pub(super) observers: ObserverSet,
     /// The number of requests, if a workload counts them itself.
     counted_requests: Option<u64>,
     /// When the faults have stopped.
@@ -143,7 +134,6 @@ pub struct Monitor {
     pub(crate) notes: Notes,
     pub(crate) record: Record,
     pub(super) run_context: Rc<RunContext>,
-    pub(super) tap: Option<Box<dyn Tap>>,
     /// Whether a command of the user runs. No violation stops the world meanwhile.
     pub(super) is_executing: bool,
     /// The real time that `--run-limit` limits.
@@ -180,7 +170,6 @@ impl Monitor {
             notes,
             record,
             run_context: Rc::clone(run_context),
-            tap: None,
             turns: None,
             is_executing: false,
             profile: Profile::start(),
@@ -200,26 +189,6 @@ impl Monitor {
 
     pub(super) fn servers(&self, now: Time) -> Servers<'_> {
         Servers { facts: self.notes.facts.last().map_or(&[], |(_, facts)| facts), now }
-    }
-
-    /// The recorder of type `R`.
-    ///
-    /// # Panics
-    ///
-    /// If no workload has created one.
-    pub fn recorder<R: Recorder>(&self) -> &R {
-        let mut recorders = self.record.recorders.iter();
-        recorders
-            .find_map(|recorder| <dyn Any>::downcast_ref(&**recorder))
-            .expect("the workload has created this recorder")
-    }
-
-    /// Like [`Self::recorder`], but mutable.
-    pub fn recorder_mut<R: Recorder>(&mut self) -> &mut R {
-        let mut recorders = self.record.recorders.iter_mut();
-        recorders
-            .find_map(|recorder| <dyn Any>::downcast_mut(&mut **recorder))
-            .expect("the workload has created this recorder")
     }
 
     /// When the faults have stopped, if they have.
@@ -249,20 +218,8 @@ impl Monitor {
         if id.is_none() {
             self.record.healed_at = Some(now);
         }
-        for recorder in &mut self.record.recorders {
-            recorder.faults_end(now, id);
-        }
-        self.track(|tracker| tracker.faults_end(now, id));
-        if let Some(tap) = &mut self.tap {
-            tap.faults_end(now, id);
-        }
+        self.notify(now, &RunEvent::FaultsEnd(id));
         self.run_context.faults_end(id);
-    }
-
-    fn track(&mut self, notify: impl FnOnce(&mut Tracker)) {
-        if let Some(tracker) = &mut self.record.tracker {
-            notify(tracker);
-        }
     }
 
     /// Counts a coverage mark.
@@ -338,46 +295,40 @@ impl Monitor {
     }
 
     fn on_line(&mut self, now: Time, node: NodeIndex, line: &str) {
-        let name = self.cluster.config.name(node.number());
-        if let Some(tap) = &mut self.tap {
-            tap.line(now, name, line);
-        }
         let is_starting = self.record.starting.contains(node);
         let kind = if is_starting { LineKind::Startup } else { LineKind::Log };
         self.notes.transcript.push(now, node, line, kind);
     }
 
-    fn audit_step(&mut self, now: Time, index: NodeIndex, node: &Node) {
-        for position in 0..self.record.auditors.len() {
-            match self.record.auditors[position].after_step(now, index, node) {
-                Some(Alert::Violation(finding)) => self.record.report(*finding),
-                Some(Alert::Throttled(what)) => {
-                    self.mark(intern(&format!("{NOT_SIMULATED}{what}")));
-                }
-                None => {}
+    fn notify(&mut self, now: Time, event: &RunEvent<'_>) {
+        for alert in self.record.observers.notify(now, event) {
+            match alert {
+                Alert::Violation(finding) => self.record.report(*finding),
+                Alert::Throttled(what) => self.mark(intern(&format!("{NOT_SIMULATED}{what}"))),
             }
         }
     }
 
-    fn tap_syscalls(&mut self, now: Time, node: &Node) {
-        if let Some(tap) = &mut self.tap {
-            tap.syscalls(now, &node.machine, &node.syscalls.take());
+    fn notify_of_packet(&mut self, now: Time, stage: PacketStage, packet: &Packet<Message>) {
+        let transit = Transit {
+            from: packet.name.from,
+            to: packet.name.to,
+            sent: packet.sent,
+            packet: &packet.message.packet,
+            annotation: &packet.message.annotation,
+        };
+        self.notify(now, &RunEvent::Packet(stage, transit));
+    }
+
+    fn notify_of_syscalls(&mut self, now: Time, node: &Node) {
+        let calls = node.syscalls.take();
+        if !calls.is_empty() {
+            self.notify(now, &RunEvent::Syscalls(&node.machine, &calls));
         }
     }
 }
 
 impl Record {
-    /// The empty record of a run.
-    pub(super) fn new(cluster: &Cluster, scenario: &Scenario, tracker: Tracker) -> Self {
-        let workloads = cluster.workloads.iter().cloned();
-        Self {
-            recorders: workloads.filter_map(|workload| workload.recorder()).collect(),
-            auditors: (cluster.auditors)(&cluster.config, scenario),
-            tracker: Some(tracker),
-            ..Self::default()
-        }
-    }
-
     fn report(&mut self, finding: Finding) {
         if self.findings.iter().all(|earlier| earlier.signature() != finding.signature()) {
             self.findings.push(finding);
@@ -403,14 +354,8 @@ impl run::Monitor<Programs> for Monitor {
             BitRot, Clock, Disk, Dns, Http, Idle, Kill, Outage, Packets, Partition, Pause,
             PowerLoss, Stall, Terminate, Upgrade,
         };
-        if let Some(tap) = &mut self.tap {
-            tap.fault_begins(now, fault, nodes, id);
-            tap.fault(now, &format::fault(fault, nodes, self.cluster.config.names));
-        }
-        for recorder in &mut self.record.recorders {
-            recorder.fault_begins(now, fault, nodes, id);
-        }
-        self.track(|tracker| tracker.fault_begins(now, fault, nodes, id));
+        let description = &format::fault(fault, nodes, self.cluster.config.names);
+        self.notify(now, &RunEvent::FaultBegins { fault, nodes, id, description });
         self.run_context.fault_begins(now, fault, nodes, id);
 
         // Oracles use these times to tell a lost write from a stale read.
@@ -440,43 +385,25 @@ impl run::Monitor<Programs> for Monitor {
     }
 }
 
-impl Observer<Node> for Monitor {
+impl engine::Observer<Node> for Monitor {
     fn packet_sent(&mut self, now: Time, packet: &Packet<Message>) {
-        self.track(|tracker| tracker.packet_sent(now, packet));
-        for auditor in &mut self.record.auditors {
-            auditor.packet_sent(now, packet.name.from, packet.name.to, &packet.message.packet);
-        }
-        if let Some(tap) = &mut self.tap {
-            tap.packet(now, packet.name.from, packet.name.to, &packet.message.packet);
-        }
-        for recorder in &mut self.record.recorders {
-            recorder.packet_sent(now, packet.name.from, packet.name.to, &packet.message.packet);
-        }
+        self.notify_of_packet(now, PacketStage::Sent, packet);
     }
 
     fn packet_dropped(&mut self, now: Time, packet: &Packet<Message>, reason: Dropped) {
-        self.track(|tracker| tracker.packet_dropped(now, packet, reason));
-        if let Some(tap) = &mut self.tap {
-            tap.packet_ends(now, packet, Some(reason));
-        }
+        self.notify_of_packet(now, PacketStage::Dropped(reason), packet);
     }
 
     fn packet_late(&mut self, now: Time, packet: &Packet<Message>, _: Time) {
-        self.track(|tracker| tracker.packet_disturbed(now, packet));
+        self.notify_of_packet(now, PacketStage::Disturbed, packet);
     }
 
     fn packet_duplicated(&mut self, now: Time, packet: &Packet<Message>, _: Time) {
-        self.track(|tracker| tracker.packet_disturbed(now, packet));
+        self.notify_of_packet(now, PacketStage::Disturbed, packet);
     }
 
     fn packet_delivered(&mut self, now: Time, packet: &Packet<Message>) {
-        self.track(|tracker| tracker.packet_delivered(now, packet));
-        for auditor in &mut self.record.auditors {
-            auditor.packet_delivered(now, packet.name.from, packet.name.to, &packet.message.packet);
-        }
-        if let Some(tap) = &mut self.tap {
-            tap.packet_ends(now, packet, None);
-        }
+        self.notify_of_packet(now, PacketStage::Delivered, packet);
         let from = packet.name.from;
         if self.is_server(from)
             && !packet.message.packet.data().is_empty()
@@ -492,10 +419,8 @@ impl Observer<Node> for Monitor {
         if self.is_server(node) {
             self.record.outages.power_losses.push(now);
         }
-        self.tap_syscalls(now, process);
-        if let Some(tap) = &mut self.tap {
-            tap.lose_power(&process.supervisor().config.name);
-        }
+        self.notify_of_syscalls(now, process);
+        self.notify(now, &RunEvent::PowerLoss(process));
         self.notes.transcript.push(now, node, "loses power", LineKind::Remark);
         self.update_facts(now, node, &Facts::new());
     }
@@ -506,17 +431,10 @@ impl Observer<Node> for Monitor {
     }
 
     fn event(&mut self, now: Time, node: NodeIndex, event: &Event) {
-        // Recorders must not take the user's own command for the restart of a service.
+        // Observers must not take the user's own command for the restart of a service.
         if !(self.is_executing && matches!(event, Event::Started(_))) {
-            for recorder in &mut self.record.recorders {
-                recorder.event(now, node, event);
-            }
-            for auditor in &mut self.record.auditors {
-                auditor.event(now, node, event);
-            }
-            if let Some(tap) = &mut self.tap {
-                tap.event(now, node, event);
-            }
+            let config = Arc::clone(&self.cluster.config);
+            self.notify(now, &RunEvent::Machine { node, name: config.name(node.number()), event });
         }
         match event {
             Event::Logged(line) => return self.on_line(now, node, line),
@@ -527,8 +445,8 @@ impl Observer<Node> for Monitor {
                 }
             }
             // These do not count as activity: an idle server may keep syncing forever.
-            Event::Syncing(_) => return self.track(|tracker| tracker.sync_begins(now, node)),
-            Event::CrashPoint(_)
+            Event::Syncing(_)
+            | Event::CrashPoint(_)
             | Event::Renamed
             | Event::Reached(_)
             | Event::Request { .. }
@@ -590,9 +508,8 @@ impl Observer<Node> for Monitor {
     }
 
     fn after_step(&mut self, now: Time, node: NodeIndex, nodes: Nodes<'_, Node>) {
-        self.track(|tracker| tracker.after_step(now, node, nodes.latest(node)));
-        self.tap_syscalls(now, nodes.latest(node));
-        self.audit_step(now, node, nodes.latest(node));
+        self.notify_of_syscalls(now, nodes.latest(node));
+        self.notify(now, &RunEvent::Step(node, nodes.latest(node)));
         self.meter.sample(nodes.latest(node));
         let limit = self.cluster.config.flags.run_limit;
         let elapsed = self.profile.sample(nodes.latest(node));

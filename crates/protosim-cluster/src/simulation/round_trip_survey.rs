@@ -10,6 +10,7 @@ use protosim_engine::faults::{Fault, Step};
 use protosim_engine::run::Controls;
 use protosim_engine::scenario::Action;
 use protosim_linux::Host;
+use protosim_traffic::Detail;
 
 use super::boot::Booted;
 use super::run::{Observers, Simulation};
@@ -37,14 +38,13 @@ pub(crate) fn round_trips(cluster: &Arc<Cluster>, host: &Rc<Host>, booted: Boote
         scenario.steps.push(Step::at(Time::ZERO.plus(scenario.duration), wait));
     }
 
-    let traffic = (*booted.traffic).clone();
     let controls = Controls::default();
     let mut run =
         Simulation::start(cluster, host, booted, &scenario, &controls, Observers::default());
     run.world.monitor_mut().meter.purpose = Some("survey");
     let context = Rc::clone(&run.world.monitor().run_context);
-    context.round_trips.replace(Some(boot.for_survey()));
-    context.traffic.replace(Some(traffic));
+    context.round_trips.replace(Some(RoundTripTracker::for_survey()));
+    context.traffic.borrow_mut().require(Detail::Exchanges);
     run.run_until(end);
 
     let under_load = context.round_trips.take().as_ref().map(RoundTripTracker::seen);

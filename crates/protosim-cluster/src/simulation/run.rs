@@ -18,12 +18,12 @@ use protosim_engine::run::{
 use protosim_engine::sut::ScenarioRules as _;
 use protosim_kernel::{DiskFault, Machine};
 use protosim_linux::Host;
+use protosim_traffic::Detail;
 
 use super::boot::{self, Booted};
-use super::effects::Tracker;
-use super::held;
 use super::monitor::{Monitor, Record};
 use super::phases::{Pause, Phases};
+use super::{held, observer_set};
 use crate::cluster::Cluster;
 use crate::history::Operation;
 use crate::machine::{Blueprint, ClientSettings, Execution, Node, RunContext};
@@ -133,9 +133,10 @@ impl Simulation {
         let has_round_trips = scenario.steps.iter().any(|step| awaited_by(step).is_some());
         let round_trips = if has_round_trips { booted.round_trips() } else { None };
         let Booted { mut nodes, age, notes, traffic, failure } = booted;
-        let decodes = has_round_trips || watch.is_on() || cluster.experiments.is_some();
+        let mut traffic = Rc::unwrap_or_clone(traffic);
+        traffic.detail = detail(cluster, &watch, has_round_trips);
         let run_context = Rc::new(RunContext {
-            traffic: RefCell::new(decodes.then(|| Rc::unwrap_or_clone(traffic))),
+            traffic: RefCell::new(traffic),
             round_trips: RefCell::new(round_trips),
             failpoints: failpoints.into_iter().map(run::intern).collect(),
             nodes: setup.nodes,
@@ -162,13 +163,14 @@ impl Simulation {
         }
 
         watch.run_begins(cluster);
-        let record =
-            Record::new(cluster, scenario, Tracker::new(&cluster.config, scenario, &nodes));
-        let mut monitor = Monitor::new(cluster, &run_context, notes, record);
+        let mut monitor = Monitor::new(cluster, &run_context, notes, Record::default());
+        for observer in observer_set::initial(cluster, scenario, &nodes) {
+            monitor.add_observer(observer);
+        }
         // The fork of an inspection must be able to go on.
         let is_inspected = tap.as_ref().is_some_and(|tap| tap.inspector().is_some());
         let until = if is_inspected { None } else { controls.until };
-        monitor.tap = tap;
+        monitor.record.observers.tap = tap;
         let blueprint = Blueprint { nodes: RefCell::new(nodes.into_iter().map(Some).collect()) };
         let mut world = World::new(blueprint, setup, scenario.seed, RunObserver { monitor, watch });
         run::prepare(scenario, &mut world, controls);
@@ -350,6 +352,17 @@ impl Simulation {
         let result = action(&mut run);
         self.progress = Some(run.progress);
         result
+    }
+}
+
+/// How much a run must know about its traffic, unless an observer asks for more.
+fn detail(cluster: &Cluster, watch: &Watch<Programs>, has_round_trips: bool) -> Detail {
+    if has_round_trips {
+        Detail::Exchanges
+    } else if watch.is_on() || cluster.experiments.is_some() {
+        Detail::Statements
+    } else {
+        Detail::Connections
     }
 }
 

@@ -42,7 +42,7 @@ impl Simulation {
             let mut origin = self.fork();
             origin.origins.clear();
             origin.phases.is_twin = true;
-            origin.world.monitor_mut().record.auditors.clear();
+            origin.world.monitor_mut().record.observers.remove_auditors();
             origin.world.monitor_mut().meter.purpose = Some("twins");
             self.origins.push(Rc::new(RefCell::new(origin)));
         }

@@ -112,7 +112,7 @@ impl Simulation {
         // A run would not repeat if it has found a new spin loop, or booted from a stale cache. It
         // must then start again, so its tap goes back to the caller unfinished.
         let is_reproducible = monitor.run_context.is_reproducible();
-        let mut tap = world.monitor_mut().tap.take();
+        let mut tap = world.monitor_mut().record.observers.tap.take();
         if is_reproducible && let Some(mut tap) = tap.take() {
             if extent.has_booted {
                 tap.end_run(&world);

@@ -15,10 +15,11 @@ use std::io::{self, Seek as _, Write as _};
 use std::path::{Path, PathBuf};
 use std::sync::Arc;
 
-use protosim_cluster::machine::Machine;
+use protosim_cluster::machine::{Event, Machine};
+use protosim_cluster::observer::{PacketStage, RunEvent};
 use protosim_cluster::tap::{Inspector, Tap, warn_incomplete};
 use protosim_engine::engine::clock::EPOCH;
-use protosim_engine::engine::{NodeIndex, Span, Time};
+use protosim_engine::engine::{Span, Time};
 use protosim_engine::format;
 use protosim_kernel::{Packet, TracedCall};
 
@@ -77,6 +78,37 @@ impl Recording {
             self.outputs.perfetto.write(event.as_bytes());
         }
     }
+
+    fn line(&mut self, now: Time, machine: &str, line: &str) {
+        let prefix = self.line_prefix(now, machine);
+        self.outputs.logs.write(format!("{prefix} {line}\n").as_bytes());
+        // The user may be following the file.
+        self.outputs.logs.flush();
+        self.add_instant(now, machine, line);
+    }
+
+    fn syscalls(&mut self, now: Time, machine: &Machine, calls: &[TracedCall]) {
+        let name = &machine.supervisor.config.name;
+        let prefix = self.line_prefix(now, name);
+        for call in calls {
+            self.outputs.strace.write(format!("{prefix} {}\n", call.line).as_bytes());
+            if self.outputs.perfetto.is_open() {
+                // A call is timed by the machine's own clock, which showed `uptime` at `now`.
+                let end = self.since_boot(now) + call.time.end.saturating_sub(machine.uptime);
+                self.outputs.perfetto.write(self.perfetto.call(name, end, call).as_bytes());
+            }
+        }
+    }
+
+    fn packet(&mut self, now: Time, packet: &Packet) {
+        if !self.outputs.pcap.is_open() {
+            return;
+        }
+        // A message between agents can be too long for IPv4. The capture then omits it.
+        if let Some(record) = pcap::record(EPOCH.as_ns() + self.since_boot(now), packet) {
+            self.outputs.pcap.write(&record);
+        }
+    }
 }
 
 impl Tap for Recording {
@@ -101,46 +133,25 @@ impl Tap for Recording {
 
     fn end_boot(&mut self, duration: Span) {
         self.boot_duration = Some(duration);
-        self.fault(Time::ZERO, "the run begins");
+        self.add_instant(Time::ZERO, "faults", "the run begins");
     }
 
-    fn line(&mut self, now: Time, machine: &str, line: &str) {
-        let prefix = self.line_prefix(now, machine);
-        self.outputs.logs.write(format!("{prefix} {line}\n").as_bytes());
-        // The user may be following the file.
-        self.outputs.logs.flush();
-        self.add_instant(now, machine, line);
-    }
-
-    fn syscalls(&mut self, now: Time, machine: &Machine, calls: &[TracedCall]) {
-        let name = &machine.supervisor.config.name;
-        let prefix = self.line_prefix(now, name);
-        for call in calls {
-            self.outputs.strace.write(format!("{prefix} {}\n", call.line).as_bytes());
-            if self.outputs.perfetto.is_open() {
-                // A call is timed by the machine's own clock, which showed `uptime` at `now`.
-                let end = self.since_boot(now) + call.time.end.saturating_sub(machine.uptime);
-                self.outputs.perfetto.write(self.perfetto.call(name, end, call).as_bytes());
+    fn observe(&mut self, now: Time, event: &RunEvent<'_>) {
+        match *event {
+            RunEvent::Machine { name, event: Event::Logged(line), .. } => {
+                self.line(now, name, line);
             }
+            RunEvent::Syscalls(machine, calls) => self.syscalls(now, machine, calls),
+            RunEvent::Packet(PacketStage::Sent, transit) => self.packet(now, transit.packet),
+            RunEvent::FaultBegins { description, .. } => {
+                self.add_instant(now, "faults", description);
+            }
+            RunEvent::PowerLoss(node) => self.perfetto.lose_power(&node.supervisor().config.name),
+            RunEvent::Packet(..)
+            | RunEvent::Machine { .. }
+            | RunEvent::Step(..)
+            | RunEvent::FaultsEnd(_) => {}
         }
-    }
-
-    fn packet(&mut self, now: Time, _: NodeIndex, _: NodeIndex, packet: &Packet) {
-        if !self.outputs.pcap.is_open() {
-            return;
-        }
-        // A message between agents can be too long for IPv4. The capture then omits it.
-        if let Some(record) = pcap::record(EPOCH.as_ns() + self.since_boot(now), packet) {
-            self.outputs.pcap.write(&record);
-        }
-    }
-
-    fn fault(&mut self, now: Time, description: &str) {
-        self.add_instant(now, "faults", description);
-    }
-
-    fn lose_power(&mut self, machine: &str) {
-        self.perfetto.lose_power(machine);
     }
 
     fn finish(mut self: Box<Self>, machines: Vec<Machine>) {

@@ -11,8 +11,8 @@ mod report;
 mod soak;
 
 use protosim_cluster::Simulation;
-use protosim_cluster::auditor::{Audit, Auditor};
 use protosim_cluster::config::{Config, HealthProperty};
+use protosim_cluster::observer::{Audit, Observer};
 use protosim_cluster::scenario::Scenario;
 use protosim_engine::engine::Time;
 use protosim_nemesis::Repetition;
@@ -82,7 +82,7 @@ impl Leaks {
     }
 }
 
-impl Auditor for Leaks {
+impl Observer for Leaks {
     fn properties(&self) -> &[HealthProperty] {
         &self.properties
     }

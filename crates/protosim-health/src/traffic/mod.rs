@@ -9,8 +9,8 @@ mod flow;
 use std::cell::RefCell;
 use std::rc::Rc;
 
-use protosim_cluster::auditor::{Audit, Auditor};
 use protosim_cluster::config::{Config, FaultMix, HealthProperty};
+use protosim_cluster::observer::{Audit, Observer};
 use protosim_cluster::{Branch, Simulation, World};
 use protosim_engine::engine::{NodeIndex, NodeSet, Span, Time};
 use protosim_engine::format;
@@ -38,7 +38,7 @@ struct Awaited {
     resumed: NodeSet,
 }
 
-impl Auditor for IdleTraffic {
+impl Observer for IdleTraffic {
     fn properties(&self) -> &[HealthProperty] {
         &[PROPERTY]
     }
@@ -113,8 +113,11 @@ fn await_flows(
     let deadline = branch.world().now().plus(limit);
     while !missing.is_empty() && branch.world().now() < deadline {
         for message in capture::messages(branch, slice)? {
+            let machines = &branch.config().machines;
+            let server = branch.world().view().latest(message.server()).kernel();
+            let is_listening = |port| server.is_listening(port);
             for awaited in &mut missing {
-                if let Some(owner) = awaited.expected.owner_of(&message, branch) {
+                if let Some(owner) = awaited.expected.owner_of(&message, machines, is_listening) {
                     awaited.resumed.insert(owner);
                 }
             }

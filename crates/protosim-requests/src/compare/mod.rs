@@ -15,7 +15,7 @@ mod words;
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use protosim_databases::state::{State, Table};
+use protosim_traffic::state::{State, Table};
 use serde_json::{Map, Value};
 
 use self::words::Word;

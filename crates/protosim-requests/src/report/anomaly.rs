@@ -1,7 +1,7 @@
 //! The usual name and remedy of what went wrong. The evidence only suggests them, so they never
 //! decide a verdict.
 
-use protosim_databases::wire::DatabaseError;
+use protosim_traffic::wire::DatabaseError;
 use serde_json::Value;
 
 use super::WrongResult;

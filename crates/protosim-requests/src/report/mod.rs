@@ -10,8 +10,8 @@ mod rows;
 mod timeline;
 
 use protosim_cluster::oracle::{Checked, Property};
-use protosim_databases::wire::DatabaseError;
 use protosim_engine::run::{Finding, FindingKind};
+use protosim_traffic::wire::DatabaseError;
 
 use self::anomaly::Anomaly;
 use crate::compare::Difference;

@@ -1,7 +1,7 @@
 //! The statements of two requests side by side, in the order in which the database got them.
 
-use protosim_databases::wire::Kind;
 use protosim_engine::engine::Time;
+use protosim_traffic::wire::Kind;
 
 use super::{COLUMNS, SIDES, abridge, status, wrap};
 use crate::points::{Footprint, Point};

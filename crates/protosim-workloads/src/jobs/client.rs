@@ -15,9 +15,10 @@ use protosim_cluster::history::{Answer, Operation, Output};
 use protosim_cluster::machine::{
     Agent, ClientSettings, Event, Exited, Machine, Purpose, Work, reason,
 };
+use protosim_cluster::observer::Observer;
 use protosim_cluster::property_names::REQUESTS_ANSWERED;
 use protosim_cluster::scenario::Scenario;
-use protosim_cluster::workload::{Coordinator, Recorder, Workload};
+use protosim_cluster::workload::{Coordinator, Workload};
 use protosim_engine::engine::{NodeIndex, Span};
 use protosim_engine::run::{FindingKind, Outcome};
 use protosim_engine::scenario::Action;
@@ -52,7 +53,7 @@ impl Workload for Jobs {
         Box::new(WorkerTest::new(self))
     }
 
-    fn recorder(self: Arc<Self>) -> Option<Box<dyn Recorder>> {
+    fn observer(self: Arc<Self>) -> Option<Box<dyn Observer>> {
         Some(Box::new(JobRecorder::new(self.workers)))
     }
 

@@ -45,7 +45,7 @@ impl WorkerTest {
         if simulation
             .world()
             .monitor()
-            .recorder::<JobRecorder>()
+            .observer::<JobRecorder>()
             .trail
             .time_skips()
             .next()
@@ -69,14 +69,14 @@ impl WorkerTest {
         } else if expected.is_blank() {
             judgement.unknown = Some("`effects` prints no line with the ID of a job".to_owned());
         }
-        let trail = &simulation.world().monitor().recorder::<JobRecorder>().trail;
+        let trail = &simulation.world().monitor().observer::<JobRecorder>().trail;
         judgement.findings.extend(actual.compare(&expected, &self.jobs, trail));
     }
 
     fn unfair_skip(&self, world: &World) -> Option<String> {
         let listings = &self.jobs.config.load.idle_requests.as_ref()?.before;
         let history = world.monitor().history();
-        let mut skips = world.monitor().recorder::<JobRecorder>().trail.time_skips();
+        let mut skips = world.monitor().observer::<JobRecorder>().trail.time_skips();
         skips.find_map(|skip| {
             time_skips::unfairness(skip, &history.entries, self.jobs.within, listings)
         })
@@ -85,7 +85,7 @@ impl WorkerTest {
     /// If a probe is done, stops its worker.
     fn retire_worker(&self, run: &mut Run<'_>) {
         let monitor = run.world.monitor_mut();
-        let JobRecorder { trail, finished_probe, .. } = monitor.recorder_mut();
+        let JobRecorder { trail, finished_probe, .. } = monitor.observer_mut();
         let Some(probe) = finished_probe.take() else { return };
         let remaining = self.jobs.workers.difference(trail.retired);
         let taker = trail.taker(probe, remaining);
@@ -122,12 +122,12 @@ impl Coordinator for WorkerTest {
     }
 
     fn will_disrupt(&self, world: &World) -> bool {
-        world.monitor().recorder::<JobRecorder>().finished_probe.is_some()
+        world.monitor().observer::<JobRecorder>().finished_probe.is_some()
     }
 
     fn judge(&self, simulation: &mut Simulation) -> Judgement {
         let monitor = simulation.world().monitor();
-        let trail = &monitor.recorder::<JobRecorder>().trail;
+        let trail = &monitor.observer::<JobRecorder>().trail;
         let mut judgement = Judgement {
             findings: self.jobs.findings(&monitor.history(), trail),
             properties: self.jobs.properties(),

@@ -5,10 +5,8 @@
 //! it between steps.
 
 use protosim_cluster::machine::{Event, HttpRequest};
-use protosim_cluster::workload::Recorder;
+use protosim_cluster::observer::{Alert, Observer, PacketStage, RunEvent};
 use protosim_engine::engine::{NodeIndex, NodeSet, Time};
-use protosim_engine::faults::{Fault, FaultId};
-use protosim_kernel::Packet;
 
 use super::id::JobId;
 use super::ledger::SUBMIT;
@@ -43,9 +41,7 @@ impl JobRecorder {
             self.trail.read(now, from, to, data);
         }
     }
-}
 
-impl Recorder for JobRecorder {
     fn event(&mut self, now: Time, node: NodeIndex, event: &Event) {
         if let Event::Logged(line) = event {
             self.follow(now, node, None, line.as_bytes());
@@ -72,18 +68,24 @@ impl Recorder for JobRecorder {
             self.finished_probe = Some(*job);
         }
     }
+}
 
-    fn packet_sent(&mut self, now: Time, from: NodeIndex, to: NodeIndex, packet: &Packet) {
-        if self.trail.is_new(from, packet) {
-            self.follow(now, from, Some(to), packet.data());
+impl Observer for JobRecorder {
+    fn observe(&mut self, now: Time, event: &RunEvent<'_>) -> Option<Alert> {
+        match *event {
+            RunEvent::Machine { node, event, .. } => self.event(now, node, event),
+            RunEvent::Packet(PacketStage::Sent, transit) if transit.annotation.has_new_data() => {
+                self.follow(now, transit.from, Some(transit.to), transit.packet.data());
+            }
+            RunEvent::FaultBegins { fault, nodes, id, .. } => {
+                self.trail.fault_begins(now, fault, nodes, id);
+            }
+            RunEvent::FaultsEnd(id) => self.trail.faults_end(now, id),
+            RunEvent::Packet(..)
+            | RunEvent::Syscalls(..)
+            | RunEvent::Step(..)
+            | RunEvent::PowerLoss(_) => {}
         }
-    }
-
-    fn fault_begins(&mut self, now: Time, fault: &Fault, nodes: NodeSet, id: Option<FaultId>) {
-        self.trail.fault_begins(now, fault, nodes, id);
-    }
-
-    fn faults_end(&mut self, now: Time, id: Option<FaultId>) {
-        self.trail.faults_end(now, id);
+        None
     }
 }

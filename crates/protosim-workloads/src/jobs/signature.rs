@@ -7,6 +7,7 @@
 use protosim_cluster::config::Config;
 use protosim_cluster::machine::{output, reason};
 use protosim_engine::engine::{NodeIndex, NodeSet, Span, Time};
+use protosim_traffic::http::Head;
 
 use super::id::JobId;
 use super::trail::{Sighting, Trail};
@@ -151,8 +152,8 @@ fn verb(statement: &str) -> Option<String> {
     let mut words = statement.split(' ').skip_while(|word| word.len() < 3);
     let first = words.next()?;
     let second = words.next().unwrap_or_default();
-    if first.starts_with("HTTP/") {
-        return Some(format!("HTTP {second}"));
+    if let Some(status) = Head::of(format!("{first} {second}").as_bytes()).and_then(Head::status) {
+        return Some(format!("HTTP {status}"));
     }
     if !first.chars().all(char::is_alphabetic) {
         return None;

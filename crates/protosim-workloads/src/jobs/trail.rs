@@ -14,7 +14,6 @@ use protosim_cluster::config::{Config, FaultKind};
 use protosim_engine::engine::{NodeIndex, NodeSet, Span, Time};
 use protosim_engine::faults::{Fault, FaultId};
 use protosim_engine::format;
-use protosim_kernel::Packet;
 
 use super::excerpt::excerpt;
 use super::id::JobId;
@@ -61,8 +60,6 @@ pub(crate) struct Trail {
     uuids: BTreeMap<Vec<u8>, Option<JobId>>,
     incidents: Vec<Incident>,
     pub(super) errors: Vec<LoggedError>,
-    /// How many bytes were sent in each direction of each connection.
-    streams: BTreeMap<(NodeIndex, (u32, u32)), u64>,
     /// The workers that were stopped after the faults, since they had done a new job.
     pub(crate) retired: NodeSet,
 }
@@ -76,20 +73,6 @@ impl Sighting {
 impl Trail {
     pub(crate) fn submit(&mut self, job: JobId) {
         self.sightings.entry(job).or_default();
-    }
-
-    /// Whether a packet has data that its sender has not sent before.
-    pub(crate) fn is_new(&mut self, from: NodeIndex, packet: &Packet) -> bool {
-        if packet.data().is_empty() {
-            return false;
-        }
-        let Some((stream, end)) = packet.stream_position() else { return true };
-        let sent = self.streams.entry((from, stream)).or_default();
-        if end <= *sent {
-            return false;
-        }
-        *sent = end;
-        true
     }
 
     /// Reads the data of a packet, or a log line if there is no receiver.

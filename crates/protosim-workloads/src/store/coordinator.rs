@@ -366,7 +366,7 @@ impl StoreCoordinator {
 
     /// After a stop of the store, no batch is sent until its state has been dumped.
     fn notice_stops(&mut self, run: &Run<'_>) {
-        let stops = &run.world.monitor().recorder::<StoreRecorder>().stops;
+        let stops = &run.world.monitor().observer::<StoreRecorder>().stops;
         let new_stops = &stops[self.stops..];
         self.stops = stops.len();
         for &Stop { at, mut cause } in new_stops {
@@ -450,7 +450,7 @@ impl StoreCoordinator {
             let list = self.share(task, client.into(), clients.len());
             if list.commands.is_empty() {
                 // `collect` waits for a report from every client.
-                let recorder = run.world.monitor_mut().recorder_mut::<StoreRecorder>();
+                let recorder = run.world.monitor_mut().observer_mut::<StoreRecorder>();
                 recorder.responses.insert(node, Arc::default());
             } else {
                 run.world.command(node, NodeCommand::Message(Arc::new(list)));
@@ -488,7 +488,7 @@ impl StoreCoordinator {
     /// The outcomes in the order of the commands, if all clients have reported theirs.
     fn collect(&self, run: &mut Run<'_>, task: Task) -> Option<Arc<[Response]>> {
         let count = run.clients().count();
-        let responses = &mut run.world.monitor_mut().recorder_mut::<StoreRecorder>().responses;
+        let responses = &mut run.world.monitor_mut().observer_mut::<StoreRecorder>().responses;
         if responses.len() < count {
             return None;
         }
@@ -566,7 +566,7 @@ impl StoreCoordinator {
         run.world.monitor_mut().mark(Store::COMPARISON);
         let pause = self.store.pause;
         let stopped = self.journal.points[last].at;
-        let starts = &run.world.monitor().recorder::<StoreRecorder>().starts;
+        let starts = &run.world.monitor().observer::<StoreRecorder>().starts;
         let restarted = starts.iter().copied().find(|start| *start > stopped);
         self.journal.comparisons.push(Comparison { cause, last, restarted, at: began, dump });
         // In whole pauses, so that `likely_divergences` can predict the times of later batches.

@@ -8,9 +8,8 @@ use std::collections::BTreeMap;
 use std::sync::Arc;
 
 use protosim_cluster::machine::Event;
-use protosim_cluster::workload::Recorder;
-use protosim_engine::engine::{NodeIndex, NodeSet, Time};
-use protosim_engine::faults::{Fault, FaultId};
+use protosim_cluster::observer::{Alert, Observer, RunEvent};
+use protosim_engine::engine::{NodeIndex, Time};
 
 use super::cause::Cause;
 use super::dump::Response;
@@ -44,23 +43,28 @@ impl StoreRecorder {
     }
 }
 
-impl Recorder for StoreRecorder {
-    fn event(&mut self, now: Time, node: NodeIndex, event: &Event) {
-        if node == self.primary && matches!(event, Event::Started(_)) {
-            self.starts.push(now);
+impl Observer for StoreRecorder {
+    fn observe(&mut self, now: Time, event: &RunEvent<'_>) -> Option<Alert> {
+        match *event {
+            RunEvent::Machine { node, event: Event::Started(_), .. } if node == self.primary => {
+                self.starts.push(now);
+            }
+            RunEvent::Machine { node, event: Event::Reported { data, .. }, .. } => {
+                if let Some(Responded(responses)) = data.downcast_ref() {
+                    self.responses.insert(node, Arc::clone(responses));
+                }
+            }
+            RunEvent::FaultBegins { fault, nodes, .. } if nodes.contains(self.primary) => {
+                self.stops.extend(Cause::of(fault).map(|cause| Stop { at: now, cause }));
+            }
+            RunEvent::Packet(..)
+            | RunEvent::Machine { .. }
+            | RunEvent::Syscalls(..)
+            | RunEvent::Step(..)
+            | RunEvent::PowerLoss(_)
+            | RunEvent::FaultBegins { .. }
+            | RunEvent::FaultsEnd(_) => {}
         }
-        if let Event::Reported { data, .. } = event
-            && let Some(Responded(responses)) = data.downcast_ref()
-        {
-            self.responses.insert(node, Arc::clone(responses));
-        }
-    }
-
-    fn fault_begins(&mut self, now: Time, fault: &Fault, nodes: NodeSet, _: Option<FaultId>) {
-        if nodes.contains(self.primary)
-            && let Some(cause) = Cause::of(fault)
-        {
-            self.stops.push(Stop { at: now, cause });
-        }
+        None
     }
 }

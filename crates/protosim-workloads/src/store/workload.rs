@@ -9,9 +9,10 @@ use std::sync::Arc;
 
 use protosim_cluster::config::Config;
 use protosim_cluster::machine::{Agent, ClientSettings};
+use protosim_cluster::observer::Observer;
 use protosim_cluster::oracle::Property;
 use protosim_cluster::scenario::Scenario;
-use protosim_cluster::workload::{Coordinator, Due, Judgement, Recorder, Workload};
+use protosim_cluster::workload::{Coordinator, Due, Judgement, Workload};
 use protosim_cluster::{Run, Simulation};
 use protosim_engine::engine::{Span, Time};
 use protosim_engine::faults::{Fault, Gate};
@@ -60,7 +61,7 @@ impl Workload for StoreWorkload {
         Box::new(StoreCoordinator::new(&self.config, &self.store, scenario))
     }
 
-    fn recorder(self: Arc<Self>) -> Option<Box<dyn Recorder>> {
+    fn observer(self: Arc<Self>) -> Option<Box<dyn Observer>> {
         Some(Box::new(StoreRecorder::new(self.store.primary)))
     }
 

@@ -9,19 +9,18 @@ use std::ops::RangeInclusive;
 use std::sync::{Arc, mpsc};
 
 use protosim_cluster::machine::Machine;
+use protosim_cluster::observer::{PacketStage, RunEvent, Transit};
 use protosim_cluster::tap::Tap;
 use protosim_cluster::{Cluster, World};
 use protosim_engine::engine::{NodeIndex, NodeSet, Seed, Span, Time};
 use protosim_engine::run::Outcome;
 use protosim_engine::scenario::{Overrides, Profile};
-use protosim_kernel::{Packet, TracedCall};
+use protosim_traffic::http::Head;
 
 use super::contacts::{Contact, is_traffic};
 use super::results::{Test, TestStatus};
 use super::targeting::Selection;
 use super::workload::{NAME, runners};
-
-const HTTP_WRITES: [&[u8]; 4] = [b"POST /", b"PUT /", b"PATCH /", b"DELETE /"];
 
 /// What a suite does without faults.
 #[derive(Debug)]
@@ -185,9 +184,10 @@ impl Tap for TrafficTap {
         self.restart();
     }
 
-    fn syscalls(&mut self, _: Time, _: &Machine, _: &[TracedCall]) {}
-
-    fn packet(&mut self, at: Time, from: NodeIndex, to: NodeIndex, packet: &Packet) {
+    fn observe(&mut self, at: Time, event: &RunEvent<'_>) {
+        let RunEvent::Packet(PacketStage::Sent, Transit { from, to, packet, .. }) = *event else {
+            return;
+        };
         if !is_traffic(packet) {
             return;
         }
@@ -195,8 +195,7 @@ impl Tap for TrafficTap {
         record.traffic.push(Sent { at, from, to, is_data: packet.continues_connection() });
         record.machines.insert(packet.to, to);
         if record.clients.contains(from) {
-            record.writes_over_http |=
-                HTTP_WRITES.iter().any(|start| packet.data().starts_with(start));
+            record.writes_over_http |= Head::of(packet.data()).is_some_and(Head::is_write);
         } else {
             let (_, port) = packet.ports();
             record.backend_ports.insert(port);

@@ -9,13 +9,13 @@ use std::collections::BTreeMap;
 use std::rc::Rc;
 use std::sync::Arc;
 
-use protosim_databases::wire::Traffic;
 use protosim_diagnostic::Diagnostic;
 use protosim_engine::engine::clock::EPOCH;
 use protosim_engine::engine::{Mutation, NodeIndex, NodeSet, Seed, Span, Time, WallTime};
 use protosim_engine::faults::{Fault, FaultId};
 use protosim_kernel::{self as kernel, Core, Storage};
 use protosim_linux::Host;
+use protosim_traffic::{Detail, Traffic};
 
 use super::volumes::VolumeChange;
 use crate::config::{Config, Date, FaultMix, MachineConfig};
@@ -64,9 +64,9 @@ pub(crate) struct RunContext {
     /// The records and the active faults of the name server.
     pub(crate) zone: RefCell<Zone>,
     pub(crate) http_faults: RefCell<HttpFaults>,
-    /// The decoders of all database connections, unless nothing in this world needs them.
-    pub(crate) traffic: RefCell<Option<Traffic>>,
-    /// Names the requests on all connections, unless nothing in this world needs that.
+    /// Follows all connections, in as much detail as this world needs.
+    pub(crate) traffic: RefCell<Traffic>,
+    /// Groups the exchanges into round trips, unless nothing in this world needs that.
     pub(crate) round_trips: RefCell<Option<RoundTripTracker>>,
     /// For each machine with a shared volume, the changes of the others that it has not seen yet.
     pub(crate) unseen: RefCell<BTreeMap<NodeIndex, Vec<VolumeChange>>>,
@@ -78,6 +78,9 @@ impl RunContext {
         let sharing = (0..).map(NodeIndex::new).zip(&config.machines).filter(|(_, machine)| {
             machine.mounts.iter().any(|mount| matches!(mount.storage, Storage::Shared(_)))
         });
+        let is_application = config.faults.mix == FaultMix::Application;
+        // Any run may use a statement that was prepared during the boot.
+        let detail = if is_application { Detail::Exchanges } else { Detail::Statements };
         Self {
             host: Rc::clone(host),
             config: Arc::clone(config),
@@ -97,11 +100,8 @@ impl RunContext {
             core: RefCell::default(),
             spin_loops: host.spin_loops().len(),
             zone: RefCell::new(Zone::new(config)),
-            // Any run may use a statement that was prepared during the boot.
-            traffic: RefCell::new(Some(Traffic::default())),
-            round_trips: RefCell::new(
-                (config.faults.mix == FaultMix::Application).then(RoundTripTracker::default),
-            ),
+            traffic: RefCell::new(Traffic::new(detail)),
+            round_trips: RefCell::new(is_application.then(RoundTripTracker::default)),
             unseen: RefCell::new(sharing.map(|(node, _)| (node, Vec::new())).collect()),
         }
     }

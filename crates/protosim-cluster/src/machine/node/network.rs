@@ -7,11 +7,11 @@
 
 use std::net::Ipv4Addr;
 
-use protosim_databases::wire::{self, Decoded};
 use protosim_engine::engine::process::Context;
 use protosim_engine::engine::{NodeIndex, Time};
 use protosim_engine::run::NOT_SIMULATED;
 use protosim_kernel::Packet;
+use protosim_traffic::{Annotation, Segment};
 
 use super::{Node, RunContext};
 use crate::bridges::{Ends, is_broadcast};
@@ -32,20 +32,8 @@ pub struct Message {
     pub(super) identity: u64,
     /// The addresses that the sender has used. The packet has the fixed ones of both machines.
     ends: Ends,
-    /// The statements or replies that it completes, if the run decodes them.
-    pub(crate) decoded: Option<Decoded>,
-}
-
-impl Message {
-    /// The statements or replies of a database connection that this packet is the first to
-    /// complete. Only runs with listeners, experiments or faults at round trips decode them.
-    #[must_use]
-    pub fn decoded(&self) -> &[wire::Event] {
-        match &self.decoded {
-            Some(decoded) if !decoded.is_retransmission => &decoded.events,
-            Some(_) | None => &[],
-        }
-    }
+    /// Its meaning within its connection.
+    pub annotation: Annotation,
 }
 
 impl Node {
@@ -59,10 +47,11 @@ impl Node {
         if self.outages.is_on() {
             self.machine.outbox.extend(self.outages.refuse(&packet, self.machine.uptime));
         } else if !self.agents.iter_mut().any(|agent| agent.on_packet(&mut self.machine, &packet)) {
+            let message = Message { packet, ..message };
             if let Some(tracker) = &mut *self.run_context.round_trips.borrow_mut() {
-                tracker.on_receive(own, &packet, &self.machine.kernel);
+                tracker.on_receive(&self.run_context, own, &message, &self.machine.kernel);
             }
-            self.machine.kernel.receive(packet);
+            self.machine.kernel.receive(message.packet);
         }
     }
 
@@ -90,10 +79,7 @@ impl Node {
             }
             return;
         }
-        let decoded = match &mut *self.run_context.traffic.borrow_mut() {
-            Some(traffic) => traffic.observe(packet),
-            None => None,
-        };
+        let annotation = self.annotate(packet);
         if self.outages.swallow(packet) {
             return;
         }
@@ -108,12 +94,13 @@ impl Node {
         let mut has_receiver = is_broadcast;
         for node in NodeIndex::first(*nodes) {
             if is_broadcast && node != sender || address(node.number()) == to {
-                let decoded = decoded.clone();
-                let message = Message { sender, packet: packet.clone(), identity, ends, decoded };
+                let annotation = annotation.clone();
+                let message =
+                    Message { sender, packet: packet.clone(), identity, ends, annotation };
                 self.announce_round_trip(node, &message, context);
                 if *splits_segments && let Some(parts) = packet.split(identity) {
-                    for (packet, decoded) in parts.into_iter().zip([None, message.decoded]) {
-                        context.send(node, Message { sender, packet, identity, ends, decoded });
+                    for (packet, annotation) in parts.into_iter().zip(message.annotation.split()) {
+                        context.send(node, Message { sender, packet, identity, ends, annotation });
                     }
                 } else {
                     context.send(node, message);
@@ -126,6 +113,17 @@ impl Node {
         if !has_receiver && let Some(error) = unanswered {
             self.local_replies.push_back((self.machine.uptime + Packet::UNANSWERED_AFTER, error));
         }
+    }
+
+    fn annotate(&self, packet: &Packet) -> Annotation {
+        let Some(segment) = Segment::of(packet) else { return Annotation::default() };
+        let RunContext { config, traffic, zone, age, .. } = &*self.run_context;
+        // Connections outlive the boot, so their clock must not start again with the run.
+        let now = zone.borrow().now.plus(*age);
+        traffic.borrow_mut().observe(now, &segment, &|mut text| {
+            config.redact(&mut text);
+            text
+        })
     }
 
     /// Reports a request or a reply before it leaves, so that a fault can still catch it.

@@ -20,7 +20,7 @@ use crate::scenario::{Drawn, Scenario, fault_kinds};
 
 /// The effects of a run that has ended.
 pub(super) fn of(monitor: &Monitor, scenario: &Scenario, unfired: &[Unfired]) -> Effects {
-    let tracker = monitor.record.tracker.as_ref().expect("only a boot has no tracker");
+    let tracker = monitor.observer::<Tracker>();
     let cluster = &monitor.cluster;
     let config = &*cluster.config;
     let possible = possible_kinds(cluster, scenario);

@@ -6,12 +6,13 @@
 
 use std::collections::BTreeMap;
 
-use protosim_engine::engine::{Dropped, NodeIndex, NodeSet, Packet, Span, Time};
+use protosim_engine::engine::{Dropped, NodeIndex, NodeSet, Span, Time};
 use protosim_engine::faults::{Fault, FaultId};
 use protosim_kernel::{ContextSwitches, Storage};
 
 use crate::config::{Config, FaultKind, MachineConfig};
-use crate::machine::{Message, Node};
+use crate::machine::{Event, Node};
+use crate::observer::{Alert, Observer, PacketStage, RunEvent, Transit};
 use crate::scenario::{Drawn, Scenario};
 
 /// Work within this time of a fault counts as concurrent with it. A paused machine, for example,
@@ -27,9 +28,8 @@ pub(super) enum Target {
 }
 
 impl Target {
-    fn of(packet: &Packet<Message>) -> Self {
-        let name = packet.name;
-        Self::Connection(name.from.min(name.to), name.from.max(name.to))
+    fn of(packet: &Transit<'_>) -> Self {
+        Self::Connection(packet.from.min(packet.to), packet.from.max(packet.to))
     }
 }
 
@@ -86,6 +86,29 @@ pub(crate) struct Tracker {
     last_contact: Option<Time>,
 }
 
+impl Observer for Tracker {
+    fn observe(&mut self, now: Time, event: &RunEvent<'_>) -> Option<Alert> {
+        match *event {
+            RunEvent::Packet(stage, packet) => match stage {
+                PacketStage::Sent => self.packet_sent(now, &packet),
+                PacketStage::Disturbed => self.packet_disturbed(now, &packet),
+                PacketStage::Dropped(reason) => self.packet_dropped(now, &packet, reason),
+                PacketStage::Delivered => self.packet_delivered(now, &packet),
+            },
+            RunEvent::Machine { node, event: Event::Syncing(_), .. } => {
+                self.meet_faults(now, node, Awaited::Sync);
+            }
+            RunEvent::Step(index, node) => self.after_step(now, index, node),
+            RunEvent::FaultBegins { fault, nodes, id, .. } => {
+                self.fault_begins(now, fault, nodes, id);
+            }
+            RunEvent::FaultsEnd(id) => self.faults_end(now, id),
+            RunEvent::Machine { .. } | RunEvent::Syscalls(..) | RunEvent::PowerLoss(_) => {}
+        }
+        None
+    }
+}
+
 impl Tracker {
     /// `nodes` are the machines of the run, at the end of their boot.
     pub(crate) fn new(config: &Config, scenario: &Scenario, nodes: &[Node]) -> Self {
@@ -116,13 +139,7 @@ impl Tracker {
         }
     }
 
-    pub(crate) fn fault_begins(
-        &mut self,
-        now: Time,
-        fault: &Fault,
-        nodes: NodeSet,
-        id: Option<FaultId>,
-    ) {
+    fn fault_begins(&mut self, now: Time, fault: &Fault, nodes: NodeSet, id: Option<FaultId>) {
         let Some(kind) = FaultKind::of(fault) else { return };
         for node in nodes.iter() {
             if self.hits_at_once(now, kind, node) {
@@ -150,7 +167,7 @@ impl Tracker {
     }
 
     /// Ends the fault with this `id`, or else all that can end.
-    pub(crate) fn faults_end(&mut self, now: Time, id: Option<FaultId>) {
+    fn faults_end(&mut self, now: Time, id: Option<FaultId>) {
         for fault in self.faults.iter_mut().filter(|fault| fault.id.is_some()) {
             if id.is_none() || id == fault.id {
                 let margin = if fault.awaited == Awaited::Work { MARGIN } else { Span::ZERO };
@@ -159,9 +176,9 @@ impl Tracker {
         }
     }
 
-    pub(crate) fn packet_sent(&mut self, now: Time, packet: &Packet<Message>) {
-        let from = packet.name.from;
-        let to = packet.name.to;
+    fn packet_sent(&mut self, now: Time, packet: &Transit<'_>) {
+        let from = packet.from;
+        let to = packet.to;
         // Even a reset or a FIN counts here: it may be all that a client sees of a fault.
         if self.clients.contains(from) != self.clients.contains(to) {
             self.last_contact = Some(now);
@@ -179,7 +196,7 @@ impl Tracker {
         }
     }
 
-    pub(crate) fn packet_dropped(&mut self, now: Time, packet: &Packet<Message>, reason: Dropped) {
+    fn packet_dropped(&mut self, now: Time, packet: &Transit<'_>, reason: Dropped) {
         match reason {
             Dropped::Lost | Dropped::Listed => self.packet_disturbed(now, packet),
             Dropped::Cut if is_traffic(packet) => {
@@ -190,30 +207,26 @@ impl Tracker {
     }
 
     /// A packet is lost, late or duplicated.
-    pub(crate) fn packet_disturbed(&mut self, now: Time, packet: &Packet<Message>) {
+    fn packet_disturbed(&mut self, now: Time, packet: &Transit<'_>) {
         if is_traffic(packet) {
             self.hit(now, Target::of(packet), FaultKind::Packets);
         }
     }
 
     /// The network does not report that it holds a packet back, so its transit time must tell.
-    pub(crate) fn packet_delivered(&mut self, now: Time, packet: &Packet<Message>) {
+    fn packet_delivered(&mut self, now: Time, packet: &Transit<'_>) {
         let is_on_its_link = |fault: &ActiveFault| {
             fault.awaited == Awaited::SlowPacket
                 && packet.sent <= fault.until
-                && fault.nodes.contains(packet.name.from)
-                && fault.nodes.contains(packet.name.to)
+                && fault.nodes.contains(packet.from)
+                && fault.nodes.contains(packet.to)
         };
         if now.since(packet.sent) > self.usual_transit && self.faults.iter().any(is_on_its_link) {
             self.packet_disturbed(packet.sent, packet);
         }
     }
 
-    pub(crate) fn sync_begins(&mut self, now: Time, node: NodeIndex) {
-        self.meet_faults(now, node, Awaited::Sync);
-    }
-
-    pub(crate) fn after_step(&mut self, now: Time, node: NodeIndex, process: &Node) {
+    fn after_step(&mut self, now: Time, node: NodeIndex, process: &Node) {
         for kind in &process.supervisor().encountered {
             self.hit(now, Target::Machine(node), *kind);
         }
@@ -325,8 +338,8 @@ fn awaited(fault: &Fault, kind: FaultKind) -> Option<Awaited> {
     }
 }
 
-fn is_traffic(packet: &Packet<Message>) -> bool {
-    let packet = &packet.message.packet;
+fn is_traffic(packet: &Transit<'_>) -> bool {
+    let packet = packet.packet;
     !packet.data().is_empty() || !packet.continues_connection()
 }
 

@@ -1,0 +1,17 @@
+//! Decodes the wire protocols of PostgreSQL, MySQL and Redis.
+//!
+//! - `decoder`: recognizes the protocol, and turns segments into whole messages.
+//! - `postgres`, `mysql`, `redis`: turn messages into [`Event`]s, with the help of a `session`.
+
+mod decoder;
+mod event;
+mod mysql;
+mod postgres;
+mod redis;
+mod redis_commands;
+mod session;
+
+pub use self::decoder::Decoded;
+pub(crate) use self::decoder::Decoder;
+pub use self::event::{DatabaseError, Done, Engine, Event, Kind, Reply, Statement};
+pub(crate) use self::session::{Account, Fact};
