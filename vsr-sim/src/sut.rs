@@ -269,9 +269,10 @@ impl Reporting for Vsr {
             results.try_iter().map(|result| (Checksum::of(&result).to_string(), result)).collect();
         let line = |word: &str| {
             let (checksum, result) = results.remove_entry(word.trim_end_matches([',', ';']))?;
-            Some(format!("\nanswer {checksum} is {}", service.format_result(&result)))
+            Some(format!("answer {checksum} is {}", service.format_result(&result)))
         };
-        finding.message.split_whitespace().filter_map(line).collect()
+        let message = finding.message.to_string();
+        Vec::from_iter(message.split_whitespace().filter_map(line)).join("\n")
     }
 
     fn words_for(finding: &Finding, message: &str) -> Vec<String> {

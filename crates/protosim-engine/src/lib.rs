@@ -14,6 +14,7 @@
 //!
 //! `model` checks what clients have seen against a sequential specification, and `fields` holds the
 //! state that a server shows. `names`, `format` and `command` word nodes, values and command lines.
+//! `control_codes` removes the colors from the output of programs.
 //!
 //! # Determinism
 //!
@@ -34,6 +35,7 @@
 )]
 
 pub mod command;
+pub mod control_codes;
 pub mod engine;
 pub mod faults;
 pub mod fields;

@@ -12,8 +12,7 @@ use std::marker::PhantomData;
 use linearizability::{Budget, Evidence, History, Model, Verdict, Witness, check, explain};
 
 use crate::engine::Time;
-use crate::format;
-use crate::run::{Finding, FindingKind};
+use crate::run::{Description, Finding, FindingKind, Part, TimedOperation};
 
 /// The key of a service without independent parts.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
@@ -138,7 +137,7 @@ pub fn explained<M: Model>(
                 kind: FindingKind::NotLinearizable,
                 property: "linearizable",
                 place: String::new(),
-                message: text_of(model, history, &evidence),
+                message: description_of(model, history, &evidence),
                 at: time_of(history.operations()[evidence.unplaced].returned()),
             };
             HistoryVerdict::NotLinearizable(Box::new(evidence), Box::new(finding))
@@ -148,7 +147,7 @@ pub fn explained<M: Model>(
 }
 
 /// The process of a client in a history. A client that starts again is another process. The lowest
-/// byte is the number of the client, which [`text_of`] names.
+/// byte is the number of the client, which findings name.
 #[must_use]
 pub const fn process_of(client: u8, start: u64) -> u64 {
     start << 8 | client as u64
@@ -160,34 +159,28 @@ const fn time_of(at: i64) -> Time {
 }
 
 /// The operations that contradict each other, and why every order of them fails.
-fn text_of<M: Model>(
+fn description_of<M: Model>(
     model: &M,
     history: &History<M::Input, M::Output>,
     evidence: &Evidence,
-) -> String {
-    let time = |at| format::time(time_of(at));
+) -> Description {
     let describe = |index: usize| {
         let operation = &history.operations()[index];
         model.describe(&operation.input, operation.output())
     };
     let reasons = evidence.reasons(model, history, "operation");
-    let mut text = format!("no order explains `{}`: {reasons}\n", describe(evidence.unplaced));
+    let opening = format!("no order explains `{}`: {reasons}", describe(evidence.unplaced));
 
     // The reasons may quote operations outside the evidence. List those too.
     let attempts = evidence.attempts.iter();
     let tried = attempts.flat_map(|attempt| attempt.before.iter().chain([&attempt.failed]));
     let mentioned = tried.filter(|index| reasons.contains(&describe(**index)));
     let listed: BTreeSet<usize> = evidence.operations.iter().chain(mentioned).copied().collect();
-    for index in listed {
+    let operations = listed.into_iter().map(|index| {
         let operation = &history.operations()[index];
-        let call = time(operation.call);
-        let returned = operation.completion.as_ref();
-        let returned =
-            returned.map_or_else(|| "never".to_owned(), |completion| time(completion.at));
-        let [client, ..] = operation.process.to_le_bytes();
-        let what = describe(index);
-        let id = operation.id;
-        text.push_str(&format!("\n    {call} .. {returned}  c{client}  {what} (operation {id})"));
-    }
-    text
+        let returned = operation.completion.as_ref().map(|completion| completion.at);
+        let text = format!("{} (operation {})", describe(index), operation.id);
+        TimedOperation::new(operation.process, operation.call, returned, text)
+    });
+    Description::new(opening).with(Part::Operations { operations: operations.collect() })
 }

@@ -18,7 +18,9 @@ use crate::engine::{Mutation, PacketFault, PacketName, Seed, Span};
 use crate::faults::Fault;
 use crate::names::Party;
 use crate::run::history::ClientHistory;
-use crate::run::{Controls, Costs, Finding, HostChanges, Listener, Outcome, Watch, downcast};
+use crate::run::{
+    Controls, Costs, Description, Finding, HostChanges, Listener, Outcome, Watch, downcast,
+};
 use crate::scenario::untyped::SectionTypes;
 use crate::scenario::validate::Validation;
 use crate::scenario::{Overrides, Scenario};
@@ -286,8 +288,8 @@ pub trait Interface: Debug + Send + Sync {
     /// When the clients of this scenario can request no such operation.
     fn check_operation(&self, scenario: &Scenario, text: &str) -> Result<(), String>;
 
-    /// Replaces the identities in the text of a finding by names.
-    fn readable(&self, text: &str, servers: u8) -> String;
+    /// Replaces the identities in the message of a finding by names.
+    fn readable(&self, message: &Description, servers: u8) -> Description;
 
     /// Further lines that explain the terms of a finding.
     fn glossary(&self, scenario: &Scenario, finding: &Finding) -> String;
@@ -437,8 +439,10 @@ impl<G: Search + ScenarioRules + Reporting> Interface for Typed<G> {
         G::parse_operation(&self.service, scenario.cluster.get(), text).map(drop)
     }
 
-    fn readable(&self, text: &str, servers: u8) -> String {
-        G::readable(text, servers)
+    fn readable(&self, message: &Description, servers: u8) -> Description {
+        let mut message = message.clone();
+        message.edit_strings(|text| *text = G::readable(text, servers));
+        message
     }
 
     fn glossary(&self, scenario: &Scenario, finding: &Finding) -> String {

@@ -23,6 +23,7 @@ use std::collections::BTreeMap;
 use std::net::Ipv4Addr;
 
 use protosim_engine::engine::{Span, Time};
+use protosim_engine::run::Part;
 use protosim_kernel::{Job, Machine};
 
 use self::graph::Graph;
@@ -59,8 +60,8 @@ pub enum Expectation {
 /// The explanation of a hang.
 #[derive(Debug)]
 pub struct Hang {
-    /// A few paragraphs: first the waits, and then the stacks.
-    pub text: String,
+    /// First the waits, and then the stacks.
+    pub parts: Vec<Part>,
     /// The code locations of the waits, without anything that varies between seeds.
     pub signature: String,
     /// How well the waits explain the failure.
@@ -86,7 +87,7 @@ pub fn diagnose(subjects: &mut [Subject<'_>], now: Time, long_wait: Span) -> Opt
     let graph = Graph::collect(subjects, cutoff);
     let culprits = culprit::find(&graph)?;
     Some(Hang {
-        text: report::render(&graph, &culprits),
+        parts: report::parts(&graph, &culprits),
         signature: signature::of(&graph, &culprits),
         certainty: culprits.evidence.certainty(),
     })

@@ -1,9 +1,10 @@
-//! Writes the explanation of a hang: a few lines for each wait, and then the stacks.
+//! Describes a hang: a few lines for each wait, and then the stacks.
 
 use std::collections::BTreeSet;
 
 use protosim_engine::engine::Time;
 use protosim_engine::format;
+use protosim_engine::run::{ListItem, Part};
 use protosim_kernel::{ConnectionStatus, Resource};
 
 use crate::culprit::{Culprits, Evidence};
@@ -17,37 +18,35 @@ const MAX_WAITS: usize = 4;
 const INNER_FRAMES: usize = 6;
 const OUTER_FRAMES: usize = 6;
 
-pub(crate) fn render<'a>(graph: &'a Graph<'a>, culprits: &Culprits<'a>) -> String {
+pub(crate) fn parts<'a>(graph: &'a Graph<'a>, culprits: &Culprits<'a>) -> Vec<Part> {
     let mut shown = Vec::new();
-    let mut text = format!("{}\n{}", heading(culprits), list(graph, &culprits.nodes, &mut shown));
+    let items = list(graph, &culprits.nodes, &mut shown);
+    let mut parts = vec![Part::List { title: Some(heading(culprits).to_owned()), items }];
 
     let mut printed = Vec::new();
     for node in &shown {
         let frames = frames(&node.thread.stack);
         if !frames.is_empty() && !printed.contains(&frames) {
-            text += &format!(
-                "\n\nStack of {} on {}:\n{frames}",
-                label(node.thread.id),
-                node.machine.name
-            );
-            printed.push(frames);
+            printed.push(frames.clone());
+            let title = format!("Stack of {} on {}:", label(node.thread.id), node.machine.name);
+            parts.push(Part::Stack { title, frames });
         }
     }
 
     let others = list(graph, &culprits.others, &mut shown);
     if !others.is_empty() {
-        text += &format!("\n\nAlso waiting:\n{others}");
+        parts.push(Part::List { title: Some("Also waiting:".to_owned()), items: others });
     }
 
     let mut holders = shown.iter().filter_map(|node| Some(node.thread.lock()?.holder));
     if let Some(Holder::Inferred { reason, .. }) =
         holders.find(|holder| matches!(holder, Holder::Inferred { .. }))
     {
-        text += &format!(
-            "\n\nThese locks do not record their holders. Each probable holder is inferred:\n{reason}."
-        );
+        parts.push(Part::prose(format!(
+            "These locks do not record their holders. Each probable holder is inferred:\n{reason}."
+        )));
     }
-    text
+    parts
 }
 
 fn heading(Culprits { evidence, nodes, .. }: &Culprits<'_>) -> &'static str {
@@ -73,9 +72,9 @@ fn heading(Culprits { evidence, nodes, .. }: &Culprits<'_>) -> &'static str {
 }
 
 /// Describes the waits of `nodes` and of their blockers, and adds those threads to `shown`.
-fn list<'a>(graph: &'a Graph<'a>, nodes: &[Node<'a>], shown: &mut Vec<Node<'a>>) -> String {
+fn list<'a>(graph: &'a Graph<'a>, nodes: &[Node<'a>], shown: &mut Vec<Node<'a>>) -> Vec<ListItem> {
     let limit = shown.len() + MAX_WAITS;
-    let mut text = String::new();
+    let mut items = Vec::new();
     for &node in nodes {
         // A whole thread pool often waits at the same line, for the same thing.
         let is_repeat = shown.iter().any(|other| {
@@ -89,31 +88,31 @@ fn list<'a>(graph: &'a Graph<'a>, nodes: &[Node<'a>], shown: &mut Vec<Node<'a>>)
         for link in graph.chain(node) {
             if !shown.contains(&link) {
                 shown.push(link);
-                text += &entry(graph, link);
+                items.push(entry(graph, link));
             }
         }
     }
     let omitted = nodes.iter().filter(|node| !shown.contains(node)).count();
     if omitted > 0 {
-        text += &format!("\n    {}", format::counted(omitted as u64, "more thread"));
+        items.push(ListItem::new(format::counted(omitted as u64, "more thread")));
     }
-    text
+    items
 }
 
-fn entry(graph: &Graph<'_>, node: Node<'_>) -> String {
+fn entry(graph: &Graph<'_>, node: Node<'_>) -> ListItem {
     let thread = node.thread;
-    let mut text = format!("\n    {}: {} (`{}`)", node.machine.name, label(thread.id), thread.name);
+    let mut text = format!("{}: {} (`{}`)", node.machine.name, label(thread.id), thread.name);
     if let Some(site) = thread.stack.site() {
         text += &format!(" in {}", abbreviated(site));
     }
-    let Some(object) = object(graph, node) else { return text + " is running" };
+    let Some(object) = object(graph, node) else { return ListItem::new(text + " is running") };
 
-    text += "\n        waits";
+    let mut wait = "waits".to_owned();
     // Every lock and condition is a futex, so that name would add nothing.
     if let Some(call) = thread.call.as_ref().filter(|call| call.name != "futex") {
-        text += &format!(" in `{}`", call.name);
+        wait += &format!(" in `{}`", call.name);
     }
-    text += &format!(" for {object}");
+    wait += &format!(" for {object}");
 
     let mut details = Vec::new();
     match node.since() {
@@ -126,12 +125,14 @@ fn entry(graph: &Graph<'_>, node: Node<'_>) -> String {
         details.push("without a timeout".to_owned());
     }
     if !details.is_empty() {
-        text += &format!(" ({})", details.join(", "));
+        wait += &format!(" ({})", details.join(", "));
     }
+    let mut item = ListItem { text, details: vec![wait] };
     if graph.is_half_open(node) {
-        text += "\n        The peer has dropped that connection, and this end has not noticed.";
+        let remark = "The peer has dropped that connection, and this end has not noticed.";
+        item.details.push(remark.to_owned());
     }
-    text
+    item
 }
 
 fn label(id: ThreadId) -> String {
@@ -208,8 +209,8 @@ fn connection(graph: &Graph<'_>, node: Node<'_>, connection: &ConnectionStatus) 
     }
 }
 
-/// The frames around the user's innermost function, one on each line.
-fn frames(stack: &Stack) -> String {
+/// The frames around the user's innermost function.
+fn frames(stack: &Stack) -> Vec<String> {
     let (inner, outer) = stack.frames.split_at(stack.site_index().unwrap_or(stack.frames.len()));
     let named = inner
         .iter()
@@ -225,7 +226,7 @@ fn frames(stack: &Stack) -> String {
     // The runtime's frames further out only start the thread.
     let callers = outer.iter().filter(|(_, origin)| *origin > Origin::Runtime);
     lines.extend(callers.take(OUTER_FRAMES).map(|(frame, _)| frame.to_string()));
-    lines.iter().map(|line| format!("\n    {line}")).collect()
+    lines
 }
 
 #[cfg(test)]
@@ -237,7 +238,8 @@ mod tests {
 
     fn report(threads: impl IntoIterator<Item = Thread>) -> String {
         let graph = graph([command(threads.into_iter().map(|thread| thread.since_second(0)))]);
-        render(&graph, &find(&graph).unwrap())
+        let parts = parts(&graph, &find(&graph).unwrap());
+        Vec::from_iter(parts.iter().map(Part::to_string)).join("\n\n")
     }
 
     #[test]
@@ -300,8 +302,8 @@ Also waiting:
     #[test]
     fn long_stack_keeps_the_blocking_call_and_the_frames_around_the_site() {
         let inner = "std_1 std_2 std_3 std_4 lib_5 lib_6 lib_7 lib_8";
-        let text = frames(&stack(&format!("{inner} site std_call a b c d e f")));
-        let text = text.replace(" (/src/a.c:7)", "").replace("\n    ", " ");
-        assert_eq!(text, " std_1 std_2 std_3 ... 2 more frames lib_6 lib_7 lib_8 site a b c d e");
+        let lines = frames(&stack(&format!("{inner} site std_call a b c d e f")));
+        let text = lines.join(" ").replace(" (/src/a.c:7)", "");
+        assert_eq!(text, "std_1 std_2 std_3 ... 2 more frames lib_6 lib_7 lib_8 site a b c d e");
     }
 }

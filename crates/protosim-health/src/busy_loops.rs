@@ -10,7 +10,7 @@ use protosim_cluster::config::{Config, HealthProperty};
 use protosim_cluster::observer::{Alert, Observer, RunEvent};
 use protosim_engine::engine::{NodeIndex, NodeSet, Span, Time};
 use protosim_engine::format;
-use protosim_engine::run::{Finding, FindingKind};
+use protosim_engine::run::{Description, Finding, FindingKind, Part};
 
 use crate::call_sites::{self, CallSite};
 use crate::servers;
@@ -109,11 +109,13 @@ impl Observer for BusyLoops {
         }
         self.culprit = Some(index);
         let rate = Span::from_secs(syscalls).as_ns() / elapsed.as_ns();
-        let message = format!(
-            "{} is in a busy loop: it has kept a core busy for {}.\n\n\
-             It makes {} syscalls or spins per second{}.",
+        let headline = format!(
+            "{} is in a busy loop: it has kept a core busy for {}.",
             machine.name,
-            format::seconds(elapsed),
+            format::seconds(elapsed)
+        );
+        let evidence = format!(
+            "It makes {} syscalls or spins per second{}.",
             format::count(rate),
             if is_throttled { ", even though the simulator slows it down" } else { "" },
         );
@@ -121,7 +123,7 @@ impl Observer for BusyLoops {
             kind: FindingKind::Cost,
             property: PROPERTY.name(),
             place: machine.group.clone(),
-            message,
+            message: Description::new(headline).with(Part::prose(evidence)),
             at: now,
         })))
     }
@@ -132,11 +134,11 @@ impl Observer for BusyLoops {
         let Some(site) = CallSite::most_frequent(&calls) else { return };
         let mut others: BTreeSet<_> = calls.iter().map(|call| call.name).collect();
         others.remove(site.syscall);
-        finding.message += " It repeats ";
+        let mut opening = "It repeats".to_owned();
         if !others.is_empty() {
-            finding.message += &format!("`{}` and ", Vec::from_iter(others).join("`, `"));
+            opening += &format!(" `{}` and", Vec::from_iter(others).join("`, `"));
         }
-        finding.message += &site.text();
+        finding.message.push(site.part(&opening));
     }
 }
 

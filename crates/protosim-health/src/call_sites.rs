@@ -4,6 +4,7 @@ use std::collections::BTreeMap;
 
 use protosim_cluster::Simulation;
 use protosim_engine::engine::{NodeIndex, Span};
+use protosim_engine::run::Part;
 use protosim_kernel::CallStack;
 use protosim_kernel::platform::Frame;
 
@@ -45,23 +46,23 @@ impl CallSite {
         let mut counts = BTreeMap::new();
         for call in calls {
             let site = Self { syscall: call.name, frames: protosim_hangs::callers(call) };
-            let (count, _) = counts.entry(site.text()).or_insert((0, site));
+            let (count, _) = counts.entry(site.part("").to_string()).or_insert((0, site));
             *count += 1;
         }
         counts.into_values().max_by_key(|(count, _)| *count).map(|(_, site)| site)
     }
 
-    /// The end of a sentence: the syscall, and then its stack trace.
-    pub(crate) fn text(&self) -> String {
+    /// Completes the `opening` of a sentence with the syscall and its stack trace.
+    pub(crate) fn part(&self, opening: &str) -> Part {
         if self.frames.is_empty() {
-            return format!("`{}`.", self.syscall);
+            return Part::prose(format!("{opening} `{}`.", self.syscall));
         }
-        format!("`{}`, called from:{}", self.syscall, trace(&self.frames))
+        let title = format!("{opening} `{}`, called from:", self.syscall);
+        Part::Stack { title, frames: innermost(&self.frames) }
     }
 }
 
-/// The innermost frames as an indented paragraph.
-pub(crate) fn trace(frames: &[Frame]) -> String {
-    let lines = frames.iter().take(FRAMES_MAX).map(|frame| format!("\n    {frame}"));
-    format!("\n{}", String::from_iter(lines))
+/// The frames that a report shows.
+pub(crate) fn innermost(frames: &[Frame]) -> Vec<String> {
+    frames.iter().take(FRAMES_MAX).map(Frame::to_string).collect()
 }

@@ -14,7 +14,7 @@ use protosim_cluster::observer::{Alert, Audit, Observer, PacketStage, RunEvent, 
 use protosim_cluster::{Simulation, World};
 use protosim_engine::engine::{NodeIndex, NodeSet, Span, Time};
 use protosim_engine::format;
-use protosim_engine::run::{Finding, FindingKind};
+use protosim_engine::run::{Description, Finding, FindingKind, Part};
 use protosim_kernel::{Control, Job};
 use protosim_traffic::Side;
 
@@ -223,13 +223,13 @@ impl Death {
             lines.drain(LINES_AT_EACH_END..lines.len() - LINES_AT_EACH_END);
             lines.insert(LINES_AT_EACH_END, "  ...".to_owned());
         }
-        let message = format!(
+        let headline = format!(
             "A thread on {} dies of an uncaught exception at {}, and the server runs on without \
-             it.\n\n    {}",
+             it.",
             machine.name,
             format::time(self.at),
-            lines.join("\n    "),
         );
+        let message = Description::new(headline).with(Part::log(lines));
         let place = match (self.thread_name().as_str(), self.python_module()) {
             ("" | "Thread", Some(module)) => format!("a thread of {module} on {}", machine.group),
             (name, _) => format!("`{name}` on {}", machine.group),

@@ -13,7 +13,7 @@ use protosim_cluster::machine::{Event, HttpRequest, Node, RESET_BURST};
 use protosim_cluster::observer::{Alert, Observer, PacketStage, RunEvent, Transit};
 use protosim_engine::engine::{NodeIndex, NodeSet, Span, Time};
 use protosim_engine::format;
-use protosim_engine::run::{Finding, FindingKind};
+use protosim_engine::run::{Description, Finding, FindingKind, Part};
 use protosim_kernel::{Control, Packet};
 use protosim_traffic::{Side, payload};
 
@@ -184,14 +184,16 @@ impl RetryStorms {
         let callee = &self.machines[route.callee.index()];
         let elapsed = now.since(streak.began);
         let rate = Span::from_secs(streak.retries).as_ns() / elapsed.as_ns().max(1);
-        let message = format!(
-            "{} retries {}{} without a backoff, {} times per second.\n\n\
-             {} attempts in a row failed within {}, the last one with {}. It never paused for more \
-             than {PAUSE_MAX}.",
+        let headline = format!(
+            "{} retries {}{} without a backoff, {} times per second.",
             caller.name,
             callee.name,
             route.port.map(|port| format!(":{port}")).unwrap_or_default(),
-            format::count(rate),
+            format::count(rate)
+        );
+        let evidence = format!(
+            "{} attempts in a row failed within {}, the last one with {}. It never paused for more \
+             than {PAUSE_MAX}.",
             format::count(streak.retries),
             format::seconds(elapsed),
             streak.error,
@@ -200,7 +202,7 @@ impl RetryStorms {
             kind: FindingKind::Cost,
             property: PROPERTY.name(),
             place: format!("{} to {}", caller.group, callee.group),
-            message,
+            message: Description::new(headline).with(Part::prose(evidence)),
             at: now,
         }
     }
@@ -235,7 +237,7 @@ impl Observer for RetryStorms {
         let Some(node) = self.culprit else { return };
         let calls = call_sites::sample(simulation, node, Some(SENDING_SYSCALLS));
         if let Some(site) = CallSite::most_frequent(&calls) {
-            finding.message += &format!("\n\nIt retries with {}", site.text());
+            finding.message.push(site.part("It retries with"));
         }
     }
 }

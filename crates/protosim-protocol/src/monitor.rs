@@ -163,7 +163,7 @@ impl<P: Protocol> Monitor<P> {
                 kind,
                 property: invariant.name,
                 place: step.to_string(),
-                message: format!("after a step of {name}: {message}"),
+                message: format!("after a step of {name}: {message}").into(),
                 at: servers.now,
             });
         }

@@ -13,7 +13,7 @@
 //! | `points` | where it is worth holding a request |
 //! | `trial`, `script`, `proxy` | one run from the snapshot, its steps, and its hold on the network |
 //! | `compare` | the rows in which two trials differ, apart from times, IDs and tokens |
-//! | `report` | the text of a finding |
+//! | `report` | the description of a finding |
 
 mod bookkeeping;
 mod compare;

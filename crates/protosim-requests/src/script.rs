@@ -137,14 +137,13 @@ impl Player {
         Ok(match *step {
             Step::Pause(span) => waited < span,
             Step::AwaitHold | Step::AwaitResponses if is_open && waited > RESPONSE_TIMEOUT => {
+                let headline = format!("A request has no response after {RESPONSE_TIMEOUT}.");
+                let message = report::describe(&headline, &proxy, &Difference::default());
                 return Err(Box::new(Finding {
                     kind: FindingKind::NoProgress,
                     property: REQUESTS_ANSWERED,
                     place: String::new(),
-                    message: format!(
-                        "A request has no response after {RESPONSE_TIMEOUT}.\n\n{}",
-                        report::story(&proxy, &Difference::default())
-                    ),
+                    message,
                     at: now,
                 }));
             }

@@ -78,7 +78,7 @@ pub mod service;
 
 pub use protosim_engine::engine::{Boot, DiskError, Incarnation, Mutation, NodeIndex, Token};
 pub use protosim_engine::engine::{LocalTime, Seed, Span, Stream, Time, WallTime};
-pub use protosim_engine::run::{Finding, FindingKind, Outcome, Verdict};
+pub use protosim_engine::run::{Description, Finding, FindingKind, Outcome, Verdict};
 pub use protosim_engine::scenario::Profile;
 pub use protosim_harness::report::summary::Summary;
 pub use protosim_harness::search::review::{Detection, Review, Tried};

@@ -43,7 +43,8 @@ fn failure_report_has_verdict_evidence_and_commands() {
         property: "agreement",
         place: "commit".to_owned(),
         message: "Two replicas differ.\n\nr1 commits op118\nc1000000000000f47383787a6b270a06 asked"
-            .to_owned(),
+            .to_owned()
+            .into(),
         at: Time::from_ns(1_847_000_000),
     };
     let cause = |ms, what: &str, effects: &[&str]| Cause {

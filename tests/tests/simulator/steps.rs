@@ -22,7 +22,7 @@ fn steps(steps: &str) -> Outcome {
 
 fn finding(outcome: &Outcome) -> (&str, &str) {
     let finding = outcome.finding().unwrap_or_else(|| panic!("{:?}", outcome.verdict));
-    (finding.property, &finding.message)
+    (finding.property, &finding.message.headline)
 }
 
 #[test]

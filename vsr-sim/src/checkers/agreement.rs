@@ -76,8 +76,8 @@ mod tests {
         cluster.send(0, 0, Command::Joined(Arc::new(*old.header())));
         assert_eq!(cluster.found(), Some("agreement"));
         let violation = cluster.checkers.finding().unwrap();
-        assert!(violation.message.contains("its Joined"), "{}", violation.message);
-        assert!(violation.message.contains("c1 s1 req1"), "{}", violation.message);
-        assert!(violation.message.contains("c1 s1 req2"), "{}", violation.message);
+        assert!(violation.message.to_string().contains("its Joined"), "{}", violation.message);
+        assert!(violation.message.to_string().contains("c1 s1 req1"), "{}", violation.message);
+        assert!(violation.message.to_string().contains("c1 s1 req2"), "{}", violation.message);
     }
 }

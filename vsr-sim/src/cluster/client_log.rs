@@ -300,7 +300,7 @@ impl ClientLog {
             kind: FindingKind::Safety,
             property: "client-protocol",
             place: place.to_owned(),
-            message: format!("A client violated the client protocol.\n\n{name}: {reason}"),
+            message: format!("A client violated the client protocol.\n\n{name}: {reason}").into(),
             at: now,
         }
     }

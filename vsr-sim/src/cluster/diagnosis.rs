@@ -111,7 +111,7 @@ impl Diagnosis {
 
     /// Two lines for each replica of `core`.
     pub(super) fn text(&self, configuration: &Configuration, core: ReplicaSet) -> String {
-        let mut text = "\n\nWhat the replicas wait for:".to_owned();
+        let mut text = "What the replicas wait for:".to_owned();
         for replica in configuration.replicas().filter(|replica| core.contains(*replica)) {
             let activity = &self.replicas[replica.index()];
             let (state, since, useful) = activity.wait(configuration, replica);
@@ -229,7 +229,7 @@ mod tests {
         }
         let mut core = ReplicaSet::EMPTY;
         core.insert(replica);
-        let expected = "\n\nWhat the replicas wait for:
+        let expected = "What the replicas wait for:
 r1 leads v4 and waits for promises or missing entries, since 0.005000s
    it ignored a DoViewChange from r2 at 0.007000s: not from primary";
         assert_eq!(diagnosis.text(&configuration, core), expected);

@@ -35,7 +35,7 @@ use protosim_engine::engine::time::{Span, Time};
 use protosim_engine::faults::{Fault, FaultId};
 use protosim_engine::names::NodeNames;
 use protosim_engine::run::Monitor as _;
-use protosim_engine::run::Totals;
+use protosim_engine::run::{Part, Totals};
 
 /// Besides the first packet of each kind, one in this many is encoded and decoded.
 const WIRE_SAMPLE: u64 = 64;
@@ -168,7 +168,9 @@ impl Monitor {
         let mut finding = self.checkers.finding().or(self.finding.as_deref())?.clone();
         if finding.kind.is_slowness() {
             let core = self.checkers.core();
-            finding.message.push_str(&self.diagnosis.text(&self.configuration, core));
+            finding
+                .message
+                .push(Part::preformatted(self.diagnosis.text(&self.configuration, core)));
         }
         Some(finding)
     }
@@ -293,7 +295,8 @@ impl Monitor {
             message: format!(
                 "A message changes on the wire.\n\nsent: {:?}\n{wrong}",
                 packet.message
-            ),
+            )
+            .into(),
             at: now,
         });
     }
@@ -304,7 +307,7 @@ impl Monitor {
             kind: FindingKind::Safety,
             property: "disk-use",
             place: String::new(),
-            message: format!("A replica misuses its disk.\n\n{replica}: {wrong}"),
+            message: format!("A replica misuses its disk.\n\n{replica}: {wrong}").into(),
             at: now,
         });
     }

@@ -6,7 +6,7 @@ use super::phases::Run;
 use crate::cluster::service::Machine;
 use protosim_engine::engine::node::NodeIndex;
 use protosim_engine::model::HistoryVerdict;
-use protosim_engine::run::Ended;
+use protosim_engine::run::{Description, Ended};
 use protosim_engine::run::{Finding, FindingKind, Verdict};
 
 /// The checker's budget of steps for each key. A history that needs more is unknown.
@@ -64,7 +64,9 @@ impl Run<'_> {
             kind: FindingKind::NoProgress,
             property: "cluster-found",
             place: String::new(),
-            message: "a client needs the name of a cluster that has all its addresses".to_owned(),
+            message: Description::new(
+                "a client needs the name of a cluster that has all its addresses",
+            ),
             at: self.driver.world.now(),
         })
     }
@@ -89,7 +91,7 @@ impl Run<'_> {
             kind: FindingKind::Safety,
             property: "state-agreement",
             place: String::new(),
-            message: format!("{first} and {other} hold different states after {commit}"),
+            message: format!("{first} and {other} hold different states after {commit}").into(),
             at: self.driver.world.now(),
         })
     }

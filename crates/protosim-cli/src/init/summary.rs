@@ -63,7 +63,7 @@ pub(super) fn text(config: &Config, calm: &CalmRun, verdict: &Verdict) -> String
         text += "\nWith SQLite or a `dump`, `races = true` can also race these HTTP requests.\n";
     }
     let mut findings = calm.outcome.finding().into_iter().chain(&calm.outcome.further);
-    if findings.any(|finding| needs_docker::explains(&finding.message)) {
+    if findings.any(|finding| needs_docker::explains(&finding.message.to_string())) {
         text += &format!("\nThe suite needs Docker itself: {}\n", needs_docker::REMEDY);
     }
     text + if *verdict == Verdict::Pass { AFTER_PASS } else { AFTER_FAILURE }

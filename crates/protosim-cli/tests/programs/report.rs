@@ -103,6 +103,43 @@ fn perfetto_gets_named_threads_and_the_durations_of_calls() {
     assert_eq!(named("up").count(), 2);
 }
 
+const COLORED_LOG: &str = r#"
+    machines.web.run = '''sleep 2; printf '\033[31mERROR\033[0m: no such table\n'; sleep 999'''
+    workload.suite.command = "sleep 2; false"
+"#;
+
+#[test]
+fn log_line_is_data_in_json_and_has_no_colors_in_xml() {
+    let project = Project::new("colors-xml", COLORED_LOG);
+    let output = project.run("sweep --seeds 0..1 --profile calm --shrink-limit 0s --format json");
+    let finding = &output.exits(exit::SAFETY).record()["findings"][0];
+    let parts = finding["parts"].as_array().unwrap();
+    let timeline = parts.iter().find(|part| part["kind"] == "timeline").unwrap();
+    let mut events = timeline["events"].as_array().unwrap().iter();
+    let logged = events.find(|event| event["source"] == "web").unwrap();
+    assert_eq!(logged["text"], "\x1b[31mERROR\x1b[0m: no such table");
+
+    let xml = project.read("target/protosim/latest/junit.xml");
+    assert!(xml.contains(&format!("<failure message={}>", finding["headline"])), "{xml}");
+    assert!(xml.contains("web  ERROR: no such table") && !xml.contains("[31m"), "{xml}");
+}
+
+#[test_kind::needs(chromium)]
+fn page_shows_each_kind_of_part_and_no_color_codes() {
+    let project = Project::new("colors-page", COLORED_LOG);
+    project.run("run --seed 0 --profile calm --report run.html").exits(exit::SAFETY);
+    let mut browser = Browser::start(&project.directory.join("target"));
+    browser.open(&project.directory.join("run.html"));
+    let sample = include_str!("../../../protosim-engine/src/run/description/sample.json");
+    let script = include_str!("report_parts.js");
+    let found = browser.run(&format!("{READER}\nconst SAMPLE = {sample};\n{script}"));
+    assert!(browser.problems().is_empty(), "{:?}", browser.problems());
+    shows(&found, "cells", "ERROR: no such table");
+    shows(&found, "logs", "ERROR: no such table");
+    assert!(!found["page"].as_str().unwrap().contains("[31m"), "{found}");
+    insta::assert_snapshot!("html_of_each_kind_of_part", found["sample"].as_str().unwrap());
+}
+
 /// Finds a failure, and reads its page with `report.js`, which filters the logs by `filter`.
 ///
 /// The likely cause is a guess, and seeds depend on the installed servers. So this takes the first

@@ -119,7 +119,7 @@ fn different_clusters_run_at_once() {
     let alone = |cluster| Simulation::boot(cluster, &calm(cluster)).unwrap().finish();
     let expected = clusters.each_ref().map(alone);
     assert_eq!(expected[0].verdict, Verdict::Pass);
-    assert!(expected[1].finding().unwrap().message.starts_with("web-"));
+    assert!(expected[1].finding().unwrap().message.headline.starts_with("web-"));
 
     // They take turns on one thread, and so they do on another one at the same time.
     let barrier = Barrier::new(2);

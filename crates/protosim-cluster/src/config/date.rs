@@ -75,7 +75,7 @@ impl Date {
         let is_early = NOT_YET_VALID.iter().any(|phrase| text.contains(phrase));
         if EXPIRED.iter().any(|phrase| text.contains(phrase)) && !is_early {
             return Some(format!(
-                "\n\nThe cluster boots on {self}, and seeds with `skip-time` go up to eight months \
+                "The cluster boots on {self}, and seeds with `skip-time` go up to eight months \
                  further. Test certificates must be valid for that long."
             ));
         }
@@ -83,7 +83,7 @@ impl Date {
             return None;
         }
         Some(format!(
-            "\n\nThe cluster boots on {self}. For a newer certificate, set a later `date` in \
+            "The cluster boots on {self}. For a newer certificate, set a later `date` in \
              protosim.toml."
         ))
     }

@@ -10,10 +10,9 @@ use std::collections::BTreeSet;
 
 use linearizability::{Evidence, Recorder};
 use protosim_engine::engine::{NodeIndex, Time};
-use protosim_engine::format;
 use protosim_engine::model::HistoryVerdict;
 use protosim_engine::names::NodeNames;
-use protosim_engine::run::{Finding, FindingKind};
+use protosim_engine::run::{Description, Finding, FindingKind, Part, TimedOperation};
 use protosim_engine::sut::{ClientEvent, Seen};
 use serde_json::json;
 
@@ -111,20 +110,18 @@ impl History {
         let end = |entry: &Entry| {
             entry.completion.as_ref().map_or(entry.call, |completion| completion.at)
         };
-        let mut message = format!("{reason}\n");
+        let mut operations = Vec::new();
         for entry in members.iter().map(|member| &self.entries[*member]) {
             let (returned, answer) = match entry.output() {
-                Some(answer) => (format::time(time(end(entry))), format!(" -> {answer}")),
-                None => ("never".to_owned(), String::new()),
+                Some(answer) => (Some(end(entry)), format!(" -> {answer}")),
+                None => (None, String::new()),
             };
             let Entry { id, process, call, input, .. } = entry;
             let server = input.server.map(|server| self.names.label(NodeIndex::new(server)) + ": ");
-            let call = format::time(time(*call));
-            // The lowest byte of a process names its client.
-            let client = process.to_le_bytes()[0];
-            message += &format!("\n    {call} .. {returned}  c{client}  ");
-            message += &format!("{}{input}{answer} (operation {id})", server.unwrap_or_default());
+            let text = format!("{}{input}{answer} (operation {id})", server.unwrap_or_default());
+            operations.push(TimedOperation::new(*process, *call, returned, text));
         }
+        let message = Description::new(&reason).with(Part::Operations { operations });
 
         // The violation becomes visible when the last of its operations ends.
         let last = members.iter().copied().max_by_key(|member| end(&self.entries[*member]));

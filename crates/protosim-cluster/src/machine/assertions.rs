@@ -4,7 +4,7 @@
 //! Antithesis, which writes JSON lines to the file that `ANTITHESIS_SDK_LOCAL_OUTPUT` names. The
 //! machine passes each such line here, and gets `None` if it reports nothing.
 
-use protosim_engine::run::{FindingKind, intern};
+use protosim_engine::run::{Description, FindingKind, Part, intern};
 use serde_json::Value;
 
 use super::event::Event;
@@ -22,8 +22,12 @@ pub(super) fn verdict(config: &MachineConfig, line: &str) -> Option<Event> {
     let mut property = line.get("violation")?.as_str().filter(|text| !text.is_empty())?.to_owned();
     config.secrets.redact(&mut property);
     let name = &config.name;
-    let message = line["message"].as_str().map(|text| format!(":\n\n    {text}"));
-    let message = format!("{name} reports a violation{}", message.as_deref().unwrap_or("."));
+    let message = match line["message"].as_str() {
+        Some(text) => {
+            Description::new(format!("{name} reports a violation:")).with(Part::log(text.lines()))
+        }
+        None => Description::new(format!("{name} reports a violation.")),
+    };
     Some(Event::violated(FindingKind::Safety, intern(&property), String::new(), message))
 }
 
@@ -47,15 +51,17 @@ pub(super) fn read(name: &str, line: &str) -> Option<Event> {
         return if flag("must_hit") { mark(flag("hit")) } else { None };
     }
 
-    let mut text = format!("An assertion on {name} does not hold: {message}\n");
+    let mut lines = Vec::new();
     let location = &assertion["location"];
     if let Some(file) = location["file"].as_str() {
-        text += &format!("\n    at {file}:{}", location["begin_line"]);
+        lines.push(format!("at {file}:{}", location["begin_line"]));
     }
     if let Some(details) = assertion.get("details").filter(|details| !details.is_null()) {
-        text += &format!("\n    {details}");
+        lines.push(details.to_string());
     }
-    Some(Event::violated(FindingKind::Safety, ASSERTION, message.to_owned(), text))
+    let description = Description::new(format!("An assertion on {name} does not hold: {message}"))
+        .with(Part::Log { lines });
+    Some(Event::violated(FindingKind::Safety, ASSERTION, message.to_owned(), description))
 }
 
 /// Whether a coverage mark stands for an SDK assertion. [`read`] puts their names in backticks.

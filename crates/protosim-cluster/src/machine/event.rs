@@ -10,7 +10,7 @@ use std::sync::Arc;
 use protosim_engine::engine::process::{self, identity_of_text};
 use protosim_engine::engine::{NodeIndex, Time};
 use protosim_engine::faults::plan::{CRASH_POINT, REACHED, REPLY, REPORTED, REQUEST};
-use protosim_engine::run::{ClientEvent, Finding, FindingKind, Relevance};
+use protosim_engine::run::{ClientEvent, Description, Finding, FindingKind, Relevance};
 
 use super::output;
 use crate::config::Secrets;
@@ -154,13 +154,13 @@ pub struct Violation {
     pub(crate) kind: FindingKind,
     pub(crate) property: &'static str,
     pub(crate) place: String,
-    pub(crate) message: String,
+    pub(crate) message: Description,
 }
 
 impl Violation {
     pub(super) fn redacted(mut self, secrets: &Secrets) -> Self {
         secrets.redact(&mut self.place);
-        secrets.redact(&mut self.message);
+        self.message.edit_strings(|text| secrets.redact(text));
         self
     }
 
@@ -176,9 +176,9 @@ impl Event {
         kind: FindingKind,
         property: &'static str,
         place: String,
-        message: String,
+        message: impl Into<Description>,
     ) -> Self {
-        Self::Violated(Box::new(Violation { kind, property, place, message }))
+        Self::Violated(Box::new(Violation { kind, property, place, message: message.into() }))
     }
 
     /// Hides the secrets in a violation or a mark that a program has reported.

@@ -206,14 +206,14 @@ impl Lifecycle {
     pub(super) fn exit_hint(&self, is_success: bool, is_early: bool) -> Option<&'static str> {
         match self.config.restart {
             _ if is_success => {
-                Some("\n\nAnother service is waiting for it, but it never became healthy.")
+                Some("Another service is waiting for it, but it never became healthy.")
             }
             _ if is_early && !self.config.after_start.is_empty() => Some(
-                "\n\n`depends_on` does not wait until a service listens. For the first start, use \
+                "`depends_on` does not wait until a service listens. For the first start, use \
                  `condition: service_healthy`, or `after` in protosim.toml. If the service exits on \
                  purpose, set `restart`.",
             ),
-            Restart::OnFailure(_) => Some("\n\nIt has reached its restart limit."),
+            Restart::OnFailure(_) => Some("It has reached its restart limit."),
             Restart::Never | Restart::Always => None,
         }
     }

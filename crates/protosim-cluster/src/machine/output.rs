@@ -202,20 +202,21 @@ impl Tail {
         self.lines.iter().rev().take_while(|line| is_frame(line)).count() >= MAX_LINES / 2
     }
 
-    /// The lines as an indented paragraph that follows a sentence. It begins with the fatal line.
-    pub(super) fn paragraph(&self) -> String {
-        let mut lines = String::new();
+    /// The lines for a report. They begin with the fatal line.
+    pub(super) fn excerpt(&self) -> Vec<String> {
+        let mut lines = Vec::new();
         if let Some(fatal) = &self.fatal
             && !self.lines.contains(&fatal.lines[0])
         {
-            lines = format!("\n    {}\n    ...", fatal.lines.join("\n    "));
+            lines.clone_from(&fatal.lines);
+            lines.push("...".to_owned());
         }
 
         let routine = self.lines.iter().take(self.startup);
         let routine = routine.take_while(|line| !is_error(line) && !is_fatal(line)).count();
         let skipped = routine.min(self.lines.len().saturating_sub(LINES_WITH_STARTUP));
-        lines.extend(self.shown.iter().skip(skipped).map(|line| format!("\n    {line}")));
-        if lines.is_empty() { lines } else { format!("\n{lines}") }
+        lines.extend(self.shown.iter().skip(skipped).cloned());
+        lines
     }
 
     /// The fatal line or the error just before the end, without what differs from run to run.
@@ -260,7 +261,7 @@ pub(super) struct Panic {
 pub(super) struct PanicReport {
     /// Such as `src/main.rs:2:5`.
     pub(super) location: String,
-    message: Vec<String>,
+    pub(super) message: Vec<String>,
 }
 
 impl PanicReport {
@@ -268,11 +269,6 @@ impl PanicReport {
     fn begin(line: &str) -> Option<Self> {
         let (_, location) = line.strip_prefix("thread '")?.split_once(" panicked at ")?;
         Some(Self { location: location.strip_suffix(':')?.to_owned(), message: Vec::new() })
-    }
-
-    /// The message as an indented paragraph that follows a sentence.
-    pub(super) fn paragraph(&self) -> String {
-        self.message.iter().fold("\n".to_owned(), |text, line| text + "\n    " + line)
     }
 }
 
@@ -359,15 +355,17 @@ mod tests {
         let tail =
             tail(&format!("=== ASSERTION FAILED ===\nlog.c:7 'is_open' is false\n{report}bye"));
         assert_eq!(tail.error().unwrap(), "ASSERTION FAILED 'is_open' is false");
-        assert!(tail.paragraph().contains("log.c:7"));
+        assert!(tail.excerpt().concat().contains("log.c:7"));
     }
 
     #[test]
     fn long_line_keeps_its_reason() {
         let filler = "x".repeat(MAX_LINE_BYTES);
         let json = format!(r#"{{"a":"{filler}","msg":"no log","error":"torn","z":"{filler}"}}"#);
-        assert!(tail(&json).paragraph().contains("no log: torn"));
-        assert!(tail(&format!("cannot open {filler}: torn")).paragraph().ends_with(": torn"));
+        assert!(tail(&json).excerpt().concat().contains("no log: torn"));
+        assert!(
+            tail(&format!("cannot open {filler}: torn")).excerpt().concat().ends_with(": torn")
+        );
     }
 
     #[test]
@@ -383,7 +381,7 @@ mod tests {
         tail.end_startup();
         tail.push(0, "one");
         tail.push(0, "two");
-        assert_eq!(tail.paragraph(), "\n\n    listening\n    one\n    two");
+        assert_eq!(tail.excerpt(), ["listening", "one", "two"]);
     }
 
     #[test]
@@ -398,6 +396,6 @@ mod tests {
         let frames = "goroutine 1 [running]:\nmain.fail(0x1, 0x2)\n\t/x/main.go:7\n".repeat(50);
         let tail = tail(&format!("panic: lost entry 12\n\n{frames}"));
         assert_eq!(tail.cause().unwrap(), "panic: lost entry");
-        assert!(tail.paragraph().contains("panic: lost entry 12"));
+        assert!(tail.excerpt().concat().contains("panic: lost entry 12"));
     }
 }

@@ -6,7 +6,7 @@
 
 use std::collections::BTreeMap;
 
-use protosim_engine::run::FindingKind;
+use protosim_engine::run::{Description, FindingKind, Part};
 use protosim_kernel::{Job, Stream};
 
 use super::event::Violation;
@@ -157,11 +157,8 @@ impl Report {
         let locations = self.locations().join(" and ");
         let place =
             if locations.is_empty() { error.clone() } else { format!("{error} at {locations}") };
-        let mut message = format!("{tool} reports an error on {machine}: {place}\n");
-        for line in &self.lines {
-            message.push('\n');
-            message += format!("    {line}").trim_end();
-        }
+        let message = Description::new(format!("{tool} reports an error on {machine}: {place}"))
+            .with(Part::log(&self.lines));
         Violation { kind: FindingKind::Safety, property: PROPERTY, place, message }
             .redacted(&config.secrets)
     }

@@ -1,7 +1,7 @@
 //! Lends a paused run to its [observers](crate::observer), and records what they find.
 
 use protosim_engine::engine::Time;
-use protosim_engine::run::{Ended, Monitor as _};
+use protosim_engine::run::{Ended, Monitor as _, Part};
 
 use super::run::Simulation;
 use super::wait::has_corrupt_file;
@@ -89,7 +89,7 @@ impl Simulation {
                 for finding in &mut findings {
                     if finding.property == property.name() {
                         auditor.explain(self, finding);
-                        finding.message += &how_to_turn_off(property);
+                        finding.message.push(how_to_turn_off(property));
                     }
                 }
             }
@@ -99,6 +99,9 @@ impl Simulation {
     }
 }
 
-fn how_to_turn_off(property: HealthProperty) -> String {
-    format!("\n\nIf this is intended, set `{} = false` in `[properties]`.", property.name())
+fn how_to_turn_off(property: HealthProperty) -> Part {
+    Part::prose(format!(
+        "If this is intended, set `{} = false` in `[properties]`.",
+        property.name()
+    ))
 }

@@ -13,7 +13,7 @@ use protosim_diagnostic::Diagnostic;
 use protosim_engine::engine::{NodeIndex, Seed, Setup, Span, Stop, Time, World};
 use protosim_engine::format;
 use protosim_engine::run::{
-    Finding, FindingKind, HostChanges, RunObserver, Verdict, Watch, Watched,
+    Description, Finding, FindingKind, HostChanges, Part, RunObserver, Verdict, Watch, Watched,
 };
 use protosim_linux::{Host, SpinLoop};
 use protosim_traffic::Traffic;
@@ -390,11 +390,11 @@ fn report_progress(world: &mut Watched<Programs>) {
 }
 
 fn failed(config: &Config, finding: Finding) -> Verdict {
-    let mut message =
-        finding.message + "\n\nThis happens during boot, before any fault is injected.";
+    let mut note = "This happens during boot, before any fault is injected.".to_owned();
     if config.remedies.has_command_line {
-        message += " To see more, replay it with `--logs -` or `--strace calls.txt`.";
+        note += " To see more, replay it with `--logs -` or `--strace calls.txt`.";
     }
+    let message = finding.message.with(Part::prose(note));
     Verdict::Fail(Box::new(Finding { message, at: Time::ZERO, ..finding }))
 }
 
@@ -453,11 +453,13 @@ pub fn not_ready(world: &Watched<Programs>, node: NodeIndex, when: &str) -> Find
     let name = &machine.supervisor.config.name;
     let missing = machine.supervisor.missing(&machine.kernel);
     let status = machine.supervisor.status_report();
+    let mut message = Description::new(format!("{name} is not ready {when}: {missing}."));
+    message.extend(status.details);
     Finding {
         kind: FindingKind::NoProgress,
         property: BECOMES_READY,
         place: status.signature,
-        message: format!("{name} is not ready {when}: {missing}.{}", status.details),
+        message,
         at: world.now(),
     }
 }

@@ -7,7 +7,7 @@
 use std::sync::Arc;
 
 use protosim_engine::engine::{NodeIndex, Span, Time};
-use protosim_engine::run::{Ended, Finding, FindingKind, Monitor as _};
+use protosim_engine::run::{Description, Ended, Finding, FindingKind, Monitor as _, Part};
 use protosim_kernel::Exit;
 
 use super::run::Simulation;
@@ -151,18 +151,18 @@ fn finding(check: &Check, execution: &Execution, is_silent: bool, limit: Span) -
         Some(exit) => exit_text(*exit),
         None => "does not end".to_owned(),
     };
-    let mut message = if limit.is_zero() {
-        format!("The check `{name}` {symptom}.\n")
+    let headline = if limit.is_zero() {
+        format!("The check `{name}` {symptom}.")
     } else {
-        format!("After {limit}, the check `{name}` still {symptom}.\n")
+        format!("After {limit}, the check `{name}` still {symptom}.")
     };
 
     // Violations come first on standard output, and the reason for an exit last on standard error.
     let lines = if is_silent { &stderr[stderr.len().saturating_sub(MAX_LINES)..] } else { stdout };
-    message.extend(lines.iter().take(MAX_LINES).map(|line| format!("\n    {line}")));
-    let mut message = message.trim_end().to_owned();
+    let mut message = Description::new(headline).with(Part::log(lines.iter().take(MAX_LINES)));
     if is_silent && limit.is_zero() {
-        message += "\n\nAll machines were ready. If the check may fail for a while, set `within`.";
+        let hint = "All machines were ready. If the check may fail for a while, set `within`.";
+        message.push(Part::prose(hint));
     }
 
     let place = if is_silent { format!("`{name}` {symptom}") } else { format!("`{name}`") };

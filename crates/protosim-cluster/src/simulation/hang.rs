@@ -12,7 +12,7 @@ use crate::property_names::BECOMES_READY;
 /// A wait is suspicious once it has taken this share of the time that the test allows for progress.
 const LONG_WAIT_PERCENT: u64 = 25;
 
-/// Inserts who waits for what after the finding's first paragraph, and refines its signature.
+/// Inserts who waits for what after the finding's headline, and refines its signature.
 pub(super) fn explain(world: &mut World, finding: &mut Finding) {
     let now = world.now();
     let config = &world.monitor().cluster.config;
@@ -43,8 +43,7 @@ pub(super) fn explain(world: &mut World, finding: &mut Finding) {
     }
     let Some(hang) = protosim_hangs::diagnose(&mut subjects, now, long_wait) else { return };
 
-    let end_of_opening = finding.message.find("\n\n").unwrap_or(finding.message.len());
-    finding.message.insert_str(end_of_opening, &format!("\n\n{}", hang.text));
+    finding.message.parts.splice(..0, hang.parts);
     match hang.certainty {
         Certainty::Possible => {}
         // The wait may be a mere symptom, so it can tell failures apart, but must not merge them.

@@ -1,11 +1,12 @@
 //! Explains a race condition in the message of a failure.
 //!
-//! The fault `stall` *holds* one thread while the others run. This file prints the stack of the
+//! The fault `stall` *holds* one thread while the others run. This file reports the stack of the
 //! held thread, and what the threads that *overtook* it did meanwhile.
 
 use protosim_engine::engine::Span;
 use protosim_engine::faults::Fault;
 use protosim_engine::format;
+use protosim_engine::run::{ListItem, Part};
 use protosim_kernel::platform::Activation;
 use protosim_kernel::{HeldAt, HeldThread, Overtaker};
 use protosim_linux::CodeLocation;
@@ -34,16 +35,16 @@ pub(super) fn are_recorded(scenario: &Scenario) -> bool {
         || !scenario.steps.iter().filter_map(|step| step.action.fault()).any(repeats)
 }
 
-/// A paragraph for each of the last holds on a machine.
-pub(super) fn paragraphs(node: &Node, scenario: &Scenario) -> String {
+/// Describes each of the last holds on a machine.
+pub(super) fn parts(node: &Node, scenario: &Scenario) -> Vec<Part> {
     let kernel = &node.machine.kernel;
     let machine = &node.supervisor().config.name;
-    let mut text = String::new();
+    let mut parts = Vec::new();
     for HeldThread { thread, at, span, stack, script, others, .. } in kernel.held_threads() {
         let span = format::seconds(Span::from_ns(*span));
-        text += &format!("\n\nOn {machine}, {thread} was held for {span}");
+        let mut text = format!("On {machine}, {thread} was held for {span}");
         if *at == HeldAt::Place(Activation::Start.name()) {
-            text += " before its first instruction.";
+            parts.push(Part::prose(text + " before its first instruction."));
         } else {
             if let HeldAt::Call(_) = at {
                 text += &format!(" {at}");
@@ -52,52 +53,52 @@ pub(super) fn paragraphs(node: &Node, scenario: &Scenario) -> String {
             } else if *at == HeldAt::Place(Activation::SyscallExit.name()) {
                 text += " after a system call";
             }
-            text += " in:\n";
-            text.extend(
-                frames(kernel.describe(stack), script).map(|frame| format!("\n    {frame}")),
-            );
+            let frames = Vec::from_iter(frames(kernel.describe(stack), script));
+            if frames.is_empty() {
+                parts.push(Part::prose(text + "."));
+            } else {
+                parts.push(Part::Stack { title: text + " in:", frames });
+            }
         }
 
         // A thread that has changed the contested value is the most likely culprit.
         let mut others: Vec<_> = others.iter().collect();
         others.sort_by_key(|other| (other.change.is_none(), other.calls.is_empty()));
-        if !others.is_empty() {
-            text += "\n\nIt was overtaken by:\n";
-        }
-        text.extend(
-            others.iter().take(MAX_OVERTAKERS).map(|other| format!("\n    {}", describe(other))),
-        );
+        let shown = others.iter().take(MAX_OVERTAKERS);
+        let mut items = Vec::from_iter(shown.map(|other| ListItem::new(describe(other))));
         if others.len() > MAX_OVERTAKERS {
-            text += &format!("\n    and {} more", others.len() - MAX_OVERTAKERS);
+            items.push(ListItem::new(format!("and {} more", others.len() - MAX_OVERTAKERS)));
         }
+        parts.push(Part::List { title: Some("It was overtaken by:".to_owned()), items });
     }
-    text + &starvation(node, scenario)
+    parts.extend(starvation(node, scenario).map(Part::prose));
+    parts
 }
 
 /// Points out holds of a test's threads that are so long that a user may accept the failure.
-fn starvation(node: &Node, scenario: &Scenario) -> String {
+fn starvation(node: &Node, scenario: &Scenario) -> Option<String> {
     let spans = node.machine.kernel.held_threads().iter().map(|held| held.span);
     let longest = Span::from_ns(spans.max().unwrap_or(0));
     let total = Span::from_ns(node.machine.kernel.time_held());
     if total <= Faults::ORDINARY_DELAY || !node.supervisor().config.is_client() {
-        return String::new();
+        return None;
     }
     if longest <= Faults::ORDINARY_DELAY {
         let milliseconds = total.as_ns() / 1_000_000;
-        return format!(
-            "\n\nThe delays of the test's threads add up to {milliseconds} ms, as on an overloaded \
+        return Some(format!(
+            "The delays of the test's threads add up to {milliseconds} ms, as on an overloaded \
              computer. If a timeout has expired, it may just be too short for that."
-        );
+        ));
     }
     // While other faults remain, the shrinker may have been interrupted before it came to this one.
     let is_only_cause = scenario.shrunk_from.is_some() && scenario.steps.len() == 1;
     let verb = if is_only_cause { "needs" } else { "follows" };
     let milliseconds = longest.as_ns() / 1_000_000;
-    format!(
-        "\n\nThis failure {verb} a long starvation: a thread did not run for {milliseconds} ms, as \
+    Some(format!(
+        "This failure {verb} a long starvation: a thread did not run for {milliseconds} ms, as \
          on an overloaded computer. To accept that, lower `--max-delay` of `protosim test`, or \
          `faults.max_delay` in a file."
-    )
+    ))
 }
 
 /// The frames that say most. Those of a script replace those of its interpreter.

@@ -7,6 +7,7 @@
 use std::sync::Arc;
 
 use protosim_engine::faults::Fault;
+use protosim_engine::run::{ListItem, Part};
 use protosim_kernel::{Burst, Machine, ThreadAction, ThreadStep};
 use protosim_linux::{Sharing, Site};
 
@@ -60,37 +61,39 @@ pub(crate) fn locations_to_trace(cluster: &Arc<Cluster>, scenario: &Scenario) ->
     sites.iter().take(MAX_TRACED).map(|site| site.location.to_string()).collect()
 }
 
-/// The interleaving on a machine. Empty unless it has several threads.
-pub(super) fn paragraph(node: &Node) -> String {
+/// The interleaving on a machine, if it has several threads.
+pub(super) fn part(node: &Node) -> Option<Part> {
     let kernel = &node.machine.kernel;
     let bursts = relevant_bursts(kernel);
     if bursts.len() < 2 {
-        return String::new();
+        return None;
     }
 
     let is_alike = |one: &Burst, other: &Burst| one.steps == other.steps;
     let groups: Vec<_> = around_last_hold(&bursts).chunk_by(is_alike).collect();
-    let mut text = format!("\n\nThe interleaving on {}:\n", node.supervisor().config.name);
+    let mut items = Vec::new();
     if kernel.is_interleaving_truncated() && !bursts.iter().any(is_held) {
-        text += "\n    (Only its start was recorded. To see the race, run fewer tests.)";
+        items.push(ListItem::new(
+            "(Only its start was recorded. To see the race, run fewer tests.)",
+        ));
     }
     for group in abridged(&groups, MAX_BURSTS) {
         let Some([burst, others @ ..]) = group else {
-            text += "\n    ...";
+            items.push(ListItem::new("..."));
             continue;
         };
-        text += &format!("\n    {}", burst.thread);
+        let mut text = burst.thread.clone();
         if !others.is_empty() {
             text += &format!(", and then {} more", others.len());
         }
         let steps = abridged(&burst.steps, MAX_STEPS);
         let mut lines: Vec<_> = steps.map(|step| step.map(|step| line(kernel, step))).collect();
         lines.dedup();
-        for line in lines {
-            text += &format!("\n        {}", line.as_deref().unwrap_or("..."));
-        }
+        let details = lines.into_iter().map(|line| line.unwrap_or_else(|| "...".to_owned()));
+        items.push(ListItem { text, details: details.collect() });
     }
-    text
+    let title = format!("The interleaving on {}:", node.supervisor().config.name);
+    Some(Part::List { title: Some(title), items })
 }
 
 fn is_held(burst: &Burst) -> bool {

@@ -46,7 +46,7 @@ pub(super) fn results(
     };
 
     let violated = outcome.findings().map(|finding| {
-        let title = finding.message.lines().next().unwrap_or_default();
+        let title = &finding.message.headline;
         let text = if finding.place.is_empty() { title } else { &finding.place };
         PropertyResult { name: name(finding), text: text.into(), status: PropertyStatus::Violated }
     });

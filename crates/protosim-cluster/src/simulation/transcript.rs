@@ -8,8 +8,8 @@ use std::collections::{BTreeSet, VecDeque};
 use std::rc::Rc;
 
 use protosim_engine::engine::{NodeIndex, Time};
-use protosim_engine::format::{self, abridged};
-use protosim_engine::run::{Finding, FindingKind};
+use protosim_engine::format::abridged;
+use protosim_engine::run::{Finding, FindingKind, Part, TimedLine};
 
 use crate::cluster::Cluster;
 use crate::config::Config;
@@ -91,13 +91,13 @@ impl Transcript {
         }
         let latest = || self.lines.iter().rev().filter(|line| line.at <= finding.at);
         let name = |line: &Line| config.name(line.node.number());
-        let title = finding.message.lines().next().unwrap_or_default();
+        let title = &finding.message.headline;
         let has_failed = finding.kind == FindingKind::Panic || finding.property == BECOMES_READY;
         let is_named = |line: &&Line| title.split([' ', ':', ',']).any(|word| word == name(line));
         // The message has the last lines of that program. Older errors are not the reason.
+        let quoted = finding.message.to_string();
         let is_quoted = |line: &&Line| {
-            let has =
-                |text: &str| finding.message.contains(&text[..text.floor_char_boundary(MAX_CHARS)]);
+            let has = |text: &str| quoted.contains(&text[..text.floor_char_boundary(MAX_CHARS)]);
             has(line.text.trim()) || has(&readable(&line.text))
         };
 
@@ -164,8 +164,8 @@ impl Transcript {
         chosen.into_iter().map(|index| lines[index]).collect()
     }
 
-    /// A paragraph with the last commands and the unusual log lines up to `end`, if there are any.
-    pub(super) fn paragraph(&self, config: &Config, end: Time) -> String {
+    /// The last commands and the unusual log lines up to `end`.
+    pub(super) fn timeline(&self, config: &Config, end: Time) -> Part {
         let line = |Line { at, node, text, kind }: &Line| {
             let name = config.name(node.number());
             let text = match kind {
@@ -173,15 +173,15 @@ impl Transcript {
                 LineKind::Command => format!("> {}", abridged(text, MAX_CHARS)),
                 LineKind::Remark | LineKind::Damage => format!("({text})"),
             };
-            format!("\n{:>12}  {name}  {text}", format::time(*at))
+            TimedLine::new(*at, Some(name.to_owned()), text)
         };
-        let lines: String = self.select(end).into_iter().map(line).collect();
-        if lines.is_empty() { lines } else { format!("\n\nCommands and unusual log lines{lines}") }
+        let events = self.select(end).into_iter().map(line).collect();
+        Part::Timeline { title: Some("Commands and unusual log lines".to_owned()), events }
     }
 }
 
 /// A paragraph with what the seed has drawn for the cluster, if anything.
-pub(super) fn settings(cluster: &Cluster, section: &Section) -> String {
+pub(super) fn settings(cluster: &Cluster, section: &Section) -> Option<Part> {
     let settings = cluster.complete(&section.settings);
     let mut words: Vec<_> =
         settings.iter().map(|(name, value)| format!("{name}={value}")).collect();
@@ -194,7 +194,10 @@ pub(super) fn settings(cluster: &Cluster, section: &Section) -> String {
     if section.split {
         words.push("each TCP segment arrives in two parts".to_owned());
     }
-    if words.is_empty() { String::new() } else { format!("\n\nSettings: {}", words.join(", ")) }
+    if words.is_empty() {
+        return None;
+    }
+    Some(Part::prose(format!("Settings: {}", words.join(", "))))
 }
 
 fn gist(line: &str) -> String {

@@ -86,9 +86,9 @@ impl Simulation {
     }
 
     /// The reason why a twin has ended before its workloads were done.
-    pub fn interruption(&self) -> &str {
+    pub fn interruption(&self) -> String {
         let record = &self.world.monitor().record;
-        let finding = record.findings.first().map(|finding| finding.message.as_str());
-        record.aborted.as_deref().or(finding).unwrap_or("it has too many events")
+        let finding = record.findings.first().map(|finding| finding.message.to_string());
+        record.aborted.clone().or(finding).unwrap_or_else(|| "it has too many events".to_owned())
     }
 }

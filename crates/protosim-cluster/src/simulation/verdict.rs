@@ -11,8 +11,8 @@ use protosim_engine::engine::Time;
 use protosim_engine::engine::clock::EPOCH;
 use protosim_engine::model::HistoryVerdict;
 use protosim_engine::run::{
-    Controls, Driver, Effects, Ended, Finding, FindingKind, Monitor as _, Outcome, ProgramDetails,
-    RequestCounts, Verdict,
+    Controls, Driver, Effects, Ended, Finding, FindingKind, Monitor as _, Outcome, Part,
+    ProgramDetails, RequestCounts, Verdict,
 };
 use protosim_linux::{CodeLocation, Host};
 
@@ -21,6 +21,7 @@ use super::monitor::World;
 use super::properties::{self, Extent};
 use super::run::{Observers, Simulation};
 use super::{effects, hang, held, interleaving, transcript};
+use crate::config::Config;
 use crate::machine::{Counters, sanitizer};
 use crate::scenario::{self, Programs, Scenario};
 use crate::tap::warn_incomplete;
@@ -58,7 +59,7 @@ impl Simulation {
         let progress = progress.expect("no driver has it");
         let mut run = Driver::resume(&scenario, &cluster, &mut world, progress);
         let steps = controls.check_steps.map_or(CHECK_STEPS, |steps| steps.min(CHECK_STEPS));
-        let (mut verdict, further) = match failure {
+        let (mut verdict, mut further) = match failure {
             Some(verdict) => (verdict, Vec::new()),
             None => judge(&mut run, ended.and_then(Result::err), &judgement, steps, &mut extent),
         };
@@ -66,20 +67,11 @@ impl Simulation {
         if let Verdict::Fail(finding) = &mut verdict {
             let notes = &run.world.monitor().notes;
             suspects = notes.transcript.suspects(&cluster.config, finding);
-            if extent.has_booted {
-                for node in run.world.nodes() {
-                    let node = run.world.view().latest(node);
-                    finding.message += &held::paragraphs(node, &scenario);
-                    finding.message += &interleaving::paragraph(node);
-                }
-            }
-            finding.message += &transcript::settings(&cluster, &scenario.cluster);
-            finding.message += &notes.transcript.paragraph(&cluster.config, finding.at);
-            finding
-                .message
-                .extend(scenario.cluster.date.unwrap_or_default().hint(&finding.message));
-            cluster.config.redact(&mut finding.message);
-            cluster.config.redact(&mut finding.place);
+            add_context(finding, run.world, &scenario, extent.has_booted);
+            redact(finding, &cluster.config);
+        }
+        for finding in &mut further {
+            redact(finding, &cluster.config);
         }
 
         let (outcome, watch) = run.finish(verdict, controls);
@@ -150,6 +142,28 @@ impl Simulation {
         }
         combined
     }
+}
+
+/// Adds the evidence that helps with any failure: held threads, settings and logs.
+fn add_context(finding: &mut Finding, world: &World, scenario: &Scenario, has_booted: bool) {
+    let Monitor { cluster, notes, .. } = world.monitor();
+    let message = &mut finding.message;
+    if has_booted {
+        for node in world.nodes() {
+            let node = world.view().latest(node);
+            message.extend(held::parts(node, scenario));
+            message.extend(interleaving::part(node));
+        }
+    }
+    message.extend(transcript::settings(cluster, &scenario.cluster));
+    message.push(notes.transcript.timeline(&cluster.config, finding.at));
+    let hint = scenario.cluster.date.unwrap_or_default().hint(&message.to_string());
+    message.extend(hint.map(Part::prose));
+}
+
+fn redact(finding: &mut Finding, config: &Config) {
+    finding.message.edit_strings(|text| config.redact(text));
+    config.redact(&mut finding.place);
 }
 
 /// How many of the scenario's drawn requests the clients have begun.

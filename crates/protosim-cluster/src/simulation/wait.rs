@@ -1,7 +1,7 @@
 //! Waiting for progress after the faults have stopped. Phases and workloads share this.
 
 use protosim_engine::engine::{Span, Time};
-use protosim_engine::run::{Finding, FindingKind};
+use protosim_engine::run::{Description, Finding, FindingKind, Part};
 
 use super::monitor::Run;
 use crate::property_names::REQUESTS_ANSWERED;
@@ -73,13 +73,14 @@ pub fn unfinished_clients(run: &Run<'_>) -> Option<Finding> {
     let limit = run.world.monitor().cluster.config.drain_timeout();
     let running = || run.world.nodes().filter_map(|node| run.world.process(node));
 
-    let mut message = format!("Clients are still running after {limit} without faults.");
+    let mut message =
+        Description::new(format!("Clients are still running after {limit} without faults."));
     for problem in running().flat_map(|node| &node.agents).filter_map(|agent| agent.problem()) {
-        message += &format!("\n\n{problem}");
+        message.push(Part::prose(problem.trim_end()));
     }
     for node in running() {
         if !node.supervisor().config.is_client() || node.is_busy() {
-            message += &node.supervisor().status_report().details;
+            message.extend(node.supervisor().status_report().details);
         }
         message.extend(node.supervisor().unreachable(&node.machine.kernel));
     }
@@ -87,7 +88,7 @@ pub fn unfinished_clients(run: &Run<'_>) -> Option<Finding> {
         kind: FindingKind::NoProgress,
         property: REQUESTS_ANSWERED,
         place: String::new(),
-        message: message.replace("\n\n\n", "\n\n"),
+        message,
         at: run.world.now(),
     })
 }

@@ -10,8 +10,8 @@ use std::fmt;
 
 use super::driven::{Driven, Monitor as _, Totals, Watched, Work};
 use super::{
-    Controls, FaultCounts, Finding, FindingKind, Notice, Outcome, Unfired, Verdict, Watch, flood,
-    panics,
+    Controls, Description, FaultCounts, Finding, FindingKind, Notice, Outcome, Part, Unfired,
+    Verdict, Watch, flood, panics,
 };
 use crate::engine::{
     Incarnation, NodeIndex, NodeSet, NodeState, Panicked, Seed, Span, Stop, Stream, Time,
@@ -564,7 +564,7 @@ impl<'a, G: Driven> Driver<'a, G> {
     ) -> Result<(), Ended> {
         let at = self.world.now();
         let monitor = self.world.monitor_mut();
-        monitor.report(Finding { kind, property, place, message, at });
+        monitor.report(Finding { kind, property, place, message: message.into(), at });
         Err(Ended::Violation)
     }
 
@@ -685,7 +685,8 @@ impl<'a, G: Driven> Driver<'a, G> {
             kind: FindingKind::Panic,
             property: "no-panic",
             place: place.unwrap_or_else(|| constant_part(&message)),
-            message: format!("{name} panicked{at_place}:\n\n{message}"),
+            message: Description::new(format!("{name} panicked{at_place}:"))
+                .with(Part::preformatted(message)),
             at,
         })
     }
@@ -702,7 +703,7 @@ impl<'a, G: Driven> Driver<'a, G> {
                 kind: FindingKind::Safety,
                 property: "expectation",
                 place: expectation.to_string(),
-                message: format!("at the end, {expectation}; but {unmet}"),
+                message: format!("at the end, {expectation}; but {unmet}").into(),
                 at,
             })
         })

@@ -7,6 +7,7 @@
 use serde::{Deserialize, Serialize};
 use xxhash_rust::xxh3::xxh3_64;
 
+use super::Description;
 use super::name::{Name, name};
 use crate::engine::Time;
 
@@ -61,8 +62,8 @@ pub struct Finding {
     /// Where the property is violated, in words that do not vary with the seed. It is part of the
     /// signature.
     pub place: String,
-    /// Both sides of the contradiction.
-    pub message: String,
+    /// The headline and the evidence.
+    pub message: Description,
     /// When it was found.
     pub at: Time,
 }

@@ -12,10 +12,12 @@
 //! - `panics`, `flood`, `watchdog`: catch code that panics, multiplies its work, or never returns.
 //! - `outcome`, `finding`, `coverage`, `programs`: the result, with its violations, the situations
 //!   that it reached, and the details of real programs. `name` interns their names.
+//! - `description`: the headline and the evidence of a finding.
 
 mod controls;
 mod costs;
 mod coverage;
+mod description;
 mod driven;
 mod driver;
 mod effects;
@@ -37,6 +39,10 @@ pub mod watchdog;
 pub use controls::Controls;
 pub use costs::Costs;
 pub use coverage::{Coverage, ERROR, NOT_SIMULATED};
+pub use description::{
+    CellChange, Description, DifferingRow, Labeled, ListItem, Part, RowChange, SideStep, TimedLine,
+    TimedOperation,
+};
 pub use driven::{Driven, Monitor, Totals, Watched, Work};
 pub use driver::{Driver, Ended, Progress, QUIET_TIMEOUTS};
 pub use effects::{Effects, ExperimentCounts, Hits};

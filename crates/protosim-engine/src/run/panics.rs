@@ -15,7 +15,7 @@ use std::sync::Once;
 use std::sync::{Mutex, PoisonError};
 use std::thread::{self, ThreadId};
 
-use super::{Finding, FindingKind, Verdict};
+use super::{Description, Finding, FindingKind, Part, Verdict};
 use crate::engine::Time;
 use crate::engine::world::message_of;
 
@@ -87,7 +87,8 @@ impl Caught {
     #[must_use]
     pub fn verdict(self, at: Time) -> Verdict {
         let Self { location, message } = self;
-        let message = format!("A check of the run panicked at {location}:\n\n{message}");
+        let message = Description::new(format!("A check of the run panicked at {location}:"))
+            .with(Part::preformatted(message));
         let kind = FindingKind::Panic;
         Verdict::Fail(Box::new(Finding {
             kind,

@@ -50,7 +50,7 @@ pub trait Reporting: SystemUnderTest {
         Costs::default()
     }
 
-    /// The text of a finding for people, with names in the place of identities.
+    /// A string of a finding for people, with names in the place of identities.
     fn readable(text: &str, servers: u8) -> String {
         text.to_owned()
     }

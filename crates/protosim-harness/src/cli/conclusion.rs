@@ -20,7 +20,7 @@ use crate::explain::Explanation;
 use crate::report::color::Palette;
 use crate::report::groups::{self, Group};
 use crate::report::html;
-use crate::report::json::{FindingRecord, SweepRecord};
+use crate::report::json::{FindingRecord, MessageRecord, SweepRecord};
 use crate::report::summary::{Failure, Known, Summary, Unmet};
 use crate::report::text::{self, SweepContext};
 use crate::scenario::file;
@@ -148,7 +148,7 @@ impl Conclusion<'_> {
                 also: also.iter().copied().map(signature).collect(),
                 property: shortest.finding.property,
                 seeds: summary.failures_by_signature[group],
-                message: self.system.readable(&shortest.finding.message, shortest.replicas),
+                message: MessageRecord::of(self.system, &shortest.finding, shortest.replicas),
                 known: known.get(group).cloned(),
                 shrunk: None,
                 explained: None,
@@ -173,7 +173,7 @@ impl Conclusion<'_> {
                 self.announce(failure);
                 let report = self.explain(failure);
                 let finding = report.outcome.finding().unwrap_or(&failure.finding);
-                record.message = self.system.readable(&finding.message, report.outcome.replicas);
+                record.message = MessageRecord::of(self.system, finding, report.outcome.replicas);
                 record.explained = Some(report.explained());
                 record.report = Some(report.text(0, Palette::Plain));
                 self.args.output.print_text(&format!("{}\n", report.text(0, Palette::Ansi)))?;

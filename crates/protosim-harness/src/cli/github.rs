@@ -6,6 +6,8 @@
 use std::fs::File;
 use std::io::Write as _;
 
+use protosim_engine::control_codes::printable;
+
 use super::print_diagnostic;
 use crate::report::json::FindingRecord;
 
@@ -33,7 +35,7 @@ pub(super) fn report(name: &str, found: &[FindingRecord], regressions: &[String]
     let new = found.iter().filter(|found| found.known.is_none());
     let findings = new.clone().map(|found| {
         let title = format!("{name}: {} {}", found.property, found.signature);
-        annotation(&title, found.report.as_deref().unwrap_or(&found.message))
+        annotation(&title, found.report.as_deref().unwrap_or(&found.message.text))
     });
     let regressions_unmet =
         regressions.iter().map(|report| annotation(&format!("{name}: regression"), report));
@@ -53,7 +55,7 @@ pub(super) fn report(name: &str, found: &[FindingRecord], regressions: &[String]
 
 /// The command of GitHub Actions that shows an error.
 fn annotation(title: &str, message: &str) -> String {
-    let escape = |text: &str| text.replace('%', "%25").replace('\r', "%0D").replace('\n', "%0A");
+    let escape = |text: &str| printable(text).replace('%', "%25").replace('\n', "%0A");
     let title = escape(title).replace(':', "%3A").replace(',', "%2C");
     format!("::error title={title}::{}", escape(message.trim_end()))
 }
@@ -69,6 +71,7 @@ fn summary<'a>(name: &str, reports: impl Iterator<Item = &'a String>, sweep: &st
 
 /// A block of code. Its fence is longer than any other one in the text.
 fn fenced(text: &str) -> String {
+    let text = printable(text);
     let longest = text.split(|character| character != '`').map(str::len).max().unwrap_or_default();
     let fence = "`".repeat(longest.max(2) + 1);
     format!("{fence}text\n{}\n{fence}\n\n", text.trim_end())
@@ -81,14 +84,14 @@ mod tests {
     #[test]
     fn an_annotation_is_one_line_whatever_the_message() {
         assert_eq!(
-            annotation("raft: a,b", "50% lost:\r\n  c0, c1\n::set-output::x\n"),
-            "::error title=raft%3A a%2Cb::50%25 lost:%0D%0A  c0, c1%0A::set-output::x"
+            annotation("raft: a,b", "50% \x1b[31mlost:\r\n  c0, c1\n::set-output::x\n"),
+            "::error title=raft%3A a%2Cb::50%25 lost:%0A  c0, c1%0A::set-output::x"
         );
     }
 
     #[test]
     fn a_fence_is_longer_than_those_in_the_text() {
-        assert_eq!(fenced("a\n"), "```text\na\n```\n\n");
+        assert_eq!(fenced("\x1b[1ma\n"), "```text\na\n```\n\n");
         assert_eq!(
             fenced("````\n# no title\n````"),
             "`````text\n````\n# no title\n````\n`````\n\n"

@@ -7,6 +7,8 @@
 use std::io;
 use std::time::Duration;
 
+use protosim_engine::control_codes::printable;
+use protosim_engine::run::Description;
 use quick_xml::Writer;
 use quick_xml::events::{BytesDecl, BytesText, Event};
 
@@ -37,10 +39,10 @@ impl Test {
         Self { name: name.to_owned(), problem: None, output: None }
     }
 
-    fn failed(name: String, message: &str, report: Option<&str>) -> Self {
-        let details = report.unwrap_or(message).to_owned();
-        let first_line = message.lines().next().unwrap_or_default().to_owned();
-        let problem = Some(Problem { element: FAILURE, message: first_line, details });
+    fn failed(name: String, message: &Description, report: Option<&str>) -> Self {
+        let details = report.map_or_else(|| message.to_string(), str::to_owned);
+        let problem =
+            Some(Problem { element: FAILURE, message: message.headline.clone(), details });
         Self { name, problem, output: None }
     }
 }
@@ -65,7 +67,7 @@ pub(super) fn report(
             if let Some(seed) = unmet.seed {
                 message += &format!(" with --seed {}", seed.number());
             }
-            tests.push(Test::failed(unmet.path.clone(), &message, None));
+            tests.push(Test::failed(unmet.path.clone(), &message.into(), None));
         }
     }
 
@@ -92,7 +94,7 @@ pub(super) fn report(
     for record in found {
         let name = format!("{} {}", record.property, record.signature);
         tests.push(match &record.known {
-            None => Test::failed(name, &record.message, record.report.as_deref()),
+            None => Test::failed(name, &record.message.description, record.report.as_deref()),
             Some(reason) => {
                 let message = format!("known failure: {reason}");
                 let problem = Problem { element: SKIPPED, message, details: String::new() };
@@ -152,26 +154,23 @@ fn write_test(writer: &mut Writer<Vec<u8>>, test: &Test) -> io::Result<()> {
     Ok(())
 }
 
-/// The text without control characters, which XML cannot contain.
-fn printable(text: &str) -> String {
-    text.chars()
-        .filter(|character| !character.is_control() || matches!(character, '\n' | '\t'))
-        .collect()
-}
-
 #[cfg(test)]
 mod tests {
+    use protosim_engine::run::Part;
+
     use super::*;
 
     #[test]
     fn failure_is_counted_and_escaped() {
-        let failed = Test::failed("a < b".to_owned(), "first \u{1b}&\nsecond", None);
+        let message =
+            Description::new("first \x1b[1m&\0").with(Part::log(["\x1b[31msecond\x1b[0m"]));
+        let failed = Test::failed("a < b".to_owned(), &message, None);
         let text = String::from_utf8(write("x", 1_002_000_000, &[failed]).unwrap()).unwrap();
         for part in [
             r#"tests="1" skipped="0" failures="1" errors="0" time="1.002""#,
             r#"<testcase name="a &lt; b">"#,
             r#"<failure message="first &amp;">first &amp;"#,
-            "\nsecond</failure>",
+            "\n\n    second</failure>",
         ] {
             assert!(text.contains(part), "{part} is missing in {text}");
         }

@@ -263,7 +263,7 @@ impl RunArgs {
 
         let exit_code = self.exit.code(&report.outcome.verdict, replay);
         let path = path.map(|path| path.display().to_string());
-        let mut record = RunRecord::of(&report.outcome, wall_ns, path, report.explained());
+        let mut record = RunRecord::of(system, &report.outcome, wall_ns, path, report.explained());
         if let Some(replay) = replay {
             record = record.of_replay(replay.fields(), exit_code);
         } else {

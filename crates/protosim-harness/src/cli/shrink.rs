@@ -20,7 +20,7 @@ use super::shrinking::Shrinking;
 use super::{ADVANCED, CliError, Jobs, Output, find_scenario, print_diagnostic};
 use crate::explain::decision;
 use crate::report::color::Palette;
-use crate::report::json::{Explained, FORMAT};
+use crate::report::json::{Explained, FORMAT, MessageRecord};
 use crate::report::text::INTERRUPTED;
 use crate::search::artefacts::{SCENARIO, SHRUNK, stored_signature};
 use crate::search::clock::Stopwatch;
@@ -158,7 +158,8 @@ pub(super) struct ShrinkRecord {
     wall_ns: u64,
     trace_hash: String,
     scenario: String,
-    message: String,
+    #[serde(flatten)]
+    message: MessageRecord,
     #[serde(flatten)]
     explained: Explained,
 }
@@ -194,7 +195,7 @@ impl ShrinkRecord {
             wall_ns,
             trace_hash: format!("{:032x}", shrunk.outcome.trace_hash),
             scenario,
-            message: system.readable(&finding.message, shrunk.outcome.replicas),
+            message: MessageRecord::of(system, finding, shrunk.outcome.replicas),
             explained,
         }
     }

@@ -53,10 +53,6 @@ pub struct Explanation {
     pub decision: Option<Decision>,
 }
 
-fn title_of(message: &str) -> String {
-    message.lines().find(|line| !line.is_empty()).unwrap_or_default().to_owned()
-}
-
 impl Explanation {
     /// Runs `scenario`, which had this outcome, once more. A scenario with few faults also runs
     /// without some of them.
@@ -64,7 +60,7 @@ impl Explanation {
     pub fn of(system: &System, scenario: &Scenario, outcome: &Outcome) -> Self {
         let Some(finding) = outcome.finding() else { return Self::default() };
         let message = system.readable(&finding.message, scenario.cluster.servers());
-        let title = title_of(&message);
+        let title = message.headline.clone();
         if finding.kind == FindingKind::Nondeterminism {
             // No fault causes two different runs.
             return Self { title, ..Self::default() };
@@ -81,7 +77,7 @@ impl Explanation {
         let trace = || CausalTrace::new(system, scenario, events, finding.at);
         let (_, trace) = system.runner().run_watched(scenario, trace);
         let nearest = Nearest::find(system, scenario, &trace, events);
-        let subject = Subject::of(system, finding, &message, trace.names.servers);
+        let subject = Subject::of(system, finding, &message.to_string(), trace.names.servers);
 
         let selected = select::causes(&trace, &subject, nearest.as_ref());
         let shown: BTreeSet<usize> = selected.keys().copied().collect();
@@ -124,7 +120,7 @@ impl Explanation {
     pub fn brief(system: &System, outcome: &Outcome) -> Self {
         let Some(finding) = outcome.finding() else { return Self::default() };
         let message = system.readable(&finding.message, outcome.replicas);
-        Self { title: title_of(&message), ..Self::default() }
+        Self { title: message.headline, ..Self::default() }
     }
 
     /// The causes and the violation, each in one line that begins with its time.

@@ -57,6 +57,8 @@ mod quota {
 #[derive(Debug)]
 pub(super) struct Subject<'a> {
     finding: &'a Finding,
+    /// Its message as plain text.
+    text: String,
     /// The operations that it mentions.
     operations: BTreeSet<u64>,
     /// The servers that it mentions.
@@ -71,6 +73,7 @@ impl<'a> Subject<'a> {
         let named = numbers_in(message, "r").filter_map(|number| u8::try_from(number).ok());
         Self {
             finding,
+            text: finding.message.to_string(),
             operations: (system.operations_in)(finding, message),
             servers: named.filter(|number| *number < servers).map(NodeIndex::new).collect(),
             is_stuck: finding.kind.is_slowness(),
@@ -80,17 +83,18 @@ impl<'a> Subject<'a> {
     /// The first long number in the finding's headline, such as the ID of a job.
     pub(super) fn id(&self) -> Option<&str> {
         const DIGITS_MIN: usize = 7;
-        let mut words = self.finding.message.lines().next()?.split(' ');
+        let mut words = self.finding.message.headline.split(' ');
         words.find(|word| word.len() >= DIGITS_MIN && word.parse::<u64>().is_ok())
     }
 
-    /// Whether the finding lists the request that begins or ends here. A finding about a history
-    /// has a line `<begin> .. <end>` for each operation.
+    /// Whether the finding lists the request that begins or ends here.
     pub(super) fn lists(&self, entry: &Entry) -> bool {
-        let time = format::time(entry.at);
-        let has = |bound: String| self.finding.message.contains(&bound);
-        entry.kind == EntryKind::Request && has(format!("{time} .."))
-            || entry.kind == EntryKind::Answer && has(format!(".. {time}"))
+        // A history moves simultaneous events apart by nanoseconds, so compare microseconds.
+        let is_now = |ns: u64| ns / 1_000 == entry.at.as_ns() / 1_000;
+        self.finding.message.operations().any(|operation| {
+            entry.kind == EntryKind::Request && is_now(operation.call_ns)
+                || entry.kind == EntryKind::Answer && operation.return_ns.is_some_and(is_now)
+        })
     }
 
     /// Whether the message of the finding has the text of this request, such as `Put(1, 7)`.
@@ -100,7 +104,7 @@ impl<'a> Subject<'a> {
         }
         let Some((_verb, operation)) = entry.input.split_once(' ') else { return false };
         // A very short operation such as `()` would match by accident.
-        operation.len() > 3 && self.finding.message.contains(operation)
+        operation.len() > 3 && self.text.contains(operation)
     }
 
     /// Whether the entry is a step of a server in the finding. Any server may be the cause of a

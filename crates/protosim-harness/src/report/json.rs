@@ -8,7 +8,7 @@ use std::collections::BTreeMap;
 use protosim_engine::engine::random::Seed;
 use protosim_engine::faults::Fault;
 use protosim_engine::format::signature;
-use protosim_engine::run::{Effects, Finding, Outcome, TestCounts, Verdict};
+use protosim_engine::run::{Description, Effects, Finding, Outcome, TestCounts, Verdict};
 use protosim_engine::scenario::Overrides;
 use protosim_engine::system::System;
 use schemars::JsonSchema;
@@ -50,12 +50,34 @@ pub struct RunRecord {
     signature: Option<String>,
     #[serde(skip_serializing_if = "Option::is_none")]
     message: Option<String>,
+    #[serde(flatten)]
+    description: Option<Description>,
     #[serde(skip_serializing_if = "Option::is_none")]
     scenario: Option<String>,
     #[serde(flatten)]
     explained: Explained,
     #[serde(flatten)]
     replay: Option<ReplayFields>,
+}
+
+/// What a finding says, both as text and as data.
+#[derive(Clone, Debug, Serialize, JsonSchema)]
+pub struct MessageRecord {
+    /// The headline and the parts, as a terminal shows them.
+    #[serde(rename = "message")]
+    pub text: String,
+    /// The headline and the parts.
+    #[serde(flatten)]
+    pub description: Description,
+}
+
+impl MessageRecord {
+    /// The message of a finding in a cluster with this number of servers.
+    #[must_use]
+    pub fn of(system: &System, finding: &Finding, servers: u8) -> Self {
+        let description = system.readable(&finding.message, servers);
+        Self { text: description.to_string(), description }
+    }
 }
 
 /// The explanation of a failure in a record.
@@ -81,7 +103,8 @@ pub struct Explained {
 struct FurtherRecord {
     property: &'static str,
     signature: String,
-    message: String,
+    #[serde(flatten)]
+    message: MessageRecord,
 }
 
 /// A run that lacks one fault of the failing run, and passes.
@@ -104,7 +127,7 @@ impl Explained {
         let further = outcome.further.iter().map(|finding| FurtherRecord {
             property: finding.property,
             signature: signature(finding.signature()),
-            message: system.readable(&finding.message, outcome.replicas),
+            message: MessageRecord::of(system, finding, outcome.replicas),
         });
         Self {
             further: further.collect(),
@@ -168,7 +191,8 @@ pub struct FindingRecord {
     /// The number of failing seeds.
     pub seeds: u64,
     /// Both sides of the contradiction, in the shrunk scenario or else in the shortest run.
-    pub message: String,
+    #[serde(flatten)]
+    pub message: MessageRecord,
     /// The text in the list of known failures, if it is there.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub known: Option<String>,
@@ -266,15 +290,18 @@ impl RunRecord {
     /// The record of `outcome`, which took `wall_ns`. `scenario` is its file, if it has one.
     #[must_use]
     pub fn of(
+        system: &System,
         outcome: &Outcome,
         wall_ns: u64,
         scenario: Option<String>,
         explained: Explained,
     ) -> Self {
         let finding = outcome.finding();
+        let description =
+            finding.map(|finding| system.readable(&finding.message, outcome.replicas));
         let reason = match &outcome.verdict {
             Verdict::Pass => None,
-            Verdict::Fail(finding) => Some(finding.message.clone()),
+            Verdict::Fail(_) => description.as_ref().map(Description::to_string),
             Verdict::Unknown(what) => Some(what.clone()),
         };
         Self {
@@ -295,6 +322,7 @@ impl RunRecord {
             property: finding.map(|finding| finding.property),
             signature: finding.map(|finding| signature(finding.signature())),
             message: reason,
+            description,
             scenario,
             explained,
             replay: None,

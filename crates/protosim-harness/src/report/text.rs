@@ -230,7 +230,8 @@ pub fn run(
 /// The messages of all findings of a run. Those after the first one name their properties.
 #[must_use]
 pub fn findings(system: &System, outcome: &Outcome) -> String {
-    let message = |finding: &Finding| system.readable(&finding.message, outcome.replicas);
+    let message =
+        |finding: &Finding| system.readable(&finding.message, outcome.replicas).to_string();
     let mut text = outcome.finding().map(message).unwrap_or_default();
     for finding in &outcome.further {
         let property = finding.property;

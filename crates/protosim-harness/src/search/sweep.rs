@@ -152,7 +152,7 @@ pub fn nondeterministic(outcome: Outcome, cause: &str, message: String) -> Outco
         kind: FindingKind::Nondeterminism,
         property: "deterministic",
         place: cause.to_owned(),
-        message,
+        message: message.into(),
         at: Time::ZERO.plus(outcome.virtual_time),
     };
     Outcome { verdict: Verdict::Fail(Box::new(finding)), further: Vec::new(), ..outcome }

@@ -6,7 +6,7 @@
 use std::fmt;
 use std::path::Path;
 
-use protosim_engine::run::{Finding, Outcome, Verdict};
+use protosim_engine::run::{Finding, Outcome, Part, Verdict};
 use protosim_engine::scenario::Scenario;
 
 use super::environment::Environment;
@@ -152,7 +152,7 @@ impl Reporter<'_> {
     fn text(&self, mut report: Report<'_>) -> String {
         if let Verdict::Fail(finding) = &mut report.outcome.verdict {
             let glossary = self.sweep.system.glossary(&report.scenario, finding);
-            finding.message += &glossary;
+            finding.message.push(Part::preformatted(glossary));
         }
         report.text(0, Palette::Plain)
     }

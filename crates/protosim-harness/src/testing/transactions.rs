@@ -3,16 +3,13 @@
 //! Tests that choose an isolation level use this as their oracle. It converts the clients'
 //! operations for the checker in `linearizability`, and an anomaly back to a finding.
 
-use std::fmt::Write as _;
-
 use linearizability::transactions::{
     Access, Anomaly, History, Level, Names, Outcome, Transaction, Verdict, check,
 };
 use linearizability::{Evidence, Operation};
 use protosim_engine::engine::Time;
-use protosim_engine::format;
 use protosim_engine::model::HistoryVerdict;
-use protosim_engine::run::{Finding, FindingKind};
+use protosim_engine::run::{Description, Finding, FindingKind, ListItem, Part, TimedOperation};
 
 /// The keys and accesses of a transaction. An error has those of one that aborted.
 pub type Accesses = Result<Vec<(u64, Access)>, Vec<(u64, Access)>>;
@@ -70,7 +67,7 @@ pub fn judge<I, O>(
                 kind: FindingKind::NotLinearizable,
                 property: level.name(),
                 place: anomaly.meaning(&history).to_owned(),
-                message: text(&history, &anomaly, names),
+                message: describe(&history, &anomaly, names),
                 at: Time::from_ns(last_seen(&last).unsigned_abs()),
             };
             HistoryVerdict::NotLinearizable(Box::new(evidence), Box::new(finding))
@@ -79,22 +76,16 @@ pub fn judge<I, O>(
 }
 
 /// The transactions, and why each of them must come before the next one.
-fn text(history: &History, anomaly: &Anomaly, names: &dyn Names) -> String {
-    let mut text = format!("{}: {}\n", anomaly.name(), anomaly.meaning(history));
-    for (number, transaction) in (1..).zip(anomaly.transactions()) {
-        let time = |at: i64| format::time(Time::from_ns(at.unsigned_abs()));
+fn describe(history: &History, anomaly: &Anomaly, names: &dyn Names) -> Description {
+    let operations = (1..).zip(anomaly.transactions()).map(|(number, transaction)| {
         let (call, returned) = history.times(transaction);
-        let returned = returned.map_or_else(|| "never".to_owned(), time);
-        // The lowest byte of a process number is its client.
-        let [client, ..] = history.process(transaction).to_le_bytes();
-        let words = history.describe(transaction, names);
-        write!(text, "\n    {} .. {returned}  c{client}  T{number}: {words}", time(call)).ok();
-    }
-    text.push('\n');
-    for reason in anomaly.reasons(history, names) {
-        write!(text, "\n    {reason}").ok();
-    }
-    text
+        let text = format!("T{number}: {}", history.describe(transaction, names));
+        TimedOperation::new(history.process(transaction), call, returned, text)
+    });
+    let reasons = anomaly.reasons(history, names).into_iter().map(ListItem::new);
+    Description::new(format!("{}: {}", anomaly.name(), anomaly.meaning(history)))
+        .with(Part::Operations { operations: operations.collect() })
+        .with(Part::List { title: None, items: reasons.collect() })
 }
 
 #[cfg(test)]

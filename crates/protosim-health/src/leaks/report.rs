@@ -3,7 +3,7 @@
 use protosim_cluster::Simulation;
 use protosim_engine::engine::NodeSet;
 use protosim_engine::format;
-use protosim_engine::run::{Finding, FindingKind};
+use protosim_engine::run::{Description, Finding, FindingKind, Labeled, Part};
 use protosim_nemesis::Repetition;
 
 use super::OBSERVED;
@@ -33,31 +33,33 @@ pub(super) fn finding(
         config.names,
     );
 
-    let mut message = format!("{} leaks {what} while this fault repeats: {fault}.", machine.name);
+    let mut headline = format!("{} leaks {what} while this fault repeats: {fault}.", machine.name);
     if let Some(name) = thread_name {
-        message += &format!(" The commonest name among the new ones is `{name}`.");
+        headline += &format!(" The commonest name among the new ones is `{name}`.");
     }
+    let mut message = Description::new(headline);
     let frames = match origin {
         None => &[][..],
         Some(Origin::BlockedIn(frames)) => {
-            message += &format!("\n\nThey are blocked in:{}", call_sites::trace(frames));
+            let title = "They are blocked in:".to_owned();
+            message.push(Part::Stack { title, frames: call_sites::innermost(frames) });
             frames
         }
         // Any allocation may be the one that makes a heap grow, so it is no part of the signature.
         Some(Origin::CreatedBy(site)) if leak.resource == Resource::Memory => {
-            message += &format!("\n\nIt grows most often in {}", site.text());
+            message.push(site.part("It grows most often in"));
             &[]
         }
         Some(Origin::CreatedBy(site)) => {
-            message += &format!("\n\nThey are created by {}", site.text());
+            message.push(site.part("They are created by"));
             &site.frames
         }
     };
-    message += &format!(
-        "\n\n{}\n\nThe faults after the first {OBSERVED} ran in a fork of this run. The twin had the \
-         same load without them.\nMost of the growth remained after {FINAL_REST} of rest.",
-        plot(leak),
-    );
+    message.push(plot(leak));
+    message.push(Part::prose(format!(
+        "The faults after the first {OBSERVED} ran in a fork of this run. The twin had the same \
+         load without them.\nMost of the growth remained after {FINAL_REST} of rest."
+    )));
 
     let mut place = format!("{what} on {}", machine.group);
     if let Some(frame) = frames.first() {
@@ -73,12 +75,12 @@ pub(super) fn violation_in_soak(
     violation: &Finding,
     faults: u64,
 ) -> Finding {
-    let message = format!(
-        "{}\n\nThis happened at {} in a fork of this run, which repeated the fault up to {faults} \
+    let note = format!(
+        "This happened at {} in a fork of this run, which repeated the fault up to {faults} \
          times to confirm a suspected leak.",
-        violation.message,
         format::time(violation.at),
     );
+    let message = violation.message.clone().with(Part::prose(note));
     Finding { message, at: simulation.now(), ..violation.clone() }
 }
 
@@ -110,20 +112,20 @@ fn quantity(resource: Resource, amount: u64) -> String {
 }
 
 /// A bar for each census. The bars show the growth, because a runtime may begin with gigabytes.
-fn plot(leak: &Growth) -> String {
+fn plot(leak: &Growth) -> Part {
     let base = leak.points[0].amount;
     let range = leak.last().amount - base;
-    let mut text = format!("    faults  {}", name(leak.resource));
+    let mut rows = vec![Labeled::new("faults", name(leak.resource))];
     for point in &leak.points {
         let length = (point.amount - base) * (PLOT_WIDTH - 1) / range;
         let bar = String::from_iter((0..=length).map(|_| '#'));
-        text +=
-            &format!("\n    {:>6}  {bar} {}", point.faults, quantity(leak.resource, point.amount));
+        let mut text = format!("{bar} {}", quantity(leak.resource, point.amount));
         if point.faults > OBSERVED
             && let Some(in_twin) = point.in_twin
         {
             text += &format!(" (twin: {})", quantity(leak.resource, in_twin));
         }
+        rows.push(Labeled::new(point.faults.to_string(), text));
     }
-    text
+    Part::Table { title: None, rows }
 }

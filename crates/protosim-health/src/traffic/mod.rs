@@ -14,7 +14,7 @@ use protosim_cluster::observer::{Audit, Observer};
 use protosim_cluster::{Branch, Simulation, World};
 use protosim_engine::engine::{NodeIndex, NodeSet, Span, Time};
 use protosim_engine::format;
-use protosim_engine::run::{Ended, Finding, FindingKind};
+use protosim_engine::run::{Description, Ended, Finding, FindingKind, Part};
 
 use self::flow::{Direction, Periodic};
 
@@ -150,21 +150,22 @@ impl Awaited {
         };
 
         let mut place = format!("{} no longer {action} {}", machine.group, peer.group);
-        let mut message = format!(
-            "{} no longer {action} {}:{} after the faults.\n\n\
-             Without faults, it does so about every {}. A fork of this run waited for another {}, \
+        let headline = format!(
+            "{} no longer {action} {}:{} after the faults.",
+            machine.name, peer.name, flow.port
+        );
+        let mut evidence = format!(
+            "Without faults, it does so about every {}. A fork of this run waited for another {}, \
              and it never did.",
-            machine.name,
-            peer.name,
-            flow.port,
             format::seconds(rhythm.period),
             format::seconds(silence),
         );
         if has_half_open_connection(branch.world(), owner, flow.port) {
             place += ", on a half-open connection";
-            message += " It still holds a connection that the other end has dropped. Only a read \
-                        timeout, a heartbeat or TCP keepalive would reveal that.";
+            evidence += " It still holds a connection that the other end has dropped. Only a read \
+                         timeout, a heartbeat or TCP keepalive would reveal that.";
         }
+        let message = Description::new(headline).with(Part::prose(evidence));
         Some(Finding { kind: FindingKind::Cost, property: PROPERTY.name(), place, message, at })
     }
 }

@@ -1,6 +1,7 @@
 //! A recorded request as a `curl` command.
 
-use super::COLUMNS;
+use protosim_engine::run::Description;
+
 use crate::proxy::Target;
 
 /// `curl` sets these itself.
@@ -29,7 +30,8 @@ pub(super) fn command(Target { request, server, .. }: &Target) -> String {
     let mut text = format!("curl -X {} {url}", request.method);
     for option in options {
         let used = text.lines().last().map_or(0, str::len);
-        text += if used + option.len() + "A:  \\".len() < COLUMNS { " " } else { " \\\n     " };
+        let fits = used + option.len() + "A:  \\".len() < Description::COLUMNS;
+        text += if fits { " " } else { " \\\n     " };
         text += &option;
     }
     text

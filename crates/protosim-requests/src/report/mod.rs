@@ -10,7 +10,7 @@ mod rows;
 mod timeline;
 
 use protosim_cluster::oracle::{Checked, Property};
-use protosim_engine::run::{Finding, FindingKind};
+use protosim_engine::run::{Description, Finding, FindingKind, Labeled, Part};
 use protosim_traffic::wire::DatabaseError;
 
 use self::anomaly::Anomaly;
@@ -28,9 +28,6 @@ const ATOMIC: &str = "requests-atomic";
 
 /// The names of the two requests.
 const SIDES: [&str; 2] = ["A", "B"];
-
-/// The width of a report without its indentation.
-const COLUMNS: usize = 96;
 
 /// What a race or an interruption checks.
 pub(crate) fn properties(is_race: bool) -> Vec<Property> {
@@ -62,9 +59,9 @@ impl WrongResult<'_> {
     pub(crate) fn finding(&self) -> Finding {
         let Anomaly { name, remedy } = Anomaly::of_race(self);
         let log = &self.trial.log;
-        let mut results = format!("  {:<10}{}", "together", statuses(self.trial));
+        let mut results = vec![Labeled::new("together", statuses(self.trial))];
         for serial in self.serial {
-            results += &format!("\n  {:<10}{}", order(serial), statuses(serial));
+            results.push(Labeled::new(order(serial), statuses(serial)));
         }
         let subject = subject(log);
         let refusal = log.calls.iter().find(|call| call.is_refused());
@@ -73,28 +70,25 @@ impl WrongResult<'_> {
         {
             let route = log.targets[call.side].request.route();
             let title = format!("{route} is refused in a race, but takes effect");
-            (route, title, format!("The data matches {}.", order(self.nearest)))
+            (route, title, Part::prose(format!("The data matches {}.", order(self.nearest))))
         } else if self.difference.is_empty() {
             let refused = &log.targets[self.nearest.log.calls[1].side].request;
-            let data = "The data is as if one of them had been refused.".to_owned();
+            let data = Part::prose("The data is as if one of them had been refused.");
             (refused.route(), format!("{subject} both succeed, but only one may"), data)
         } else {
-            let data = rows::list(&self.difference);
-            let data = format!("The data, compared with {}\n{data}", order(self.nearest));
+            let data = rows::part(&self.difference, order(self.nearest));
             let title = format!("{subject} leave data that no serial order could produce");
             (rows::signature(&self.difference), title, data)
         };
-        let parts = [
-            format!("{name}: {title}."),
-            story(log, &self.difference),
-            format!("Statuses\n{results}"),
-            data,
-        ];
+        let message = describe(&format!("{name}: {title}."), log, &self.difference)
+            .with(Part::Table { title: Some("Statuses".to_owned()), rows: results })
+            .with(data)
+            .with(Part::Fix { text: anomaly::adapt(remedy, self.trial) });
         Finding {
             kind: FindingKind::NotLinearizable,
             property: SERIALIZABLE,
             place: format!("{}: {place}", name.to_lowercase()),
-            message: message(&parts, &anomaly::adapt(remedy, self.trial)),
+            message,
             at: self.trial.ended,
         }
     }
@@ -111,7 +105,8 @@ pub(crate) fn race_error(trial: &Trial, call: &Call) -> Finding {
         kind: FindingKind::Panic,
         property: NO_ERROR,
         place: format!("{}: {cause}", name.to_lowercase()),
-        message: message(&[title, story(&trial.log, &Difference::default())], remedy),
+        message: describe(&title, &trial.log, &Difference::default())
+            .with(Part::Fix { text: remedy.to_owned() }),
         at: trial.ended,
     }
 }
@@ -125,38 +120,36 @@ pub(crate) fn interruption(trial: &Trial, reference: &str, difference: &Differen
     } else {
         format!("{name}: a retry does not repair an interrupted {route}.")
     };
-    let data = format!("The data, compared with {reference}\n{}", rows::list(difference));
     Finding {
         kind: FindingKind::NotLinearizable,
         property: ATOMIC,
         place: format!("{}: {}", name.to_lowercase(), rows::signature(difference)),
-        message: message(&[title, story(&trial.log, difference), data], remedy),
+        message: describe(&title, &trial.log, difference)
+            .with(rows::part(difference, reference))
+            .with(Part::Fix { text: remedy.to_owned() }),
         at: trial.ended,
     }
 }
 
 /// The requests of a trial, and what the servers did for them, above all in the tables that differ.
-pub(crate) fn story(log: &TrialProxy, difference: &Difference) -> String {
-    let mut text = format!("A: {}\n", curl::command(&log.targets[0]));
+pub(crate) fn describe(headline: &str, log: &TrialProxy, difference: &Difference) -> Description {
+    let mut text = format!("A: {}", curl::command(&log.targets[0]));
     match log.targets.get(1) {
         Some(other) if other.request.bytes == log.targets[0].request.bytes => {
-            text += "B: the same request, as after a double click\n";
+            text += "\nB: the same request, as after a double click";
         }
-        Some(other) => text += &format!("B: {}\n", curl::command(other)),
+        Some(other) => text += &format!("\nB: {}", curl::command(other)),
         None => {}
     }
-    format!("{text}\n{}", timeline::table(log, &Vec::from_iter(difference.tables())))
+    Description::new(headline)
+        .with(Part::preformatted(text))
+        .with(timeline::steps(log, &Vec::from_iter(difference.tables())))
 }
 
 /// The first error that a database has sent for a call.
 pub(crate) fn database_error(call: &Call) -> Option<&DatabaseError> {
     let mut replies = call.activity.queries.iter().flat_map(|query| &query.reply);
     replies.find_map(|(_, reply)| reply.result.as_ref().err())
-}
-
-fn message(paragraphs: &[String], remedy: &str) -> String {
-    let remedy = wrap(remedy, COLUMNS - 2).join("\n  ");
-    format!("{}\n\nHow to fix it\n  {remedy}", paragraphs.join("\n\n"))
 }
 
 fn subject(log: &TrialProxy) -> String {
@@ -184,17 +177,4 @@ fn abridge(text: &str, length: usize) -> String {
     }
     let end = &letters[letters.len() - (length - 1) / 2..];
     letters[..length / 2].iter().chain(&['…']).chain(end).collect()
-}
-
-fn wrap(text: &str, width: usize) -> Vec<String> {
-    let mut lines = Vec::<String>::new();
-    for word in text.split_whitespace().map(|word| abridge(word, width)) {
-        match lines.last_mut() {
-            Some(line) if line.chars().count() + word.chars().count() < width => {
-                *line += &format!(" {word}");
-            }
-            Some(_) | None => lines.push(word),
-        }
-    }
-    lines
 }

@@ -1,10 +1,11 @@
-//! The rows in which two trials differ, as a signature and as a list.
+//! The rows in which two trials differ, as a signature and as evidence.
 
 use std::collections::BTreeSet;
 
+use protosim_engine::run::{CellChange, DifferingRow, Labeled, Part, RowChange};
 use serde_json::Value;
 
-use super::{COLUMNS, abridge, wrap};
+use super::abridge;
 use crate::compare::{Difference, Mismatch, MismatchKind};
 
 const ROWS_SHOWN: usize = 8;
@@ -28,35 +29,37 @@ pub(super) fn signature(difference: &Difference) -> String {
     Vec::from_iter(parts).join(" ")
 }
 
-pub(super) fn list(difference: &Difference) -> String {
-    let mut lines = Vec::new();
-    for mismatch in difference.0.iter().take(ROWS_SHOWN) {
-        lines.push(format!("  {}", wrap(&describe(mismatch), COLUMNS - 6).join("\n      ")));
+pub(super) fn part(difference: &Difference, reference: &str) -> Part {
+    Part::Rows {
+        title: format!("The data, compared with {reference}"),
+        rows: difference.0.iter().take(ROWS_SHOWN).map(describe).collect(),
+        omitted: difference.0.len().saturating_sub(ROWS_SHOWN),
     }
-    if difference.0.len() > ROWS_SHOWN {
-        lines.push(format!("  and {} more", difference.0.len() - ROWS_SHOWN));
-    }
-    lines.join("\n")
 }
 
-fn describe(Mismatch { table, key, row, kind }: &Mismatch) -> String {
+fn describe(Mismatch { table, key, row, kind }: &Mismatch) -> DifferingRow {
     let show = |value: &Value| abridge(&value.to_string(), VALUE_MAX);
     let found = |column: &String| show(row.get(column).unwrap_or(&Value::Null));
-    let cell = |column: &String| format!("{column}={}", found(column));
+    let cell = |column: &String| Labeled::new(column, found(column));
     let is_telling = |column: &&String| {
         !key.contains(column) && !["null", "0", "false", "\"\""].contains(&&*found(column))
     };
     let cells = key.iter().chain(row.keys().filter(is_telling)).take(CELLS_SHOWN);
-    let cells = Vec::from_iter(cells.map(cell));
-    match kind {
-        MismatchKind::Extra { .. } => format!("{table} has an extra row: {}", cells.join(" ")),
-        MismatchKind::Missing => format!("{table} lacks a row: {}", cells.join(" ")),
+    let mut cells = Vec::from_iter(cells.map(cell));
+    let change = match kind {
+        MismatchKind::Extra { .. } => RowChange::Extra,
+        MismatchKind::Missing => RowChange::Missing,
         MismatchKind::Changed { expected } => {
-            let identity = if key.is_empty() { cells } else { key.iter().map(cell).collect() };
-            let changes = expected.iter().take(CELLS_SHOWN).map(|(column, value)| {
-                format!("{column} is {} instead of {}", found(column), show(value))
+            if !key.is_empty() {
+                cells = key.iter().map(cell).collect();
+            }
+            let changes = expected.iter().take(CELLS_SHOWN).map(|(column, value)| CellChange {
+                column: column.clone(),
+                found: found(column),
+                expected: show(value),
             });
-            format!("{table} ({}): {}", identity.join(" "), Vec::from_iter(changes).join("; "))
+            RowChange::Changed { cells: changes.collect() }
         }
-    }
+    };
+    DifferingRow { table: table.clone(), cells, change }
 }

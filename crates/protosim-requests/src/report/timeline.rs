@@ -1,19 +1,21 @@
 //! The statements of two requests side by side, in the order in which the database got them.
 
 use protosim_engine::engine::Time;
+use protosim_engine::run::{Description, Part, SideStep};
 use protosim_traffic::wire::Kind;
 
-use super::{COLUMNS, SIDES, abridge, status, wrap};
+use super::{SIDES, abridge, status};
 use crate::points::{Footprint, Point};
 use crate::proxy::{Call, Hold, Query, Release, TrialProxy};
 
-const WIDTH: usize = (COLUMNS - 4) / 2;
+/// About one line of a side in a terminal.
+const WIDTH: usize = (Description::COLUMNS - 4) / 2;
 const STATEMENT_MAX: usize = 3 * WIDTH;
 
 /// Of a longer request, only the most relevant statements are shown.
 const STATEMENTS_SHOWN: usize = 8;
 
-pub(super) fn table(log: &TrialProxy, tables: &[&String]) -> String {
+pub(super) fn steps(log: &TrialProxy, tables: &[&String]) -> Part {
     let is_race = log.targets.len() > 1;
     let mut entries = Vec::new();
     if let Some(hold) = &log.hold {
@@ -26,20 +28,13 @@ pub(super) fn table(log: &TrialProxy, tables: &[&String]) -> String {
     }
     entries.sort_by_key(|(time, ..)| *time);
 
-    let [left, right] = match log.calls.len() {
+    let sides = match log.calls.len() {
         _ if is_race => SIDES,
         1 => ["A", ""],
         _ => ["A", "A again"],
     };
-    let mut lines = vec![format!("  {left:<WIDTH$}| {right}")];
-    for (_, column, text) in entries {
-        for (index, part) in wrap(&text, WIDTH - 3).iter().enumerate() {
-            let part = if index == 0 { part } else { &format!("  {part}") };
-            let [left, right] = if column == 0 { [part.as_str(), ""] } else { ["", part] };
-            lines.push(format!("  {left:<WIDTH$}| {right}"));
-        }
-    }
-    Vec::from_iter(lines.iter().map(|line| line.trim_end())).join("\n")
+    let steps = entries.into_iter().map(|(_, side, text)| SideStep { side, text });
+    Part::Steps { sides: sides.map(str::to_owned), steps: steps.collect() }
 }
 
 fn remark(hold: &Hold) -> String {

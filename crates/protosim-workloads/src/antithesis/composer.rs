@@ -14,7 +14,7 @@ use protosim_cluster::config::{Config, Program};
 use protosim_cluster::machine::{NodeCommand, Purpose, StatusReport};
 use protosim_cluster::property_names::BECOMES_READY;
 use protosim_engine::engine::{Incarnation, NodeIndex, Seed, Span, Stream, Time};
-use protosim_engine::run::{Finding, FindingKind};
+use protosim_engine::run::{Description, Finding, FindingKind};
 
 use super::agent::{CommandRunner, Instruction, TEST_COMMAND};
 use super::role::TestRole;
@@ -108,10 +108,11 @@ fn instruct(world: &mut World, node: NodeIndex, instruction: Instruction) {
 fn unfinished(world: &World, node: NodeIndex, config: &Config) -> Finding {
     let StatusReport { signature: place, details } =
         world.view().latest(node).supervisor().status_report();
-    let message = format!(
-        "A test command is still running after {} without faults.{details}",
+    let mut message = Description::new(format!(
+        "A test command is still running after {} without faults.",
         config.drain_timeout()
-    );
+    ));
+    message.extend(details);
     Finding {
         kind: FindingKind::NoProgress,
         property: TEST_COMMAND,
@@ -125,7 +126,7 @@ fn unfinished(world: &World, node: NodeIndex, config: &Config) -> Finding {
 pub(super) fn prepare(world: &mut World, config: &Config) -> Option<Finding> {
     if !world.nodes().any(|node| runner(world, node).is_set_up) {
         let place = "no program sends `setup_complete`".to_owned();
-        let message = format!("The test template cannot start: {place}.");
+        let message = Description::new(format!("The test template cannot start: {place}."));
         return Some(Finding {
             kind: FindingKind::NoProgress,
             property: BECOMES_READY,

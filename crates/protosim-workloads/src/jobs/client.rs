@@ -20,7 +20,7 @@ use protosim_cluster::property_names::REQUESTS_ANSWERED;
 use protosim_cluster::scenario::Scenario;
 use protosim_cluster::workload::{Coordinator, Workload};
 use protosim_engine::engine::{NodeIndex, Span};
-use protosim_engine::run::{FindingKind, Outcome};
+use protosim_engine::run::{Description, FindingKind, Outcome, Part};
 use protosim_engine::scenario::Action;
 use protosim_kernel::{Job, Packet, Stream};
 
@@ -380,7 +380,8 @@ impl Ending {
         if failing >= self.within {
             let command = self.queue[0].function();
             let within = self.within;
-            let message = format!("`{command}` fails for {within} without faults:\n\n    {error}");
+            let headline = format!("`{command}` fails for {within} without faults:");
+            let message = Description::new(headline).with(Part::log(error.lines()));
             let kind = FindingKind::NoProgress;
             let place = reason::with_status(format!("`{command}` fails"), error);
             machine.emit(Event::violated(kind, REQUESTS_ANSWERED, place, message));

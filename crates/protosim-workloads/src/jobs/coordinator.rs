@@ -63,7 +63,7 @@ impl WorkerTest {
             let reason = if expected.is_listed() {
                 "it does not finish the same jobs"
             } else {
-                twin.interruption()
+                &twin.interruption()
             };
             judgement.unknown = Some(format!("the fault-free twin shows no effects: {reason}"));
         } else if expected.is_blank() {

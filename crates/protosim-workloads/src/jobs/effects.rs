@@ -9,7 +9,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use protosim_cluster::history::{Entry, History, output};
 use protosim_cluster::machine::reason;
 use protosim_engine::engine::Time;
-use protosim_engine::run::{Finding, FindingKind};
+use protosim_engine::run::{Description, Finding, FindingKind, Labeled, Part};
 
 use super::id::JobId;
 use super::ledger::{EFFECTS, Ledger};
@@ -62,12 +62,11 @@ impl JobEffects {
         for (job, actual) in &self.by_job {
             let Some(expected) = twin.by_job.get(job) else { continue };
             let mut place = None;
-            let mut message =
-                format!("Job {job} is done, but has other effects than it has without faults:\n");
+            let mut rows = Vec::new();
             for line in BTreeSet::from_iter(expected.keys().chain(actual.keys())) {
                 let count = |lines: &Lines| lines.get(line).copied().unwrap_or(0);
                 let difference = difference(jobs.delivery, count(expected), count(actual));
-                message += &format!("\n    {:10}  {line}", difference.unwrap_or("ok"));
+                rows.push(Labeled::new(difference.unwrap_or("ok"), line));
                 if let Some(difference) = difference {
                     place.get_or_insert_with(|| format!("{difference} `{}`", words(line)));
                 }
@@ -76,10 +75,14 @@ impl JobEffects {
             if findings.iter().any(|earlier| earlier.place == place) {
                 continue;
             }
+            let headline =
+                format!("Job {job} is done, but has other effects than it has without faults:");
+            let mut message = Description::new(headline).with(Part::Table { title: None, rows });
             if actual.keys().any(|line| !expected.contains_key(line)) {
-                message += "\n\nIf a value may differ between runs, leave it out of `effects`.";
+                let hint = "If a value may differ between runs, leave it out of `effects`.";
+                message.push(Part::prose(hint));
             }
-            message += &trail.timeline(*job, &jobs.config);
+            message.extend(trail.timeline(*job, &jobs.config));
             let kind = FindingKind::Safety;
             findings.push(Finding {
                 kind,

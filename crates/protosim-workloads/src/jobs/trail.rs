@@ -14,6 +14,7 @@ use protosim_cluster::config::{Config, FaultKind};
 use protosim_engine::engine::{NodeIndex, NodeSet, Span, Time};
 use protosim_engine::faults::{Fault, FaultId};
 use protosim_engine::format;
+use protosim_engine::run::{Part, TimedLine};
 
 use super::excerpt::excerpt;
 use super::id::JobId;
@@ -169,34 +170,35 @@ impl Trail {
         seen.max_by_key(|node| (spoken(*node), count(*node)))
     }
 
-    /// A paragraph with the sightings of a job and all faults, in order.
-    pub(crate) fn timeline(&self, job: JobId, config: &Config) -> String {
+    /// The sightings of a job and all faults, in order.
+    pub(crate) fn timeline(&self, job: JobId, config: &Config) -> Vec<Part> {
         let name = |node: NodeIndex| config.name(node.number());
         let seen = self.of(job).iter().map(|Sighting { at, from, to, text, is_repeated }| {
             let again = if *is_repeated { " (repeated)" } else { "" };
-            match to {
-                Some(to) => (*at, format!("{} → {}  {text}{again}", name(*from), name(*to))),
-                None => (*at, format!("{} logs  {text}{again}", name(*from))),
-            }
+            let source = match to {
+                Some(to) => format!("{} → {}", name(*from), name(*to)),
+                None => format!("{} logs", name(*from)),
+            };
+            TimedLine::new(*at, Some(source), format!("{text}{again}"))
         });
         let faults = self.incidents.iter().map(|Incident { fault, nodes, begin, end, .. }| {
-            let mut line = format!("FAULT  {}", format::fault(fault, *nodes, config.names));
+            let mut line = format::fault(fault, *nodes, config.names);
             if begin < end && *end < Time::MAX {
                 line += &format!(", for {}", format::seconds(end.since(*begin)));
             }
-            (*begin, line)
+            TimedLine::new(*begin, Some("FAULT".to_owned()), line)
         });
 
-        let mut lines: Vec<_> = seen.chain(faults).collect();
-        lines.sort_by_key(|(at, _)| *at);
-        let mut text = format!("\n\nTimeline of job {job}");
-        text.extend(lines.iter().map(|(at, line)| format!("\n{:>12}  {line}", format::time(*at))));
+        let mut events: Vec<_> = seen.chain(faults).collect();
+        events.sort_by_key(|event| event.at_ns);
+        let title = Some(format!("Timeline of job {job}"));
+        let mut parts = vec![Part::Timeline { title, events }];
         if self.of(job).len() == KEPT {
-            text += "\n\nSome intermediate steps may be omitted.";
+            parts.push(Part::prose("Some intermediate steps may be omitted."));
         } else if self.of(job).is_empty() {
-            text += "\n\nIts ID does not appear in any packet or log line.";
+            parts.push(Part::prose("Its ID does not appear in any packet or log line."));
         }
-        text
+        parts
     }
 }
 

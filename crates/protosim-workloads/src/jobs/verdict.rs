@@ -11,7 +11,7 @@ use protosim_cluster::machine::reason;
 use protosim_cluster::oracle::{Checked, Property};
 use protosim_engine::engine::{NodeSet, Time};
 use protosim_engine::format;
-use protosim_engine::run::{Finding, FindingKind};
+use protosim_engine::run::{Finding, FindingKind, Part};
 
 use super::effects::SAME_EFFECTS;
 use super::id::JobId;
@@ -54,17 +54,25 @@ impl Jobs {
             if jobs.len() > 1 {
                 let others: Vec<_> = jobs[1..].iter().take(LISTED).map(JobId::to_string).collect();
                 let more = if jobs.len() > LISTED + 1 { " and more" } else { "" };
-                finding.message += &format!(" The same goes for {}{more}.", others.join(", "));
+                finding.message.headline +=
+                    &format!(" The same goes for {}{more}.", others.join(", "));
             }
             if !ledger.has_results() {
-                finding.message += "\n\n`done` did not list any jobs. If that also happens without \
-                                    faults, check that it prints the `{id}` of each finished job.";
+                finding.message.push(Part::prose(
+                    "`done` did not list any jobs. If that also happens without faults, check that \
+                     it prints the `{id}` of each finished job.",
+                ));
             }
-            finding.message += &trail.timeline(jobs[0], &self.config);
-            finding.message.extend(state(history, jobs[0]));
+            finding.message.extend(trail.timeline(jobs[0], &self.config));
+            if let Some(state) = state_output(history, jobs[0]) {
+                let state = if state.trim().is_empty() { "(no output)" } else { state };
+                finding.message.extend([Part::prose("Its state"), Part::log(state.lines())]);
+            }
             if finding.property == NO_LOSS && !self.has_command(FAILED) {
-                finding.message += "\n\nIf the queue gave up on purpose, for example after its last \
-                                    retry, list such jobs with the key `failed`.";
+                finding.message.push(Part::prose(
+                    "If the queue gave up on purpose, for example after its last retry, list such \
+                     jobs with the key `failed`.",
+                ));
             }
             findings.push(finding);
         }
@@ -122,7 +130,7 @@ impl Jobs {
         parts.join(", ")
     }
 
-    /// A finding with only the opening of its message.
+    /// A finding with only its headline.
     fn describe(&self, problem: Problem, job: JobId, history: &History, trail: &Trail) -> Finding {
         use FindingKind::{NoProgress, Safety};
         let config = &*self.config;
@@ -167,7 +175,13 @@ impl Jobs {
             }
         };
         let last_call = history.entries.last().map_or(0, |entry| entry.call);
-        Finding { kind, property, place, message, at: Time::from_ns(last_call.unsigned_abs()) }
+        Finding {
+            kind,
+            property,
+            place,
+            message: message.into(),
+            at: Time::from_ns(last_call.unsigned_abs()),
+        }
     }
 }
 
@@ -176,11 +190,4 @@ fn state_output(history: &History, job: JobId) -> Option<&str> {
     let entry = history.entries.iter().find(|entry| entry.input == about(STATE, job))?;
     let text = output(entry).and_then(|output| output.value().as_str());
     Some(text.unwrap_or("(the command failed)"))
-}
-
-/// A paragraph with that output.
-fn state(history: &History, job: JobId) -> Option<String> {
-    let text = state_output(history, job)?;
-    let text = if text.trim().is_empty() { "(no output)" } else { text };
-    Some(text.lines().fold("\n\nIts state\n".to_owned(), |all, line| all + "\n    " + line))
 }

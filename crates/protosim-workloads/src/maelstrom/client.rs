@@ -10,7 +10,7 @@ use std::sync::Arc;
 use protosim_cluster::history::{Answer, Operation};
 use protosim_cluster::machine::{Agent, ClientSettings, Event, Machine, Work};
 use protosim_engine::engine::{Mutation, Seed, Span};
-use protosim_engine::run::FindingKind;
+use protosim_engine::run::{Description, FindingKind, Part};
 use protosim_kernel::Packet;
 use serde_json::Value;
 
@@ -217,10 +217,8 @@ impl Client {
             Err(rule) => {
                 let node = &message.src;
                 let body = message::shorten(message.body.to_string());
-                let message = format!(
-                    "{node} sends an invalid reply to `{}`: {rule}.\n\n    {body}",
-                    open.call
-                );
+                let headline = format!("{node} sends an invalid reply to `{}`: {rule}.", open.call);
+                let message = Description::new(headline).with(Part::log([body]));
                 Event::violated(FindingKind::Panic, PROTOCOL, rule, message)
             }
         };

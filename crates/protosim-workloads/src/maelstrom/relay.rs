@@ -11,7 +11,7 @@ use std::collections::BTreeMap;
 use std::sync::Arc;
 
 use protosim_cluster::machine::{Agent, Event, Machine, Purpose};
-use protosim_engine::run::FindingKind;
+use protosim_engine::run::{Description, FindingKind, Part};
 use protosim_kernel::{Job, Packet, Stream};
 use serde_json::{Value, json};
 
@@ -98,7 +98,8 @@ impl Agent for Relay {
         if let Err((mistake, rule)) = self.send(machine, line) {
             let name = &machine.supervisor.config.name;
             let line = message::shorten(line.to_owned());
-            let message = format!("{name} writes {mistake}: {rule}.\n\n    {line}");
+            let headline = format!("{name} writes {mistake}: {rule}.");
+            let message = Description::new(headline).with(Part::log([line]));
             machine.emit(Event::violated(FindingKind::Panic, PROTOCOL, mistake.into(), message));
         }
         true

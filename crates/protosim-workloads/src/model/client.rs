@@ -18,7 +18,7 @@ use protosim_cluster::workload::{Coordinator, Workload};
 use protosim_engine::engine::process::identity_of_text;
 use protosim_engine::engine::{Mutation, Seed, Span};
 use protosim_engine::format::{count, counted};
-use protosim_engine::run::{FindingKind, Outcome};
+use protosim_engine::run::{Description, FindingKind, Outcome, Part};
 use protosim_kernel::{Job, Packet, Stream};
 use serde_json::Value;
 
@@ -240,7 +240,8 @@ impl Agent for Client {
             machine.emit(Event::Sent(commands));
         }
         if let Err(rule) = self.on_reply(machine, &reply) {
-            let message = format!("c{} writes an invalid reply: {rule}.\n\n    {line}", self.index);
+            let headline = format!("c{} writes an invalid reply: {rule}.", self.index);
+            let message = Description::new(headline).with(Part::log([line]));
             let kind = FindingKind::Panic;
             machine.emit(Event::violated(kind, CLIENT_PROTOCOL, String::new(), message));
         }

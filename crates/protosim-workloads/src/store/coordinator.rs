@@ -17,7 +17,7 @@ use protosim_cluster::scenario::Scenario;
 use protosim_cluster::workload::Due;
 use protosim_cluster::{Run, not_ready};
 use protosim_engine::engine::{Intervention, Span, Time};
-use protosim_engine::run::{ERROR, Finding, FindingKind, Notice, intern};
+use protosim_engine::run::{Description, ERROR, Finding, FindingKind, Notice, Part, intern};
 use protosim_kernel::Exit;
 use serde_json::{Value, json};
 
@@ -425,10 +425,9 @@ impl StoreCoordinator {
         let node = run.world.view().latest(self.store.primary);
         let Execution { stdout, stderr, .. } = &node.execution;
         let lines = if stderr.is_empty() { stdout } else { stderr };
-        let mut message = format!("`{key}` {how} on {}.\n", node.supervisor().config.name);
-        for line in &lines[lines.len().saturating_sub(OUTPUT_LINES)..] {
-            message += &format!("\n    {line}");
-        }
+        let headline = format!("`{key}` {how} on {}.", node.supervisor().config.name);
+        let last_lines = &lines[lines.len().saturating_sub(OUTPUT_LINES)..];
+        let message = Description::new(headline).with(Part::log(last_lines));
         Box::new(Finding {
             kind: FindingKind::NoProgress,
             property: BACKUP_SUCCEEDS,
@@ -545,7 +544,8 @@ impl StoreCoordinator {
         }
 
         let mut dump = dump.map_err(|reason| {
-            let message = format!("The dump fails for {limit} without faults:\n\n    {reason}");
+            let headline = format!("The dump fails for {limit} without faults:");
+            let message = Description::new(headline).with(Part::log(reason.lines()));
             Finding {
                 kind: FindingKind::NoProgress,
                 property: REQUESTS_ANSWERED,

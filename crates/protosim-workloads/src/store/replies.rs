@@ -9,8 +9,7 @@ use std::collections::BTreeMap;
 
 use protosim_cluster::oracle::Property;
 use protosim_cluster::workload::Judgement;
-use protosim_engine::format;
-use protosim_engine::run::{Finding, FindingKind};
+use protosim_engine::run::{Description, Finding, FindingKind, Part, TimedLine};
 use serde_json::Value;
 
 use super::coordinator::StoreCoordinator;
@@ -146,11 +145,11 @@ pub(super) fn judge(
 }
 
 fn finding(promise: &ReplyPromise, problem: &str, replies: [&Issued<'_>; 2]) -> Finding {
-    let mut message = format!("A reply to `{}` {problem}.\n", promise.source);
-    for Issued { command, response, .. } in replies {
-        let sent = format::time(response.sent);
-        message += &format!("\n{sent:>12}  {}", exchange(command, response));
-    }
+    let events = replies.map(|Issued { command, response, .. }| {
+        TimedLine::new(response.sent, None, exchange(command, response))
+    });
+    let message = Description::new(format!("A reply to `{}` {problem}.", promise.source))
+        .with(Part::Timeline { title: None, events: events.into() });
     Finding {
         kind: FindingKind::Safety,
         property: promise.rule.name(),

@@ -9,8 +9,8 @@
 use std::collections::{BTreeMap, BTreeSet};
 
 use protosim_cluster::config::Config;
-use protosim_engine::format::{self, counted};
-use protosim_engine::run::{Finding, FindingKind, Symptoms};
+use protosim_engine::format::counted;
+use protosim_engine::run::{Description, Finding, FindingKind, Labeled, Part, Symptoms, TimedLine};
 use serde_json::Value;
 
 use super::cause::Cause;
@@ -86,14 +86,17 @@ impl Report<'_> {
             }
             let patterns: BTreeSet<_> =
                 differences.iter().map(|difference| &*difference.pattern).collect();
-            let message = format!(
-                "{}, the dump differs at {}{}.{}{}",
+            let headline = format!(
+                "{}, the dump differs at {}{}.",
                 self.occasion(),
                 Vec::from_iter(patterns).join(" and "),
                 self.extent(owners.len()),
-                if shown.insert(owner) { self.commands(&[owner]) } else { String::new() },
-                self.values(&differences),
             );
+            let mut message = Description::new(headline);
+            if shown.insert(owner) {
+                message.push(self.commands(&[owner]));
+            }
+            message.extend(self.values(&differences));
             let finding = self.finding(property, place.clone(), message);
             symptoms.record(finding.signature(), &places);
             findings.push(finding);
@@ -115,14 +118,14 @@ impl Report<'_> {
         pattern: Option<String>,
         count: usize,
     ) -> Finding {
-        let message = format!(
-            "{}, an acknowledged command is lost{}{}.{}{}",
+        let headline = format!(
+            "{}, an acknowledged command is lost{}{}.",
             self.occasion(),
             if pattern.is_some() { " although later ones are not" } else { "" },
             self.extent(count),
-            self.commands(&[owner]),
-            self.values(&self.compare(owner, expected)),
         );
+        let mut message = Description::new(headline).with(self.commands(&[owner]));
+        message.extend(self.values(&self.compare(owner, expected)));
         let place = match (pattern, self.comparison.cause) {
             (None, _) => self.stop().to_owned(),
             (Some(pattern), Cause::Restore(_)) => format!("{}, only at {pattern}", self.stop()),
@@ -136,17 +139,17 @@ impl Report<'_> {
     pub(super) fn hole(&self, behind: Owner, ahead: Owner) -> Finding {
         let name =
             |owner: Owner| owner.map_or_else(|| "the shared state".to_owned(), |id| id.to_string());
-        let message = format!(
-            "{}, a command of {} is lost, although a later one of {} is not.{}",
+        let headline = format!(
+            "{}, a command of {} is lost, although a later one of {} is not.",
             self.occasion(),
             name(behind),
             name(ahead),
-            self.commands(&[behind, ahead]),
         );
+        let message = Description::new(headline).with(self.commands(&[behind, ahead]));
         self.finding(DURABLE, format!("a hole, {}", self.stop()), message)
     }
 
-    fn finding(&self, property: &'static str, place: String, message: String) -> Finding {
+    fn finding(&self, property: &'static str, place: String, message: Description) -> Finding {
         Finding { kind: FindingKind::Safety, property, place, message, at: self.comparison.at }
     }
 
@@ -187,8 +190,8 @@ impl Report<'_> {
         }
     }
 
-    /// A paragraph with the commands of these owners and the shared ones, and with the stop.
-    fn commands(&self, owners: &[Owner]) -> String {
+    /// A timeline with the commands of these owners and the shared ones, and with the stop.
+    fn commands(&self, owners: &[Owner]) -> Part {
         let Comparison { cause, last, .. } = *self.comparison;
         let mut lines = Vec::new();
         for (position, point) in self.journal.points[..last].iter().enumerate() {
@@ -214,15 +217,14 @@ impl Report<'_> {
             lines.push((self.journal.points[last].at, format!("({stop})")));
         }
 
-        let mut paragraph = "\n".to_owned();
-        for (at, text) in &lines[lines.len().saturating_sub(COMMANDS)..] {
-            paragraph += &format!("\n{:>12}  {text}", format::time(*at));
-        }
-        paragraph.trim_end().to_owned()
+        let skipped = lines.len().saturating_sub(COMMANDS);
+        let events =
+            lines.into_iter().skip(skipped).map(|(at, text)| TimedLine::new(at, None, text));
+        Part::Timeline { title: None, events: events.collect() }
     }
 
-    /// A paragraph for each of the first differences, with both of its values.
-    fn values(&self, differences: &[Difference<'_>]) -> String {
+    /// A part for each of the first differences, with both of its values.
+    fn values(&self, differences: &[Difference<'_>]) -> Vec<Part> {
         let labels = match self.comparison.cause {
             Cause::Replica(replica) => {
                 [self.store.primary.number(), replica].map(|server| self.config.name(server))
@@ -230,16 +232,15 @@ impl Report<'_> {
             Cause::Restart | Cause::Upgrade => ["before", "after"],
             Cause::Kill | Cause::PowerLoss | Cause::Restore(_) => ["expected", "found"],
         };
-        let mut text = String::new();
-        let width = labels[0].len().max(labels[1].len());
+        let mut parts = Vec::new();
         for Difference { path, values, .. } in differences.iter().take(DIFFERENCES) {
-            text += &format!("\n\n{path}");
-            for (label, value) in labels.iter().zip(values) {
-                let value = value.map_or_else(|| "(nothing)".to_owned(), Value::to_string);
-                text += &format!("\n    {label:width$}  {}", shortened(&value, VALUE_CHARS));
-            }
+            let values = [0, 1].map(|side| {
+                let value = values[side].map_or_else(|| "(nothing)".to_owned(), Value::to_string);
+                Labeled::new(labels[side], shortened(&value, VALUE_CHARS))
+            });
+            parts.push(Part::Values { path: path.clone(), values });
         }
-        text
+        parts
     }
 }
 

@@ -194,6 +194,7 @@ fn dump_of(simulation: &Simulation, plan: Twin) -> Result<Rc<Dump>, String> {
     if let Some(settled) = &twin.coordinator::<StoreCoordinator>().journal.settled {
         return Ok(Rc::clone(&settled.dump));
     }
-    let reason = twin.interruption().lines().next().unwrap_or_default();
+    let interruption = twin.interruption();
+    let reason = interruption.lines().next().unwrap_or_default();
     Err(format!("a twin of the run has no dump: {reason}"))
 }

@@ -6,6 +6,7 @@
 use std::collections::BTreeMap;
 use std::sync::Arc;
 
+use protosim_engine::control_codes::without_escapes;
 use serde_json::Value;
 
 use super::results::{Results, Test, TestStatus};
@@ -146,10 +147,7 @@ fn plain(line: &str) -> String {
     {
         return event["Output"].as_str().unwrap_or_default().to_owned();
     }
-    let mut parts = line.split("\x1b[");
-    let mut text = parts.next().unwrap_or_default().to_owned();
-    text.extend(parts.filter_map(|part| Some(part.split_once(char::is_alphabetic)?.1)));
-    text
+    without_escapes(line)
 }
 
 /// The text after `start`, with which the line must begin, up to the first `end`.

@@ -4,7 +4,7 @@
 
 use protosim_cluster::machine::{Event, reason};
 use protosim_cluster::property_names::TEST;
-use protosim_engine::run::FindingKind;
+use protosim_engine::run::{Description, FindingKind, Part};
 
 use super::results::{Test, TestStatus};
 
@@ -20,15 +20,13 @@ pub(super) fn violation(test: &Test, all: &[Test]) -> Option<Event> {
     if lines.len() > 2 * LINES {
         lines.splice(LINES..lines.len() - LINES, ["..."]);
     }
-    let mut message = format!("The test `{name}` fails.");
-    if !lines.is_empty() {
-        message += &format!("\n\n    {}", lines.join("\n    "));
-    }
+    let mut message = Description::new(format!("The test `{name}` fails.")).with(Part::log(lines));
     if !all.is_empty() {
         let count = |status| all.iter().filter(|test| test.status == status).count();
         let [passed, skipped] = [TestStatus::Passed, TestStatus::Skipped].map(count);
         let failed = all.iter().filter(|test| test.has_failed()).count();
-        message += &format!("\n\nTests: {failed} failed, {passed} passed, {skipped} skipped.");
+        let counts = format!("Tests: {failed} failed, {passed} passed, {skipped} skipped.");
+        message.push(Part::prose(counts));
     }
     Some(Event::violated(FindingKind::Safety, TEST, place, message))
 }

@@ -100,7 +100,7 @@ impl Workload for Suite {
             kind: FindingKind::NoProgress,
             property: SUITE_PASSES,
             place: "collection".to_owned(),
-            message: format!("The suite has not reached its first test after {limit}."),
+            message: format!("The suite has not reached its first test after {limit}.").into(),
             at: world.now(),
         })
     }

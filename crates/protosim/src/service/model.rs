@@ -15,6 +15,7 @@ use protosim_cluster::history::{Answer, Diagnosis, Entry, History, Operation, Ou
 use protosim_cluster::oracle::{Oracle, Property};
 use protosim_engine::engine::Seed;
 use protosim_engine::model::HistoryVerdict;
+use protosim_engine::run::Part;
 use protosim_harness::testing::{Draw, DrawId, Judge};
 use protosim_workloads::model::{Model, Turn};
 use serde::de::DeserializeOwned;
@@ -121,8 +122,10 @@ impl<O: Debug, A: Debug + DeserializeOwned> Oracle for Typed<O, A> {
         if let HistoryVerdict::NotLinearizable(_, finding) = &mut verdict
             && entries.iter().any(|entry| matches!(entry.output(), Some(Answer::Failed(_))))
         {
-            finding.message += "\n\nThis assumes that no client sends a request after it has \
-                                reported a refused connection for it.";
+            finding.message.push(Part::prose(
+                "This assumes that no client sends a request after it has reported a refused \
+                 connection for it.",
+            ));
             let recheck = self.check(entries, 0, steps.min(RECHECK_STEPS));
             if !matches!(recheck, HistoryVerdict::Unknown(_)) {
                 verdict = recheck;

@@ -43,7 +43,7 @@ where
             kind: FindingKind::Safety,
             property: self.name,
             place: String::new(),
-            message,
+            message: message.into(),
             at: servers.now(),
         })
     }
@@ -65,7 +65,7 @@ impl<E: Display, F: Fn(Servers<'_>) -> Result<(), E> + Send + Sync> Oracle for E
             kind: FindingKind::NoProgress,
             property: self.name,
             place: String::new(),
-            message,
+            message: message.into(),
             at: servers.now(),
         })
     }

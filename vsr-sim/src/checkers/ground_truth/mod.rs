@@ -29,6 +29,7 @@ use super::Finding;
 use super::property::Property;
 use crate::cluster::bootstrap;
 use protosim_engine::engine::time::Time;
+use protosim_engine::run::{Description, Part};
 
 /// Everything that is certain about a cluster.
 #[derive(Debug)]
@@ -323,7 +324,7 @@ impl GroundTruth {
             kind: property.kind,
             property: property.name,
             place: place.to_owned(),
-            message: format!("{}\n\n{evidence}", property.violation),
+            message: Description::new(property.violation).with(Part::preformatted(evidence)),
             at: self.now,
         })
     }

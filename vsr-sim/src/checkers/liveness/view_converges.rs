@@ -75,7 +75,7 @@ mod tests {
         cluster.checkers.check_overdue(cluster.checkers.phase_ends().unwrap());
         cluster.overdue();
         assert_eq!(cluster.found(), Some("view-converges"));
-        assert!(cluster.checkers.finding().unwrap().message.contains("r2 "));
+        assert!(cluster.checkers.finding().unwrap().message.to_string().contains("r2 "));
     }
 
     #[test]

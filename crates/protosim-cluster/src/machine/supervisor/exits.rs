@@ -9,7 +9,7 @@
 use std::sync::Arc;
 
 use protosim_engine::engine::Span;
-use protosim_engine::run::FindingKind;
+use protosim_engine::run::{Description, FindingKind, Part};
 use protosim_kernel::{Exit, Job, Machine, Signal};
 
 use super::{AFTER_KILL, CRASH_LOOP, Goal, Purpose, ServiceFailure, Stage, Supervisor, Task};
@@ -50,9 +50,9 @@ pub struct Exited {
 }
 
 impl Exited {
-    /// The end of its output.
+    /// The end of its output, indented.
     pub fn last_lines(&self) -> String {
-        self.tail.paragraph()
+        Part::log(self.tail.excerpt()).to_string()
     }
 
     /// Whether it has exited with 0.
@@ -129,10 +129,10 @@ impl Supervisor {
                 let Task { purpose, program, tail, .. } = task;
                 return Some(Exited { purpose, program, exit, tail });
             }
-            Purpose::Setup => self.fail(FindingKind::Panic, SETUP, &death, ""),
+            Purpose::Setup => self.fail(FindingKind::Panic, SETUP, &death, Vec::new()),
             Purpose::Service(_) => {
                 let hint = self.exit_hint(is_success, now);
-                self.fail(FindingKind::Panic, NO_CRASH, &death, hint);
+                self.fail(FindingKind::Panic, NO_CRASH, &death, vec![Part::prose(hint)]);
             }
         }
         None
@@ -162,7 +162,7 @@ impl Supervisor {
             cause: exited.tail.cause().unwrap_or_default(),
             tail: &exited.tail,
         };
-        self.fail(FindingKind::Safety, property, &death, "");
+        self.fail(FindingKind::Safety, property, &death, Vec::new());
     }
 
     fn exit_hint(&self, is_success: bool, now: u64) -> &'static str {
@@ -174,12 +174,12 @@ impl Supervisor {
         {
             hint
         } else if is_success {
-            "\n\nA program must stay in the foreground. If it may exit, set `restart`."
+            "A program must stay in the foreground. If it may exit, set `restart`."
         } else if self.was_ready && !self.is_ready() {
-            "\n\nIt started before, but fails to start again. If another attempt would succeed, \
+            "It started before, but fails to start again. If another attempt would succeed, \
              set `restart`."
         } else {
-            "\n\nIf it exits on purpose, and relies on a supervisor, set `restart`."
+            "If it exits on purpose, and relies on a supervisor, set `restart`."
         }
     }
 
@@ -240,19 +240,26 @@ impl Supervisor {
             cause: task.tail.error().or_else(|| output::function(&backtrace)).unwrap_or_default(),
             tail: &task.tail,
         };
-        let frames: String = backtrace.iter().map(|frame| format!("\n    {frame}")).collect();
-        let stack = format!("\n\nStack trace of {program}:\n{frames}\n\n{core}");
-        self.fail(FindingKind::Panic, NO_CRASH, &death, &stack);
+        let stack = Part::Stack { title: format!("Stack trace of {program}:"), frames: backtrace };
+        self.fail(FindingKind::Panic, NO_CRASH, &death, vec![stack, Part::prose(core)]);
         true
     }
 
-    fn fail(&mut self, kind: FindingKind, property: &'static str, death: &Death<'_>, more: &str) {
+    fn fail(
+        &mut self,
+        kind: FindingKind,
+        property: &'static str,
+        death: &Death<'_>,
+        more: Vec<Part>,
+    ) {
         let Death { program, how, cause, tail } = death;
         let (group, machine) = (&self.config.group, &self.config.name);
         // Machines are often named after their program.
         let program = if *program == group.as_str() { "the program" } else { *program };
         let signature = format!("{program} on {group} {how}: {cause}");
-        let message = format!("{program} on {machine} {how}.{}{more}", tail.paragraph());
+        let mut message = Description::new(format!("{program} on {machine} {how}."));
+        message.push(Part::log(tail.excerpt()));
+        message.extend(more);
         let signature = signature.trim_end_matches([':', ' ']).to_owned();
         self.halt(Event::violated(kind, property, signature, message));
     }

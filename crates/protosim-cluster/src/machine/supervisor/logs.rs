@@ -4,7 +4,7 @@
 //! A line may also publish a *fact*, a named value from the program's state that invariants can
 //! read.
 
-use protosim_engine::run::FindingKind;
+use protosim_engine::run::{Description, FindingKind, Part};
 use protosim_kernel::Job;
 
 use super::{Purpose, Stage, Supervisor};
@@ -82,8 +82,8 @@ impl Supervisor {
         }
         let config = &self.config;
         let pattern = config.forbidden.iter().find(|pattern| pattern.is_match(line))?;
-        let message =
-            format!("{} logs a line that matches `{pattern}`:\n\n    {line}", config.name);
+        let headline = format!("{} logs a line that matches `{pattern}`:", config.name);
+        let message = Description::new(headline).with(Part::log([line]));
         // A pattern such as `ERROR` matches the lines of many bugs.
         let error = reason::of(&readable(line));
         let signature = format!("`{pattern}` on {}: {error}", config.group);
@@ -94,13 +94,11 @@ impl Supervisor {
     pub(crate) fn report_panics(&mut self) {
         for task in self.tasks.values_mut() {
             let Some(report) = task.panic.as_mut().and_then(Panic::take) else { continue };
-            let message = format!(
-                "{} on {} panics at {}:{}",
-                task.program.name,
-                self.config.name,
-                report.location,
-                report.paragraph()
+            let headline = format!(
+                "{} on {} panics at {}:",
+                task.program.name, self.config.name, report.location
             );
+            let message = Description::new(headline).with(Part::log(report.message));
             self.halt(Event::violated(FindingKind::Panic, NO_PANIC, report.location, message));
             return;
         }

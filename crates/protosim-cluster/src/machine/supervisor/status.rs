@@ -2,6 +2,7 @@
 
 use std::collections::BTreeMap;
 
+use protosim_engine::run::Part;
 use protosim_hangs::Expectation;
 use protosim_kernel::{Job, Machine};
 
@@ -12,8 +13,8 @@ use super::{Purpose, Stage, Supervisor, exit_text};
 pub struct StatusReport {
     /// The machine group and its last error, without details that vary between runs.
     pub signature: String,
-    /// A paragraph with the last lines of each program.
-    pub details: String,
+    /// The state and the last lines of each program.
+    pub details: Vec<Part>,
 }
 
 impl Supervisor {
@@ -21,17 +22,19 @@ impl Supervisor {
     pub fn status_report(&self) -> StatusReport {
         let name = &self.config.name;
         let mut error = String::new();
-        let mut text = String::new();
+        let mut details = Vec::new();
         for task in self.tasks.values().filter(|task| task.purpose != Purpose::Probe) {
-            text += &format!("\n\n{} on {name} runs.{}", task.program.name, task.tail.paragraph());
+            details.push(Part::prose(format!("{} on {name} runs.", task.program.name)));
+            details.push(Part::log(task.tail.excerpt()));
         }
         if let Some((task, exit)) = &self.last_exit {
             let program = &task.program.name;
             let how = exit_text(*exit);
-            text += &format!("\n\n{program} on {name} {how}.{}", task.tail.paragraph());
+            details.push(Part::prose(format!("{program} on {name} {how}.")));
+            details.push(Part::log(task.tail.excerpt()));
             error = task.tail.cause().map(|cause| format!(": {cause}")).unwrap_or_default();
         }
-        StatusReport { signature: format!("{}{error}", self.config.group), details: text }
+        StatusReport { signature: format!("{}{error}", self.config.group), details }
     }
 
     /// The programs for which the test is waiting.
@@ -54,11 +57,11 @@ impl Supervisor {
     }
 
     /// A paragraph about a port of `ready` to which other machines cannot connect, if there is one.
-    pub(crate) fn unreachable(&self, kernel: &Machine) -> Option<String> {
+    pub(crate) fn unreachable(&self, kernel: &Machine) -> Option<Part> {
         let port = self.config.ready.ports.iter().find(|port| kernel.is_loopback_only(**port))?;
         let name = &self.config.name;
         let remedy = "To be reachable from other machines, it must listen on 0.0.0.0.";
-        Some(format!("\n\nPort {port} of {name} is open only on loopback. {remedy}"))
+        Some(Part::prose(format!("Port {port} of {name} is open only on loopback. {remedy}")))
     }
 
     /// The first readiness condition that the machine does not meet.

@@ -9,6 +9,7 @@ use std::panic::{AssertUnwindSafe, catch_unwind};
 use linearizability::Evidence;
 use protosim_engine::engine::Time;
 use protosim_engine::model::HistoryVerdict;
+use protosim_engine::run::Part;
 use protosim_engine::run::history::ClientHistory;
 use serde::Serialize;
 
@@ -66,8 +67,11 @@ impl Clients {
             HistoryVerdict::Linearizable(witness) => clients.order = witness.order().collect(),
             HistoryVerdict::Holds => {}
             HistoryVerdict::NotLinearizable(evidence, finding) => {
-                let reason = finding.message.split("\n\n").next().unwrap_or_default().to_owned();
-                clients.set_conflict(&evidence, reason);
+                // The page draws the operations, so it needs only the reasons above them.
+                let mut reason = finding.message;
+                let is_list = |part: &Part| matches!(part, Part::Operations { .. });
+                reason.parts.truncate(reason.parts.iter().position(is_list).unwrap_or(0));
+                clients.set_conflict(&evidence, reason.to_string());
             }
             HistoryVerdict::Unknown(budget) => clients.reason = budget,
         }

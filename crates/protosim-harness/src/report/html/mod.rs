@@ -20,7 +20,9 @@ use base64::Engine as _;
 use base64::engine::general_purpose::STANDARD as BASE64;
 use flate2::Compression;
 use flate2::write::GzEncoder;
+use protosim_engine::control_codes::printable;
 use serde::Serialize;
+use serde_json::Value;
 
 pub use self::diagram::Diagram;
 pub use self::run::run;
@@ -30,7 +32,7 @@ const PAGE: &str = include_str!("page/page.html");
 const STYLE: &str = include_str!("page/style.css");
 
 /// The scripts, in an order in which each uses only earlier ones.
-const SCRIPTS: [&str; 13] = [
+const SCRIPTS: [&str; 14] = [
     include_str!("page/basics.js"),
     include_str!("page/scale.js"),
     include_str!("page/chatter.js"),
@@ -41,15 +43,17 @@ const SCRIPTS: [&str; 13] = [
     include_str!("page/requests.js"),
     include_str!("page/machines.js"),
     include_str!("page/logs.js"),
+    include_str!("page/finding.js"),
     include_str!("page/summary.js"),
     include_str!("page/sweep.js"),
     include_str!("page/main.js"),
 ];
 
 /// A page that shows `data`.
-fn page(title: &str, data: &impl Serialize) -> String {
-    let data = compressed(data);
-    let title = title.replace('&', "&amp;").replace('<', "&lt;");
+fn page(title: &str, mut data: Value) -> String {
+    remove_control_codes(&mut data);
+    let data = compressed(&data);
+    let title = printable(title).replace('&', "&amp;").replace('<', "&lt;");
 
     // The template is filled in one pass, so a placeholder inside a value is not replaced.
     let mut page = String::new();
@@ -65,6 +69,16 @@ fn page(title: &str, data: &impl Serialize) -> String {
     page
 }
 
+/// Cleans every string, since logs are also quoted in findings, causes, answers and states.
+fn remove_control_codes(data: &mut Value) {
+    match data {
+        Value::String(text) => *text = printable(text),
+        Value::Array(items) => items.iter_mut().for_each(remove_control_codes),
+        Value::Object(fields) => fields.values_mut().for_each(remove_control_codes),
+        Value::Null | Value::Bool(_) | Value::Number(_) => {}
+    }
+}
+
 /// The data as JSON, compressed by gzip, in base64. A long run repeats itself.
 fn compressed(data: &impl Serialize) -> String {
     let json = serde_json::to_vec(data).expect("the data has only texts, numbers and lists");
@@ -75,11 +89,20 @@ fn compressed(data: &impl Serialize) -> String {
 
 #[cfg(test)]
 mod tests {
+    use serde_json::json;
+
     use super::*;
 
     #[test]
+    fn control_codes_never_reach_a_page() {
+        let page_of =
+            |line: &str| page(line, json!({ "texts": [line], "finding": { "headline": line } }));
+        assert!(page_of("\x1b[31mERROR\x1b[0m: no table\x07") == page_of("ERROR: no table"));
+    }
+
+    #[test]
     fn texts_cannot_leave_their_element() {
-        let page = page("a < b", &["</script><script>alert(1)</script>", "{{style}}"]);
+        let page = page("a < b", json!(["</script><script>alert(1)</script>", "{{style}}"]));
         assert!(page.contains("<title>a &lt; b</title>"));
         assert!(!page.contains("alert(1)") && !page.contains("{{"));
     }
@@ -95,7 +118,7 @@ mod tests {
 
     #[test]
     fn a_page_needs_no_other_file() {
-        let page = page("", &());
+        let page = page("", Value::Null);
         for outside in ["http://", "https://", "src=", "@import", "url("] {
             assert!(!page.contains(outside), "{outside}");
         }

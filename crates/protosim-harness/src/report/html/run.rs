@@ -13,6 +13,7 @@ use serde_json::{Value, json};
 use super::clients::Clients;
 use super::diagram::Diagram;
 use crate::explain::{Cause, Explanation};
+use crate::report::json::MessageRecord;
 use crate::report::text::FailureContext;
 
 /// A cause of the finding, as the page shows it.
@@ -35,12 +36,17 @@ pub fn run(
     let clients = Clients::of_run(history, &mut diagram.texts);
     let names = diagram.names;
     let mut findings = outcome.findings().map(|finding| {
-        let message = system.readable(&finding.message, names.servers);
+        let MessageRecord { text, description } = MessageRecord::of(system, finding, names.servers);
         // Messages and events with one of these words are highlighted.
-        let words = (system.words_for)(finding, &message);
-        let property = finding.property;
-        let at = finding.at.as_ns();
-        json!({ "property": property, "at": at, "message": message, "words": words })
+        let words = (system.words_for)(finding, &text);
+        json!({
+            "property": finding.property,
+            "at": finding.at.as_ns(),
+            "headline": description.headline,
+            "parts": description.parts,
+            "message": text,
+            "words": words,
+        })
     });
 
     let (verdict, unknown) = match &outcome.verdict {
@@ -96,5 +102,5 @@ pub fn run(
         "clients": clients,
         "texts": diagram.texts,
     });
-    super::page(&title, &run)
+    super::page(&title, run)
 }

@@ -71,7 +71,7 @@ pub fn sweep(
         // How many seeds took at least 2^n µs, and less than twice that.
         "durations": summary.durations,
     });
-    super::page(&format!("{} sweep", system.names().name), &sweep)
+    super::page(&format!("{} sweep", system.names().name), sweep)
 }
 
 /// Seeds are strings, because JavaScript rounds numbers above 2^53.
@@ -93,7 +93,7 @@ fn group(
         "property": finding.property,
         "signature": signature(finding.signature()),
         "count": count,
-        "message": system.readable(&finding.message, *replicas),
+        "headline": system.readable(&finding.message, *replicas).headline,
         // The shortest runs: seed, events, and the path of the report.
         "seeds": seeds.collect::<Vec<_>>(),
     })

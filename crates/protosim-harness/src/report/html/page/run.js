@@ -135,10 +135,10 @@ class Run {
     this.marked = this.matching(this.programs ? this.#idsInFinding() : [...words, ...operations]);
   }
 
-  /** The IDs of jobs in the first sentence of the finding, and the statements of its likely cause. */
+  /** The IDs of jobs in the headline of the finding, and the statements of its likely cause. */
   #idsInFinding() {
     const statements = this.programs.suspects.flatMap(({ what }) => what.match(/← \S+ (`.*\d.*`)/)?.[1] ?? []);
-    return [...statements, ...(this.finding?.message.split("\n")[0].match(/(?<![.\d])\d{5,}/g) ?? [])];
+    return [...statements, ...(this.finding?.headline.match(/(?<![.\d])\d{5,}/g) ?? [])];
   }
 
   /** The operations whose text is in the finding. Short and frequent ones say nothing. */

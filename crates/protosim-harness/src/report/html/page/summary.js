@@ -43,8 +43,6 @@ function summary(run, diagram) {
 }
 
 function contradiction(run) {
-  const lines = run.finding.message.split("\n");
-  const title = lines.find((line) => line.trim() !== "") ?? run.finding.property;
   if (isAboutHistory(run)) {
     const row = run.clients.unplaced;
     const text = run.texts[run.operations.text[row]];
@@ -54,15 +52,9 @@ function contradiction(run) {
       intervals(run, run.conflict), make("p", { class: "note" }, withCode(run.clients.reason)),
     );
   }
-  const body = lines.slice(lines.indexOf(title) + 1);
-  const rest = body.filter((line) => line.trim() !== "");
-  if (run.programs && rest.length > 2) {
-    const evidence = make("div", { class: "sides columnar" }, body.join("\n").replace(/^\n+/, ""));
-    return make("div", { class: "contradiction" }, make("h1", {}, withNodes(title.trim())), evidence);
-  }
-  const withNames = (part) => (typeof part === "string" ? withNodes(part) : part);
-  const sides = make("div", { class: "sides" }, markDifferences(rest).map((parts) => make("div", {}, parts.map(withNames))));
-  return make("div", { class: "contradiction" }, make("h1", {}, withNodes(title.trim())), sides);
+  const { headline, property, parts } = run.finding;
+  const title = make("h1", {}, withNodes(headline || property));
+  return make("div", { class: "contradiction" }, title, evidence(parts, run));
 }
 
 /** The likely cause of a failure of programs. */
@@ -74,27 +66,11 @@ function suspects(run, diagram) {
 
 /** The other properties that the run violated. */
 function further(run) {
-  const line = (text) => make("div", {}, withNodes(text));
   return run.further.map((finding) => make(
     "div", { class: "contradiction further" },
     make("h2", {}, `Also violated: ${finding.property}`),
-    make("div", { class: "sides" }, finding.message.split("\n").filter(Boolean).map(line)),
+    evidence([{ kind: "prose", text: finding.headline }, ...finding.parts], run),
   ));
-}
-
-/** Two lines about one thing differ in a few words. These are the contradiction. */
-function markDifferences(lines) {
-  const split = (line) => line.trim().split(/(?<=\s)(?=\S)/);
-  if (lines.length !== 2) return lines.map((line) => [line.replace(/^ {4}/, "")]);
-  const [one, other] = lines.map(split);
-  if (one.filter((word) => other.includes(word)).length < one.length / 2) return [one, other];
-  const differing = (words, others) => words.filter((word, place) => place > 0 && !others.includes(word));
-  const all = [...differing(one, other), ...differing(other, one)];
-  // Numbers say more than the words around them.
-  const numbers = all.filter((word) => /\d/.test(word));
-  const marked = new Set(numbers.length > 0 ? numbers : all);
-  const mark = (words) => words.map((word) => (marked.has(word) ? [make("mark", {}, word.trim()), " "] : word));
-  return [mark(one), mark(other)];
 }
 
 /** An event and its effects. */

@@ -49,16 +49,15 @@ function rarest(marks) {
   return make("p", {}, `Reached least: ${marks.map(([mark, seeds]) => `${mark} (${counted(seeds, "seed")})`).join(", ")}`);
 }
 
-/** One way to fail: the first sentence, and the shortest runs. */
+/** One way to fail: the headline, and the shortest runs. */
 function failureGroup(group, data) {
-  const lines = group.message.split("\n").filter((line) => line.trim() !== "");
   const seeds = group.seeds.map(([seed, events, path]) => make("li", {}, make("a", { href: path }, `seed ${seed}`), ` ${counted(events, "event")}`));
   const share = data.failed > 0 ? (group.count / data.failed) * 100 : 0;
   return make(
     "article", {},
     make("h3", {}, group.property, make("span", {}, ` ${counted(group.count, "seed")} · ${group.signature}`)),
     make("div", { class: "bar" }, make("i", { style: `width:${share}%` })),
-    make("p", {}, withCode(shorten(lines[0] ?? "", 300))),
+    make("p", {}, withCode(shorten(group.headline, 300))),
     make("ul", {}, seeds),
   );
 }
