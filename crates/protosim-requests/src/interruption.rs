@@ -135,7 +135,7 @@ impl Interruptions<'_, '_> {
         let length = trial.ended.since(Time::ZERO);
         if length > self.learned_for {
             self.learned_for = length.times(2);
-            self.bench.learn_from_twin(&self.once, self.learned_for)?;
+            self.bench.learn_from_variant(&self.once, self.learned_for)?;
         }
         if how == Release::Kill && !self.survives_restart(node)? {
             self.conclusion.caveat =
@@ -155,11 +155,11 @@ impl Interruptions<'_, '_> {
         let mut steps = vec![Step::Kill(node), Step::AwaitReady(node, self.bench.config.recovery)];
         steps.extend([Step::send(0), Step::AwaitResponses, Step::Retry, Step::Retry]);
         steps.push(Step::Pause(REPAIR_TIME));
-        let twin = self.bench.run(steps)?;
+        let variant = self.bench.run(steps)?;
         let status = self.once.call(0).status();
-        let survives = twin.log.calls.iter().any(|call| call.status() == status);
+        let survives = variant.log.calls.iter().any(|call| call.status() == status);
         if survives {
-            self.bench.comparer.learn(&twin.state, &self.once.state);
+            self.bench.comparer.learn(&variant.state, &self.once.state);
         }
         Ok(*self.survives_restart.insert(survives))
     }

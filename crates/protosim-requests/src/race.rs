@@ -4,7 +4,7 @@
 //! lock, and then finishes both. The two requests are the *sides* 0 and 1, or A and B in reports.
 //!
 //! Most schedules match a serial order at once. Only the others need further *references*: each
-//! request alone, and twins that reveal the noise.
+//! request alone, and variants that reveal the noise.
 
 use protosim_engine::engine::{Span, Time};
 use protosim_engine::run::Finding;
@@ -28,7 +28,7 @@ const UNHELD_SCHEDULES: u64 = 4;
 
 struct Race<'a, 'b> {
     bench: &'a mut Bench<'b>,
-    /// By the side that comes first, and then their twins. A double click has only one order.
+    /// By the side that comes first, and then their variants. A double click has only one order.
     serial: Vec<Trial>,
     orders: usize,
     /// The longest trial whose noise is known.
@@ -161,7 +161,7 @@ impl Race<'_, '_> {
         Ok(())
     }
 
-    /// Runs twins that last longer than `length`, so that they have the same background work.
+    /// Runs variants that last longer than `length`, so that they have the same background work.
     /// Returns false if that has been done.
     fn learn_noise(&mut self, length: Span) -> Result<bool> {
         if self.learned_for >= Some(length) {
@@ -170,9 +170,9 @@ impl Race<'_, '_> {
         let length = length.plus(PATIENCE.times(2));
         self.learned_for = Some(length);
         for order in 0..self.orders {
-            let twin = self.bench.learn_from_twin(&self.serial[order], length)?;
-            if twin.log.calls.len() == 2 {
-                self.serial.push(twin);
+            let variant = self.bench.learn_from_variant(&self.serial[order], length)?;
+            if variant.log.calls.len() == 2 {
+                self.serial.push(variant);
             }
         }
         Ok(true)

@@ -160,10 +160,10 @@ impl Bench<'_> {
         steps
     }
 
-    /// Runs a *twin* of a serial trial: the same requests later, with other random numbers, and
+    /// Runs a *variant* of a serial trial: the same requests later, with other random numbers, and
     /// with a `delay` at the end for background work. Whatever differs between the two is noise,
     /// which later comparisons ignore.
-    pub(crate) fn learn_from_twin(&mut self, original: &Trial, delay: Span) -> Result<Trial> {
+    pub(crate) fn learn_from_variant(&mut self, original: &Trial, delay: Span) -> Result<Trial> {
         // Many timestamps count whole seconds.
         let second = Span::from_ms(1_100);
         let sides = Vec::from_iter(original.log.calls.iter().map(|call| call.side));
@@ -171,11 +171,16 @@ impl Bench<'_> {
         let mut steps = vec![Step::Tell(Command::Reseed(seed)), Step::Pause(second)];
         steps.extend(self.serial(&sides, second));
         steps.push(Step::Pause(delay));
-        let twin = self.run(steps)?;
-        if twin.log.calls.iter().map(Call::status).eq(original.log.calls.iter().map(Call::status)) {
-            self.comparer.learn(&twin.state, &original.state);
+        let variant = self.run(steps)?;
+        if variant.log.calls.iter().map(Call::status).eq(original
+            .log
+            .calls
+            .iter()
+            .map(Call::status))
+        {
+            self.comparer.learn(&variant.state, &original.state);
         }
-        Ok(twin)
+        Ok(variant)
     }
 
     /// The points that this seed tries.

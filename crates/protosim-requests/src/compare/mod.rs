@@ -5,7 +5,7 @@
 //!
 //! - two times, or two random tokens (see `words`),
 //! - two IDs that one table has handed out in these trials, or
-//! - two values in a column that has differed between a serial trial and its twin.
+//! - two values in a column that has differed between a serial trial and its variant.
 //!
 //! So the comparison is blind to the order of times, and to a mix-up of two new IDs.
 
@@ -231,8 +231,9 @@ impl RowComparer<'_> {
         respects_keys: bool,
     ) -> Vec<(Row, MismatchKind)> {
         extra.retain(|row| {
-            let twin = missing.iter().position(|other| self.differing(row, other).next().is_none());
-            twin.map(|index| missing.remove(index)).is_none()
+            let equal =
+                missing.iter().position(|other| self.differing(row, other).next().is_none());
+            equal.map(|index| missing.remove(index)).is_none()
         });
 
         let mut unmatched = Vec::new();

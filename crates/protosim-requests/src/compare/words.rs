@@ -1,7 +1,7 @@
 //! Splits the text of a cell into times, tokens that look random, and the rest.
 //!
-//! Twins alone cannot reveal all random values: a generator in the application's memory is part of
-//! the snapshot, and gives a twin the same numbers. They come out differently only once two
+//! Variants cannot reveal all random values: a generator in the application's memory is part of
+//! the snapshot, and gives a variant the same numbers. They come out differently only once two
 //! requests draw from it in turns.
 
 use std::sync::LazyLock;
@@ -53,7 +53,7 @@ pub(super) fn split(text: &str, now: u64) -> Vec<Word<'_>> {
     }
 }
 
-/// A size of 1 GiB has as many digits as a Unix time. Twins reveal the times that are further away.
+/// A size of 1 GiB has as many digits as a Unix time. Variants reveal times that are further away.
 fn is_plausible(time: &str, now: u64) -> bool {
     time[..10].parse::<u64>().ok().is_none_or(|seconds| seconds.abs_diff(now) <= DAY_SECONDS)
 }

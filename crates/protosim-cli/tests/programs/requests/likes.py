@@ -20,7 +20,7 @@ def like():
     [(count,)] = db.execute("SELECT likes FROM posts").fetchall()
     if "single" in variants and count > 0:
         return False
-    # Only a twin can tell that this number is noise.
+    # Only a variant can tell that this number is noise.
     noise = time.monotonic_ns() % 999_983
     db.execute("UPDATE posts SET likes = ?, noise = ?", [count + 1, noise])
     if "audited" in variants:
