@@ -56,7 +56,7 @@ pub struct Cluster {
     pub host_view: Arc<HostView>,
     pub(crate) pool: Pool,
     pub(crate) learned: Mutex<Learned>,
-    /// Where the real time of all finished boots and runs has gone.
+    /// What all finished boots and runs have cost.
     pub(crate) costs: Mutex<Costs>,
     /// The code locations at which faults can aim. They are searched for on first use.
     pub(crate) survey: OnceLock<Survey>,

@@ -78,6 +78,7 @@
 //! **Rust tests** use the same JSON lines as any other client. An operation is sent as the ID of
 //! the random draw that generates it, so this crate does not depend on the test's types.
 
+mod accounts;
 mod bridges;
 mod cluster;
 pub mod config;

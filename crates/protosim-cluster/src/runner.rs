@@ -14,13 +14,14 @@ use std::sync::Arc;
 use protosim_diagnostic::Diagnostic;
 use protosim_engine::engine::{Seed, Span};
 use protosim_engine::format::wall;
-use protosim_engine::run::{Controls, Outcome, Verdict, Watch};
+use protosim_engine::run::{Controls, Outcome, Purpose, Verdict, Watch};
 use protosim_engine::scenario::{Overrides, Profile};
 use protosim_engine::sut::{self, Cluster as _, SeedPlan};
 use protosim_harness::report::event_at::SharedText;
 use protosim_harness::search::clock::Stopwatch;
-use protosim_linux::{CodeLocation, Host, Site, Survey};
+use protosim_linux::{CodeLocation, Host, Site, SpinLoop, Survey};
 
+use crate::accounts::Accounts;
 use crate::cluster::Cluster;
 use crate::config::Date;
 use crate::experiment::{self, Experiments, Lab, Planned, Script, Snapshot};
@@ -59,6 +60,15 @@ impl BootKey {
     }
 }
 
+fn announce_restart(spin_loop: &SpinLoop, lost_ns: u64, is_observed: bool) {
+    let SpinLoop { path, offset } = spin_loop;
+    tracing::debug!(%path, offset, "a new spin loop restarts the run");
+    if is_observed || lost_ns >= COSTLY_RESTART.as_ns() {
+        let note = "waits in a loop without system calls, so the run starts again";
+        writeln!(io::stderr(), "note: {path} {note} ({} lost)", wall(lost_ns)).ok();
+    }
+}
+
 struct Worker {
     /// The clusters that the last runs have started from, the latest one last.
     snapshots: Vec<(BootKey, Booted)>,
@@ -69,8 +79,7 @@ struct Worker {
     spin_loops: usize,
     /// The runs since the last one that was memoized.
     plain_runs: u64,
-    /// The real time since the current attempt at a run began, with its boot.
-    attempt: Stopwatch,
+    accounts: Accounts,
 }
 
 impl Worker {
@@ -80,13 +89,14 @@ impl Worker {
         let environment = &mut lock(&cluster.learned).environment;
         environment.insert("architecture".to_owned(), ARCH.to_owned());
         environment.insert("processor".to_owned(), host.processor().join(" "));
+        let host = Rc::new(host);
         Self {
+            accounts: Accounts::new(&host),
             snapshots: Vec::new(),
             lab: None,
-            host: Rc::new(host),
+            host,
             spin_loops: 0,
             plain_runs: 0,
-            attempt: Stopwatch::start(),
         }
     }
 
@@ -105,7 +115,7 @@ impl Worker {
         cluster: &Arc<Cluster>,
         scenario: &Scenario,
         controls: &mut Controls,
-        Observers { mut watch, mut tap }: Observers,
+        mut observers: Observers,
     ) -> (Outcome, Watch<Programs>) {
         for known in simulation::learn_spin_loops(&self.host, &scenario.cluster) {
             let all = &mut lock(&cluster.learned).spin_loops;
@@ -113,60 +123,63 @@ impl Worker {
                 all.push(known);
             }
         }
-        loop {
-            self.share_spin_loops(cluster);
-            self.attempt = Stopwatch::start();
-            let booted = self.boot(cluster, &scenario.cluster, &mut tap);
-            if self.must_start_again(cluster, tap.is_some(), &mut tap) {
-                continue;
-            }
+        let purpose = controls.purpose;
+        let attempt = |worker: &mut Self, booted, observers: &mut Observers| {
+            worker.run_once(cluster, booted, scenario, controls, observers)
+        };
+        let outcome = self.retry(cluster, &scenario.cluster, purpose, &mut observers, attempt);
+        if controls.needs_new_listener && observers.tap.is_some() {
+            lock(&cluster.learned).tap = observers.tap;
+        }
+        (outcome, observers.watch)
+    }
 
-            let (booted, script) = self.stage(cluster, booted, scenario, controls, tap.as_deref());
-            if self.must_start_again(cluster, tap.is_some(), &mut tap) {
-                continue;
-            }
+    /// `None` if the run must start again with the same observers.
+    fn run_once(
+        &mut self,
+        cluster: &Arc<Cluster>,
+        booted: Booted,
+        scenario: &Scenario,
+        controls: &mut Controls,
+        observers: &mut Observers,
+    ) -> Option<Outcome> {
+        let tap = observers.tap.as_deref();
+        let (booted, script) = self.stage(cluster, booted, scenario, controls, tap);
+        if self.new_spin_loop().is_some() {
+            return None;
+        }
 
-            self.memoize(controls.may_reuse && !cluster.config.flags.is_cold);
-            let mut run = Simulation::start(
-                cluster,
-                &self.host,
-                booted,
-                scenario,
-                controls,
-                Observers { watch, tap },
-            );
-            if let Some(script) = script {
-                run.follow(script);
-            }
-            // A memoized twin repeats its run almost for free, whereas a fork needs real processes.
-            if !controls.may_reuse && !cluster.config.flags.is_cold && run.inspector().is_none() {
-                run.plan_origins();
-            }
-            if let Some(inspector) = run.inspector()
-                && let Some(result) = inspector.inspect(&mut run, controls.until)
-            {
-                run.end_inspection();
-                lock(&cluster.learned).inspection_error = result.err();
-            }
+        self.memoize(controls.may_reuse && !cluster.config.flags.is_cold);
+        let lent = std::mem::take(observers);
+        let mut run = Simulation::start(cluster, &self.host, booted, scenario, controls, lent);
+        if let Some(script) = script {
+            run.follow(script);
+        }
+        // A memoized twin repeats its run almost for free, whereas a fork needs real processes.
+        if !controls.may_reuse && !cluster.config.flags.is_cold && run.inspector().is_none() {
+            run.plan_origins();
+        }
+        if let Some(inspector) = run.inspector()
+            && let Some(result) = inspector.inspect(&mut run, controls.until)
+        {
+            run.end_inspection();
+            lock(&cluster.learned).inspection_error = result.err();
+        }
 
-            let mut outcome;
-            (outcome, Observers { watch, tap }) = run.finish_with(controls);
-            // `--run-limit` and failures of the host both leave a run without a verdict.
-            outcome.is_cut_short = matches!(outcome.verdict, Verdict::Unknown(_));
-            self.host.memoize(false);
-            self.share_environment(cluster);
-            if !self.must_start_again(cluster, tap.is_some() || !watch.is_repeatable(), &mut tap) {
-                return (outcome, watch);
+        let mut outcome;
+        (outcome, *observers) = run.finish_with(controls);
+        // `--run-limit` and failures of the host both leave a run without a verdict.
+        outcome.is_cut_short = matches!(outcome.verdict, Verdict::Unknown(_));
+        self.host.memoize(false);
+        self.share_environment(cluster);
+        if self.new_spin_loop().is_some() {
+            if observers.watch.is_repeatable() {
+                return None;
             }
             // A listener cannot forget what it has seen, so the caller must bring a new one.
-            if !watch.is_repeatable() {
-                controls.needs_new_listener = true;
-                if tap.is_some() {
-                    lock(&cluster.learned).tap = tap;
-                }
-                return (outcome, watch);
-            }
+            controls.needs_new_listener = true;
         }
+        Some(outcome)
     }
 
     /// Carries out the experiment of a scenario, if it has one. Returns where its run begins.
@@ -199,7 +212,7 @@ impl Worker {
                 Snapshot { cluster: Arc::clone(cluster), host: Rc::clone(&self.host), booted };
             let mut calm = cluster.calm(Seed::new(0));
             calm.cluster.date = section.date;
-            (key, experiments.open(boot, calm))
+            (key, self.accounts.during(Purpose::Survey, || experiments.open(boot, calm)))
         });
         &mut **lab
     }
@@ -223,47 +236,61 @@ impl Worker {
         })
     }
 
-    /// Boots the cluster and does some work with it. Repeats both until they find no new spin loop.
+    /// Boots the cluster and surveys it with `work`. Repeats both until they find no new spin loop.
     fn after_boot<T>(
         &mut self,
         cluster: &Arc<Cluster>,
         work: impl Fn(&mut Self, Booted) -> T,
     ) -> T {
+        let attempt = |worker: &mut Self, booted, _: &mut Observers| {
+            let result = work(worker, booted);
+            worker.new_spin_loop().is_none().then_some(result)
+        };
+        let section = Section::of(&cluster.config);
+        self.retry(cluster, &section, Purpose::Survey, &mut Observers::default(), attempt)
+    }
+
+    /// Boots the cluster and makes an `attempt`, until one has a result. The costs count under
+    /// `purpose`, or as discarded if a new spin loop has turned up.
+    fn retry<T>(
+        &mut self,
+        cluster: &Arc<Cluster>,
+        section: &Section,
+        purpose: Purpose,
+        observers: &mut Observers,
+        mut attempt: impl FnMut(&mut Self, Booted, &mut Observers) -> Option<T>,
+    ) -> T {
         loop {
+            let stopwatch = Stopwatch::start();
+            self.accounts.begin(purpose);
             self.share_spin_loops(cluster);
-            self.attempt = Stopwatch::start();
-            let booted = self.boot(cluster, &Section::of(&cluster.config), &mut None);
-            if self.must_start_again(cluster, false, &mut None) {
-                continue;
+            let booted = self.boot(cluster, section, &mut observers.tap);
+            let result = match self.new_spin_loop() {
+                None => attempt(self, booted, observers),
+                Some(_) => None,
+            };
+
+            let spin_loop = self.new_spin_loop();
+            if let Some(spin_loop) = &spin_loop {
+                // Such an attempt has a result only if a listener has watched it.
+                let is_observed = observers.tap.is_some() || result.is_some();
+                announce_restart(spin_loop, stopwatch.ns(), is_observed);
+                if let Some(tap) = &mut observers.tap {
+                    tap.restart();
+                }
+                self.share_spin_loops(cluster);
             }
-            let result = work(self, booted);
-            if !self.must_start_again(cluster, false, &mut None) {
+            let costs = self.accounts.end(section.search_name(), spin_loop.is_some());
+            lock(&cluster.costs).merge(&costs);
+            if let Some(result) = result {
                 return result;
             }
         }
     }
 
-    /// Whether this worker has found a spin loop. If so, it prepares the next attempt.
-    fn must_start_again(
-        &mut self,
-        cluster: &Cluster,
-        is_observed: bool,
-        tap: &mut Option<Box<dyn Tap>>,
-    ) -> bool {
-        let Some(new) = self.host.spin_loops().into_iter().nth(self.spin_loops) else {
-            return false;
-        };
-        tracing::debug!(path = %new.path, offset = new.offset, "a new spin loop restarts the run");
-        let lost_ns = self.attempt.ns();
-        if is_observed || lost_ns >= COSTLY_RESTART.as_ns() {
-            let note = "waits in a loop without system calls, so the run starts again";
-            writeln!(io::stderr(), "note: {} {note} ({} lost)", new.path, wall(lost_ns)).ok();
-        }
-        if let Some(tap) = tap {
-            tap.restart();
-        }
-        self.share_spin_loops(cluster);
-        true
+    /// The first spin loop that this worker has found since it took its snapshots.
+    fn new_spin_loop(&self) -> Option<SpinLoop> {
+        self.host.spin_loops().into_iter().nth(self.spin_loops)
     }
 
     /// Notes the programs that have run, and warns of new reasons why runs might not repeat.
@@ -308,8 +335,13 @@ impl Worker {
         if let Some(reason) = cluster.host_changes().stop_reason() {
             return Booted::failed(Verdict::Unknown(reason));
         }
+        let Self { host, accounts, .. } = self;
+        let boot = |tap: &mut Option<Box<dyn Tap>>| {
+            accounts
+                .during(Purpose::Boot, || simulation::boot(cluster, host, accounts, section, tap))
+        };
         if cluster.config.flags.is_cold || tap.as_ref().is_some_and(|tap| tap.records_boot()) {
-            return simulation::boot(cluster, &self.host, section, tap);
+            return boot(tap);
         }
 
         let key = BootKey::of(cluster, section);
@@ -317,8 +349,7 @@ impl Worker {
             self.snapshots[position..].rotate_left(1);
         } else {
             self.snapshots.drain(..self.snapshots.len().saturating_sub(MAX_SNAPSHOTS - 1));
-            let booted = simulation::boot(cluster, &self.host, section, &mut None);
-            self.snapshots.push((key, booted));
+            self.snapshots.push((key, boot(&mut None)));
         }
         let (_, snapshot) = self.snapshots.last_mut().expect("it was just put there");
         snapshot.fork(section.servers() + section.clients())
@@ -374,6 +405,7 @@ impl Cluster {
     /// Runs a scenario on a worker, from the snapshot that the runs of a sweep use too.
     pub fn run_tapped(self: &Arc<Self>, scenario: &Scenario, tap: Box<dyn Tap>) -> Outcome {
         let mut runner: Runner = sut::Runner::new(self);
+        runner.controls.purpose = Purpose::Survey;
         let observers = Observers { watch: Watch::default(), tap: Some(tap) };
         let (outcome, _) = runner.run_on_worker(scenario, observers);
         outcome

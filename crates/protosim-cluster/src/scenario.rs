@@ -102,6 +102,9 @@ pub struct Section {
     /// The command that `protosim test` was given. Such a scenario needs no `protosim.toml`.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub(crate) command: Option<String>,
+    /// The search that has drawn this scenario. A handwritten one has none.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub search: Option<String>,
     /// The names of the servers, in order.
     pub(crate) machines: Vec<String>,
     /// The number of clients that take part. The default is all.
@@ -269,6 +272,11 @@ const fn is_zero(size: &u32) -> bool {
 }
 
 impl Section {
+    /// The name under which reports list the costs and the findings of the run.
+    pub(crate) fn search_name(&self) -> &str {
+        self.search.as_deref().unwrap_or("unnamed")
+    }
+
     /// All machines of a cluster, with the first settings.
     pub fn of(config: &Config) -> Self {
         let mut section = Self::default();

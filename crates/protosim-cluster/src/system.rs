@@ -477,6 +477,10 @@ impl Reporting for Programs {
         lock(&cluster.costs).clone()
     }
 
+    fn add_costs(cluster: &Arc<Cluster>, costs: &Costs) {
+        lock(&cluster.costs).merge(costs);
+    }
+
     /// All requests, unless the finding itself lists the relevant ones.
     fn operations_in(finding: &Finding, _: &str) -> BTreeSet<u64> {
         // The events of all requests have the operation number 0.

@@ -19,7 +19,7 @@ use crate::faults::Fault;
 use crate::names::Party;
 use crate::run::history::ClientHistory;
 use crate::run::{
-    Controls, Costs, Description, Finding, HostChanges, Listener, Outcome, Watch, downcast,
+    Controls, Costs, Description, Finding, HostChanges, Listener, Outcome, Purpose, Watch, downcast,
 };
 use crate::scenario::untyped::SectionTypes;
 use crate::scenario::validate::Validation;
@@ -54,6 +54,8 @@ pub struct System {
     may_reuse: bool,
     /// The limit that each new runner gets for its waits.
     wait_max: Option<Span>,
+    /// What the costs of each new runner count as.
+    purpose: Purpose,
     names: Names,
     /// The options before the subcommand, which commands in reports repeat.
     pub options: Vec<String>,
@@ -137,6 +139,7 @@ impl System {
             may_reuse: false,
             tested_command: None,
             wait_max: None,
+            purpose: Purpose::default(),
             names: Names {
                 name: G::NAME,
                 command,
@@ -186,6 +189,12 @@ impl System {
         Self { may_reuse: true, ..self.clone() }
     }
 
+    /// The same system, whose runs count under `purpose`.
+    #[must_use]
+    pub fn for_purpose(&self, purpose: Purpose) -> Self {
+        Self { purpose, ..self.clone() }
+    }
+
     /// The same system, which gives up sooner: see [`Controls::wait_max`].
     #[must_use]
     pub fn waiting_at_most(&self, wait: Span) -> Self {
@@ -211,6 +220,7 @@ impl System {
         runner.controls().mutation = self.mutation;
         runner.controls().may_reuse = self.may_reuse;
         runner.controls().wait_max = self.wait_max;
+        runner.controls().purpose = self.purpose;
         runner
     }
 }
@@ -275,8 +285,11 @@ pub trait Interface: Debug + Send + Sync {
     /// The changes that [`Self::check_host`] or a run has found.
     fn host_changes(&self) -> HostChanges;
 
-    /// Where the real time of the runs so far has gone.
+    /// What the runs so far have cost.
     fn costs(&self) -> Costs;
+
+    /// Adds work outside of the runs to [`Self::costs`], if the system measures those.
+    fn add_costs(&self, costs: &Costs);
 
     /// A new runner with default controls.
     fn any_runner(&self) -> Box<dyn AnyRunner>;
@@ -429,6 +442,10 @@ impl<G: Search + ScenarioRules + Reporting> Interface for Typed<G> {
 
     fn costs(&self) -> Costs {
         G::costs(&self.service)
+    }
+
+    fn add_costs(&self, costs: &Costs) {
+        G::add_costs(&self.service, costs);
     }
 
     fn any_runner(&self) -> Box<dyn AnyRunner> {

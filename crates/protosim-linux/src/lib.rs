@@ -186,6 +186,25 @@ pub struct SpinLoop {
     pub offset: u64,
 }
 
+/// The work of a [`Host`] and its machines so far.
+#[derive(Clone, Copy, Debug, Default)]
+pub struct Usage {
+    /// The CPU time of its thread and of all its processes.
+    pub cpu_time: Duration,
+    /// How often a kernel has resumed a thread.
+    pub turns: u64,
+    /// The turns that real processes have executed. Caches have the results of the others.
+    pub executed_turns: u64,
+    /// The turns that have ended with a system call.
+    pub syscalls: u64,
+    /// The real processes that were forked.
+    pub forks: u64,
+    /// The bytes that kernels have copied from and to the memory of programs.
+    pub copied_bytes: u64,
+    /// The bytes that its thread has allocated. Only the [`Allocator`] of x86-64 counts them.
+    pub allocated_bytes: u64,
+}
+
 /// A reason why a run might not repeat.
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
 pub enum DeterminismWarning {
@@ -291,6 +310,12 @@ impl Host {
     /// If the host has no room for another process.
     pub fn machine(&self, config: Config, seed: u64) -> Result<Machine, Error> {
         Ok(Machine::new(config, seed, self.native.platform()?))
+    }
+
+    /// Its work so far. This takes about a microsecond for each real process.
+    #[must_use]
+    pub fn usage(&self) -> Usage {
+        self.native.usage()
     }
 
     /// While this is on, forks of a machine do not execute again what another one has executed

@@ -14,7 +14,7 @@
 //! - Breakpoints: `locations` sets those of faults, `visits` those of coverage, and `survey` those
 //!   that find memory which threads share.
 //! - Speed: `affinity` pins threads, `counter` and `huge_pages` make switches and starts cheaper,
-//!   and `key` hashes values for caches.
+//!   `key` hashes values for caches, and `tally` counts the work.
 
 mod affinity;
 mod arch;
@@ -41,6 +41,7 @@ mod shared_memory;
 mod spin;
 mod stub;
 mod survey;
+mod tally;
 mod unwind;
 mod visits;
 mod write_tracker;
@@ -71,8 +72,9 @@ use self::pool::Pool;
 use self::shared_memory::SharedMemory;
 use self::stub::Stub;
 use self::survey::Surveyor;
+use self::tally::Tally;
 pub(crate) use self::visits::Visits;
-use crate::{DeterminismWarning, Error, HostView, Options, Pattern, SpinLoop, Survey};
+use crate::{DeterminismWarning, Error, HostView, Options, Pattern, SpinLoop, Survey, Usage};
 
 /// The executable that `build.rs` has compiled from `stub/`.
 const STUB: &[u8] = include_bytes!(concat!(env!("OUT_DIR"), "/stub"));
@@ -89,6 +91,7 @@ pub(crate) struct Host {
     memo: Rc<RefCell<Memo>>,
     /// What programs have done during their starts.
     start_replies: Rc<RefCell<Replies>>,
+    tally: Rc<Tally>,
     /// A memory file with [`STUB`].
     executable: File,
     /// Only machines keep this alive, so the thread is free to move while there are none.
@@ -117,6 +120,7 @@ impl Host {
             start_replies: Rc::new(RefCell::new(Replies::new(START_REPLIES))),
             options: Rc::new(options),
             view,
+            tally: Rc::default(),
             executable,
             affinity: RefCell::default(),
         };
@@ -130,7 +134,7 @@ impl Host {
     fn first_stub(&self) -> Result<(Stub, SharedMemory), Error> {
         let affinity = self.affinity.borrow().upgrade().unwrap_or_else(|| Rc::new(Affinity::new()));
         self.affinity.replace(Rc::downgrade(&affinity));
-        let pool = Pool::new(Rc::clone(&self.options), affinity)?;
+        let pool = Pool::new(Rc::clone(&self.options), affinity, Rc::clone(&self.tally))?;
         let shared = SharedMemory::new()?;
         let stub = Stub::spawn(Rc::new(pool), &shared, &self.code.borrow(), &self.executable)?;
         Ok((stub, shared))
@@ -146,6 +150,10 @@ impl Host {
             Rc::clone(&self.start_replies),
         );
         Ok(Box::new(Memoized::new(&self.memo, processes)))
+    }
+
+    pub(crate) fn usage(&self) -> Usage {
+        self.tally.usage()
     }
 
     pub(crate) fn memoize(&self, is_on: bool) {

@@ -7,7 +7,9 @@ use std::sync::Arc;
 
 use protosim_kernel::Platform;
 
-use crate::{DeterminismWarning, Error, HostView, Pattern, ProgramCoverage, SpinLoop, Survey};
+use crate::{
+    DeterminismWarning, Error, HostView, Pattern, ProgramCoverage, SpinLoop, Survey, Usage,
+};
 
 pub(crate) mod counter {
     pub(crate) const fn catch_reads() {}
@@ -47,6 +49,10 @@ impl Host {
     }
 
     pub(crate) fn platform(&self) -> Result<Box<dyn Platform>, Error> {
+        match *self {}
+    }
+
+    pub(crate) fn usage(&self) -> Usage {
         match *self {}
     }
 

@@ -13,6 +13,7 @@ mod combined;
 mod command_line;
 mod compose;
 mod container_files;
+mod costs;
 mod crash;
 mod databases;
 mod debugger;

@@ -83,7 +83,9 @@ fn observed_run_starts_again_if_it_finds_a_spin_loop() {
     for program in ["spins-in-the-boot", "spins-in-the-run"] {
         let project = project_with(program);
         let run = |more| project.run(&format!("run --seed 0 --profile calm --format json{more}"));
-        let plain = run("");
+        let plain = run(" --verbose");
+        let discarded = &plain.record()["costs"]["purposes"]["discarded"];
+        assert!(discarded["runs"].as_u64() > Some(0), "{}", plain.text);
         let observed = run(" --logs target.log --trace steps");
         observed.has(exit::OK, &["starts again"]);
         assert_eq!(plain.trace_hash(), observed.trace_hash());

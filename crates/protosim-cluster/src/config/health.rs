@@ -27,6 +27,15 @@ pub enum HealthProperty {
 }
 
 impl HealthProperty {
+    pub(crate) const ALL: [Self; 6] = [
+        Self::NoResourceLeak,
+        Self::NoMemoryLeak,
+        Self::NoDeadThread,
+        Self::TrafficResumes,
+        Self::NoRetryStorm,
+        Self::NoBusyLoop,
+    ];
+
     /// Those that need a run in which one fault repeats.
     pub const LEAKS: [Self; 2] = [Self::NoResourceLeak, Self::NoMemoryLeak];
 

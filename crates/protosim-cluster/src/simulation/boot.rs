@@ -19,6 +19,7 @@ use protosim_linux::{Host, SpinLoop};
 use protosim_traffic::Traffic;
 
 use super::monitor::{Monitor, Notes, Record};
+use crate::accounts::Accounts;
 use crate::cluster::Cluster;
 use crate::config::{Config, MachineConfig};
 use crate::machine::{Blueprint, ClientSettings, Goal, Machine, Node, NodeCommand, RunContext};
@@ -80,6 +81,12 @@ impl Booted {
         Self { nodes, age, notes, traffic, failure: None }
     }
 
+    /// The accounts of the worker that has booted it. Without nodes, no run has anything to add.
+    pub(super) fn accounts(&self, host: &Rc<Host>) -> Accounts {
+        let node = self.nodes.first();
+        node.map_or_else(|| Accounts::new(host), |node| node.run_context.accounts.clone())
+    }
+
     pub(crate) const fn has_failed(&self) -> bool {
         self.failure.is_some()
     }
@@ -121,6 +128,7 @@ pub(crate) fn learn_spin_loops(host: &Host, section: &Section) -> Vec<SpinLoop> 
 pub(crate) fn boot(
     cluster: &Arc<Cluster>,
     host: &Rc<Host>,
+    accounts: &Accounts,
     section: &Section,
     tap: &mut Option<Box<dyn Tap>>,
 ) -> Booted {
@@ -128,12 +136,12 @@ pub(crate) fn boot(
     let spin_loops = host.spin_loops();
     if config.host.boot_cache.is_none() {
         tracing::debug!("the boot cache is off for this command");
-        return simulate(cluster, host, section, tap);
+        return simulate(cluster, host, accounts, section, tap);
     }
     // A trace reads more memory than the cache has.
     if tap.as_ref().is_some_and(|tap| tap.records_syscalls()) {
         tracing::debug!("system calls are traced, so the boot cache is not used");
-        return simulate(cluster, host, section, tap);
+        return simulate(cluster, host, accounts, section, tap);
     }
 
     let settings = cluster.complete(&section.settings);
@@ -149,7 +157,7 @@ pub(crate) fn boot(
         section.date,
     );
     host.cached(&format!("{name:?} {}", config.flags.is_cross_check), || {
-        let mut booted = simulate(cluster, host, section, tap);
+        let mut booted = simulate(cluster, host, accounts, section, tap);
         // After a new spin loop the boot starts again, and its processes are not needed.
         if host.spin_loops() == spin_loops {
             booted = booted.fork(u8::MAX);
@@ -179,10 +187,11 @@ fn report_stale_boot(host: &Host, tap: &mut Option<Box<dyn Tap>>) {
 fn simulate(
     cluster: &Arc<Cluster>,
     host: &Rc<Host>,
+    accounts: &Accounts,
     section: &Section,
     tap: &mut Option<Box<dyn Tap>>,
 ) -> Booted {
-    let mut world = match world(cluster, host, section, tap) {
+    let mut world = match world(cluster, host, accounts, section, tap) {
         Ok(world) => world,
         Err(error) => return Booted::failed(Verdict::Unknown(error.to_string())),
     };
@@ -208,12 +217,13 @@ fn simulate(
 fn world(
     cluster: &Arc<Cluster>,
     host: &Rc<Host>,
+    accounts: &Accounts,
     section: &Section,
     tap: &mut Option<Box<dyn Tap>>,
 ) -> Result<Watched<Programs>, Diagnostic> {
     let run_context = Rc::new(RunContext {
         date: section.date.unwrap_or_default(),
-        ..RunContext::new(host, &cluster.config)
+        ..RunContext::new(host, accounts, &cluster.config)
     });
     let mut nodes = Vec::new();
     let machines = &cluster.config_with(&section.settings)?.machines;
@@ -239,7 +249,6 @@ fn world(
     }
     let mut monitor = Monitor::new(cluster, &run_context, Notes::default(), Record::default());
     monitor.record.observers.tap = tap.take();
-    monitor.meter.purpose = Some("boot");
     let blueprint = Blueprint { nodes: RefCell::new(nodes) };
     let setup = Setup::of(run_context.nodes);
     Ok(World::new(blueprint, setup, SEED, RunObserver { monitor, watch: Watch::default() }))

@@ -4,7 +4,7 @@ use std::sync::Arc;
 
 use protosim_engine::engine::{NodeIndex, Span};
 use protosim_engine::faults::{Fault, TriggerContext};
-use protosim_engine::run::{Ended, Finding};
+use protosim_engine::run::{Ended, Finding, Purpose};
 use protosim_engine::sut::Cluster as _;
 use protosim_kernel::Machine;
 
@@ -22,13 +22,8 @@ impl Simulation {
     /// Forks the run. The faults that are active stay so until [`Branch::heal`].
     #[must_use]
     pub fn branch(&mut self) -> Branch {
-        let mut fork = self.fork();
-        fork.origins.clear();
+        let mut fork = self.fork_for(Purpose::Audit);
         fork.drive(|run| run.leave_scenario(EVENTS_MAX));
-        let monitor = fork.world.monitor_mut();
-        monitor.record.observers.remove_auditors();
-        monitor.is_executing = true;
-        monitor.meter.purpose = Some("health checks");
         Branch(fork)
     }
 }

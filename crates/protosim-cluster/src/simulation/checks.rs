@@ -7,7 +7,7 @@
 use std::sync::Arc;
 
 use protosim_engine::engine::{NodeIndex, Span, Time};
-use protosim_engine::run::{Description, Ended, Finding, FindingKind, Monitor as _, Part};
+use protosim_engine::run::{Description, Ended, Finding, FindingKind, Monitor as _, Part, Purpose};
 use protosim_kernel::Exit;
 
 use super::run::Simulation;
@@ -46,9 +46,7 @@ impl Simulation {
         let at = self.now();
         for (node, check) in self.checks() {
             if is_end || check.holds == Holds::Always {
-                let mut fork = self.fork();
-                fork.world.monitor_mut().meter.purpose = Some("checks");
-                fork.world.monitor_mut().record.observers.remove_auditors();
+                let mut fork = self.fork_for(Purpose::Audit);
                 let result = fork.examine(node, &check, is_end);
                 if is_end {
                     self.world.monitor_mut().notes.adopt_from_check(&fork.world.monitor().notes);
@@ -81,7 +79,6 @@ impl Simulation {
         let began = self.now();
         let history = self.world.monitor().history().to_json_lines();
         let earlier_findings = self.world.monitor().record.findings.len();
-        self.world.monitor_mut().is_executing = true;
         self.drive(|run| phases::end_faults(run, &config));
 
         // The first attempt counts only if the end of the faults restarts nothing. A paused machine

@@ -1,66 +1,64 @@
-//! Samples which programs take the real time of a run, and in which phases, for `sweep -v`.
-//!
-//! A worker and its programs take turns on one core. So whenever the host's coarse clock has ticked
-//! during a step, the tick goes to the program that ran last. That includes the simulated kernel's
-//! work on its behalf. All other steps cost one comparison, and no run ever reads the result.
+//! Reports one boot, run or fork to the [`Accounts`] of its worker.
 
-use std::cell::RefCell;
-use std::rc::Rc;
-use std::sync::Arc;
-use std::time::Duration;
+use std::collections::BTreeMap;
 
-use protosim_engine::run::Costs;
-use protosim_linux::coarse_time;
+use protosim_engine::run::{Finding, Outcome, Purpose};
 
-use crate::cluster::Cluster;
+use crate::accounts::Accounts;
+use crate::config::HealthProperty;
 use crate::machine::Node;
-use crate::pool::lock;
-
-/// The meter of one boot or run. A fork gets a clone, which shares the samples, so that its time is
-/// not also charged to the run that waits for it.
-#[derive(Clone, Debug)]
-pub(super) struct Meter {
-    samples: Rc<RefCell<Samples>>,
-    /// The current phase of the run.
-    pub(super) phase: &'static str,
-    /// Replaces all phases of a world that only serves other runs, such as a boot or a twin.
-    pub(super) purpose: Option<&'static str>,
-}
+use crate::property_names::CHECK;
 
 #[derive(Debug)]
-struct Samples {
-    cluster: Arc<Cluster>,
-    sampled_at: Duration,
-    costs: Costs,
+pub(super) struct Meter {
+    accounts: Accounts,
+    /// The current phase of the run.
+    pub(super) phase: &'static str,
+    /// Set in a fork that only serves its run.
+    pub(super) purpose: Option<Purpose>,
+    /// A fork that is only kept or looked at does not count as a run.
+    has_stepped: bool,
 }
 
 impl Meter {
-    pub(super) fn start(cluster: &Arc<Cluster>) -> Self {
-        let cluster = Arc::clone(cluster);
-        let samples = Samples { cluster, sampled_at: coarse_time(), costs: Costs::default() };
-        Self { samples: Rc::new(RefCell::new(samples)), phase: "boot", purpose: None }
+    pub(super) fn new(accounts: &Accounts) -> Self {
+        Self { accounts: accounts.clone(), phase: "load", purpose: None, has_stepped: false }
+    }
+
+    pub(super) fn fork(&self) -> Self {
+        Self { accounts: self.accounts.clone(), has_stepped: false, ..*self }
+    }
+
+    /// Charges all that follows to this run, until another one resumes.
+    pub(super) fn resume(&self) {
+        self.accounts.resume(self.purpose);
     }
 
     /// Takes the machine that has just made a step.
-    pub(super) fn sample(&self, node: &Node) {
-        let samples = &mut *self.samples.borrow_mut();
-        let now = coarse_time();
-        if now <= samples.sampled_at {
-            return;
+    pub(super) fn sample(&mut self, node: &Node) {
+        if !self.has_stepped {
+            self.has_stepped = true;
+            self.accounts.count_run();
         }
-        let elapsed = now - std::mem::replace(&mut samples.sampled_at, now);
-
-        let path = node.machine.kernel.last_program().unwrap_or("exited processes");
-        let name = path.rsplit('/').next().unwrap_or(path);
-        let program = format!("{name} on {}", node.supervisor().config.group);
-        let is_starting = !node.supervisor().is_ready();
-        let phase = self.purpose.unwrap_or(if is_starting { "restarts" } else { self.phase });
-        samples.costs.add(&program, phase, u64::try_from(elapsed.as_nanos()).unwrap_or(0));
+        self.accounts.sample(node, self.phase);
     }
-}
 
-impl Drop for Samples {
-    fn drop(&mut self) {
-        lock(&self.cluster.costs).merge(&self.costs);
+    /// Credits each finding of the run to a purpose, by its signature. `judged` has those that the
+    /// workloads have added at the end.
+    pub(super) fn credit(&self, outcome: &Outcome, judged: &[Finding]) -> BTreeMap<u64, Purpose> {
+        let purpose_of = |property: &str| {
+            let is_health = HealthProperty::ALL.iter().any(|health| health.name() == property);
+            let is_judged = judged.iter().any(|finding| finding.property == property);
+            if !self.has_stepped {
+                Purpose::Boot
+            } else if is_health || property == CHECK {
+                Purpose::Audit
+            } else if is_judged && self.accounts.has_run(Purpose::Twin) {
+                Purpose::Twin
+            } else {
+                Purpose::Search
+            }
+        };
+        outcome.findings().map(|found| (found.signature(), purpose_of(found.property))).collect()
     }
 }

@@ -18,7 +18,7 @@
 //! - `caveats`, `properties`: say what a run has and has not checked.
 //! - `transcript`, `held`: add log lines and stalled threads to the message of a failure.
 //! - `profile`: finds the thread that makes a run slow.
-//! - `meter`: sums the real time of all runs by program and phase.
+//! - `meter`: counts the run, and charges its costs to its purpose.
 
 mod audits;
 mod boot;

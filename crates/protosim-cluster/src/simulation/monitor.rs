@@ -173,7 +173,7 @@ impl Monitor {
             turns: None,
             is_executing: false,
             profile: Profile::start(),
-            meter: Meter::start(cluster),
+            meter: Meter::new(&run_context.accounts),
             seed: None,
             memories,
         };

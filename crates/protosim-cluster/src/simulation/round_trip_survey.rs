@@ -41,7 +41,6 @@ pub(crate) fn round_trips(cluster: &Arc<Cluster>, host: &Rc<Host>, booted: Boote
     let controls = Controls::default();
     let mut run =
         Simulation::start(cluster, host, booted, &scenario, &controls, Observers::default());
-    run.world.monitor_mut().meter.purpose = Some("survey");
     let context = Rc::clone(&run.world.monitor().run_context);
     context.round_trips.replace(Some(RoundTripTracker::for_survey()));
     context.traffic.borrow_mut().require(Detail::Exchanges);

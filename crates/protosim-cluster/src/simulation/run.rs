@@ -13,7 +13,7 @@ use protosim_diagnostic::Diagnostic;
 use protosim_engine::engine::{Mutation, Span, Time, World};
 use protosim_engine::faults::{Fault, Skipped, TriggerContext};
 use protosim_engine::run::{
-    self, Controls, Driver, Ended, Progress, RunObserver, Verdict, Watch, Watched,
+    self, Controls, Driver, Ended, Progress, Purpose, RunObserver, Verdict, Watch, Watched,
 };
 use protosim_engine::sut::ScenarioRules as _;
 use protosim_kernel::{DiskFault, Machine};
@@ -24,6 +24,7 @@ use super::boot::{self, Booted};
 use super::monitor::{Monitor, Record};
 use super::phases::{Pause, Phases};
 use super::{held, observer_set};
+use crate::accounts::Accounts;
 use crate::cluster::Cluster;
 use crate::history::Operation;
 use crate::machine::{Blueprint, ClientSettings, Execution, Node, RunContext};
@@ -104,10 +105,11 @@ impl Simulation {
         for known in boot::learn_spin_loops(&host, &scenario.cluster) {
             host.add_spin_loop(known);
         }
+        let accounts = Accounts::new(&host);
         // A boot that finds a new spin loop is not reproducible, so it starts again.
         let booted = loop {
             let known = host.spin_loops().len();
-            let booted = boot::boot(cluster, &host, &scenario.cluster, &mut None);
+            let booted = boot::boot(cluster, &host, &accounts, &scenario.cluster, &mut None);
             if host.spin_loops().len() == known {
                 break booted;
             }
@@ -125,6 +127,7 @@ impl Simulation {
         controls: &Controls,
         Observers { mut watch, tap }: Observers,
     ) -> Self {
+        let accounts = booted.accounts(host);
         let mut setup = run::setup(scenario, controls, controls.events_max.unwrap_or(EVENTS_MAX));
         // The machines implement all other mutations themselves.
         setup.mutation.take_if(|(mutation, _)| *mutation != Mutation::NoRecovery);
@@ -147,7 +150,7 @@ impl Simulation {
             mutation: controls.mutation,
             wait_max: controls.wait_max,
             may_reuse: controls.may_reuse,
-            ..RunContext::new(host, &cluster.config)
+            ..RunContext::new(host, &accounts, &cluster.config)
         });
         if let Some(node) = nodes.first() {
             run_context.zone.borrow_mut().bridges =
@@ -271,6 +274,20 @@ impl Simulation {
         self.fork_with("", &|_| {})
     }
 
+    /// A fork that only serves this run, as a twin or for an audit. This is the one place that
+    /// decides what such a fork keeps. It has no twins and no audits of its own.
+    pub(super) fn fork_for(&mut self, purpose: Purpose) -> Self {
+        let mut fork = self.fork();
+        fork.origins.clear();
+        fork.phases.is_twin = purpose == Purpose::Twin;
+        let monitor = fork.world.monitor_mut();
+        monitor.record.observers.remove_auditors();
+        // An audit judges the fork itself, so no violation may stop it.
+        monitor.is_executing = purpose == Purpose::Audit;
+        monitor.meter.purpose = Some(purpose);
+        fork
+    }
+
     /// A fork in which `change` has been applied to the kernel of one machine.
     #[must_use]
     pub fn fork_with(&mut self, machine: &str, change: &dyn Fn(&mut Machine)) -> Self {
@@ -278,7 +295,7 @@ impl Simulation {
         let run_context = Rc::new((*monitor.run_context).clone());
         let notes = monitor.notes.clone();
         let record = monitor.record.clone();
-        let meter = monitor.meter.clone();
+        let meter = monitor.meter.fork();
         let mut monitor = Monitor::new(&self.cluster, &run_context, notes, record);
         monitor.meter = meter;
         let observers = RunObserver { monitor, watch: Watch::default() };
@@ -347,6 +364,7 @@ impl Simulation {
 
     /// Lends the world and the progress of the scenario to a driver.
     pub(super) fn drive<T>(&mut self, action: impl FnOnce(&mut Driver<'_, Programs>) -> T) -> T {
+        self.world.monitor().meter.resume();
         let progress = self.progress.take().expect("no driver has it");
         let mut run = Driver::resume(&self.scenario, &self.cluster, &mut self.world, progress);
         let result = action(&mut run);

@@ -43,7 +43,6 @@ impl Snapshot {
         let mut run =
             Simulation::start(&self.cluster, &self.host, booted, scenario, &controls, observers);
         run.follow(script);
-        run.world.monitor_mut().meter.purpose = Some("experiments");
         run
     }
 }

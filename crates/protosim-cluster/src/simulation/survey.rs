@@ -66,7 +66,6 @@ pub(crate) fn survey(cluster: &Arc<Cluster>, host: &Rc<Host>, mut booted: Booted
         let observers = Observers::default();
         let mut run =
             Simulation::start(cluster, host, fork, &scenario, &Controls::default(), observers);
-        run.world.monitor_mut().meter.purpose = Some("survey");
         run.run_until(Time::MAX);
         if seed == 0 {
             for node in run.world.nodes().take(config.servers().len()) {

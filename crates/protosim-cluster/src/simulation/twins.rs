@@ -13,6 +13,7 @@ use std::rc::Rc;
 use std::sync::Arc;
 
 use protosim_engine::engine::{NodeSet, Time};
+use protosim_engine::run::Purpose;
 
 use super::run::Simulation;
 use crate::workload::Coordinator;
@@ -39,11 +40,7 @@ impl Simulation {
     pub(super) fn keep_origin(&mut self) {
         let is_needed = self.cluster.workloads.iter().any(|workload| workload.needs_twins());
         if is_needed && !self.has_ended() {
-            let mut origin = self.fork();
-            origin.origins.clear();
-            origin.phases.is_twin = true;
-            origin.world.monitor_mut().record.observers.remove_auditors();
-            origin.world.monitor_mut().meter.purpose = Some("twins");
+            let origin = self.fork_for(Purpose::Twin);
             self.origins.push(Rc::new(RefCell::new(origin)));
         }
     }

@@ -55,6 +55,7 @@ impl Simulation {
             of_workloads: judgement.properties.clone(),
         };
 
+        self.world.monitor().meter.resume();
         let Self { cluster, scenario, mut world, progress, ended, failure, .. } = self;
         let progress = progress.expect("no driver has it");
         let mut run = Driver::resume(&scenario, &cluster, &mut world, progress);
@@ -83,6 +84,8 @@ impl Simulation {
         let boot = monitor.run_context.age;
         outcome.programs = Some(Box::new(ProgramDetails {
             boot,
+            search: scenario.cluster.search_name().to_owned(),
+            found_by: monitor.meter.credit(&outcome, &judgement.findings),
             booted_at: Some(monitor.run_context.date.shift(EPOCH)),
             effects: Effects {
                 experiments: judgement.experiments,

@@ -9,6 +9,8 @@ use crate::engine::{Mutation, PacketFault, PacketName, Span, Time};
 /// Changes all later runs of a [`Runner`](crate::sut::Runner). The default changes nothing.
 #[derive(Debug, Default)]
 pub struct Controls {
+    /// What the costs of the runs count as.
+    pub purpose: super::Purpose,
     /// A run with more events has no verdict. Without this limit, the system has its own.
     pub events_max: Option<u64>,
     /// The most steps for the check of a history, if the system has such a limit. A history that

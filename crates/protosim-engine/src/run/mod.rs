@@ -37,7 +37,7 @@ mod watch;
 pub mod watchdog;
 
 pub use controls::Controls;
-pub use costs::Costs;
+pub use costs::{Cost, Costs, Purpose};
 pub use coverage::{Coverage, ERROR, NOT_SIMULATED};
 pub use description::{
     CellChange, Description, DifferingRow, Labeled, ListItem, Part, RowChange, SideStep, TimedLine,

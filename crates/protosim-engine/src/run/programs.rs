@@ -18,6 +18,10 @@ pub struct ProgramDetails {
     pub booted_at: Option<crate::engine::WallTime>,
     /// How long the machines had been running at time zero. Their wall clocks include this time.
     pub boot: Span,
+    /// The search that has drawn its scenario.
+    pub search: String,
+    /// For the signature of each finding, the purpose of the runs that have revealed it.
+    pub found_by: BTreeMap<u64, super::Purpose>,
     /// What its faults have hit.
     pub effects: Effects,
     /// How much of the planned load it had.

@@ -45,10 +45,13 @@ pub trait Reporting: SystemUnderTest {
         HostChanges::default()
     }
 
-    /// Where the real time of the runs so far has gone, if the system measures that.
+    /// What the runs so far have cost, if the system measures that.
     fn costs(service: &Self::Service) -> Costs {
         Costs::default()
     }
+
+    /// Adds work outside of its runs to [`Self::costs`], if the system measures those.
+    fn add_costs(service: &Self::Service, costs: &Costs) {}
 
     /// A string of a finding for people, with names in the place of identities.
     fn readable(text: &str, servers: u8) -> String {

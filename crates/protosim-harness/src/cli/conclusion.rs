@@ -8,7 +8,7 @@ use std::collections::BTreeMap;
 use clap::Args;
 use protosim_engine::engine::Span;
 use protosim_engine::format::{counted, signature};
-use protosim_engine::run::{Finding, Outcome, Verdict};
+use protosim_engine::run::{Finding, Outcome, Purpose, Verdict};
 use protosim_engine::system::System;
 
 use super::directory::Directory;
@@ -28,6 +28,7 @@ use crate::search::artefacts::{self, PROGRAM, REPORT, SCENARIO, SHRUNK, SUMMARY}
 use crate::search::clock::Stopwatch;
 use crate::search::report::{Launcher as _, Report};
 use crate::search::shards::Results;
+use crate::search::thread_meter::ThreadMeter;
 
 /// How many new signatures are shrunk and get a full report. The others are listed.
 const REPORTS_MAX: usize = 5;
@@ -100,6 +101,9 @@ impl Conclusion<'_> {
         context.wall_ns = results.shards.iter().map(|shard| shard.wall_ns).sum();
         let cpu_ns: u64 = results.shards.iter().map(|shard| shard.cpu_ns).sum();
         context.cpu_ns = (cpu_ns > 0).then_some(cpu_ns);
+        for shard in &results.shards {
+            context.costs.merge(&shard.costs);
+        }
         context.regressions = results.regressions();
         context.host_change = system.host_changes().stop_reason();
         let printed = text::sweep(&summary, &context, Palette::Ansi);
@@ -170,6 +174,7 @@ impl Conclusion<'_> {
                 && let Some(failure) = failures.iter().find(is_first_new)
             {
                 reports += 1;
+                let _meter = ThreadMeter::start(self.system, Purpose::Explain);
                 self.announce(failure);
                 let report = self.explain(failure);
                 let finding = report.outcome.finding().unwrap_or(&failure.finding);
@@ -217,11 +222,8 @@ impl Conclusion<'_> {
         let scenario = scenario.unwrap_or_else(|_| system.draw(failure.seed, &failure.overrides));
         let is_same = |finding: &Finding| finding.is_form_of(&failure.finding);
 
-        let limit = self.args.shrink_limit.unwrap_or(if self.is_slice {
-            Span::ZERO
-        } else {
-            DEFAULT_SHRINK_LIMIT
-        });
+        let default_limit = if self.is_slice { Span::ZERO } else { DEFAULT_SHRINK_LIMIT };
+        let limit = self.args.shrink_limit.unwrap_or(default_limit);
         let is_minimal =
             shrunk.is_some() || system.is_experiment(&scenario, failure.finding.property);
         if !is_minimal && limit > Span::ZERO && !is_interrupted() {
@@ -246,7 +248,7 @@ impl Conclusion<'_> {
             }
         }
 
-        let outcome = system.runner().run(&scenario);
+        let outcome = system.for_purpose(Purpose::Explain).runner().run(&scenario);
         let repeated = outcome.led_by(is_same);
         // An explanation takes up to a dozen more runs, which can mean minutes.
         let is_hurried = system.has_costly_runs() && is_interrupted();

@@ -5,6 +5,7 @@
 //! dependencies on addresses or hash keys that two runs in one process would share.
 
 use std::collections::BTreeMap;
+use std::io;
 use std::ops::Range;
 use std::process::{Command, Stdio};
 use std::sync::OnceLock;
@@ -12,12 +13,13 @@ use std::sync::OnceLock;
 use clap::Args;
 use protosim_engine::engine::Seed;
 use protosim_engine::format::signature;
-use protosim_engine::run::{FindingKind, HostChanges, Outcome};
+use protosim_engine::run::{FindingKind, HostChanges, Outcome, Purpose};
 use protosim_engine::system::System;
 
+use super::cpu_time::cpu_ns;
 use super::interrupt::is_interrupted;
 use super::seeds::{Seeds, parse_seeds};
-use super::{CliError, OverrideArgs, ProfileName, print, print_diagnostic};
+use super::{CliError, OverrideArgs, ProfileName, accounting, print, print_diagnostic};
 use crate::search::settings::Settings;
 use crate::search::sweep::nondeterministic;
 
@@ -36,6 +38,9 @@ pub(super) struct HashesArgs {
     /// The range of seeds; the end is exclusive.
     #[arg(long, value_name = "A..B", value_parser = parse_seeds, default_value = "0..100")]
     seeds: Seeds,
+    /// End with a line of JSON, which has the costs of this process.
+    #[arg(long, hide = true)]
+    costs: bool,
 }
 
 /// Runs the command. Returns its exit code.
@@ -49,6 +54,10 @@ pub(super) fn run(
     for seed in args.seeds.clone().map(Seed::new) {
         let outcome = runner.run(&system.draw(seed, &settings.of(seed)));
         print(&format!("{} {}\n", seed.number(), text_of(&outcome)))?;
+    }
+    if args.costs {
+        let costs = serde_json::to_string(&accounting::spent(system));
+        print(&(costs.map_err(io::Error::from)? + "\n"))?;
     }
     Ok(0)
 }
@@ -128,20 +137,36 @@ impl<'a> OtherProcess<'a> {
 
     /// Runs the process, and returns the line of each seed. `None` if it fails.
     fn run(&self, options: &[&str]) -> Option<BTreeMap<u64, String>> {
-        let output = Command::new(std::env::current_exe().ok()?)
+        let mut child = Command::new(std::env::current_exe().ok()?)
             .args(&self.system.options)
-            .args(["hashes", "--seeds", &format!("{:?}", self.seeds)])
+            .args(["hashes", "--seeds", &format!("{:?}", self.seeds), "--costs"])
             .args(self.settings.flags().split_whitespace())
             .args(options)
             .stderr(Stdio::null())
-            .output();
+            .stdin(Stdio::null())
+            .stdout(Stdio::piped())
+            .spawn()
+            .ok()?;
+        let mut output = Vec::new();
+        let copied = child.stdout.take().map(|mut stdout| io::copy(&mut stdout, &mut output));
+        // The process is exiting by now, so other threads add little to this difference.
+        let before_ns = cpu_ns().unwrap_or_default();
+        let status = child.wait().ok()?;
+        let reaped_ns = cpu_ns().unwrap_or_default().saturating_sub(before_ns);
         // The last line of a killed process may be incomplete.
-        let output = output.ok().filter(|output| output.status.success())?;
+        if !status.success() || copied?.is_err() {
+            return None;
+        }
+
         let parse_line = |line: &str| {
             let (seed, text) = line.split_once(' ')?;
             Some((seed.parse().ok()?, text.to_owned()))
         };
-        Some(String::from_utf8_lossy(&output.stdout).lines().filter_map(parse_line).collect())
+        let text = String::from_utf8_lossy(&output);
+        if let Ok(costs) = serde_json::from_str(text.lines().next_back()?) {
+            accounting::charge_other_process(self.system, &costs, reaped_ns);
+        }
+        Some(text.lines().filter_map(parse_line).collect())
     }
 
     /// The outcome, or a failure if the other process has another one.
@@ -179,7 +204,8 @@ impl<'a> OtherProcess<'a> {
             To see the first event that differs, reproduce the failure with `--exact`."
             .to_owned();
         let scenario = self.system.draw(outcome.seed, &self.settings.of(outcome.seed));
-        if let Some(call) = self.system.runner().explain_difference(&scenario) {
+        let mut runner = self.system.for_purpose(Purpose::Explain).runner();
+        if let Some(call) = runner.explain_difference(&scenario) {
             message += &format!("\n\nThe first call that differs: {call}.");
         }
         nondeterministic(outcome, "in another process", message)

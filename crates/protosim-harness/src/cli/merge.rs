@@ -13,7 +13,7 @@ use protosim_engine::system::System;
 
 use super::conclusion::{Conclusion, ConclusionArgs};
 use super::directory::Directory;
-use super::{CliError, interrupt};
+use super::{CliError, accounting, interrupt};
 use crate::report::text::SweepContext;
 use crate::search::artefacts::{self, README, SCENARIO};
 use crate::search::parallel::cores;
@@ -71,8 +71,9 @@ pub(super) fn run(args: &MergeArgs, system: &System) -> Result<u8, CliError> {
     };
     let is_interrupted = interrupt::is_interrupted();
     let found = conclusion.report_failures(&context.known)?;
+    let costs = accounting::spent(system);
     conclusion.conclude(
-        SweepContext { missing: conclusion.results.missing(), is_interrupted, ..context },
+        SweepContext { missing: conclusion.results.missing(), is_interrupted, costs, ..context },
         found,
     )
 }

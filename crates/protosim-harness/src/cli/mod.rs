@@ -13,6 +13,7 @@
 //! - `replay`, `questions`: the parts of `run` for scenario files, `--at` and `--without`.
 //! - `resume`, `conclusion`, `junit`, `github`: how a sweep continues, ends, and reports to CI.
 
+mod accounting;
 mod conclusion;
 mod cpu_time;
 mod directory;

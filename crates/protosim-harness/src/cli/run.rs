@@ -65,7 +65,7 @@ pub(super) struct RunArgs {
     /// The output directory if the run fails. Defaults to a new directory in `target`.
     #[arg(long, value_name = "DIR")]
     out: Option<PathBuf>,
-    /// Also count the drawn faults that found no target.
+    /// Also count the drawn faults that found no target, and add costs to JSON.
     #[arg(short, long)]
     verbose: bool,
     /// Stop at this virtual time, such as 1.5s, and print the trace up to it.
@@ -274,6 +274,9 @@ impl RunArgs {
             }
         }
 
+        if self.verbose {
+            record = record.with_costs(&super::accounting::spent(system));
+        }
         if let Some(directory) = directory {
             directory.write_record(SUMMARY, &record);
         }

@@ -12,12 +12,13 @@ use clap::{Arg, ArgMatches, Args, value_parser};
 use indicatif::{ProgressBar, ProgressFinish, ProgressStyle};
 use protosim_engine::engine::{Seed, Span};
 use protosim_engine::format::{count, signature};
-use protosim_engine::run::{HostChanges, Outcome, Verdict};
+use protosim_engine::run::{Costs, HostChanges, Outcome, Purpose, Verdict};
 use protosim_engine::scenario::Scenario;
 use protosim_engine::system::System;
 
+use super::accounting;
 use super::conclusion::{Conclusion, ConclusionArgs};
-use super::cpu_time::{cpu_ns, unreaped_cpu_ns};
+use super::cpu_time::cpu_ns;
 use super::directory::Directory;
 use super::first_seed::{self, PostponedCheck};
 use super::flaky_search::FlakySearch;
@@ -30,7 +31,6 @@ use super::{
 };
 use crate::explain::Explanation;
 use crate::report::color::Palette;
-use crate::report::costs::SweepCosts;
 use crate::report::json::{FailureRecord, SweepRecord};
 use crate::report::summary::{Known, Summary};
 use crate::report::text::{self, SweepContext};
@@ -41,6 +41,7 @@ use crate::search::report::{Launcher as _, Report};
 use crate::search::settings::Settings;
 use crate::search::shards::{RESULTS, Shard, build_of};
 use crate::search::sweep::{SweepPlan, is_discarded, sweep};
+use crate::search::thread_meter::ThreadMeter;
 
 /// How often to write the results. A killed sweep loses no more than this.
 const SAVE_INTERVAL: Span = Span::from_secs(2);
@@ -197,6 +198,7 @@ pub(super) fn run(
     overrides: OverrideArgs,
     system: &System,
 ) -> Result<u8, CliError> {
+    accounting::charge_loading(system);
     let settings = length.settings(overrides, system);
     let (whole, runs_up_to) = length.seeds(settings, system);
     let seeds = match args.partition {
@@ -251,8 +253,7 @@ pub(super) fn run(
     let plan = SweepPlan { seeds, failures_max, repeats_first: !postpones_check, ..plan };
     running.run_checked(&plan, length);
 
-    let costs = costs(system, running.shards.current.done().end - first);
-    let exit_code = running.conclude(args, SweepContext { costs, ..context.clone() })?;
+    let exit_code = running.conclude(args, context.clone())?;
 
     if exit_code == 0 && length.seeds == Some(FIRST_SEEDS) && args.partition.is_none() {
         let longer =
@@ -283,7 +284,7 @@ fn count_failures(
 
     context.wall_ns = stopwatch.ns();
     context.cpu_ns = cpu_ns();
-    context.costs = costs(system, summary.seeds);
+    context.costs = accounting::spent(system);
     context.is_interrupted = is_interrupted();
     system.check_host();
     context.host_change = system.host_changes().stop_reason();
@@ -305,6 +306,8 @@ struct RunningSweep<'a> {
     since_save: Stopwatch,
     /// The CPU time of this process at the last save.
     saved_cpu_ns: u64,
+    /// What earlier processes have spent on the current shard.
+    resumed_costs: Costs,
 }
 
 impl<'a> RunningSweep<'a> {
@@ -326,9 +329,11 @@ impl<'a> RunningSweep<'a> {
         let resumed = destination.saved_state.as_deref().and_then(Path::parent);
         // A killed process may have written failures after its last results.
         let written = resumed.iter().flat_map(|path| artefacts::entries(&path.join(FAILURES)));
+        let shards = Shards::new(shard, resumed)?;
         Ok(Self {
             system,
-            shards: Shards::new(shard, resumed)?,
+            resumed_costs: shards.current.costs.clone(),
+            shards,
             directory: Directory::create(system, destination.directory.as_deref(), "sweep"),
             written: written.collect(),
             nondeterministic: None,
@@ -481,6 +486,7 @@ impl<'a> RunningSweep<'a> {
             });
             found.extend(conclusion.explain_all(&late, &context.known)?);
         }
+        self.write_results();
         context.nondeterministic = self.nondeterministic;
         self.conclusion(args).conclude(context, found)
     }
@@ -504,6 +510,13 @@ impl<'a> RunningSweep<'a> {
         self.shards.current.wall_ns += self.since_save.ns();
         self.saved_cpu_ns = cpu_ns;
         self.since_save = Stopwatch::start();
+        self.write_results();
+    }
+
+    /// Unlike the times of a shard, its costs also include the work after the last seed.
+    fn write_results(&mut self) {
+        self.shards.current.costs = accounting::spent(self.system);
+        self.shards.current.costs.merge(&self.resumed_costs);
         self.directory.write_record(RESULTS, &self.shards.results());
     }
 
@@ -522,6 +535,7 @@ impl<'a> RunningSweep<'a> {
                 continue;
             }
 
+            let _meter = ThreadMeter::start(self.system, Purpose::Explain);
             let overrides = shard.settings.of(outcome.seed);
             let scenario = self.system.draw(outcome.seed, &overrides);
             let outcome = outcome.led_by(|other| other == finding).expect("one of its findings");
@@ -569,9 +583,4 @@ fn progress_bar(seeds: Option<u64>) -> ProgressBar {
     };
     let style = ProgressStyle::with_template(template).expect("the template is valid");
     bar.with_style(style).with_finish(ProgressFinish::AndClear)
-}
-
-/// What this process has spent on `seeds` seeds.
-fn costs(system: &System, seeds: u64) -> SweepCosts {
-    SweepCosts { samples: system.costs(), cpu_ns: cpu_ns().map(|ns| ns + unreaped_cpu_ns()), seeds }
 }

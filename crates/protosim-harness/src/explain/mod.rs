@@ -22,7 +22,7 @@ mod wording;
 
 use std::collections::BTreeSet;
 
-use protosim_engine::run::{FindingKind, Outcome};
+use protosim_engine::run::{FindingKind, Outcome, Purpose};
 use protosim_engine::scenario::Scenario;
 use protosim_engine::system::System;
 
@@ -32,6 +32,7 @@ use self::decision::Decision;
 use self::nearest::Nearest;
 use self::select::Subject;
 use crate::report::color::Tone;
+use crate::search::thread_meter::ThreadMeter;
 
 /// The most servers whose states are shown with a violation.
 const STATES_MAX: usize = 3;
@@ -72,6 +73,8 @@ impl Explanation {
             return Self { title, ..Self::default() };
         }
 
+        let _meter = ThreadMeter::start(system, Purpose::Explain);
+        let system = &system.for_purpose(Purpose::Explain);
         let events = outcome.counters.events;
         // The history of a run is judged at its end, long after the contradiction.
         let trace = || CausalTrace::new(system, scenario, events, finding.at);

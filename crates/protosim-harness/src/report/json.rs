@@ -8,12 +8,13 @@ use std::collections::BTreeMap;
 use protosim_engine::engine::random::Seed;
 use protosim_engine::faults::Fault;
 use protosim_engine::format::signature;
-use protosim_engine::run::{Description, Effects, Finding, Outcome, TestCounts, Verdict};
+use protosim_engine::run::{Costs, Description, Effects, Finding, Outcome, TestCounts, Verdict};
 use protosim_engine::scenario::Overrides;
 use protosim_engine::system::System;
 use schemars::JsonSchema;
 use serde::Serialize;
 
+use super::costs::CostsRecord;
 use super::summary::Summary;
 use super::text::{FailureContext, SweepContext};
 use crate::explain::Cause;
@@ -38,6 +39,9 @@ pub struct RunRecord {
     requests: u64,
     virtual_ns: u64,
     wall_ns: u64,
+    /// Only with `--verbose`.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    costs: Option<CostsRecord>,
     /// The properties that did not apply.
     caveats: Vec<String>,
     /// How many faults were due, but not permitted.
@@ -174,6 +178,9 @@ pub struct FailureRecord {
     seed: u64,
     property: &'static str,
     signature: String,
+    /// What distinguishes its signature from others of that property.
+    #[serde(default, skip_serializing_if = "String::is_empty")]
+    place: String,
     /// The flags with which `run --seed` repeats it.
     flags: String,
 }
@@ -215,6 +222,7 @@ impl FailureRecord {
             seed: seed.number(),
             property: finding.property,
             signature: signature(finding.signature()),
+            place: finding.place.clone(),
             flags: overrides.flags().trim_start().to_owned(),
         }
     }
@@ -242,6 +250,8 @@ pub struct SweepRecord {
     wall_ns: u64,
     #[serde(skip_serializing_if = "Option::is_none")]
     cpu_ns: Option<u64>,
+    #[serde(skip_serializing_if = "Option::is_none")]
+    costs: Option<CostsRecord>,
     events: u64,
     messages: u64,
     requests: u64,
@@ -319,6 +329,7 @@ impl RunRecord {
             skipped: outcome.skipped(),
             virtual_ns: outcome.virtual_time.as_ns(),
             wall_ns,
+            costs: None,
             property: finding.map(|finding| finding.property),
             signature: finding.map(|finding| signature(finding.signature())),
             message: reason,
@@ -327,6 +338,12 @@ impl RunRecord {
             explained,
             replay: None,
         }
+    }
+
+    /// The same, with the costs of its command.
+    #[must_use]
+    pub fn with_costs(self, costs: &Costs) -> Self {
+        Self { costs: CostsRecord::of(costs, &Summary::default()), ..self }
     }
 
     /// The same, of a replay that exits with `exit_code`.
@@ -364,6 +381,7 @@ impl SweepRecord {
             exit_code: context.exit_code(summary),
             wall_ns: context.wall_ns,
             cpu_ns: context.cpu_ns,
+            costs: CostsRecord::of(&context.costs, summary),
             events: summary.events,
             messages: summary.messages,
             requests: summary.requests,

@@ -14,6 +14,7 @@ pub mod groups;
 pub mod html;
 pub mod json;
 pub mod moment;
+mod profile;
 pub mod sentences;
 pub mod summary;
 pub mod text;

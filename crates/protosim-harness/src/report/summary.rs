@@ -12,7 +12,8 @@ use std::num::Wrapping;
 use protosim_engine::engine::Seed;
 use protosim_engine::faults::Fault;
 use protosim_engine::run::{
-    Coverage, Effects, FaultCounts, Finding, Outcome, RequestCounts, Symptoms, TestCounts, Verdict,
+    Coverage, Effects, FaultCounts, Finding, FindingKind, Outcome, ProgramDetails, Purpose,
+    RequestCounts, Symptoms, TestCounts, Verdict,
 };
 use protosim_engine::scenario::Overrides;
 use serde::{Deserialize, Serialize};
@@ -46,6 +47,17 @@ pub struct Failure {
     /// The settings with which the seed was drawn.
     #[serde(skip)]
     pub overrides: Overrides,
+}
+
+/// The lowest seed that has some signature, and what has found it there.
+#[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
+pub struct FirstFinding {
+    /// The seed.
+    pub seed: Seed,
+    /// The search that has drawn its scenario.
+    pub search: String,
+    /// The purpose of the runs that have revealed the finding.
+    pub purpose: Purpose,
 }
 
 /// The result of replaying the regressions.
@@ -164,6 +176,12 @@ pub struct Summary {
     /// For each signature, the sum of the hashes of its runs. Equal sums mean the same runs.
     #[serde(default, skip_serializing_if = "BTreeMap::is_empty")]
     pub runs_by_signature: BTreeMap<u64, Wrapping<u64>>,
+    /// The number of seeds of each search, if real programs have run.
+    #[serde(default, skip_serializing_if = "BTreeMap::is_empty")]
+    pub seeds_by_search: BTreeMap<String, u64>,
+    /// The first finding with each signature, if real programs have run.
+    #[serde(default, skip_serializing_if = "BTreeMap::is_empty")]
+    pub first_findings: BTreeMap<u64, FirstFinding>,
     /// The places that were wrong whenever a signature occurred.
     #[serde(default)]
     pub symptoms: Symptoms,
@@ -196,6 +214,7 @@ impl Summary {
             self.symptoms.merge(&details.symptoms);
             self.skipped_tests.extend(details.skipped_tests.iter().cloned());
             self.add_tests(&details.tests);
+            self.credit_search(outcome, details);
             // Any other run has ended early for a reason that it reports itself.
             if outcome.verdict == Verdict::Pass {
                 self.drawn_requests += details.requests;
@@ -241,6 +260,26 @@ impl Summary {
             earlier.push(finding.signature());
         }
         self.trim();
+    }
+
+    fn credit_search(&mut self, outcome: &Outcome, details: &ProgramDetails) {
+        add_counts(&mut self.seeds_by_search, [(details.search.clone(), 1)]);
+        for finding in outcome.findings() {
+            let purpose = if finding.kind == FindingKind::Nondeterminism {
+                Purpose::Repeat
+            } else {
+                details.found_by.get(&finding.signature()).copied().unwrap_or_default()
+            };
+            let first =
+                FirstFinding { seed: outcome.seed, search: details.search.clone(), purpose };
+            self.keep_if_first(finding.signature(), first);
+        }
+    }
+
+    fn keep_if_first(&mut self, signature: u64, finding: FirstFinding) {
+        if self.first_findings.get(&signature).is_none_or(|first| finding < *first) {
+            self.first_findings.insert(signature, finding);
+        }
     }
 
     fn add_faults(&mut self, more: &FaultCounts) {
@@ -338,6 +377,10 @@ impl Summary {
         }
         for (signature, runs) in other.runs_by_signature {
             *self.runs_by_signature.entry(signature).or_default() += runs;
+        }
+        add_counts(&mut self.seeds_by_search, other.seeds_by_search);
+        for (signature, finding) in other.first_findings {
+            self.keep_if_first(signature, finding);
         }
         self.symptoms.merge(&other.symptoms);
         self.unknowns.extend(other.unknowns);

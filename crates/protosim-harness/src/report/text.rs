@@ -10,11 +10,11 @@ use protosim_engine::engine::{Seed, Time};
 use protosim_engine::faults::Fault;
 use protosim_engine::format::{count, counted, seconds, signature, time, wall};
 use protosim_engine::run::{
-    ERROR, FaultCounts, Finding, FindingKind, NOT_SIMULATED, Outcome, Verdict,
+    Costs, ERROR, FaultCounts, Finding, FindingKind, NOT_SIMULATED, Outcome, Verdict,
 };
 use protosim_engine::system::System;
 
-use super::costs::SweepCosts;
+use super::costs::CostsRecord;
 use super::effects::{self, Row};
 use super::flakiness;
 use super::json::worse;
@@ -310,7 +310,7 @@ pub struct SweepContext {
     /// Its CPU time, if the operating system reports it.
     pub cpu_ns: Option<u64>,
     /// Where the time has gone.
-    pub costs: SweepCosts,
+    pub costs: Costs,
     /// The number of threads. Zero for the joined results of several sweeps.
     pub jobs: usize,
     /// The result of the regressions, if there are any.
@@ -452,7 +452,12 @@ pub fn sweep(summary: &Summary, context: &SweepContext, palette: Palette) -> Str
     if let Some((ns, seed)) = summary.slowest.last() {
         line("slowest", format!("seed {} in {}", seed.number(), wall(*ns)));
     }
-    for (label, value) in context.costs.rows(is_verbose) {
+    if is_verbose && let Some(costs) = CostsRecord::of(&context.costs, summary) {
+        for (label, value) in costs.rows() {
+            line(label, value);
+        }
+    }
+    for (label, value) in super::profile::rows(&context.costs, summary.seeds, is_verbose) {
         line(label, value);
     }
     if let Some(seed) = context.nondeterministic {

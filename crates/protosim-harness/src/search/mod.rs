@@ -24,3 +24,4 @@ pub mod settings;
 pub mod shards;
 pub mod shrink;
 pub mod sweep;
+pub(crate) mod thread_meter;

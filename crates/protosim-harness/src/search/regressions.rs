@@ -11,7 +11,7 @@ use std::path::{Path, PathBuf};
 
 use protosim_engine::engine::Seed;
 use protosim_engine::format::signature;
-use protosim_engine::run::{Outcome, Verdict};
+use protosim_engine::run::{Outcome, Purpose, Verdict};
 use protosim_engine::scenario::{Action, Expect, Scenario};
 use protosim_engine::system::{Runner, System};
 
@@ -123,7 +123,8 @@ pub fn replay(
         }
         ControlFlow::<()>::Continue(())
     };
-    let _flow = in_order(scenarios.iter(), jobs, || system.runner(), replay_one, count);
+    let runner = || system.for_purpose(Purpose::Repeat).runner();
+    let _flow = in_order(scenarios.iter(), jobs, runner, replay_one, count);
     regressions
 }
 

@@ -9,8 +9,8 @@ use std::path::Path;
 use protosim_engine::command::argument;
 use protosim_engine::engine::Seed;
 use protosim_engine::format::{counted, wall};
-use protosim_engine::run::Outcome;
 use protosim_engine::run::history::ClientHistory;
+use protosim_engine::run::{Outcome, Purpose};
 use protosim_engine::scenario::{Overrides, Scenario};
 use protosim_engine::system::{Names, System};
 
@@ -190,7 +190,7 @@ impl<'a> Report<'a> {
     pub fn add_decision(&mut self, runs: u64, is_over: &dyn Fn() -> bool) {
         let explanation = &mut self.context.explanation;
         explanation.decision = Decision::of(
-            &self.system.reusing(),
+            &self.system.reusing().for_purpose(Purpose::Explain),
             &self.scenario,
             &self.outcome,
             &explanation.causes,
@@ -219,8 +219,8 @@ impl<'a> Report<'a> {
     /// When the file system refuses.
     pub fn write_page(&self, path: &Path) -> io::Result<()> {
         let diagram = Diagram::new(self.scenario.names(), self.outcome.counters.events);
-        let (_, mut diagram, history) =
-            self.system.reusing().runner().run_with_history(&self.scenario, diagram);
+        let mut runner = self.system.reusing().for_purpose(Purpose::Explain).runner();
+        let (_, mut diagram, history) = runner.run_with_history(&self.scenario, diagram);
         write_atomically(path, self.page(&mut diagram, &*history).as_bytes())
     }
 
@@ -262,7 +262,7 @@ impl<'a> Report<'a> {
         let diagram = Diagram::new(names, self.outcome.counters.events);
         let grid = Grid::new(Box::new(trace.clone()), Detail::Grid, names);
         let listeners = (Recorder::default(), (diagram, grid));
-        let mut runner = self.system.runner();
+        let mut runner = self.system.for_purpose(Purpose::Explain).runner();
         runner.controls().directory = Some(directory.to_owned());
         let (again, (recorder, (mut diagram, mut grid)), history) =
             runner.run_with_history(&self.scenario, listeners);

@@ -9,6 +9,7 @@ use std::ops::Range;
 use std::path::{Path, PathBuf};
 
 use protosim_engine::engine::Seed;
+use protosim_engine::run::{Costs, Purpose};
 use protosim_engine::scenario::Overrides;
 use protosim_engine::system::System;
 use serde::{Deserialize, Serialize};
@@ -28,8 +29,8 @@ const BUILD_SEEDS: u64 = 8;
 /// How many events of each of these seeds count.
 const BUILD_EVENTS: u64 = 10_000;
 
-/// The results of consecutive seeds. Apart from times, they are a function of the build, the
-/// settings and the seeds.
+/// The results of consecutive seeds. Apart from times and costs, they are a function of the build,
+/// the settings and the seeds.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Shard {
     /// The [`build_of`] the program.
@@ -46,6 +47,9 @@ pub struct Shard {
     pub wall_ns: u64,
     /// The CPU time, in nanoseconds. Zero if the system does not report it.
     pub cpu_ns: u64,
+    /// What its runs have cost, if the system measures that.
+    #[serde(default, skip_serializing_if = "Costs::is_empty")]
+    pub costs: Costs,
     /// The result of the regressions. Only the first shard replays them.
     pub regressions: Option<Regressions>,
     /// The summary of the first seeds, without a gap.
@@ -228,7 +232,7 @@ impl Results {
 /// Identifies a build by how it runs a few seeds. It is equal on all machines.
 #[must_use]
 pub fn build_of(system: &System) -> String {
-    let mut runner = system.runner();
+    let mut runner = system.for_purpose(Purpose::Repeat).runner();
     runner.controls().events_max = Some(BUILD_EVENTS);
     let hashes = (0..BUILD_SEEDS.div_ceil(system.run_cost))
         .map(|seed| runner.run(&system.draw(Seed::new(seed), &Overrides::default())).trace_hash);
@@ -251,6 +255,7 @@ mod tests {
             is_finished: start + done == end,
             wall_ns: 7,
             cpu_ns: 7,
+            costs: Costs::default(),
             regressions: (start == 0).then(Regressions::default),
             summary,
         }

@@ -10,7 +10,7 @@ use std::thread;
 
 use protosim_engine::engine::{Seed, Time};
 use protosim_engine::format::count;
-use protosim_engine::run::{Finding, FindingKind, Outcome, Verdict};
+use protosim_engine::run::{Finding, FindingKind, Outcome, Purpose, Verdict};
 use protosim_engine::scenario::Scenario;
 use protosim_engine::system::{Runner, System};
 
@@ -18,6 +18,7 @@ use super::clock::Stopwatch;
 use super::parallel::in_order;
 use super::recording::{Divergence, Recorder};
 use super::settings::Settings;
+use super::thread_meter::ThreadMeter;
 use crate::report::event_at::event_at;
 use crate::report::summary::Known;
 
@@ -56,6 +57,7 @@ pub fn sweep(system: &System, plan: &SweepPlan<'_>, done: &mut dyn FnMut(Outcome
     let seeds =
         plan.seeds.clone().take_while(|seed| *seed == plan.seeds.start || !(plan.is_over)());
     let run = |runner: &mut Runner, seed: Seed| {
+        let _meter = ThreadMeter::start(system, Purpose::Search);
         let stopwatch = Stopwatch::start();
         let scenario = system.draw(seed, &plan.settings.of(seed));
         let is_first = seed.number() == plan.seeds.start;
@@ -67,6 +69,7 @@ pub fn sweep(system: &System, plan: &SweepPlan<'_>, done: &mut dyn FnMut(Outcome
         ((plan.judge)(outcome), wall_ns)
     };
 
+    let _meter = ThreadMeter::start(system, Purpose::Search);
     let mut failures = 0;
     let consume = |(outcome, wall_ns): (Outcome, u64)| {
         if outcome.findings().any(|finding| !plan.known.contains_key(&finding.signature())) {
@@ -110,6 +113,7 @@ pub fn run_again(system: &System, scenario: &Scenario, outcome: Outcome) -> Outc
     if outcome.is_cut_short {
         return outcome;
     }
+    let system = &system.for_purpose(Purpose::Repeat);
     let again = run_on_fresh_thread(system, scenario);
     if again.is_cut_short {
         // A failure stands, but a pass that could not be confirmed is unknown.

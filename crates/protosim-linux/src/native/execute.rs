@@ -177,6 +177,7 @@ impl<'a> Thread<'a> {
         code: &'a mut Code,
     ) -> Result<Self, Failure> {
         stub.turns += 1;
+        stub.pool.tally.count(|usage| usage.executed_turns += 1);
         if stub.turns.is_multiple_of(TURNS_PER_MEMORY_CHECK) && coarse_time() >= stub.next_check {
             stub.next_check = coarse_time() + MEMORY_CHECK_INTERVAL;
             stub.check_memory()?;

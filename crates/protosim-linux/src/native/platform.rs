@@ -50,7 +50,7 @@ const _: () =
 
 #[derive(Debug)]
 pub(super) struct Processes {
-    pool: Rc<Pool>,
+    pub(super) pool: Rc<Pool>,
     files: Rc<RefCell<HostFiles>>,
     pub(super) code: Rc<RefCell<Code>>,
     /// A process without a program. Each new space starts as a fork of it.

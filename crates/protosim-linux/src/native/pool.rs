@@ -18,11 +18,12 @@ use std::rc::Rc;
 
 use nix::sys::mman::{MapFlags, ProtFlags, mmap, munmap};
 use nix::sys::signal::{Signal, kill, killpg};
-use nix::sys::wait::{WaitPidFlag, WaitStatus, waitpid};
+use nix::sys::wait::WaitPidFlag;
 use nix::unistd::{Pid, getpgid};
 
 use super::affinity::Affinity;
 use super::mailbox::{MAILBOX_SIZE, Mailbox, PAGE};
+use super::tally::Tally;
 use super::{memory_file, migration};
 use crate::Options;
 
@@ -76,10 +77,15 @@ pub(super) struct Pool {
     /// Killed processes. Their mailboxes are free when they are gone.
     dying: RefCell<Vec<(Pid, Rc<Slot>)>>,
     pub(super) affinity: Rc<Affinity>,
+    pub(super) tally: Rc<Tally>,
 }
 
 impl Pool {
-    pub(super) fn new(options: Rc<Options>, affinity: Rc<Affinity>) -> io::Result<Self> {
+    pub(super) fn new(
+        options: Rc<Options>,
+        affinity: Rc<Affinity>,
+        tally: Rc<Tally>,
+    ) -> io::Result<Self> {
         let arena = migration::mailbox_file();
         let is_in_arena = arena.is_some();
         let mailboxes = arena.map_or_else(|| memory_file("protosim-mailboxes"), Ok)?;
@@ -93,6 +99,7 @@ impl Pool {
             members: RefCell::default(),
             dying: RefCell::default(),
             affinity,
+            tally,
         })
     }
 
@@ -155,9 +162,8 @@ impl Pool {
 
     /// Collects killed processes. Without flags, it waits for all of them.
     pub(super) fn reap(&self, flags: Option<WaitPidFlag>) {
-        let is_gone = |pid| {
-            !matches!(waitpid(pid, flags), Ok(WaitStatus::StillAlive) | Err(nix::Error::EINTR))
-        };
+        let is_gone =
+            |pid| !matches!(self.tally.reap(pid, flags), Ok(false) | Err(nix::Error::EINTR));
         for (pid, slot) in self.dying.borrow_mut().extract_if(.., |(pid, _)| is_gone(*pid)) {
             self.members.borrow_mut().remove(&pid);
             self.free.borrow_mut().push(slot);
@@ -170,6 +176,6 @@ impl Drop for Pool {
         let Some(leader) = self.leader.get() else { return };
         killpg(*leader, Signal::SIGKILL).ok();
         let group = Pid::from_raw(-leader.as_raw());
-        while matches!(waitpid(group, None), Ok(_) | Err(nix::Error::EINTR)) {}
+        while matches!(self.tally.reap(group, None), Ok(_) | Err(nix::Error::EINTR)) {}
     }
 }

@@ -20,7 +20,6 @@ use std::time::Duration;
 use nix::libc;
 use nix::sys::signal::{Signal, kill};
 use nix::sys::wait::{Id, WaitPidFlag, WaitStatus, waitid};
-use nix::time::ClockId;
 use nix::unistd::Pid;
 use procfs_core::process::{MMapPath, MemoryMaps, StatM};
 use procfs_core::{FromRead as _, ProcResult};
@@ -116,6 +115,7 @@ impl Stub {
     }
 
     fn new(pool: Rc<Pool>, pid: Pid, slot: Rc<Slot>, code_map: CodeMap) -> Self {
+        pool.tally.add_process(pid);
         Self {
             processor: pool.affinity.processor(),
             pool,
@@ -137,6 +137,7 @@ impl Stub {
         self.push(operation::FORK, [slot.offset])?;
         self.flush()?;
         let pid = self.pool.adopt(self.mailbox().result.get()).ok_or_else(|| self.corrupted())?;
+        self.pool.tally.count(|usage| usage.forks += 1);
         let mut copy = Self::new(Rc::clone(&self.pool), pid, slot, self.code_map.clone());
         copy.writes.clone_from(&self.writes);
         copy.reserved_range.clone_from(&self.reserved_range);
@@ -354,8 +355,7 @@ impl Stub {
     }
 
     pub(super) fn cpu_time(&self) -> Duration {
-        let time = ClockId::pid_cpu_clock_id(self.pid).and_then(ClockId::now);
-        time.map(Into::into).unwrap_or_default()
+        super::tally::cpu_time(self.pid)
     }
 
     pub(super) fn proc_file(&self, name: &str) -> String {

@@ -18,6 +18,7 @@ use protosim_linux::Host;
 use protosim_traffic::{Detail, Traffic};
 
 use super::volumes::VolumeChange;
+use crate::accounts::Accounts;
 use crate::config::{Config, Date, FaultMix, MachineConfig};
 use crate::dns::Zone;
 use crate::experiment::Proxy;
@@ -32,6 +33,7 @@ use crate::time_skip;
 pub(crate) struct RunContext {
     /// Creates kernels, and runs their programs in real processes.
     pub(crate) host: Rc<Host>,
+    pub(crate) accounts: Accounts,
     pub(crate) config: Arc<Config>,
     /// The number of machines that take part.
     pub(crate) nodes: u8,
@@ -74,7 +76,7 @@ pub(crate) struct RunContext {
 
 impl RunContext {
     /// The context of a boot: all machines take part, and nothing goes wrong.
-    pub(crate) fn new(host: &Rc<Host>, config: &Arc<Config>) -> Self {
+    pub(crate) fn new(host: &Rc<Host>, accounts: &Accounts, config: &Arc<Config>) -> Self {
         let sharing = (0..).map(NodeIndex::new).zip(&config.machines).filter(|(_, machine)| {
             machine.mounts.iter().any(|mount| matches!(mount.storage, Storage::Shared(_)))
         });
@@ -83,6 +85,7 @@ impl RunContext {
         let detail = if is_application { Detail::Exchanges } else { Detail::Statements };
         Self {
             host: Rc::clone(host),
+            accounts: accounts.clone(),
             config: Arc::clone(config),
             nodes: config.names.servers + config.names.clients,
             date: Date::default(),

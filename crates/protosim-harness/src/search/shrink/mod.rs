@@ -34,7 +34,7 @@ pub mod without;
 
 use std::collections::BTreeMap;
 
-use protosim_engine::run::{Finding, Outcome};
+use protosim_engine::run::{Finding, Outcome, Purpose};
 use protosim_engine::scenario::Scenario;
 use protosim_engine::sut::ShrinkStrategy;
 use protosim_engine::system::{Runner, System};
@@ -43,6 +43,7 @@ use xxhash_rust::xxh3::xxh3_128;
 pub use self::search::{Budget, End, OnProgress, Progress};
 use self::search::{Candidates, Reducible, Search, Trial};
 pub use self::size::Size;
+use super::thread_meter::ThreadMeter;
 use crate::explain::Explanation;
 use crate::scenario::file;
 
@@ -109,7 +110,8 @@ pub fn shrink(
     budget: Budget<'_>,
     on_progress: OnProgress<'_, Scenario>,
 ) -> Result<Shrunk, NotShrunk> {
-    let system = system.reusing();
+    let _meter = ThreadMeter::start(system, Purpose::Shrink);
+    let system = system.reusing().for_purpose(Purpose::Shrink);
     let (before, size) = Size::measure(&system, scenario);
     let Some(finding) = before.findings().find(|finding| is_wanted(finding)).cloned() else {
         return Err(NotShrunk::Passes(Box::new(before)));
@@ -221,6 +223,7 @@ impl Reducible for SameFailure {
     }
 
     fn run(&self, runner: &mut Self::Runner, case: &Scenario, cost_max: u64) -> (Trial, u64) {
+        let _meter = ThreadMeter::start(&self.system, Purpose::Shrink);
         if self.system.has_costly_runs() && self.is_futile(case) {
             return (Trial::NoFailure, 0);
         }

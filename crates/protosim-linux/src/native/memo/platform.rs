@@ -187,6 +187,7 @@ impl Memoized {
         bytes: &mut [u8],
         read: impl Fn(&mut Processes, &mut [u8]),
     ) {
+        self.count_copy(bytes);
         if !self.remembers() {
             self.catch_up();
             return read(&mut self.processes, bytes);
@@ -199,6 +200,58 @@ impl Memoized {
         if let Some(reply) = reply {
             bytes.copy_from_slice(&reply);
         }
+    }
+
+    fn count_copy(&self, bytes: &[u8]) {
+        self.processes.pool.tally.count(|usage| usage.copied_bytes += bytes.len() as u64);
+    }
+
+    /// Executes a turn, unless its result is known.
+    fn recall_or_run(&mut self, space: Space, registers: &mut Registers, turn: &mut Turn) -> Trap {
+        // A survey must see the real execution.
+        if !self.remembers() || turn.surveyed.is_some() {
+            return self.directly().run(space, registers, turn);
+        }
+
+        // Each host has its own numbers for code locations.
+        let host = (!turn.tripwires.is_empty()).then(|| self.memo.borrow().host);
+        let before = *registers;
+        let spin_loops = self.processes.code.borrow().spin_loops.len();
+        let request = Request::Run(space, Box::new((before, turn.clone())));
+        self.state = Key::of(&(self.state, &request, host, spin_loops));
+        let known = self.memo.borrow_mut().get(self.state);
+        if let Some(reply) = known {
+            let mut effects: Effects = decode(&reply);
+            if let Some((path, offset)) = effects.spin_loop.take() {
+                self.processes.code.borrow_mut().add_spin_loop(SpinLoop { path, offset });
+            }
+            let trap = effects.apply(registers, turn);
+            self.defer(
+                request,
+                Some(Outcome { state: self.state, ending: ending(registers, turn) }),
+            );
+            return trap;
+        }
+
+        if self.is_playback() {
+            return Trap::Failed(Failure::Diverged);
+        }
+        self.catch_up();
+        let began = coarse_time();
+        let trap = self.processes.run(space, registers, turn);
+        if self.remembers() {
+            let mut effects = Effects::new(trap.clone(), [&before, registers], turn);
+            let found = self.processes.code.borrow().spin_loops.get(spin_loops).cloned();
+            if found.is_some()
+                && coarse_time() - began > SURE_SPIN
+                && let Some(archive) = &mut self.memo.borrow_mut().archive
+            {
+                archive.give_up(&"one of its spin loops may be a long computation");
+            }
+            effects.spin_loop = found.map(|found| (found.path, found.offset));
+            self.memo.borrow_mut().insert(self.state, &encode(&effects));
+        }
+        trap
     }
 
     /// Works off the backlog.
@@ -303,6 +356,7 @@ impl Platform for Memoized {
     }
 
     fn write(&mut self, space: Space, address: u64, bytes: &[u8]) {
+        self.count_copy(bytes);
         if !self.remembers() {
             return self.directly().write(space, address, bytes);
         }
@@ -322,49 +376,11 @@ impl Platform for Memoized {
     }
 
     fn run(&mut self, space: Space, registers: &mut Registers, turn: &mut Turn) -> Trap {
-        // A survey must see the real execution.
-        if !self.remembers() || turn.surveyed.is_some() {
-            return self.directly().run(space, registers, turn);
-        }
-
-        // Each host has its own numbers for code locations.
-        let host = (!turn.tripwires.is_empty()).then(|| self.memo.borrow().host);
-        let before = *registers;
-        let spin_loops = self.processes.code.borrow().spin_loops.len();
-        let request = Request::Run(space, Box::new((before, turn.clone())));
-        self.state = Key::of(&(self.state, &request, host, spin_loops));
-        let known = self.memo.borrow_mut().get(self.state);
-        if let Some(reply) = known {
-            let mut effects: Effects = decode(&reply);
-            if let Some((path, offset)) = effects.spin_loop.take() {
-                self.processes.code.borrow_mut().add_spin_loop(SpinLoop { path, offset });
-            }
-            let trap = effects.apply(registers, turn);
-            self.defer(
-                request,
-                Some(Outcome { state: self.state, ending: ending(registers, turn) }),
-            );
-            return trap;
-        }
-
-        if self.is_playback() {
-            return Trap::Failed(Failure::Diverged);
-        }
-        self.catch_up();
-        let began = coarse_time();
-        let trap = self.processes.run(space, registers, turn);
-        if self.remembers() {
-            let mut effects = Effects::new(trap.clone(), [&before, registers], turn);
-            let found = self.processes.code.borrow().spin_loops.get(spin_loops).cloned();
-            if found.is_some()
-                && coarse_time() - began > SURE_SPIN
-                && let Some(archive) = &mut self.memo.borrow_mut().archive
-            {
-                archive.give_up(&"one of its spin loops may be a long computation");
-            }
-            effects.spin_loop = found.map(|found| (found.path, found.offset));
-            self.memo.borrow_mut().insert(self.state, &encode(&effects));
-        }
+        let trap = self.recall_or_run(space, registers, turn);
+        self.processes.pool.tally.count(|usage| {
+            usage.turns += 1;
+            usage.syscalls += u64::from(matches!(trap, Trap::Call));
+        });
         trap
     }
 
@@ -422,6 +438,7 @@ impl Platform for Memoized {
     }
 
     fn write_shared(&mut self, offset: u64, bytes: &[u8]) {
+        self.count_copy(bytes);
         self.send(Request::WriteShared(offset, bytes.into()));
     }
 

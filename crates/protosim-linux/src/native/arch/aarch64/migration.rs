@@ -25,6 +25,10 @@ pub(crate) const fn is_migrating() -> bool {
     false
 }
 
+pub(crate) const fn allocated_bytes() -> u64 {
+    0
+}
+
 pub(crate) const fn time() -> Option<std::time::Duration> {
     None
 }

@@ -40,6 +40,7 @@ use self::arena::{Arena, Region};
 pub(in crate::native) use self::arena::{admit, evict, mailbox_file, offset};
 use self::handover::{Destination, Handover, Lost, Owner};
 pub use self::heap::Allocator;
+pub(crate) use self::heap::allocated_bytes;
 use crate::native::key::Key;
 use crate::native::mailbox::{Mailbox, SIGNAL_STACK_SIZE, Semaphore, TOKEN_TAG, TOKEN_TAG_SHIFT};
 use crate::native::stub::{exit_reason, futex_wait, futex_wake};
@@ -100,6 +101,8 @@ struct Worker {
     next: Cell<Destination>,
     /// Makes each resume token differ from the previous ones.
     sequence: Cell<u32>,
+    /// The sum of the sizes of all its allocations.
+    allocated_bytes: Cell<u64>,
     /// A copy of the hosting process's frames. They are on its signal stack, so the signal frame of
     /// a fault overwrites them.
     stub_frames: UnsafeCell<[u8; SIGNAL_STACK_SIZE]>,

@@ -107,6 +107,8 @@ impl Heap {
 thread_local! {
     /// The region in which this thread allocates while it is not a worker.
     static THREAD_REGION: Cell<Option<&'static Region>> = const { Cell::new(None) };
+    /// The sum of the sizes of its allocations meanwhile.
+    static THREAD_BYTES: Cell<u64> = const { Cell::new(0) };
 }
 
 /// Whether [`Allocator`] is the global one.
@@ -141,6 +143,31 @@ fn outside_workers() -> Option<&'static Region> {
     THREAD_REGION.get()
 }
 
+/// The sum of the sizes of all allocations of the calling worker or thread. Most copies of data
+/// need one, so this reveals them without the noise of a clock.
+pub(crate) fn allocated_bytes() -> u64 {
+    Region::current()
+        .map_or_else(|| THREAD_BYTES.get(), |region| region.worker.allocated_bytes.get())
+}
+
+fn count(size: usize) {
+    match Region::current() {
+        Some(region) => add(&region.worker.allocated_bytes, size),
+        None => count_outside_workers(size),
+    }
+}
+
+/// Never inlined, like [`outside_workers`].
+#[inline(never)]
+fn count_outside_workers(size: usize) {
+    THREAD_BYTES.with(|bytes| add(bytes, size));
+}
+
+/// An allocator must not panic.
+fn add(bytes: &Cell<u64>, size: usize) {
+    bytes.update(|bytes| bytes.saturating_add(size as u64));
+}
+
 /// The global allocator of a command whose workers are [`migrating`](crate::migrating).
 #[derive(Debug)]
 pub struct Allocator;
@@ -150,6 +177,7 @@ pub struct Allocator;
 #[expect(clippy::undocumented_unsafe_blocks, reason = "see above")]
 unsafe impl GlobalAlloc for Allocator {
     unsafe fn alloc(&self, layout: Layout) -> *mut u8 {
+        count(layout.size());
         if let Some(heap) = heap_for(layout) {
             let object = heap.allocate(layout);
             if !object.is_null() {
@@ -160,6 +188,7 @@ unsafe impl GlobalAlloc for Allocator {
     }
 
     unsafe fn alloc_zeroed(&self, layout: Layout) -> *mut u8 {
+        count(layout.size());
         if let Some(heap) = heap_for(layout) {
             let object = heap.with(|heap| unsafe { heap.calloc(layout.size(), layout.align()) });
             if !object.is_null() {
@@ -178,6 +207,7 @@ unsafe impl GlobalAlloc for Allocator {
 
     unsafe fn realloc(&self, object: *mut u8, old: Layout, size: usize) -> *mut u8 {
         if unsafe { Region::containing(object as u64) }.is_none() {
+            count(size);
             return unsafe { System.realloc(object, old, size) };
         }
         unsafe {
