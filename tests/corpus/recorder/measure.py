@@ -8,7 +8,7 @@ from .programs import Program
 # The seeds that fail vary with the processor and the packages, so the gate has many to spare. They
 # cost nothing while the bug is found.
 GATE_SEEDS = 400
-TWIN_SEEDS_MIN = 5
+FIXED_SEEDS_MIN = 5
 
 
 def signatures_of(findings):
@@ -46,7 +46,7 @@ class Visibility(Enum):
 @dataclass
 class Result:
     program: Program
-    twin: dict  # The record of the fixed twin's sweep.
+    fixed: dict  # The record of the fixed program's sweep.
     bugs: list[Bug]
     visibility: dict[tuple[str, str], Visibility]  # By the known bug and the other one.
     problems: list[str]
@@ -68,7 +68,7 @@ def measure_bug(workspace, program, name):
 
 def measure_visibility(workspace, program, known, other):
     """Sweeps with both bugs, and with the signatures that `known` has alone in `--known`."""
-    path = workspace.root / "known.txt"
+    path = workspace.root / f"known-{program.name}.txt"
     path.write_text("".join(f"{signature} {known.name}\n" for signature in known.signatures))
     shared = known.signatures & other.signatures
     if shared == other.signatures:
@@ -85,9 +85,9 @@ def measure_visibility(workspace, program, known, other):
     return Visibility.HIDDEN if shared else Visibility.MASKED
 
 
-def twin_problems(program, twin):
-    for failure in twin["failures"]:
-        yield f"{program.name}: seed {failure['seed']} of the twin violates {failure['property']}"
+def fixed_problems(program, fixed):
+    for failure in fixed["failures"]:
+        yield f"{program.name} (fixed): seed {failure['seed']} violates {failure['property']}"
 
 
 def witness_problems(workspace, program):
@@ -96,32 +96,32 @@ def witness_problems(workspace, program):
             if workspace.simulate(program, [bug], "run", witness)["verdict"] != "fail":
                 yield f"{program.name}: {witness} does not trigger its bug"
             if workspace.simulate(program, [], "run", witness)["verdict"] == "fail":
-                yield f"{program.name}: the fixed twin fails in {witness}"
+                yield f"{program.name}: the fixed program fails in {witness}"
 
 
 def record(workspace, program):
     bugs = [measure_bug(workspace, program, name) for name in program.bugs]
-    # If no seed fails even with the bugs, there is no false alarm for the twin to expose.
-    twin_seeds = program.seeds if any(bug.is_found for bug in bugs) else TWIN_SEEDS_MIN
-    twin = workspace.sweep(program, [], range(twin_seeds), "--count-failures")
+    # If no seed fails even with the bugs, the fixed program has no false alarm to expose.
+    fixed_seeds = program.seeds if any(bug.is_found for bug in bugs) else FIXED_SEEDS_MIN
+    fixed = workspace.sweep(program, [], range(fixed_seeds), "--count-failures")
     visibility = {}
     if program.is_pair and all(bug.is_found for bug in bugs):
         for known, other in (bugs, reversed(bugs)):
             outcome = measure_visibility(workspace, program, known, other)
             visibility[known.name, other.name] = outcome
-    problems = [*twin_problems(program, twin), *witness_problems(workspace, program)]
-    return Result(program, twin, bugs, visibility, problems)
+    problems = [*fixed_problems(program, fixed), *witness_problems(workspace, program)]
+    return Result(program, fixed, bugs, visibility, problems)
 
 
 def gate(workspace, program):
-    """Yields a problem for each bug of the gate that is lost, and each failure of the twin."""
-    twin_seeds = TWIN_SEEDS_MIN
+    """Yields a problem for each bug of the gate that is lost, and each false alarm."""
+    fixed_seeds = FIXED_SEEDS_MIN
     for bug in program.gate:
         sweep = first_failure(workspace, program, [bug], GATE_SEEDS)
         if sweep["failed"]:
-            # The twin is a control only if it also runs the seed that has failed.
-            twin_seeds = max(twin_seeds, sweep["seeds"])
+            # The fixed program is a control only if it also runs the seed that has failed.
+            fixed_seeds = max(fixed_seeds, sweep["seeds"])
         else:
             yield f"{program.name}: {GATE_SEEDS} seeds no longer find `{bug}`"
-    twin = workspace.sweep(program, [], range(twin_seeds), "--count-failures")
-    yield from twin_problems(program, twin)
+    fixed = workspace.sweep(program, [], range(fixed_seeds), "--count-failures")
+    yield from fixed_problems(program, fixed)

@@ -2,6 +2,8 @@
 
 from statistics import median
 
+from search_costs import SearchCosts
+
 from .measure import Visibility
 
 TEMPLATE = """\
@@ -34,6 +36,14 @@ bugs may also need a fault or a check that the simulator lacks.
 
 {missed}
 
+## What each search costs and finds
+
+This adds up the sweeps of both tables above: up to the first failure, or all seeds for a missed
+bug. A search pays for the runs of its seeds, with their twins and audits. Another search might have
+found the same bug later.
+
+{searches}
+
 ## Does a known bug hide another one?
 
 These programs have two independent bugs, and sweeps find each of them alone. Here both are switched
@@ -46,12 +56,12 @@ on, and `--known` lists all signatures that one of them had alone. The other bug
 
 {pairs}
 
-## Fixed twins
+## Fixed programs
 
-A fixed twin is the same program with all its bugs switched off. It runs the same seeds, or only a
+A fixed program has all its bugs switched off. It runs the same seeds, or only a
 few if no bug was found. None may fail. An unknown verdict is neither a pass nor a failure.
 
-{twins}
+{fixed}
 """
 
 VERDICTS = {0: "pass", 20: "unknown"}
@@ -70,13 +80,13 @@ def summary(results):
     bugs = [bug for result in results for bug in result.bugs]
     counts = [len(bug.signatures) for bug in bugs if bug.is_found]
     pairs = [set(result.visibility.values()) for result in results if result.visibility]
-    failing = sum(result.twin["failed"] > 0 for result in results)
+    failing = sum(result.fixed["failed"] > 0 for result in results)
     rows = [["bugs found", f"{len(counts)} of {len(bugs)}"]]
     if counts:
         rows.append(["signatures per found bug", f"median {median(counts):g}, most {max(counts)}"])
     rows.append(["pairs in which neither bug hides the other",
                  f"{pairs.count({Visibility.REPORTED})} of {len(pairs)}"])
-    rows.append(["fixed twins that fail", f"{failing} of {len(results)}"])
+    rows.append(["fixed programs that fail", f"{failing} of {len(results)}"])
     problems = [f"**Problem:** {problem}" for result in results for problem in result.problems]
     return "\n\n".join([table(["measure", "result"], rows), *problems])
 
@@ -105,10 +115,20 @@ def pair_rows(results):
             yield [result.program.name, f"`{known}`", f"`{other}`", visibility.value]
 
 
-def twin_row(result):
+def fixed_row(result):
     name = result.program.name
-    return [f"[{name}](../../tests/corpus/{name})", result.program.about, result.twin["seeds"],
-            verdict(result.twin)]
+    return [f"[{name}](../../tests/corpus/{name})", result.program.about, result.fixed["seeds"],
+            verdict(result.fixed)]
+
+
+def search_table(bugs):
+    costs = SearchCosts()
+    for program, bug in bugs:
+        costs.add(bug.first)
+        if bug.is_found:
+            signature = bug.first["failures"][0]["signature"]
+            costs.credit(f"{program.name} `{bug.name}`", bug.first, signature)
+    return costs.table()
 
 
 def render(results):
@@ -120,6 +140,7 @@ def render(results):
                     [found_row(program, bug) for program, bug in bugs if bug.is_found]),
         missed=table([*columns, "verdict", "witness"],
                      [missed_row(program, bug) for program, bug in bugs if not bug.is_found]),
+        searches=search_table(bugs),
         pairs=table(["program", "known bug", "other bug", "result"], pair_rows(results)),
-        twins=table(["program", "description", "seeds", "verdict"], map(twin_row, results)),
+        fixed=table(["program", "description", "seeds", "verdict"], map(fixed_row, results)),
     )

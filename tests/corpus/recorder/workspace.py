@@ -14,11 +14,6 @@ from .programs import CORPUS, REPOSITORY, CorpusError
 VERDICT_EXIT_CODES = {0, 10, 11, 12, 13, 16, 20}
 
 
-def children_cpu_seconds():
-    times = os.times()
-    return times.children_user + times.children_system
-
-
 class Workspace:
     def __init__(self, protosim, root):
         self.protosim = str(Path(protosim).resolve())
@@ -30,7 +25,6 @@ class Workspace:
             "PATH": f"/usr/bin:{os.environ['PATH']}",
             "HOME": str(Path.home()),
             "XDG_CACHE_HOME": str(self.root / "cache"),
-            "CARGO_TARGET_DIR": str(self.root / "target"),
             "CONTAINERS_STORAGE_CONF": str(self.root / "storage.conf"),
         }
 
@@ -54,21 +48,28 @@ class Workspace:
                               f"{done.returncode}\n{done.stdout}{done.stderr}")
         return done.stdout
 
+    def cache(self, program):
+        """Programs may be measured at once, so each has its own."""
+        return self.root / "cache" / program.name
+
     def simulate(self, program, bugs, *arguments):
         """Runs protosim with these bugs switched on. Returns its last JSON record."""
         setting = f"bugs={','.join(bugs) or 'none'}"
         command = [self.protosim, *arguments, "--set", setting, "--format", "json"]
-        output = self.execute(command, program.name, self.environment, VERDICT_EXIT_CODES)
+        environment = self.environment | {
+            "XDG_CACHE_HOME": str(self.cache(program)),
+            "CARGO_TARGET_DIR": str(self.root / "target" / program.name),
+        }
+        output = self.execute(command, program.name, environment, VERDICT_EXIT_CODES)
         return json.loads(output.splitlines()[-1])
 
     def sweep(self, program, bugs, seeds, *options):
         """Sweeps a range of seeds. The record gains `cpu_seconds`, which includes the boot."""
         # Otherwise the time would depend on which sweeps came before.
-        shutil.rmtree(self.root / "cache/protosim/boots", ignore_errors=True)
-        before = children_cpu_seconds()
+        shutil.rmtree(self.cache(program) / "protosim/boots", ignore_errors=True)
         record = self.simulate(program, bugs, "sweep", "--seeds", f"{seeds.start}..{seeds.stop}",
                                "--jobs", "1", "--shrink-limit", "0s", *options)
-        record["cpu_seconds"] = children_cpu_seconds() - before
+        record["cpu_seconds"] = record["costs"]["cpu_ns"] / 1e9
         counts = "{failed} of {seeds} seeds fail, {unknown} unknown, {cpu_seconds:.1f} s"
         print(f"{program.name} ({', '.join(bugs) or 'fixed'}): {counts.format_map(record)}",
               file=sys.stderr)
