@@ -1,7 +1,6 @@
 //! A [`Cluster`]: the machines, workloads and oracles of a test, which all its runs share.
 //!
-//! It also draws the parameters of each seed, and collects what runs on different threads learn
-//! about the programs.
+//! It also collects what runs on different threads learn about the programs.
 
 #![expect(clippy::disallowed_types, reason = "the workers of a cluster share what they learn")]
 
@@ -11,23 +10,21 @@ use std::sync::{Arc, Mutex, OnceLock};
 use std::time::Duration;
 
 use protosim_diagnostic::Diagnostic;
-use protosim_engine::engine::Seed;
 use protosim_engine::model::HistoryVerdict;
 use protosim_engine::run::{Costs, Finding, HostChanges};
-use protosim_engine::scenario::{Overrides, Profile};
 use protosim_kernel::Packet;
 use protosim_linux::{DeterminismWarning, HostView, SpinLoop, Survey, ViewChanges};
 
-use crate::config::{Config, HealthProperty};
-use crate::experiment::{Experiments, Planned};
+use crate::calm_run::CalmRun;
+use crate::config::{Config, FaultKind, HealthProperty};
+use crate::experiment::Experiments;
 use crate::history::History;
 use crate::machine::{Agent, ClientSettings};
-use crate::nemesis::Nemesis;
-use crate::observer::Auditors;
+use crate::observer::{HealthChecks, Observer};
 use crate::oracle::{Oracle, Servers};
 use crate::pool::{Pool, lock};
-use crate::round_trips::RoundTrips;
-use crate::scenario::{Drawn, Scenario, Settings};
+use crate::scenario::{Scenario, Settings};
+use crate::search::Searches;
 use crate::tap::Tap;
 use crate::workload::Workload;
 
@@ -41,13 +38,11 @@ pub struct Cluster {
     /// The sources of load. Only the first one may take requests from a scenario.
     pub workloads: Vec<Arc<dyn Workload>>,
     /// Draws the scenario of each seed.
-    pub nemesis: Arc<dyn Nemesis>,
-    /// Takes over the first seeds from the nemesis.
-    pub experiments: Option<Box<dyn Experiments>>,
+    pub searches: Searches,
     /// What must hold, besides that no program crashes or logs a forbidden line.
     pub oracles: Vec<Arc<dyn Oracle>>,
     /// Creates the auditors of each run.
-    pub auditors: Auditors,
+    pub health_checks: HealthChecks,
     /// Coverage marks with their names.
     pub marks: Vec<(&'static str, Mark)>,
     /// The settings that vary between seeds.
@@ -60,10 +55,8 @@ pub struct Cluster {
     pub(crate) costs: Mutex<Costs>,
     /// The code locations at which faults can aim. They are searched for on first use.
     pub(crate) survey: OnceLock<Survey>,
-    /// The requests at which faults can aim. They too are searched for on first use.
-    pub(crate) round_trips: OnceLock<RoundTrips>,
-    /// The plan of the experiments. It is made on first use.
-    pub(crate) plan: OnceLock<Vec<Planned>>,
+    /// It too takes place on first use.
+    pub(crate) calm_run: OnceLock<CalmRun>,
 }
 
 /// Parameters, of which each seed draws one value.
@@ -110,24 +103,22 @@ pub(crate) struct Learned {
 impl Cluster {
     /// A cluster without workloads, oracles and marks.
     #[must_use]
-    pub fn new(config: Arc<Config>, nemesis: Arc<dyn Nemesis>) -> Self {
+    pub fn new(config: Arc<Config>, searches: Searches) -> Self {
         let cache = protosim_containers::cache::directory();
         Self {
             host_view: Arc::new(HostView::new(config.host.clone(), Some(cache))),
             config,
-            nemesis,
+            searches,
             workloads: Vec::new(),
             oracles: Vec::new(),
-            auditors: |_, _| Vec::new(),
+            health_checks: |_, _| Vec::new(),
             marks: Vec::new(),
             parameters: None,
             pool: Pool::default(),
             learned: Mutex::default(),
             costs: Mutex::default(),
             survey: OnceLock::new(),
-            round_trips: OnceLock::new(),
-            experiments: None,
-            plan: OnceLock::new(),
+            calm_run: OnceLock::new(),
         }
     }
 
@@ -152,46 +143,30 @@ impl Cluster {
         self.workloads.iter().find_map(|workload| workload.describe(packet))
     }
 
-    /// The scenario of a seed without any fault, and with the first settings.
-    pub(crate) fn calm(&self, seed: Seed) -> Scenario {
-        let overrides = Overrides { profile: Profile::Calm, ..Overrides::default() };
-        let mut scenario = self.nemesis.draw(&self.config, seed, &overrides);
-        scenario.cluster.attach(&self.workloads);
-        scenario
+    /// The observers that judge the programs in the run of a scenario.
+    pub(crate) fn auditors(&self, scenario: &Scenario) -> Vec<Box<dyn Observer>> {
+        let mut all = (self.health_checks)(&self.config, scenario);
+        all.extend(
+            self.searches.iter().filter_map(|search| search.observer(&self.config, scenario)),
+        );
+        all
     }
 
-    /// Draws the scenario of a seed. The surveys are slow, so only a seed that needs one calls it.
-    pub(crate) fn draw_with<'a>(
-        &self,
-        seed: Seed,
-        overrides: &Overrides,
-        survey: impl Fn() -> &'a Survey,
-        round_trips: impl Fn() -> &'a RoundTrips,
-    ) -> Scenario {
-        let is_given = overrides.profile != Profile::default();
-        let profile = if is_given { overrides.profile } else { self.config.faults.profile };
-        let overrides = &Overrides { profile, ..*overrides };
-        let mut scenario = self.nemesis.draw(&self.config, seed, overrides);
-        scenario.cluster.attach(&self.workloads);
-        scenario.cluster.fixed.has_drawn_requests = overrides.requests.is_none();
-        if profile != Profile::Calm {
-            if scenario.cluster.fixed.drawn == Drawn::Nothing {
-                scenario.cluster.set_drawn(Drawn::Faults);
-            }
-            self.nemesis.aim_at_round_trips(&self.config, &mut scenario, overrides, &round_trips);
-            self.nemesis.aim_at_code(&self.config, &mut scenario, &|| &survey().sites);
-        }
+    /// The experiments of this test, if it has any.
+    pub(crate) fn experiments(&self) -> Option<&dyn Experiments> {
+        self.searches.iter().find_map(|search| search.experiments(&self.config))
+    }
 
-        // Consecutive seeds form a block with equal settings. The first block has the defaults.
-        let seeds_per_boot =
-            self.parameters.as_ref().map_or(1, |parameters| parameters.seeds_per_boot);
-        let block = seed.number() / u64::from(seeds_per_boot);
-        for (name, values) in self.choices() {
-            let stream = &mut Seed::new(block).stream(&format!("setting {name}"));
-            let value = if block == 0 { &values[0] } else { stream.pick(values) };
-            scenario.cluster.settings.insert(name.clone(), value.clone());
+    /// Whether seeds can draw this kind of fault.
+    ///
+    /// # Errors
+    ///
+    /// The reason why they cannot, with a remedy.
+    pub fn check_kind(&self, kind: FaultKind) -> Result<(), Diagnostic> {
+        for workload in &self.workloads {
+            workload.check_kind(kind)?;
         }
-        scenario
+        self.config.check_allowed(kind)
     }
 
     /// Lets the next run of a sweep or a command fill `tap`. Later runs only explain that one.
@@ -230,7 +205,7 @@ impl Cluster {
     }
 
     /// The parameters that have several values.
-    fn choices(&self) -> impl Iterator<Item = (&String, &Vec<String>)> {
+    pub(crate) fn choices(&self) -> impl Iterator<Item = (&String, &Vec<String>)> {
         let all = self.parameters.iter().flat_map(|parameters| &parameters.values);
         all.filter(|(_, values)| values.len() > 1)
     }

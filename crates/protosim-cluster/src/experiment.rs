@@ -10,18 +10,23 @@ use std::any::Any;
 use std::fmt::Debug;
 
 use dyn_clone::DynClone;
-use protosim_engine::engine::{NodeIndex, Seed};
+use protosim_engine::engine::NodeIndex;
+use protosim_engine::sut::SeedPlan;
 use serde_json::Value;
 
+use crate::config::Config;
 use crate::machine::{Machine, Message};
+use crate::observer::Observer;
 use crate::scenario::Scenario;
+use crate::search::Draw;
+use crate::simulation::Simulation;
 pub use crate::simulation::Snapshot;
 use crate::workload::Coordinator;
 
-/// The settings of the experiments, which all workers share.
-pub trait Experiments: Debug + Send + Sync {
-    /// Whether the user wants seeds with the usual faults too.
-    fn mixes_with_faults(&self) -> bool;
+/// The part of a [search](crate::search) whose scenarios are experiments.
+pub trait Experiments {
+    /// Which seeds have experiments. `None` if the command line rules them out.
+    fn seed_plan(&self, draw: &Draw<'_>) -> Option<SeedPlan>;
 
     /// Checks `cluster.experiment` of a scenario.
     ///
@@ -30,26 +35,20 @@ pub trait Experiments: Debug + Send + Sync {
     /// The reason why it describes no experiment.
     fn validate(&self, experiment: &Value) -> Result<(), String>;
 
-    /// Studies the `calm` scenario on a cluster that has booted.
-    fn open(&self, boot: Snapshot, calm: Scenario) -> Box<dyn Lab>;
+    /// Takes notes in the calm run, for [`Self::open`].
+    fn recorder(&self, config: &Config) -> Box<dyn Observer>;
+
+    /// Opens a lab on a cluster that has booted, and has `run` the `calm` scenario to its end.
+    fn open(&self, boot: Snapshot, calm: Scenario, run: &mut Simulation) -> Box<dyn Lab>;
 }
 
 /// Carries out experiments on one worker. Its results must not depend on their order.
 pub trait Lab {
-    /// What the first seeds do. It is never empty.
-    fn plan(&self) -> Vec<Planned>;
+    /// The experiments that are worth a seed each. There is at least one.
+    fn plan(&self) -> Vec<Value>;
 
     /// Carries out the experiment of a scenario. If it `may_reuse` work, an earlier result will do.
     fn stage(&mut self, scenario: &Scenario, may_reuse: bool) -> (Snapshot, Script);
-}
-
-/// An entry of the plan.
-#[derive(Clone, Debug)]
-pub enum Planned {
-    /// The fault-free run itself, because it has a failure to report.
-    CalmRun,
-    /// The value of `cluster.experiment`.
-    Experiment(Value),
 }
 
 /// What acts in a run from a snapshot.
@@ -57,8 +56,8 @@ pub enum Planned {
 pub struct Script {
     /// Stands between the network and all machines.
     pub proxy: Box<dyn Proxy>,
-    /// Takes the place of all workloads. Without it, they run as usual.
-    pub coordinator: Option<Box<dyn Coordinator>>,
+    /// Takes the place of all workloads.
+    pub coordinator: Box<dyn Coordinator>,
 }
 
 /// Like an [`Agent`](crate::machine::Agent), but one for all machines of a run.
@@ -87,20 +86,3 @@ pub trait Proxy: Any + Debug + DynClone {
 }
 
 dyn_clone::clone_trait_object!(Proxy);
-
-/// Experiments and the usual faults take turns, and the latter get this many seeds each time.
-pub(crate) const FAULT_SEEDS: u64 = 100;
-
-/// The number of seeds after which a plan repeats.
-pub(crate) fn round_length(experiments: &dyn Experiments, plan: &[Planned]) -> u64 {
-    plan.len() as u64 + if experiments.mixes_with_faults() { FAULT_SEEDS } else { 0 }
-}
-
-/// The entry for a seed. `None` if it has the usual faults.
-pub(crate) fn entry<'a>(
-    experiments: &dyn Experiments,
-    plan: &'a [Planned],
-    seed: Seed,
-) -> Option<&'a Planned> {
-    plan.get(usize::try_from(seed.number() % round_length(experiments, plan)).ok()?)
-}

@@ -37,7 +37,8 @@
 //! | [`experiment`] | the traits for seeds that each run a planned experiment |
 //! | [`round_trips`] | the distinct requests between machines, at which faults can aim |
 //! | [`tap`] | the traits through which `protosim-debugger` records a run |
-//! | `nemesis` | the trait [`Nemesis`], which draws the faults of a seed |
+//! | [`search`], `seeds` | the trait for a way to look for bugs, and how a seed becomes a scenario |
+//! | [`calm_run`] | what the one run without faults tells all searches |
 //! | `pool` | the threads that own machines |
 //! | `cluster` | [`Cluster`], which joins all of these |
 //! | `simulation` | [`Simulation`]: the boot, the phases of a run, and its verdict |
@@ -80,6 +81,7 @@
 
 mod accounts;
 mod bridges;
+pub mod calm_run;
 mod cluster;
 pub mod config;
 mod dns;
@@ -87,7 +89,6 @@ pub mod experiment;
 pub mod history;
 mod http_faults;
 pub mod machine;
-mod nemesis;
 pub mod observer;
 pub mod oracle;
 mod packet_text;
@@ -96,6 +97,8 @@ pub mod property_names;
 pub mod round_trips;
 mod runner;
 pub mod scenario;
+pub mod search;
+mod seeds;
 mod simulation;
 mod syscall_log;
 mod system;
@@ -104,7 +107,6 @@ pub mod time_skip;
 pub mod workload;
 
 pub use cluster::{Cluster, Mark, Parameters};
-pub use nemesis::Nemesis;
 pub use runner::Runner;
 pub use simulation::{
     Branch, Monitor, Roles, Run, Screen, Simulation, SimulationError, Wait, World, not_ready,

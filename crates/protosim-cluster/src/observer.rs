@@ -20,8 +20,8 @@ use crate::machine::{Event, Machine, Node};
 use crate::scenario::Scenario;
 use crate::simulation::Simulation;
 
-/// Creates the auditors that apply to a scenario.
-pub type Auditors = fn(&Config, &Scenario) -> Vec<Box<dyn Observer>>;
+/// Creates the auditors that watch a scenario, whatever its search is.
+pub type HealthChecks = fn(&Config, &Scenario) -> Vec<Box<dyn Observer>>;
 
 /// The violations that an observer has found, or the reason why its branch could not go on.
 pub type Audit = Result<Vec<Finding>, Ended>;

@@ -12,22 +12,22 @@ use std::rc::Rc;
 use std::sync::Arc;
 
 use protosim_diagnostic::Diagnostic;
-use protosim_engine::engine::{Seed, Span};
+use protosim_engine::engine::Span;
 use protosim_engine::format::wall;
 use protosim_engine::run::{Controls, Outcome, Purpose, Verdict, Watch};
-use protosim_engine::scenario::{Overrides, Profile};
-use protosim_engine::sut::{self, Cluster as _, SeedPlan};
+use protosim_engine::sut::{self, Cluster as _};
 use protosim_harness::report::event_at::SharedText;
 use protosim_harness::search::clock::Stopwatch;
 use protosim_linux::{CodeLocation, Host, Site, SpinLoop, Survey};
 
 use crate::accounts::Accounts;
+use crate::calm_run::CalmRun;
 use crate::cluster::Cluster;
 use crate::config::Date;
-use crate::experiment::{self, Experiments, Lab, Planned, Script, Snapshot};
+use crate::experiment::{Lab, Script, Snapshot};
 use crate::pool::lock;
-use crate::round_trips::RoundTrips;
 use crate::scenario::{Programs, Scenario, Section, Settings};
+use crate::search::Study;
 use crate::simulation::{self, Booted, Observers, Simulation};
 use crate::syscall_log::SyscallLog;
 use crate::tap::Tap;
@@ -198,42 +198,30 @@ impl Worker {
         if cluster.config.flags.is_cold || tap.is_some_and(Tap::records_syscalls) {
             self.lab = None;
         }
-        let lab = self.lab(cluster, booted, &scenario.cluster);
+        let key = BootKey::of(cluster, &scenario.cluster);
+        self.lab.take_if(|(other, _)| *other != key);
+        // A lab holds real processes, so each worker needs a calm run of its own.
+        if self.lab.is_none() {
+            self.calm_run(cluster, booted, &scenario.cluster);
+        }
+        let (_, lab) = self.lab.as_mut().expect("scenarios are validated");
         let (snapshot, script) = lab.stage(scenario, controls.may_reuse);
         (snapshot.booted, Some(script))
     }
 
-    fn lab(&mut self, cluster: &Arc<Cluster>, booted: Booted, section: &Section) -> &mut dyn Lab {
-        let key = BootKey::of(cluster, section);
-        self.lab.take_if(|(other, _)| *other != key);
-        let (_, lab) = self.lab.get_or_insert_with(|| {
-            let experiments = cluster.experiments.as_ref().expect("scenarios are validated");
-            let boot =
-                Snapshot { cluster: Arc::clone(cluster), host: Rc::clone(&self.host), booted };
-            let mut calm = cluster.calm(Seed::new(0));
-            calm.cluster.date = section.date;
-            (key, self.accounts.during(Purpose::Survey, || experiments.open(boot, calm)))
-        });
-        &mut **lab
+    /// Makes the calm run after the boot of `section`, and keeps its lab.
+    fn calm_run(&mut self, cluster: &Arc<Cluster>, booted: Booted, section: &Section) -> CalmRun {
+        let mut scenario = cluster.calm_scenario();
+        scenario.cluster.date = section.date;
+        let study = || self.snapshot(cluster, booted).study(scenario, cluster.experiments());
+        let (calm, lab) = self.accounts.during(Purpose::Survey, study);
+        self.lab = lab.map(|lab| (BootKey::of(cluster, section), lab));
+        self.share_environment(cluster);
+        calm
     }
 
-    fn plan(&mut self, cluster: &Arc<Cluster>) -> Vec<Planned> {
-        self.after_boot(cluster, |worker, booted| {
-            if booted.has_failed() {
-                return vec![Planned::CalmRun];
-            }
-            worker.lab(cluster, booted, &Section::of(&cluster.config)).plan()
-        })
-    }
-
-    fn survey(&mut self, cluster: &Arc<Cluster>) -> Survey {
-        self.after_boot(cluster, |worker, booted| simulation::survey(cluster, &worker.host, booted))
-    }
-
-    fn round_trips(&mut self, cluster: &Arc<Cluster>) -> RoundTrips {
-        self.after_boot(cluster, |worker, booted| {
-            simulation::round_trips(cluster, &worker.host, booted)
-        })
+    fn snapshot(&self, cluster: &Arc<Cluster>, booted: Booted) -> Snapshot {
+        Snapshot { cluster: Arc::clone(cluster), host: Rc::clone(&self.host), booted }
     }
 
     /// Boots the cluster and surveys it with `work`. Repeats both until they find no new spin loop.
@@ -357,60 +345,6 @@ impl Worker {
 }
 
 impl Cluster {
-    /// Draws the scenario of a seed.
-    ///
-    /// The first seed with faults at code locations takes as long as a boot and a few runs,
-    /// which find those locations.
-    #[must_use]
-    pub fn draw(self: &Arc<Self>, seed: Seed, overrides: &Overrides) -> Scenario {
-        let plan = self.plan(overrides);
-        match plan.and_then(|(experiments, plan)| experiment::entry(experiments, plan, seed)) {
-            None => self.draw_faults(seed, overrides),
-            Some(Planned::CalmRun) => self.calm(seed),
-            Some(Planned::Experiment(experiment)) => {
-                let mut scenario = self.calm(seed);
-                scenario.cluster.experiment = Some(experiment.clone());
-                scenario
-            }
-        }
-    }
-
-    /// The experiments and their plan, unless the command line asks for certain faults or for none.
-    fn plan(self: &Arc<Self>, overrides: &Overrides) -> Option<(&dyn Experiments, &[Planned])> {
-        let experiments = self.experiments.as_deref()?;
-        if overrides.profile != Profile::default() || !self.config.flags.faults.is_empty() {
-            return None;
-        }
-        let cluster = Arc::clone(self);
-        let task = move |worker: &mut Option<Worker>| {
-            worker.get_or_insert_with(|| Worker::new(&cluster)).plan(&cluster)
-        };
-        Some((experiments, self.plan.get_or_init(|| self.pool.run(self.config.flags.jobs, task))))
-    }
-
-    pub(crate) fn seed_plan(self: &Arc<Self>, overrides: &Overrides) -> Option<SeedPlan> {
-        let (experiments, plan) = self.plan(overrides)?;
-        let round = experiment::round_length(experiments, plan);
-        Some(SeedPlan { experiments: plan.len() as u64, round })
-    }
-
-    fn draw_faults(self: &Arc<Self>, seed: Seed, overrides: &Overrides) -> Scenario {
-        let mut scenario = self.draw_with(seed, overrides, || self.survey(), || self.round_trips());
-        for workload in &self.workloads {
-            workload.aim(self, &mut scenario);
-        }
-        scenario
-    }
-
-    /// Runs a scenario on a worker, from the snapshot that the runs of a sweep use too.
-    pub fn run_tapped(self: &Arc<Self>, scenario: &Scenario, tap: Box<dyn Tap>) -> Outcome {
-        let mut runner: Runner = sut::Runner::new(self);
-        runner.controls.purpose = Purpose::Survey;
-        let observers = Observers { watch: Watch::default(), tap: Some(tap) };
-        let (outcome, _) = runner.run_on_worker(scenario, observers);
-        outcome
-    }
-
     /// Counts the code locations that the focus matches. `None` if there is no focus.
     ///
     /// # Errors
@@ -430,21 +364,51 @@ impl Cluster {
             .hint("a function needs a symbol, and a file needs debug information"))
     }
 
-    /// The distinct requests of an application. The first call simulates a run to find them.
-    pub fn round_trips(self: &Arc<Self>) -> &RoundTrips {
-        let cluster = Arc::clone(self);
-        let task = move |worker: &mut Option<Worker>| {
-            worker.get_or_insert_with(|| Worker::new(&cluster)).round_trips(&cluster)
-        };
-        self.round_trips.get_or_init(|| self.pool.run(self.config.flags.jobs, task))
+    /// The run without faults that all searches share. The first call simulates it.
+    pub fn shared_calm_run(self: &Arc<Self>) -> &CalmRun {
+        self.calm_run.get_or_init(|| {
+            self.after_boot(|worker, cluster, booted| {
+                worker.calm_run(cluster, booted, &Section::of(&cluster.config))
+            })
+        })
+    }
+
+    /// Simulates a variant of the [calm scenario](Self::calm_scenario), such as one with fewer tests.
+    pub fn calm_run_of(self: &Arc<Self>, scenario: Scenario) -> CalmRun {
+        self.after_boot(move |worker, cluster, booted| {
+            let (calm, _) = worker.snapshot(cluster, booted).study(scenario.clone(), None);
+            calm
+        })
     }
 
     pub(crate) fn survey(self: &Arc<Self>) -> &Survey {
+        self.survey.get_or_init(|| {
+            self.after_boot(|worker, cluster, booted| {
+                simulation::survey(cluster, &worker.host, booted)
+            })
+        })
+    }
+
+    /// Lets any worker do the `work` of a survey.
+    fn after_boot<T: Send + 'static>(
+        self: &Arc<Self>,
+        work: impl Fn(&mut Worker, &Arc<Self>, Booted) -> T + Send + 'static,
+    ) -> T {
         let cluster = Arc::clone(self);
-        let task = move |worker: &mut Option<Worker>| {
-            worker.get_or_insert_with(|| Worker::new(&cluster)).survey(&cluster)
-        };
-        self.survey.get_or_init(|| self.pool.run(self.config.flags.jobs, task))
+        self.pool.run(self.config.flags.jobs, move |worker: &mut Option<Worker>| {
+            let worker = worker.get_or_insert_with(|| Worker::new(&cluster));
+            worker.after_boot(&cluster, |worker, booted| work(worker, &cluster, booted))
+        })
+    }
+}
+
+impl Study for Arc<Cluster> {
+    fn calm_run(&self) -> Option<&CalmRun> {
+        Some(self.shared_calm_run())
+    }
+
+    fn sites(&self) -> &[Site] {
+        &self.survey().sites
     }
 }
 

@@ -102,7 +102,7 @@ pub struct Section {
     /// The command that `protosim test` was given. Such a scenario needs no `protosim.toml`.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub(crate) command: Option<String>,
-    /// The search that has drawn this scenario. A handwritten one has none.
+    /// The search that has drawn this scenario. It does not affect the run.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub search: Option<String>,
     /// The names of the servers, in order.

@@ -87,8 +87,7 @@ impl Search for Programs {
             ));
         }
         if let Some(requests) = overrides.requests {
-            let checked = cluster.nemesis.check_requests(&cluster.config, requests);
-            checked.map_err(|reason| format!("--requests: {reason}"))?;
+            check_requests(cluster, requests).map_err(|reason| format!("--requests: {reason}"))?;
         }
         match overrides.profile {
             Profile::Swarm | Profile::Calm | Profile::HarshDisk => Ok(()),
@@ -132,7 +131,7 @@ impl Search for Programs {
 
     fn rules_out(cluster: &Arc<Cluster>, scenario: &Scenario, property: &str) -> bool {
         if let Some(audited) = cluster.config.health.iter().find(|other| other.name() == property) {
-            let auditors = (cluster.auditors)(&cluster.config, scenario);
+            let auditors = cluster.auditors(scenario);
             return !auditors.iter().any(|auditor| auditor.properties().contains(audited));
         }
         cluster.workloads.iter().any(|workload| workload.rules_out(scenario, property))
@@ -209,8 +208,11 @@ impl ScenarioRules for Programs {
 
     fn allows(cluster: &Arc<Cluster>, fault: &Fault) -> bool {
         let Some(kind) = FaultKind::of(fault) else { return false };
-        let Cluster { config, nemesis, .. } = &**cluster;
-        let may_explore = |node| nemesis.may_explore(config, kind, node);
+        let config = &cluster.config;
+        let may_explore = |node| match cluster.workloads.first() {
+            Some(workload) => workload.may_explore(config, kind, node),
+            None => config.allows_on(kind, node),
+        };
         match fault.selectors().into_iter().find_map(|word| config.names.node(word)) {
             Some(node) => may_explore(node),
             None => NodeIndex::first(config.names.servers).any(may_explore),
@@ -242,9 +244,19 @@ impl ScenarioRules for Programs {
     }
 }
 
+fn check_requests(cluster: &Cluster, requests: u32) -> Result<(), String> {
+    if let Some(result) = cluster.workloads.iter().find_map(|each| each.check_requests(requests)) {
+        return result;
+    }
+    if requests > 0 && !cluster.config.load.has_requests() {
+        return Err("no workload of this test takes requests".to_owned());
+    }
+    Ok(())
+}
+
 fn check_experiment(cluster: &Cluster, scenario: &Scenario) -> Result<(), String> {
     let Some(experiment) = &scenario.cluster.experiment else { return Ok(()) };
-    let Some(experiments) = &cluster.experiments else {
+    let Some(experiments) = cluster.experiments() else {
         return Err(
             "this test has no experiments: use the configuration that found this one".into()
         );

@@ -13,7 +13,7 @@ use protosim_engine::engine::{Span, Time};
 
 use crate::machine::Machine;
 use crate::observer::RunEvent;
-use crate::simulation::{Simulation, World};
+use crate::simulation::Simulation;
 
 /// Records a boot and the run that follows it, without changing them.
 ///
@@ -35,9 +35,6 @@ pub trait Tap: Debug + Send {
 
     /// Takes the next event of the boot or the run.
     fn observe(&mut self, now: Time, event: &RunEvent<'_>);
-
-    /// Shows the final state of a run that has booted, just before [`Self::finish`].
-    fn end_run(&mut self, world: &World) {}
 
     /// The run or a failed boot has ended, and will not start again.
     fn finish(self: Box<Self>, machines: Vec<Machine>) {}

@@ -18,6 +18,7 @@ use std::fmt::Debug;
 use std::sync::Arc;
 
 use dyn_clone::DynClone;
+use protosim_diagnostic::Diagnostic;
 use protosim_engine::engine::{NodeIndex, Time};
 use protosim_engine::run::{
     ExperimentCounts, Finding, Outcome, PropertyResult, Symptoms, TestCounts,
@@ -27,7 +28,9 @@ use protosim_engine::scenario::validate::Validation;
 use protosim_kernel::Packet;
 use serde_json::Value;
 
+use crate::calm_run::Tests;
 use crate::cluster::Cluster;
+use crate::config::{Config, FaultKind};
 use crate::history::{History, Operation};
 use crate::machine::{Agent, ClientSettings, Counters};
 use crate::observer::Observer;
@@ -70,9 +73,34 @@ pub trait Workload: Debug + Send + Sync {
         None
     }
 
-    /// Adapts a drawn scenario to what calm runs of `cluster` show about the load. The result must
-    /// stay a function of the seed.
-    fn aim(&self, cluster: &Arc<Cluster>, scenario: &mut Scenario) {}
+    /// Selects the part of its load that a drawn scenario runs, and times the faults to meet that
+    /// part. It adds and removes no fault, and the result must stay a function of the seed.
+    fn select_load(&self, cluster: &Arc<Cluster>, scenario: &mut Scenario) {}
+
+    /// The tests that it has run in this world, if it runs any.
+    fn tests(&self, world: &World) -> Option<Tests> {
+        None
+    }
+
+    /// Whether it can judge a run with this kind of fault.
+    ///
+    /// # Errors
+    ///
+    /// The reason why it cannot, with a remedy.
+    fn check_kind(&self, kind: FaultKind) -> Result<(), Diagnostic> {
+        Ok(())
+    }
+
+    /// Whether an exploration may inject this kind of fault into `node`, or into its links.
+    fn may_explore(&self, config: &Config, kind: FaultKind, node: NodeIndex) -> bool {
+        config.allows_on(kind, node)
+    }
+
+    /// Whether its runs can have the number of requests that `--requests` asks for. `None` leaves
+    /// that to the clients that take their requests from the scenario.
+    fn check_requests(&self, requests: u32) -> Option<Result<(), String>> {
+        None
+    }
 
     /// Whether its coordinator calls [`Simulation::twin`]. That costs one more fork in each run.
     fn needs_twins(&self) -> bool {

@@ -83,7 +83,7 @@ impl<'a> Prepared<'a> {
 
         let cluster = load(&options.config, flags).map_err(CliError::usage)?;
         for kind in &options.faults.only_faults {
-            let checked = cluster.nemesis.check_kind(&cluster.config, *kind);
+            let checked = cluster.check_kind(*kind);
             checked.map_err(|error| CliError::usage(error.of_option("--only-faults")))?;
         }
         if let Some(tap) = tap {
@@ -92,7 +92,7 @@ impl<'a> Prepared<'a> {
         if subcommand == Subcommand::Sweep {
             // Maelstrom's own options choose its faults, and a mix needs servers.
             let draws_faults =
-                cluster.experiments.as_ref().is_none_or(|plan| plan.mixes_with_faults());
+                cluster.config.load.races.as_ref().is_none_or(|races| races.mixes_with_faults);
             if draws_faults
                 && source != ClusterSource::Maelstrom
                 && !cluster.config.servers().is_empty()

@@ -205,7 +205,7 @@ fn enabled<T: Default + PartialEq>(key: Option<&Spanned<T>>) -> Option<&Spanned<
 }
 
 impl Builder<'_> {
-    /// Refuses the keys that only the standard nemesis obeys. A workload that replaces it gives the
+    /// Refuses the keys that only the usual searches obey. A workload that has its own gives the
     /// `reason`.
     pub fn refuse_fault_tuning(&self, reason: &str) -> Result<()> {
         let table = &self.manifest.faults;

@@ -4,8 +4,7 @@
 //! containers ([`compose`]), and lets a [`Builder`] turn the tables into machines. The last step is
 //! repeated for each choice of the file's parameters.
 //!
-//! This crate knows no workload by name. The caller passes a [`Registration`] for each table that
-//! `[workload]` may contain.
+//! This crate knows no workload and no search by name. The caller passes them in a [`Registry`].
 //!
 //! A *parameter* is a placeholder whose value seeds choose. The other modules, by purpose:
 //!
@@ -33,6 +32,7 @@ mod mock;
 mod parse;
 mod placeholders;
 mod properties;
+mod registry;
 mod schema;
 mod scope;
 mod servers;
@@ -48,6 +48,7 @@ pub use load::load;
 pub use lookup::{Environment, Lookup, interpreter, program_in_image};
 pub use placeholders::{Values, fill};
 pub use protosim_cluster::config::tomorrow;
+pub use registry::Registry;
 pub use schema::schema;
 pub use scope::Scope;
 pub use servers::DEFAULT_GRACE;

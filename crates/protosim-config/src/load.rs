@@ -16,12 +16,12 @@ use protosim_cluster::scenario::Settings;
 use protosim_cluster::{Cluster, Parameters};
 use protosim_diagnostic::Diagnostic;
 use protosim_engine::engine::process::identity_of_text;
-use protosim_nemesis::StandardNemesis;
 use toml::de::DeTable;
 
 use crate::builder::{Resolved, build};
 use crate::file::Manifest;
 use crate::parse::{parse, parse_workload};
+use crate::registry::Registry;
 use crate::value::{OneOrMany, Result, Spanned, Word, within};
 use crate::workload::{Parameter, Registration, Role};
 
@@ -41,8 +41,8 @@ struct Source {
 /// # Errors
 ///
 /// If the file cannot be read or has a mistake, or if this computer cannot run programs.
-pub fn load(path: &Path, registry: &[Registration], flags: Flags) -> Result<Arc<Cluster>> {
-    let source = Source::read(path, registry, &flags)?;
+pub fn load(path: &Path, registry: &Registry, flags: Flags) -> Result<Arc<Cluster>> {
+    let source = Source::read(path, registry.workloads, &flags)?;
     let manifest = &source.manifest;
     let Resolved { mut config, workloads } = source.resolve_all()?;
 
@@ -57,9 +57,8 @@ pub fn load(path: &Path, registry: &[Registration], flags: Flags) -> Result<Arc<
         }
     }
 
-    let mut cluster =
-        Cluster::new(config.finish(flags, &source.directory)?, Arc::new(StandardNemesis));
-    cluster.auditors = protosim_health::auditors;
+    let mut cluster = Cluster::new(config.finish(flags, &source.directory)?, (registry.searches)());
+    cluster.health_checks = registry.health_checks;
     // The process that repeats the first seeds of a sweep reads these files again.
     for file in manifest.compose_files.iter().chain([&source.path]) {
         let target = file.canonicalize().unwrap_or_else(|_| file.clone());

@@ -10,18 +10,19 @@ use serde_json::{Value, json};
 
 use crate::clients::ClientKeys;
 use crate::file::Manifest;
+use crate::registry::Registry;
 use crate::workload::Registration;
 
 /// The schema of a file with these workloads, in the draft that TOML editors understand.
 #[must_use]
-pub fn schema(registry: &[Registration]) -> String {
+pub fn schema(registry: &Registry) -> String {
     // References would lead to definitions that the root does not have.
     let settings = SchemaSettings::draft07().with(|settings| settings.inline_subschemas = true);
     let mut generator = settings.into_generator();
 
     let mut workloads = json!({"type": "object", "additionalProperties": false});
     workloads["description"] = "What clients do, and how their results are judged.".into();
-    for registration in registry {
+    for registration in registry.workloads {
         workloads["properties"][registration.name] = of_workload(registration, &mut generator);
     }
     let mut root = generator.into_root_schema_for::<Manifest>().to_value();

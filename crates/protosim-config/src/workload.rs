@@ -55,8 +55,8 @@ pub trait WorkloadSettings: Any {
         true
     }
 
-    /// Adds the workload to a cluster, with the oracles that judge a run, and with its own fault
-    /// generator (*nemesis*) if it has one.
+    /// Adds the workload to a cluster, with the oracles that judge a run, and with its own searches
+    /// if it has any.
     fn install(self: Box<Self>, cluster: &mut Cluster);
 }
 

@@ -35,4 +35,4 @@ pub mod wire;
 pub use self::annotation::{Annotation, Detail, Position, Side};
 pub use self::connection::Traffic;
 pub use self::exchange::{Exchange, Part, Redact};
-pub use self::segment::{ConnectionId, Endpoint, Segment, is_after};
+pub use self::segment::{ConnectionId, Endpoint, Segment, is_after, is_traffic};

@@ -99,3 +99,9 @@ impl<'a> Segment<'a> {
 pub const fn is_after(new: u32, old: u32) -> bool {
     new.wrapping_sub(old).cast_signed() > 0
 }
+
+/// Whether a packet has data, or asks for a connection.
+#[must_use]
+pub fn is_traffic(packet: &Packet) -> bool {
+    !packet.data().is_empty() || !packet.continues_connection()
+}

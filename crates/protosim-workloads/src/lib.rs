@@ -21,13 +21,17 @@ mod shared;
 mod store;
 pub mod suite;
 
-use protosim_config::Registration;
+use protosim_config::Registry;
 
-/// The tables that `[workload]` may contain. Maelstrom's tests have options instead of a file.
-pub const REGISTRY: &[Registration] = &[
-    antithesis::REGISTRATION,
-    jobs::REGISTRATION,
-    model::REGISTRATION,
-    store::REGISTRATION,
-    suite::REGISTRATION,
-];
+/// All that a `protosim.toml` can use. Maelstrom's tests have options instead of a file.
+pub const REGISTRY: &Registry = &Registry {
+    workloads: &[
+        antithesis::REGISTRATION,
+        jobs::REGISTRATION,
+        model::REGISTRATION,
+        store::REGISTRATION,
+        suite::REGISTRATION,
+    ],
+    searches: protosim_search::table,
+    health_checks: protosim_search::health_checks,
+};

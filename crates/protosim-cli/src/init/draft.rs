@@ -3,11 +3,11 @@
 use std::fmt;
 use std::path::PathBuf;
 
+use protosim_cluster::calm_run::CalmRun;
 use protosim_config::compose::{group_name, variables};
 use protosim_containers::compose::{Options, Variables};
 use protosim_engine::engine::{Span, Time};
 use protosim_engine::run::Verdict;
-use protosim_workloads::suite::CalmRun;
 
 use super::{SUITE_TABLE, Trial};
 
@@ -84,7 +84,7 @@ impl Draft {
     /// What else to try after this draft has `failed`, each with a description.
     pub(super) fn alternatives(&self, failed: &Trial) -> Vec<(&'static str, Self)> {
         let mut others = Vec::new();
-        let [passed, ..] = failed.calm.test_counts();
+        let passed = failed.calm.tests.passed;
         // A wrapper may hide the plugin from pytest, for example by replacing `PYTHONPATH`.
         if failed.cluster.config.load.boots_clients && passed == 0 {
             let suite = Suite { rejects_plugin: true, ..self.suite.clone() };
@@ -169,20 +169,20 @@ impl fmt::Display for Draft {
 
 /// The keys of the suite that follow from its calm run.
 pub(super) fn measured_keys(calm: &CalmRun) -> Vec<(&'static str, String)> {
-    let [passed, ..] = calm.test_counts();
+    let passed = calm.tests.passed;
     // A suite that fails at once says nothing about its length.
-    if passed == 0 && calm.outcome.verdict != Verdict::Pass {
+    if passed == 0 && calm.verdict != Verdict::Pass {
         return Vec::new();
     }
     let seconds = |span: Span| span.as_ns().div_ceil(Span::from_secs(1).as_ns());
     let busy = calm.window().map_or(0, |window| seconds(window.end().since(Time::ZERO)));
     let mut keys = vec![("duration", format!("\"{}s\"", busy.max(DURATION_MIN_SECONDS)))];
-    let within = SLOWDOWN * seconds(calm.outcome.virtual_time);
+    let within = SLOWDOWN * seconds(calm.length);
     if within > WITHIN_SECONDS {
         keys.push(("within", format!("\"{within}s\"")));
     }
     if calm.writes_over_http()
-        && calm.outcome.verdict == Verdict::Pass
+        && calm.verdict == Verdict::Pass
         && DATABASE_PORTS.into_iter().any(|port| calm.has_backend_on(port))
     {
         keys.push(("races", "true  # sweeps also race and interrupt its HTTP requests".to_owned()));

@@ -22,6 +22,7 @@ use std::process::ExitCode;
 use std::sync::Arc;
 
 use protosim_cluster::Cluster;
+use protosim_cluster::calm_run::CalmRun;
 use protosim_cluster::config::Flags;
 use protosim_cluster::scenario::Programs;
 use protosim_commands::CONFIG_FILE;
@@ -29,7 +30,6 @@ use protosim_engine::run::Verdict;
 use protosim_engine::sut::SystemUnderTest as _;
 use protosim_harness::cli::{CliError, print, print_diagnostic};
 use protosim_workloads::REGISTRY;
-use protosim_workloads::suite::CalmRun;
 
 use self::draft::Draft;
 use self::sample::{Starter, write_starter};
@@ -92,13 +92,13 @@ fn check_existing(args: &InitArgs) -> Result<ExitCode, CliError> {
 /// Runs the draft, and then its alternatives until one passes. Keeps that one, or else the first.
 fn prove(draft: &mut Draft) -> Result<Trial, CliError> {
     let first = attempt(draft)?;
-    if first.calm.outcome.verdict == Verdict::Pass {
+    if first.calm.verdict == Verdict::Pass {
         return Ok(first);
     }
     for (change, mut other) in draft.alternatives(&first) {
         print_diagnostic(&format!("the suite failed; retrying {change}"));
         match attempt(&mut other) {
-            Ok(trial) if trial.calm.outcome.verdict == Verdict::Pass => {
+            Ok(trial) if trial.calm.verdict == Verdict::Pass => {
                 *draft = other;
                 return Ok(trial);
             }
@@ -134,7 +134,7 @@ impl Trial {
         let cluster = protosim_config::load(CONFIG_FILE.as_ref(), REGISTRY, flags)
             .map_err(CliError::usage)?;
         print_diagnostic("running the suite without faults");
-        Ok(Self { calm: CalmRun::of(&cluster, &[]), cluster })
+        Ok(Self { calm: cluster.calm_run_of(cluster.calm_scenario()), cluster })
     }
 
     fn report(&self) -> Result<ExitCode, CliError> {

@@ -2,11 +2,11 @@
 
 use std::collections::BTreeMap;
 
+use protosim_cluster::calm_run::{CalmRun, Reach, Tests};
 use protosim_cluster::config::Config;
 use protosim_engine::engine::NodeSet;
 use protosim_engine::format::{counted, seconds};
 use protosim_engine::run::Verdict;
-use protosim_workloads::suite::{CalmRun, Reach};
 
 use super::draft::measured_keys;
 use super::needs_docker;
@@ -32,7 +32,7 @@ If it has the wrong tests, delete it, and say how you run yours: protosim init -
 
 /// A suite that passes without its services is probably not the one that the user means.
 pub(super) fn verdict(config: &Config, calm: &CalmRun) -> Verdict {
-    let verdict = &calm.outcome.verdict;
+    let verdict = &calm.verdict;
     // The plugin for pytest tells the traffic of tests from that of an import or an exit.
     let has_plugin = config.load.boots_clients;
     let is_offline =
@@ -45,13 +45,13 @@ pub(super) fn verdict(config: &Config, calm: &CalmRun) -> Verdict {
 }
 
 pub(super) fn text(config: &Config, calm: &CalmRun, verdict: &Verdict) -> String {
-    let length = seconds(calm.outcome.virtual_time);
+    let length = seconds(calm.length);
     let mut text = match verdict {
         Verdict::Pass => format!("Without faults, the suite passes in {length} of virtual time.\n"),
         Verdict::Fail(finding) => format!("Without faults, it fails:\n\n{}\n", finding.message),
         Verdict::Unknown(reason) => format!("This file could not be verified: {reason}\n"),
     };
-    let [passed, failed, skipped] = calm.test_counts();
+    let Tests { passed, failed, skipped, .. } = calm.tests;
     if passed + skipped > 0 || failed > 1 {
         text += &format!("\n  {passed} passed, {failed} failed, {skipped} skipped\n");
     }
@@ -62,7 +62,8 @@ pub(super) fn text(config: &Config, calm: &CalmRun, verdict: &Verdict) -> String
     if *verdict == Verdict::Pass && calm.writes_over_http() && !has_races {
         text += "\nWith SQLite or a `dump`, `races = true` can also race these HTTP requests.\n";
     }
-    let mut findings = calm.outcome.finding().into_iter().chain(&calm.outcome.further);
+    let first = if let Verdict::Fail(finding) = &calm.verdict { Some(&**finding) } else { None };
+    let mut findings = first.into_iter().chain(&calm.further);
     if findings.any(|finding| needs_docker::explains(&finding.message.to_string())) {
         text += &format!("\nThe suite needs Docker itself: {}\n", needs_docker::REMEDY);
     }
@@ -81,7 +82,7 @@ fn reach_table(config: &Config, calm: &CalmRun) -> String {
         text += &format!("  {} -> {services}\n", counted(tests.len() as u64, "test"));
         text += &test_lines(tests);
     }
-    let [passed, failed, _] = calm.test_counts();
+    let Tests { passed, failed, .. } = calm.tests;
     if tests.is_empty() {
         text += &format!("  the suite -> {}\n", services(config, calm.reach()));
     } else if let others @ 1.. = (passed + failed).saturating_sub(tests.len()) {

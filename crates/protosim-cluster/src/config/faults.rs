@@ -1,7 +1,7 @@
 //! Which faults seeds draw, and how often: the checked form of the table `[faults]`.
 //!
-//! The nemesis, which turns each seed into a list of faults, reads these settings. A *pattern* is
-//! one of its recipes for a few related faults. A *profile*, such as `calm` or `harsh-disk`, sets
+//! The searches, which turn each seed into a list of faults, read these settings. A *pattern* is
+//! a recipe for a few related faults. A *profile*, such as `calm` or `harsh-disk`, sets
 //! the overall conditions of a run.
 
 use std::fmt;

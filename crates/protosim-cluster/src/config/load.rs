@@ -1,7 +1,7 @@
-//! What the workloads tell the simulation and the nemesis about their load.
+//! What the workloads tell the simulation and the searches about their load.
 //!
 //! Neither knows any workload by name. So workloads fill in a `Load` while the configuration is
-//! built. The nemesis, which turns seeds into scenarios, draws requests and times its faults from
+//! built. The searches, which turn seeds into scenarios, draw requests and time their faults from
 //! it, and the phases of a run take their timeouts from it.
 
 use protosim_engine::engine::{NodeSet, Span};
@@ -28,6 +28,8 @@ pub struct Load {
     pub is_self_paced: bool,
     /// Whether a workload moves the drawn faults into its traffic.
     pub is_targeted: bool,
+    /// Set if the first seeds race the HTTP requests of a suite.
+    pub races: Option<RaceSettings>,
     /// Whether clients get their agents before the boot, so that all runs share their first work.
     pub boots_clients: bool,
     /// Whether machines report each reply that leaves before a change is durable.
@@ -62,6 +64,15 @@ pub struct IdleRequests {
     pub before: Vec<String>,
     /// These show whether the system still works.
     pub after: Vec<String>,
+}
+
+/// The user's settings for the races of requests.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub struct RaceSettings {
+    /// A shell command that prints the data that is in no known database.
+    pub dump: Option<String>,
+    /// Whether further seeds run the suite under the usual faults.
+    pub mixes_with_faults: bool,
 }
 
 impl Load {

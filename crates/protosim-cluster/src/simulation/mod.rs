@@ -14,7 +14,7 @@
 //! - `audits`, `branch`: call the auditors, and give them forks to experiment with.
 //! - `snapshot`: lets new runs begin at any moment of this one.
 //! - `survey`: a few runs that find code locations for faults to aim at.
-//! - `round_trip_survey`: a run that finds requests for faults to aim at.
+//! - `calm`: records the run without faults that all searches share.
 //! - `caveats`, `properties`: say what a run has and has not checked.
 //! - `transcript`, `held`: add log lines and stalled threads to the message of a failure.
 //! - `profile`: finds the thread that makes a run slow.
@@ -23,6 +23,7 @@
 mod audits;
 mod boot;
 mod branch;
+mod calm;
 mod caveats;
 mod checks;
 mod databases;
@@ -39,7 +40,6 @@ mod phases;
 mod profile;
 mod properties;
 mod roles;
-mod round_trip_survey;
 mod run;
 mod snapshot;
 mod survey;
@@ -54,7 +54,6 @@ pub use self::branch::Branch;
 pub use self::inspection::Screen;
 pub use self::monitor::{Monitor, Run, World};
 pub use self::roles::Roles;
-pub(crate) use self::round_trip_survey::round_trips;
 pub(crate) use self::run::Observers;
 pub use self::run::{Simulation, SimulationError};
 pub use self::snapshot::Snapshot;

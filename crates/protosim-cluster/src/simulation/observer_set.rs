@@ -53,7 +53,7 @@ pub(super) fn initial(
     scenario: &Scenario,
     nodes: &[Node],
 ) -> Vec<Box<dyn Observer>> {
-    let mut all = (cluster.auditors)(&cluster.config, scenario);
+    let mut all = cluster.auditors(scenario);
     all.extend(cluster.workloads.iter().cloned().filter_map(|workload| workload.observer()));
     all.push(Box::new(Tracker::new(&cluster.config, scenario, nodes)));
     all

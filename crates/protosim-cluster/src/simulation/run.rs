@@ -377,7 +377,7 @@ impl Simulation {
 fn detail(cluster: &Cluster, watch: &Watch<Programs>, has_round_trips: bool) -> Detail {
     if has_round_trips {
         Detail::Exchanges
-    } else if watch.is_on() || cluster.experiments.is_some() {
+    } else if watch.is_on() || cluster.experiments().is_some() {
         Detail::Statements
     } else {
         Detail::Connections

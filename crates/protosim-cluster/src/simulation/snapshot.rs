@@ -15,6 +15,7 @@ use super::boot::Booted;
 use super::monitor::Monitor;
 use super::run::{Observers, Simulation};
 use crate::cluster::Cluster;
+use crate::config::Config;
 use crate::experiment::{Proxy, Script};
 use crate::scenario::Scenario;
 
@@ -27,6 +28,12 @@ pub struct Snapshot {
 }
 
 impl Snapshot {
+    /// The settings of its cluster.
+    #[must_use]
+    pub fn config(&self) -> &Arc<Config> {
+        &self.cluster.config
+    }
+
     /// An independent copy.
     #[must_use]
     pub fn fork(&mut self) -> Self {
@@ -37,13 +44,17 @@ impl Snapshot {
     /// Begins a run on a copy.
     #[must_use]
     pub fn start(&mut self, scenario: &Scenario, script: Script) -> Simulation {
+        let mut run = self.start_workloads(scenario);
+        run.follow(script);
+        run
+    }
+
+    /// Begins a run on a copy, in which the workloads act as usual.
+    pub(super) fn start_workloads(&mut self, scenario: &Scenario) -> Simulation {
         let booted = self.booted.fork(u8::MAX);
         let controls = Controls::default();
         let observers = Observers::default();
-        let mut run =
-            Simulation::start(&self.cluster, &self.host, booted, scenario, &controls, observers);
-        run.follow(script);
-        run
+        Simulation::start(&self.cluster, &self.host, booted, scenario, &controls, observers)
     }
 }
 
@@ -58,11 +69,9 @@ impl Simulation {
     /// Hands a run at time zero to a script.
     pub(crate) fn follow(&mut self, Script { proxy, coordinator }: Script) {
         self.world.monitor().run_context.proxy.replace(Some(proxy));
-        if let Some(coordinator) = coordinator {
-            self.phases.coordinators = vec![coordinator];
-            for node in self.world.blueprint_mut().nodes.get_mut().iter_mut().flatten() {
-                node.agents.clear();
-            }
+        self.phases.coordinators = vec![coordinator];
+        for node in self.world.blueprint_mut().nodes.get_mut().iter_mut().flatten() {
+            node.agents.clear();
         }
     }
 }

@@ -11,7 +11,7 @@ use std::sync::Arc;
 
 use protosim_engine::engine::{Seed, Time};
 use protosim_engine::run::Controls;
-use protosim_engine::scenario::{Overrides, Profile};
+use protosim_engine::scenario::Profile;
 use protosim_engine::sut::Cluster as _;
 use protosim_kernel::platform::Activation;
 use protosim_kernel::{Census, Strategy};
@@ -59,8 +59,7 @@ pub(crate) fn survey(cluster: &Arc<Cluster>, host: &Rc<Host>, mut booted: Booted
             break;
         }
         let profile = if has_focus && seed > 0 { Profile::Swarm } else { Profile::Calm };
-        let overrides = Overrides { profile, ..Overrides::default() };
-        let mut scenario = cluster.nemesis.draw(config, Seed::new(seed), &overrides);
+        let mut scenario = cluster.draw_for_study(Seed::new(seed), profile);
         scenario.cluster.boot = false;
         let fork = booted.fork(scenario.cluster.servers() + scenario.cluster.clients());
         let observers = Observers::default();

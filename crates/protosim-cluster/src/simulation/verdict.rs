@@ -108,10 +108,7 @@ impl Simulation {
         // must then start again, so its tap goes back to the caller unfinished.
         let is_reproducible = monitor.run_context.is_reproducible();
         let mut tap = world.monitor_mut().record.observers.tap.take();
-        if is_reproducible && let Some(mut tap) = tap.take() {
-            if extent.has_booted {
-                tap.end_run(&world);
-            }
+        if is_reproducible && let Some(tap) = tap.take() {
             tap.finish(world.into_processes().map(|node| node.machine).collect());
         }
         (outcome, Observers { watch, tap })

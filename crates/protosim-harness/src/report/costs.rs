@@ -106,7 +106,7 @@ impl CostsRecord {
 }
 
 fn line([name, seeds, runs, time, share, findings]: [&str; 6]) -> String {
-    let line = format!("{name:<12} {seeds:>7} {runs:>7} {time:>9} {share:>6} {findings:>15}");
+    let line = format!("{name:<17} {seeds:>7} {runs:>7} {time:>9} {share:>6} {findings:>15}");
     line.trim_end().to_owned()
 }
 
@@ -142,14 +142,14 @@ mod tests {
     #[test]
     fn slices_add_up_in_any_order_and_the_lowest_seed_finds_first() {
         let expected = [
-            "               seeds    runs  CPU time  share  first findings",
-            "audit                      2    12.0 s   60 %               0",
-            "search                     2     4.0 s   20 %               1",
-            "boot                       2     2.0 s   10 %               0",
-            "other                            2.0 s   10 %",
-            "total                           20.0 s  100 %",
-            "leaks              1       2    12.0 s   60 %               0",
-            "random             1       2     4.0 s   20 %               1",
+            "                    seeds    runs  CPU time  share  first findings",
+            "audit                           2    12.0 s   60 %               0",
+            "search                          2     4.0 s   20 %               1",
+            "boot                            2     2.0 s   10 %               0",
+            "other                                 2.0 s   10 %",
+            "total                                20.0 s  100 %",
+            "leaks                   1       2    12.0 s   60 %               0",
+            "random                  1       2     4.0 s   20 %               1",
         ];
         let early = slice(3, "random", Purpose::Search, 4);
         let late = slice(9, "leaks", Purpose::Audit, 12);

@@ -7,19 +7,19 @@
 use std::path::Path;
 use std::sync::Arc;
 
+use protosim_cluster::Cluster;
 use protosim_cluster::config::{
     Config, FaultKind, Flags, Load, MachineConfig, Program, Readiness, Remedies,
 };
 use protosim_cluster::history::{History, Operation};
 use protosim_cluster::machine::{Agent, ClientSettings, Counters};
 use protosim_cluster::scenario::Scenario;
+use protosim_cluster::search::{Searches, Share};
 use protosim_cluster::workload::{Coordinator, Workload};
-use protosim_cluster::{Cluster, Nemesis};
 use protosim_config::{Lookup, interpreter};
 use protosim_diagnostic::Diagnostic;
-use protosim_engine::engine::{NodeIndex, Seed, Span};
+use protosim_engine::engine::{NodeIndex, Span};
 use protosim_engine::run::Outcome;
-use protosim_engine::scenario::Overrides;
 use protosim_kernel::Packet;
 
 use super::call::Call;
@@ -98,7 +98,9 @@ impl Maelstrom {
     #[must_use]
     pub fn cluster(self: Arc<Self>) -> Arc<Cluster> {
         let oracles = oracle::all(&self.test);
-        let mut cluster = Cluster::new(Arc::clone(&self.config), Arc::<Self>::clone(&self));
+        let search = nemesis::NemesisSearch { test: Arc::clone(&self.test) };
+        let searches = Searches::default().with(search, Share::Any);
+        let mut cluster = Cluster::new(Arc::clone(&self.config), searches);
         cluster.workloads.push(self);
         cluster.oracles = oracles;
         Arc::new(cluster)
@@ -111,19 +113,13 @@ impl Maelstrom {
     }
 }
 
-impl Nemesis for Maelstrom {
-    fn draw(&self, config: &Config, seed: Seed, overrides: &Overrides) -> Scenario {
-        nemesis::scenario(&self.test, config, seed, overrides)
+impl Workload for Maelstrom {
+    fn name(&self) -> &'static str {
+        NAME
     }
 
     fn may_explore(&self, config: &Config, _: FaultKind, node: NodeIndex) -> bool {
         !config.machines[node.index()].is_reliable
-    }
-}
-
-impl Workload for Maelstrom {
-    fn name(&self) -> &'static str {
-        NAME
     }
 
     fn coordinator(self: Arc<Self>, _: &Scenario) -> Box<dyn Coordinator> {

@@ -3,11 +3,14 @@
 //! As in Maelstrom, faults strike only nodes and the links between them. Clients and services can
 //! reach every node that runs.
 
-use protosim_cluster::config::{Config, NODES};
+use std::sync::Arc;
+
+use protosim_cluster::config::NODES;
 use protosim_cluster::scenario::{Scenario, Section};
-use protosim_engine::engine::{LinkRates, RateChange, Seed, Span, Stream, Time};
+use protosim_cluster::search::{Draw, Search};
+use protosim_engine::engine::{LinkRates, RateChange, Span, Stream, Time};
 use protosim_engine::faults::{Fault, Selector, Step, StepDuration, Trigger, WorldEventName};
-use protosim_engine::scenario::{Action, Overrides, Profile};
+use protosim_engine::scenario::{Action, Profile};
 use protosim_harness::scenario::Workload;
 
 use super::options::{Distribution, Nemesis, Test};
@@ -20,13 +23,24 @@ const NEAR: Span = Span::from_us(100);
 const BOOT_PPM: u32 = 200_000;
 const EVEN_PPM: u32 = 500_000;
 
-pub(super) fn scenario(
-    test: &Test,
-    config: &Config,
-    seed: Seed,
-    overrides: &Overrides,
-) -> Scenario {
-    let is_calm = overrides.profile == Profile::Calm;
+/// The only search of a Maelstrom test.
+#[derive(Debug)]
+pub(super) struct NemesisSearch {
+    pub(super) test: Arc<Test>,
+}
+
+impl Search for NemesisSearch {
+    fn name(&self) -> &'static str {
+        "nemesis"
+    }
+
+    fn draw(&self, draw: &Draw<'_>, _: u64) -> Option<Scenario> {
+        Some(scenario(&self.test, draw))
+    }
+}
+
+fn scenario(test: &Test, draw: &Draw<'_>) -> Scenario {
+    let Draw { config, seed, overrides, .. } = *draw;
     let duration = test.options.time_limit;
     let requests = overrides.requests.unwrap_or(test.requests);
     let clients = overrides.clients.unwrap_or(test.clients);
@@ -35,7 +49,7 @@ pub(super) fn scenario(
     let boot = seed.stream("cluster").chance_ppm(BOOT_PPM);
 
     let mut steps = Vec::new();
-    if !is_calm {
+    if !draw.is_calm() {
         for &nemesis in &test.options.nemesis {
             // Each kind has its own stream, so that adding one leaves the others unchanged.
             let stream = &mut seed.derive("nemesis", nemesis as u64).stream("faults");
@@ -170,6 +184,7 @@ fn partition(nodes: &[Selector], stream: &mut Stream) -> Vec<Fault> {
 mod tests {
     use std::collections::BTreeSet;
 
+    use protosim_engine::engine::Seed;
     use protosim_engine::names::NodeNames;
 
     use super::*;

@@ -10,7 +10,7 @@ use std::collections::BTreeMap;
 
 use protosim_cluster::history::Operation;
 use protosim_engine::engine::{Seed, Span, Stream};
-use protosim_nemesis::pacing::{Duty, burst};
+use protosim_search::nemesis::pacing::{Duty, burst};
 
 use super::mix::Mix;
 use super::specification::{HotKeys, Turn};

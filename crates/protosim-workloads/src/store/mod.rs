@@ -9,7 +9,7 @@
 //! commands that are sent together.
 //!
 //! - `table`, `settings`: the keys in `protosim.toml`, and their checked form.
-//! - `templates`, `nemesis`, `script`: draw the commands and faults of a seed, and store the
+//! - `templates`, `search`, `script`: draw the commands and faults of a seed, and store the
 //!   commands.
 //! - `workload`, `coordinator`, `client`, `recorder`: send the batches and take the dumps.
 //! - `journal`, `cause`: what was sent and dumped, and why.
@@ -22,11 +22,11 @@ mod coordinator;
 mod dump;
 mod floor;
 mod journal;
-mod nemesis;
 mod recorder;
 mod replies;
 mod report;
 mod script;
+mod search;
 mod settings;
 mod table;
 mod templates;

@@ -2,7 +2,7 @@
 //!
 //! The loader of `protosim.toml` calls `prepare` to install a built-in client, and `resolve` to
 //! check the keys and add the client machines. `install` adds the workload to the cluster, and
-//! replaces its nemesis.
+//! gives it its own searches.
 
 use std::any::Any;
 use std::sync::{Arc, OnceLock};
@@ -185,7 +185,7 @@ impl WorkloadSettings for Store {
 
     fn install(self: Box<Self>, cluster: &mut Cluster) {
         let store = Arc::new(*self);
-        cluster.nemesis = Arc::<Self>::clone(&store);
+        cluster.searches.prepend(super::search::table(&store));
         cluster
             .workloads
             .push(Arc::new(StoreWorkload { config: Arc::clone(&cluster.config), store }));

@@ -7,13 +7,14 @@
 use std::rc::Rc;
 use std::sync::Arc;
 
-use protosim_cluster::config::Config;
+use protosim_cluster::config::{Config, FaultKind};
 use protosim_cluster::machine::{Agent, ClientSettings};
 use protosim_cluster::observer::Observer;
 use protosim_cluster::oracle::Property;
 use protosim_cluster::scenario::Scenario;
 use protosim_cluster::workload::{Coordinator, Due, Judgement, Workload};
 use protosim_cluster::{Run, Simulation};
+use protosim_diagnostic::Diagnostic;
 use protosim_engine::engine::{Span, Time};
 use protosim_engine::faults::{Fault, Gate};
 use protosim_engine::format::{count, counted};
@@ -43,6 +44,22 @@ pub(super) struct StoreWorkload {
 impl Workload for StoreWorkload {
     fn name(&self) -> &'static str {
         NAME
+    }
+
+    fn check_kind(&self, kind: FaultKind) -> Result<(), Diagnostic> {
+        if self.store.victims(&self.config, kind).is_empty() {
+            let hint = "use `kill`, `terminate` or `power-loss`, or a model workload";
+            return Err(Diagnostic::new(format!("this store cannot have `{kind}`")).hint(hint));
+        }
+        Ok(())
+    }
+
+    fn check_requests(&self, requests: u32) -> Option<Result<(), String>> {
+        let most = self.store.sequences;
+        if requests > most.into() {
+            return Some(Err(format!("a run has at most {most}: raise `sequences`")));
+        }
+        Some(Ok(()))
     }
 
     fn summary(&self, outcome: &Outcome) -> Vec<(&'static str, String)> {

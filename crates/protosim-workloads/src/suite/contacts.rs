@@ -3,21 +3,12 @@
 //! A packet counts for the test that has begun last. So that of a shared fixture counts for the
 //! test that sets it up, and the result is only approximate if tests run in parallel.
 
-use std::collections::BTreeSet;
-use std::net::Ipv4Addr;
-
+use protosim_cluster::calm_run::Contact;
 use protosim_engine::engine::Time;
 use protosim_kernel::Packet;
+use protosim_traffic::is_traffic;
 
 use super::results::TestStatus;
-
-/// A test that has used the network.
-#[derive(Clone, Debug)]
-pub(super) struct Contact {
-    pub(super) test: String,
-    pub(super) first_packet: Time,
-    pub(super) addresses: BTreeSet<Ipv4Addr>,
-}
 
 #[derive(Clone, Debug, Default)]
 pub(super) struct Contacts {
@@ -43,9 +34,4 @@ impl Contacts {
             self.all.push(Contact { test: test.clone(), first_packet: now, addresses });
         }
     }
-}
-
-/// Whether a packet has data, or asks for a connection.
-pub(super) fn is_traffic(packet: &Packet) -> bool {
-    !packet.data().is_empty() || !packet.continues_connection()
 }

@@ -7,13 +7,12 @@
 //! `client` starts each `launch`. `junit`, `console` and `plugin` read the `results`, which
 //! `failure` and `limitation` explain. `summaries` tells whether any test has run.
 //!
-//! `calm_run` finds out which tests reach which servers, from their `contacts`. `targeting` uses
+//! The calm run shows which tests reach which servers, from their `contacts`. `targeting` uses
 //! that to choose the tests of a seed, through the plugin for `pytest`, and to time its faults.
 //!
 //! `control` is the HTTP server, and `injection` carries out each `fault_request`. `workload`
 //! connects these to the phases of a run, and `real_run` reads the results of one on Docker.
 
-mod calm_run;
 mod client;
 mod console;
 mod contacts;
@@ -34,7 +33,6 @@ mod table;
 mod targeting;
 mod workload;
 
-pub use self::calm_run::{CalmRun, Reach};
 pub use self::fault_request::FaultRequest;
 pub use self::launch::{Launch, Reporting};
 pub use self::plugin::RESUME_FILE;

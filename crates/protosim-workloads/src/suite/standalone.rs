@@ -7,7 +7,6 @@ use protosim_cluster::config::{Config, FaultKind, Flags, MachineConfig, Remedies
 use protosim_config::HostEnvironment;
 use protosim_diagnostic::Diagnostic;
 use protosim_engine::engine::Span;
-use protosim_nemesis::StandardNemesis;
 
 use super::launch::Launch;
 use super::workload::{NAME, Suite};
@@ -71,7 +70,7 @@ impl Standalone {
         // A cached boot has the memory of its programs, and so their environment.
         let flags = Flags { caches_boots: false, ..flags };
         let config = config.finish(flags, host.directory.as_ref())?;
-        let mut cluster = Cluster::new(Arc::clone(&config), Arc::new(StandardNemesis));
+        let mut cluster = Cluster::new(Arc::clone(&config), protosim_search::table());
         cluster.workloads.push(Arc::new(Suite {
             config,
             launches: self.launches,

@@ -11,7 +11,7 @@ use std::any::Any;
 use std::sync::Arc;
 
 use protosim_cluster::Cluster;
-use protosim_cluster::config::{MachineConfig, Program};
+use protosim_cluster::config::{MachineConfig, Program, RaceSettings};
 use protosim_config::{
     Builder, ClientDefaults, Clients, Definition, Environment, Registration, Result, Role, Scope,
     ServiceUse, Spanned, Text, WorkloadSettings, WorkloadTable, bind, duration, without_effect,
@@ -19,7 +19,6 @@ use protosim_config::{
 use protosim_containers::compose::Condition;
 use protosim_diagnostic::Diagnostic;
 use protosim_engine::engine::Span;
-use protosim_requests::RaceSettings;
 use schemars::JsonSchema;
 use serde::Deserialize;
 
@@ -99,6 +98,7 @@ impl WorkloadTable for SuiteTable {
         let within = duration(self.within.as_ref(), DEFAULT_WITHIN)?;
         builder.load.drain_timeout = builder.load.drain_timeout.max(Some(within));
         builder.load.is_self_paced = true;
+        builder.load.races.clone_from(&races);
         builder.load.is_targeted = self.is_targeted();
         let client = builder.machines.last().expect("a suite has a client");
         builder.load.boots_clients = self.needs_plugin(&client.commands[COMMAND]);
@@ -200,9 +200,6 @@ impl WorkloadSettings for Settings {
     }
 
     fn install(self: Box<Self>, cluster: &mut Cluster) {
-        if let Some(races) = self.races {
-            races.install(cluster);
-        }
         cluster.workloads.push(Arc::new(Suite {
             config: Arc::clone(&cluster.config),
             launches: Vec::new(),

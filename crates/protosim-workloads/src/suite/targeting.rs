@@ -11,6 +11,7 @@ use std::io::{self, Write as _};
 use std::sync::{Arc, OnceLock};
 
 use protosim_cluster::Cluster;
+use protosim_cluster::calm_run::CalmRun;
 use protosim_cluster::config::FaultKind;
 use protosim_cluster::round_trips::awaited_by;
 use protosim_cluster::scenario::{Drawn, Scenario};
@@ -20,7 +21,6 @@ use protosim_engine::names::NodeNames;
 use protosim_engine::run::Verdict;
 use serde::Deserialize;
 
-use super::calm_run::CalmRun;
 use super::workload::NAME;
 
 /// Each group costs a calm run, and sets up the suite's shared fixtures again.
@@ -43,7 +43,7 @@ impl Selection {
         Self::deserialize(entry).expect("the scenario is valid")
     }
 
-    pub(super) fn store(self, scenario: &mut Scenario) {
+    fn store(self, scenario: &mut Scenario) {
         if !self.tests.is_empty() {
             let entry = serde_json::json!({ "tests": self.tests });
             scenario.cluster.workloads.insert(NAME.to_owned(), entry);
@@ -62,8 +62,10 @@ struct Group {
 
 impl Group {
     fn run_alone(&self, cluster: &Arc<Cluster>) -> Option<CalmRun> {
-        let run = CalmRun::of(cluster, &self.tests);
-        if run.outcome.verdict == Verdict::Pass {
+        let mut scenario = cluster.calm_scenario();
+        Selection { tests: self.tests.clone() }.store(&mut scenario);
+        let run = cluster.calm_run_of(scenario);
+        if run.verdict == Verdict::Pass {
             return Some(run);
         }
         let note = "needs other tests, so its seeds run the whole suite";
@@ -75,7 +77,6 @@ impl Group {
 /// What calm runs have shown. Each takes place when a seed first needs it.
 #[derive(Debug, Default)]
 pub(super) struct Targeting {
-    whole: OnceLock<CalmRun>,
     groups: OnceLock<Vec<Group>>,
 }
 
@@ -92,7 +93,7 @@ impl Targeting {
             return;
         }
 
-        let mut calm = self.whole.get_or_init(|| CalmRun::of(cluster, &[]));
+        let mut calm = cluster.shared_calm_run();
         let groups = self.groups.get_or_init(|| groups(cluster, calm));
         if scenario.steps.iter().any(|step| awaited_by(step).is_some()) {
             return select_for_round_trips(cluster, groups, calm, scenario);
@@ -111,11 +112,11 @@ impl Targeting {
 fn groups(cluster: &Cluster, whole: &CalmRun) -> Vec<Group> {
     let tests = whole.network_tests();
     let can_select = cluster.config.load.boots_clients;
-    if !can_select || tests.is_empty() || whole.outcome.verdict != Verdict::Pass {
+    if !can_select || tests.is_empty() || whole.verdict != Verdict::Pass {
         return Vec::new();
     }
     let size = tests.len().div_ceil(GROUPS_MAX);
-    let [passed, ..] = whole.test_counts();
+    let passed = whole.tests.passed;
     let share = format!("{} of {passed} tests reach a server", tests.len());
     writeln!(io::stderr(), "targeted: {share}, and most seeds run {size} of those").ok();
 
@@ -143,7 +144,7 @@ fn select_for_round_trips(
         return;
     }
     let mut needed = Vec::new();
-    for round_trip in &cluster.round_trips().under_load {
+    for round_trip in &whole.round_trips.under_load {
         if scenario.steps.iter().any(|step| awaited_by(step) == Some(&round_trip.name)) {
             needed.extend(whole.test_at(round_trip.first_at));
         }
@@ -182,7 +183,7 @@ fn choose<'a>(groups: &'a [Group], scenario: &Scenario) -> Option<&'a Group> {
     Some(*scenario.seed.stream("tests").pick(&candidates))
 }
 
-/// Moves the first step of each pattern to a moment at which the tests are at work. The nemesis has
+/// Moves the first step of each pattern to a moment at which the tests are at work. The search has
 /// drawn it without knowing their length or their number of packets.
 fn retime(scenario: &mut Scenario, calm: &CalmRun) {
     let Some(window) = calm.window() else { return };
@@ -200,7 +201,7 @@ fn retime(scenario: &mut Scenario, calm: &CalmRun) {
                 }
                 let last = occurrences(on, names, calm, end).max(1);
                 let first = last.min(occurrences(on, names, calm, start) + 1);
-                on.nth = protosim_nemesis::small(stream.within(first, last));
+                on.nth = protosim_search::nemesis::small(stream.within(first, last));
                 step.gate = Gate::Start;
             }
             // A step at time zero is meant to last for the whole run.

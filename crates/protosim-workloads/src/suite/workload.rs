@@ -6,6 +6,7 @@
 use std::collections::BTreeMap;
 use std::sync::Arc;
 
+use protosim_cluster::calm_run::Tests;
 use protosim_cluster::config::{Config, FaultKind};
 use protosim_cluster::machine::{Agent, ClientSettings, NodeCommand};
 use protosim_cluster::oracle::{Checked, Property};
@@ -77,10 +78,23 @@ impl Workload for Suite {
         Some(Box::new(SuiteRunner::new(&self.launches, reporting)))
     }
 
-    fn aim(&self, cluster: &Arc<Cluster>, scenario: &mut Scenario) {
+    fn select_load(&self, cluster: &Arc<Cluster>, scenario: &mut Scenario) {
         if let Some(targeting) = &self.targeting {
             targeting.aim(cluster, scenario);
         }
+    }
+
+    fn tests(&self, world: &World) -> Option<Tests> {
+        let runner = runners(self.config.clients_of(NAME), world).next()?;
+        let mut tests = Tests { contacts: runner.contacts.all.clone(), ..Tests::default() };
+        for test in runner.tests(false) {
+            match test.status {
+                TestStatus::Passed => tests.passed += 1,
+                TestStatus::Failed(_) | TestStatus::Running => tests.failed += 1,
+                TestStatus::Skipped => tests.skipped += 1,
+            }
+        }
+        Some(tests)
     }
 
     fn validate(&self, data: &Value, validation: &mut Validation<'_>, path: &Path) {
@@ -142,7 +156,7 @@ struct SuiteRun {
     resume: Option<Arc<Resume>>,
 }
 
-pub(super) fn runners(clients: NodeSet, world: &World) -> impl Iterator<Item = &SuiteRunner> {
+fn runners(clients: NodeSet, world: &World) -> impl Iterator<Item = &SuiteRunner> {
     clients.iter().filter_map(|node| world.process(node)?.agent())
 }
 

@@ -18,7 +18,6 @@ use protosim_config::Lookup;
 use protosim_diagnostic::Diagnostic;
 use protosim_engine::engine::Span;
 use protosim_engine::scenario::Profile;
-use protosim_nemesis::StandardNemesis;
 use protosim_workloads::model::{self, Mix, Model};
 
 const REMEDIES: Remedies = Remedies {
@@ -206,7 +205,7 @@ impl Service {
         config.host.shared = lookup.visible();
 
         let config = config.finish(flags, &package)?;
-        let mut cluster = Cluster::new(Arc::clone(&config), Arc::new(StandardNemesis));
+        let mut cluster = Cluster::new(Arc::clone(&config), protosim_search::table());
         if let Some(model) = self.model {
             let model = model(self.servers, self.clients);
             cluster.workloads.push(Arc::new(Mix::new(&config, Arc::clone(&model))));

@@ -85,7 +85,7 @@ fn possible_kinds(cluster: &Cluster, scenario: &Scenario) -> Vec<FaultKind> {
         }
     };
     let mut kinds = FaultKind::ALL.to_vec();
-    kinds.retain(|kind| is_enabled(*kind) && cluster.nemesis.check_kind(config, *kind).is_ok());
+    kinds.retain(|kind| is_enabled(*kind) && cluster.check_kind(*kind).is_ok());
     kinds
 }
 

@@ -9,6 +9,7 @@ use std::collections::BTreeMap;
 use protosim_engine::engine::{Dropped, NodeIndex, NodeSet, Span, Time};
 use protosim_engine::faults::{Fault, FaultId};
 use protosim_kernel::{ContextSwitches, Storage};
+use protosim_traffic::is_traffic;
 
 use crate::config::{Config, FaultKind, MachineConfig};
 use crate::machine::{Event, Node};
@@ -183,7 +184,7 @@ impl Tracker {
         if self.clients.contains(from) != self.clients.contains(to) {
             self.last_contact = Some(now);
         }
-        if !is_traffic(packet) {
+        if !is_traffic(packet.packet) {
             return;
         }
         for (node, peer) in [(from, to), (to, from)] {
@@ -199,7 +200,7 @@ impl Tracker {
     fn packet_dropped(&mut self, now: Time, packet: &Transit<'_>, reason: Dropped) {
         match reason {
             Dropped::Lost | Dropped::Listed => self.packet_disturbed(now, packet),
-            Dropped::Cut if is_traffic(packet) => {
+            Dropped::Cut if is_traffic(packet.packet) => {
                 self.hit(now, Target::of(packet), FaultKind::Partition);
             }
             Dropped::Cut | Dropped::NodeDown => {}
@@ -208,7 +209,7 @@ impl Tracker {
 
     /// A packet is lost, late or duplicated.
     fn packet_disturbed(&mut self, now: Time, packet: &Transit<'_>) {
-        if is_traffic(packet) {
+        if is_traffic(packet.packet) {
             self.hit(now, Target::of(packet), FaultKind::Packets);
         }
     }
@@ -336,11 +337,6 @@ fn awaited(fault: &Fault, kind: FaultKind) -> Option<Awaited> {
         | FaultKind::Delay
         | FaultKind::Http => None,
     }
-}
-
-fn is_traffic(packet: &Transit<'_>) -> bool {
-    let packet = packet.packet;
-    !packet.data().is_empty() || !packet.continues_connection()
 }
 
 fn shares_files(machine: &MachineConfig) -> bool {

@@ -1,0 +1,185 @@
+//! The interface between a cluster and the *searches*, which turn seeds into scenarios.
+//!
+//! A seed is offered to the rows of a table in order, and the first search that accepts it draws the
+//! whole scenario. That lists the faults with their triggers, so a replay needs no search. The usual
+//! table is in `protosim-search`.
+
+use std::fmt::Debug;
+
+use protosim_engine::engine::Seed;
+use protosim_engine::scenario::{Overrides, Profile};
+use protosim_linux::Site;
+
+use crate::calm_run::CalmRun;
+use crate::config::{Config, FaultKind};
+use crate::experiment::Experiments;
+use crate::observer::Observer;
+use crate::scenario::Scenario;
+
+/// The number of seeds after which the [slots](Share::Slots) repeat.
+pub const SLOT_COUNT: u64 = 20;
+
+/// One way to look for bugs.
+#[expect(unused_variables, reason = "the names document the arguments")]
+pub trait Search: Debug + Send + Sync {
+    /// Its name in scenarios and summaries.
+    fn name(&self) -> &'static str;
+
+    /// Draws the scenario of a seed, as a function of the arguments alone. `None` leaves the seed to
+    /// the next row.
+    ///
+    /// `index` counts the lower seeds in its [`Share`], so it can select an entry from a list.
+    fn draw(&self, draw: &Draw<'_>, index: u64) -> Option<Scenario>;
+
+    /// The kind of fault that no other search draws. `--only-faults` gives it the seeds of that kind.
+    fn fault_kind(&self) -> Option<FaultKind> {
+        None
+    }
+
+    /// Watches the run of a scenario. It is asked for each one, since users write scenarios too.
+    fn observer(&self, config: &Config, scenario: &Scenario) -> Option<Box<dyn Observer>> {
+        None
+    }
+
+    /// Carries out its scenarios, if they are experiments and this test has any.
+    fn experiments(&self, config: &Config) -> Option<&dyn Experiments> {
+        None
+    }
+}
+
+/// All that the scenario of a seed may depend on.
+#[derive(Clone, Copy, Debug)]
+pub struct Draw<'a> {
+    /// The test.
+    pub config: &'a Config,
+    /// The source of all random choices.
+    pub seed: Seed,
+    /// The settings of the command line, with the test's own profile if that names none.
+    pub overrides: Overrides,
+    /// What runs without faults show.
+    pub study: &'a dyn Study,
+}
+
+impl Draw<'_> {
+    /// Whether the user has turned all faults off.
+    pub fn is_calm(&self) -> bool {
+        self.overrides.profile == Profile::Calm
+    }
+
+    /// The kind of fault that this seed must inject. `None` without `--only-faults`.
+    pub fn featured_kind(&self) -> Option<FaultKind> {
+        // The order on the command line must not matter.
+        let mut named = FaultKind::ALL.to_vec();
+        named.retain(|kind| self.config.flags.faults.contains(kind));
+        // Seeds take turns, so that even a short sweep has each kind.
+        let turn = self.seed.number().checked_rem(named.len() as u64)?;
+        Some(named[usize::try_from(turn).ok()?])
+    }
+
+    /// Whether the user has asked for particular faults, or for particular code.
+    fn is_narrowed(&self) -> bool {
+        self.overrides.profile != Profile::Swarm
+            || !self.config.flags.faults.is_empty()
+            || !self.config.faults.focus.is_empty()
+    }
+}
+
+/// What searches can learn about the programs. A cluster runs them when it is first asked, so a
+/// search should ask only for a seed that needs the answer.
+pub trait Study: Debug {
+    /// The one run without faults that all searches share. `None` while that run is being drawn.
+    fn calm_run(&self) -> Option<&CalmRun>;
+
+    /// The code locations at which faults can aim. Finding them takes a few runs with breakpoints.
+    fn sites(&self) -> &[Site];
+}
+
+/// A study that runs nothing. The empty one draws the runs of the real study.
+#[derive(Debug, Default)]
+pub struct FixedStudy {
+    /// The answer to [`Study::calm_run`].
+    pub calm_run: Option<CalmRun>,
+    /// The answer to [`Study::sites`].
+    pub sites: Vec<Site>,
+}
+
+impl Study for FixedStudy {
+    fn calm_run(&self) -> Option<&CalmRun> {
+        self.calm_run.as_ref()
+    }
+
+    fn sites(&self) -> &[Site] {
+        &self.sites
+    }
+}
+
+/// The seeds that a search is offered, unless an earlier row has taken them.
+#[derive(Clone, Copy, Debug)]
+pub enum Share {
+    /// All seeds.
+    Any,
+    /// The seeds with these remainders modulo [`SLOT_COUNT`], unless the user has narrowed the
+    /// search. So any range of seeds has the same mix, and needs no shared state.
+    Slots(&'static [u64]),
+}
+
+#[derive(Debug)]
+struct Row {
+    search: Box<dyn Search>,
+    share: Share,
+}
+
+impl Row {
+    /// The number of lower seeds in the share. `None` if this seed is not in it.
+    fn index_of(&self, draw: &Draw<'_>) -> Option<u64> {
+        let seed = draw.seed.number();
+        let Share::Slots(slots) = self.share else { return Some(seed) };
+        if draw.is_narrowed() {
+            let is_featured = self.search.fault_kind()? == draw.featured_kind()?;
+            return is_featured.then(|| seed / draw.config.flags.faults.len() as u64);
+        }
+        let position = slots.iter().position(|slot| *slot == seed % SLOT_COUNT)?;
+        Some(seed / SLOT_COUNT * slots.len() as u64 + position as u64)
+    }
+}
+
+/// A table of searches.
+#[derive(Debug, Default)]
+pub struct Searches {
+    rows: Vec<Row>,
+}
+
+impl Searches {
+    /// Appends a row.
+    #[must_use]
+    pub fn with(mut self, search: impl Search + 'static, share: Share) -> Self {
+        self.rows.push(Row { search: Box::new(search), share });
+        self
+    }
+
+    /// Puts the rows of another table before its own.
+    pub fn prepend(&mut self, first: Self) {
+        self.rows.splice(..0, first.rows);
+    }
+
+    /// The search that takes a seed, and its scenario.
+    ///
+    /// # Panics
+    ///
+    /// If all searches decline. A table must end with one that never does.
+    pub fn draw(&self, draw: &Draw<'_>) -> (&dyn Search, Scenario) {
+        for row in &self.rows {
+            if let Some(index) = row.index_of(draw)
+                && let Some(mut scenario) = row.search.draw(draw, index)
+            {
+                scenario.cluster.search = Some(row.search.name().to_owned());
+                return (&*row.search, scenario);
+            }
+        }
+        panic!("no search takes seed {}", draw.seed.number());
+    }
+
+    pub(crate) fn iter(&self) -> impl Iterator<Item = &dyn Search> {
+        self.rows.iter().map(|row| &*row.search)
+    }
+}

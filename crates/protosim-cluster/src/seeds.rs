@@ -1,0 +1,79 @@
+//! Turns a seed into a scenario: its [search](crate::search) draws the load and the faults, and the
+//! cluster adds the values of its parameters.
+
+use std::sync::Arc;
+
+use protosim_engine::engine::Seed;
+use protosim_engine::scenario::{Overrides, Profile};
+use protosim_engine::sut::SeedPlan;
+
+use crate::cluster::Cluster;
+use crate::scenario::{Drawn, Scenario, Settings};
+use crate::search::{Draw, FixedStudy};
+
+impl Cluster {
+    /// Draws the scenario of a seed.
+    ///
+    /// The first seed that needs the [study](crate::search::Study) takes as long as a boot and a few
+    /// runs.
+    #[must_use]
+    pub fn draw(self: &Arc<Self>, seed: Seed, overrides: &Overrides) -> Scenario {
+        let draw = self.draw_of(seed, overrides);
+        let (search, mut scenario) = self.searches.draw(&draw);
+        scenario.cluster.attach(&self.workloads);
+        // An experiment continues the calm run, so it keeps the load and the settings of that.
+        if search.experiments(&self.config).is_some() {
+            return scenario;
+        }
+
+        scenario.cluster.settings = self.draw_settings(seed);
+        scenario.cluster.fixed.has_drawn_requests = overrides.requests.is_none();
+        if !draw.is_calm() && scenario.cluster.drawn() == Drawn::Nothing {
+            scenario.cluster.set_drawn(Drawn::Faults);
+        }
+        for workload in &self.workloads {
+            workload.select_load(self, &mut scenario);
+        }
+        scenario
+    }
+
+    /// The scenario of the [calm run](crate::calm_run).
+    #[must_use]
+    pub fn calm_scenario(&self) -> Scenario {
+        self.draw_for_study(Seed::new(0), Profile::Calm)
+    }
+
+    /// The scenario of a run of the study itself. It has the first settings.
+    pub(crate) fn draw_for_study(&self, seed: Seed, profile: Profile) -> Scenario {
+        let overrides = Overrides { profile, ..Overrides::default() };
+        let draw = Draw { config: &self.config, seed, overrides, study: &FixedStudy::default() };
+        let (_, mut scenario) = self.searches.draw(&draw);
+        scenario.cluster.attach(&self.workloads);
+        scenario
+    }
+
+    pub(crate) fn seed_plan(self: &Arc<Self>, overrides: &Overrides) -> Option<SeedPlan> {
+        self.experiments()?.seed_plan(&self.draw_of(Seed::new(0), overrides))
+    }
+
+    fn draw_of<'a>(self: &'a Arc<Self>, seed: Seed, overrides: &Overrides) -> Draw<'a> {
+        let is_given = overrides.profile != Profile::default();
+        let profile = if is_given { overrides.profile } else { self.config.faults.profile };
+        let overrides = Overrides { profile, ..*overrides };
+        Draw { config: &self.config, seed, overrides, study: self }
+    }
+
+    /// Consecutive seeds form a block with equal settings. The first block has the defaults.
+    fn draw_settings(&self, seed: Seed) -> Settings {
+        let seeds_per_boot =
+            self.parameters.as_ref().map_or(1, |parameters| parameters.seeds_per_boot);
+        let block = seed.number() / u64::from(seeds_per_boot);
+        let mut settings = Settings::new();
+        for (name, values) in self.choices() {
+            let stream = &mut Seed::new(block).stream(&format!("setting {name}"));
+            let value = if block == 0 { &values[0] } else { stream.pick(values) };
+            settings.insert(name.clone(), value.clone());
+        }
+        settings
+    }
+}

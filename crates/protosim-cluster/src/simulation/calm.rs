@@ -1,0 +1,81 @@
+//! Makes the [calm run](crate::calm_run), with all that searches want to know about it.
+
+use protosim_engine::engine::{NodeSet, Time};
+use protosim_engine::faults::{Fault, Step};
+use protosim_engine::scenario::Action;
+use protosim_traffic::Detail;
+
+use super::run::Simulation;
+use super::snapshot::Snapshot;
+use crate::calm_run::{CalmRun, PacketLog};
+use crate::config::Load;
+use crate::experiment::{Experiments, Lab};
+use crate::round_trips::RoundTripTracker;
+use crate::scenario::Scenario;
+
+impl Snapshot {
+    /// Begins the calm run on a copy of the boot.
+    #[must_use]
+    pub fn start_calm(&mut self, scenario: &Scenario) -> Simulation {
+        let run = self.start_workloads(scenario);
+        if self.booted.round_trips().is_some() {
+            let context = &run.world.monitor().run_context;
+            context.round_trips.replace(Some(RoundTripTracker::for_survey()));
+            context.traffic.borrow_mut().require(Detail::Exchanges);
+        }
+        run
+    }
+
+    /// Records the calm run. With `experiments`, it also opens their lab, unless the boot has failed.
+    pub(crate) fn study(
+        mut self,
+        mut scenario: Scenario,
+        experiments: Option<&dyn Experiments>,
+    ) -> (CalmRun, Option<Box<dyn Lab>>) {
+        let end = prolong(&mut scenario, &self.cluster.config.load);
+        let mut run = self.start_calm(&scenario);
+        let mut calm = CalmRun::default();
+        let mut lab = None;
+        if run.has_booted() {
+            let names = scenario.names();
+            let all = NodeSet::first(names.servers + names.clients);
+            run.add_observer(PacketLog::new(all.difference(NodeSet::first(names.servers))));
+            if let Some(experiments) = experiments {
+                run.world.monitor_mut().add_observer(experiments.recorder(&self.cluster.config));
+            }
+            run.run_until(end);
+
+            let seen = |tracker: Option<RoundTripTracker>| tracker.unwrap_or_default().seen();
+            calm.round_trips.at_startup = seen(self.booted.round_trips());
+            calm.round_trips.under_load = seen(run.world.monitor().run_context.round_trips.take());
+            tracing::debug!(round_trips = ?calm.round_trips.under_load, "the calm run has ended");
+            calm.packets = std::mem::take(run.world.monitor_mut().observer_mut());
+            let mut workloads = self.cluster.workloads.iter();
+            calm.tests = workloads.find_map(|each| each.tests(&run.world)).unwrap_or_default();
+            lab = experiments.map(|experiments| experiments.open(self, scenario, &mut run));
+            calm.experiments = lab.as_ref().map(|lab| lab.plan()).unwrap_or_default();
+        }
+        if run.has_ended() {
+            let outcome = run.finish();
+            calm.length = outcome.virtual_time;
+            calm.verdict = outcome.verdict;
+            calm.further = outcome.further;
+        }
+        (calm, lab)
+    }
+}
+
+/// Makes the load last for the whole fault phase. Returns when the run has shown all of that.
+fn prolong(scenario: &mut Scenario, load: &Load) -> Time {
+    if load.background.is_some() {
+        // Jobs go on after the last request.
+        scenario.duration = scenario.duration.plus(load.duration);
+    }
+    if load.is_self_paced {
+        return Time::MAX;
+    }
+    let wait = Action::Fault(Fault::Wait {});
+    scenario.steps.push(Step::at(Time::ZERO.plus(scenario.duration), wait));
+    // No fault could meet the requests of the verification.
+    Time::from_ns(scenario.duration.as_ns().saturating_sub(1))
+}

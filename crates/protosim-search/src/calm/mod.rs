@@ -1,0 +1,23 @@
+//! The seeds without any fault.
+
+use protosim_cluster::scenario::Scenario;
+use protosim_cluster::search::{Draw, Search};
+
+use crate::nemesis::Conditions;
+
+/// Without servers, one in this many seeds is calm, so that a very fragile test is seen to pass too.
+const CONTROL_PERIOD: u64 = 1_000;
+
+#[derive(Debug)]
+pub(crate) struct Calm;
+
+impl Search for Calm {
+    fn name(&self) -> &'static str {
+        "calm"
+    }
+
+    fn draw(&self, draw: &Draw<'_>, _: u64) -> Option<Scenario> {
+        let is_control = draw.config.names.servers == 0 && draw.seed.number() % CONTROL_PERIOD == 1;
+        (draw.is_calm() || is_control).then(|| Conditions::of(draw).scenario)
+    }
+}

@@ -1,0 +1,121 @@
+//! The searches for a cluster of programs, and the health checks that watch all of their runs.
+//!
+//! A *search* is one way to look for bugs: it turns seeds into scenarios, and may watch their runs.
+//! Each has one directory and one row in [`table`], and imports no other search. They share two
+//! directories: [`nemesis`] has the building blocks of their faults, and `health` the checks.
+//!
+//! Random faults find what no one has thought of, but a short sweep of them misses much that is
+//! easy to list. So the systematic searches get fixed slots, and each works through its own list.
+//!
+//! The order of all draws is an input of every seed: a refactoring must keep it. This crate makes
+//! no promise of stability.
+
+mod calm;
+mod delays;
+mod focus;
+mod http;
+mod idle;
+mod leaks;
+mod random;
+mod recovery;
+mod requests;
+mod round_trips;
+mod schedules;
+
+mod health;
+pub mod nemesis;
+#[cfg(test)]
+mod testing;
+
+use protosim_cluster::search::{Searches, Share};
+
+pub use self::health::health_checks;
+
+/// The searches of an ordinary test. A seed goes to the first one that accepts it.
+#[must_use]
+pub fn table() -> Searches {
+    Searches::default()
+        .with(requests::Requests, Share::Any)
+        .with(calm::Calm, Share::Any)
+        .with(delays::Delays, Share::Any)
+        .with(round_trips::RoundTrips, Share::Slots(&[1, 3, 7, 10, 13, 17]))
+        .with(recovery::Recovery, Share::Slots(&[4, 12, 18]))
+        .with(http::Http, Share::Slots(&[5, 15]))
+        .with(leaks::Leaks, Share::Slots(&[9]))
+        .with(idle::Idle, Share::Slots(&[14]))
+        .with(focus::Focus, Share::Any)
+        .with(schedules::Schedules, Share::Any)
+        .with(random::Random, Share::Any)
+}
+
+#[cfg(test)]
+mod tests {
+    use protosim_cluster::calm_run::CalmRun;
+    use protosim_cluster::config::{FaultKind, FaultMix};
+    use protosim_cluster::search::{Draw, SLOT_COUNT, Study};
+    use protosim_engine::scenario::Profile;
+    use protosim_linux::Site;
+
+    use super::*;
+    use crate::testing::Fixture;
+
+    fn searches(test: &Fixture, seeds: u64) -> Vec<String> {
+        let scenarios = (0..seeds).map(|seed| table().draw(&test.seed(seed)).1);
+        scenarios.map(|scenario| scenario.cluster.search.unwrap()).collect()
+    }
+
+    #[test]
+    fn application_gets_each_systematic_search_in_any_twenty_seeds() {
+        let all = searches(&Fixture::new(FaultMix::Application), 60);
+        for window in all.windows(SLOT_COUNT.try_into().unwrap()) {
+            let count = |name| window.iter().filter(|other| **other == name).count();
+            assert_eq!(
+                ["round-trips", "recovery", "http", "leaks", "idle"].map(count),
+                [6, 3, 2, 1, 1]
+            );
+        }
+    }
+
+    #[test]
+    fn search_that_does_not_apply_leaves_its_seed_to_a_later_row() {
+        let mut test = Fixture::new(FaultMix::Application);
+        test.config.health.clear();
+        test.study.sites.clear();
+        assert_eq!(searches(&test, 10)[9], "random");
+    }
+
+    #[test]
+    fn named_kinds_take_turns_and_replace_the_slots() {
+        let mut test = Fixture::new(FaultMix::Application);
+        test.config.flags.faults = vec![FaultKind::Idle, FaultKind::Kill, FaultKind::Http];
+        for turn in searches(&test, 21).chunks_mut(3) {
+            turn.sort();
+            assert_eq!(turn, ["http", "idle", "random"]);
+        }
+    }
+
+    /// A study costs runs, which a seed must not cause without need.
+    #[derive(Debug)]
+    struct Forbidden;
+
+    impl Study for Forbidden {
+        fn calm_run(&self) -> Option<&CalmRun> {
+            panic!("the seed asks for the calm run")
+        }
+
+        fn sites(&self) -> &[Site] {
+            panic!("the seed asks for the survey")
+        }
+    }
+
+    #[test]
+    fn calm_seeds_have_no_fault_and_need_no_study() {
+        let mut test = Fixture::new(FaultMix::Protocol);
+        test.overrides.profile = Profile::Calm;
+        for seed in 0..100 {
+            let (_, scenario) = table().draw(&Draw { study: &Forbidden, ..test.seed(seed) });
+            assert!(scenario.steps.is_empty() && !scenario.cluster.fresh);
+            assert_eq!(scenario.network, scenario.network.without_faults());
+        }
+    }
+}

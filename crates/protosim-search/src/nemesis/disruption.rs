@@ -1,0 +1,174 @@
+//! The ways in which one request or its reply can go wrong, as the steps of a scenario.
+
+use protosim_cluster::config::{Config, FaultKind};
+use protosim_cluster::round_trips::RoundTrip;
+use protosim_engine::engine::{NodeIndex, NodeSet, Span};
+use protosim_engine::faults::plan::{REPLY, REQUEST};
+use protosim_engine::faults::{Fault, Gate, Selector, Step, Trigger};
+
+use super::plan::{Plan, event};
+
+/// Idle time costs CPU too, so no reply is held for longer. Random faults do last longer.
+const DELAY_MAX: Span = Span::from_secs(150);
+
+/// The range of delays for a caller without a timeout that the kernel can see, in milliseconds.
+const BLIND_DELAYS: (u64, u64) = (2_000, 40_000);
+
+/// The share of late replies with such a delay anyway. A caller may wait in several short calls.
+const BLIND_PPM: u32 = 250_000;
+
+/// A shorter wait is more likely the tick of an event loop than a timeout.
+const TIMEOUT_MIN: Span = Span::from_ms(100);
+
+/// The lengths of the two delays, in percent of the caller's timeout. Each ends just after a
+/// timeout: if the next request failed too, its cleanup could undo the damage.
+const LATE_PERCENT: u64 = 120;
+const VERY_LATE_PERCENT: u64 = 220;
+
+/// A cut of this length loses a reply, and ends before TCP would send it again.
+const BRIEF_CUT: Span = Span::from_ms(20);
+
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(crate) enum Disruption {
+    /// The connection breaks before the server gets the request.
+    Reset,
+    /// The connection breaks after the server has acted.
+    LostReply,
+    /// The caller dies after the server has acted.
+    CallerKill,
+    /// The reply arrives just after the caller's timeout, on a connection that still works.
+    LateReply,
+    /// The caller's rollback or retry times out too.
+    VeryLateReply,
+    /// The server dies as soon as it has replied.
+    ServerKill,
+}
+
+impl Disruption {
+    pub(crate) const ALL: [Self; 6] = [
+        Self::Reset,
+        Self::LostReply,
+        Self::CallerKill,
+        Self::LateReply,
+        Self::VeryLateReply,
+        Self::ServerKill,
+    ];
+
+    /// Its name in summaries, and the comment of its first step.
+    pub(crate) const fn name(self) -> &'static str {
+        match self {
+            Self::Reset => "reset",
+            Self::LostReply => "lost reply",
+            Self::CallerKill => "caller killed",
+            Self::LateReply => "late reply",
+            Self::VeryLateReply => "very late reply",
+            Self::ServerKill => "server killed",
+        }
+    }
+
+    /// Whether another fault leaves the same state. If a request has no effect, losing its reply is
+    /// like a reset, and a kill is like one at the previous request. Restarts are expensive.
+    pub(crate) const fn is_redundant(self, round_trip: &RoundTrip) -> bool {
+        matches!(self, Self::LostReply | Self::CallerKill | Self::ServerKill)
+            && !round_trip.may_have_effect
+    }
+
+    /// Whether the test allows it, and the round trip can have it.
+    pub(crate) fn applies(self, config: &Config, round_trip: &RoundTrip) -> bool {
+        let allows = |kind, nodes: NodeSet| {
+            // A machine without any faults is spared those of its links too.
+            nodes.iter().all(|node| {
+                config.allows_on(kind, node) && !config.machines[node.index()].faults.is_empty()
+            })
+        };
+        let server_allows = |kind| allows(kind, round_trip.servers);
+        if self != Self::Reset && round_trip.reply_text().is_none() {
+            return false;
+        }
+        match self {
+            Self::Reset => server_allows(FaultKind::Outage),
+            Self::LostReply => {
+                server_allows(FaultKind::Outage) && server_allows(FaultKind::Partition)
+            }
+            Self::CallerKill => allows(FaultKind::Kill, round_trip.callers),
+            Self::LateReply => server_allows(FaultKind::Packets),
+            Self::VeryLateReply => {
+                server_allows(FaultKind::Packets) && delay(round_trip, VERY_LATE_PERCENT).is_some()
+            }
+            Self::ServerKill => server_allows(FaultKind::Kill),
+        }
+    }
+}
+
+/// A share of the caller's timeout, if that is known and the result is affordable.
+fn delay(round_trip: &RoundTrip, percent: u64) -> Option<Span> {
+    let timeout = round_trip.timeout.filter(|timeout| *timeout >= TIMEOUT_MIN)?;
+    let delay = Span::from_ms(timeout.percent(percent).as_ns().div_ceil(1_000_000));
+    (delay <= DELAY_MAX).then_some(delay)
+}
+
+impl Plan<'_> {
+    /// Disrupts the `nth` occurrence of a round trip after `gate`. Returns how long that lasts.
+    pub(crate) fn disrupt(
+        &mut self,
+        gate: Gate,
+        round_trip: &RoundTrip,
+        nth: u64,
+        disruption: Disruption,
+    ) -> Span {
+        let server = self.any_of(round_trip.servers);
+        let server = self.names.name(server);
+        let on = if disruption == Disruption::Reset {
+            Trigger { text: Some(round_trip.name.clone()), ..event(REQUEST, nth, None) }
+        } else {
+            Trigger { text: round_trip.reply_text(), ..event(REPLY, nth, Some(server.clone())) }
+        };
+
+        // Any machine of the group may be the one that takes the work.
+        let peer = Selector::new("peer");
+        let fault = match disruption {
+            Disruption::Reset => Fault::Outage { node: peer, silent: false },
+            Disruption::CallerKill => Fault::Kill { node: peer },
+            Disruption::ServerKill => Fault::Kill { node: server.clone() },
+            Disruption::LostReply => Fault::Cut { from: server.clone(), to: peer },
+            // Acknowledgements still pass, so the connection survives.
+            Disruption::LateReply | Disruption::VeryLateReply => {
+                Fault::Hold { from: server.clone(), to: peer, kinds: vec!["Data".to_owned()] }
+            }
+        };
+        let span = self.length_of(disruption, round_trip);
+        let step = Step { gate, ..Step::on(on, fault) };
+        if disruption == Disruption::LostReply {
+            self.add(step, BRIEF_CUT, disruption.name());
+            let outage = Step::after(BRIEF_CUT, Fault::Outage { node: server, silent: false });
+            self.add(outage, span, "its connection breaks");
+        } else {
+            self.add(step, span, disruption.name());
+        }
+        span
+    }
+
+    fn length_of(&mut self, disruption: Disruption, round_trip: &RoundTrip) -> Span {
+        let is_blind = self.stream.chance_ppm(BLIND_PPM);
+        let mut between = |(least, most)| Span::from_ms(self.stream.magnitude(least, most));
+        match disruption {
+            // A library may hide a short outage from its caller, by retrying.
+            Disruption::Reset => between((100, 8_000)),
+            Disruption::LostReply | Disruption::CallerKill | Disruption::ServerKill => {
+                between((50, 1_000))
+            }
+            Disruption::LateReply if is_blind => between(BLIND_DELAYS),
+            Disruption::LateReply => {
+                delay(round_trip, LATE_PERCENT).unwrap_or_else(|| between(BLIND_DELAYS))
+            }
+            Disruption::VeryLateReply => {
+                delay(round_trip, VERY_LATE_PERCENT).expect("the disruption applies")
+            }
+        }
+    }
+
+    /// Draws one of `nodes`, which must not be empty.
+    pub(crate) fn any_of(&mut self, nodes: NodeSet) -> NodeIndex {
+        *self.stream.pick(&Vec::from_iter(nodes.iter()))
+    }
+}

@@ -1,0 +1,30 @@
+//! The building blocks from which searches draw their faults.
+//!
+//! *Nemesis* is Jepsen's word for the part of a test that injects faults. Real programs are slow to
+//! simulate, so runs are short, with few requests, and few faults that are timed to meet them.
+//!
+//! | module | purpose |
+//! |---|---|
+//! | `conditions`, `pacing` | the load, the links and the settings of a run, before it has any fault |
+//! | `plan` | the steps while they are drawn, limited to what the test allows |
+//! | `named` | a fault of a kind that `--only-faults` names |
+//! | `disruption`, `batch` | what can go wrong with a round trip, and which ones share a run |
+//! | `code`, `schedules`, `sites` | stalls, stops and thread schedules at code locations |
+//! | `wall_clocks` | clocks that disagree |
+
+pub(crate) mod batch;
+pub mod code;
+mod conditions;
+pub(crate) mod disruption;
+mod named;
+pub mod pacing;
+mod plan;
+mod schedules;
+mod sites;
+mod wall_clocks;
+
+pub(crate) use self::conditions::{BRIDGE_US, Conditions, Theme, draw_idle_traffic};
+pub(crate) use self::plan::{EVEN_PPM, SLOW_DISK_PERCENT};
+pub use self::plan::{FRESH_PPM, Plan, apart, event, small};
+pub(crate) use self::schedules::schedule_suites;
+pub(crate) use self::wall_clocks::offset_wall_clocks;

@@ -1,0 +1,67 @@
+//! The seeds in which a second fault strikes while the system recovers from the first.
+//!
+//! The code that runs after a restart or a broken connection is rarely tested, and its error paths
+//! hardly ever. It takes milliseconds, so a fault at a random time almost always misses it.
+
+mod application;
+mod catch_up;
+
+use protosim_cluster::config::FaultMix;
+use protosim_cluster::scenario::Scenario;
+use protosim_cluster::search::{Draw, Search};
+
+use crate::nemesis::{Conditions, draw_idle_traffic, offset_wall_clocks};
+
+#[derive(Debug)]
+pub(crate) struct Recovery;
+
+impl Search for Recovery {
+    fn name(&self) -> &'static str {
+        "recovery"
+    }
+
+    fn draw(&self, draw: &Draw<'_>, index: u64) -> Option<Scenario> {
+        let config = draw.config;
+        let Conditions { scenario, lossy_links, .. } = Conditions::of(draw);
+        // The user has chosen the share of the seeds with faults in the boot.
+        if scenario.cluster.boot {
+            return None;
+        }
+        let mut scenario = match config.faults.mix {
+            FaultMix::Application => application::aim(draw, scenario, index)?,
+            FaultMix::Database => {
+                catch_up::aim(config, Scenario { network: lossy_links, ..scenario })?
+            }
+            FaultMix::Protocol => return None,
+        };
+        offset_wall_clocks(config, &mut scenario);
+        draw_idle_traffic(config, &mut scenario);
+        Some(scenario)
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use protosim_cluster::round_trips::awaited_by;
+    use protosim_engine::faults::Gate;
+
+    use super::*;
+    use crate::testing::Fixture;
+
+    #[test]
+    fn service_is_killed_and_only_its_startup_requests_are_reset() {
+        let steps = &Fixture::new(FaultMix::Application).scenarios(&Recovery, 1)[0].steps;
+        assert_eq!(steps[0].why, "caller killed");
+        let resets = steps.iter().filter(|step| step.why == "reset").filter_map(awaited_by);
+        assert_eq!(Vec::from_iter(resets), ["web -> db: migrate"]);
+    }
+
+    #[test]
+    fn replica_gets_its_second_fault_only_after_the_first_has_ended() {
+        let scenarios = Fixture::new(FaultMix::Database).scenarios(&Recovery, 20);
+        assert_eq!(scenarios.len(), 20);
+        for Scenario { steps, .. } in scenarios {
+            assert_eq!(steps[1].gate, Gate::After(steps[0].lasts.span().unwrap()));
+        }
+    }
+}

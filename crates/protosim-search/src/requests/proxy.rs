@@ -1,0 +1,440 @@
+//! Stands between the network and the machines of a trial. It sends the recorded requests, logs
+//! their statements, and holds or cuts one connection.
+//!
+//! A *call* is one sending of a request. A statement belongs to the only call that can run, or else
+//! to the one that has last used its connection. A wrong guess still gives a schedule that can
+//! really happen, because a hold is nothing but a slow network or a slow thread.
+
+use std::any::Any;
+use std::collections::BTreeMap;
+use std::net::SocketAddrV4;
+use std::rc::Rc;
+
+use protosim_cluster::config::address;
+use protosim_cluster::experiment::Proxy;
+use protosim_cluster::machine::{Event as MachineEvent, Machine, Message, Purpose};
+use protosim_engine::engine::{NodeIndex, Time};
+use protosim_kernel::{Control, LockHold, TcpClient};
+use protosim_traffic::http::{Request, Response};
+use protosim_traffic::wire::{Event, Reply, Statement};
+use protosim_traffic::{ConnectionId, Side};
+
+/// Below the ephemeral ports, so no connection of the suite has had it.
+const FIRST_PORT: u16 = 20_000;
+
+/// A request, and where the suite has sent it.
+#[derive(Clone, Debug)]
+pub(crate) struct Target {
+    pub(crate) request: Rc<Request>,
+    pub(crate) server: SocketAddrV4,
+    /// Whether the suite got a redirect. A form that answers with 200 instead shows an error.
+    pub(crate) redirects: bool,
+}
+
+#[derive(Clone, Debug)]
+pub(crate) struct Query {
+    /// When the database got it, or would have.
+    pub(crate) at: Time,
+    pub(crate) sender: NodeIndex,
+    pub(crate) connection: ConnectionId,
+    pub(crate) statement: Statement,
+    pub(crate) reply: Option<(Time, Reply)>,
+}
+
+/// What servers have done for a call.
+#[derive(Clone, Debug, Default)]
+pub(crate) struct Activity {
+    pub(crate) queries: Vec<Query>,
+    /// The packets with data that they have sent to a listening port of another server.
+    pub(crate) packets: usize,
+    /// The write transactions of SQLite on each machine that had any.
+    pub(crate) locks: BTreeMap<NodeIndex, u32>,
+}
+
+#[derive(Clone, Debug)]
+pub(crate) struct Call {
+    /// Which request of the case it sends.
+    pub(crate) side: usize,
+    pub(crate) sent: Time,
+    pub(crate) ended: Option<Time>,
+    pub(crate) response: Option<Response>,
+    pub(crate) activity: Activity,
+    is_success: bool,
+    client: TcpClient,
+}
+
+impl Call {
+    pub(crate) fn status(&self) -> Option<u16> {
+        self.response.as_ref().map(|response| response.status)
+    }
+
+    pub(crate) const fn has_succeeded(&self) -> bool {
+        self.is_success
+    }
+
+    /// Whether the application has said that it will not do this, so that nothing may change.
+    pub(crate) fn is_refused(&self) -> bool {
+        !self.is_success && matches!(self.status(), Some(..500))
+    }
+}
+
+/// A moment in a request. All counts start with the request, at zero.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub(crate) enum Point {
+    /// Before a statement. Counting only those of its shape ignores most background work.
+    Statement { shape: String, earlier: usize },
+    /// Before a write transaction of SQLite.
+    Lock { node: NodeIndex, earlier: u32, hold: LockHold },
+    /// Before a packet to another server, in any protocol.
+    Packet { earlier: usize },
+}
+
+/// The hold of a trial, from the moment at which the first call has reached its point.
+#[derive(Clone, Debug)]
+pub(crate) struct Hold {
+    pub(crate) point: Point,
+    pub(crate) began: Time,
+    pub(crate) ended: Option<(Time, Release)>,
+    /// The machine whose program waits.
+    pub(crate) sender: NodeIndex,
+    /// Whether the other call has made progress meanwhile.
+    pub(crate) is_overtaken: bool,
+    receiver: NodeIndex,
+    connection: Option<ConnectionId>,
+    packets: Vec<Message>,
+    /// Whether the sender has got a FIN in place of its reply.
+    is_closed: bool,
+}
+
+/// How a hold ends.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(crate) enum Release {
+    Continue,
+    /// The connection breaks before the statement arrives.
+    Cut,
+    /// The statement arrives, and the connection breaks before its reply.
+    LoseReply,
+    /// As `Cut`, because the sender is killed.
+    Kill,
+}
+
+/// What a script tells the proxy. Each machine gets each command.
+#[derive(Clone, Debug)]
+pub(crate) enum Command {
+    /// Kill the suite, and take back the request that it has under way.
+    StopSuite,
+    /// Drop the connections that the suite has left.
+    Disconnect,
+    /// Give the servers other random numbers.
+    Reseed(u64),
+    HoldAt(Point),
+    Send(usize),
+    Release(Release),
+}
+
+#[derive(Clone, Debug)]
+pub(crate) struct TrialProxy {
+    /// The first client. It sends the calls, and all earlier machines are servers.
+    client: NodeIndex,
+    pub(crate) targets: Vec<Target>,
+    pub(crate) calls: Vec<Call>,
+    pub(crate) hold: Option<Hold>,
+    /// The time of the last statement, reply, lock or response.
+    pub(crate) active_at: Time,
+    awaited: Option<Point>,
+    is_suite_stopped: bool,
+    /// The index of the call that has last used each connection.
+    owners: BTreeMap<ConnectionId, usize>,
+    /// The last reading of each machine's count of SQLite locks.
+    locks_seen: BTreeMap<NodeIndex, u32>,
+}
+
+impl TrialProxy {
+    pub(crate) const fn new(client: NodeIndex, targets: Vec<Target>) -> Self {
+        Self {
+            client,
+            targets,
+            calls: Vec::new(),
+            hold: None,
+            active_at: Time::ZERO,
+            awaited: None,
+            is_suite_stopped: false,
+            owners: BTreeMap::new(),
+            locks_seen: BTreeMap::new(),
+        }
+    }
+
+    fn active_hold(&mut self) -> Option<&mut Hold> {
+        self.hold.as_mut().filter(|hold| hold.ended.is_none())
+    }
+
+    fn send(&mut self, side: usize, machine: &mut Machine) {
+        // A first call that has not reached its point by now has taken another path.
+        if !self.calls.is_empty() {
+            self.awaited = None;
+        }
+        let Target { request, server, .. } = &self.targets[side];
+        let port = FIRST_PORT + u16::try_from(self.calls.len()).expect("a trial has few calls");
+        let local = SocketAddrV4::new(address(self.client.number()), port);
+        let (client, syn) = TcpClient::connect(local, *server, request.bytes.clone());
+        machine.outbox.push(syn);
+        machine.emit(MachineEvent::Noted(format!("sends {}", request.route())));
+        let sent = Time::from_ns(machine.now);
+        let activity = Activity::default();
+        self.calls.push(Call {
+            side,
+            sent,
+            ended: None,
+            response: None,
+            activity,
+            is_success: false,
+            client,
+        });
+        self.active_at = sent;
+    }
+
+    fn on_response_packet(&mut self, index: usize, machine: &mut Machine, message: &Message) {
+        let call = &mut self.calls[index];
+        machine.outbox.extend(call.client.receive(&message.packet));
+        if call.ended.is_some() {
+            return;
+        }
+        let has_ended = call.client.has_peer_ended();
+        let Target { request, redirects, .. } = &self.targets[call.side];
+        call.response = Response::parse(call.client.response(), request, has_ended);
+        if let Some(response) = &call.response {
+            let successes = if *redirects { 300..400 } else { 200..400 };
+            call.is_success = successes.contains(&response.status) && !response.has_errors();
+        }
+        if call.response.is_some() || has_ended {
+            machine.outbox.push(call.client.close());
+            let now = Time::from_ns(machine.now);
+            call.ended = Some(now);
+            self.note_progress(index, now);
+        }
+    }
+
+    fn note_progress(&mut self, call: usize, now: Time) {
+        self.active_at = now;
+        if let Some(hold) = self.active_hold() {
+            hold.is_overtaken |= call > 0;
+        }
+    }
+
+    /// The index of the call for which a server works now, on this connection if there is one.
+    fn owner(&mut self, connection: Option<ConnectionId>) -> Option<usize> {
+        let last = self.calls.len().checked_sub(1)?;
+        if let Some(hold) = self.active_hold() {
+            return Some(if connection.is_some() && hold.connection == connection {
+                0
+            } else {
+                last
+            });
+        }
+        let previous = connection.and_then(|id| self.owners.get(&id)).copied();
+        let mut candidates = previous.into_iter().chain(0..=last);
+        let open = candidates.find(|index| self.calls[*index].ended.is_none());
+        open.or_else(|| (0..=last).max_by_key(|index| self.calls[*index].ended))
+    }
+
+    /// Logs a packet from the client of a connection. Returns whether it is at the awaited point.
+    fn log(
+        &mut self,
+        at: Time,
+        sender: NodeIndex,
+        connection: ConnectionId,
+        events: &[Event],
+    ) -> bool {
+        let Some(owner) = self.owner(Some(connection)) else { return false };
+        self.owners.insert(connection, owner);
+        let activity = &mut self.calls[owner].activity;
+        let mut is_at_point = self.awaited == Some(Point::Packet { earlier: activity.packets });
+        activity.packets += 1;
+        let known = activity.queries.len();
+        for event in events {
+            let Event::Statement(statement) = event else { continue };
+            if let Some(Point::Statement { shape, earlier }) = &self.awaited
+                && statement.shape() == *shape
+            {
+                let same = activity.queries.iter().filter(|old| old.statement.shape() == *shape);
+                is_at_point |= same.count() == *earlier;
+            }
+            let statement = statement.clone();
+            activity.queries.push(Query { at, sender, connection, statement, reply: None });
+        }
+        // A reverse proxy passes a request on even if the application has no worker for it.
+        if activity.queries.len() > known {
+            self.note_progress(owner, at);
+        }
+        is_at_point
+    }
+
+    fn log_replies(&mut self, now: Time, connection: ConnectionId, events: &[Event]) {
+        for event in events {
+            let Event::Reply(reply) = event else { continue };
+            let mut queries = self.calls.iter_mut().flat_map(|call| &mut call.activity.queries);
+            if let Some(query) = queries.rfind(|query| {
+                query.connection == connection && query.statement.number == reply.statement
+            }) {
+                query.reply = Some((now, reply.clone()));
+                self.active_at = now;
+            }
+        }
+    }
+
+    fn begin_hold(
+        &mut self,
+        began: Time,
+        [sender, receiver]: [NodeIndex; 2],
+        connection: Option<ConnectionId>,
+    ) {
+        let Some(point) = self.awaited.take() else { return };
+        self.hold = Some(Hold {
+            point,
+            began,
+            ended: None,
+            sender,
+            is_overtaken: false,
+            receiver,
+            connection,
+            packets: Vec::new(),
+            is_closed: false,
+        });
+    }
+
+    /// Returns the packets that the machine gets now.
+    fn release(&mut self, node: NodeIndex, machine: &mut Machine, how: Release) -> Vec<Message> {
+        self.awaited = None;
+        machine.kernel.reset_lock_gate(None);
+        self.locks_seen.insert(node, 0);
+        let Some(hold) = self.hold.as_mut().filter(|hold| hold.receiver == node) else {
+            return Vec::new();
+        };
+        let now = Time::from_ns(machine.now);
+        self.active_at = now;
+        hold.ended = Some((now, how));
+        for query in &mut self.calls[0].activity.queries {
+            if Some(query.connection) == hold.connection && query.at >= hold.began {
+                query.at = now;
+            }
+        }
+        let packets = std::mem::take(&mut hold.packets);
+        match how {
+            Release::Continue | Release::LoseReply => packets,
+            Release::Cut | Release::Kill => {
+                packets.into_iter().flat_map(break_connection).collect()
+            }
+        }
+    }
+}
+
+fn replaced(message: &Message, control: Control) -> Option<Message> {
+    let mut other = message.clone();
+    other.packet = message.packet.replaced_by(control)?;
+    Some(other)
+}
+
+/// Puts a reset before a packet. The receiver then answers the packet with a reset of its own.
+fn break_connection(message: Message) -> Vec<Message> {
+    replaced(&message, Control::Reset).into_iter().chain([message]).collect()
+}
+
+impl Proxy for TrialProxy {
+    fn on_packet(
+        &mut self,
+        node: NodeIndex,
+        machine: &mut Machine,
+        message: Message,
+    ) -> Vec<Message> {
+        let packet = &message.packet;
+        if let Some(index) = self.calls.iter().position(|call| call.client.owns(packet)) {
+            self.on_response_packet(index, machine, &message);
+            return Vec::new();
+        }
+        let sender = message.sender;
+        if sender >= self.client {
+            if self.is_suite_stopped && !packet.data().is_empty() {
+                return Vec::from_iter(replaced(&message, Control::Fin));
+            }
+            return vec![message];
+        }
+        let Some(connection) = ConnectionId::of(packet) else { return vec![message] };
+        if packet.data().is_empty() {
+            return vec![message];
+        }
+
+        let now = Time::from_ns(machine.now);
+        if message.annotation.sender == Some(Side::Client)
+            && self.log(now, sender, connection, message.annotation.events())
+        {
+            machine.emit(MachineEvent::Noted("gets nothing more on one connection".to_owned()));
+            self.begin_hold(now, [sender, node], Some(connection));
+        }
+        if let Some(hold) = self.hold.as_mut().filter(|hold| hold.connection == Some(connection)) {
+            if node == hold.receiver && hold.ended.is_none() {
+                hold.packets.push(message);
+                return Vec::new();
+            }
+            if node == hold.sender && matches!(hold.ended, Some((_, Release::LoseReply))) {
+                // Some drivers repeat a statement after an orderly close, but not after a reset.
+                if !std::mem::replace(&mut hold.is_closed, true) {
+                    return Vec::from_iter(replaced(&message, Control::Fin));
+                }
+                return break_connection(message);
+            }
+        }
+        self.log_replies(now, connection, message.annotation.events());
+        vec![message]
+    }
+
+    fn on_message(
+        &mut self,
+        node: NodeIndex,
+        machine: &mut Machine,
+        message: &dyn Any,
+    ) -> Vec<Message> {
+        let Some(command) = message.downcast_ref::<Command>() else { return Vec::new() };
+        match command {
+            Command::StopSuite => {
+                self.is_suite_stopped = true;
+                if let Some(job) = machine.supervisor.job(Purpose::Main) {
+                    machine.kernel.kill(job);
+                }
+            }
+            Command::Disconnect if node >= self.client => {
+                machine.kernel.reset_connections();
+                // Nothing of the suite is left, and the user's dump command must get through.
+                self.is_suite_stopped = false;
+            }
+            Command::Reseed(seed) => machine.kernel.reseed(seed ^ u64::from(node.number())),
+            Command::HoldAt(point) => {
+                self.awaited = Some(point.clone());
+                if let Point::Lock { node: owner, earlier, hold } = *point
+                    && owner == node
+                {
+                    machine.kernel.reset_lock_gate(Some((earlier, hold)));
+                    self.locks_seen.insert(node, 0);
+                }
+            }
+            Command::Send(side) if node == self.client => self.send(*side, machine),
+            Command::Release(how) => return self.release(node, machine, *how),
+            Command::Disconnect | Command::Send(_) => {}
+        }
+        Vec::new()
+    }
+
+    fn after_step(&mut self, node: NodeIndex, machine: &mut Machine) {
+        let now = Time::from_ns(machine.now);
+        let gate = machine.kernel.lock_gate();
+        if let Some(seen) = self.locks_seen.insert(node, gate.passed)
+            && gate.passed > seen
+            && let Some(owner) = self.owner(None)
+        {
+            *self.calls[owner].activity.locks.entry(node).or_default() += gate.passed - seen;
+            self.note_progress(owner, now);
+        }
+        if gate.is_holding() {
+            self.begin_hold(now, [node, node], None);
+        }
+    }
+}

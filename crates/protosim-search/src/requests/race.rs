@@ -1,0 +1,253 @@
+//! Races two requests, and compares the results with those of their serial orders.
+//!
+//! A *schedule* holds one request at a point, lets the other one run until it ends or waits for a
+//! lock, and then finishes both. The two requests are the *sides* 0 and 1, or A and B in reports.
+//!
+//! Most schedules match a serial order at once. Only the others need further *references*: each
+//! request alone, and variants that reveal the noise.
+
+use protosim_engine::engine::{Span, Time};
+use protosim_engine::run::Finding;
+use protosim_kernel::LockHold;
+
+use super::points;
+use super::proxy::{Call, Command, Point, Release};
+use super::report::{self, WrongResult};
+use super::script::{Conclusion, Step};
+use super::trial::{Bench, Result, Trial};
+
+/// The statuses with which an application says that it has noticed a conflict.
+const REFUSALS: [u16; 7] = [404, 409, 410, 412, 423, 429, 503];
+
+/// How long the overtaking request may stand still, on top of its time alone. It may have to open
+/// a connection first, but the held one should not run into a timeout.
+const PATIENCE: Span = Span::from_ms(300);
+
+/// How many schedules without a hold a seed tries.
+const UNHELD_SCHEDULES: u64 = 4;
+
+struct Race<'a, 'b> {
+    bench: &'a mut Bench<'b>,
+    /// By the side that comes first, and then their variants. A double click has only one order.
+    serial: Vec<Trial>,
+    orders: usize,
+    /// The longest trial whose noise is known.
+    learned_for: Option<Span>,
+    alone: [Option<Trial>; 2],
+    conclusion: Conclusion,
+}
+
+/// A pair that `is_repeated` has had its holds in an earlier seed, and gets random timing too.
+pub(crate) fn run(bench: &mut Bench<'_>, is_repeated: bool) -> Result<Conclusion> {
+    let is_double_click = bench.targets[0].request.bytes == bench.targets[1].request.bytes;
+    let mut race = Race {
+        bench,
+        serial: Vec::new(),
+        orders: if is_double_click { 1 } else { 2 },
+        learned_for: None,
+        alone: [None, None],
+        conclusion: Conclusion::default(),
+    };
+    let result = race.explore(is_repeated)?;
+    race.conclusion.count("pairs", result);
+    race.conclusion.counts.race_runs = 1;
+    Ok(race.conclusion)
+}
+
+fn statuses(trial: &Trial) -> [Option<u16>; 2] {
+    [0, 1].map(|side| trial.call(side).status())
+}
+
+fn duration(call: &Call) -> Span {
+    call.ended.map_or(Span::ZERO, |ended| ended.since(call.sent))
+}
+
+impl Race<'_, '_> {
+    /// Returns what has become of the pair, for the summary.
+    fn explore(&mut self, is_repeated: bool) -> Result<&'static str> {
+        // B comes first, because it often needs something that does not exist yet.
+        for first in (0..self.orders).rev() {
+            let trial = self.bench.run(self.bench.serial(&[first, 1 - first], Span::ZERO))?;
+            if !trial.call(first).has_succeeded() {
+                return Ok(if first == 0 { "failed when replayed" } else { "had only one order" });
+            }
+            self.serial.insert(0, trial);
+        }
+        if self.serial.iter().all(|trial| trial.state.changes_since(self.bench.before).is_empty()) {
+            return Ok("changed no data");
+        }
+
+        for held in 0..self.orders {
+            let [own, other] = [held, 1 - held].map(|side| &self.undisturbed(side).activity);
+            let points = points::for_race(own, other, self.bench.bookkeeping);
+            for point in self.bench.sample(points, &mut self.conclusion) {
+                self.try_hold(held, point)?;
+            }
+        }
+        if is_repeated || self.conclusion.counts.overlapping_runs == 0 {
+            self.try_without_hold()?;
+        }
+        if self.conclusion.counts.overlapping_runs == 0 {
+            self.conclusion.caveat = Some("a race: the server handled the requests one at a time");
+            return Ok("never overlapped");
+        }
+        Ok("raced")
+    }
+
+    /// The call of a side in the serial order that begins with it.
+    fn undisturbed(&self, side: usize) -> &Call {
+        &self.serial[side % self.orders].log.calls[0]
+    }
+
+    fn try_hold(&mut self, held: usize, point: Point) -> Result<()> {
+        let trial = self.bench.run(vec![
+            Step::Tell(Command::HoldAt(point.clone())),
+            Step::send(held),
+            Step::AwaitHold,
+            Step::send(1 - held),
+            Step::AwaitOvertaking(PATIENCE.plus(duration(self.undisturbed(1 - held)))),
+            Step::release(Release::Continue),
+            Step::AwaitResponses,
+        ])?;
+        let hold = trial.log.hold.as_ref();
+        if let Point::Lock { node, earlier, hold: LockHold::Refuse } = point {
+            // If the request has given up, the lock that it saw was fake. That proves nothing.
+            let released = hold.and_then(|hold| hold.ended).map_or(Time::MAX, |(time, _)| time);
+            if trial.call(held).ended < Some(released) {
+                return self.try_hold(held, Point::Lock { node, earlier, hold: LockHold::Block });
+            }
+        }
+        self.judge(&trial, hold.is_some_and(|hold| hold.is_overtaken))
+    }
+
+    /// Sends both requests at about the same time, which also reaches races in memory and in files.
+    fn try_without_hold(&mut self) -> Result<()> {
+        let stream = &mut self.bench.scenario.seed.stream("request offsets");
+        let durations = [0, 1].map(|side| duration(self.undisturbed(side)));
+        for schedule in 0..UNHELD_SCHEDULES {
+            let first = usize::from(durations[1] > durations[0]);
+            let offset =
+                durations[first].percent(stream.below(1 + 100 * schedule / UNHELD_SCHEDULES));
+            let trial = self.bench.run(vec![
+                Step::Tell(Command::Reseed(stream.bits())),
+                Step::send(first),
+                Step::Pause(offset),
+                Step::send(1 - first),
+                Step::AwaitResponses,
+            ])?;
+            // A server that takes one at a time answers in the order of arrival.
+            let is_overtaken =
+                !offset.is_zero() && trial.call(1 - first).ended < trial.call(first).ended;
+            self.judge(&trial, is_overtaken)?;
+        }
+        Ok(())
+    }
+
+    fn judge(&mut self, trial: &Trial, has_overlapped: bool) -> Result<()> {
+        if self.conclusion.steps.is_empty() {
+            self.conclusion.steps.clone_from(&trial.steps);
+        }
+        let mut finding = self.check(trial)?;
+        if finding.is_some() && self.learn_noise(trial.ended.since(Time::ZERO))? {
+            finding = self.check(trial)?;
+        }
+        if has_overlapped || finding.is_some() {
+            self.conclusion.counts.overlapping_runs = 1;
+            self.conclusion.count("schedules", "overlapped");
+        }
+        if let Some(finding) = finding {
+            self.conclusion.report(finding, &trial.steps);
+        }
+        Ok(())
+    }
+
+    /// Runs variants that last longer than `length`, so that they have the same background work.
+    /// Returns false if that has been done.
+    fn learn_noise(&mut self, length: Span) -> Result<bool> {
+        if self.learned_for >= Some(length) {
+            return Ok(false);
+        }
+        let length = length.plus(PATIENCE.times(2));
+        self.learned_for = Some(length);
+        for order in 0..self.orders {
+            let variant = self.bench.learn_from_variant(&self.serial[order], length)?;
+            if variant.log.calls.len() == 2 {
+                self.serial.push(variant);
+            }
+        }
+        Ok(true)
+    }
+
+    /// Whether the same requests have succeeded in two trials. All successes count as one, because
+    /// an upsert may well answer 201 twice.
+    fn has_same_winners(&self, one: &Trial, other: &Trial) -> bool {
+        let [own, [first, second]] =
+            [one, other].map(|trial| [0, 1].map(|side| trial.call(side).has_succeeded()));
+        own == [first, second] || self.orders == 1 && own == [second, first]
+    }
+
+    /// Whether a call has failed in a way that neither a serial order nor a conflict explains.
+    fn is_error(&self, call: &Call) -> bool {
+        let Some(status) = call.status() else { return true };
+        let is_expected = self.serial.iter().any(|trial| statuses(trial).contains(&Some(status)));
+        // Some applications report any error of their database as a bad request.
+        let is_unhandled = status >= 500 || status == 400 && report::database_error(call).is_some();
+        is_unhandled && !is_expected && !REFUSALS.contains(&status)
+    }
+
+    /// Whether only the requests that have succeeded have left a trace.
+    fn has_failed_cleanly(&mut self, trial: &Trial) -> Result<bool> {
+        let expected = match [0, 1].map(|side| trial.call(side).has_succeeded()) {
+            [true, true] => return Ok(false),
+            [false, false] => self.bench.before,
+            [_, has_second_won] => {
+                let side = usize::from(has_second_won) % self.orders;
+                if self.alone[side].is_none() {
+                    self.alone[side] =
+                        Some(self.bench.run(self.bench.serial(&[side], Span::ZERO))?);
+                }
+                &self.alone[side].as_ref().expect("it has just run").state
+            }
+        };
+        Ok(self.bench.comparer.difference(&trial.state, expected).is_empty())
+    }
+
+    fn check(&mut self, trial: &Trial) -> Result<Option<Finding>> {
+        let comparer = &self.bench.comparer;
+        let differences = Vec::from_iter(
+            self.serial.iter().map(|serial| comparer.difference(&trial.state, &serial.state)),
+        );
+        let mut equal = self.serial.iter().zip(&differences).filter(|(_, rows)| rows.is_empty());
+        let is_serial = equal.any(|(serial, _)| self.explains_statuses(serial, trial));
+        if is_serial || self.has_failed_cleanly(trial)? {
+            let error = trial.log.calls.iter().find(|call| self.is_error(call));
+            return Ok(error.map(|call| report::race_error(trial, call)));
+        }
+
+        let is_skewed = self.orders == 2 && !differences[0].shares_row_with(&differences[1]);
+        let (nearest, difference) = (self.serial.iter().zip(differences))
+            .min_by_key(|(serial, rows)| (!self.has_same_winners(trial, serial), rows.size()))
+            .expect("there is a serial order");
+        let serial = &self.serial[..self.orders];
+        Ok(Some(WrongResult { trial, serial, nearest, difference, is_skewed }.finding()))
+    }
+
+    /// Whether a serial order with the same data also fits what the clients were told.
+    fn explains_statuses(&self, serial: &Trial, trial: &Trial) -> bool {
+        if trial.log.calls.iter().any(|call| call.is_refused() && !self.is_error(call)) {
+            return self.has_same_winners(trial, serial);
+        }
+        !self.accepts_more(trial, serial)
+    }
+
+    /// Whether a request has succeeded that the serial order refuses. Two withdrawals of the whole
+    /// balance can leave the same data as one.
+    fn accepts_more(&self, trial: &Trial, serial: &Trial) -> bool {
+        let late = &serial.log.calls[1];
+        // It does no harm to delete twice, or to change something just as it disappears.
+        let is_gone = matches!(late.status(), Some(404 | 410))
+            || self.bench.targets[late.side].request.method == "DELETE";
+        let is_refused = late.is_refused() && !is_gone;
+        is_refused && trial.log.calls.iter().all(Call::has_succeeded)
+    }
+}

@@ -1,0 +1,70 @@
+//! The seeds that look for race conditions, by preempting threads where they share memory.
+//!
+//! No server stops in these runs, so the load is dense.
+
+use protosim_cluster::config::{Config, FaultKind};
+use protosim_cluster::scenario::Scenario;
+use protosim_cluster::search::{Draw, Search};
+
+use crate::nemesis::{Conditions, Theme, code, draw_idle_traffic};
+
+#[derive(Debug)]
+pub(crate) struct Schedules;
+
+impl Search for Schedules {
+    fn name(&self) -> &'static str {
+        "schedules"
+    }
+
+    fn draw(&self, draw: &Draw<'_>, _: u64) -> Option<Scenario> {
+        let conditions = Conditions::of(draw);
+        if !is_for_races(draw, &conditions) {
+            return None;
+        }
+        let mut scenario = conditions.scenario;
+        scenario.network = conditions.lossy_links;
+        if !code::provoke_races(draw, &mut scenario) {
+            return None;
+        }
+        draw_idle_traffic(draw.config, &mut scenario);
+        Some(scenario)
+    }
+}
+
+fn is_for_races(draw: &Draw<'_>, conditions: &Conditions) -> bool {
+    if let Some(kind) = draw.featured_kind() {
+        return kind == FaultKind::Stall;
+    }
+    if allows_only_stalls(draw.config) {
+        return true;
+    }
+    // Faults of the boot and of harsh disks are random, and the user has asked for them.
+    let section = &conditions.scenario.cluster;
+    conditions.theme == Theme::Races
+        && !conditions.is_operational
+        && !section.boot
+        && !section.strict
+}
+
+fn allows_only_stalls(config: &Config) -> bool {
+    let mut allowed = FaultKind::ALL.into_iter().filter(|kind| config.check_allowed(*kind).is_ok());
+    allowed.all(|kind| matches!(kind, FaultKind::Stall | FaultKind::Delay))
+}
+
+#[cfg(test)]
+mod tests {
+    use protosim_cluster::config::FaultMix;
+
+    use super::*;
+    use crate::testing::{Fixture, kinds};
+
+    #[test]
+    fn seeds_for_races_only_stall_and_need_shared_memory() {
+        let mut test = Fixture::new(FaultMix::Database);
+        let scenarios = test.scenarios(&Schedules, 200);
+        assert!((15..45).contains(&scenarios.len()));
+        assert!(scenarios.iter().flat_map(kinds).all(|kind| kind == FaultKind::Stall));
+        test.study.sites.clear();
+        assert!(test.scenarios(&Schedules, 200).is_empty());
+    }
+}

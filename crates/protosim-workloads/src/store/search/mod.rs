@@ -1,0 +1,307 @@
+//! Draws the scenario of a store: its batches of commands, a backup, and stops aimed at batches.
+//!
+//! Stores have their own searches, because stops must be timed against the commands. Shares are
+//! in parts per million.
+//!
+//! Each search has a `theme`, for which `load` arranges the batches and `faults` aims at them.
+
+mod faults;
+mod load;
+mod theme;
+
+use std::ops::Range;
+use std::sync::Arc;
+
+use protosim_cluster::config::{Config, FaultKind};
+use protosim_cluster::scenario::{Scenario, Section};
+use protosim_cluster::search::{Draw, Search, Searches, Share};
+use protosim_engine::engine::{NodeIndex, Span, Stream, Time};
+use protosim_engine::names::NodeNames;
+use protosim_engine::scenario::{Overrides, Profile};
+use protosim_harness::scenario::Workload;
+use protosim_search::nemesis::{FRESH_PPM, Plan, code, small};
+
+use self::faults::Faults;
+use self::load::Load;
+use self::theme::Theme;
+use super::script::{Ending, Script};
+use super::settings::{NAME, Store};
+use super::templates::Batch;
+
+/// The share of runs with only a few sequences. They are cheap, and a fault meets single commands.
+const SMALL_PPM: u32 = 250_000;
+const SMALL_MAX: u16 = 10;
+
+/// The share of runs with a single client. Only its commands have a known order, in which a
+/// hole can show. That matters most if the store may lose acknowledged commands.
+const ONE_CLIENT_PPM: u32 = 250_000;
+const ONE_CLIENT_IF_LOSSY_PPM: u32 = 750_000;
+
+/// The share of runs that borrow an ingredient of another theme, such as a backup.
+const MIXED_PPM: u32 = 150_000;
+
+/// The shares of runs in which a replica crashes, and with a stop that waits for an early reply.
+const REPLICA_CRASH_PPM: u32 = 300_000;
+const UNSYNCED_PPM: u32 = 400_000;
+
+/// Faults end with the batches, which may be late by up to this many timeouts.
+const LATENESS_TIMEOUTS: u64 = 30;
+
+/// One search for each theme. Together they take all seeds.
+pub(super) fn table(store: &Arc<Store>) -> Searches {
+    let mut table = Searches::default();
+    for theme in Theme::ALL {
+        table = table.with(ThemeSearch { store: Arc::clone(store), theme }, Share::Any);
+    }
+    table
+}
+
+#[derive(Debug)]
+struct ThemeSearch {
+    store: Arc<Store>,
+    theme: Theme,
+}
+
+impl Search for ThemeSearch {
+    fn name(&self) -> &'static str {
+        self.theme.name()
+    }
+
+    fn draw(&self, draw: &Draw<'_>, _: u64) -> Option<Scenario> {
+        (Theme::of(draw, &self.store) == self.theme)
+            .then(|| scenario(draw, &self.store, self.theme))
+    }
+}
+
+impl Store {
+    /// The servers for which seeds draw this kind of fault. Other faults could change the results
+    /// of commands, and dumps would then differ without a bug.
+    pub(super) fn victims<'a>(&self, config: &'a Config, kind: FaultKind) -> &'a [u8] {
+        let (primary, replicas) = config.load.servers.split_at(1);
+        if FaultKind::STOPS.contains(&kind) {
+            &config.load.servers
+        } else if kind == FaultKind::Upgrade || kind == FaultKind::Stall && self.may_stall() {
+            primary
+        } else if matches!(kind, FaultKind::Partition | FaultKind::Pause) {
+            replicas
+        } else {
+            &[]
+        }
+    }
+
+    /// A stalled thread may be the one that has to sync within the promised time.
+    fn may_stall(&self) -> bool {
+        self.durability.as_ref().is_none_or(|promise| promise.age.is_none())
+    }
+}
+
+fn scenario(draw: &Draw<'_>, store: &Store, theme: Theme) -> Scenario {
+    let Draw { config, seed, overrides, .. } = *draw;
+    let stream = &mut seed.stream("store");
+    let is_calm = draw.is_calm();
+    let most_clients = overrides.clients.unwrap_or(config.names.clients);
+    let is_single = prefers_one_client(store, theme, stream) && overrides.clients.is_none();
+    let clients = if is_single { 1 } else { most_clients };
+
+    let count = sequence_count(store, theme, &overrides, stream);
+    let mut load = Load::draw(store, count, seed.stream("commands"));
+    if theme == Theme::Overlap || clients > 1 && stream.chance_ppm(MIXED_PPM) && !is_calm {
+        load.overlap();
+    }
+    let targets = arrange(&mut load, theme, config, stream);
+    let batches = load.batches;
+    let end = batches.last().map_or(Time::ZERO, |batch| batch.at).plus(pace(config));
+
+    let plan = Plan {
+        config,
+        stream: seed.stream("programs"),
+        names: NodeNames { clients, ..config.names },
+        requests: 0,
+        duration: end.since(Time::ZERO),
+        steps: Vec::new(),
+    };
+    let mut faults = Faults::new(plan, store);
+    let mut ending = Ending::Terminate;
+    let has_faults = !is_calm && !batches.is_empty();
+    if has_faults {
+        aim(&mut faults, theme, &batches, &targets, stream);
+        ending = draw_ending(config, store, theme, stream);
+    }
+
+    // Two thirds of the backups begin during the load, and the others after it.
+    let during = batches.get(stream.place(batches.len() * 3 / 2 + 1)).map(|batch| batch.at);
+    // A backup needs several twins, and in a deep run, each would repeat the bulk commands.
+    let may_back_up = store.has_backup && theme != Theme::Deep;
+    let has_backup = theme == Theme::Backup || may_back_up && stream.chance_ppm(MIXED_PPM);
+    let backup = has_backup.then(|| during.unwrap_or(end));
+
+    let mut section = Section::of(config);
+    section.clients = Some(clients);
+    section.workloads.insert(NAME.to_owned(), Script { batches, backup, ending }.to_json());
+    section.fresh = stream.chance_ppm(FRESH_PPM) && !is_calm;
+    section.strict = overrides.profile == Profile::HarshDisk;
+    let lateness = config.timeout.times(LATENESS_TIMEOUTS).plus(store.pause.times(2));
+    let mut scenario = Scenario {
+        cluster: section,
+        // With a workload, the run does not wait for triggers that never fire.
+        workload: Some(Workload { requests: 0, think_max: Span::ZERO }),
+        duration: faults.plan.duration.plus(lateness),
+        ..Scenario::empty(seed)
+    };
+    if has_faults && !code::aim_at_focus(draw, &mut scenario) {
+        add_faults(draw, faults.plan, store, theme, &mut scenario);
+    }
+    scenario
+}
+
+/// The usual time between two batches.
+const fn pace(config: &Config) -> Span {
+    config.timeout.percent(10)
+}
+
+fn prefers_one_client(store: &Store, theme: Theme, stream: &mut Stream) -> bool {
+    // A server that takes one connection at a time would let a second client time out.
+    if theme == Theme::Deep {
+        return true;
+    }
+    let ppm = if store.durability.is_some() { ONE_CLIENT_IF_LOSSY_PPM } else { ONE_CLIENT_PPM };
+    stream.chance_ppm(ppm) && theme != Theme::Overlap
+}
+
+fn sequence_count(store: &Store, theme: Theme, overrides: &Overrides, stream: &mut Stream) -> u16 {
+    let needs_volume = matches!(theme, Theme::CatchUp | Theme::Deep);
+    let mut count = store.sequences.into();
+    if !needs_volume && overrides.profile != Profile::Calm && stream.chance_ppm(SMALL_PPM) {
+        count = small(stream.within(1, SMALL_MAX.min(store.sequences).into()));
+    }
+    u16::try_from(overrides.requests.unwrap_or(count)).unwrap_or(u16::MAX).min(store.sequences)
+}
+
+/// The indices of the batches at which the faults of a theme aim.
+#[derive(Default)]
+struct Targets {
+    stops: Vec<usize>,
+    /// The maintenance that a stop interrupts.
+    interruptions: Vec<usize>,
+    /// The batches that a replica misses.
+    absence: Range<usize>,
+}
+
+/// Gives the batches their final order and their times.
+fn arrange(load: &mut Load<'_>, theme: Theme, config: &Config, stream: &mut Stream) -> Targets {
+    let mut targets = Targets::default();
+    if load.batches.is_empty() {
+        return targets;
+    }
+    // The other themes place their own maintenance. More could repair what that has broken.
+    if matches!(theme, Theme::Stops | Theme::CatchUp | Theme::Backup) {
+        load.scatter_maintenance();
+    }
+
+    match theme {
+        Theme::Stops => {
+            let count = stream.within(1, 2);
+            targets.stops.extend((0..count).map(|_| stream.place(load.batches.len())));
+            targets.stops.dedup();
+        }
+        Theme::Maintenance => targets.interruptions = load.repeat_maintenance(),
+        Theme::Overlap => {
+            let mut overlaps: Vec<_> = (0..load.batches.len()).collect();
+            overlaps.retain(|index| {
+                let batch = &load.batches[*index];
+                batch.has_overlap() && batch.count(None) <= 1
+            });
+            if !overlaps.is_empty() && stream.below(2) == 0 {
+                targets.stops.push(*stream.pick(&overlaps));
+            }
+        }
+        Theme::CatchUp => targets.absence = load.index_between(0, 30)..load.index_between(60, 99),
+        Theme::Deep => targets.absence = load.index_between(0, 30)..load.add_bulk(),
+        Theme::Backup => {}
+    }
+
+    load.schedule(pace(config));
+    // Half of the absences are long enough for the servers to give up their connection.
+    if !targets.absence.is_empty() && config.load.servers.len() > 1 && stream.below(2) == 0 {
+        load.idle_before(targets.absence.end, config.timeout.times(stream.within(1, 6)));
+    }
+    targets
+}
+
+fn aim(
+    faults: &mut Faults<'_>,
+    theme: Theme,
+    batches: &[Batch],
+    targets: &Targets,
+    stream: &mut Stream,
+) {
+    for index in &targets.stops {
+        faults.stop(&batches[*index]);
+    }
+    for index in &targets.interruptions {
+        faults.interrupt(&batches[*index]);
+    }
+    if matches!(theme, Theme::Stops | Theme::CatchUp) && stream.chance_ppm(UNSYNCED_PPM) {
+        faults.stop_before_sync(stream.pick(batches));
+    }
+
+    if !targets.absence.is_empty() {
+        let timeouts = if theme == Theme::Deep { LATENESS_TIMEOUTS } else { 5 };
+        let slack = faults.plan.config.timeout.times(timeouts);
+        faults.absence(&batches[targets.absence.start], &batches[targets.absence.end], slack);
+    } else if stream.chance_ppm(REPLICA_CRASH_PPM) {
+        // Replicas repeat some maintenance, such as a compaction.
+        let maintenance = targets.interruptions.first().map(|index| &batches[*index]);
+        faults.crash_replica(maintenance.unwrap_or_else(|| stream.pick(batches)));
+    }
+}
+
+/// Adds the faults of `plan`, the kind that `--only-faults` asks for, and stalled threads.
+fn add_faults(
+    draw: &Draw<'_>,
+    mut plan: Plan<'_>,
+    store: &Store,
+    theme: Theme,
+    scenario: &mut Scenario,
+) {
+    let stall_ppm = match theme {
+        // Stalls widen the windows in which overlapping commands race.
+        Theme::Overlap => 400_000,
+        Theme::Stops | Theme::Maintenance => MIXED_PPM,
+        Theme::CatchUp | Theme::Deep | Theme::Backup => 0,
+    };
+    let mut has_stalls = store.may_stall() && plan.stream.chance_ppm(stall_ppm);
+    // The other stops are aimed at batches, and each further one costs a twin.
+    if let Some(kind) = draw.featured_kind()
+        && !plan.steps.iter().any(|step| FaultKind::of(&step.action) == Some(kind))
+    {
+        if kind == FaultKind::Stall {
+            has_stalls = store.may_stall();
+        } else {
+            plan.feature(
+                kind,
+                store.victims(plan.config, kind).iter().copied().map(NodeIndex::new),
+            );
+        }
+    }
+
+    if has_stalls {
+        if plan.steps.is_empty() && code::provoke_races(draw, scenario) {
+            return;
+        }
+        plan.brief_stalls();
+    }
+    plan.add_to(scenario);
+    code::add_to_stalls(draw, scenario);
+}
+
+fn draw_ending(config: &Config, store: &Store, theme: Theme, stream: &mut Stream) -> Ending {
+    let allowed = &config.machines[store.primary.index()].faults;
+    let mut endings = vec![(2, Ending::Terminate), (1, Ending::Kill), (2, Ending::PowerLoss)];
+    endings.retain(|(_, ending)| allowed.contains(&ending.kind()));
+    if theme == Theme::Deep && store.durability.is_some() && endings.len() > 1 {
+        // Each batch that the store loses would cost a twin of the whole deep run.
+        endings.retain(|(_, ending)| *ending != Ending::PowerLoss);
+    }
+    if endings.is_empty() { Ending::Terminate } else { *stream.pick_weighted(&endings) }
+}
