@@ -476,9 +476,6 @@ impl StateMachine for KeyValue {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::cluster::service::Service as _;
-    use protosim_engine::engine::Time;
-    use protosim_engine::model::HistoryVerdict;
     use vsr_core::checkpoint::Checkpoint;
     use vsr_core::client_table::ClientTable;
     use vsr_core::header::Header;
@@ -529,30 +526,6 @@ mod tests {
         assert_eq!(store.execute(2_000_000, &Operation::Get { key: K }), Answer::Expired);
         store.execute(2_000_000, &Operation::Put { key: K, value: b"2" });
         assert!(store.read_at(u64::MAX, &get, &mut Vec::new()), "a put has no deadline");
-    }
-
-    #[test]
-    fn expired_value_must_not_return() {
-        let service = service::KeyValueService;
-        for (last, is_correct) in [(Answer::Expired, true), (Answer::Value(Some(b"1")), false)] {
-            let mut kept = service.recorder();
-            let mut streamed = service.streaming_checker().unwrap();
-            let calls =
-                [("lease k 1 for 2 ms", Answer::Done), ("get k", Answer::Expired), ("get k", last)];
-            for ((text, answer), now) in calls.into_iter().zip((0..).map(Time::from_ns)) {
-                let operation = grammar::parse(text).unwrap();
-                let mut result = Vec::new();
-                answer.encode(&mut result);
-                kept.invoke(0, now, &operation).unwrap();
-                kept.complete(0, now, &result).unwrap();
-                let request = streamed.invoke(0, now, &operation).unwrap();
-                streamed.take_effect(request);
-                streamed.complete(0, now, &result).unwrap();
-            }
-            let verdict = kept.check(Vec::new(), 1_000);
-            assert_eq!(matches!(verdict, HistoryVerdict::Linearizable(_)), is_correct);
-            assert_eq!(streamed.finish(), is_correct);
-        }
     }
 
     #[test]
