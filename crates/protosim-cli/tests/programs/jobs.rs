@@ -87,7 +87,7 @@ fn effects_must_be_those_of_a_run_without_faults() {
     let twice = "echo ship $id; echo ship $id";
     let parts = ["same-job-effects", "ok       charge 7700001", "missing  ship 7700001"];
     run("skips", ":", "at-least-once").has(exit::SAFETY, &parts);
-    run("repeats", twice, "exactly-once").has(exit::SAFETY, &["repeated    ship"]);
+    run("repeats", twice, "exactly-once").has(exit::SAFETY, &["repeated  ship"]);
     run("may-repeat", twice, "at-least-once").lacks("FAIL").has_in_order(&["same as without"]);
     run("strays", "echo refund $id", "at-most-once").has(exit::SAFETY, &["unexpected  refund"]);
     queue("blank", "echo $id >>done", "effects = 'true'")

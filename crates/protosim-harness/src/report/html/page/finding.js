@@ -63,9 +63,10 @@ function rowDifferences({ table, cells, change }) {
 /** Two lines about one thing differ in a few words. These are the contradiction. */
 function markDifferences(lines) {
   const split = (line) => line.trim().split(/(?<=\s)(?=\S)/);
-  if (lines.length !== 2) return lines.map((line) => [line]);
+  const unmarked = lines.map((line) => [line]);
+  if (lines.length !== 2) return unmarked;
   const [one, other] = lines.map(split);
-  if (one.filter((word) => other.includes(word)).length < one.length / 2) return [one, other];
+  if (one.filter((word) => other.includes(word)).length < one.length / 2) return unmarked;
   const differing = (words, others) => words.filter((word, place) => place > 0 && !others.includes(word));
   const all = [...differing(one, other), ...differing(other, one)];
   // Numbers say more than the words around them.
