@@ -25,6 +25,8 @@
 //! A run may have several findings, and a summary counts it under each signature. The shrinker
 //! preserves the signature, except that an invariant may be violated by another kind of step.
 
+#![expect(clippy::disallowed_macros, reason = "a CPU clock belongs to its thread")]
+
 #[cfg(feature = "cli")]
 pub mod cli;
 pub mod explain;

@@ -2,8 +2,6 @@
 //!
 //! A system that measures its runs makes them on other threads, so nothing counts twice.
 
-#![expect(clippy::disallowed_macros, reason = "a CPU clock belongs to its thread")]
-
 use std::cell::Cell;
 
 use protosim_engine::run::{Cost, Costs, Purpose};
