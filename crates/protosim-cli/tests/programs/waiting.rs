@@ -93,8 +93,10 @@ fn verbose_sweep_names_the_program_and_the_phase_that_take_time() {
     let config = "machines.db.run = 'sleep inf'\n\
                   checks.digest = { on = 'db', command = 'head -c 8M /dev/zero | sha512sum >sum' }";
     let output = Project::new("costs", config).run("sweep --seeds 0..1 --profile calm -v");
-    let line = output.text.lines().find(|line| line.contains("sha512sum on db"));
-    assert!(line.is_some_and(|line| line.contains("checks")), "{}", output.text);
+    // The two programs take turns, so a sample may go to either one.
+    let is_check = |line: &&str| line.contains("sha512sum on db") || line.contains("head on db");
+    let mut lines = output.text.lines().filter(is_check);
+    assert!(lines.any(|line| line.contains("audit")), "{}", output.text);
 }
 
 #[test_kind::slow]
