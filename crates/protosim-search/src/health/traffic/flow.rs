@@ -91,8 +91,9 @@ impl Periodic {
         if route.direction != self.flow.direction || message.is_datagram != self.flow.is_udp {
             return None;
         }
-        if message.port != self.flow.port {
-            // A listener may get another port at each start, and on each replica.
+        // A listener may get another port at each start, and on each replica. Without words that
+        // identify the flow, the new port must have replaced the old one.
+        if message.port != self.flow.port && self.flow.words.is_empty() {
             let group = |node: NodeIndex| &machines[node.index()].group;
             let is_same_service =
                 self.owners.values().any(|rhythm| group(rhythm.peer) == group(route.peer));
@@ -233,9 +234,13 @@ mod tests {
     }
 
     #[test]
-    fn flow_follows_its_service_to_a_new_port_only_if_the_old_one_is_gone() {
+    fn flow_without_words_follows_its_service_to_a_new_port_only_if_the_old_one_is_gone() {
         for port in PORTS {
-            let flow = &flows(&heartbeats(APP, DB, port, 6))[0];
+            let flow = &mut flows(&heartbeats(APP, DB, port, 6))[0];
+            let failover = &heartbeats(APP, WEB, port + 1, 1)[0];
+            assert_eq!(flow.owner_of(failover, &machines(), |_| true), Some(APP));
+
+            flow.flow.words.clear();
             let owner = |server, has_old_port| {
                 let message = &heartbeats(APP, server, port + 1, 1)[0];
                 flow.owner_of(message, &machines(), |_| has_old_port)
