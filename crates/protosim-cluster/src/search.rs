@@ -56,11 +56,26 @@ pub struct Draw<'a> {
     pub seed: Seed,
     /// The settings of the command line, with the test's own profile if that names none.
     pub overrides: Overrides,
+    /// Whether the command line has named the profile.
+    pub is_profile_given: bool,
     /// What runs without faults show.
     pub study: &'a dyn Study,
 }
 
-impl Draw<'_> {
+impl<'a> Draw<'a> {
+    /// The inputs of a seed under the `overrides` of the command line.
+    pub fn new(
+        config: &'a Config,
+        seed: Seed,
+        overrides: &Overrides,
+        study: &'a dyn Study,
+    ) -> Self {
+        let is_profile_given = overrides.profile != Profile::default();
+        let profile = if is_profile_given { overrides.profile } else { config.faults.profile };
+        let overrides = Overrides { profile, ..*overrides };
+        Self { config, seed, overrides, is_profile_given, study }
+    }
+
     /// Whether the user has turned all faults off.
     pub fn is_calm(&self) -> bool {
         self.overrides.profile == Profile::Calm

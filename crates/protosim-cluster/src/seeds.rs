@@ -18,7 +18,7 @@ impl Cluster {
     /// runs.
     #[must_use]
     pub fn draw(self: &Arc<Self>, seed: Seed, overrides: &Overrides) -> Scenario {
-        let draw = self.draw_of(seed, overrides);
+        let draw = Draw::new(&self.config, seed, overrides, self);
         let (search, mut scenario) = self.searches.draw(&draw);
         scenario.cluster.attach(&self.workloads);
         // An experiment continues the calm run, so it keeps the load and the settings of that.
@@ -46,21 +46,15 @@ impl Cluster {
     /// The scenario of a run of the study itself. It has the first settings.
     pub(crate) fn draw_for_study(&self, seed: Seed, profile: Profile) -> Scenario {
         let overrides = Overrides { profile, ..Overrides::default() };
-        let draw = Draw { config: &self.config, seed, overrides, study: &FixedStudy::default() };
+        let study = &FixedStudy::default();
+        let draw = Draw { config: &self.config, seed, overrides, is_profile_given: true, study };
         let (_, mut scenario) = self.searches.draw(&draw);
         scenario.cluster.attach(&self.workloads);
         scenario
     }
 
     pub(crate) fn seed_plan(self: &Arc<Self>, overrides: &Overrides) -> Option<SeedPlan> {
-        self.experiments()?.seed_plan(&self.draw_of(Seed::new(0), overrides))
-    }
-
-    fn draw_of<'a>(self: &'a Arc<Self>, seed: Seed, overrides: &Overrides) -> Draw<'a> {
-        let is_given = overrides.profile != Profile::default();
-        let profile = if is_given { overrides.profile } else { self.config.faults.profile };
-        let overrides = Overrides { profile, ..*overrides };
-        Draw { config: &self.config, seed, overrides, study: self }
+        self.experiments()?.seed_plan(&Draw::new(&self.config, Seed::new(0), overrides, self))
     }
 
     /// Consecutive seeds form a block with equal settings. The first block has the defaults.

@@ -1,5 +1,7 @@
 //! Clusters for unit tests, which draw scenarios without simulating anything.
 
+use std::sync::Arc;
+
 use protosim_cluster::calm_run::CalmRun;
 use protosim_cluster::config::{
     Config, FaultKind, FaultMix, HealthProperty, IdleRequests, MachineConfig, Program, Remedies,
@@ -59,9 +61,16 @@ impl Fixture {
         Self { config, overrides: Overrides::default(), study }
     }
 
+    pub(crate) fn allow_only(&mut self, kinds: &[FaultKind]) {
+        self.config.faults.kinds = kinds.into();
+        for server in &mut self.config.machines[..3] {
+            Arc::make_mut(server).faults = kinds.into();
+        }
+    }
+
     pub(crate) fn seed(&self, seed: u64) -> Draw<'_> {
         let Self { config, overrides, study } = self;
-        Draw { config, seed: Seed::new(seed), overrides: *overrides, study }
+        Draw::new(config, Seed::new(seed), overrides, study)
     }
 
     /// The scenarios of a search that is offered this many seeds.

@@ -98,7 +98,7 @@ impl Plan<'_> {
             | FaultKind::Delay
             | FaultKind::Idle
             | FaultKind::Http => return None,
-            _ => unreachable!("the nemesis cannot draw `{kind}`"),
+            _ => unreachable!("no search can draw `{kind}`"),
         })
     }
 

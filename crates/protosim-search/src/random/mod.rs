@@ -81,10 +81,7 @@ mod tests {
         let allowed = [FaultKind::Kill, FaultKind::Pause];
         for mix in [FaultMix::Database, FaultMix::Application, FaultMix::Protocol] {
             let mut test = Fixture::new(mix);
-            test.config.faults.kinds = allowed.into();
-            for server in &mut test.config.machines[..3] {
-                std::sync::Arc::make_mut(server).faults = allowed.into();
-            }
+            test.allow_only(&allowed);
             let drawn = Vec::from_iter(test.scenarios(&Random, 100).iter().flat_map(kinds));
             assert!(drawn.iter().all(|kind| allowed.contains(kind)), "{mix}");
             assert!(allowed.iter().all(|kind| drawn.contains(kind)), "{mix}");

@@ -71,10 +71,10 @@ impl Search for Requests {
 
 impl Experiments for Requests {
     fn seed_plan(&self, draw: &Draw<'_>) -> Option<SeedPlan> {
-        let Config { load, faults, flags, .. } = draw.config;
+        let Config { load, flags, .. } = draw.config;
         let fault_seeds = if load.races.as_ref()?.mixes_with_faults { FAULT_SEEDS } else { 0 };
         // The command line asks for certain faults, or for none.
-        if draw.overrides.profile != faults.profile || !flags.faults.is_empty() {
+        if draw.is_profile_given || !flags.faults.is_empty() {
             return None;
         }
         let experiments = entries(draw)?.len() as u64;
@@ -128,6 +128,16 @@ mod tests {
     fn cases_come_first_and_take_turns_with_the_other_searches() {
         assert_eq!(seeds(Verdict::Pass, false, 3), ["0 a", "1 b", "2 a"]);
         assert_eq!(seeds(Verdict::Pass, true, 200), ["0 a", "1 b", "102 a", "103 b"]);
+    }
+
+    #[test]
+    fn only_the_command_line_turns_the_cases_off_with_a_profile() {
+        let mut test = Fixture::new(FaultMix::Application);
+        test.config.load.races = Some(RaceSettings { dump: None, mixes_with_faults: false });
+        test.config.faults.profile = Profile::Calm;
+        assert!(Requests.seed_plan(&test.seed(0)).is_some());
+        test.overrides.profile = Profile::Calm;
+        assert!(Requests.seed_plan(&test.seed(0)).is_none());
     }
 
     #[test]

@@ -35,20 +35,30 @@ fn is_for_races(draw: &Draw<'_>, conditions: &Conditions) -> bool {
     if let Some(kind) = draw.featured_kind() {
         return kind == FaultKind::Stall;
     }
-    if allows_only_stalls(draw.config) {
+    let rivals = rival_kinds(draw.config);
+    if rivals.is_empty() {
         return true;
     }
     // Faults of the boot and of harsh disks are random, and the user has asked for them.
     let section = &conditions.scenario.cluster;
-    conditions.theme == Theme::Races
-        && !conditions.is_operational
-        && !section.boot
-        && !section.strict
+    if section.boot || section.strict {
+        return false;
+    }
+    // Only a storm has slow disks, so the other themes would have nothing but stalls.
+    if rivals.iter().all(|kind| matches!(kind, FaultKind::Disk | FaultKind::BitRot)) {
+        return conditions.theme != Theme::Storm;
+    }
+    conditions.theme == Theme::Races && !conditions.is_operational
 }
 
-fn allows_only_stalls(config: &Config) -> bool {
-    let mut allowed = FaultKind::ALL.into_iter().filter(|kind| config.check_allowed(*kind).is_ok());
-    allowed.all(|kind| matches!(kind, FaultKind::Stall | FaultKind::Delay))
+/// The allowed kinds of faults that need random seeds. Wrong clocks fit into any of those.
+fn rival_kinds(config: &Config) -> Vec<FaultKind> {
+    use FaultKind::{Clock, Delay, Http, Idle, Stall};
+
+    let mut kinds = FaultKind::ALL.to_vec();
+    kinds.retain(|kind| ![Stall, Delay, Clock, Http, Idle].contains(kind));
+    kinds.retain(|kind| config.check_allowed(*kind).is_ok());
+    kinds
 }
 
 #[cfg(test)]
@@ -57,6 +67,15 @@ mod tests {
 
     use super::*;
     use crate::testing::{Fixture, kinds};
+
+    #[test]
+    fn test_with_hardly_any_other_fault_spends_most_seeds_on_races() {
+        for other in [FaultKind::Clock, FaultKind::Disk] {
+            let mut test = Fixture::new(FaultMix::Application);
+            test.allow_only(&[FaultKind::Stall, other]);
+            assert!((100..170).contains(&test.scenarios(&Schedules, 200).len()), "{other}");
+        }
+    }
 
     #[test]
     fn seeds_for_races_only_stall_and_need_shared_memory() {
