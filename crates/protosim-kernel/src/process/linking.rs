@@ -15,6 +15,7 @@ use super::{Pid, warm_start};
 use crate::abi::*;
 use crate::call::Call;
 use crate::fs;
+use crate::platform::{Trap, Turn};
 
 /// The result of the linker's `set_tid_address`. glibc stores it at the address that it passes.
 pub(super) const PLACEHOLDER_TID: Pid = 2;
@@ -50,6 +51,17 @@ pub(super) fn accepts_placeholders(
     }
     let start = fs::read(call, linker.file, 2 * PAGE as usize, Some(0)).unwrap_or_default();
     start.split(|byte| *byte == 0).any(|name| name == SYMBOL_VERSION)
+}
+
+/// Runs a turn of the linker. The program's own code has not begun, so the turn needs no breakpoints.
+/// They would make it differ between schedules.
+pub(super) fn run(call: &mut Call<'_>, turn: &mut Turn) -> Trap {
+    let tripwires = std::mem::take(&mut turn.tripwires);
+    turn.surveyed = None;
+    let registers = &mut call.kernel.tasks.thread(call.tid).registers;
+    let trap = call.platform.run(call.space, registers, turn);
+    turn.tripwires = tripwires;
+    trap
 }
 
 /// Supplies the real values before the linker's last call, or before one that it would not make.

@@ -22,7 +22,7 @@ use self::budget::Budget;
 use self::go::Go;
 use self::java::Jvm;
 use self::python::Python;
-use super::{State, holds, interleaving, warm_start};
+use super::{State, holds, interleaving, linking, warm_start};
 use crate::call::Call;
 use crate::clock::Nanos;
 use crate::event::HeldAt;
@@ -104,6 +104,9 @@ const fn is_searching(call: &Call<'_>) -> bool {
 /// scheduler must [`apply`] the pause after it has handled the trap.
 pub(super) fn run(call: &mut Call<'_>, turn: &mut Turn) -> (Trap, Option<Pause>) {
     // A start that is equal in many runs must not depend on the schedule.
+    if call.process().linking.is_some() {
+        return (linking::run(call, turn), None);
+    }
     if warm_start::includes(call) {
         return (interleaving::run(call, turn), None);
     }
