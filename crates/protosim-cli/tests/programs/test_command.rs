@@ -244,6 +244,30 @@ fn runner_pytest() {
 }
 
 #[test_kind::needs(pytest)]
+fn pytest_always_runs_its_exit_handlers_and_sometimes_its_destructors() {
+    let failures = |at_exit: &str| {
+        let project = Project::empty("project");
+        project.write("test_a.py", format!("import atexit, os\n{at_exit}\ndef test_fine(): pass"));
+        let test =
+            "test --seeds 0..24 --shrink-limit 0s --format json -- /usr/bin/python3 -m pytest";
+        project.run(test).record()["failed"].as_u64().unwrap()
+    };
+    assert_eq!(failures("atexit.register(os._exit, 3)"), 24);
+    let destructor = "class A:\n  def __del__(self, exit=os._exit): exit(3)\na = A()";
+    assert!((1..12).contains(&failures(destructor)));
+}
+
+#[test_kind::needs(pytest)]
+fn objects_from_the_import_of_a_test_are_not_frozen() {
+    let project = Project::empty("project");
+    project.write(
+        "test_a.py",
+        "import gc\na = []\ndef test_a(): assert id(a) in map(id, gc.get_objects())",
+    );
+    test(&project, 1, "/usr/bin/python3 -m pytest -q").exits(exit::OK);
+}
+
+#[test_kind::needs(pytest)]
 fn attempt_that_pytest_reruns_is_a_failure() {
     let project = Project::empty("project");
     project.write("test_a.py", "def test_retried(): assert False");

@@ -3,11 +3,15 @@
 PYTEST_DONT_REWRITE
 """
 
+import atexit
+import gc
 import random
+import sys
+from contextlib import suppress
 
 # Tests may patch these modules.
 from json import dumps, loads
-from os import F_OK, O_WRONLY, access, environ, write
+from os import F_OK, O_WRONLY, _exit, access, environ, urandom, write
 from os import open as open_file
 from time import sleep
 
@@ -19,6 +23,17 @@ INITIAL_RANDOM_STATE = random.getstate()
 
 # The simulator splits longer lines. The end of a traceback matters most.
 MAX_TEXT = 50_000
+
+# One run in this many frees all objects at its exit, where a destructor could hang or crash.
+TEARDOWN_PERIOD = 8
+skips_teardown = False
+
+# A script that calls `pytest.main` goes on afterwards, and chooses its own exit code.
+IS_MAIN_PROGRAM = ("/" + sys.argv[0]).endswith(("/pytest", "/py.test", "/pytest/__main__.py"))
+
+# A full collection writes to, and so copies, each page of the snapshot that has objects. The project's
+# own are not frozen: a test may expect one to be collected, or look for it in `gc.get_objects()`.
+gc.freeze()
 
 # Another pytest that a test starts must not report to the simulator.
 environ["PYTEST_PLUGINS"] = environ["PYTEST_PLUGINS"].rpartition(",")[0]
@@ -35,11 +50,28 @@ def pytest_cmdline_main(config):
     if "PROTOSIM_TARGETED" in environ and hasattr(config.option, "numprocesses"):
         config.option.numprocesses = 0
         config.option.dist = "no"
-    yield
+    outcome = yield
+    if skips_teardown and outcome.excinfo is None:
+        atexit.register(exit_without_teardown, int(outcome.get_result()))
+    else:
+        gc.unfreeze()
+
+
+def exit_without_teardown(code):
+    """Python has joined all threads by now. The other exit handlers still get their turn."""
+    atexit.unregister(exit_without_teardown)
+    atexit._run_exitfuncs()
+    for stream in (sys.stdout, sys.stderr):
+        with suppress(AttributeError, OSError, ValueError):
+            stream.flush()
+    _exit(code)
 
 
 @pytest.hookimpl(hookwrapper=True, tryfirst=True)
 def pytest_runtestloop(session):
+    global skips_teardown
+    # Otherwise each run would inherit a collection that is nearly due.
+    gc.collect()
     send("collected")
     while not access(RESUME_FILE, F_OK):
         sleep(0.001)
@@ -50,6 +82,7 @@ def pytest_runtestloop(session):
     # Each run needs its own random numbers, unless the project has chosen a seed.
     if random.getstate() == INITIAL_RANDOM_STATE:
         random.seed()
+    skips_teardown = IS_MAIN_PROGRAM and urandom(1)[0] % TEARDOWN_PERIOD != 0
     yield
 
 
