@@ -11,7 +11,7 @@ use std::time::Duration;
 
 use protosim_diagnostic::Diagnostic;
 use protosim_engine::model::HistoryVerdict;
-use protosim_engine::run::{Costs, Finding, HostChanges};
+use protosim_engine::run::{Cancellation, Costs, Finding, HostChanges};
 use protosim_kernel::Packet;
 use protosim_linux::{DeterminismWarning, HostView, SpinLoop, Survey, ViewChanges};
 
@@ -23,7 +23,7 @@ use crate::machine::{Agent, ClientSettings};
 use crate::observer::{HealthChecks, Observer};
 use crate::oracle::{Oracle, Servers};
 use crate::pool::{Pool, lock};
-use crate::scenario::{Scenario, Settings};
+use crate::scenario::{self, Scenario, Settings};
 use crate::search::Searches;
 use crate::tap::Tap;
 use crate::workload::Workload;
@@ -50,6 +50,7 @@ pub struct Cluster {
     /// The host's files, as all workers see them.
     pub host_view: Arc<HostView>,
     pub(crate) pool: Pool,
+    pub(crate) cancellation: Cancellation,
     pub(crate) learned: Mutex<Learned>,
     /// What all finished boots and runs have cost.
     pub(crate) costs: Mutex<Costs>,
@@ -87,6 +88,8 @@ pub(crate) struct Learned {
     pub(crate) environment: BTreeMap<String, String>,
     /// The loops that spin without a system call. A run that finds a new one may not repeat.
     pub(crate) spin_loops: Vec<SpinLoop>,
+    /// How many of them the cache has. `None` outside a sweep, where only a scenario adds loops.
+    pub(crate) cached_spin_loops: Option<usize>,
     /// The reasons why runs might not repeat. The user has been warned of each.
     pub(crate) warnings: Vec<DeterminismWarning>,
     /// The real time of the slowest run that the user has been told about.
@@ -98,6 +101,28 @@ pub(crate) struct Learned {
     pub(crate) inspection_error: Option<Diagnostic>,
     /// The configuration for each combination of parameters so far.
     configs: BTreeMap<Settings, Arc<Config>>,
+}
+
+impl Learned {
+    pub(crate) fn add_spin_loops(&mut self, loops: Vec<SpinLoop>) {
+        for known in loops {
+            if !self.spin_loops.contains(&known) {
+                self.spin_loops.push(known);
+            }
+        }
+    }
+
+    /// The spin loops in the programs that have run, with the hashes of those.
+    pub(crate) fn hashed_spin_loops(&self) -> Vec<scenario::SpinLoop> {
+        let mut loops = Vec::new();
+        for SpinLoop { path, offset } in self.spin_loops.iter().cloned() {
+            if let Some(hash) = self.environment.get(&path).cloned() {
+                loops.push(scenario::SpinLoop { path, hash, offset });
+            }
+        }
+        loops.sort();
+        loops
+    }
 }
 
 impl Cluster {
@@ -115,6 +140,7 @@ impl Cluster {
             marks: Vec::new(),
             parameters: None,
             pool: Pool::default(),
+            cancellation: Cancellation::default(),
             learned: Mutex::default(),
             costs: Mutex::default(),
             survey: OnceLock::new(),

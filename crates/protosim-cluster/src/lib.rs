@@ -81,7 +81,9 @@
 
 mod accounts;
 mod bridges;
+mod cache;
 pub mod calm_run;
+mod cancellation;
 mod cluster;
 pub mod config;
 mod dns;
@@ -89,6 +91,7 @@ pub mod experiment;
 pub mod history;
 mod http_faults;
 pub mod machine;
+mod memo_policy;
 pub mod observer;
 pub mod oracle;
 mod packet_text;

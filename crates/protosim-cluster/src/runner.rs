@@ -2,7 +2,7 @@
 //!
 //! A *spin loop* waits for another thread without a system call. A real timer detects it, so the
 //! run that first meets one is not reproducible. That run starts again from a new boot, with a
-//! breakpoint in the loop, and all workers learn about it.
+//! breakpoint in the loop, and all workers and later sweeps learn about it.
 //!
 //! A *watch* holds the listeners that write traces and reports.
 
@@ -10,21 +10,25 @@ use std::env::consts::ARCH;
 use std::io::{self, Write as _};
 use std::rc::Rc;
 use std::sync::Arc;
+use std::thread;
 
 use protosim_diagnostic::Diagnostic;
 use protosim_engine::engine::Span;
 use protosim_engine::format::wall;
-use protosim_engine::run::{Controls, Outcome, Purpose, Verdict, Watch};
+use protosim_engine::run::{Controls, Outcome, Purpose, Runs, Verdict, Watch};
 use protosim_engine::sut::{self, Cluster as _};
 use protosim_harness::report::event_at::SharedText;
 use protosim_harness::search::clock::Stopwatch;
-use protosim_linux::{CodeLocation, Host, Site, SpinLoop, Survey};
+use protosim_linux::{CodeLocation, Host, Site, SpinLoop, Survey, Usage};
 
 use crate::accounts::Accounts;
+use crate::cache;
 use crate::calm_run::CalmRun;
+use crate::cancellation::TaskCancellation;
 use crate::cluster::Cluster;
 use crate::config::Date;
 use crate::experiment::{Lab, Script, Snapshot};
+use crate::memo_policy::{Effort, MemoPolicy};
 use crate::pool::lock;
 use crate::scenario::{Programs, Scenario, Section, Settings};
 use crate::search::Study;
@@ -69,6 +73,13 @@ fn announce_restart(spin_loop: &SpinLoop, lost_ns: u64, is_observed: bool) {
     }
 }
 
+fn withdraw_verdict(outcome: &mut Outcome, unknown: Verdict) {
+    outcome.verdict = unknown;
+    outcome.further.clear();
+    outcome.programs = None;
+    outcome.is_cut_short = true;
+}
+
 struct Worker {
     /// The clusters that the last runs have started from, the latest one last.
     snapshots: Vec<(BootKey, Booted)>,
@@ -77,9 +88,11 @@ struct Worker {
     host: Rc<Host>,
     /// The number of spin loops that were known when the snapshots were taken.
     spin_loops: usize,
-    /// The runs since the last one that was memoized.
+    /// The runs since the last one that could reuse work.
     plain_runs: u64,
+    memo_policy: MemoPolicy,
     accounts: Accounts,
+    cancellation: Rc<TaskCancellation>,
 }
 
 impl Worker {
@@ -89,23 +102,41 @@ impl Worker {
         let environment = &mut lock(&cluster.learned).environment;
         environment.insert("architecture".to_owned(), ARCH.to_owned());
         environment.insert("processor".to_owned(), host.processor().join(" "));
-        let host = Rc::new(host);
+        let cancellation = Rc::new(TaskCancellation::new(cluster.cancellation.clone()));
+        let host = Rc::new(host.with_cancel(Rc::<TaskCancellation>::clone(&cancellation)));
         Self {
+            cancellation,
             accounts: Accounts::new(&host),
             snapshots: Vec::new(),
             lab: None,
             host,
             spin_loops: 0,
             plain_runs: 0,
+            memo_policy: MemoPolicy::default(),
         }
     }
 
     /// Lets the host replay what programs have done in earlier runs, which speeds up shrinking.
-    fn memoize(&mut self, is_on: bool) {
+    /// Returns whether it will.
+    fn memoize(&mut self, may_reuse: bool) -> bool {
+        let is_on = may_reuse && self.memo_policy.pays_off();
         self.host.memoize(is_on);
-        self.plain_runs = if is_on { 0 } else { self.plain_runs + 1 };
+        self.plain_runs = if may_reuse { 0 } else { self.plain_runs + 1 };
         if self.plain_runs == FORGET_AFTER {
             self.host.forget();
+        }
+        is_on
+    }
+
+    /// Takes a run that no listener has slowed down, and the usage `before` it.
+    fn rate_memo(&mut self, before: Usage, is_memoized: bool) {
+        let now = self.host.usage();
+        let time = now.cpu_time.saturating_sub(before.cpu_time);
+        let effort = Effort { time, turns: now.turns - before.turns };
+        if is_memoized {
+            self.memo_policy.add_memoized(effort);
+        } else {
+            self.memo_policy.add_plain(effort);
         }
     }
 
@@ -117,17 +148,20 @@ impl Worker {
         controls: &mut Controls,
         mut observers: Observers,
     ) -> (Outcome, Watch<Programs>) {
-        for known in simulation::learn_spin_loops(&self.host, &scenario.cluster) {
-            let all = &mut lock(&cluster.learned).spin_loops;
-            if !all.contains(&known) {
-                all.push(known);
-            }
-        }
+        let listed = simulation::learn_spin_loops(&self.host, &scenario.cluster.spin_loops);
+        lock(&cluster.learned).add_spin_loops(listed);
+        self.cancellation.begin(Runs::of(controls));
         let purpose = controls.purpose;
         let attempt = |worker: &mut Self, booted, observers: &mut Observers| {
             worker.run_once(cluster, booted, scenario, controls, observers)
         };
-        let outcome = self.retry(cluster, &scenario.cluster, purpose, &mut observers, attempt);
+        let mut outcome = self.retry(cluster, &scenario.cluster, purpose, &mut observers, attempt);
+        if self.cancellation.has_struck() {
+            withdraw_verdict(&mut outcome, Verdict::unfinished());
+        } else if !outcome.is_cut_short {
+            // A computation that was mistaken for a spin loop would hardly have got this far.
+            cluster.save_new_spin_loops();
+        }
         if controls.needs_new_listener && observers.tap.is_some() {
             lock(&cluster.learned).tap = observers.tap;
         }
@@ -149,9 +183,14 @@ impl Worker {
             return None;
         }
 
-        self.memoize(controls.may_reuse && !cluster.config.flags.is_cold);
+        let before = self.host.usage();
+        let is_memoized = self.memoize(controls.may_reuse && !cluster.config.flags.is_cold);
+        let is_retried = observers.watch.is_repeatable() && observers.tap.is_none();
         let lent = std::mem::take(observers);
         let mut run = Simulation::start(cluster, &self.host, booted, scenario, controls, lent);
+        if is_retried {
+            run.end_at_new_spin_loop();
+        }
         if let Some(script) = script {
             run.follow(script);
         }
@@ -171,6 +210,9 @@ impl Worker {
         // `--run-limit` and failures of the host both leave a run without a verdict.
         outcome.is_cut_short = matches!(outcome.verdict, Verdict::Unknown(_));
         self.host.memoize(false);
+        if !observers.watch.is_on() {
+            self.rate_memo(before, is_memoized);
+        }
         self.share_environment(cluster);
         if self.new_spin_loop().is_some() {
             if observers.watch.is_repeatable() {
@@ -224,22 +266,24 @@ impl Worker {
         Snapshot { cluster: Arc::clone(cluster), host: Rc::clone(&self.host), booted }
     }
 
-    /// Boots the cluster and surveys it with `work`. Repeats both until they find no new spin loop.
+    /// Boots the cluster and passes it to `work`. Repeats both until they find no new spin loop.
     fn after_boot<T>(
         &mut self,
         cluster: &Arc<Cluster>,
+        purpose: Purpose,
         work: impl Fn(&mut Self, Booted) -> T,
     ) -> T {
+        self.cancellation.begin(Runs::of(&Controls { purpose, ..Controls::default() }));
         let attempt = |worker: &mut Self, booted, _: &mut Observers| {
             let result = work(worker, booted);
             worker.new_spin_loop().is_none().then_some(result)
         };
         let section = Section::of(&cluster.config);
-        self.retry(cluster, &section, Purpose::Survey, &mut Observers::default(), attempt)
+        self.retry(cluster, &section, purpose, &mut Observers::default(), attempt)
     }
 
     /// Boots the cluster and makes an `attempt`, until one has a result. The costs count under
-    /// `purpose`, or as discarded if a new spin loop has turned up.
+    /// `purpose`, or as discarded after a new spin loop or a cancellation.
     fn retry<T>(
         &mut self,
         cluster: &Arc<Cluster>,
@@ -268,7 +312,14 @@ impl Worker {
                 }
                 self.share_spin_loops(cluster);
             }
-            let costs = self.accounts.end(section.search_name(), spin_loop.is_some());
+            let is_cancelled = self.cancellation.has_struck();
+            if is_cancelled {
+                // Either may hold the result of work that was cut off.
+                self.snapshots.retain(|(_, booted)| !booted.has_failed());
+                self.lab = None;
+            }
+            let is_discarded = spin_loop.is_some() || is_cancelled;
+            let costs = self.accounts.end(section.search_name(), is_discarded);
             lock(&cluster.costs).merge(&costs);
             if let Some(result) = result {
                 return result;
@@ -299,14 +350,13 @@ impl Worker {
 
     /// Exchanges loops with the other workers. Snapshots from before a new one are dropped.
     fn share_spin_loops(&mut self, cluster: &Cluster) {
-        let all = &mut lock(&cluster.learned).spin_loops;
-        let mut own = self.host.spin_loops();
-        own.retain(|known| !all.contains(known));
-        all.extend(own);
+        let mut learned = lock(&cluster.learned);
+        learned.add_spin_loops(self.host.spin_loops());
+        let all = &learned.spin_loops;
         if all.len() > self.spin_loops {
             self.snapshots.clear();
             self.lab = None;
-            for known in &*all {
+            for known in all {
                 self.host.add_spin_loop(known.clone());
             }
             self.spin_loops = all.len();
@@ -322,6 +372,9 @@ impl Worker {
     ) -> Booted {
         if let Some(reason) = cluster.host_changes().stop_reason() {
             return Booted::failed(Verdict::Unknown(reason));
+        }
+        if self.host.is_cancelled() {
+            return Booted::failed(Verdict::unfinished());
         }
         let Self { host, accounts, .. } = self;
         let boot = |tap: &mut Option<Box<dyn Tap>>| {
@@ -376,7 +429,10 @@ impl Cluster {
     /// Simulates a variant of the [calm scenario](Self::calm_scenario), such as one with fewer tests.
     pub fn calm_run_of(self: &Arc<Self>, scenario: Scenario) -> CalmRun {
         self.after_boot(move |worker, cluster, booted| {
-            let (calm, _) = worker.snapshot(cluster, booted).study(scenario.clone(), None);
+            let (mut calm, _) = worker.snapshot(cluster, booted).study(scenario.clone(), None);
+            if worker.cancellation.has_struck() {
+                calm.verdict = Verdict::unfinished();
+            }
             calm
         })
     }
@@ -394,10 +450,52 @@ impl Cluster {
         self: &Arc<Self>,
         work: impl Fn(&mut Worker, &Arc<Self>, Booted) -> T + Send + 'static,
     ) -> T {
+        self.on_worker(move |worker, cluster| {
+            worker.after_boot(cluster, Purpose::Survey, |worker, booted| {
+                work(worker, cluster, booted)
+            })
+        })
+    }
+
+    /// Boots the cluster, with the spin loops that earlier sweeps have found.
+    pub(crate) fn begin_sweep(self: &Arc<Self>, jobs: usize) {
+        if self.config.flags.is_cold {
+            return;
+        }
+        self.on_worker(|worker, cluster| {
+            let loops =
+                simulation::learn_spin_loops(&worker.host, &cache::spin_loops(&cluster.config));
+            lock(&cluster.learned).cached_spin_loops = Some(loops.len());
+            lock(&cluster.learned).add_spin_loops(loops);
+        });
+
+        // If a boot is slow, the other workers can take it from the cache when they need it.
+        let workers = if self.config.host.boot_cache.is_some() { 1 } else { jobs };
+        let boot = || {
+            self.on_worker(|worker, cluster| worker.after_boot(cluster, Purpose::Boot, |_, _| ()));
+        };
+        thread::scope(|scope| {
+            for _ in 0..workers {
+                scope.spawn(boot);
+            }
+        });
+    }
+
+    fn save_new_spin_loops(&self) {
+        let learned = &mut *lock(&self.learned);
+        if learned.cached_spin_loops.is_some_and(|cached| cached < learned.spin_loops.len()) {
+            learned.cached_spin_loops = Some(learned.spin_loops.len());
+            cache::save_spin_loops(&self.config, &learned.hashed_spin_loops());
+        }
+    }
+
+    fn on_worker<T: Send + 'static>(
+        self: &Arc<Self>,
+        task: impl FnOnce(&mut Worker, &Arc<Self>) -> T + Send + 'static,
+    ) -> T {
         let cluster = Arc::clone(self);
         self.pool.run(self.config.flags.jobs, move |worker: &mut Option<Worker>| {
-            let worker = worker.get_or_insert_with(|| Worker::new(&cluster));
-            worker.after_boot(&cluster, |worker, booted| work(worker, &cluster, booted))
+            task(worker.get_or_insert_with(|| Worker::new(&cluster)), &cluster)
         })
     }
 }
@@ -425,15 +523,11 @@ impl Runner {
         scenario: &Scenario,
         observers: Observers,
     ) -> (Outcome, Watch<Programs>) {
-        let cluster = Arc::clone(&self.cluster);
         let scenario = scenario.clone();
         let mut controls = std::mem::take(&mut self.controls);
-        let task = move |worker: &mut Option<Worker>| {
-            let worker = worker.get_or_insert_with(|| Worker::new(&cluster));
-            (worker.run(&cluster, &scenario, &mut controls, observers), controls)
-        };
-        let ((mut outcome, watch), controls) =
-            self.cluster.pool.run(self.cluster.config.flags.jobs, task);
+        let ((mut outcome, watch), controls) = self.cluster.on_worker(move |worker, cluster| {
+            (worker.run(cluster, &scenario, &mut controls, observers), controls)
+        });
         self.controls = controls;
         self.discard_if_host_changed(&mut outcome);
         (outcome, watch)
@@ -448,10 +542,7 @@ impl Runner {
             view.check();
         }
         if let Some(reason) = self.cluster.host_changes().stop_reason() {
-            outcome.verdict = Verdict::Unknown(reason);
-            outcome.further.clear();
-            outcome.programs = None;
-            outcome.is_cut_short = true;
+            withdraw_verdict(outcome, Verdict::Unknown(reason));
         }
     }
 

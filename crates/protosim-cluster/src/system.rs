@@ -16,7 +16,8 @@ use protosim_engine::fields::Fields;
 use protosim_engine::model::HistoryVerdict;
 use protosim_engine::names::{NodeNames, Party, split_server, with_server};
 use protosim_engine::run::{
-    self, Costs, Driven, Finding, FindingKind, HostChanges, Outcome, RunningProgram, Watched,
+    self, Cancellation, Costs, Driven, Finding, FindingKind, HostChanges, Outcome, RunningProgram,
+    Watched,
 };
 use protosim_engine::scenario::source_location::Path;
 use protosim_engine::scenario::validate::Validation;
@@ -37,7 +38,7 @@ use crate::packet_text;
 use crate::pool::lock;
 use crate::round_trips;
 use crate::runner::Runner;
-use crate::scenario::{Programs, Scenario, Section, SpinLoop};
+use crate::scenario::{Programs, Scenario, Section};
 use crate::simulation::{Monitor, Roles};
 
 impl SystemUnderTest for Programs {
@@ -70,6 +71,14 @@ impl Search for Programs {
 
     fn draw(cluster: &Arc<Cluster>, seed: Seed, overrides: &Overrides) -> Scenario {
         cluster.draw(seed, overrides)
+    }
+
+    fn begin_sweep(cluster: &Arc<Cluster>, jobs: usize) {
+        cluster.begin_sweep(jobs);
+    }
+
+    fn cancellation(cluster: &Arc<Cluster>) -> Cancellation {
+        cluster.cancellation.clone()
     }
 
     fn check_overrides(cluster: &Arc<Cluster>, overrides: &Overrides) -> Result<(), String> {
@@ -110,13 +119,7 @@ impl Search for Programs {
     }
 
     fn record(cluster: &Arc<Cluster>, section: &mut Section) {
-        let learned = lock(&cluster.learned);
-        let loops = learned.spin_loops.iter().filter_map(|known| {
-            let hash = learned.environment.get(&known.path)?.clone();
-            Some(SpinLoop { path: known.path.clone(), hash, offset: known.offset })
-        });
-        section.spin_loops = loops.collect();
-        section.spin_loops.sort();
+        section.spin_loops = lock(&cluster.learned).hashed_spin_loops();
     }
 
     fn seed_plan(cluster: &Arc<Cluster>, overrides: &Overrides) -> Option<SeedPlan> {

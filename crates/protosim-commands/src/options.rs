@@ -256,7 +256,8 @@ pub(crate) struct ExecutionArgs {
     /// The images that a sweep has built, for its second process.
     #[arg(long, hide = true, value_parser = parse_parameter)]
     pub(crate) pinned_image: Vec<(String, String)>,
-    /// The wall-clock timeout of a boot or a run, after which it ends without a verdict.
+    /// The wall-clock timeout of a run, after which it ends without a verdict. A boot gets this much
+    /// again whenever a machine becomes ready.
     #[arg(long, value_name = "TIME", default_value_t = DEFAULT_RUN_LIMIT)]
     pub(crate) run_limit: Span,
 }

@@ -75,6 +75,7 @@ impl<'a> Prepared<'a> {
             is_cold,
             // The purpose of `hashes` is to compare real executions.
             caches_boots: !is_cold && (is_cross_check || subcommand != Subcommand::Hashes),
+            caches_surveys: !is_cold && subcommand != Subcommand::Hashes,
             is_cross_check,
             jobs: jobs.map_or_else(|| Flags::default().jobs, |jobs| usize::from(*jobs)),
             run_limit: options.execution.run_limit,

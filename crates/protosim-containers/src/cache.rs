@@ -1,4 +1,4 @@
-//! The user's cache directory, which has unpacked images, saved boots and builds of tests.
+//! The user's cache directory, which has unpacked images, saved boots, surveys and builds of tests.
 //!
 //! Only its owner may enter it: an image can have secret files, and a boot has the memory of its
 //! programs. Each command that uses it holds a shared lock until it exits, so that [`prune`] never
@@ -15,7 +15,8 @@ use std::time::Duration;
 use crate::{Diagnostic, Result};
 
 /// The directories whose entries can be removed one by one. An image does not need its layers.
-const SECTIONS: [&str; 5] = ["boots", "builds", "images", "layers", "partial"];
+const SECTIONS: [&str; 7] =
+    ["boots", "builds", "images", "layers", "partial", "spin-loops", "surveys"];
 
 const LOCK_FILE: &str = "in-use";
 

@@ -19,7 +19,8 @@ use crate::faults::Fault;
 use crate::names::Party;
 use crate::run::history::ClientHistory;
 use crate::run::{
-    Controls, Costs, Description, Finding, HostChanges, Listener, Outcome, Purpose, Watch, downcast,
+    Cancellation, Controls, Costs, Description, Finding, HostChanges, Listener, Outcome, Purpose,
+    Watch, downcast,
 };
 use crate::scenario::untyped::SectionTypes;
 use crate::scenario::validate::Validation;
@@ -56,7 +57,11 @@ pub struct System {
     wait_max: Option<Span>,
     /// What the costs of each new runner count as.
     purpose: Purpose,
+    /// Whether each new runner makes trials.
+    is_trial: bool,
     names: Names,
+    /// Ends its runs early.
+    pub cancellation: Cancellation,
     /// The options before the subcommand, which commands in reports repeat.
     pub options: Vec<String>,
     /// The command line under test, if there is one. Its scenarios have it in `cluster.command`.
@@ -140,6 +145,8 @@ impl System {
             tested_command: None,
             wait_max: None,
             purpose: Purpose::default(),
+            is_trial: false,
+            cancellation: G::cancellation(&service),
             names: Names {
                 name: G::NAME,
                 command,
@@ -195,6 +202,12 @@ impl System {
         Self { purpose, ..self.clone() }
     }
 
+    /// The same system, whose runs are trials: see [`Controls::is_trial`].
+    #[must_use]
+    pub fn for_trials(&self) -> Self {
+        Self { is_trial: true, ..self.clone() }
+    }
+
     /// The same system, which gives up sooner: see [`Controls::wait_max`].
     #[must_use]
     pub fn waiting_at_most(&self, wait: Span) -> Self {
@@ -221,6 +234,7 @@ impl System {
         runner.controls().may_reuse = self.may_reuse;
         runner.controls().wait_max = self.wait_max;
         runner.controls().purpose = self.purpose;
+        runner.controls().is_trial = self.is_trial;
         runner
     }
 }
@@ -237,6 +251,9 @@ impl Deref for System {
 pub trait Interface: Debug + Send + Sync {
     /// Draws the scenario of a seed.
     fn draw(&self, seed: Seed, overrides: &Overrides) -> Scenario;
+
+    /// Does what all seeds of a sweep need, such as a boot.
+    fn begin_sweep(&self, jobs: usize);
 
     /// Adds what the system fixes to a scenario that was read from a file.
     fn complete(&self, scenario: &mut Scenario);
@@ -381,6 +398,10 @@ struct Typed<G: SystemUnderTest> {
 impl<G: Search + ScenarioRules + Reporting> Interface for Typed<G> {
     fn draw(&self, seed: Seed, overrides: &Overrides) -> Scenario {
         G::draw(&self.service, seed, overrides).untyped()
+    }
+
+    fn begin_sweep(&self, jobs: usize) {
+        G::begin_sweep(&self.service, jobs);
     }
 
     fn complete(&self, scenario: &mut Scenario) {

@@ -137,6 +137,9 @@ pub enum Failure {
     /// A thread has used more CPU time than this between two syscalls.
     #[error("a thread has computed for more than {0:?} without a call")]
     ComputeLimit(std::time::Duration),
+    /// The simulator has ended a long turn, because it no longer needs the run.
+    #[error("the run was cancelled")]
+    Cancelled,
     /// A program has written to the platform's memory in its process.
     #[error("it has overwritten memory that belongs to the simulator")]
     Corrupted,

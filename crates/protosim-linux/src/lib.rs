@@ -69,8 +69,10 @@ mod pattern;
 mod view;
 
 use std::env::consts::{ARCH, OS};
+use std::fmt::Debug;
 use std::io;
 use std::path::{Path, PathBuf};
+use std::rc::Rc;
 use std::sync::Arc;
 use std::time::Duration;
 
@@ -275,6 +277,12 @@ pub fn coarse_time() -> Duration {
     native::counter::coarse_time()
 }
 
+/// Tells a [`Host`] that its present work is no longer needed.
+pub trait Cancel: Debug {
+    /// It is asked every few milliseconds while a program computes. If so, that machine fails.
+    fn is_cancelled(&self) -> bool;
+}
+
 /// The real computer. It and its machines belong to the thread that made it.
 ///
 /// While a machine exists, that thread stays on one CPU together with the machine's
@@ -282,6 +290,7 @@ pub fn coarse_time() -> Duration {
 #[derive(Debug)]
 pub struct Host {
     native: native::Host,
+    cancel: Option<Rc<dyn Cancel>>,
 }
 
 impl Host {
@@ -300,7 +309,19 @@ impl Host {
     ///
     /// If this computer cannot run programs.
     pub fn with_view(view: Arc<HostView>) -> Result<Self, Error> {
-        native::Host::new(view).map(|native| Self { native })
+        native::Host::new(view).map(|native| Self { native, cancel: None })
+    }
+
+    /// The same host, whose future machines obey `cancel`.
+    #[must_use]
+    pub fn with_cancel(self, cancel: Rc<dyn Cancel>) -> Self {
+        Self { cancel: Some(cancel), ..self }
+    }
+
+    /// Asks its [`Cancel`], if it has one.
+    #[must_use]
+    pub fn is_cancelled(&self) -> bool {
+        self.cancel.as_ref().is_some_and(|cancel| cancel.is_cancelled())
     }
 
     /// A machine without programs. This takes about a millisecond.
@@ -309,7 +330,7 @@ impl Host {
     ///
     /// If the host has no room for another process.
     pub fn machine(&self, config: Config, seed: u64) -> Result<Machine, Error> {
-        Ok(Machine::new(config, seed, self.native.platform()?))
+        Ok(Machine::new(config, seed, self.native.platform(self.cancel.clone())?))
     }
 
     /// Its work so far. This takes about a microsecond for each real process.
@@ -358,6 +379,12 @@ impl Host {
     #[must_use]
     pub fn spin_loops(&self) -> Vec<SpinLoop> {
         self.native.spin_loops()
+    }
+
+    /// The length of [`Self::spin_loops`].
+    #[must_use]
+    pub fn spin_loop_count(&self) -> usize {
+        self.native.spin_loop_count()
     }
 
     /// Adds a loop that an earlier run has found in the same file, which saves finding it again.

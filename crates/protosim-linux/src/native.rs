@@ -74,7 +74,9 @@ use self::stub::Stub;
 use self::survey::Surveyor;
 use self::tally::Tally;
 pub(crate) use self::visits::Visits;
-use crate::{DeterminismWarning, Error, HostView, Options, Pattern, SpinLoop, Survey, Usage};
+use crate::{
+    Cancel, DeterminismWarning, Error, HostView, Options, Pattern, SpinLoop, Survey, Usage,
+};
 
 /// The executable that `build.rs` has compiled from `stub/`.
 const STUB: &[u8] = include_bytes!(concat!(env!("OUT_DIR"), "/stub"));
@@ -126,22 +128,25 @@ impl Host {
         };
 
         // A trial start shows early whether seccomp and executable memory files are allowed.
-        host.first_stub()?;
+        host.first_stub(None)?;
         Ok(host)
     }
 
     /// Starts the empty process from which all processes of a new machine are forked.
-    fn first_stub(&self) -> Result<(Stub, SharedMemory), Error> {
+    fn first_stub(&self, cancel: Option<Rc<dyn Cancel>>) -> Result<(Stub, SharedMemory), Error> {
         let affinity = self.affinity.borrow().upgrade().unwrap_or_else(|| Rc::new(Affinity::new()));
         self.affinity.replace(Rc::downgrade(&affinity));
-        let pool = Pool::new(Rc::clone(&self.options), affinity, Rc::clone(&self.tally))?;
+        let pool = Pool::new(Rc::clone(&self.options), affinity, Rc::clone(&self.tally), cancel)?;
         let shared = SharedMemory::new()?;
         let stub = Stub::spawn(Rc::new(pool), &shared, &self.code.borrow(), &self.executable)?;
         Ok((stub, shared))
     }
 
-    pub(crate) fn platform(&self) -> Result<Box<dyn Platform>, Error> {
-        let (stub, shared) = self.first_stub()?;
+    pub(crate) fn platform(
+        &self,
+        cancel: Option<Rc<dyn Cancel>>,
+    ) -> Result<Box<dyn Platform>, Error> {
+        let (stub, shared) = self.first_stub(cancel)?;
         let processes = Processes::new(
             stub,
             shared,
@@ -223,6 +228,10 @@ impl Host {
 
     pub(crate) fn spin_loops(&self) -> Vec<SpinLoop> {
         self.code.borrow().spin_loops.clone()
+    }
+
+    pub(crate) fn spin_loop_count(&self) -> usize {
+        self.code.borrow().spin_loops.len()
     }
 
     pub(crate) fn add_spin_loop(&self, known: SpinLoop) {

@@ -3,12 +3,13 @@
 //! This mirrors the interface of `native.rs`, so that dependent crates compile everywhere.
 //! [`Host::new`] always fails, and so no other method of it can be called.
 
+use std::rc::Rc;
 use std::sync::Arc;
 
 use protosim_kernel::Platform;
 
 use crate::{
-    DeterminismWarning, Error, HostView, Pattern, ProgramCoverage, SpinLoop, Survey, Usage,
+    Cancel, DeterminismWarning, Error, HostView, Pattern, ProgramCoverage, SpinLoop, Survey, Usage,
 };
 
 pub(crate) mod counter {
@@ -48,7 +49,7 @@ impl Host {
         Err(Error::Unsupported)
     }
 
-    pub(crate) fn platform(&self) -> Result<Box<dyn Platform>, Error> {
+    pub(crate) fn platform(&self, _: Option<Rc<dyn Cancel>>) -> Result<Box<dyn Platform>, Error> {
         match *self {}
     }
 
@@ -77,6 +78,10 @@ impl Host {
     }
 
     pub(crate) fn spin_loops(&self) -> Vec<SpinLoop> {
+        match *self {}
+    }
+
+    pub(crate) fn spin_loop_count(&self) -> usize {
         match *self {}
     }
 

@@ -190,6 +190,13 @@ impl HostView {
         seen.map(|(path, entry)| (path.clone(), entry.description(path))).collect()
     }
 
+    /// Whether the host still has all that an earlier [`manifest`](Self::manifest) describes. This
+    /// reads the files that were read then, and adds nothing to the view.
+    #[must_use]
+    pub fn matches(&self, manifest: &BTreeMap<String, String>) -> bool {
+        manifest.iter().all(|(path, description)| Entry::matches(path, description, &self.options))
+    }
+
     /// The paths that both this view and an earlier [`manifest`](Self::manifest) have, and on which
     /// they disagree.
     pub(crate) fn differences(&self, earlier: &BTreeMap<String, String>) -> Vec<String> {
@@ -256,6 +263,26 @@ mod tests {
             later.file(&file);
         }
         assert_eq!(later.differences(&view.manifest()), [path("/shop.py")]);
+    }
+
+    #[test]
+    fn manifest_matches_until_something_changes_that_a_program_has_seen() {
+        let (view, path) = view();
+        view.depend_on(&path("/old"));
+        view.permissions(&path("/old"));
+        view.file(&path("/missing"));
+        let unlisted = view.manifest();
+        view.directory(&path(""));
+        assert!(view.matches(&view.manifest()));
+
+        fs::write(path("/new"), "").unwrap();
+        assert!(view.matches(&unlisted) && !view.matches(&view.manifest()));
+        for (text, is_same) in [("2", false), ("1", true)] {
+            fs::write(path("/old"), text).unwrap();
+            assert_eq!(view.matches(&unlisted), is_same);
+        }
+        fs::write(path("/missing"), "").unwrap();
+        assert!(!view.matches(&unlisted));
     }
 
     #[test]

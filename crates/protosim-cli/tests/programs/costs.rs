@@ -38,10 +38,14 @@ fn costs_of_slices_add_up() {
     });
     let merged = project.run("merge target/1 target/2 --format json").record();
     assert_eq!(number(&merged, "/purposes/search/runs"), 6);
-    for path in ["/cpu_ns", "/purposes/repeat/cpu_ns", "/purposes/audit/syscalls"] {
+    for path in ["/cpu_ns", "/purposes/boot/cpu_ns", "/purposes/audit/syscalls"] {
         assert_eq!(number(&merged, path), number(&slices[0], path) + number(&slices[1], path));
     }
     project.run("merge target/1 target/2 -v").has(exit::OK, &["by purpose", "by search"]);
+
+    // Seeds that another sweep of the same build has run count once.
+    project.run("sweep --seeds 4..6 --profile calm --jobs 1 --out target/3").exits(exit::OK);
+    assert_eq!(project.run("merge target/2 target/3 --format json").record()["seeds"], 3);
 }
 
 #[test]

@@ -38,8 +38,8 @@ fn new_files_in_a_listed_directory_change_no_run() {
     let project = Project::new("installed", config);
     project.write("packages/old", "");
     project
-        .run("sweep --seeds 0..3 --jobs 2 --profile calm --out packages")
-        .has(exit::OK, &["3 passed", "/packages changed on the host"]);
+        .run("sweep --seeds 0..16 --jobs 2 --profile calm --out packages")
+        .has(exit::OK, &["16 passed", "/packages changed on the host"]);
 }
 
 #[test]
@@ -60,7 +60,7 @@ fn edited_configuration_is_not_called_nondeterminism() {
         // The sweep opens the pipe once it has read its configuration, and waits until it is closed.
         let script = format!(
             "(exec 3>known; sed -i s/old/newer/ {file}) >/dev/null 2>&1 &
-            $PROTOSIM sweep --seeds 0..1 --jobs 1 --profile calm --known known"
+            $PROTOSIM sweep --seeds 0..16 --jobs 1 --profile calm --known known"
         );
         project.shell(&script).has(exit::OK, &["another process could not check"]);
     }
@@ -82,9 +82,9 @@ fn newer_file_does_not_excuse_a_random_boot() {
     let output = project.shell(
         "cc draw.c -o draw; mkfifo known
         (exec 3>known; echo >>protosim.toml) >/dev/null 2>&1 &
-        $PROTOSIM sweep --seeds 0..1 --jobs 1 --profile calm --shrink-limit 0s --known known",
+        $PROTOSIM sweep --seeds 0..16 --jobs 1 --profile calm --shrink-limit 0s --known known",
     );
-    assert!(output.text.contains("(in another process): seed 0"), "{}", output.text);
+    assert!(output.text.contains("(in another process): seed 15"), "{}", output.text);
 }
 
 #[test]

@@ -25,6 +25,18 @@ fn interrupted_sweep_is_an_error_in_junit() {
     assert!(project.read("target/out/junit.xml").contains("the sweep was interrupted</error>"));
 }
 
+#[test_kind::slow]
+fn announced_failure_is_reported_even_if_its_reruns_are_cancelled() {
+    let project = Project::empty("announced");
+    project.write("fails", "n=0; while [ $n -lt 30000 ]; do n=$((n + 1)); cd .; done; exit 3");
+    let test = "test --jobs 1 --out target/out -- sh fails";
+    project
+        .run_and_meanwhile(test, "grep -q found: target/log", "kill -INT $pid")
+        .has(exit::INTERRUPTED, &["FAIL  seed 0", "scenario.json"])
+        .lacks("no longer fails")
+        .lacks("two different runs");
+}
+
 #[test]
 fn interrupted_check_does_not_pass_a_partial_history() {
     let project = Project::empty("check");

@@ -65,8 +65,8 @@ impl Bank {
     }
 
     fn has_its_lines_covered(&self, project: &Project) {
-        // A sweep compares its first seed with another process, which has no coverage.
-        let output = project.run("sweep --seeds 0..4 --coverage");
+        // A sweep compares its 16th seed with another process, which has no coverage.
+        let output = project.run("sweep --seeds 0..16 --coverage");
         let (_, gaps) = output.exits(exit::OK).text.split_once("never ran").unwrap();
         assert!(gaps.contains("audit") && !gaps.contains("deposit"), "{gaps}");
         let lcov = project.read("target/protosim/lcov.info");

@@ -24,32 +24,104 @@ fn endless_sweep_announces_a_failure_and_keeps_it_after_a_kill() {
     project.run("replay target/out").has(exit::CRASH, &["What led here"]);
 }
 
-/// Sweeps a server that differs in a second process, because only the first one sees its link's
-/// target. With `crashes`, the first seed passes and a later one fails.
-fn sweep_that_differs(crashes: bool) -> Output {
-    let services = format!(
-        "\n  db: {{<<: *sh, volumes: ['./link:/file'], command: \
-         ['test -e ran && {crashes} && echo BAD; : >ran; while sleep 1; do cat /file >copy || :; done']}}"
-    );
-    let project = Project::compose(&services, "forbid = ['^BAD']");
-    let hashes = project.shell("ln -s protosim.toml link; $PROTOSIM hashes --seeds 0..12").text;
-    let passes = Vec::from_iter(hashes.lines().map(|line| line.ends_with("pass")));
-    let first = passes.windows(2).position(|pair| pair == [true, !crashes]).expect(&hashes);
-    project.shell(&format!(
-        "ln -sf /proc/self/task/$$/cwd/protosim.toml link
-        exec $PROTOSIM sweep --seeds {first}..{} --max-failures 1 --shrink-limit 0s --jobs 1",
-        first + 2
-    ))
+#[test]
+fn first_failure_is_reported_once_before_the_search_goes_on() {
+    let sweep = "sweep --seeds 0..6 --only-faults kill --jobs 1 --shrink-limit 0s --out target/out";
+    let project = Project::new("early", FRAGILE);
+    let Output { text, .. } = project.run(sweep);
+    let (report, rest) = text.split_once("What led here").expect(&text);
+    assert!(report.contains("FAIL  seed ") && !rest.contains("What led here"), "{text}");
+    assert!(rest.contains("FAIL  6 seeds") && text.contains("searching for other"), "{text}");
+    assert!(project.read("target/out/junit.xml").contains("What led here"));
 }
 
-#[test_kind::slow]
-fn short_sweep_repeats_its_first_seed_after_the_report() {
-    let Output { text, .. } = sweep_that_differs(true);
+#[test]
+fn failure_is_replayed_in_another_process_after_its_report() {
+    let services = "
+  db: {<<: *sh, volumes: ['./link:/file'], command: ['sleep 3; cat /file >copy || :; echo BAD; sleep 99']}";
+    // The link has a target only in the first process.
+    let Output { text, .. } = Project::compose(services, "forbid = ['^BAD']").shell(
+        "ln -s /proc/self/task/$$/cwd/protosim.toml link
+        exec $PROTOSIM sweep --seeds 0..1 --profile calm --shrink-limit 0s 2>&1",
+    );
     let (report, rest) = text.split_once("Another process ran").expect(&text);
-    assert!(report.contains("BAD") && rest.contains("0 passed · 2 failed"), "{text}");
+    assert!(report.contains("FAIL  seed 0") && rest.contains("two different runs"), "{text}");
+}
 
-    let Output { code, text, .. } = sweep_that_differs(false);
-    assert!(code != exit::OK && text.contains("1 passed · 1 failed"), "{text}");
+/// The number of runs for each purpose that has any.
+fn runs(output: &Output) -> String {
+    let record = output.record();
+    let purposes = record["costs"]["purposes"].as_object().expect(&output.text);
+    let used = purposes.iter().filter(|(_, cost)| cost["runs"] != 0);
+    Vec::from_iter(used.map(|(name, cost)| format!("{name} {}", cost["runs"]))).join(", ")
+}
+
+#[test]
+fn single_thread_is_surveyed_once_and_only_after_the_first_seed() {
+    let project = Project::empty("hidden");
+    let test =
+        |seeds| project.run(&format!("test --jobs 1 --format json --seeds {seeds} -- sleep 1"));
+    assert_eq!(runs(&test("0..1")), "boot 1, search 1");
+    assert_eq!(runs(&test("0..3")), "boot 1, search 3, survey 1");
+}
+
+#[test]
+fn survey_is_cached_until_the_program_changes() {
+    let project = Project::empty("survey");
+    project.write(
+        "count.c",
+        "#include <pthread.h>
+        int total;
+        void *add(void *unused) { total += STEP; return unused; }
+        int main(void) { pthread_t t; pthread_create(&t, 0, add, 0); add(0); pthread_join(t, 0); }",
+    );
+    let build = |step| project.shell(&format!("cc -pthread -DSTEP={step} count.c -o count"));
+    let test = || project.run("test --jobs 1 --format json --seeds 0..8 -- ./count");
+    build(1).exits(exit::OK);
+    let [first, second] = [test(), test()];
+    assert!(runs(&first).contains("survey") && !runs(&second).contains("survey"));
+    assert_eq!(first.trace_hash(), second.trace_hash());
+    build(2).exits(exit::OK);
+    assert!(runs(&test()).contains("survey"));
+}
+
+#[test]
+fn duration_ends_a_run_that_would_never_end() {
+    let project = Project::empty("endless");
+    project.write("computes.c", "int main(void) { for (volatile long n = 0;; n++); }");
+    project.write("calls", "while true; do cd .; done");
+    project.shell("cc -O1 computes.c -o computes").exits(exit::OK);
+    for command in ["./computes", "sh calls"] {
+        project
+            .run(&format!("test --jobs 1 --duration 1s -- {command}"))
+            .has(exit::UNKNOWN, &["0 seeds", "longer --duration", "seed 0 was stopped after"]);
+    }
+}
+
+#[test]
+fn cancelled_survey_of_several_machines_does_not_pass() {
+    let config = "[machines.db]\ncount = 3\nrun = 'sleep 3; while true; do cd .; done'\n\
+                  [workload.model]\ntype = 'register'\nclient = 'sleep 1000'";
+    let project = Project::new("cancelled", config);
+    project
+        .run("sweep --duration 1s --only-faults stall --jobs 2")
+        .has(exit::UNKNOWN, &["longer --duration"]);
+    project.shell("test ! -e target/cache/protosim/surveys").exits(exit::OK);
+}
+
+#[test]
+fn shrink_limit_ends_the_trials_of_the_shrinker_and_of_the_explanation() {
+    // Without the kill, it would be busy until `--run-limit`.
+    let config = "[machines.db]\n\
+                  run = 'test -e ran && kill -ABRT $$; : >ran; sleep 5; while true; do cd .; done'";
+    let project = Project::new("limit", config);
+    let kill = r#"{"at": "1ms", "do": {"kill": {"node": "db"}}, "for": "1ms"}"#;
+    project
+        .write("kill.json", format!(r#"{{"format": 1, "duration": "600s", "steps": [{kill}]}}"#));
+    project
+        .run("shrink kill.json --jobs 1 --shrink-limit 300ms")
+        .has(exit::CRASH, &["What led here", "A shorter one may exist"])
+        .lacks("passes without");
 }
 
 /// Shrinks three submissions, after which the job 7700002 is lost.
@@ -106,7 +178,10 @@ fn second_process_of_a_sweep_caches_a_boot_of_its_own() {
     let project = Project::new("cached", config);
     project.write("count", "n=0; while [ $n -lt 10000 ]; do n=$((n + 1)); done");
     let sweep_and_list = || {
-        project.run("sweep --seeds 0..1 --profile calm").exits(exit::OK).lacks("could not check");
+        project
+            .run("sweep --seeds 0..16 --jobs 1 --profile calm")
+            .exits(exit::OK)
+            .lacks("could not check");
         project.shell("ls -i target/cache/protosim/boots").text
     };
     let boots = sweep_and_list();

@@ -94,6 +94,17 @@ fn observed_run_starts_again_if_it_finds_a_spin_loop() {
 }
 
 #[test]
+fn later_sweep_remembers_a_spin_loop() {
+    let project = project_with("spins-in-the-run");
+    let sweep = || project.run("sweep --seeds 0..1 --profile calm --format json");
+    let sweeps = [sweep(), sweep()];
+    assert_eq!(sweeps[0].trace_hash(), sweeps[1].trace_hash());
+    let has_restarted =
+        sweeps.map(|each| each.record()["costs"]["purposes"]["discarded"].is_object());
+    assert_eq!(has_restarted, [true, false]);
+}
+
+#[test]
 fn failed_boot_says_what_was_not_simulated() {
     let file = "[machines.db]\nrun = \"pivot_root . .\"\nready.port = 1\n";
     let output = Project::new("root", file).run(CALM);
@@ -105,16 +116,16 @@ fn failed_boot_says_what_was_not_simulated() {
 }
 
 #[test]
-fn sweep_of_one_seed_compares_it_with_another_process() {
+fn sweep_compares_its_sixteenth_seed_with_another_process() {
     let services = "
   db: {<<: *sh, volumes: ['./link:/file'], command: ['while sleep 1; do cat /file || :; done']}";
     // No file changes, but the link has a target only in the first process.
     let output = Project::compose(services, "").shell(
         "ln -s /proc/self/task/$$/cwd/protosim.toml link
-        exec $PROTOSIM sweep --seeds 5..6 --profile calm --shrink-limit 0s",
+        exec $PROTOSIM sweep --seeds 5..21 --profile calm --shrink-limit 0s",
     );
     assert!(
-        output.code != exit::OK && output.text.contains("(in another process): seed 5"),
+        output.code != exit::OK && output.text.contains("(in another process): seed 20"),
         "{}",
         output.text
     );

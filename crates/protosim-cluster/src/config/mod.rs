@@ -102,6 +102,7 @@ pub struct Remedies {
 
 /// The settings of the command line.
 #[derive(Clone, Debug)]
+#[expect(clippy::struct_excessive_bools, reason = "independent options")]
 pub struct Flags {
     /// Values that replace those of the file's parameters.
     pub parameters: Vec<(String, String)>,
@@ -119,6 +120,8 @@ pub struct Flags {
     pub is_cold: bool,
     /// Whether slow boots are kept in the user's cache directory.
     pub caches_boots: bool,
+    /// Whether surveys and spin loops are. Unlike boots, they hold no memory of a program.
+    pub caches_surveys: bool,
     /// Whether this process repeats the seeds of a sweep to check them. Its boots are cached
     /// separately, so that the two processes always compare the results of two real boots.
     pub is_cross_check: bool,
@@ -139,6 +142,7 @@ impl Default for Flags {
             outputs: Vec::new(),
             is_cold: false,
             caches_boots: false,
+            caches_surveys: false,
             is_cross_check: false,
             jobs: std::thread::available_parallelism().map_or(1, usize::from),
             run_limit: Span::from_secs(300),

@@ -25,7 +25,7 @@ use crate::config::{Config, MachineConfig};
 use crate::machine::{Blueprint, ClientSettings, Goal, Machine, Node, NodeCommand, RunContext};
 use crate::property_names::BECOMES_READY;
 use crate::round_trips::RoundTripTracker;
-use crate::scenario::{Programs, Section};
+use crate::scenario::{self, Programs, Section};
 use crate::tap::Tap;
 
 /// All boots use this seed, so that runs can share one.
@@ -110,10 +110,11 @@ impl Booted {
     }
 }
 
-/// The spin loops of a scenario. A breakpoint at the same offset of another file would damage it.
-pub(crate) fn learn_spin_loops(host: &Host, section: &Section) -> Vec<SpinLoop> {
+/// The `stored` spin loops whose files are unchanged. A breakpoint at the same offset of another file
+/// would damage it.
+pub(crate) fn learn_spin_loops(host: &Host, stored: &[scenario::SpinLoop]) -> Vec<SpinLoop> {
     let mut loops = Vec::new();
-    for known in &section.spin_loops {
+    for known in stored {
         if known.hash == format!("{:016x}", host.hash(&known.path)) {
             loops.push(SpinLoop { path: known.path.clone(), offset: known.offset });
         } else {
@@ -280,7 +281,8 @@ struct GoalReached {
     excused: Vec<u32>,
 }
 
-/// Runs until all machines have reached `goal`. Each one that does restarts the timeout.
+/// Runs until all machines have reached `goal`. Each one that does restarts the timeout, and
+/// `--run-limit` too: a large cluster must not lose a boot that is making progress.
 fn reach_goal(
     world: &mut Watched<Programs>,
     config: &Config,
@@ -304,6 +306,7 @@ fn reach_goal(
         if late.len() < waiting {
             waiting = late.len();
             since = world.now();
+            world.monitor_mut().profile.extend_limit();
         } else if world.now().since(since) > config.recovery {
             let event = format!("{} after its start", config.recovery);
             // The others only wait for this one.

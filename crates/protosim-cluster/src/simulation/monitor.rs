@@ -136,6 +136,8 @@ pub struct Monitor {
     pub(super) run_context: Rc<RunContext>,
     /// Whether a command of the user runs. No violation stops the world meanwhile.
     pub(super) is_executing: bool,
+    /// Whether the run starts again if it meets a new spin loop, so that it can end there.
+    pub(super) is_retried: bool,
     /// The real time that `--run-limit` limits.
     pub(super) profile: Profile,
     pub(super) meter: Meter,
@@ -172,6 +174,7 @@ impl Monitor {
             run_context: Rc::clone(run_context),
             turns: None,
             is_executing: false,
+            is_retried: false,
             profile: Profile::start(),
             meter: Meter::new(&run_context.accounts),
             seed: None,
@@ -516,7 +519,11 @@ impl engine::Observer<Node> for Monitor {
         if let Some(seed) = self.seed {
             self.profile.report_if_slow(&self.cluster, seed, now, elapsed);
         }
-        if elapsed.as_nanos() > limit.as_ns().into() {
+        let is_doomed = self.is_retried && self.run_context.has_new_spin_loop();
+        if is_doomed || self.run_context.host.is_cancelled() {
+            self.record.aborted.get_or_insert_with(|| "the run was cancelled".to_owned());
+        }
+        if self.profile.exceeds(limit, elapsed) {
             self.record.aborted.get_or_insert_with(|| {
                 let busiest = self.profile.busiest().map(|thread| format!(", and {thread}"));
                 let busiest = busiest.unwrap_or_default();
@@ -526,6 +533,9 @@ impl engine::Observer<Node> for Monitor {
     }
 
     fn stops(&self) -> bool {
-        !self.record.findings.is_empty() && !self.is_executing || self.record.aborted.is_some()
+        // Whoever looks at an aborted world expects all machines, which join it one by one.
+        let has_all_machines = self.record.processes >= self.run_context.nodes.into();
+        let is_aborted = self.record.aborted.is_some() && has_all_machines;
+        !self.record.findings.is_empty() && !self.is_executing || is_aborted
     }
 }

@@ -9,7 +9,7 @@ use std::collections::BTreeMap;
 use std::io::{self, Write as _};
 use std::time::Duration;
 
-use protosim_engine::engine::{Seed, Time};
+use protosim_engine::engine::{Seed, Span, Time};
 use protosim_engine::format;
 use protosim_harness::search::clock;
 use protosim_linux::coarse_time;
@@ -33,6 +33,8 @@ pub(super) struct Profile {
     /// The elapsed time at the last sample.
     sampled: Duration,
     next_report: Duration,
+    /// The elapsed time from which `--run-limit` counts.
+    limit_start: Duration,
     /// The time of each thread, by what it was doing.
     threads: BTreeMap<String, BTreeMap<String, Duration>>,
 }
@@ -44,6 +46,7 @@ impl Profile {
             suspended: clock::suspended(),
             sampled: Duration::ZERO,
             next_report: SLOW_RUN,
+            limit_start: Duration::ZERO,
             threads: BTreeMap::new(),
         }
     }
@@ -93,6 +96,15 @@ impl Profile {
         let now = format::seconds(now.since(Time::ZERO));
         let note = format!("seed {seed} has taken {real} s for {now} of virtual time");
         writeln!(io::stderr(), "note: {note}: {busiest}").ok();
+    }
+
+    /// Grants the whole limit again.
+    pub(super) fn extend_limit(&mut self) {
+        self.limit_start = self.elapsed();
+    }
+
+    pub(super) fn exceeds(&self, limit: Span, elapsed: Duration) -> bool {
+        elapsed > self.limit_start + Duration::from_nanos(limit.as_ns())
     }
 
     pub(super) fn elapsed(&self) -> Duration {

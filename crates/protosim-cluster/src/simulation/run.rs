@@ -102,15 +102,15 @@ impl Simulation {
     pub fn boot(cluster: &Arc<Cluster>, scenario: &Scenario) -> Result<Self, Diagnostic> {
         let host =
             Rc::new(Host::new(cluster.config.host.clone()).map_err(|error| error.to_string())?);
-        for known in boot::learn_spin_loops(&host, &scenario.cluster) {
+        for known in boot::learn_spin_loops(&host, &scenario.cluster.spin_loops) {
             host.add_spin_loop(known);
         }
         let accounts = Accounts::new(&host);
         // A boot that finds a new spin loop is not reproducible, so it starts again.
         let booted = loop {
-            let known = host.spin_loops().len();
+            let known = host.spin_loop_count();
             let booted = boot::boot(cluster, &host, &accounts, &scenario.cluster, &mut None);
-            if host.spin_loops().len() == known {
+            if host.spin_loop_count() == known {
                 break booted;
             }
         };
@@ -195,6 +195,11 @@ impl Simulation {
         run.check_due = run.next_check();
         run.keep_origin();
         run
+    }
+
+    /// Lets the run and its forks end at a new spin loop, for a caller that then starts again.
+    pub(crate) fn end_at_new_spin_loop(&mut self) {
+        self.world.monitor_mut().is_retried = true;
     }
 
     /// The simulated time since the end of the boot.
@@ -298,6 +303,7 @@ impl Simulation {
         let meter = monitor.meter.fork();
         let mut monitor = Monitor::new(&self.cluster, &run_context, notes, record);
         monitor.meter = meter;
+        monitor.is_retried = self.world.monitor().is_retried;
         let observers = RunObserver { monitor, watch: Watch::default() };
         let fork = |node: &mut Node| {
             let mut copy = node.fork(&run_context);
@@ -402,7 +408,7 @@ fn prepare(
     if held::are_recorded(scenario) {
         kernel.record_holds();
     }
-    if scenario.shrunk_from.is_some() || !section.traced.is_empty() {
+    if !controls.is_trial && (scenario.shrunk_from.is_some() || !section.traced.is_empty()) {
         kernel.record_interleaving(&section.traced);
     }
     // A real cluster has mostly run for long enough to write its first files back.

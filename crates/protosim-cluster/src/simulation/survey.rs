@@ -3,13 +3,13 @@
 //! These are where the threads of servers and suites share memory, or the code of the user's focus.
 //! The runs have fixed seeds, so a scenario stays a function of its own seed.
 //!
-//! It runs at most once for a cluster, when its result is first needed. Counting turns limits the
-//! work without a real clock.
+//! It runs at most once for a cluster, when its result is first needed, and later commands find it
+//! in the cache. Counting turns limits the work without a real clock.
 
 use std::rc::Rc;
 use std::sync::Arc;
 
-use protosim_engine::engine::{Seed, Time};
+use protosim_engine::engine::{NodeIndex, Seed, Time};
 use protosim_engine::run::Controls;
 use protosim_engine::scenario::Profile;
 use protosim_engine::sut::Cluster as _;
@@ -18,9 +18,11 @@ use protosim_kernel::{Census, Strategy};
 use protosim_linux::{CodeLocation, Host, Sharing, Site, Survey};
 
 use super::boot::Booted;
+use super::monitor::World;
 use super::run::{Observers, Simulation};
+use crate::cache;
 use crate::cluster::Cluster;
-use crate::config::FaultKind;
+use crate::config::{Config, FaultKind};
 
 /// Seeds differ in their operations, so one run misses some.
 const RUNS_MAX: u64 = 6;
@@ -33,6 +35,9 @@ const FOCUS_FACTOR: u64 = 4;
 
 /// `booted` has all machines running, with the first settings.
 pub(crate) fn survey(cluster: &Arc<Cluster>, host: &Rc<Host>, mut booted: Booted) -> Survey {
+    if let Some(survey) = cache::survey(cluster) {
+        return survey;
+    }
     let config = &cluster.config;
     let has_focus = !config.faults.focus.is_empty();
     for ((number, node), server) in (0..).zip(&mut booted.nodes).zip(config.servers()) {
@@ -53,6 +58,7 @@ pub(crate) fn survey(cluster: &Arc<Cluster>, host: &Rc<Host>, mut booted: Booted
     let before: u64 = booted.nodes.iter().map(|node| node.machine.kernel.turns()).sum();
     let factor = if has_focus { FOCUS_FACTOR } else { 1 };
     let mut turns = 0;
+    let mut is_complete = booted.failure.is_none();
     host.begin_survey(&config.faults.focus);
     for seed in 0..factor * RUNS_MAX {
         if turns >= factor * TURNS || booted.failure.is_some() {
@@ -66,22 +72,12 @@ pub(crate) fn survey(cluster: &Arc<Cluster>, host: &Rc<Host>, mut booted: Booted
         let mut run =
             Simulation::start(cluster, host, fork, &scenario, &Controls::default(), observers);
         run.run_until(Time::MAX);
+        is_complete &= run.world.monitor().record.aborted.is_none() && run.is_reproducible();
         if seed == 0 {
-            for node in run.world.nodes().take(config.servers().len()) {
-                // A server without any site would never get a schedule.
-                let census = run.world.view().latest(node).machine.kernel.census();
-                if let Some(census) = census.filter(|census| census.has_java) {
-                    activations.extend(activation_sites(node.number(), census));
-                }
-            }
-            for client in config.scheduled_clients() {
-                let Some(census) = run.world.view().latest(client).machine.kernel.census() else {
-                    continue;
-                };
-                // A sequential client races only with its servers, and late packets cover that.
-                if !census.multithreaded.is_empty() || config.servers().is_empty() {
-                    activations.extend(activation_sites(client.number(), census));
-                }
+            activations = activations_in(&run.world, config);
+            // Other requests could start threads.
+            if !has_focus && !config.load.has_requests() && !may_race(&run.world) {
+                break;
             }
         }
         let after =
@@ -99,7 +95,38 @@ pub(crate) fn survey(cluster: &Arc<Cluster>, host: &Rc<Host>, mut booted: Booted
         tracing::debug!("the boot fails, so the survey finds no code locations");
         survey.unmatched.clear();
     }
+    if is_complete {
+        cache::save_survey(cluster, &survey);
+    }
     survey
+}
+
+fn census(world: &World, node: NodeIndex) -> Option<&Census> {
+    world.view().latest(node).machine.kernel.census()
+}
+
+/// Whether two threads could use the same memory.
+fn may_race(world: &World) -> bool {
+    let mut all = world.nodes().filter_map(|node| census(world, node));
+    all.any(|census| !census.multithreaded.is_empty() || census.has_shared_memory)
+}
+
+/// The activations of the machines that get schedules even without other sites.
+fn activations_in(world: &World, config: &Config) -> Vec<Site> {
+    let mut sites = Vec::new();
+    for node in world.nodes().take(config.servers().len()) {
+        if let Some(census) = census(world, node).filter(|census| census.has_java) {
+            sites.extend(activation_sites(node.number(), census));
+        }
+    }
+    for client in config.scheduled_clients() {
+        let Some(census) = census(world, client) else { continue };
+        // A sequential client races only with its servers, and late packets cover that.
+        if !census.multithreaded.is_empty() || config.servers().is_empty() {
+            sites.extend(activation_sites(client.number(), census));
+        }
+    }
+    sites
 }
 
 /// The starts, wakeups and system calls of a machine's threads, which exist in any language.

@@ -66,9 +66,11 @@ impl Simulation {
         };
         let mut suspects = Vec::new();
         if let Verdict::Fail(finding) = &mut verdict {
-            let notes = &run.world.monitor().notes;
-            suspects = notes.transcript.suspects(&cluster.config, finding);
-            add_context(finding, run.world, &scenario, extent.has_booted);
+            if !controls.is_trial {
+                let notes = &run.world.monitor().notes;
+                suspects = notes.transcript.suspects(&cluster.config, finding);
+                add_context(finding, run.world, &scenario, extent.has_booted);
+            }
             redact(finding, &cluster.config);
         }
         for finding in &mut further {

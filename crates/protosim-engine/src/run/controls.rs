@@ -35,6 +35,9 @@ pub struct Controls {
     /// Whether the run may skip work that an earlier one has done with the same inputs. A test of
     /// determinism must not allow that.
     pub may_reuse: bool,
+    /// Whether the run is a *trial*: a variant of a failure, whose findings no one will read. It
+    /// need not collect their evidence, and a report can do without it.
+    pub is_trial: bool,
     /// A runner sets this if its last run must start again, which its listener cannot watch.
     pub needs_new_listener: bool,
 }

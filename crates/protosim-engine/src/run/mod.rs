@@ -10,10 +10,12 @@
 //! - `driver`, `driven`: the execution of the scenario's steps, and what that needs of a system.
 //! - `watch`, `listener`, `event`, `history`: pass what happens on to reports.
 //! - `panics`, `flood`, `watchdog`: catch code that panics, multiplies its work, or never returns.
+//! - `cancellation`: ends runs at a time limit.
 //! - `outcome`, `finding`, `coverage`, `programs`: the result, with its violations, the situations
 //!   that it reached, and the details of real programs. `name` interns their names.
 //! - `description`: the headline and the evidence of a finding.
 
+mod cancellation;
 mod controls;
 mod costs;
 mod coverage;
@@ -36,6 +38,7 @@ mod symptoms;
 mod watch;
 pub mod watchdog;
 
+pub use cancellation::{CancelGuard, Cancellation, Runs};
 pub use controls::Controls;
 pub use costs::{Cost, Costs, Purpose};
 pub use coverage::{Coverage, ERROR, NOT_SIMULATED};

@@ -23,6 +23,22 @@ pub enum Verdict {
 }
 
 impl Verdict {
+    const UNFINISHED: &str = "unfinished: a time limit or Ctrl-C has ended the run";
+
+    /// The verdict of a run that was cancelled.
+    #[doc(hidden)]
+    #[must_use]
+    pub fn unfinished() -> Self {
+        Self::Unknown(Self::UNFINISHED.to_owned())
+    }
+
+    /// Whether it is that verdict.
+    #[doc(hidden)]
+    #[must_use]
+    pub fn is_unfinished(&self) -> bool {
+        matches!(self, Self::Unknown(reason) if reason == Self::UNFINISHED)
+    }
+
     /// The exit code of a run without a verdict.
     pub const UNKNOWN: u8 = 20;
 

@@ -6,7 +6,7 @@
 
 use super::Operations;
 use crate::engine::{Mutation, PacketFault, PacketName, Seed};
-use crate::run::{Controls, Listener, Outcome, Watch, downcast};
+use crate::run::{Cancellation, Controls, Listener, Outcome, Watch, downcast};
 use crate::scenario::{Overrides, Scenario};
 
 /// A system whose scenarios can be drawn from seeds and run.
@@ -24,6 +24,15 @@ pub trait Search: Operations {
 
     /// Draws the scenario of `seed`.
     fn draw(service: &Self::Service, seed: Seed, overrides: &Overrides) -> Scenario<Self>;
+
+    /// Does what all seeds of a sweep need, such as a boot. The sweep's time limit starts afterwards.
+    /// It will make up to `jobs` runs at a time.
+    fn begin_sweep(service: &Self::Service, jobs: usize) {}
+
+    /// Ends the runs of `service` early. Runs that take milliseconds need not obey it.
+    fn cancellation(service: &Self::Service) -> Cancellation {
+        Cancellation::default()
+    }
 
     /// Checks the settings of the command line.
     ///

@@ -9,14 +9,14 @@ use clap::Args;
 use protosim_engine::engine::Span;
 use protosim_engine::format::{counted, signature};
 use protosim_engine::run::{Finding, Outcome, Purpose, Verdict};
+use protosim_engine::scenario::Scenario;
 use protosim_engine::system::System;
 
 use super::directory::Directory;
 use super::interrupt::is_interrupted;
 use super::known::KnownArgs;
-use super::shrinking::Shrinking;
+use super::shrinking::{Shrinking, limit_trials};
 use super::{ADVANCED, CliError, Output, github, junit, print_diagnostic};
-use crate::explain::Explanation;
 use crate::report::color::Palette;
 use crate::report::groups::{self, Group};
 use crate::report::html;
@@ -42,8 +42,8 @@ const DEFAULT_SHRINK_LIMIT: Span = Span::from_secs(300);
 pub(super) struct ConclusionArgs {
     #[command(flatten)]
     known: KnownArgs,
-    /// The time limit for shrinking each new failure; 0s turns shrinking off. Defaults to 300s, or
-    /// to 0s with `--partition`, where `merge` does the shrinking.
+    /// The time limit for shrinking and explaining each new failure; 0s turns shrinking off. Defaults
+    /// to 300s, or to 0s with `--partition`, where `merge` does the shrinking.
     #[arg(long, value_name = "TIME", help_heading = ADVANCED)]
     shrink_limit: Option<Span>,
     #[command(flatten)]
@@ -81,13 +81,18 @@ pub(super) struct Conclusion<'a> {
 }
 
 impl Conclusion<'_> {
-    /// Shrinks and explains the failures, and prints each report as soon as it is ready.
-    pub(super) fn report_failures(&self, known: &Known) -> Result<Vec<FindingRecord>, CliError> {
+    /// Shrinks and explains the failures, and prints each report as soon as it is ready. The
+    /// `earlier` records keep their reports.
+    pub(super) fn report_failures(
+        &self,
+        known: &Known,
+        earlier: Vec<FindingRecord>,
+    ) -> Result<Vec<FindingRecord>, CliError> {
         let unmet = self.results.regressions().unwrap_or_default().unmet;
         for report in unmet_regressions(self.system, &unmet, Palette::Ansi) {
             self.args.output.print_text(&format!("{report}\n"))?;
         }
-        self.explain_all(&self.results.summary(), known)
+        self.explain_all(&self.results.summary(), known, earlier)
     }
 
     /// Prints the summary, and writes it to the directory. Returns the exit code.
@@ -139,9 +144,11 @@ impl Conclusion<'_> {
         &self,
         summary: &Summary,
         known: &Known,
+        mut earlier: Vec<FindingRecord>,
     ) -> Result<Vec<FindingRecord>, CliError> {
         let mut records = Vec::new();
-        let mut reports = 0;
+        earlier.retain(|record| record.report.is_some());
+        let mut reports = earlier.len();
         let mut groups = groups::of(summary, known);
         groups.sort_by_key(|group| summary.is_persistent(group.main));
         for Group { main: group, also } in &groups {
@@ -167,16 +174,17 @@ impl Conclusion<'_> {
                         || summary.is_persistent(*other) && !summary.is_persistent(*group)
                 })
             };
-            // A report takes several runs, and a user who pressed Ctrl-C does not want to wait.
-            let reports_max = if is_interrupted() { 1 } else { REPORTS_MAX };
-            if record.known.is_none()
-                && reports < reports_max
+            if let Some(index) = earlier.iter().position(|old| old.signature == record.signature) {
+                let FindingRecord { also, seeds, .. } = record;
+                record = FindingRecord { also, seeds, ..earlier.swap_remove(index) };
+            } else if record.known.is_none()
+                && reports < REPORTS_MAX
                 && let Some(failure) = failures.iter().find(is_first_new)
             {
                 reports += 1;
                 let _meter = ThreadMeter::start(self.system, Purpose::Explain);
                 self.announce(failure);
-                let report = self.explain(failure);
+                let report = self.explain_in_time(failure);
                 let finding = report.outcome.finding().unwrap_or(&failure.finding);
                 record.message = MessageRecord::of(self.system, finding, report.outcome.replicas);
                 record.explained = Some(report.explained());
@@ -208,9 +216,17 @@ impl Conclusion<'_> {
         }
     }
 
+    fn explain_in_time(&self, failure: &Failure) -> Report<'_> {
+        let default_limit = if self.is_slice { Span::ZERO } else { DEFAULT_SHRINK_LIMIT };
+        let limit = self.args.shrink_limit.unwrap_or(default_limit);
+        // Zero turns off only the shrinking.
+        let enforced = if limit.is_zero() { DEFAULT_SHRINK_LIMIT } else { limit };
+        limit_trials(self.system, enforced, || self.explain(failure, limit))
+    }
+
     /// The report of a failure. Shrinks it, unless the directory has a shrunk scenario of its
     /// signature.
-    fn explain(&self, failure: &Failure) -> Report<'_> {
+    fn explain(&self, failure: &Failure, limit: Span) -> Report<'_> {
         let Self { system, directory, .. } = *self;
         let failure_directory = directory.path.join(artefacts::directory_of(failure));
         let shrunk = artefacts::shrunk_failure(&directory.path, failure.finding.signature());
@@ -222,8 +238,6 @@ impl Conclusion<'_> {
         let scenario = scenario.unwrap_or_else(|_| system.draw(failure.seed, &failure.overrides));
         let is_same = |finding: &Finding| finding.is_form_of(&failure.finding);
 
-        let default_limit = if self.is_slice { Span::ZERO } else { DEFAULT_SHRINK_LIMIT };
-        let limit = self.args.shrink_limit.unwrap_or(default_limit);
         let is_minimal =
             shrunk.is_some() || system.is_experiment(&scenario, failure.finding.property);
         if !is_minimal && limit > Span::ZERO && !is_interrupted() {
@@ -242,7 +256,7 @@ impl Conclusion<'_> {
                 report.mention_page(&out.with_extension("html"));
                 return report;
             }
-            if system.host_changes().stop_reason().is_none() {
+            if system.host_changes().stop_reason().is_none() && !is_interrupted() {
                 // The best scenario does not fail reliably, so `replay` must not prefer it.
                 std::fs::remove_file(out).ok();
             }
@@ -262,16 +276,7 @@ impl Conclusion<'_> {
                 Report::new(system, system, scenario, outcome)
             }
         } else {
-            // Another build, or a nondeterministic system, runs it differently.
-            let verdict = Verdict::Fail(Box::new(failure.finding.clone()));
-            let outcome = Outcome { verdict, further: Vec::new(), seed: failure.seed, ..outcome };
-            let mut report = Report::new(system, system, scenario, outcome);
-            report.context.explanation = Explanation::default();
-            report.note += &match system.host_changes().stop_reason() {
-                Some(reason) => format!("  This failure was found before {reason}.\n"),
-                None => "  This scenario no longer fails in the same way.\n".to_owned(),
-            };
-            report
+            self.unconfirmed(failure, scenario, outcome)
         };
         report.context.next_steps.push(self.by_seed(failure));
         if path.exists() {
@@ -281,6 +286,21 @@ impl Conclusion<'_> {
                 directory.warn(report.write_page(&page));
                 report.mention_page(&page);
             }
+        }
+        report
+    }
+
+    /// Reports what the sweep has stored, because the `rerun` of a failure has ended otherwise.
+    fn unconfirmed(&self, failure: &Failure, scenario: Scenario, rerun: Outcome) -> Report<'_> {
+        let is_unfinished = rerun.verdict.is_unfinished();
+        let verdict = Verdict::Fail(Box::new(failure.finding.clone()));
+        let outcome = Outcome { verdict, further: Vec::new(), seed: failure.seed, ..rerun };
+        let mut report = Report::unexplained(self.system, scenario, outcome);
+        if let Some(reason) = self.system.host_changes().stop_reason() {
+            report.note = format!("  This failure was found before {reason}.\n");
+        } else if !is_unfinished {
+            // Another build, or a nondeterministic system, runs it differently.
+            "  This scenario no longer fails in the same way.\n".clone_into(&mut report.note);
         }
         report
     }

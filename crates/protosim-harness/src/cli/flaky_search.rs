@@ -18,6 +18,9 @@ const MARKER: &str = "flaky-search";
 const DEFAULT_DURATION: Span = Span::from_secs(60);
 const DEFAULT_SEEDS: u64 = 10_000;
 
+/// The default duration waits for these, however slow they are: a calm run, and one schedule.
+const MIN_SEEDS: u64 = 2;
+
 /// The limit once there is a flaky test to report, or if there are no threads to reorder.
 const FEW_SEEDS: u64 = 200;
 
@@ -45,6 +48,7 @@ pub fn flaky_search(sweep: Command) -> Command {
 pub(super) struct FlakySearch {
     has_default_limits: bool,
     is_done: AtomicBool,
+    has_minimum: AtomicBool,
 }
 
 impl FlakySearch {
@@ -54,11 +58,16 @@ impl FlakySearch {
             return None;
         }
         let has_default_limits = !matches.contains_id("duration");
-        Some(Self { has_default_limits, is_done: AtomicBool::new(false) })
+        Some(Self {
+            has_default_limits,
+            is_done: AtomicBool::new(false),
+            has_minimum: AtomicBool::new(false),
+        })
     }
 
     /// Takes the results after each seed.
     pub(super) fn update(&self, summary: &Summary, known: &Known) {
+        self.has_minimum.store(summary.seeds >= MIN_SEEDS, Ordering::Relaxed);
         // A known failure must not end the search for new ones.
         let has_known_failure =
             summary.failures.keys().any(|signature| known.contains_key(signature));
@@ -75,10 +84,15 @@ impl FlakySearch {
         }
     }
 
-    /// Whether no further seed may begin, `wall_ns` after the start.
+    /// Whether the search must end, `wall_ns` after its start.
     pub(super) fn is_over(&self, wall_ns: u64) -> bool {
+        let is_late = self.has_default_limits && wall_ns >= DEFAULT_DURATION.as_ns();
+        self.is_decided() || is_late && self.has_minimum.load(Ordering::Relaxed)
+    }
+
+    /// Whether it needs no further seed.
+    pub(super) fn is_decided(&self) -> bool {
         self.is_done.load(Ordering::Relaxed)
-            || self.has_default_limits && wall_ns >= DEFAULT_DURATION.as_ns()
     }
 }
 

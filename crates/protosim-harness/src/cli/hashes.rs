@@ -1,30 +1,38 @@
 //! `hashes`: prints the trace hash and the verdict of each seed.
 //!
 //! A deterministic system prints the same lines in every process and on every machine. A sweep uses
-//! that to check itself: [`OtherProcess`] runs this command for its first seeds, which exposes
+//! that to check itself: [`OtherProcess`] runs this command for a few seeds, which exposes
 //! dependencies on addresses or hash keys that two runs in one process would share.
 
 use std::collections::BTreeMap;
-use std::io;
+use std::io::{self, Read as _, Write as _};
 use std::ops::Range;
-use std::process::{Command, Stdio};
+use std::process::{Child, Command, Stdio};
 use std::sync::OnceLock;
+use std::sync::mpsc::{RecvTimeoutError, channel};
+use std::thread;
 
 use clap::Args;
 use protosim_engine::engine::Seed;
 use protosim_engine::format::signature;
-use protosim_engine::run::{FindingKind, HostChanges, Outcome, Purpose};
+use protosim_engine::run::{FindingKind, HostChanges, Outcome, Purpose, Runs};
+use protosim_engine::scenario::Scenario;
 use protosim_engine::system::System;
 
 use super::cpu_time::cpu_ns;
+use super::deadline::POLL_INTERVAL;
 use super::interrupt::is_interrupted;
 use super::seeds::{Seeds, parse_seeds};
 use super::{CliError, OverrideArgs, ProfileName, accounting, print, print_diagnostic};
+use crate::scenario::file;
 use crate::search::settings::Settings;
 use crate::search::sweep::nondeterministic;
 
-/// How many seeds of a sweep also run in another process, if runs are cheap.
-const COMPARED_SEEDS: u64 = 8;
+/// Which seeds of a sweep also run in another process, counted from its first one.
+const CHEAP_SEEDS: Range<u64> = 0..8;
+
+/// The same for costly runs. The process needs a boot, which must be a small share of the time so far.
+const COSTLY_SEEDS: Range<u64> = 15..16;
 
 /// Ends the line of a run that need not repeat.
 const CUT_SHORT: &str = " (cut short)";
@@ -41,6 +49,9 @@ pub(super) struct HashesArgs {
     /// End with a line of JSON, which has the costs of this process.
     #[arg(long, hide = true)]
     costs: bool,
+    /// Run the scenario on standard input instead of seeds.
+    #[arg(long, hide = true, conflicts_with = "seeds")]
+    stdin: bool,
 }
 
 /// Runs the command. Returns its exit code.
@@ -51,9 +62,17 @@ pub(super) fn run(
 ) -> Result<u8, CliError> {
     let settings = overrides.settings(ProfileName::Swarm);
     let mut runner = system.runner();
-    for seed in args.seeds.clone().map(Seed::new) {
-        let outcome = runner.run(&system.draw(seed, &settings.of(seed)));
-        print(&format!("{} {}\n", seed.number(), text_of(&outcome)))?;
+    let mut print_hash = |scenario: Scenario| {
+        let outcome = runner.run(&scenario);
+        print(&format!("{} {}\n", outcome.seed.number(), text_of(&outcome)))
+    };
+    if args.stdin {
+        let parsed = file::parse(&io::read_to_string(io::stdin())?, system);
+        print_hash(parsed.map_err(|errors| CliError::usage(errors[0].to_string()))?)?;
+    } else {
+        for seed in args.seeds.clone().map(Seed::new) {
+            print_hash(system.draw(seed, &settings.of(seed)))?;
+        }
     }
     if args.costs {
         let costs = serde_json::to_string(&accounting::spent(system));
@@ -102,16 +121,30 @@ impl Repetition {
 }
 
 impl<'a> OtherProcess<'a> {
-    /// A process for the first seeds of `all`: the more a run costs, the fewer.
-    pub(super) fn new(system: &'a System, settings: Settings, all: &Range<u64>) -> Self {
-        let end = all.end.min(all.start.saturating_add(COMPARED_SEEDS.div_ceil(system.run_cost)));
-        Self {
-            system,
-            settings,
-            seeds: all.start..end,
-            repetition: OnceLock::new(),
-            confirmation: OnceLock::new(),
-        }
+    /// A process for a few of `all` seeds.
+    pub(super) fn for_sweep(system: &'a System, settings: Settings, all: &Range<u64>) -> Self {
+        let offsets = if system.has_costly_runs() { COSTLY_SEEDS } else { CHEAP_SEEDS };
+        let seed = |offset| all.end.min(all.start.saturating_add(offset));
+        Self::new(system, settings, seed(offsets.start)..seed(offsets.end))
+    }
+
+    pub(super) const fn for_seed(system: &'a System, settings: Settings, seed: Seed) -> Self {
+        Self::new(system, settings, seed.number()..seed.number() + 1)
+    }
+
+    const fn new(system: &'a System, settings: Settings, seeds: Range<u64>) -> Self {
+        Self { system, settings, seeds, repetition: OnceLock::new(), confirmation: OnceLock::new() }
+    }
+
+    /// Whether it has delivered a result.
+    pub(super) fn has_run(&self) -> bool {
+        self.repetition.get().is_some_and(|repetition| !repetition.lines.is_empty())
+    }
+
+    /// Ctrl-C reaches the other process too, and perhaps earlier.
+    fn is_cancelled(&self) -> bool {
+        is_interrupted()
+            || self.system.has_costly_runs() && self.system.cancellation.covers(Runs::Search)
     }
 
     fn repeat(&self, options: &[&str]) -> Repetition {
@@ -126,7 +159,7 @@ impl<'a> OtherProcess<'a> {
     /// Whether a third process sees the same files as the `second`, and still runs `seed`
     /// differently. Without it, a log of the sweep's own output could excuse any difference.
     fn differs_again(&self, second: &Repetition, seed: u64) -> bool {
-        if second.files.is_none() || is_interrupted() {
+        if second.files.is_none() || self.is_cancelled() {
             return false;
         }
         // With the options of the second process, it would only read that one's cache.
@@ -137,24 +170,29 @@ impl<'a> OtherProcess<'a> {
 
     /// Runs the process, and returns the line of each seed. `None` if it fails.
     fn run(&self, options: &[&str]) -> Option<BTreeMap<u64, String>> {
-        let mut child = Command::new(std::env::current_exe().ok()?)
-            .args(&self.system.options)
-            .args(["hashes", "--seeds", &format!("{:?}", self.seeds), "--costs"])
-            .args(self.settings.flags().split_whitespace())
-            .args(options)
-            .stderr(Stdio::null())
-            .stdin(Stdio::null())
-            .stdout(Stdio::piped())
-            .spawn()
-            .ok()?;
-        let mut output = Vec::new();
-        let copied = child.stdout.take().map(|mut stdout| io::copy(&mut stdout, &mut output));
+        let mut command = Command::new(std::env::current_exe().ok()?);
+        command.args(&self.system.options).args(["hashes", "--costs"]).args(options);
+        let mut input = String::new();
+        if self.system.has_costly_runs() {
+            // Drawing the scenario again could take a survey.
+            let seed = Seed::new(self.seeds.start);
+            let mut scenario = self.system.draw(seed, &self.settings.of(seed));
+            self.system.record(&mut scenario);
+            input = file::text_of(&scenario);
+            command.arg("--stdin");
+        } else {
+            command.args(["--seeds", &format!("{:?}", self.seeds)]);
+            command.args(self.settings.flags().split_whitespace());
+        }
+        command.stdin(Stdio::piped()).stdout(Stdio::piped()).stderr(Stdio::null());
+        let mut child = command.spawn().ok()?;
+        let output = self.communicate(&mut child, &input);
         // The process is exiting by now, so other threads add little to this difference.
         let before_ns = cpu_ns().unwrap_or_default();
         let status = child.wait().ok()?;
         let reaped_ns = cpu_ns().unwrap_or_default().saturating_sub(before_ns);
         // The last line of a killed process may be incomplete.
-        if !status.success() || copied?.is_err() {
+        if !status.success() {
             return None;
         }
 
@@ -162,11 +200,35 @@ impl<'a> OtherProcess<'a> {
             let (seed, text) = line.split_once(' ')?;
             Some((seed.parse().ok()?, text.to_owned()))
         };
+        let output = output?;
         let text = String::from_utf8_lossy(&output);
         if let Ok(costs) = serde_json::from_str(text.lines().next_back()?) {
             accounting::charge_other_process(self.system, &costs, reaped_ns);
         }
         Some(text.lines().filter_map(parse_line).collect())
+    }
+
+    /// Sends `input` to the child, and returns its output. A cancellation kills it.
+    fn communicate(&self, child: &mut Child, input: &str) -> Option<Vec<u8>> {
+        let mut stdin = child.stdin.take()?;
+        let mut stdout = child.stdout.take()?;
+        let (sender, result) = channel();
+        thread::scope(|scope| {
+            scope.spawn(move || {
+                stdin.write_all(input.as_bytes()).ok()?;
+                drop(stdin);
+                let mut output = Vec::new();
+                stdout.read_to_end(&mut output).ok()?;
+                sender.send(output).ok()
+            });
+            loop {
+                match result.recv_timeout(POLL_INTERVAL) {
+                    Err(RecvTimeoutError::Timeout) if self.is_cancelled() => child.kill().ok()?,
+                    Err(RecvTimeoutError::Timeout) => {}
+                    received => return received.ok(),
+                }
+            }
+        })
     }
 
     /// The outcome, or a failure if the other process has another one.
@@ -181,7 +243,7 @@ impl<'a> OtherProcess<'a> {
         let repetition =
             self.repetition.get_or_init(|| self.repeat(&self.system.cross_check_options));
         let other = repetition.line(seed);
-        if other.is_none() && seed == self.seeds.start && !is_interrupted() {
+        if other.is_none() && seed == self.seeds.start && !self.is_cancelled() {
             print_diagnostic(
                 "warning: another process could not check that the runs of this sweep repeat",
             );

@@ -1,31 +1,55 @@
-//! Ctrl-C: the first signal lets running seeds finish, the second one exits at once.
+//! Ctrl-C: the first signal ends a command with its results so far, the second one exits at once.
 //!
 //! A long command calls [`listen`] at its start, and polls [`is_interrupted`] between runs.
 
 use std::sync::atomic::{AtomicBool, Ordering};
+use std::time::Duration;
+use std::{mem, thread};
+
+use protosim_engine::run::{Cancellation, Runs};
 
 use super::{CliError, print_diagnostic};
 use crate::report::text::INTERRUPTED;
 
+/// The time that is left for the runs of a report.
+const GRACE_PERIOD: Duration = Duration::from_secs(1);
+
 static IS_INTERRUPTED: AtomicBool = AtomicBool::new(false);
 
-/// Installs the signal handler.
+/// Installs a signal handler that lets the current runs finish.
 ///
 /// # Errors
 ///
 /// If the process has one already.
-#[expect(clippy::exit, reason = "the second signal must end the process at once")]
 pub fn listen() -> Result<(), CliError> {
-    let handler = || {
-        if IS_INTERRUPTED.swap(true, Ordering::Relaxed) {
+    listen_and_cancel(&Cancellation::default())
+}
+
+/// Installs a signal handler that ends the current runs too.
+#[expect(clippy::exit, reason = "the second signal must end the process at once")]
+pub(super) fn listen_and_cancel(cancellation: &Cancellation) -> Result<(), CliError> {
+    let cancellation = cancellation.clone();
+    let handler = move || {
+        if IS_INTERRUPTED.swap(true, Ordering::SeqCst) {
             std::process::exit(INTERRUPTED.into());
         }
-        print_diagnostic("stopping after the current runs: press Ctrl-C again to exit immediately");
+        print_diagnostic("stopping: press Ctrl-C again to exit immediately");
+        cancel_for_good(cancellation.clone());
     };
     ctrlc::set_handler(handler).map_err(CliError::internal)
 }
 
+#[expect(clippy::disallowed_methods, reason = "outside of all runs")]
+#[expect(clippy::mem_forget, reason = "the guards must last until the exit")]
+fn cancel_for_good(cancellation: Cancellation) {
+    mem::forget([Runs::Search, Runs::Trials].map(|runs| cancellation.cancel(runs)));
+    thread::spawn(move || {
+        thread::sleep(GRACE_PERIOD);
+        mem::forget(cancellation.cancel(Runs::All));
+    });
+}
+
 /// Whether a signal has arrived.
 pub fn is_interrupted() -> bool {
-    IS_INTERRUPTED.load(Ordering::Relaxed)
+    IS_INTERRUPTED.load(Ordering::SeqCst)
 }

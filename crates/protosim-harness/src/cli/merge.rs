@@ -54,7 +54,7 @@ pub(super) fn run(args: &MergeArgs, system: &System) -> Result<u8, CliError> {
     }
     let results = Results::join(shards)?;
 
-    interrupt::listen()?;
+    interrupt::listen_and_cancel(&system.cancellation)?;
     let directory = Directory::create(system, args.out.as_deref(), "merge");
     directory.warn(collect_failures(&results, &args.directories, &directory.path));
     let written = directory.write_record(RESULTS, &results);
@@ -70,7 +70,7 @@ pub(super) fn run(args: &MergeArgs, system: &System) -> Result<u8, CliError> {
         jobs: cores(),
     };
     let is_interrupted = interrupt::is_interrupted();
-    let found = conclusion.report_failures(&context.known)?;
+    let found = conclusion.report_failures(&context.known, Vec::new())?;
     let costs = accounting::spent(system);
     conclusion.conclude(
         SweepContext { missing: conclusion.results.missing(), is_interrupted, costs, ..context },

@@ -35,7 +35,7 @@ impl Jobs {
 /// The options of a search, which is a sweep or an exploration.
 #[derive(Debug, Args)]
 pub(super) struct SearchArgs {
-    /// Stop starting new runs after this time, such as 90s, 10m or 8h.
+    /// Stop searching after this time, such as 90s, 10m or 8h.
     #[arg(long, value_name = "TIME", value_parser = seeds::parse_duration)]
     duration: Option<u64>,
     #[command(flatten)]

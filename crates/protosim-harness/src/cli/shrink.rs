@@ -16,7 +16,7 @@ use serde::Serialize;
 
 use super::interrupt::{self, is_interrupted};
 use super::known::KnownArgs;
-use super::shrinking::Shrinking;
+use super::shrinking::{Shrinking, limit_trials};
 use super::{ADVANCED, CliError, Jobs, Output, find_scenario, print_diagnostic};
 use crate::explain::decision;
 use crate::report::color::Palette;
@@ -73,7 +73,7 @@ pub(super) fn run(args: &ShrinkArgs, system: &System) -> Result<u8, CliError> {
     }
 
     let stopwatch = Stopwatch::start();
-    interrupt::listen()?;
+    interrupt::listen_and_cancel(&system.cancellation)?;
     let out = args.out.clone().unwrap_or_else(|| path.with_file_name(SHRUNK));
     let limit = args.shrink_limit;
     print_diagnostic(&format!(
@@ -90,8 +90,9 @@ pub(super) fn run(args: &ShrinkArgs, system: &System) -> Result<u8, CliError> {
         is_meant && !known.contains_key(&finding.signature())
     };
     let shrinking = Shrinking { system, jobs: args.jobs.count(), limit, runs_max, out: &out };
-    let shrunk = match shrinking.run(&scenario, &is_new) {
+    let shrunk = match limit_trials(system, limit, || shrinking.run(&scenario, &is_new)) {
         Ok(shrunk) => shrunk,
+        Err(_) if is_interrupted() => return Ok(INTERRUPTED),
         Err(NotShrunk::Passes(outcome)) => {
             let reason = match &outcome.verdict {
                 Verdict::Pass => "it passes",
@@ -125,7 +126,9 @@ pub(super) fn run(args: &ShrinkArgs, system: &System) -> Result<u8, CliError> {
 pub(super) fn report<'a>(system: &'a System, shrunk: &Shrunk, wall_ns: u64) -> Report<'a> {
     let mut report = Report::of_shrunk(system, system, shrunk, wall_ns);
     // Hundreds of expensive runs would take longer than the shrinking did.
-    add_decision(&mut report, system, decision::RUNS / system.run_cost);
+    if shrunk.end != End::Stopped || !system.has_costly_runs() {
+        add_decision(&mut report, system, decision::RUNS / system.run_cost);
+    }
     report
 }
 

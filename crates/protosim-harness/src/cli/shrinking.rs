@@ -7,17 +7,27 @@ use std::path::Path;
 
 use protosim_engine::engine::Span;
 use protosim_engine::format::{counted, wall};
-use protosim_engine::run::Finding;
+use protosim_engine::run::{Finding, Runs};
 use protosim_engine::scenario::Scenario;
 use protosim_engine::system::System;
 
 use super::interrupt::is_interrupted;
-use super::print_diagnostic;
+use super::{deadline, print_diagnostic};
 use crate::scenario::file;
 use crate::search::clock::Stopwatch;
 use crate::search::shrink::{Budget, NotShrunk, Progress, Shrunk, shrink};
 
 const PROGRESS_INTERVAL: Span = Span::from_secs(5);
+
+/// With costly runs, the share of the time limit after which the explanation gets the rest.
+const SEARCH_PERCENT: u64 = 80;
+
+/// Does `work`, whose trials end after `limit`. That leaves three runs of the best scenario: one each
+/// for its evidence, its causes and its page.
+pub(super) fn limit_trials<T>(system: &System, limit: Span, work: impl FnOnce() -> T) -> T {
+    let stopwatch = Stopwatch::start();
+    deadline::enforce(&system.cancellation, Runs::Trials, &|| stopwatch.ns() >= limit.as_ns(), work)
+}
 
 /// The settings for shrinking one failure.
 pub(super) struct Shrinking<'a> {
@@ -37,9 +47,14 @@ impl Shrinking<'_> {
         is_wanted: &dyn Fn(&Finding) -> bool,
     ) -> Result<Shrunk, NotShrunk> {
         let stopwatch = Stopwatch::start();
+        let limit = if self.system.has_costly_runs() {
+            self.limit.percent(SEARCH_PERCENT)
+        } else {
+            self.limit
+        };
         let is_over = || {
             is_interrupted()
-                || stopwatch.ns() >= self.limit.as_ns()
+                || stopwatch.ns() >= limit.as_ns()
                 || self.system.host_changes().stop_reason().is_some()
         };
         let since_line = RefCell::new(stopwatch);

@@ -95,7 +95,7 @@ impl Decision {
             return None;
         }
 
-        let mut runner = system.runner();
+        let mut runner = system.for_trials().runner();
         runner.controls().events_max = Some(events_max(outcome.counters.events));
         let mut other = scenario.clone();
         let mut rounds = 0;
@@ -110,6 +110,9 @@ impl Decision {
                 // All moments share the seed of a round, so their shares are comparable.
                 other.redraw = Some(Redraw { after: Time::from_ns(*at), seed: Seed::new(rounds) });
                 let outcome = runner.run(&other);
+                if outcome.verdict.is_unfinished() {
+                    return Self::new(curve, rounds);
+                }
                 events += outcome.counters.events;
                 if outcome.findings().any(|found| found.property == finding.property) {
                     *failed += 1;

@@ -3,7 +3,7 @@
 //! Most lost writes are harmless, such as the end of an access log. So the run is repeated while
 //! some files are *spared*: they keep their unsynced changes, and all else stays the same.
 
-use protosim_engine::run::{MachineFile, Outcome, Verdict};
+use protosim_engine::run::{MachineFile, Outcome, Runs, Verdict};
 use protosim_engine::scenario::Scenario;
 use protosim_engine::system::System;
 
@@ -36,6 +36,10 @@ pub(super) fn causes(system: &System, scenario: &Scenario, outcome: &Outcome) ->
         !matches!(trial.verdict, Verdict::Unknown(_)) && trial.signatures().is_subset(&others)
     };
     let needed = minimal_subset(&files, prevents);
+    // A cancelled trial makes a file look needed.
+    if system.cancellation.covers(Runs::Trials) {
+        return Vec::new();
+    }
 
     let result = if others.is_empty() { "the run passes" } else { "this failure disappears" };
     let remark = match &needed[..] {

@@ -78,8 +78,12 @@ impl Explanation {
         let events = outcome.counters.events;
         // The history of a run is judged at its end, long after the contradiction.
         let trace = || CausalTrace::new(system, scenario, events, finding.at);
-        let (_, trace) = system.runner().run_watched(scenario, trace);
-        let nearest = Nearest::find(system, scenario, &trace, events);
+        let (rerun, trace) = system.runner().run_watched(scenario, trace);
+        if rerun.verdict.is_unfinished() {
+            return Self { title, ..Self::default() };
+        }
+        let trials = &system.for_trials();
+        let nearest = Nearest::find(trials, scenario, &trace, events);
         let subject = Subject::of(system, finding, &message.to_string(), trace.names.servers);
 
         let selected = select::causes(&trace, &subject, nearest.as_ref());
@@ -105,7 +109,7 @@ impl Explanation {
             effects: states,
         };
 
-        let lost = lost_writes::causes(system, scenario, outcome);
+        let lost = lost_writes::causes(trials, scenario, outcome);
         let suspects =
             |programs| suspects::suspects(&trace, &subject, nearest.as_ref(), programs, lost);
         Self {

@@ -66,8 +66,11 @@ impl Nearest {
             return None;
         };
 
-        let (_, trace) =
+        let (rerun, trace) =
             runner.run_watched(&rest, || CausalTrace::new(system, &rest, 0, Time::MAX));
+        if rerun.verdict.is_unfinished() {
+            return None;
+        }
         let since = failing.entries[fault].at;
         let mut by_input = BTreeMap::<String, Vec<usize>>::new();
         for (index, entry) in

@@ -271,6 +271,10 @@ pub struct SweepRecord {
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     regressions_stale: Vec<String>,
     interrupted: bool,
+    /// The first seed that the duration or Ctrl-C has ended. It is not counted, and `--resume` starts
+    /// with it.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    unfinished: Option<u64>,
     /// The change of the host's files that has stopped the sweep.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     host_change: Option<String>,
@@ -396,6 +400,7 @@ impl SweepRecord {
                 .collect(),
             regressions_stale: regressions.stale,
             interrupted: context.is_interrupted,
+            unfinished: context.unfinished.map(|(seed, _)| seed.number()),
             host_change: context.host_change.clone(),
             missing: context.missing.clone(),
             faults: Fault::NAMES.into_iter().zip(summary.faults.0).collect(),

@@ -332,6 +332,12 @@ impl Summary {
         self.passed > 0 && self.effects.is_vacuous()
     }
 
+    /// Whether it has no seed, or only the calm one with which a search for flaky tests begins.
+    #[must_use]
+    pub fn has_tested_nothing(&self) -> bool {
+        self.seeds <= 1 && self.faults.iter().all(|count| *count == 0)
+    }
+
     /// The marks that the fewest seeds have reached, and the number of these seeds.
     #[must_use]
     pub fn rarest(&self, count: usize) -> Vec<(&'static str, u64)> {

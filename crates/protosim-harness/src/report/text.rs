@@ -304,6 +304,7 @@ pub fn unmet(unmet: &Unmet, command: &str, palette: Palette) -> String {
 
 /// The results of a sweep apart from its summary.
 #[derive(Clone, Debug, Default)]
+#[expect(clippy::struct_excessive_bools, reason = "independent facts")]
 pub struct SweepContext {
     /// The wall time of the sweep.
     pub wall_ns: u64,
@@ -325,8 +326,14 @@ pub struct SweepContext {
     pub known: Known,
     /// The planned seeds that were not run.
     pub missing: Vec<String>,
-    /// A failing seed that ran differently when its files were written.
+    /// A failing seed that ran differently when it was replayed.
     pub nondeterministic: Option<Seed>,
+    /// The first seed that a time limit or Ctrl-C has ended, and its wall time in nanoseconds.
+    pub unfinished: Option<(Seed, u64)>,
+    /// Whether the time ran out before the regressions and a seed with faults had ended.
+    pub is_too_short: bool,
+    /// Whether no run was compared with one in another process.
+    pub lacks_cross_check: bool,
 }
 
 #[derive(Clone, Copy, Debug)]
@@ -376,12 +383,21 @@ impl SweepContext {
 
     /// Whether some seeds were not run or have no verdict, or no fault had an effect.
     #[must_use]
-    pub const fn is_incomplete(&self, summary: &Summary) -> bool {
+    pub fn is_incomplete(&self, summary: &Summary) -> bool {
         summary.unknown > 0
             || !self.missing.is_empty()
             || self.is_interrupted
             || self.host_change.is_some()
             || summary.is_vacuous()
+            || self.is_too_short
+            || self.has_stuck_seed(summary)
+    }
+
+    /// Whether the unfinished seed has held up the sweep for so long that it may hang.
+    fn has_stuck_seed(&self, summary: &Summary) -> bool {
+        let Some((_, ns)) = self.unfinished else { return false };
+        let is_outlier = summary.slowest.last().is_some_and(|(slowest, _)| ns / 10 > *slowest);
+        is_outlier && ns > self.wall_ns / 4
     }
 
     /// The exit code of the sweep: that of its most severe failure that is not known.
@@ -414,7 +430,7 @@ impl SweepContext {
 /// The report of a sweep: the verdict and the figures. Each failure has its own report.
 #[must_use]
 pub fn sweep(summary: &Summary, context: &SweepContext, palette: Palette) -> String {
-    let SweepContext { is_interrupted, is_verbose, .. } = *context;
+    let is_verbose = context.is_verbose;
     let mut text = String::new();
     let mut line = |label: &str, value: String| text += &format!("  {label:<14} {value}\n");
     line("simulated", simulated(summary));
@@ -440,14 +456,8 @@ pub fn sweep(summary: &Summary, context: &SweepContext, palette: Palette) -> Str
     if let Some(regressions) = &context.regressions {
         line("regressions", regressions.text());
     }
-    if is_interrupted {
-        line("interrupted", "running seeds were finished, and the rest were skipped".to_owned());
-    }
-    if let Some(reason) = &context.host_change {
-        line("stopped", format!("{reason}: {HOST_CHANGED_HINT}"));
-    }
-    for seeds in &context.missing {
-        line("not run", format!("seeds {seeds}"));
+    for (label, value) in omissions(summary, context) {
+        line(label, value);
     }
     if let Some((ns, seed)) = summary.slowest.last() {
         line("slowest", format!("seed {} in {}", seed.number(), wall(*ns)));
@@ -478,6 +488,28 @@ pub fn sweep(summary: &Summary, context: &SweepContext, palette: Palette) -> Str
     format!("{}\n\n{text}", headline(summary, context, palette))
 }
 
+/// What a sweep has left undone.
+fn omissions(summary: &Summary, context: &SweepContext) -> Vec<Row> {
+    let mut rows = Vec::new();
+    let mut line = |label, value| rows.push((label, value));
+    if context.is_interrupted {
+        line("interrupted", "the remaining seeds were skipped".to_owned());
+    }
+    if let Some((seed, ns)) = context.unfinished {
+        line("unfinished", format!("seed {} was stopped after {}", seed.number(), wall(ns)));
+    }
+    if context.lacks_cross_check && summary.passed > 0 {
+        line("determinism", "not checked in a second process, which takes 16 seeds".to_owned());
+    }
+    if let Some(reason) = &context.host_change {
+        line("stopped", format!("{reason}: {HOST_CHANGED_HINT}"));
+    }
+    for seeds in &context.missing {
+        line("not run", format!("seeds {seeds}"));
+    }
+    rows
+}
+
 /// A sweep of a suite or an application needs about this many seeds to try each of its strategies.
 const SHALLOW_SEEDS: u64 = 100;
 
@@ -498,6 +530,10 @@ fn headline(summary: &Summary, context: &SweepContext, palette: Palette) -> Stri
     };
     let but = match verdict {
         SweepVerdict::Unknown if context.host_change.is_some() => ": the host changed",
+        SweepVerdict::Unknown if context.is_too_short => ": it needs a longer --duration",
+        SweepVerdict::Unknown if context.has_stuck_seed(summary) => {
+            ": the unfinished seed may hang"
+        }
         SweepVerdict::Unknown if summary.is_vacuous() => {
             &format!(": {}", effects::vacuity(&summary.effects))
         }
@@ -646,4 +682,22 @@ fn failure(summary: &Summary, group: u64) -> String {
         all => format!("{} seeds, such as {}", count(all), seeds.join(" ")),
     };
     format!("{property} {}{place}: {seeds}", signature(group))
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn unfinished_seed_spoils_a_pass_only_if_it_has_held_up_the_sweep() {
+        let slowest = [(10, Seed::new(3))].into();
+        let summary = Summary { seeds: 9, passed: 9, slowest, ..Summary::default() };
+        let exit_code = |ns, wall_ns| {
+            let unfinished = Some((Seed::new(9), ns));
+            SweepContext { unfinished, wall_ns, ..SweepContext::default() }.exit_code(&summary)
+        };
+        assert_eq!(exit_code(50, 100), 0);
+        assert_eq!(exit_code(500, 100_000), 0);
+        assert_eq!(exit_code(500, 600), Verdict::UNKNOWN);
+    }
 }

@@ -212,7 +212,7 @@ impl<'a> Report<'a> {
         Explained::of(self.system, &self.outcome, &self.context)
     }
 
-    /// Runs the scenario once more, and writes the report as a web page.
+    /// Runs the scenario once more, and writes the report as a web page, unless that is cancelled.
     ///
     /// # Errors
     ///
@@ -220,7 +220,10 @@ impl<'a> Report<'a> {
     pub fn write_page(&self, path: &Path) -> io::Result<()> {
         let diagram = Diagram::new(self.scenario.names(), self.outcome.counters.events);
         let mut runner = self.system.reusing().for_purpose(Purpose::Explain).runner();
-        let (_, mut diagram, history) = runner.run_with_history(&self.scenario, diagram);
+        let (again, mut diagram, history) = runner.run_with_history(&self.scenario, diagram);
+        if again.verdict.is_unfinished() {
+            return Ok(());
+        }
         write_atomically(path, self.page(&mut diagram, &*history).as_bytes())
     }
 

@@ -9,7 +9,7 @@ use std::ops::Range;
 use std::path::{Path, PathBuf};
 
 use protosim_engine::engine::Seed;
-use protosim_engine::run::{Costs, Purpose};
+use protosim_engine::run::{Costs, Outcome, Purpose};
 use protosim_engine::scenario::Overrides;
 use protosim_engine::system::System;
 use serde::{Deserialize, Serialize};
@@ -33,7 +33,7 @@ const BUILD_EVENTS: u64 = 10_000;
 /// the settings and the seeds.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Shard {
-    /// The [`build_of`] the program.
+    /// Identifies the build of the program: see [`build_of`] and [`build_of_run`].
     pub build: String,
     /// The settings of the seeds.
     pub settings: Settings,
@@ -237,6 +237,13 @@ pub fn build_of(system: &System) -> String {
     let hashes = (0..BUILD_SEEDS.div_ceil(system.run_cost))
         .map(|seed| runner.run(&system.draw(Seed::new(seed), &Overrides::default())).trace_hash);
     format!("{:032x}", hashes.fold(0, u128::wrapping_add))
+}
+
+/// Identifies a build with costly runs by seed 0 alone, which most sweeps run anyway. It is empty if
+/// that run need not repeat.
+#[must_use]
+pub fn build_of_run(zero: &Outcome) -> String {
+    if zero.is_cut_short { String::new() } else { format!("{:032x}", zero.trace_hash) }
 }
 
 #[cfg(test)]

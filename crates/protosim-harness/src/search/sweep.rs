@@ -10,7 +10,7 @@ use std::thread;
 
 use protosim_engine::engine::{Seed, Time};
 use protosim_engine::format::count;
-use protosim_engine::run::{Finding, FindingKind, Outcome, Purpose, Verdict};
+use protosim_engine::run::{Finding, FindingKind, Outcome, Purpose, Runs, Verdict};
 use protosim_engine::scenario::Scenario;
 use protosim_engine::system::{Runner, System};
 
@@ -42,16 +42,31 @@ pub struct SweepPlan<'a> {
     pub known: &'a Known,
     /// Whether no further seed may begin. The first one begins in any case.
     pub is_over: &'a (dyn Fn() -> bool + Sync),
-    /// Whether the first seed runs twice. If not, the caller must [`run_again`] itself.
+    /// Whether the first seed runs twice.
     pub repeats_first: bool,
+    /// Whether the system needs no more seeds after the last failure. That then cancels the others.
+    pub is_final: bool,
     /// Judges each outcome.
     pub judge: Judge<'a>,
 }
 
+/// How a sweep has ended.
+#[derive(Clone, Copy, Debug, Default)]
+pub struct Swept {
+    /// The number of seeds with a new failure.
+    pub failures: u64,
+    /// The first seed that was cancelled, and its wall time in nanoseconds.
+    pub unfinished: Option<(Seed, u64)>,
+}
+
 /// Runs the seeds of `plan`. `done` gets each outcome and its wall time, in the order of the seeds.
-pub fn sweep(system: &System, plan: &SweepPlan<'_>, done: &mut dyn FnMut(Outcome, u64)) {
+///
+/// The outcomes have no gap, so that a sweep can resume after the last one. They end before the
+/// first seed that was cancelled, unless another thread has found a failure beyond it.
+pub fn sweep(system: &System, plan: &SweepPlan<'_>, done: &mut dyn FnMut(Outcome, u64)) -> Swept {
+    let mut swept = Swept::default();
     if plan.failures_max == 0 {
-        return;
+        return swept;
     }
 
     let seeds =
@@ -60,31 +75,46 @@ pub fn sweep(system: &System, plan: &SweepPlan<'_>, done: &mut dyn FnMut(Outcome
         let _meter = ThreadMeter::start(system, Purpose::Search);
         let stopwatch = Stopwatch::start();
         let scenario = system.draw(seed, &plan.settings.of(seed));
+        let drawn_ns = stopwatch.ns();
         let is_first = seed.number() == plan.seeds.start;
         let is_repeated =
             if is_first { plan.repeats_first } else { seed.number().is_multiple_of(CHECK_EVERY) };
         let outcome =
             if is_repeated { run_twice(system, runner, &scenario) } else { runner.run(&scenario) };
-        let wall_ns = stopwatch.ns();
+        let mut wall_ns = stopwatch.ns();
+        if outcome.verdict.is_unfinished() {
+            // A survey must not make its run look stuck.
+            wall_ns -= drawn_ns;
+        }
         ((plan.judge)(outcome), wall_ns)
     };
 
     let _meter = ThreadMeter::start(system, Purpose::Search);
-    let mut failures = 0;
+    let mut after_gap = Vec::new();
     let consume = |(outcome, wall_ns): (Outcome, u64)| {
         if outcome.findings().any(|finding| !plan.known.contains_key(&finding.signature())) {
-            failures += 1;
+            swept.failures += 1;
+            for (outcome, wall_ns) in after_gap.drain(..) {
+                done(outcome, wall_ns);
+            }
+        } else if outcome.verdict.is_unfinished() || !after_gap.is_empty() {
+            after_gap.push((outcome, wall_ns));
+            return ControlFlow::Continue(());
         }
         let is_last = is_discarded(system, &outcome);
         let must_go_on = outcome.seed.number() + 1 < plan.runs_up_to;
-        done(outcome, wall_ns);
-        if (failures < plan.failures_max || must_go_on) && !is_last {
-            ControlFlow::Continue(())
-        } else {
-            ControlFlow::Break(())
+        if (swept.failures < plan.failures_max || must_go_on) && !is_last {
+            done(outcome, wall_ns);
+            return ControlFlow::Continue(());
         }
+        // The guard lives until all threads have ended.
+        let guard = plan.is_final.then(|| system.cancellation.cancel(Runs::Search));
+        done(outcome, wall_ns);
+        ControlFlow::Break(guard)
     };
     let _flow = in_order(seeds.map(Seed::new), plan.jobs, || system.runner(), run, consume);
+    swept.unfinished = after_gap.first().map(|(outcome, wall_ns)| (outcome.seed, *wall_ns));
+    swept
 }
 
 /// Whether a change of the host has cost this run its verdict. No later run will have one either.

@@ -276,6 +276,7 @@ impl Sweep {
             known: &Known::new(),
             is_over: &|| false,
             repeats_first: true,
+            is_final: false,
             judge: &require_answers,
         };
         let mut summary = Summary::default();

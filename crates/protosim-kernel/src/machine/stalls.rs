@@ -46,6 +46,8 @@ pub struct Census {
     pub(crate) machine: u8,
     /// The processes that have had several threads.
     pub multithreaded: BTreeSet<u32>,
+    /// Whether a process has mapped shared memory that it can write.
+    pub has_shared_memory: bool,
     /// The number of threads and processes that have started.
     pub starts: u32,
     /// The number of blocking calls that have returned.

@@ -235,7 +235,8 @@ pub(super) fn surveyed(call: &mut Call<'_>) -> Option<SurveyedThread> {
     let writable = areas.filter(|area| area.protection & PROT_WRITE != 0);
     let shared = writable
         .filter_map(|area| Some((area.range.clone(), area.shared_offset(area.range.start)?)));
-    let shared = shared.collect();
+    let shared: Vec<_> = shared.collect();
+    census.has_shared_memory |= !shared.is_empty();
     let pid = call.pid;
     let tid = call.tid;
     Some(SurveyedThread { machine, pid, tid, has_siblings, shared })

@@ -119,6 +119,9 @@ impl Watchdog {
     /// Interrupts the program whenever its time has doubled, to look for a spin loop. It waits
     /// longer where steps are slow, as under emulation.
     fn tick(&mut self, stub: &Stub) -> Result<(), Failure> {
+        if stub.pool.cancel.as_ref().is_some_and(|cancel| cancel.is_cancelled()) {
+            return Err(Failure::Cancelled);
+        }
         let lap = self.lap(stub);
         let limit = stub.pool.options.compute_limit;
         self.used += lap;

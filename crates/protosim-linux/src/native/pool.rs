@@ -25,7 +25,7 @@ use super::affinity::Affinity;
 use super::mailbox::{MAILBOX_SIZE, Mailbox, PAGE};
 use super::tally::Tally;
 use super::{memory_file, migration};
-use crate::Options;
+use crate::{Cancel, Options};
 
 /// A guest can write to these pages, so they hold nothing else.
 const LAYOUT: Layout = match Layout::from_size_align(MAILBOX_SIZE as usize, PAGE as usize) {
@@ -78,6 +78,7 @@ pub(super) struct Pool {
     dying: RefCell<Vec<(Pid, Rc<Slot>)>>,
     pub(super) affinity: Rc<Affinity>,
     pub(super) tally: Rc<Tally>,
+    pub(super) cancel: Option<Rc<dyn Cancel>>,
 }
 
 impl Pool {
@@ -85,6 +86,7 @@ impl Pool {
         options: Rc<Options>,
         affinity: Rc<Affinity>,
         tally: Rc<Tally>,
+        cancel: Option<Rc<dyn Cancel>>,
     ) -> io::Result<Self> {
         let arena = migration::mailbox_file();
         let is_in_arena = arena.is_some();
@@ -100,6 +102,7 @@ impl Pool {
             dying: RefCell::default(),
             affinity,
             tally,
+            cancel,
         })
     }
 

@@ -119,6 +119,21 @@ impl Entry {
         }
     }
 
+    /// Whether a program that used the path in the same way would now get this `description`.
+    pub(super) fn matches(path: &str, description: &str, options: &Options) -> bool {
+        let mut entry = Self::new(path, options);
+        let (status, contents) = description.split_once('\t').unzip();
+        if status.unwrap_or(description).contains(" owner=") {
+            entry.shown_permissions = entry.permissions;
+        }
+        if contents.is_some() && entry.is_regular() {
+            entry.is_read = true;
+        } else if contents.is_some() {
+            entry.names = Some(list(path, options));
+        }
+        entry.description(path) == description
+    }
+
     /// Its value in a [manifest](super::HostView::manifest). It is the same on any computer that has
     /// the same file.
     pub(super) fn description(&mut self, path: &str) -> String {

@@ -6,6 +6,7 @@ use protosim_cluster::search::{Draw, Search};
 use crate::nemesis::Conditions;
 
 /// Without servers, one in this many seeds is calm, so that a very fragile test is seen to pass too.
+/// That includes the first one, which thus has a result before any survey.
 const CONTROL_PERIOD: u64 = 1_000;
 
 #[derive(Debug)]
@@ -17,7 +18,8 @@ impl Search for Calm {
     }
 
     fn draw(&self, draw: &Draw<'_>, _: u64) -> Option<Scenario> {
-        let is_control = draw.config.names.servers == 0 && draw.seed.number() % CONTROL_PERIOD == 1;
+        let is_control =
+            draw.config.names.servers == 0 && draw.seed.number().is_multiple_of(CONTROL_PERIOD);
         (draw.is_calm() || is_control).then(|| Conditions::of(draw).scenario)
     }
 }

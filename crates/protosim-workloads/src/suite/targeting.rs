@@ -68,6 +68,9 @@ impl Group {
         if run.verdict == Verdict::Pass {
             return Some(run);
         }
+        if run.verdict.is_unfinished() {
+            return None;
+        }
         let note = "needs other tests, so its seeds run the whole suite";
         writeln!(io::stderr(), "note: the group of `{}` {note}", self.tests[0]).ok();
         None

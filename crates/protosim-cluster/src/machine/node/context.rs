@@ -101,7 +101,7 @@ impl RunContext {
             proxy: RefCell::default(),
             off: Cell::default(),
             core: RefCell::default(),
-            spin_loops: host.spin_loops().len(),
+            spin_loops: host.spin_loop_count(),
             zone: RefCell::new(Zone::new(config)),
             traffic: RefCell::new(Traffic::new(detail)),
             round_trips: RefCell::new(is_application.then(RoundTripTracker::default)),
@@ -135,9 +135,13 @@ impl RunContext {
     }
 
     /// Whether this world would repeat. It would not after a new spin loop, which a timer finds,
-    /// or after a boot from a stale cache.
+    /// after a boot from a stale cache, or if it was cancelled.
     pub(crate) fn is_reproducible(&self) -> bool {
-        self.host.spin_loops().len() == self.spin_loops && !self.host.is_stale()
+        !self.has_new_spin_loop() && !self.host.is_stale() && !self.host.is_cancelled()
+    }
+
+    pub(crate) fn has_new_spin_loop(&self) -> bool {
+        self.host.spin_loop_count() > self.spin_loops
     }
 
     /// A kernel with the first files of the machine at `node`.

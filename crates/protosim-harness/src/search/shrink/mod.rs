@@ -34,7 +34,7 @@ pub mod without;
 
 use std::collections::BTreeMap;
 
-use protosim_engine::run::{Finding, Outcome, Purpose};
+use protosim_engine::run::{Finding, Outcome, Purpose, Runs};
 use protosim_engine::scenario::Scenario;
 use protosim_engine::sut::ShrinkStrategy;
 use protosim_engine::system::{Runner, System};
@@ -157,20 +157,17 @@ fn reduce(
         search.reduce_once(&[simplify(simplify::plain_triggers)]);
         search.reduce(&last_passes());
     }
-    let Search { mut best, runs, end, others, .. } = search;
-    if is_fragile {
+    let Search { mut best, runs, mut end, others, .. } = search;
+    if system.has_costly_runs() && system.cancellation.covers(Runs::Trials) {
+        // The last candidates may have been rejected only because they were cancelled.
+        end = End::Stopped;
+    } else if is_fragile {
         crash_points::anchor(system, &mut best, |case| subject.occurs_in(case));
     }
 
-    // Observers can shift the timing, for example that of a spin loop.
-    let instrumented = remove::modified(&best, |scenario| system.instrument(scenario));
-    if subject.key(&instrumented) != subject.key(&best) && subject.occurs_in(&instrumented) {
-        best = instrumented;
-    }
-
     best.shrunk_from.get_or_insert(scenario.seed);
+    let (mut best, outcome, size) = confirm(system, best, finding)?;
     system.record(&mut best);
-    let (outcome, size) = confirm(system, &best, finding)?;
     let explanation = Explanation::of(system, &best, &outcome);
     best.description = explanation.sentences();
     best.title.clone_from(&explanation.title);
@@ -215,7 +212,7 @@ impl Reducible for SameFailure {
     type Runner = Runner;
 
     fn runner(&self) -> Self::Runner {
-        self.system.runner()
+        self.system.for_trials().runner()
     }
 
     fn key(&self, case: &Scenario) -> u128 {
@@ -245,23 +242,37 @@ impl Reducible for SameFailure {
     }
 }
 
-/// Measures the scenario, if it fails by `finding` and repeats. The first run may reuse the work of
-/// the search, but the others really execute it again.
+/// Instruments and measures the scenario, if it fails by `finding` and repeats.
 fn confirm(
     system: &System,
-    scenario: &Scenario,
+    plain: Scenario,
     finding: &Finding,
-) -> Result<(Outcome, Size), NotShrunk> {
-    let (outcome, size) = Size::measure(system, scenario);
-    for _ in 0..REPETITIONS.div_ceil(system.run_cost) {
+) -> Result<(Scenario, Outcome, Size), NotShrunk> {
+    let is_same = |found: &Finding| found.is_form_of(finding);
+    let mut scenario = remove::modified(&plain, |scenario| system.instrument(scenario));
+    let (mut outcome, mut size) = Size::measure(system, &scenario);
+    // Observers can shift the timing, for example that of a spin loop.
+    if scenario != plain && !outcome.findings().any(is_same) {
+        scenario = plain;
+        (outcome, size) = Size::measure(system, &scenario);
+    }
+
+    // That run may have reused the work of the search, but these really execute it again.
+    let repeats = |system: &System| {
         let mut runner = system.runner();
         runner.controls().may_reuse = false;
-        if !runner.run(scenario).equals(&outcome) {
+        let again = runner.run(&scenario);
+        again.equals(&outcome) || again.verdict.is_unfinished()
+    };
+    for _ in 0..REPETITIONS.div_ceil(system.run_cost) {
+        // A trial is cheaper, but it lacks the observers, so its difference proves nothing.
+        let is_settled = system.has_costly_runs() && repeats(&system.for_trials());
+        if !is_settled && !repeats(system) {
             return Err(NotShrunk::Differs);
         }
     }
-    let outcome = outcome.led_by(|found| found.is_form_of(finding)).ok_or(NotShrunk::Differs)?;
-    Ok((outcome, size))
+    let outcome = outcome.led_by(is_same).ok_or(NotShrunk::Differs)?;
+    Ok((scenario, outcome, size))
 }
 
 /// A pass that takes the first candidate that still fails, and repeats.

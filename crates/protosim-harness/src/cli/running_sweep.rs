@@ -1,0 +1,491 @@
+//! A sweep that writes its results and failures while it runs, so that they survive a kill.
+//!
+//! Results are saved every few seconds as a *shard*, from which a killed sweep can resume. Failures
+//! are grouped by their signature, and only the shortest runs of each group keep their files.
+//!
+//! If runs are costly, the search pauses at its first failure, so that the user can read the report
+//! while it goes on.
+
+use std::collections::BTreeSet;
+use std::ops::Range;
+use std::path::{Path, PathBuf};
+use std::sync::OnceLock;
+use std::sync::atomic::{AtomicU64, Ordering};
+
+use indicatif::{ProgressBar, ProgressFinish, ProgressStyle};
+use protosim_engine::engine::{Seed, Span};
+use protosim_engine::format::count;
+use protosim_engine::run::{Costs, FindingKind, HostChanges, Outcome, Purpose, Runs, Verdict};
+use protosim_engine::scenario::Scenario;
+use protosim_engine::system::System;
+
+use super::conclusion::{Conclusion, ConclusionArgs};
+use super::cpu_time::cpu_ns;
+use super::directory::Directory;
+use super::flaky_search::FlakySearch;
+use super::hashes::OtherProcess;
+use super::interrupt::is_interrupted;
+use super::options::Destination;
+use super::resume::Shards;
+use super::seeds::seed_count;
+use super::{CliError, accounting, deadline, print_diagnostic};
+use crate::explain::Explanation;
+use crate::report::json::FindingRecord;
+use crate::report::summary::{Known, Summary};
+use crate::report::text::SweepContext;
+use crate::search::artefacts::{self, FAILURES, SHRUNK};
+use crate::search::clock::{PROGRESS, Stopwatch};
+use crate::search::regressions;
+use crate::search::report::{Launcher as _, Report};
+use crate::search::shards::{RESULTS, Shard, build_of, build_of_run};
+use crate::search::sweep::{Judge, SweepPlan, is_discarded, run_again, sweep};
+use crate::search::thread_meter::ThreadMeter;
+
+/// How often to write the results. A killed sweep loses no more than this.
+const SAVE_INTERVAL: Span = Span::from_secs(2);
+
+/// What the command line has decided.
+#[derive(Clone, Copy)]
+pub(super) struct Setup<'a> {
+    pub(super) system: &'a System,
+    pub(super) plan: &'a SweepPlan<'a>,
+    /// The time that does not count towards the duration of the plan.
+    pub(super) paused_ns: &'a AtomicU64,
+    pub(super) conclusion: &'a ConclusionArgs,
+    pub(super) flaky_search: Option<&'a FlakySearch>,
+    /// Whether the end of the seeds is one that the user expects to reach.
+    pub(super) has_last_seed: bool,
+    pub(super) is_slice: bool,
+}
+
+impl Setup<'_> {
+    /// Does `work`, whose runs end with the duration of the sweep.
+    fn in_time<T>(&self, work: impl FnOnce() -> T) -> T {
+        deadline::enforce(&self.system.cancellation, Runs::Search, self.plan.is_over, work)
+    }
+
+    /// Identifies the build, unless the first seed of this process will.
+    fn build(&self, is_resumed: bool) -> String {
+        let Self { system, plan, .. } = self;
+        if !system.has_costly_runs() {
+            return build_of(system);
+        }
+        if plan.seeds.start == 0 && !is_resumed {
+            return String::new();
+        }
+        self.in_time(|| {
+            let seed = Seed::new(0);
+            let scenario = system.draw(seed, &plan.settings.of(seed));
+            build_of_run(&system.for_purpose(Purpose::Repeat).runner().run(&scenario))
+        })
+    }
+}
+
+pub(super) struct RunningSweep<'a> {
+    setup: Setup<'a>,
+    shards: Shards,
+    directory: Directory,
+    /// The directories of failures that the sweep removes when it has shorter ones.
+    written: BTreeSet<PathBuf>,
+    /// How many more seeds may fail.
+    failures_left: u64,
+    /// The first new failure, until another process has replayed it.
+    unchecked: Option<Outcome>,
+    is_cross_checked: bool,
+    /// A seed whose second run differed from the first one.
+    nondeterministic: Option<Seed>,
+    unfinished: Option<(Seed, u64)>,
+    /// The findings that were reported during the search.
+    reported: Vec<FindingRecord>,
+    /// Whether Ctrl-C has cost the sweep any seeds.
+    is_interrupted: bool,
+    is_too_short: bool,
+    since_save: Stopwatch,
+    /// The CPU time of this process at the last save.
+    saved_cpu_ns: u64,
+    /// What earlier processes have spent on the current shard.
+    resumed_costs: Costs,
+}
+
+impl<'a> RunningSweep<'a> {
+    /// A sweep over the seeds of the plan, which are a slice of `whole`.
+    pub(super) fn new(
+        setup: Setup<'a>,
+        destination: &Destination,
+        whole: Range<u64>,
+    ) -> Result<Self, CliError> {
+        let resumed = destination.saved_state.as_deref().and_then(Path::parent);
+        let shard = Shard {
+            build: setup.build(resumed.is_some()),
+            settings: setup.plan.settings,
+            seeds: setup.plan.seeds.clone(),
+            whole,
+            ..Shard::default()
+        };
+        // A killed process may have written failures after its last results.
+        let written = resumed.iter().flat_map(|path| artefacts::entries(&path.join(FAILURES)));
+        let shards = Shards::new(shard, resumed)?;
+        Ok(Self {
+            setup,
+            resumed_costs: shards.current.costs.clone(),
+            shards,
+            directory: Directory::create(setup.system, destination.directory.as_deref(), "sweep"),
+            written: written.collect(),
+            failures_left: setup.plan.failures_max,
+            unchecked: None,
+            is_cross_checked: false,
+            nondeterministic: None,
+            unfinished: None,
+            reported: Vec::new(),
+            is_interrupted: false,
+            is_too_short: false,
+            since_save: Stopwatch::start(),
+            saved_cpu_ns: 0,
+        })
+    }
+
+    pub(super) fn replay_regressions(&mut self, scenarios: Option<&[(PathBuf, Scenario)]>) {
+        let Setup { system, plan, .. } = self.setup;
+        self.shards.current.regressions = None;
+        let Some(scenarios) = scenarios else { return };
+        let mut results =
+            self.setup.in_time(|| regressions::replay(scenarios, system, plan.jobs, plan.judge));
+        self.is_too_short = system.has_costly_runs() && (plan.is_over)();
+        if self.is_too_short || system.host_changes().stop_reason().is_some() {
+            // The regressions that have lost their verdicts have neither failed nor passed.
+            results.unmet.retain(|unmet| unmet.exit_code != Verdict::UNKNOWN);
+            if results.unmet.is_empty() {
+                return;
+            }
+        }
+        if !results.unmet.is_empty() {
+            print_diagnostic(&format!("regressions: {}", results.text()));
+            self.failures_left = self.failures_left.saturating_sub(results.unmet.len() as u64);
+        }
+        self.shards.current.regressions = Some(results);
+    }
+
+    /// Runs the seeds, and compares some of them with another process.
+    pub(super) fn search(&mut self) -> Result<(), CliError> {
+        let Setup { system, plan, is_slice, .. } = self.setup;
+        self.remove_unlisted();
+        // A sweep that is killed at once can be resumed too.
+        self.save();
+
+        let first_seed = self.remaining_seeds().start;
+        let other = OtherProcess::for_sweep(system, plan.settings, &self.remaining_seeds());
+        let judge = |outcome| other.compare(outcome);
+        if let Some(first) = self.run(&judge, system.has_costly_runs() && !is_slice) {
+            let was_over = self.is_over();
+            self.shards.current.is_finished = was_over && !self.is_interrupted;
+            self.report_early(&first)?;
+            self.is_interrupted |= !was_over && is_interrupted();
+            if !was_over && !self.is_over() {
+                print_diagnostic("searching for other failures: press Ctrl-C to stop");
+                self.run(&judge, false);
+            }
+        }
+        self.is_cross_checked |= other.has_run();
+        let has_nothing_new = self.remaining_seeds().start == first_seed
+            || self.shards.current.summary.has_tested_nothing();
+        self.is_too_short |= self.unfinished.is_some() && has_nothing_new;
+        self.end_search();
+        Ok(())
+    }
+
+    const fn remaining_seeds(&self) -> Range<u64> {
+        self.shards.current.done().end..self.setup.plan.seeds.end
+    }
+
+    fn is_over(&self) -> bool {
+        self.failures_left == 0 || self.remaining_seeds().is_empty() || (self.setup.plan.is_over)()
+    }
+
+    /// Runs the remaining seeds. If it `may_pause`, it begins none after a failure that is worth a
+    /// report. It then returns the results up to that seed, which do not depend on the threads.
+    fn run(&mut self, judge: Judge<'_>, may_pause: bool) -> Option<Summary> {
+        let setup = self.setup;
+        let paused_at = OnceLock::new();
+        let plan = SweepPlan {
+            seeds: self.remaining_seeds(),
+            failures_max: self.failures_left,
+            is_over: &|| paused_at.get().is_some() || (setup.plan.is_over)(),
+            judge,
+            ..*setup.plan
+        };
+        let total = if setup.has_last_seed { seed_count(&plan.seeds) } else { None };
+        let mut progress = Progress::new(total);
+        let mut take = |outcome: Outcome, wall_ns| {
+            // A resumed sweep runs this seed again.
+            if is_discarded(setup.system, &outcome) {
+                return;
+            }
+            self.add(&outcome, wall_ns, &progress.bar);
+            progress.advance(self.shards.current.summary.failed);
+            if may_pause && paused_at.get().is_none() && self.deserves_report() {
+                paused_at.get_or_init(|| self.shards.results().summary());
+                // The report will refer to these files.
+                self.written.clear();
+            }
+        };
+        let swept = setup.in_time(|| sweep(setup.system, &plan, &mut take));
+
+        self.failures_left = self.failures_left.saturating_sub(swept.failures);
+        self.is_interrupted = is_interrupted();
+        if !setup.flaky_search.is_some_and(FlakySearch::is_decided) {
+            self.unfinished = swept.unfinished;
+        }
+        paused_at.into_inner()
+    }
+
+    /// Adds a seed to the results.
+    fn add(&mut self, outcome: &Outcome, wall_ns: u64, bar: &ProgressBar) {
+        let known = self.setup.plan.known;
+        let news = self.announcement(outcome, known);
+        if let Some(news) = &news {
+            bar.suspend(|| print_diagnostic(news));
+            if self.reported.is_empty() {
+                self.unchecked.get_or_insert_with(|| outcome.clone());
+            }
+        }
+
+        let shard = &mut self.shards.current;
+        if shard.build.is_empty() && outcome.seed.number() == 0 {
+            shard.build = build_of_run(outcome);
+        }
+        shard.summary.add(outcome, wall_ns);
+        if let Some(search) = self.setup.flaky_search {
+            search.update(&shard.summary, known);
+        }
+        self.save_failures(outcome);
+        if news.is_some() || self.since_save.ns() >= SAVE_INTERVAL.as_ns() {
+            self.save();
+        }
+    }
+
+    /// Whether there is a new failure, other than a test that may be broken rather than flaky.
+    fn deserves_report(&self) -> bool {
+        let SweepPlan { known, runs_up_to, .. } = self.setup.plan;
+        let shard = &self.shards.current;
+        let mut new = shard.summary.failures.keys().filter(|found| !known.contains_key(found));
+        shard.done().end >= *runs_up_to && new.any(|found| !shard.summary.is_persistent(*found))
+    }
+
+    fn report_early(&mut self, summary: &Summary) -> Result<(), CliError> {
+        self.save();
+        self.reported =
+            self.conclusion().explain_all(summary, self.setup.plan.known, Vec::new())?;
+        self.setup.paused_ns.fetch_add(self.since_save.ns(), Ordering::Relaxed);
+        self.check_first_failure();
+        // The times of a shard are those of its seeds.
+        self.since_save = Stopwatch::start();
+        self.saved_cpu_ns = cpu_ns().unwrap_or_default();
+        Ok(())
+    }
+
+    fn end_search(&mut self) {
+        let Setup { system, plan, flaky_search, .. } = self.setup;
+        system.check_host();
+        let changes = system.host_changes();
+        if changes.exposed.is_empty()
+            && let Some(sentence) = HostChanges::sentence(&changes.hidden)
+        {
+            print_diagnostic(&format!(
+                "note: {sentence} during the sweep. All runs saw the earlier state"
+            ));
+        }
+        let shard = &mut self.shards.current;
+        let is_stopped = self.is_interrupted || self.is_too_short || !changes.exposed.is_empty();
+        shard.is_finished = !is_stopped;
+        self.save();
+        match self.shards.current.done() {
+            done if done.end == plan.seeds.end || flaky_search.is_some() => {}
+            done if done.is_empty() && is_stopped => {}
+            done if done.is_empty() => print_diagnostic("stopped after the regressions"),
+            done => print_diagnostic(&format!("stopped after seeds {done:?}")),
+        }
+    }
+
+    /// Describes a failure of a new kind, because its report may be minutes away.
+    fn announcement(&self, outcome: &Outcome, known: &Known) -> Option<String> {
+        let Shard { summary, settings, .. } = &self.shards.current;
+        let outcome = outcome.led_by(|finding| {
+            let signature = finding.signature();
+            !known.contains_key(&signature) && !summary.failures.contains_key(&signature)
+        })?;
+        let seed = outcome.seed;
+        Some(format!(
+            "found: seed {} violates {}\n  {}\n  {}",
+            seed.number(),
+            outcome.finding()?.property,
+            Explanation::brief(self.setup.system, &outcome).title,
+            self.setup.system.by_seed(seed, &settings.of(seed)),
+        ))
+    }
+
+    /// Reports the failures, and then the whole sweep. Returns the exit code.
+    pub(super) fn conclude(mut self, mut context: SweepContext) -> Result<u8, CliError> {
+        let reported = std::mem::take(&mut self.reported);
+        let stopwatch = Stopwatch::start();
+        let found = self.conclusion().report_failures(&context.known, reported)?;
+        self.setup.paused_ns.fetch_add(stopwatch.ns(), Ordering::Relaxed);
+        self.check_first_failure();
+        self.write_results();
+        context.is_interrupted = self.is_interrupted;
+        context.nondeterministic = self.nondeterministic;
+        context.unfinished = self.unfinished;
+        context.is_too_short = self.is_too_short;
+        context.lacks_cross_check = self.setup.system.has_costly_runs() && !self.is_cross_checked;
+        self.conclusion().conclude(context, found)
+    }
+
+    /// Checks that `replay` will reproduce it. That takes a boot, so the user reads the report first.
+    fn check_first_failure(&mut self) {
+        let Setup { system, plan, flaky_search, .. } = self.setup;
+        let Some(outcome) = self.unchecked.take() else { return };
+        let is_reported = outcome.findings().any(|found| found.kind == FindingKind::Nondeterminism);
+        let is_late = &|| (plan.is_over)() && !flaky_search.is_some_and(FlakySearch::is_decided);
+        if !system.has_costly_runs() || is_reported || is_late() {
+            return;
+        }
+        let seed = outcome.seed;
+        let other = OtherProcess::for_seed(system, plan.settings, seed);
+        let checked = deadline::enforce(&system.cancellation, Runs::Search, is_late, || {
+            if self.nondeterministic == Some(seed) {
+                // It has differed within this process, which can say where.
+                run_again(system, &system.draw(seed, &plan.settings.of(seed)), outcome)
+            } else {
+                other.compare(outcome)
+            }
+        });
+        self.is_cross_checked |= other.has_run();
+        if let Some(finding) = checked.finding()
+            && finding.kind == FindingKind::Nondeterminism
+        {
+            let seed = self.nondeterministic.insert(seed).number();
+            print_diagnostic(&format!("seed {seed} does not repeat. {}", finding.message));
+        }
+    }
+
+    fn conclusion(&self) -> Conclusion<'_> {
+        Conclusion {
+            kind: "sweep",
+            system: self.setup.system,
+            results: self.shards.results(),
+            directory: &self.directory,
+            args: self.setup.conclusion,
+            is_slice: self.setup.is_slice,
+            jobs: self.setup.plan.jobs,
+        }
+    }
+
+    /// Writes the results, from which the sweep can be resumed.
+    fn save(&mut self) {
+        let cpu_ns = cpu_ns().unwrap_or_default();
+        self.shards.current.cpu_ns += cpu_ns - self.saved_cpu_ns;
+        self.shards.current.wall_ns += self.since_save.ns();
+        self.saved_cpu_ns = cpu_ns;
+        self.since_save = Stopwatch::start();
+        self.write_results();
+    }
+
+    /// Unlike the times of a shard, its costs also include the work after the last seed.
+    fn write_results(&mut self) {
+        self.shards.current.costs = accounting::spent(self.setup.system);
+        self.shards.current.costs.merge(&self.resumed_costs);
+        self.directory.write_record(RESULTS, &self.shards.results());
+    }
+
+    /// Writes the files for each finding of a run that is among the shortest of its signature.
+    fn save_failures(&mut self, outcome: &Outcome) {
+        let system = self.setup.system;
+        for finding in outcome.findings() {
+            let shard = &self.shards.current;
+            let shortest = &shard.summary.failures[&finding.signature()];
+            if !shortest.iter().any(|failure| failure.seed == outcome.seed) {
+                continue;
+            }
+            // A suite may have hundreds of broken tests, and their files would all show the same run.
+            let is_reported =
+                outcome.finding() == Some(finding) && shortest[0].seed == outcome.seed;
+            if shard.summary.is_persistent(finding.signature()) && !is_reported {
+                continue;
+            }
+
+            let _meter = ThreadMeter::start(system, Purpose::Explain);
+            let overrides = shard.settings.of(outcome.seed);
+            let scenario = system.draw(outcome.seed, &overrides);
+            let outcome = outcome.led_by(|other| other == finding).expect("one of its findings");
+            // The shrinker can reuse the run that writes the files, and explains its own result.
+            let reusing = system.reusing();
+            let mut report = if system.has_costly_runs() {
+                Report::unexplained(&reusing, scenario, outcome)
+            } else {
+                Report::new(system, system, scenario, outcome)
+            };
+            report.add_seed(&overrides);
+            if let Some(saved) = self.directory.save_failure(&mut report, &overrides) {
+                self.written.insert(saved.path);
+                if !saved.is_reproducible {
+                    self.nondeterministic.get_or_insert(report.outcome.seed);
+                }
+            }
+            self.remove_unlisted();
+        }
+    }
+
+    /// Removes the failures that the results do not list. A shrunk one stays, so that each
+    /// signature is shrunk once.
+    fn remove_unlisted(&mut self) {
+        let summary = self.shards.results().summary();
+        let listed: Vec<String> =
+            summary.failures.values().flatten().map(artefacts::directory_of).collect();
+        let is_unlisted = |path: &PathBuf| {
+            !listed.iter().any(|name| path.ends_with(name)) && !path.join(SHRUNK).exists()
+        };
+        for path in self.written.extract_if(.., is_unlisted) {
+            self.directory.warn(std::fs::remove_dir_all(path));
+        }
+    }
+}
+
+/// Shows the number of seeds so far: as a bar in a terminal, and elsewhere in a line now and then.
+struct Progress {
+    bar: ProgressBar,
+    total: Option<u64>,
+    failed: u64,
+    since_line: Stopwatch,
+}
+
+impl Progress {
+    fn new(total: Option<u64>) -> Self {
+        Self { bar: progress_bar(total), total, failed: 0, since_line: Stopwatch::start() }
+    }
+
+    /// Counts a seed, after which this many have `failed`.
+    fn advance(&mut self, failed: u64) {
+        self.bar.inc(1);
+        if failed != self.failed {
+            self.failed = failed;
+            self.bar.set_message(format!("{} failed", count(failed)));
+        }
+        if self.since_line.lap(PROGRESS) && self.bar.is_hidden() {
+            let done = count(self.bar.position());
+            let total = self.total.map_or_else(String::new, |all| format!(" of {}", count(all)));
+            print_diagnostic(&format!("{done}{total} seeds, {} failed", count(failed)));
+        }
+    }
+}
+
+/// A progress bar on stderr. It is hidden unless stderr is a terminal.
+fn progress_bar(seeds: Option<u64>) -> ProgressBar {
+    let (bar, template) = match seeds {
+        Some(seeds) => (
+            ProgressBar::new(seeds),
+            "{wide_bar:.cyan/dim} {human_pos} of {human_len} seeds, {per_sec}, {eta} left  {msg:.red}",
+        ),
+        None => (ProgressBar::new_spinner(), "{spinner} {human_pos} seeds, {per_sec}  {msg:.red}"),
+    };
+    let style = ProgressStyle::with_template(template).expect("the template is valid");
+    bar.with_style(style).with_finish(ProgressFinish::AndClear)
+}
