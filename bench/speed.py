@@ -15,10 +15,12 @@ import re
 import resource
 import shutil
 import signal
+import statistics
 import subprocess
 import sys
 import tempfile
 import time
+from functools import partial
 from pathlib import Path
 
 from common import NPM, PACKAGES, ROOT, install_once, log
@@ -36,6 +38,13 @@ SWEEPS = {
     "etcd": (20, "etcd"),
     "systems/node": (10, "systems/node"),
     "systems/zookeeper": (5, "systems/zookeeper"),
+}
+SMALL_TESTS = {
+    "c": "./seats",
+    "rust": "./seats-rs",
+    "pytest": "pytest -q",
+    "compute": "./compute",
+    "chatty": "./race 30000",
 }
 REPORTS = ["init-jobs", "celery"]
 FAILING = ["etcd reads=serializable", "sentinel", "orders"]
@@ -137,9 +146,10 @@ class Build:
                         ignore=shutil.ignore_patterns("target", "venv", "node_modules"))
         self.add_workloads()
         self.add_postgres_without_jit()
-        (self.examples / "init-jobs").mkdir()
-        subprocess.run([self.path, "init", "jobs"], cwd=self.examples / "init-jobs", check=True,
-                       capture_output=True)
+        for name in ("init", "init-jobs"):
+            (self.examples / name).mkdir()
+            subprocess.run([self.path, *name.split("-")], cwd=self.examples / name, check=True,
+                           capture_output=True)
 
     def add_workloads(self):
         """Adds the tests that are not among the examples, in the format of this build."""
@@ -253,7 +263,7 @@ def sweeps(old, new, args):
 
     The survey and the filling of caches count, so a longer sweep gains more from these caches.
     """
-    table("sweep", "seeds", "old, ms a run", "new", "speedup", "requests", "faults", "comparisons",
+    table("sweep", "seeds", "old, ms a seed", "new", "speedup", "requests", "faults", "comparisons",
           "passed", "peak MiB", "ratio")
     for name in chosen(SWEEPS, args):
         count, example = SWEEPS[name]
@@ -264,8 +274,7 @@ def sweeps(old, new, args):
             build.boot(example)
             cached_boot = build.boot(example)
             cpu, record, sizes = build.sweep(example, f"1..{1 + count}")
-            # Each sweep repeats its first seed and every 64th.
-            times.append((cpu - cached_boot) * 1000 / (count + 1 + count // 64))
+            times.append((cpu - cached_boot) * 1000 / count)
             records.append(record)
             peaks.append(max(sizes))
         work = [(record["requests"], sum(record["faults"].values()),
@@ -307,6 +316,106 @@ def reports(old, new, args):
         before, _, theirs = first_report(old, example)
         after, total, ours = first_report(new, example)
         row(example, before, after, before / after, total, theirs, ours)
+
+
+def small_tests():
+    """Builds the programs of small-tests/ once, and returns their directory."""
+    directory = Path("small-tests").resolve()
+    if not directory.exists():
+        shutil.copytree(ROOT / "bench/small-tests", directory)
+        for command in ["cc -g -O1 -pthread seats.c -o seats", "cc -O1 compute.c -o compute",
+                        "cc -g -O1 -pthread -DRACE seats.c -o race",
+                        "rustc -g --test --edition 2021 seats.rs -o seats-rs"]:
+            subprocess.run(command.split(), cwd=directory, check=True)
+    return directory
+
+
+def command_time(build, test, options=""):
+    """Runs a user's whole command. Returns the CPU time until `found:` and in all, and the record."""
+    if test in SMALL_TESTS:
+        directory, words = small_tests(), f"test {options} --jobs 1 --format json -- {SMALL_TESTS[test]}"
+    else:
+        directory, words = build.examples / test, f"sweep {options} --jobs 1 --format json"
+    before, found = cpu_so_far(), None
+    process = subprocess.Popen([build.path, *words.split()], cwd=directory, text=True,
+                               env=os.environ | {"XDG_CACHE_HOME": str(build.cache)},
+                               stdout=subprocess.PIPE, stderr=subprocess.STDOUT)
+    for line in process.stdout:
+        if found is None and line.startswith("found:"):
+            found = cpu_now(process) - before
+    process.wait()
+    if not line.startswith("{"):
+        raise SystemExit(f"{test}: {line}")
+    return found, cpu_so_far() - before, json.loads(line)
+
+
+def medians(measure, args):
+    """Repeats a function that returns several times."""
+    return [statistics.median(times) for times in zip(*(measure() for _ in range(args.rounds)))]
+
+
+def first_invocation(build, test, options=""):
+    build.clear_cache()
+    return command_time(build, test, options)[:2]
+
+
+def waits(old, new, args):
+    """Failing commands up to their exit, and how soon an unchanged second one announces the failure."""
+    def measure(test):
+        return [*first_invocation(old, test), *first_invocation(new, test),
+                command_time(new, test, "--shrink-limit 1ms")[0]]
+
+    table("failing command", "old, s", "new", "speedup", "`found:`, old", "new", "second invocation")
+    for test in ["init", "init-jobs", "chatty"]:
+        old_found, before, found, after, found_again = medians(partial(measure, test), args)
+        row(test, before, after, before / after, old_found, found, found_again)
+
+
+def passes(old, new, args):
+    """Passing commands, with all their fixed costs. Only the sweep of etcd has run before."""
+    def measure(test, seeds):
+        run = command_time if test == "etcd" else first_invocation
+        return [run(build, test, f"--seeds {seeds}")[1] for build in (old, new)]
+
+    def native():
+        before = cpu_so_far()
+        subprocess.run([small_tests() / "compute"], check=True)
+        return [cpu_so_far() - before]
+
+    table("passing command", "seeds", "old, s", "new", "speedup")
+    measure("etcd", "1..21")
+    for test, seeds in [("etcd", "1..21"), ("c", "0..1000"), ("rust", "0..400"), ("pytest", "0..60"),
+                        ("compute", "0..1")]:
+        before, after = medians(partial(measure, test, seeds), args)
+        row(test, seeds, before, after, before / after)
+    row("compute, without protosim", "", "", *medians(native, args), "")
+
+
+def shares(_, new, args):
+    """How much of the CPU time after the boot goes to the seeds, and how long a limit is overstayed."""
+    table(f"--duration {args.duration}", "seeds", "search ends after, s", "share of the seeds")
+    for test in ["c", "rust", "pytest", "compute", "etcd"]:
+        new.clear_cache()
+        *_, record = command_time(new, test, f"--duration {args.duration}")
+        times = {name: cost["cpu_ns"] for name, cost in record["costs"]["purposes"].items()}
+        counted = sum(times.get(name, 0) for name in ("search", "twin", "audit"))
+        row(test, record["seeds"], record["wall_ns"] / 1e9,
+            counted / (record["costs"]["cpu_ns"] - times["boot"]))
+
+
+def warm_starts(_, new, args):
+    """The same seeds with and without `warm_start`. The boot is in the cache."""
+    table("warm_start", "seeds", "on, s", "failed", "off, s", "failed", "speedup")
+    for name in chosen(["celery", "suite", "bullmq"], args):
+        count, example = SWEEPS[name]
+        config = new.examples / name / "protosim.toml"
+        cells = []
+        for before, after in [("true", "false"), ("false", "true")]:
+            new.boot(example)
+            cpu, record, _ = new.sweep(example, f"1..{1 + (args.seeds or count)}")
+            cells += [cpu, record["failed"]]
+            edit(config, {f"warm_start = {before}": f"warm_start = {after}"})
+        row(name, record["seeds"], *cells, cells[2] / cells[0])
 
 
 def caches(_, new, args):
@@ -459,7 +568,9 @@ def executable(name):
 
 
 def main():
-    parts = {part.__name__: part for part in (sweeps, reports, caches, shrinking, idle, jobs, memory, growth, boot)}
+    parts = {part.__name__: part for part in (
+        sweeps, reports, waits, passes, shares, warm_starts, caches, shrinking, idle, jobs, memory,
+        growth, boot)}
     parser = argparse.ArgumentParser(description=__doc__)
     parser.add_argument("parts", nargs="*", help=f"some of: {' '.join(parts)}")
     parser.add_argument("--old", default="716df162", help="a commit or an executable")
@@ -467,7 +578,8 @@ def main():
     parser.add_argument("--only", action="append", choices=sorted({*SWEEPS, *REPORTS}),
                         help="a row of sweeps, reports or caches")
     parser.add_argument("--seeds", type=int, help="the seeds of each sweep, instead of its default")
-    parser.add_argument("--rounds", type=int, default=2)
+    parser.add_argument("--rounds", type=int, default=3)
+    parser.add_argument("--duration", default="60s", help="of each row of shares")
     parser.add_argument("--boot", action="append", help="an example, and any NAME=VALUE")
     args = parser.parse_args()
     if unknown := set(args.parts) - set(parts):
