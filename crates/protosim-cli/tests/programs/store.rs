@@ -248,8 +248,10 @@ fn store_that_only_reads_after_a_restart_has_not_recovered() {
 #[test_kind::slow]
 fn cold_runs_equal_those_from_a_snapshot() {
     let project = store("cold");
-    let hashes = project.run("hashes --seeds 0..30");
-    assert_eq!(hashes.exits(exit::OK).text, project.run("hashes --seeds 0..30 --cold").text);
+    // On a busy computer, stderr has notes on slow runs.
+    let hashes =
+        |options| project.shell(&format!("$PROTOSIM hashes --seeds 0..30 {options} 2>/dev/null"));
+    assert_eq!(hashes("").exits(exit::OK).text, hashes("--cold").text);
 }
 
 #[test]
