@@ -294,7 +294,8 @@ impl Conclusion<'_> {
     fn unconfirmed(&self, failure: &Failure, scenario: Scenario, rerun: Outcome) -> Report<'_> {
         let is_unfinished = rerun.verdict.is_unfinished();
         let verdict = Verdict::Fail(Box::new(failure.finding.clone()));
-        let outcome = Outcome { verdict, further: Vec::new(), seed: failure.seed, ..rerun };
+        let mut outcome = Outcome { verdict, further: Vec::new(), seed: failure.seed, ..rerun };
+        outcome.counters.events = failure.events;
         let mut report = Report::unexplained(self.system, scenario, outcome);
         if let Some(reason) = self.system.host_changes().stop_reason() {
             report.note = format!("  This failure was found before {reason}.\n");
