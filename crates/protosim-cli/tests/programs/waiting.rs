@@ -98,6 +98,16 @@ fn duration_ends_a_run_that_would_never_end() {
     }
 }
 
+#[test_kind::slow]
+fn merge_does_not_pass_a_sweep_with_a_stuck_seed() {
+    let project = Project::new("stuck", "machines.db.run = 'sleep inf'");
+    project
+        .write("hangs", "[ $(od -An -N1 -tu1 /dev/urandom) -ge 16 ] || while true; do cd .; done");
+    // A very busy computer may not reach such a seed, and then both commands pass.
+    let sweep = project.run("test --jobs 1 --duration 5s --out target/out -- sh hangs");
+    project.run("merge target/out").exits(sweep.code);
+}
+
 #[test]
 fn cancelled_survey_of_several_machines_does_not_pass() {
     let config = "[machines.db]\ncount = 3\nrun = 'sleep 3; while true; do cd .; done'\n\

@@ -294,10 +294,14 @@ impl<'a> RunningSweep<'a> {
                 "note: {sentence} during the sweep. All runs saw the earlier state"
             ));
         }
-        let shard = &mut self.shards.current;
-        let is_stopped = self.is_interrupted || self.is_too_short || !changes.exposed.is_empty();
-        shard.is_finished = !is_stopped;
         self.save();
+        let shard = &mut self.shards.current;
+        let is_stuck =
+            self.unfinished.is_some_and(|(_, ns)| shard.summary.looks_stuck(ns, shard.wall_ns));
+        let is_stopped = self.is_interrupted || self.is_too_short || !changes.exposed.is_empty();
+        // `merge` passes only if each shard is finished.
+        shard.is_finished = !is_stopped && !is_stuck;
+        self.write_results();
         match self.shards.current.done() {
             done if done.end == plan.seeds.end || flaky_search.is_some() => {}
             done if done.is_empty() && is_stopped => {}

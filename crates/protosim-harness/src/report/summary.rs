@@ -338,6 +338,13 @@ impl Summary {
         self.seeds <= 1 && self.faults.iter().all(|count| *count == 0)
     }
 
+    /// Whether a seed that has not ended after `seed_ns` may hang, in a sweep of `sweep_ns`.
+    #[must_use]
+    pub fn looks_stuck(&self, seed_ns: u64, sweep_ns: u64) -> bool {
+        let is_outlier = self.slowest.last().is_some_and(|(slowest, _)| seed_ns / 10 > *slowest);
+        is_outlier && seed_ns > sweep_ns / 4
+    }
+
     /// The marks that the fewest seeds have reached, and the number of these seeds.
     #[must_use]
     pub fn rarest(&self, count: usize) -> Vec<(&'static str, u64)> {

@@ -393,11 +393,8 @@ impl SweepContext {
             || self.has_stuck_seed(summary)
     }
 
-    /// Whether the unfinished seed has held up the sweep for so long that it may hang.
     fn has_stuck_seed(&self, summary: &Summary) -> bool {
-        let Some((_, ns)) = self.unfinished else { return false };
-        let is_outlier = summary.slowest.last().is_some_and(|(slowest, _)| ns / 10 > *slowest);
-        is_outlier && ns > self.wall_ns / 4
+        self.unfinished.is_some_and(|(_, ns)| summary.looks_stuck(ns, self.wall_ns))
     }
 
     /// The exit code of the sweep: that of its most severe failure that is not known.
