@@ -64,6 +64,11 @@ impl Setup<'_> {
         deadline::enforce(&self.system.cancellation, Runs::Search, self.plan.is_over, work)
     }
 
+    /// Whether the duration or Ctrl-C has ended the sweep, rather than its results.
+    fn is_out_of_time(&self) -> bool {
+        (self.plan.is_over)() && !self.flaky_search.is_some_and(FlakySearch::is_decided)
+    }
+
     /// Identifies the build, unless the first seed of this process will.
     fn build(&self, is_resumed: bool) -> String {
         let Self { system, plan, .. } = self;
@@ -188,7 +193,9 @@ impl<'a> RunningSweep<'a> {
         self.is_cross_checked |= other.has_run();
         let has_nothing_new = self.remaining_seeds().start == first_seed
             || self.shards.current.summary.has_tested_nothing();
-        self.is_too_short |= self.unfinished.is_some() && has_nothing_new;
+        // The time can also run out between two seeds, which leaves none unfinished.
+        let is_cut_off = self.setup.is_out_of_time() && !self.remaining_seeds().is_empty();
+        self.is_too_short |= system.has_costly_runs() && is_cut_off && has_nothing_new;
         self.end_search();
         Ok(())
     }
@@ -345,10 +352,11 @@ impl<'a> RunningSweep<'a> {
 
     /// Checks that `replay` will reproduce it. That takes a boot, so the user reads the report first.
     fn check_first_failure(&mut self) {
-        let Setup { system, plan, flaky_search, .. } = self.setup;
+        let setup = self.setup;
+        let Setup { system, plan, .. } = setup;
         let Some(outcome) = self.unchecked.take() else { return };
         let is_reported = outcome.findings().any(|found| found.kind == FindingKind::Nondeterminism);
-        let is_late = &|| (plan.is_over)() && !flaky_search.is_some_and(FlakySearch::is_decided);
+        let is_late = &|| setup.is_out_of_time();
         if !system.has_costly_runs() || is_reported || is_late() {
             return;
         }

@@ -62,7 +62,7 @@ pub struct Swept {
 /// Runs the seeds of `plan`. `done` gets each outcome and its wall time, in the order of the seeds.
 ///
 /// The outcomes have no gap, so that a sweep can resume after the last one. They end before the
-/// first seed that was cancelled, unless another thread has found a failure beyond it.
+/// first seed that was cancelled, unless a later one has failed, or has ended without a verdict.
 pub fn sweep(system: &System, plan: &SweepPlan<'_>, done: &mut dyn FnMut(Outcome, u64)) -> Swept {
     let mut swept = Swept::default();
     if plan.failures_max == 0 {
@@ -92,16 +92,21 @@ pub fn sweep(system: &System, plan: &SweepPlan<'_>, done: &mut dyn FnMut(Outcome
     let _meter = ThreadMeter::start(system, Purpose::Search);
     let mut after_gap = Vec::new();
     let consume = |(outcome, wall_ns): (Outcome, u64)| {
-        if outcome.findings().any(|finding| !plan.known.contains_key(&finding.signature())) {
-            swept.failures += 1;
+        let is_last = is_discarded(system, &outcome);
+        let is_unfinished = outcome.verdict.is_unfinished();
+        let is_unknown =
+            matches!(outcome.verdict, Verdict::Unknown(_)) && !is_unfinished && !is_last;
+        let has_failed =
+            outcome.findings().any(|finding| !plan.known.contains_key(&finding.signature()));
+        swept.failures += u64::from(has_failed);
+        if has_failed || is_unknown {
             for (outcome, wall_ns) in after_gap.drain(..) {
                 done(outcome, wall_ns);
             }
-        } else if outcome.verdict.is_unfinished() || !after_gap.is_empty() {
+        } else if is_unfinished || !after_gap.is_empty() {
             after_gap.push((outcome, wall_ns));
             return ControlFlow::Continue(());
         }
-        let is_last = is_discarded(system, &outcome);
         let must_go_on = outcome.seed.number() + 1 < plan.runs_up_to;
         if (swept.failures < plan.failures_max || must_go_on) && !is_last {
             done(outcome, wall_ns);
