@@ -271,10 +271,13 @@ impl<'a> Report<'a> {
             runner.run_with_history(&self.scenario, listeners);
         grid.finish();
 
-        write(
-            README,
-            &format!("# A failure\n\n```\n{}```\n\n{FILES}", self.text(0, Palette::Plain)),
-        )?;
+        let mut readme =
+            format!("# A failure\n\n```\n{}```\n\n{FILES}", self.text(0, Palette::Plain));
+        if again.is_cut_short {
+            readme += "\nThe run that wrote the page, the history and the trace was stopped, so they are \
+                       incomplete. The scenario is complete.\n";
+        }
+        write(README, &readme)?;
         write(REPORT, &self.page(&mut diagram, &*history))?;
         let environment = self.system.environment();
         if !environment.is_empty() {
