@@ -135,7 +135,7 @@ fn sweep_compares_its_sixteenth_seed_with_another_process() {
 fn output_of_a_sweep_does_not_change_its_runs() {
     let project = Project::new("lists", "[machines.db]\nrun = \"ls {dir}; exec sleep 1000\"\n");
     let before = project.run("hashes --seeds 5..6").text;
-    project.run("sweep --seeds 5..6 --out results/first").exits(exit::OK);
+    project.run("sweep --seeds 5..21 --out results/first").exits(exit::OK);
     assert_eq!(project.run("hashes --seeds 5..6").text, before);
 }
 
