@@ -2,7 +2,7 @@
 //!
 //! It turns off an optimization that changes no run: handling system calls inside the calling
 //! program's process, which saves two context switches for each. Unlike an option, a variable also
-//! reaches the second process in which a sweep repeats its first seeds.
+//! reaches the second process in which a sweep repeats a seed.
 
 use protosim_harness::cli::CliError;
 use tracing::debug;

@@ -59,7 +59,7 @@ pub fn load(path: &Path, registry: &Registry, flags: Flags) -> Result<Arc<Cluste
 
     let mut cluster = Cluster::new(config.finish(flags, &source.directory)?, (registry.searches)());
     cluster.health_checks = registry.health_checks;
-    // The process that repeats the first seeds of a sweep reads these files again.
+    // The process that repeats a seed of a sweep reads these files again.
     for file in manifest.compose_files.iter().chain([&source.path]) {
         let target = file.canonicalize().unwrap_or_else(|_| file.clone());
         cluster.host_view.watch(&target.to_string_lossy());

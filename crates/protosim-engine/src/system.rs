@@ -66,7 +66,7 @@ pub struct System {
     pub options: Vec<String>,
     /// The command line under test, if there is one. Its scenarios have it in `cluster.command`.
     pub tested_command: Option<String>,
-    /// Further options for the second process, in which a sweep repeats its first seeds.
+    /// Further options for the second process, in which a sweep repeats some seeds.
     pub cross_check_options: Vec<&'static str>,
     /// How explanations present the steps of a node.
     pub explanation_style: ExplanationStyle,

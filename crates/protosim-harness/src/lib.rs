@@ -16,7 +16,7 @@
 //! # Checks of determinism
 //!
 //! A sweep runs its first and every 64th seed twice, and fails if the runs differ. The `sweep`
-//! command also repeats its first seeds in a second process, and `hashes` compares machines. A
+//! command also repeats some seeds in a second process, and `hashes` compares machines. A
 //! build is identified by the trace hashes of a few seeds, so `merge` and `--resume` never mix the
 //! results of different builds.
 //!

@@ -279,7 +279,7 @@ pub fn coarse_time() -> Duration {
 
 /// Tells a [`Host`] that its present work is no longer needed.
 pub trait Cancel: Debug {
-    /// It is asked every few milliseconds while a program computes. If so, that machine fails.
+    /// The host calls this every few milliseconds while a program computes. `true` fails its machine.
     fn is_cancelled(&self) -> bool;
 }
 

@@ -49,7 +49,7 @@ pub(crate) fn run(
     let args = TestArgs::read(matches);
     let max_delay = args.max_delay().map_err(CliError::usage)?;
     let (plan, host) = prepare(&args).map_err(CliError::usage)?;
-    // A sweep repeats its first seed in a second process, which must not build again.
+    // A sweep repeats a seed in a second process, which must not build again.
     let plan_file = plan.save()?;
 
     let suite = Standalone {

@@ -99,7 +99,7 @@ pub(super) struct OtherProcess<'a> {
     system: &'a System,
     settings: Settings,
     seeds: Range<u64>,
-    /// Its result, once the sweep has reached the first seed.
+    /// Its result, once the sweep has reached the first of these seeds.
     repetition: OnceLock<Repetition>,
     /// The result of a third process, if newer files could explain why the second one differs.
     confirmation: OnceLock<Repetition>,

@@ -44,7 +44,7 @@ pub struct SweepPlan<'a> {
     pub is_over: &'a (dyn Fn() -> bool + Sync),
     /// Whether the first seed runs twice.
     pub repeats_first: bool,
-    /// Whether the system needs no more seeds after the last failure. That then cancels the others.
+    /// Whether the last failure cancels the running seeds. The system must have no later sweep.
     pub is_final: bool,
     /// Judges each outcome.
     pub judge: Judge<'a>,
@@ -128,7 +128,7 @@ pub fn is_discarded(system: &System, outcome: &Outcome) -> bool {
     outcome.is_cut_short && system.host_changes().stop_reason().is_some()
 }
 
-/// The first seed and every multiple of this run twice, to find nondeterminism in the code under test.
+/// Every multiple of this seed runs twice, to find nondeterminism in the code under test.
 const CHECK_EVERY: u64 = 64;
 
 /// How many blocks of memory are allocated before a second run. Two of three become gaps.
