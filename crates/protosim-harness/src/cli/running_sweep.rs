@@ -220,8 +220,9 @@ impl<'a> RunningSweep<'a> {
             judge,
             ..*setup.plan
         };
-        let total = if setup.has_last_seed { seed_count(&plan.seeds) } else { None };
-        let mut progress = Progress::new(total);
+        let shard = &self.shards.current;
+        let total = if setup.has_last_seed { seed_count(&shard.seeds) } else { None };
+        let mut progress = Progress::new(shard.summary.seeds, total);
         let mut take = |outcome: Outcome, wall_ns| {
             // A resumed sweep runs this seed again.
             if is_discarded(setup.system, &outcome) {
@@ -470,8 +471,11 @@ struct Progress {
 }
 
 impl Progress {
-    fn new(total: Option<u64>) -> Self {
-        Self { bar: progress_bar(total), total, failed: 0, since_line: Stopwatch::start() }
+    fn new(done: u64, total: Option<u64>) -> Self {
+        let bar = progress_bar(total).with_position(done);
+        // The earlier seeds must not count towards the rate.
+        bar.reset_eta();
+        Self { bar, total, failed: 0, since_line: Stopwatch::start() }
     }
 
     /// Counts a seed, after which this many have `failed`.
