@@ -296,7 +296,7 @@ pub(crate) fn fcntl(call: &mut Call<'_>, number: u64, command: u32, argument: u6
         F_GETLK..=F_SETLKW | F_OFD_GETLK..=F_OFD_SETLKW => {
             fs::lock_range(call, id, command, argument)
         }
-        // It only matters for `SIGIO`.
+        // It only matters for `SIGIO` and `SIGURG`, which files never raise here.
         F_SETOWN => Ok(0),
         F_GET_SEALS => fs::seals::get(call.kernel, id),
         F_ADD_SEALS => fs::seals::add(call.kernel, id, argument as u32),

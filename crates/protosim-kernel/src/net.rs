@@ -155,7 +155,10 @@ pub(crate) fn ioctl(call: &mut Call<'_>, file: FileId, request: u32, argument: u
     let net = &call.kernel.net;
     let count = match (&call.kernel.files[file].object, request) {
         (Object::Pipe(end), FIONREAD) => pipe::unread(net, *end),
-        (Object::Socket(SocketId::Tcp(key)), FIONREAD) => net.tcp.sockets[*key].queued()?.unread,
+        (Object::Socket(SocketId::Tcp(key)), FIONREAD) => net.tcp.sockets[*key].readable()?,
+        (Object::Socket(SocketId::Tcp(key)), SIOCATMARK) => {
+            usize::from(net.tcp.sockets[*key].bytes_before_mark() == Some(0))
+        }
         (Object::Socket(SocketId::Tcp(key)), TIOCOUTQ) => {
             net.tcp.sockets[*key].queued()?.unacknowledged
         }

@@ -49,7 +49,7 @@ fn encode(Header { from, to, transport }: Header, payload: &[u8]) -> Option<Vec<
 
     let mut bytes = Vec::new();
     let written = match transport {
-        Transport::Tcp { control, sequence, acknowledged, window } => {
+        Transport::Tcp { control, sequence, acknowledged, window, urgent_pointer } => {
             let mut tcp = TcpHeader::new(from.port(), to.port(), sequence, 0);
             tcp.acknowledgment_number = acknowledged;
             tcp.syn = matches!(control, Control::Syn | Control::SynAck);
@@ -57,6 +57,8 @@ fn encode(Header { from, to, transport }: Header, payload: &[u8]) -> Option<Vec<
             tcp.fin = control == Control::Fin;
             tcp.rst = control == Control::Reset;
             tcp.psh = !payload.is_empty();
+            tcp.urg = urgent_pointer.is_some();
+            tcp.urgent_pointer = urgent_pointer.unwrap_or(0);
             set_window(&mut tcp, window);
             ip.tcp_header(tcp).write(&mut bytes, payload)
         }
@@ -67,8 +69,13 @@ fn encode(Header { from, to, transport }: Header, payload: &[u8]) -> Option<Vec<
         }
         Transport::HostUnreachable { sequence } => {
             let error = Icmpv4Type::DestinationUnreachable(DestUnreachableHeader::Host);
-            let syn =
-                Transport::Tcp { control: Control::Syn, sequence, acknowledged: 0, window: 0 };
+            let syn = Transport::Tcp {
+                control: Control::Syn,
+                sequence,
+                acknowledged: 0,
+                window: 0,
+                urgent_pointer: None,
+            };
             // No host has the other address, so the machine sends this error to itself.
             ipv4(*to.ip(), *to.ip()).icmpv4(error).write(&mut bytes, &quote(syn)?)
         }
@@ -114,6 +121,7 @@ mod tests {
             sequence: 0xf2ba_75f5,
             acknowledged,
             window: 1 << 17,
+            urgent_pointer: None,
         };
         assert_eq!(
             hex(50_418, tcp(Control::Syn, 0), b""),

@@ -105,6 +105,7 @@ impl TcpClient {
             acknowledged: self.response.len() as u64 + u64::from(self.has_peer_ended),
             window: WINDOW,
             urgency: Urgency::Stalled,
+            urgent_pointer: None,
             data,
         };
         Packet {

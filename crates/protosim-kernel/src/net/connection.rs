@@ -14,6 +14,7 @@
 
 mod status;
 mod timers;
+mod urgent;
 
 use std::collections::{BTreeMap, VecDeque};
 use std::net::SocketAddr;
@@ -91,6 +92,8 @@ struct Sender {
     limit: u64,
     /// Where the stream ends, once the program has said so.
     end: Option<u64>,
+    /// `SND.UP`: the offset after the latest urgent byte, or zero.
+    urgent_end: u64,
     /// The end of the last segment that did not fill its frames.
     small_end: u64,
     /// `sent` at the last retransmission. An acknowledgement below it shows a further loss (RFC
@@ -114,6 +117,7 @@ struct Receiver {
     out_of_order: BTreeMap<u64, Vec<u8>>,
     /// The offset of the peer's FIN.
     end: Option<u64>,
+    mark: Option<urgent::Mark>,
     /// The end of the advertised window.
     limit: u64,
     /// When an acknowledgement is due.
@@ -265,13 +269,20 @@ impl Connection {
         }
     }
 
-    pub(super) fn peek(&self, size: usize) -> Vec<u8> {
-        copy_out(&self.receiver.bytes, 0, size)
+    /// Copies unread bytes, after the first `skipped`. A read that starts before the mark of urgent
+    /// data stops there.
+    pub(super) fn peek(&self, skipped: usize, size: usize) -> Vec<u8> {
+        let size = match self.bytes_before_mark() {
+            None | Some(0) => size,
+            Some(distance) => size.min(distance),
+        };
+        copy_out(&self.receiver.bytes, skipped, size)
     }
 
     /// Drops bytes that have been read, and tells the peer if that doubles a small window.
     pub(super) fn consume(&mut self, count: usize, options: &Options, now: Nanos) {
         self.receiver.bytes.drain(..count);
+        self.forget_passed_mark();
         let advertised = self.receiver.limit.saturating_sub(self.receiver.received);
         let worthwhile = (self.receive_buffer(options) / 2).max(2 * advertised);
         if self.receiver.end.is_none() && self.window(options) >= worthwhile {
@@ -303,7 +314,8 @@ impl Connection {
     /// Sends a segment without data.
     pub(super) fn send_control(&mut self, control: Control, options: &Options) {
         let segment = self.header(control, options);
-        self.outbox.push(segment);
+        let urgent_pointer = self.urgent_pointer(segment.offset);
+        self.outbox.push(Segment { urgent_pointer, ..segment });
     }
 
     /// Starts an outgoing segment. Each one acknowledges all that has arrived, and so cancels the
@@ -330,7 +342,8 @@ impl Connection {
         let next = offset + data.len() as u64;
         let is_last = self.sender.end == Some(next);
         let header = self.header(if is_last { Control::Fin } else { Control::Ack }, options);
-        self.outbox.push(Segment { offset, urgency, data, ..header });
+        let urgent_pointer = self.urgent_pointer(offset);
+        self.outbox.push(Segment { offset, urgency, urgent_pointer, data, ..header });
         next + u64::from(is_last)
     }
 
@@ -374,8 +387,10 @@ impl Connection {
             let mut count = unsent.min(limit.saturating_sub(sent) as usize).min(SEGMENT_MAX);
 
             // Nagle's algorithm: hold back a partial frame while an earlier one is unacknowledged.
+            // Unacknowledged urgent data suspends it.
             let uses_nagle = !options.is_on(TCP_NODELAY) && end.is_none();
-            if uses_nagle && count == unsent && small_end > acknowledged {
+            let is_urgent = self.sender.urgent_end > acknowledged;
+            if uses_nagle && !is_urgent && count == unsent && small_end > acknowledged {
                 count -= count % frame;
             }
             if !self.is_local {
@@ -465,6 +480,7 @@ impl Connection {
         }
 
         self.process_ack(&segment, common, now);
+        self.process_urgent(&segment, common);
         if segment.control == Control::Fin || !segment.data.is_empty() {
             self.take_data(segment, common, now);
         }

@@ -32,6 +32,8 @@ pub enum Transport {
         acknowledged: u32,
         /// The receive window in bytes.
         window: u32,
+        /// The urgent pointer, if the URG flag is set.
+        urgent_pointer: Option<u16>,
     },
     /// A UDP datagram.
     Udp,
@@ -76,7 +78,19 @@ const fn tcp(segment: &Segment) -> Transport {
     } else {
         sequence_number(peer_initial, segment.acknowledged)
     };
-    Transport::Tcp { control: segment.control, sequence, acknowledged, window: segment.window }
+    let urgent_pointer = match (segment.urgent_pointer, segment.control) {
+        (None, _) => None,
+        // The pointer counts from the sequence number, which is one less in a probe.
+        (Some(pointer), Control::Probe) => Some(pointer.get().saturating_add(1)),
+        (Some(pointer), _) => Some(pointer.get()),
+    };
+    Transport::Tcp {
+        control: segment.control,
+        sequence,
+        acknowledged,
+        window: segment.window,
+        urgent_pointer,
+    }
 }
 
 /// The SYN takes the initial number, so the first byte has the next one.

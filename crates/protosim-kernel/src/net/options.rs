@@ -65,6 +65,7 @@ pub(super) const SO_BROADCAST: Setting = flag(SOL_SOCKET, abi::SO_BROADCAST, 0);
 pub(super) const SO_SNDBUF: Setting = buffer(abi::SO_SNDBUF, 4608);
 pub(super) const SO_RCVBUF: Setting = buffer(abi::SO_RCVBUF, 2304);
 pub(super) const SO_KEEPALIVE: Setting = flag(SOL_SOCKET, abi::SO_KEEPALIVE, 0);
+pub(super) const SO_OOBINLINE: Setting = flag(SOL_SOCKET, abi::SO_OOBINLINE, 0);
 pub(super) const SO_REUSEPORT: Setting = flag(SOL_SOCKET, abi::SO_REUSEPORT, 0);
 pub(super) const SO_PASSCRED: Setting = flag(SOL_SOCKET, abi::SO_PASSCRED, 0);
 pub(super) const SO_RCVLOWAT: Setting =
@@ -99,6 +100,7 @@ const SETTINGS: &[Setting] = &[
     SO_SNDBUF,
     SO_RCVBUF,
     SO_KEEPALIVE,
+    SO_OOBINLINE,
     SO_REUSEPORT,
     SO_PASSCRED,
     SO_RCVLOWAT,
@@ -127,7 +129,6 @@ const SETTINGS: &[Setting] = &[
     IPV6_RECVHOPLIMIT,
     // The others are kept and have no effect. They are hints, or concern routers.
     flag(SOL_SOCKET, SO_DONTROUTE, 0),
-    flag(SOL_SOCKET, SO_OOBINLINE, 0),
     number(SOL_SOCKET, SO_PRIORITY, 0, 0, 6),
     number(SOL_TCP, TCP_MAXSEG, 536, 0, 32_767),
     flag(SOL_TCP, TCP_CORK, 0),

@@ -5,6 +5,7 @@
 //! [`Packet::refusal`].
 
 use std::net::Ipv4Addr;
+use std::num::NonZeroU16;
 
 use xxhash_rust::xxh3::{xxh3_64, xxh3_64_with_seed};
 
@@ -57,6 +58,8 @@ pub(super) struct Segment {
     /// How many bytes after `acknowledged` the sender has room for.
     pub(super) window: u32,
     pub(super) urgency: Urgency,
+    /// The distance from `offset` to the end of urgent data, which may be in a later segment.
+    pub(super) urgent_pointer: Option<NonZeroU16>,
     pub(super) data: Vec<u8>,
 }
 
@@ -192,11 +195,13 @@ impl Packet {
         words[1] = u64::from(from_port) << 16 | u64::from(to_port);
         words[2] = self.kind().into();
         if let Body::Segment(segment) = &self.body {
+            // The pointer shares a word, so that it affects only the digests of urgent segments.
+            let urgent_pointer = segment.urgent_pointer.map_or(0, NonZeroU16::get);
             words[3..].copy_from_slice(&[
                 u64::from(segment.sender_tag()) << 32 | u64::from(segment.receiver_tag()),
                 segment.offset,
                 segment.acknowledged,
-                segment.window.into(),
+                u64::from(urgent_pointer) << 32 | u64::from(segment.window),
                 segment.control as u64,
                 segment.urgency as u64,
             ]);
@@ -230,8 +235,8 @@ impl Packet {
     #[must_use]
     pub fn replaced_by(&self, control: Control) -> Option<Self> {
         let Body::Segment(segment) = &self.body else { return None };
-        let body = Body::Segment(Segment { control, data: Vec::new(), ..*segment });
-        Some(Self { body, ..*self })
+        let segment = Segment { control, urgent_pointer: None, data: Vec::new(), ..*segment };
+        Some(Self { body: Body::Segment(segment), ..*self })
     }
 
     /// The answer of a TCP server without state, which accepts each connection and all its bytes.
@@ -273,7 +278,10 @@ impl Packet {
 
         // A FIN stays with the second part.
         let first = Segment { control: Control::Ack, data: first.to_vec(), ..whole.clone() };
-        let second = Segment { offset: whole.offset + at, data: second.to_vec(), ..whole.clone() };
+        let mut second = Segment { offset: whole.offset + at, data: second.to_vec(), ..*whole };
+        if let Some(pointer) = whole.urgent_pointer {
+            second.urgent_pointer = NonZeroU16::new(pointer.get().saturating_sub(at as u16));
+        }
         Some([first, second].map(|part| Self { body: Body::Segment(part), ..*self }))
     }
 

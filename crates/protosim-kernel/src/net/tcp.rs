@@ -12,15 +12,16 @@ use std::net::SocketAddr;
 
 use super::address::{self, Scope};
 use super::connection::{Connection, State, TIME_WAIT_LENGTH};
-use super::ip;
-use super::options::{SO_RCVLOWAT, SO_REUSEADDR, SO_REUSEPORT};
+use super::options::{SO_OOBINLINE, SO_RCVLOWAT, SO_REUSEADDR, SO_REUSEPORT};
 use super::packet::{Body, Control, Segment};
 use super::socket::{Common, Incoming, Shutdown};
 use super::table::{Key, Table};
+use super::{SocketId, ip};
 use crate::abi::*;
 use crate::clock::Nanos;
 use crate::kernel::Kernel;
-use crate::poll::{HUP, IN, OUT, Readiness, when};
+use crate::poll::{HUP, IN, OUT, PRI, Readiness, when};
+use crate::wait_queues::Channel;
 
 /// The TCP sockets of a machine, with indexes into them.
 #[derive(Clone, Debug, Default)]
@@ -118,6 +119,22 @@ impl Socket {
         })
     }
 
+    /// The distance from the reader to the mark of urgent data, if there is one.
+    pub(super) fn bytes_before_mark(&self) -> Option<usize> {
+        self.connection.as_ref()?.bytes_before_mark()
+    }
+
+    /// `FIONREAD`. It counts only up to the mark, unless urgent data is inline.
+    pub(super) fn readable(&self) -> Result<usize, Errno> {
+        let unread = self.queued()?.unread;
+        if let Some(distance) = self.bytes_before_mark()
+            && !self.common.options.is_on(SO_OOBINLINE)
+        {
+            return Ok(unread.min(distance));
+        }
+        Ok(unread)
+    }
+
     pub(super) fn readiness(&self) -> Readiness {
         let options = &self.common.options;
         self.common.readiness(match (&self.listener, &self.connection) {
@@ -126,7 +143,9 @@ impl Socket {
             (None, None) => OUT | HUP,
             (None, Some(connection)) if connection.is_opening() => 0,
             (None, Some(connection)) => {
-                when(connection.unread() >= options.get(SO_RCVLOWAT) as usize, IN)
+                let available = connection.unread() - connection.bytes_to_skip(options);
+                when(available >= options.get(SO_RCVLOWAT) as usize, IN)
+                    | when(connection.has_urgent_byte(), PRI)
                     | when(self.common.shutdown.write || connection.is_writable(options), OUT)
             }
         })
@@ -525,7 +544,14 @@ fn disconnect(kernel: &mut Kernel, key: Key) {
 }
 
 /// Queues as many bytes as the send buffer takes, and returns their number.
-pub(super) fn send(kernel: &mut Kernel, key: Key, bytes: &[u8]) -> Result<usize, Errno> {
+///
+/// With `MSG_OOB` in `flags`, the last queued byte is urgent, even after a short write.
+pub(super) fn send(
+    kernel: &mut Kernel,
+    key: Key,
+    bytes: &[u8],
+    flags: u32,
+) -> Result<usize, Errno> {
     let Socket { common, connection, .. } = &kernel.net.tcp.sockets[key];
     if let Some(error) = common.error {
         kernel.net.tcp.sockets[key].common.error = None;
@@ -550,6 +576,9 @@ pub(super) fn send(kernel: &mut Kernel, key: Key, bytes: &[u8]) -> Result<usize,
     let mut count = 0;
     drive(kernel, key, |connection, common| {
         count = connection.write(bytes, &common.options, now);
+        if flags & MSG_OOB != 0 {
+            connection.mark_urgent();
+        }
         // A short write asks for a wakeup, even if the peer makes room at once.
         if count < bytes.len() {
             common.write_edges += 1;
@@ -566,10 +595,15 @@ pub(super) fn receive(
 ) -> Result<Incoming, Errno> {
     let Socket { common, connection, .. } = &kernel.net.tcp.sockets[key];
     let connection = connection.as_ref().ok_or(Errno::ENOTCONN)?;
-    let bytes = connection.peek(size);
+    let skipped = if size == 0 { 0 } else { connection.bytes_to_skip(&common.options) };
+    if skipped > 0 && !peeks {
+        discard_urgent_byte(kernel, key);
+        return receive(kernel, key, size, peeks);
+    }
+    let bytes = connection.peek(skipped, size);
 
     // Buffered data and an orderly end take precedence over a pending error.
-    if connection.unread() == 0 && !connection.has_peer_ended() {
+    if connection.unread() == skipped && !connection.has_peer_ended() {
         if !common.shutdown.read {
             return Err(Errno::EAGAIN);
         }
@@ -581,6 +615,28 @@ pub(super) fn receive(
         });
     }
     Ok(Incoming { bytes, ..Incoming::default() })
+}
+
+/// A normal read at the mark discards the urgent byte, even if it then finds nothing to return.
+fn discard_urgent_byte(kernel: &mut Kernel, key: Key) {
+    let now = kernel.now();
+    drive(kernel, key, |connection, common| connection.consume(1, &common.options, now));
+    // The read may block again, and would then count as a retry that has changed nothing.
+    kernel.wait_queues.notify(Channel::Socket(SocketId::Tcp(key)));
+}
+
+/// Returns the urgent byte, or `None` if the stream has ended before it.
+pub(super) fn receive_urgent(
+    kernel: &mut Kernel,
+    key: Key,
+    peeks: bool,
+) -> Result<Option<u8>, Errno> {
+    let socket = &mut kernel.net.tcp.sockets[key];
+    if socket.is_listening() {
+        return Err(Errno::ENOTCONN);
+    }
+    let connection = socket.connection.as_mut().ok_or(Errno::EINVAL)?;
+    connection.receive_urgent(&socket.common, peeks)
 }
 
 pub(super) fn shutdown(kernel: &mut Kernel, key: Key, directions: Shutdown) -> Result<(), Errno> {

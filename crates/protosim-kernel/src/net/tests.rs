@@ -3,6 +3,7 @@
 
 use std::collections::BTreeMap;
 use std::net::Ipv4Addr;
+use std::num::NonZeroU16;
 
 use super::packet::{Body, Control, Segment};
 use super::socket::{Common, Family, Shutdown, Type};
@@ -111,7 +112,7 @@ impl World {
     }
 
     fn write(&mut self, side: usize, key: Key, bytes: &[u8]) -> Result<usize, Errno> {
-        tcp::send(&mut self.kernels[side], key, bytes)
+        tcp::send(&mut self.kernels[side], key, bytes, 0)
     }
 
     fn read(&mut self, side: usize, key: Key, size: usize) -> Result<Vec<u8>, Errno> {
@@ -202,6 +203,45 @@ fn streams_survive_loss_copies_and_reordering_and_leave_nothing_behind() {
 }
 
 #[test]
+fn urgent_byte_survives_loss_copies_and_reordering() {
+    for seed in 0..200 {
+        let faults = NetworkFaults { loss: 15, copies: 30, delay: 50 * MILLISECOND };
+        let mut world = World::new(seed, faults);
+        let listener = world.listen();
+        let [client, server] = world.connect(listener);
+
+        // The longer writes exceed the range of an urgent pointer.
+        let before = vec![b'x'; 1 + 400 * seed as usize];
+        let urgent = [&before[..], b"!"].concat();
+        tcp::send(&mut world.kernels[CLIENT], client, &urgent, MSG_OOB).unwrap();
+        world.write(CLIENT, client, b"after").unwrap();
+        world.settle();
+
+        assert!(world.read(SERVER, server, 1 << 20) == Ok(before), "seed {seed}");
+        let byte = tcp::receive_urgent(&mut world.kernels[SERVER], server, false);
+        assert_eq!(byte, Ok(Some(b'!')), "seed {seed}");
+        assert_eq!(world.read(SERVER, server, 9).unwrap(), b"after", "seed {seed}");
+    }
+}
+
+#[test]
+fn split_segments_point_at_the_same_urgent_byte() {
+    let [from, to] = ADDRESSES;
+    let urgent_pointer = NonZeroU16::new(2);
+    let segment = Segment { urgent_pointer, data: b"a!bc".to_vec(), ..Segment::default() };
+    let packet = Packet { from, to, ports: (1, 2), body: Body::Segment(segment) };
+    let pointer = |part: Packet| {
+        let Transport::Tcp { urgent_pointer, .. } = part.header().transport else {
+            panic!("unexpected {part:?}")
+        };
+        urgent_pointer
+    };
+    for (draw, second) in [(0, Some(1)), (1, None), (2, None)] {
+        assert_eq!(packet.split(draw).unwrap().map(pointer), [Some(2), second]);
+    }
+}
+
+#[test]
 fn a_request_and_its_answer_take_two_packets() {
     let mut world = World::new(1, CALM);
     let listener = world.listen();
@@ -265,6 +305,8 @@ fn headers_have_absolute_sequence_numbers() {
             ..Segment::default()
         };
         let header = Packet { from, to, ports: (1, 2), body: Body::Segment(segment) }.header();
-        assert_eq!(header.transport, Transport::Tcp { control, sequence, acknowledged, window: 0 });
+        let expected =
+            Transport::Tcp { control, sequence, acknowledged, window: 0, urgent_pointer: None };
+        assert_eq!(header.transport, expected);
     }
 }

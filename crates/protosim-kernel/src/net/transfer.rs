@@ -43,7 +43,9 @@ const fn partial(done: u64, stop: Stop) -> Outcome {
 
 fn send(call: &mut Call<'_>, file: FileId, message: Outgoing<'_>, flags: u32) -> Outcome {
     let socket = socket_in(call, file)?;
-    if flags & (MSG_OOB | MSG_FASTOPEN) != 0 {
+    let unsupported =
+        if matches!(socket, SocketId::Tcp(_)) { MSG_FASTOPEN } else { MSG_FASTOPEN | MSG_OOB };
+    if flags & unsupported != 0 {
         return Err(call.unsupported(format_args!("with flags {flags:#x}"), Errno::EOPNOTSUPP));
     }
     if flags & MSG_MORE != 0 && matches!(socket, SocketId::Udp(_)) {
@@ -62,7 +64,7 @@ fn send(call: &mut Call<'_>, file: FileId, message: Outgoing<'_>, flags: u32) ->
         }
 
         let sent = match socket {
-            SocketId::Tcp(key) => tcp::send(call.kernel, key, rest.bytes),
+            SocketId::Tcp(key) => tcp::send(call.kernel, key, rest.bytes, flags),
             SocketId::Udp(key) => udp::send(call.kernel, key, rest),
             SocketId::Unix(key) => unix::send(call, key, rest),
             SocketId::Netlink(key) => Ok(netlink::send(call, key, rest.bytes)),
@@ -206,10 +208,7 @@ fn receive(call: &mut Call<'_>, file: FileId, size: usize, flags: u32) -> Outcom
     let socket = socket_in(call, file)?;
     let peeks = flags & MSG_PEEK != 0;
 
-    // Urgent data and the error queue are not simulated, so both are always empty.
-    if flags & MSG_OOB != 0 {
-        return Err(Errno::EINVAL.into());
-    }
+    // The error queue is not simulated, so it is always empty.
     if flags & MSG_ERRQUEUE != 0 {
         return Err(Errno::EAGAIN.into());
     }
@@ -252,6 +251,29 @@ fn discard(call: &mut Call<'_>, files: &[FileId]) {
     }
 }
 
+/// Receives with `MSG_OOB`, which never blocks.
+fn receive_urgent(
+    call: &mut Call<'_>,
+    socket: SocketId,
+    buffers: &Buffers,
+    flags: u32,
+) -> Outcome<(u64, Incoming)> {
+    // Urgent data is simulated only for TCP.
+    let SocketId::Tcp(key) = socket else { return Err(Errno::EINVAL.into()) };
+    let Some(byte) = tcp::receive_urgent(call.kernel, key, flags & MSG_PEEK != 0)? else {
+        return Ok((0, Incoming::default()));
+    };
+    if flags & MSG_TRUNC == 0 {
+        call.scatter(buffers, &[byte])?;
+    }
+    Ok((buffers.size().min(1) as u64, Incoming { bytes: vec![byte], ..Incoming::default() }))
+}
+
+fn bytes_before_mark(call: &Call<'_>, socket: SocketId) -> Option<usize> {
+    let SocketId::Tcp(key) = socket else { return None };
+    call.kernel.net.tcp.sockets[key].bytes_before_mark()
+}
+
 /// Receives into the caller's memory, repeatedly for `MSG_WAITALL`. Returns the result of the call,
 /// and the last message.
 fn receive_into(
@@ -261,11 +283,20 @@ fn receive_into(
     flags: u32,
 ) -> Outcome<(u64, Incoming)> {
     let socket = socket_in(call, file)?;
+    if flags & MSG_OOB != 0 && flags & MSG_ERRQUEUE == 0 {
+        return receive_urgent(call, socket, buffers, flags);
+    }
+
     let size = buffers.size();
     let is_stream = call.kernel.net.common(socket).kind == Type::Stream;
     let wants_all = is_stream && flags & MSG_WAITALL != 0 && may_wait(call, file, flags);
     loop {
         let done = if wants_all { call.attempt.progress } else { 0 };
+        // Even `MSG_WAITALL` stops at the mark of urgent data.
+        if done > 0 && bytes_before_mark(call, socket) == Some(0) {
+            return Ok((done, Incoming::default()));
+        }
+
         // An error waits for the next call if this one has bytes to return.
         let error = if done > 0 { call.kernel.net.common(socket).error } else { None };
         let incoming = match receive(call, file, size - done as usize, flags) {
@@ -296,6 +327,9 @@ fn receive_into(
 
         // Peeking consumes nothing, so it waits for more data and then starts over.
         if flags & MSG_PEEK != 0 {
+            if bytes_before_mark(call, socket) == Some(total as usize) {
+                return Ok((total, incoming));
+            }
             let has_ended = call.kernel.net.common(socket).shutdown.read;
             let stop = wait_for_input(call, file, socket);
             return Ok((if has_ended { total } else { partial(total, stop)? }, incoming));
@@ -335,6 +369,7 @@ pub(crate) fn recvmsg(call: &mut Call<'_>, descriptor: u64, address: u64, flags:
     }
 
     let result = flags & MSG_CMSG_CLOEXEC
+        | if incoming.bytes.is_empty() { 0 } else { flags & MSG_OOB }
         | if is_truncated { MSG_CTRUNC } else { 0 }
         | if incoming.bytes.len() > buffers.size() { MSG_TRUNC } else { 0 };
     let tail = Record::default().u64(control.len() as u64).u32(result);

@@ -83,8 +83,15 @@ pub(crate) const ALL: i32 = EPOLLIN | EPOLLOUT | EPOLLRDHUP;
 
 impl Debug for Events {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        let names =
-            [(1, "IN"), (4, "OUT"), (8, "ERR"), (16, "HUP"), (32, "NVAL"), (0x2000, "RDHUP")];
+        let names = [
+            (1, "IN"),
+            (2, "PRI"),
+            (4, "OUT"),
+            (8, "ERR"),
+            (16, "HUP"),
+            (32, "NVAL"),
+            (0x2000, "RDHUP"),
+        ];
         let names = names.iter().filter(|(bit, _)| self.0 & bit != 0).map(|(_, name)| *name);
         write!(f, "[{}]", names.collect::<Vec<_>>().join(" "))
     }
@@ -267,6 +274,24 @@ impl Fd {
 
     pub(crate) fn send(&self, size: usize, flags: i32) -> Result<usize> {
         call!(send(self.0, vec![b'x'; size].as_ptr(), size, flags))
+    }
+
+    pub(crate) fn send_text(&self, text: &str, flags: i32) -> Result<usize> {
+        call!(send(self.0, text.as_ptr(), text.len(), flags))
+    }
+
+    pub(crate) fn receive_text(&self, size: usize, flags: i32) -> Result<String> {
+        let mut bytes = vec![0_u8; size];
+        let count = call!(recv(self.0, bytes.as_mut_ptr(), size, flags))?;
+        Ok(bytes[..count].escape_ascii().to_string())
+    }
+
+    /// Prints the state that depends on the mark of urgent data.
+    pub(crate) fn note_mark(&self) {
+        const SIOCATMARK: u64 = 0x8905;
+
+        let events = self.poll(EPOLLIN | EPOLLPRI | EPOLLRDHUP, 0);
+        note("at mark, unread, events", (self.count(SIOCATMARK), self.count(FIONREAD), events));
     }
 
     pub(crate) fn send_to(&self, size: usize, to: &Address) -> Result<usize> {

@@ -18,6 +18,9 @@ pub(crate) const PROBES: &[Probe] = &[
     probe!(peer_does_not_read_for_long, stays).seconds(150),
     probe!(closed_with_unsent_data_for_long, closes_with_full_buffers).seconds(410),
     probe!(queue_of_datagrams, sends_bursts),
+    probe!(urgent_data, sends_urgent_data),
+    probe!(urgent_data_after_cut, sends_urgent_data).with(Fault::Cut(1000)),
+    probe!(urgent_data_bypasses_nagle, answers_inline_pairs),
 ];
 
 fn closes_with_full_buffers() -> Result {
@@ -62,11 +65,11 @@ fn sends_bursts() -> Result {
 }
 
 /// Whether the median of two writes and a read takes as long as a delayed acknowledgement.
-fn is_delayed(socket: &Fd) -> Result<bool> {
+fn is_delayed(socket: &Fd, flags: i32) -> Result<bool> {
     let mut delayed = 0;
     for _ in 0..21 {
         let start = now();
-        socket.write(1).and(socket.write(1)).and(socket.read(1))?;
+        socket.write(1).and(socket.send(1, flags)).and(socket.read(1))?;
         delayed += u32::from(now() - start >= 39);
     }
     Ok(delayed > 10)
@@ -74,9 +77,9 @@ fn is_delayed(socket: &Fd) -> Result<bool> {
 
 fn nagle() -> Result {
     let socket = dial()?;
-    note("write, write, read takes 40 ms", is_delayed(&socket));
+    note("write, write, read takes 40 ms", is_delayed(&socket, 0));
     socket.set(SOL_TCP, TCP_NODELAY, 1)?;
-    note("with TCP_NODELAY", is_delayed(&socket));
+    note("with TCP_NODELAY", is_delayed(&socket, 0));
     Ok(())
 }
 
@@ -166,5 +169,45 @@ fn queue_of_datagrams() -> Result {
     let socket = bound(SOCK_DGRAM, &everywhere(), &[])?;
     at(1500);
     note("kept of 300", std::iter::from_fn(|| socket.take().ok()).count());
+    Ok(())
+}
+
+fn sends_urgent_data() -> Result {
+    let socket = answer()?;
+    at(1500);
+    socket.send_text("ab1", MSG_OOB)?;
+    socket.send_text("cd2", MSG_OOB)?;
+    socket.send_text("ef", 0)?;
+    Ok(())
+}
+
+fn urgent_data() -> Result {
+    let socket = dial()?;
+    socket.until(EPOLLRDHUP)?;
+    for flags in [0, MSG_OOB, MSG_OOB, 0] {
+        socket.note_mark();
+        note("receive", socket.receive_text(9, flags));
+    }
+    Ok(())
+}
+
+/// The urgent pointer arrives only in retransmissions.
+fn urgent_data_after_cut() -> Result {
+    urgent_data()
+}
+
+fn answers_inline_pairs() -> Result {
+    let socket = answer()?;
+    socket.set(SOL_SOCKET, SO_OOBINLINE, 1)?;
+    while socket.read(1)? + socket.read(1)? == 2 {
+        socket.write(1)?;
+    }
+    Ok(())
+}
+
+fn urgent_data_bypasses_nagle() -> Result {
+    let socket = dial()?;
+    note("normal data is delayed", is_delayed(&socket, 0));
+    note("urgent data is delayed", is_delayed(&socket, MSG_OOB));
     Ok(())
 }
