@@ -1,7 +1,8 @@
 //! The standard streams of jobs. To a program they look like pipes that are never full.
 //!
 //! The simulator supplies a job's input, and receives each line of its output as an
-//! [`Event::Line`].
+//! [`Event::Line`]. A program can also read from `/dev/assertions`, to wait for the simulator's answer
+//! to a line.
 
 use std::collections::{BTreeMap, VecDeque};
 
@@ -43,6 +44,8 @@ struct Input {
 #[derive(Clone, Debug, Default)]
 pub(crate) struct Consoles {
     inputs: BTreeMap<Job, Input>,
+    /// What each job has yet to read from `/dev/assertions`.
+    pub(crate) answers: BTreeMap<Job, VecDeque<u8>>,
     /// The beginnings of lines whose end is still missing.
     lines: BTreeMap<(Job, Stream), Vec<u8>>,
     /// The thread that has last written to the standard error of each job.
@@ -75,6 +78,14 @@ pub(crate) fn read(
     console: Console,
     size: usize,
 ) -> Outcome<Vec<u8>> {
+    if let Console::Output(job, Stream::Assertions) = console {
+        let unread = call.kernel.consoles.answers.entry(job).or_default();
+        // The next line may be meant for another process.
+        let Some(end) = unread.iter().position(|byte| *byte == b'\n') else {
+            return Err(poll::would_block(call, id));
+        };
+        return Ok(unread.drain(..size.min(end + 1)).collect());
+    }
     let Console::Input(job) = console else { return Err(Errno::EBADF.into()) };
     let input = call.kernel.consoles.inputs.entry(job).or_default();
     input.was_read = true;

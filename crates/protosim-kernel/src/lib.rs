@@ -59,7 +59,7 @@ pub use fs::{
     LockGate, LockHold, Loss, LostContents, Metadata, Mount, Permissions, Persistence, STRICT_ONLY,
     SharedChange, Source, Storage,
 };
-pub use machine::{Census, Hold, Machine, Stall};
+pub use machine::{Census, Hold, Machine, Stall, Totals};
 pub use net::SocketChange;
 pub use net::listening::{ListenAddress, Listener};
 pub use net::resource::Resource;

@@ -16,6 +16,7 @@ mod usage;
 mod waits;
 
 pub use self::stalls::{Census, Hold, Stall};
+pub use self::usage::Totals;
 use crate::clock::Clocks;
 use crate::config::{Command, Config};
 use crate::event::{Event, Exit, Job};
@@ -162,6 +163,12 @@ impl Machine {
     pub fn write_input(&mut self, job: Job, bytes: &[u8]) {
         self.kernel.wait_queues.notify(Channel::Input(job));
         self.kernel.consoles.write_input(job, bytes);
+    }
+
+    /// Supplies a line, with its end, that a job can read from `/dev/assertions`.
+    pub fn answer(&mut self, job: Job, line: &str) {
+        self.kernel.wait_queues.notify(Channel::Input(job));
+        self.kernel.consoles.answers.entry(job).or_default().extend(line.bytes());
     }
 
     /// Ends the standard input of a job.

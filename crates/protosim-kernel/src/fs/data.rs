@@ -129,7 +129,10 @@ pub(crate) fn read(
                 mapping::read(call.platform, call.kernel.fs.tree.file(ino), range)
             }
             Kind::Device(Device::Zero | Device::Full) => return Ok(vec![0; size]),
-            Kind::Device(Device::Random | Device::Urandom) => return Ok(call.entropy(size)),
+            Kind::Device(Device::Random | Device::Urandom) => {
+                call.kernel.scheduler.totals.entropy_reads += 1;
+                return Ok(call.entropy(size));
+            }
             Kind::Device(Device::Null | Device::Assertions | Device::Tty) => Vec::new(),
             Kind::Directory(_) | Kind::Link(_) | Kind::Fifo | Kind::Socket | Kind::Mount(_) => {
                 return Err(Errno::EBADF.into());

@@ -77,6 +77,17 @@ impl Machine {
         self.kernel.scheduler.holds.preemption.add(place, stall);
     }
 
+    /// How often threads have passed a place since the first call for it, or [`Self::end_holds`].
+    pub fn count_visits(&mut self, place: &'static str) -> u64 {
+        if let Some(visits) = self.kernel.scheduler.holds.preemption.visits(place) {
+            return visits;
+        }
+        // A stall that never strikes only counts.
+        let hold = Hold { after: u32::MAX, span: 0 };
+        self.stall(Stall { place, hold, times: 1, until_overtaken: false, all_threads: false });
+        0
+    }
+
     /// Runs the threads in a random order from now on, with these places as preemption points.
     pub fn schedule(&mut self, points: &[String], strategy: Strategy) {
         let points = points.iter().map(|name| (name.as_str(), self.platform.place(name)));

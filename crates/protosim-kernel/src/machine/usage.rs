@@ -2,9 +2,29 @@
 
 use super::Machine;
 use crate::process::call_stacks::{CallStack, CallStacks};
+use crate::process::scheduler::CALL_TIME;
 use crate::process::usage::{self, ProcessUsage};
 
+/// How often the programs of a machine have done things whose results can differ between runs.
+#[derive(Clone, Copy, Debug, Default)]
+pub struct Totals {
+    /// The threads that they have started.
+    pub threads: u64,
+    /// The child processes that they have started.
+    pub processes: u64,
+    /// Their calls of `bind`.
+    pub binds: u64,
+    /// Their requests for random bytes.
+    pub entropy_reads: u64,
+}
+
 impl Machine {
+    /// What its programs have done so far.
+    #[must_use]
+    pub const fn totals(&self) -> Totals {
+        self.kernel.scheduler.totals
+    }
+
     /// The resources of all processes, including zombies.
     #[must_use]
     pub fn usage(&self) -> Vec<ProcessUsage> {
@@ -16,6 +36,12 @@ impl Machine {
     #[must_use]
     pub const fn busy_time(&self) -> u64 {
         self.kernel.scheduler.busy_time()
+    }
+
+    /// How many nanoseconds have passed without a turn of any thread.
+    #[must_use]
+    pub const fn idle_time(&self) -> u64 {
+        self.kernel.clocks.monotonic.saturating_sub(self.kernel.scheduler.turns * CALL_TIME)
     }
 
     /// Records the stacks of the next `limit` syscalls with one of these names, or with any.

@@ -152,8 +152,10 @@ fn create_once(call: &mut Call<'_>, request: Request) -> Outcome<Pid> {
         child.clear_tid = request.child_tid;
     }
     if is_thread {
+        call.kernel.scheduler.totals.threads += 1;
         super::runtime::note_new_thread(call);
     } else {
+        call.kernel.scheduler.totals.processes += 1;
         child.alternate_stack = call.thread().alternate_stack;
         copy_process(call, pid, request.flags);
     }

@@ -86,6 +86,12 @@ impl Preemption {
         !self.stalls.is_empty()
     }
 
+    /// The visits that the stall at a place has counted towards its next hold.
+    pub(crate) fn visits(&self, place: &str) -> Option<u64> {
+        let active = self.stalls.iter().find(|active| active.stall.place == place)?;
+        Some(u64::from(active.stall.hold.after) + 1 - active.tripwire.visits)
+    }
+
     pub(crate) fn add(&mut self, place: PlaceId, stall: Stall) {
         let tripwire = Tripwire { place, visits: u64::from(stall.hold.after) + 1 };
         self.stalls.push(ActiveStall { stall, tripwire, done: 0, busy_until: 0 });

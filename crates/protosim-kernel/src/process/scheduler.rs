@@ -31,7 +31,7 @@ use crate::call::{Attempt, Call, OnSignal, Stop};
 use crate::clock::{Clocks, MICROSECOND, MILLISECOND, Nanos};
 use crate::event::{Event, RunError, TracedCall};
 use crate::kernel::Kernel;
-use crate::machine::Census;
+use crate::machine::{Census, Totals};
 use crate::platform::{Activation, Platform, Registers, Trap, Turn};
 use crate::random::Seed;
 use crate::wait_queues::{self, Channel, Waiter};
@@ -40,7 +40,7 @@ use crate::{fs, net, poll, syscalls as table};
 /// The longest time that a machine runs before other machines and faults get their turn.
 const QUANTUM: Nanos = 230 * MICROSECOND;
 /// The simulated time that each turn costs.
-const CALL_TIME: Nanos = MICROSECOND;
+pub(crate) const CALL_TIME: Nanos = MICROSECOND;
 
 /// Draws are keyed by the period and by their index within it. So one extra draw, as after a small
 /// change to the scenario, does not shift the draws of later periods.
@@ -105,6 +105,7 @@ pub(crate) struct Scheduler {
     throttled: Nanos,
     pub(crate) call_stacks: CallStacks,
     pub(crate) switches: ContextSwitches,
+    pub(crate) totals: Totals,
     /// The attached debugger.
     pub(crate) tracer: Option<Rc<RefCell<Tracer>>>,
     /// One for each crash since the last step began.

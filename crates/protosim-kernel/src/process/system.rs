@@ -33,6 +33,10 @@ pub(crate) fn getrandom(call: &mut Call<'_>, result: u64, count: u64, flags: u32
     if !matches!(flags & !GRND_NONBLOCK, 0 | GRND_RANDOM | GRND_INSECURE) {
         return Err(Errno::EINVAL.into());
     }
+    // glibc's allocator makes this request in every process.
+    if (count, flags) != (8, GRND_NONBLOCK) {
+        call.kernel.scheduler.totals.entropy_reads += 1;
+    }
     let bytes = call.entropy(count.min(GETRANDOM_MAX) as usize);
     call.write(result, &bytes)?;
     Ok(bytes.len() as u64)

@@ -27,7 +27,7 @@ use crate::process::{Pid, interleaving};
 const FOREIGN_PACKAGES: &str = "java/ javax/ jdk/ sun/ com/sun/ kotlin/ scala/ groovy/ \
     org/codehaus/groovy/ clojure/lang/ junit/ org/junit/ org/opentest4j/ org/testng/ org/hamcrest/ \
     org/assertj/ org/mockito/ net/bytebuddy/ org/jacoco/ org/apache/maven/ org/gradle/ org/slf4j/ \
-    ch/qos/logback/ org/apache/log4j/ org/apache/logging/";
+    ch/qos/logback/ org/apache/log4j/ org/apache/logging/ protosim/";
 
 /// After this many stops, a class *rests*: it is muted for a while, or until a thread starts. So a
 /// hot loop runs at full speed, and leaves the budget to other code.

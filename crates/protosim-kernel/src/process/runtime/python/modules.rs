@@ -55,7 +55,8 @@ pub(super) enum Origin {
 impl Origin {
     fn of(module: &str) -> Self {
         let package = module.split('.').next().unwrap_or_default();
-        if TEST_FRAMEWORKS.contains(&package) || package.starts_with("pytest_") {
+        let is_plugin = package.starts_with("pytest_") || package.starts_with("protosim_");
+        if TEST_FRAMEWORKS.contains(&package) || is_plugin {
             Self::TestFramework
         } else if LIBRARIES.contains(&package) {
             Self::Library
