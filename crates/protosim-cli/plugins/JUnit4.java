@@ -3,9 +3,11 @@ package protosim;
 import java.lang.reflect.Method;
 import java.util.ArrayList;
 import java.util.Arrays;
+import java.util.HashSet;
 import java.util.List;
 import java.util.Set;
 import java.util.concurrent.ConcurrentHashMap;
+import org.junit.Ignore;
 import org.junit.Test;
 import org.junit.experimental.categories.Category;
 import org.junit.runner.Description;
@@ -20,6 +22,7 @@ import org.junit.runner.notification.RunListener;
 
 /** Runs and reports the JUnit 4 tests that a build tool has selected. */
 public final class JUnit4 extends RunListener {
+    private final Progress<Description> progress = new Progress<>();
     private final Set<Description> skipped = ConcurrentHashMap.newKeySet();
 
     public static void main(String[] arguments) throws Exception {
@@ -27,14 +30,18 @@ public final class JUnit4 extends RunListener {
         List<Class<?>> classes = selection.classes();
         classes.removeIf(candidate -> !hasTests(candidate));
         Runner runner = Request.classes(classes.toArray(new Class<?>[0])).getRunner();
+        JUnit4 listener = new JUnit4();
         try {
-            new Selected(selection).apply(runner);
+            Selected selected = new Selected(selection);
+            selected.apply(runner);
+            runner.getDescription().getChildren().forEach(listener::add);
+            selected.prefix.addAll(listener.progress.skipPrefix());
+            selected.apply(runner);
         } catch (NoTestsRemainException none) {
             System.exit(0);
         }
         JUnitCore core = new JUnitCore();
-        core.addListener(new JUnit4());
-        Reporter.pause();
+        core.addListener(listener);
         core.run(runner);
         // Tests may have left threads behind.
         System.exit(0);
@@ -50,30 +57,47 @@ public final class JUnit4 extends RunListener {
                 || junit.framework.Test.class.isAssignableFrom(candidate);
     }
 
+    private void add(Description test) {
+        if (test.isTest()) {
+            boolean isIgnored = test.getAnnotation(Ignore.class) != null;
+            Class<?> owner = test.getTestClass();
+            isIgnored |= owner != null && owner.isAnnotationPresent(Ignore.class);
+            progress.add(test, name(test), owner, isIgnored);
+        }
+        test.getChildren().forEach(this::add);
+    }
+
     @Override
     public void testStarted(Description test) {
-        Reporter.send("started", name(test), "");
+        // Some runners do not describe their tests in advance.
+        add(test);
+        progress.begin(test);
     }
 
     @Override
     public void testIgnored(Description test) {
-        Reporter.send("skipped", name(test), "");
+        progress.finish(test, "skipped");
+        test.getChildren().forEach(this::testIgnored);
     }
 
     @Override
     public void testAssumptionFailure(Failure failure) {
         skipped.add(failure.getDescription());
+        failure.getDescription().getChildren().forEach(this::testIgnored);
     }
 
     @Override
     public void testFailure(Failure failure) {
-        Reporter.fail(name(failure.getDescription()), failure.getException());
+        Description test = failure.getDescription();
+        if (!progress.fail(test, failure.getException())) {
+            Reporter.containerFailed(name(test), failure.getException());
+            testIgnored(test);
+        }
     }
 
-    /** After a failure, the simulator ignores this report. */
     @Override
     public void testFinished(Description test) {
-        Reporter.send(skipped.contains(test) ? "skipped" : "passed", name(test), "");
+        progress.finish(test, skipped.contains(test) ? "skipped" : "passed");
     }
 
     private static String name(Description test) {
@@ -83,6 +107,9 @@ public final class JUnit4 extends RunListener {
 
     /** Applies the method patterns and the categories of a selection. */
     private static final class Selected extends Filter {
+        /** The tests that the simulator has skipped. */
+        final Set<Description> prefix = new HashSet<>();
+
         private final Selection selection;
 
         Selected(Selection selection) {
@@ -93,6 +120,9 @@ public final class JUnit4 extends RunListener {
         public boolean shouldRun(Description test) {
             if (test.isSuite()) {
                 return test.getChildren().stream().anyMatch(this::shouldRun);
+            }
+            if (prefix.contains(test)) {
+                return false;
             }
             return selection.includes(test.getClassName(), String.valueOf(test.getMethodName()))
                     && (selection.list("groups").length == 0 || isIn("groups", test))

@@ -1,9 +1,15 @@
 package protosim;
 
 import java.io.StringReader;
+import java.lang.annotation.Annotation;
+import java.lang.reflect.AnnotatedElement;
+import java.util.Map;
 import java.util.Properties;
+import java.util.concurrent.ConcurrentHashMap;
 import java.util.concurrent.atomic.AtomicReference;
+import org.junit.platform.commons.support.ReflectionSupport;
 import org.junit.platform.engine.FilterResult;
+import org.junit.platform.engine.TestDescriptor;
 import org.junit.platform.engine.TestExecutionResult;
 import org.junit.platform.engine.TestSource;
 import org.junit.platform.engine.discovery.DiscoverySelectors;
@@ -17,9 +23,27 @@ import org.junit.platform.launcher.core.LauncherDiscoveryRequestBuilder;
 import org.junit.platform.launcher.core.LauncherFactory;
 
 /** Reports the tests of the JUnit Platform, and runs those that a build tool has selected. */
-public final class Platform implements TestExecutionListener {
+public final class Platform implements TestExecutionListener, PostDiscoveryFilter {
     /** The first listener. A test may start another launcher, whose failures it expects. */
     private static final AtomicReference<Platform> OUTERMOST = new AtomicReference<>();
+
+    /** What the engines will execute, by unique ID. A listener is only shown a copy. */
+    private static final Map<String, TestDescriptor> DESCRIPTORS = new ConcurrentHashMap<>();
+
+    private static final String WARMUP = "protosim.Warmup";
+
+    private static final String[] PARALLEL = {
+        "junit.jupiter.execution.parallel.enabled", "junit.vintage.execution.parallel.enabled"
+    };
+
+    static {
+        for (String key : PARALLEL) {
+            System.setProperty(key, "false");
+        }
+    }
+
+    private TestPlan plan;
+    private Progress<TestIdentifier> progress;
 
     public static void main(String[] arguments) throws Exception {
         Selection selection = new Selection(arguments);
@@ -36,7 +60,8 @@ public final class Platform implements TestExecutionListener {
             return FilterResult.includedIf(
                     selection.includes(method.getClassName(), method.getMethodName()));
         };
-        request.filters(methods);
+        // Before version 1.7, the launcher does not load filters as services.
+        request.filters(methods, new Platform());
         if (selection.list("groups").length > 0) {
             request.filters(TagFilter.includeTags(selection.list("groups")));
         }
@@ -50,47 +75,135 @@ public final class Platform implements TestExecutionListener {
         for (String key : parameters.stringPropertyNames()) {
             request.configurationParameter(key, parameters.getProperty(key));
         }
+        for (String key : PARALLEL) {
+            request.configurationParameter(key, "false");
+        }
         LauncherFactory.create().execute(request.build());
         // Tests may have left threads behind.
         System.exit(0);
     }
 
+    /** It is too early to ask the simulator: other filters may still exclude this test. */
+    @Override
+    public FilterResult apply(TestDescriptor test) {
+        String id = test.getUniqueId().toString();
+        DESCRIPTORS.put(id, test);
+        // A scan of the class path may find our own tests.
+        return FilterResult.includedIf(!id.contains(WARMUP));
+    }
+
     @Override
     public void testPlanExecutionStarted(TestPlan plan) {
-        if (OUTERMOST.compareAndSet(null, this)) {
-            Reporter.pause();
+        if (!OUTERMOST.compareAndSet(null, this)) {
+            return;
+        }
+        warmUp();
+        this.plan = plan;
+        progress = new Progress<>();
+        for (TestIdentifier engine : plan.getRoots()) {
+            plan.getChildren(engine).forEach(this::add);
+        }
+        for (TestIdentifier test : progress.skipPrefix()) {
+            remove(DESCRIPTORS.get(test.getUniqueId()));
         }
     }
 
     @Override
     public void executionStarted(TestIdentifier test) {
-        report("started", test);
+        if (OUTERMOST.get() == this) {
+            progress.begin(test);
+        }
     }
 
     @Override
     public void executionSkipped(TestIdentifier test, String reason) {
-        report("skipped", test);
+        if (OUTERMOST.get() == this) {
+            skipRemaining(test);
+        }
     }
 
     @Override
     public void executionFinished(TestIdentifier test, TestExecutionResult result) {
-        if (result.getStatus() == TestExecutionResult.Status.SUCCESSFUL) {
-            report("passed", test);
-        } else if (result.getStatus() == TestExecutionResult.Status.ABORTED) {
-            report("skipped", test);
-        } else if (OUTERMOST.get() == this) {
-            Reporter.fail(name(test), result.getThrowable().orElse(new AssertionError()));
+        if (OUTERMOST.get() != this) {
+            return;
+        }
+        if (result.getStatus() == TestExecutionResult.Status.FAILED) {
+            fail(test, result.getThrowable().orElse(new AssertionError()));
+        }
+        boolean isAborted = result.getStatus() == TestExecutionResult.Status.ABORTED;
+        progress.finish(test, isAborted ? "skipped" : "passed");
+        skipRemaining(test);
+    }
+
+    private static void warmUp() {
+        try {
+            ((Runnable) Class.forName(WARMUP).getDeclaredConstructor().newInstance()).run();
+        } catch (ReflectiveOperationException absent) {
+            // The class is only compiled for Jupiter 5.8 or later.
         }
     }
 
-    private void report(String event, TestIdentifier test) {
-        if (OUTERMOST.get() == this && test.isTest()) {
-            Reporter.send(event, name(test), "");
+    /** Adds the leaves. A method that will generate tests is still one, and counts as one test. */
+    private void add(TestIdentifier test) {
+        if (!plan.getChildren(test).isEmpty()) {
+            plan.getChildren(test).forEach(this::add);
+            return;
         }
+        TestSource source = test.getSource().orElse(null);
+        Class<?> owner = null;
+        boolean isDisabled = false;
+        if (source instanceof MethodSource) {
+            MethodSource method = (MethodSource) source;
+            try {
+                ClassLoader loader = Thread.currentThread().getContextClassLoader();
+                owner = Class.forName(method.getClassName(), false, loader);
+                isDisabled = isDisabled(owner) || isDisabled(ReflectionSupport.findMethod(
+                        owner, method.getMethodName(), method.getMethodParameterTypes()).get());
+            } catch (ClassNotFoundException | RuntimeException unknown) {
+                // An engine may name a method that does not exist. Its test can still run.
+            }
+        }
+        progress.add(test, name(test), owner, isDisabled);
+    }
+
+    private static boolean isDisabled(AnnotatedElement element) {
+        for (Annotation annotation : element.getAnnotations()) {
+            String name = annotation.annotationType().getName();
+            if (name.equals("org.junit.jupiter.api.Disabled") || name.equals("org.junit.Ignore")) {
+                return true;
+            }
+        }
+        return false;
+    }
+
+    /** Removes a test, and the containers that this leaves empty. */
+    private static void remove(TestDescriptor test) {
+        if (test != null && !test.isRoot() && test.getChildren().isEmpty()) {
+            TestDescriptor parent = test.getParent().get();
+            test.removeFromHierarchy();
+            remove(parent);
+        }
+    }
+
+    private void skipRemaining(TestIdentifier test) {
+        progress.finish(test, "skipped");
+        for (TestIdentifier child : plan.getChildren(test)) {
+            skipRemaining(child);
+        }
+    }
+
+    /** The failure of a generated test belongs to its method. */
+    private void fail(TestIdentifier test, Throwable error) {
+        for (TestIdentifier node = test; node != null; node = plan.getParent(node).orElse(null)) {
+            if (progress.fail(node, error)) {
+                return;
+            }
+        }
+        Reporter.containerFailed(name(test), error);
     }
 
     private static String name(TestIdentifier test) {
-        String name = test.getLegacyReportingName().replace("()", "");
+        String name = test.getLegacyReportingName().replaceFirst("\\(.*\\)$", "");
         TestSource source = test.getSource().orElse(null);
         if (source instanceof MethodSource) {
             return String.join("#", ((MethodSource) source).getClassName(), name);

@@ -1,17 +1,19 @@
 package protosim;
 
 import java.io.File;
+import java.io.FileInputStream;
 import java.io.FileOutputStream;
 import java.io.IOException;
 import java.io.PrintWriter;
 import java.io.StringWriter;
 import java.io.UncheckedIOException;
+import java.net.URISyntaxException;
 import java.nio.charset.StandardCharsets;
-import java.util.concurrent.locks.LockSupport;
+import java.security.CodeSource;
 
-/** Sends the result of each test to protosim, as a line of JSON. */
+/** Sends reports to protosim as lines of JSON, and waits for the answer to each. */
 final class Reporter {
-    private static final File RESUME_FILE = new File("/run/protosim/resume");
+    private static final String DEVICE = "/dev/assertions";
 
     /** The simulator splits longer lines. */
     private static final int MAX_TEXT = 50_000;
@@ -20,15 +22,52 @@ final class Reporter {
         "\tat org.junit.", "\tat protosim.", "reflect.", "ArrayList.forEach"
     };
 
+    // Unlike the channels of `java.nio`, these streams ignore interrupts.
+    private static FileOutputStream reports;
+    private static FileInputStream answers;
+
+    /** Returns whether the test should run. */
+    static boolean started(String test, String file) {
+        StringBuilder report = report("started", test);
+        if (file != null) {
+            quote(report.append(",\"file\":"), file);
+        }
+        return send(report);
+    }
+
     /** Waits while the simulator takes the snapshot from which its runs start. */
-    static void pause() {
-        send("collected", "", "");
-        while (!RESUME_FILE.exists()) {
-            LockSupport.parkNanos(1_000_000);
+    static void ready(String test) {
+        send(report("ready", test));
+    }
+
+    static void result(String event, String test, String text, boolean usesThreads) {
+        StringBuilder report = report(event, test);
+        quote(report.append(",\"text\":"), text.substring(0, Math.min(text.length(), MAX_TEXT)));
+        send(report.append(",\"uses\":{\"threads\":").append(usesThreads).append('}'));
+    }
+
+    static void containerFailed(String name, Throwable error) {
+        result("failed", name, trace(error), true);
+    }
+
+    /** The class file or jar of a class, or null if it is unknown. */
+    static String file(Class<?> owner) {
+        CodeSource source = owner == null ? null : owner.getProtectionDomain().getCodeSource();
+        if (source == null || source.getLocation() == null) {
+            return null;
+        }
+        try {
+            File file = new File(source.getLocation().toURI());
+            if (source.getLocation().getPath().endsWith("/")) {
+                file = new File(file, owner.getName().replace('.', '/').concat(".class"));
+            }
+            return file.getPath();
+        } catch (URISyntaxException | IllegalArgumentException notAFile) {
+            return null;
         }
     }
 
-    static void fail(String test, Throwable error) {
+    static String trace(Throwable error) {
         StringWriter trace = new StringWriter();
         error.printStackTrace(new PrintWriter(trace));
         StringBuilder text = new StringBuilder();
@@ -37,16 +76,29 @@ final class Reporter {
                 text.append(line).append('\n');
             }
         }
-        send("failed", test, text.substring(0, Math.min(text.length(), MAX_TEXT)));
+        return text.toString();
     }
 
-    static void send(String event, String test, String text) {
-        StringBuilder line = new StringBuilder();
-        quote(line.append("{\"event\":"), event);
-        quote(line.append(",\"test\":"), test);
-        quote(line.append(",\"text\":"), text);
-        try (FileOutputStream channel = new FileOutputStream("/dev/assertions")) {
-            channel.write(line.append("}\n").toString().getBytes(StandardCharsets.UTF_8));
+    private static StringBuilder report(String event, String test) {
+        StringBuilder report = new StringBuilder();
+        quote(report.append("{\"event\":"), event);
+        quote(report.append(",\"test\":"), test);
+        return report;
+    }
+
+    /** Returns whether the answer is `run N`, as opposed to `skip`. */
+    private static synchronized boolean send(StringBuilder report) {
+        try {
+            if (reports == null) {
+                reports = new FileOutputStream(DEVICE);
+                answers = new FileInputStream(DEVICE);
+            }
+            reports.write(report.append("}\n").toString().getBytes(StandardCharsets.UTF_8));
+            byte[] answer = new byte[64];
+            if (answers.read(answer) <= 0) {
+                throw new IOException("protosim did not answer");
+            }
+            return answer[0] == 'r';
         } catch (IOException error) {
             throw new UncheckedIOException(error);
         }

@@ -11,6 +11,7 @@ use std::time::Duration;
 use protosim_engine::run::{Cost, Costs, Purpose};
 use protosim_linux::{Host, Usage, coarse_time};
 
+use crate::cancellation::Timer;
 use crate::machine::Node;
 
 /// The accounts of one worker. All its runs share them, and no run depends on them.
@@ -27,6 +28,7 @@ struct State {
     reading: Usage,
     sampled_at: Duration,
     pending: Costs,
+    timer: Timer,
 }
 
 impl Accounts {
@@ -39,7 +41,13 @@ impl Accounts {
             reading: Usage::default(),
             sampled_at: coarse_time(),
             pending: Costs::default(),
+            timer: Timer::default(),
         })))
+    }
+
+    /// Measures the present run, or the present test of an inventory, for its time limit.
+    pub(crate) fn timer(&self) -> Timer {
+        Rc::clone(&self.0.borrow().timer)
     }
 
     /// Begins a task.

@@ -1,25 +1,52 @@
 //! Applies the cancellation of a cluster to the present task of one worker.
 
-use std::cell::Cell;
+use std::cell::{Cell, RefCell};
+use std::rc::Rc;
+use std::time::Duration;
 
+use protosim_engine::engine::Span;
 use protosim_engine::run::{Cancellation, Runs};
-use protosim_linux::Cancel;
+use protosim_linux::{Cancel, coarse_time};
+
+/// The real time at which the work that has a limit began. `None` while there is no such work.
+pub(crate) type Timer = Rc<Cell<Option<Duration>>>;
 
 #[derive(Debug)]
 pub(crate) struct TaskCancellation {
     shared: Cancellation,
     task: Cell<Runs>,
+    limit: RefCell<Option<(Timer, Span)>>,
     has_struck: Cell<bool>,
 }
 
 impl TaskCancellation {
     pub(crate) const fn new(shared: Cancellation) -> Self {
-        Self { shared, task: Cell::new(Runs::All), has_struck: Cell::new(false) }
+        Self {
+            shared,
+            task: Cell::new(Runs::All),
+            limit: RefCell::new(None),
+            has_struck: Cell::new(false),
+        }
     }
 
     pub(crate) fn begin(&self, task: Runs) {
         self.task.set(task);
         self.has_struck.set(false);
+    }
+
+    /// Also ends the task when a timer shows this much, until another call lifts the limit.
+    pub(crate) fn limit(&self, limit: Option<(Timer, Span)>) {
+        self.limit.replace(limit);
+    }
+
+    fn is_late(&self) -> bool {
+        let Some((timer, limit)) = &*self.limit.borrow() else { return false };
+        timer.get().is_some_and(|start| coarse_time() > start + Duration::from_nanos(limit.as_ns()))
+    }
+
+    /// Whether all tasks of its kind must end.
+    pub(crate) fn is_shared(&self) -> bool {
+        self.shared.covers(self.task.get())
     }
 
     /// Whether any part of the task has been told to end. Nothing that it has found counts then: a
@@ -31,7 +58,7 @@ impl TaskCancellation {
 
 impl Cancel for TaskCancellation {
     fn is_cancelled(&self) -> bool {
-        if self.shared.covers(self.task.get()) {
+        if self.is_shared() || self.is_late() {
             self.has_struck.set(true);
         }
         self.has_struck()

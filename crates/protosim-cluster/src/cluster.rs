@@ -4,7 +4,7 @@
 
 #![expect(clippy::disallowed_types, reason = "the workers of a cluster share what they learn")]
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 use std::fmt;
 use std::sync::{Arc, Mutex, OnceLock};
 use std::time::Duration;
@@ -96,6 +96,11 @@ pub(crate) struct Learned {
     pub(crate) slowest_reported: Duration,
     /// What auditors have found, by the seed and the trace hash of the run, and by their property.
     pub(crate) audits: BTreeMap<(u64, u128, HealthProperty), Vec<Finding>>,
+    /// The name of each test by its first seed, once a run has listed them.
+    pub(crate) tests: Option<BTreeMap<u64, String>>,
+    /// The tests that the inventory has had to stop.
+    pub(crate) costly_tests: BTreeSet<String>,
+    pub(crate) test_surveys: BTreeMap<String, Arc<Survey>>,
     /// The debugging tools for the next run.
     pub(crate) tap: Option<Box<dyn Tap>>,
     pub(crate) inspection_error: Option<Diagnostic>,

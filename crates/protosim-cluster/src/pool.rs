@@ -27,6 +27,8 @@ pub(crate) struct Pool {
 struct WorkerHandle {
     queue: Sender<Task>,
     unfinished_tasks: usize,
+    /// That of its latest task.
+    affinity: Option<String>,
 }
 
 /// Locks a mutex. A panic under it has ended a sweep already.
@@ -37,10 +39,11 @@ pub(crate) fn lock<T>(mutex: &Mutex<T>) -> MutexGuard<'_, T> {
 impl Pool {
     /// Runs `task` on the worker with the least work, and waits for its result. There are only as
     /// many workers as tasks at a time, and at most `max_workers`. Each one's state is empty at
-    /// first.
+    /// first. Tasks with the same `affinity` stay on one worker if possible.
     pub(crate) fn run<S: 'static, T: Send + 'static>(
         &self,
         max_workers: usize,
+        affinity: Option<String>,
         task: impl FnOnce(&mut Option<S>) -> T + Send + 'static,
     ) -> T {
         let (sender, result) = channel();
@@ -48,14 +51,14 @@ impl Pool {
             let state = state.get_or_insert_with(|| Box::new(None::<S>)).downcast_mut();
             sender.send(task(state.expect("a pool has one type of state"))).ok();
         });
-        let worker = self.submit(max_workers, task);
+        let worker = self.submit(max_workers, affinity, task);
         let result = result.recv().expect("the worker has panicked");
         lock(&self.workers)[worker].unfinished_tasks -= 1;
         result
     }
 
     /// Queues a task, and returns the index of its worker.
-    fn submit(&self, max_workers: usize, task: Task) -> usize {
+    fn submit(&self, max_workers: usize, affinity: Option<String>, task: Task) -> usize {
         let mut workers = lock(&self.workers);
         if workers.len() < max_workers.max(1)
             && workers.iter().all(|worker| worker.unfinished_tasks > 0)
@@ -69,13 +72,16 @@ impl Pool {
             };
             // This lets the worker handle system calls inside the programs' own processes.
             thread::spawn(|| protosim_linux::migrating(work));
-            workers.push(WorkerHandle { queue: sender, unfinished_tasks: 0 });
+            workers.push(WorkerHandle { queue: sender, unfinished_tasks: 0, affinity: None });
         }
 
-        let least_busy =
-            workers.iter_mut().enumerate().min_by_key(|(_, worker)| worker.unfinished_tasks);
+        let least_busy = workers
+            .iter_mut()
+            .enumerate()
+            .min_by_key(|(_, worker)| (worker.unfinished_tasks, worker.affinity != affinity));
         let (index, worker) = least_busy.expect("there is at least one worker");
         worker.unfinished_tasks += 1;
+        worker.affinity = affinity;
         // If the worker has panicked, the caller finds out when it waits for the result.
         worker.queue.send(task).ok();
         index

@@ -19,10 +19,9 @@ use protosim_engine::run::{Controls, Outcome, Purpose, Runs, Verdict, Watch};
 use protosim_engine::sut::{self, Cluster as _};
 use protosim_harness::report::event_at::SharedText;
 use protosim_harness::search::clock::Stopwatch;
-use protosim_linux::{CodeLocation, Host, Site, SpinLoop, Survey, Usage};
+use protosim_linux::{CodeLocation, Host, Site, SpinLoop, Survey, Usage, coarse_time};
 
 use crate::accounts::Accounts;
-use crate::cache;
 use crate::calm_run::CalmRun;
 use crate::cancellation::TaskCancellation;
 use crate::cluster::Cluster;
@@ -32,9 +31,10 @@ use crate::memo_policy::{Effort, MemoPolicy};
 use crate::pool::lock;
 use crate::scenario::{Programs, Scenario, Section, Settings};
 use crate::search::Study;
-use crate::simulation::{self, Booted, Observers, Simulation};
+use crate::simulation::{self, Booted, Checkpoints, Observers, Simulation};
 use crate::syscall_log::SyscallLog;
 use crate::tap::Tap;
+use crate::{cache, inventory};
 
 /// The maximum number of snapshots per worker. The shrinker needs those of its best and its next
 /// scenario.
@@ -52,6 +52,7 @@ struct BootKey {
     ends_before_services: bool,
     settings: Settings,
     date: Option<Date>,
+    test: Option<String>,
 }
 
 impl BootKey {
@@ -59,6 +60,7 @@ impl BootKey {
         Self {
             ends_before_services: section.boot,
             date: section.date,
+            test: section.test.clone(),
             settings: cluster.complete(&section.settings),
         }
     }
@@ -83,6 +85,7 @@ fn withdraw_verdict(outcome: &mut Outcome, unknown: Verdict) {
 struct Worker {
     /// The clusters that the last runs have started from, the latest one last.
     snapshots: Vec<(BootKey, Booted)>,
+    checkpoints: Checkpoints,
     /// Carries out the experiments that follow this boot.
     lab: Option<(BootKey, Box<dyn Lab>)>,
     host: Rc<Host>,
@@ -108,6 +111,7 @@ impl Worker {
             cancellation,
             accounts: Accounts::new(&host),
             snapshots: Vec::new(),
+            checkpoints: Checkpoints::default(),
             lab: None,
             host,
             spin_loops: 0,
@@ -157,7 +161,11 @@ impl Worker {
         };
         let mut outcome = self.retry(cluster, &scenario.cluster, purpose, &mut observers, attempt);
         if self.cancellation.has_struck() {
+            let details = outcome.programs.take();
             withdraw_verdict(&mut outcome, Verdict::unfinished());
+            if scenario.cluster.inventory.is_some() && !self.cancellation.is_shared() {
+                outcome.programs = details;
+            }
         } else if !outcome.is_cut_short {
             // A computation that was mistaken for a spin loop would hardly have got this far.
             cluster.save_new_spin_loops();
@@ -206,7 +214,12 @@ impl Worker {
         }
 
         let mut outcome;
+        let timer = self.accounts.timer();
+        // In an inventory, each test restarts the timer.
+        timer.set(scenario.cluster.inventory.is_none().then(coarse_time));
+        self.cancellation.limit(controls.time_limit.map(|limit| (timer, limit)));
         (outcome, *observers) = run.finish_with(controls);
+        self.cancellation.limit(None);
         // `--run-limit` and failures of the host both leave a run without a verdict.
         outcome.is_cut_short = matches!(outcome.verdict, Verdict::Unknown(_));
         self.host.memoize(false);
@@ -270,6 +283,7 @@ impl Worker {
     fn after_boot<T>(
         &mut self,
         cluster: &Arc<Cluster>,
+        test: Option<String>,
         purpose: Purpose,
         work: impl Fn(&mut Self, Booted) -> T,
     ) -> T {
@@ -278,7 +292,7 @@ impl Worker {
             let result = work(worker, booted);
             worker.new_spin_loop().is_none().then_some(result)
         };
-        let section = Section::of(&cluster.config);
+        let section = Section { test, ..Section::of(&cluster.config) };
         self.retry(cluster, &section, purpose, &mut Observers::default(), attempt)
     }
 
@@ -355,6 +369,7 @@ impl Worker {
         let all = &learned.spin_loops;
         if all.len() > self.spin_loops {
             self.snapshots.clear();
+            self.checkpoints = Checkpoints::default();
             self.lab = None;
             for known in all {
                 self.host.add_spin_loop(known.clone());
@@ -377,12 +392,13 @@ impl Worker {
             return Booted::failed(Verdict::unfinished());
         }
         let Self { host, accounts, .. } = self;
-        let boot = |tap: &mut Option<Box<dyn Tap>>| {
-            accounts
-                .during(Purpose::Boot, || simulation::boot(cluster, host, accounts, section, tap))
+        let boot = |checkpoints: Option<&mut Checkpoints>, tap: &mut Option<Box<dyn Tap>>| {
+            accounts.during(Purpose::Boot, || {
+                simulation::boot(cluster, host, accounts, section, checkpoints, tap)
+            })
         };
         if cluster.config.flags.is_cold || tap.as_ref().is_some_and(|tap| tap.records_boot()) {
-            return boot(tap);
+            return boot(None, tap);
         }
 
         let key = BootKey::of(cluster, section);
@@ -390,7 +406,9 @@ impl Worker {
             self.snapshots[position..].rotate_left(1);
         } else {
             self.snapshots.drain(..self.snapshots.len().saturating_sub(MAX_SNAPSHOTS - 1));
-            self.snapshots.push((key, boot(&mut None)));
+            let checkpoints =
+                (section.date == cluster.config.date).then_some(&mut self.checkpoints);
+            self.snapshots.push((key, boot(checkpoints, &mut None)));
         }
         let (_, snapshot) = self.snapshots.last_mut().expect("it was just put there");
         snapshot.fork(section.servers() + section.clients())
@@ -420,7 +438,7 @@ impl Cluster {
     /// The run without faults that all searches share. The first call simulates it.
     pub fn shared_calm_run(self: &Arc<Self>) -> &CalmRun {
         self.calm_run.get_or_init(|| {
-            self.after_boot(|worker, cluster, booted| {
+            self.after_boot(None, |worker, cluster, booted| {
                 worker.calm_run(cluster, booted, &Section::of(&cluster.config))
             })
         })
@@ -428,7 +446,7 @@ impl Cluster {
 
     /// Simulates a variant of the [calm scenario](Self::calm_scenario), such as one with fewer tests.
     pub fn calm_run_of(self: &Arc<Self>, scenario: Scenario) -> CalmRun {
-        self.after_boot(move |worker, cluster, booted| {
+        self.after_boot(None, move |worker, cluster, booted| {
             let (mut calm, _) = worker.snapshot(cluster, booted).study(scenario.clone(), None);
             if worker.cancellation.has_struck() {
                 calm.verdict = Verdict::unfinished();
@@ -439,19 +457,34 @@ impl Cluster {
 
     pub(crate) fn survey(self: &Arc<Self>) -> &Survey {
         self.survey.get_or_init(|| {
-            self.after_boot(|worker, cluster, booted| {
+            self.after_boot(None, |worker, cluster, booted| {
                 simulation::survey(cluster, &worker.host, booted)
             })
+        })
+    }
+
+    pub(crate) fn survey_of_test(self: &Arc<Self>, test: &str) -> Arc<Survey> {
+        if let Some(survey) = lock(&self.learned).test_surveys.get(test) {
+            return Arc::clone(survey);
+        }
+        let name = test.to_owned();
+        self.after_boot(Some(name.clone()), move |worker, cluster, booted| {
+            let survey = Arc::new(simulation::survey_test(cluster, &worker.host, booted, &name));
+            if !worker.cancellation.has_struck() && worker.new_spin_loop().is_none() {
+                lock(&cluster.learned).test_surveys.insert(name.clone(), Arc::clone(&survey));
+            }
+            survey
         })
     }
 
     /// Lets any worker do the `work` of a survey.
     fn after_boot<T: Send + 'static>(
         self: &Arc<Self>,
+        test: Option<String>,
         work: impl Fn(&mut Worker, &Arc<Self>, Booted) -> T + Send + 'static,
     ) -> T {
-        self.on_worker(move |worker, cluster| {
-            worker.after_boot(cluster, Purpose::Survey, |worker, booted| {
+        self.on_worker(test.clone(), move |worker, cluster| {
+            worker.after_boot(cluster, test, Purpose::Survey, |worker, booted| {
                 work(worker, cluster, booted)
             })
         })
@@ -462,7 +495,7 @@ impl Cluster {
         if self.config.flags.is_cold {
             return;
         }
-        self.on_worker(|worker, cluster| {
+        self.on_worker(None, |worker, cluster| {
             let loops =
                 simulation::learn_spin_loops(&worker.host, &cache::spin_loops(&cluster.config));
             lock(&cluster.learned).cached_spin_loops = Some(loops.len());
@@ -472,7 +505,9 @@ impl Cluster {
         // If a boot is slow, the other workers can take it from the cache when they need it.
         let workers = if self.config.host.boot_cache.is_some() { 1 } else { jobs };
         let boot = || {
-            self.on_worker(|worker, cluster| worker.after_boot(cluster, Purpose::Boot, |_, _| ()));
+            self.on_worker(None, |worker, cluster| {
+                worker.after_boot(cluster, None, Purpose::Boot, |_, _| ());
+            });
         };
         thread::scope(|scope| {
             for _ in 0..workers {
@@ -489,12 +524,14 @@ impl Cluster {
         }
     }
 
+    /// Prefers the worker that has a snapshot of `test`.
     fn on_worker<T: Send + 'static>(
         self: &Arc<Self>,
+        test: Option<String>,
         task: impl FnOnce(&mut Worker, &Arc<Self>) -> T + Send + 'static,
     ) -> T {
         let cluster = Arc::clone(self);
-        self.pool.run(self.config.flags.jobs, move |worker: &mut Option<Worker>| {
+        self.pool.run(self.config.flags.jobs, test, move |worker: &mut Option<Worker>| {
             task(worker.get_or_insert_with(|| Worker::new(&cluster)), &cluster)
         })
     }
@@ -524,13 +561,32 @@ impl Runner {
         observers: Observers,
     ) -> (Outcome, Watch<Programs>) {
         let scenario = scenario.clone();
+        let test = scenario.cluster.test.clone();
         let mut controls = std::mem::take(&mut self.controls);
-        let ((mut outcome, watch), controls) = self.cluster.on_worker(move |worker, cluster| {
-            (worker.run(cluster, &scenario, &mut controls, observers), controls)
-        });
+        let ((mut outcome, watch), controls) =
+            self.cluster.on_worker(test, move |worker, cluster| {
+                (worker.run(cluster, &scenario, &mut controls, observers), controls)
+            });
         self.controls = controls;
         self.discard_if_host_changed(&mut outcome);
         (outcome, watch)
+    }
+
+    fn take_inventory(&mut self, scenario: &Scenario) -> Outcome {
+        let cluster = Arc::clone(&self.cluster);
+        let limit = self.controls.time_limit;
+        let mut run = |scenario: &Scenario, limit| {
+            self.controls.time_limit = limit;
+            let (outcome, _) = self.run_on_worker(scenario, Observers::default());
+            outcome
+        };
+        let mut outcome = match limit {
+            Some(limit) => inventory::in_parts(&cluster, scenario, limit, run),
+            None => run(scenario, None),
+        };
+        self.controls.time_limit = limit;
+        cluster.learn_tests(&mut outcome);
+        outcome
     }
 
     /// Takes the verdict from a run that may have mixed two versions of the host's files.
@@ -574,7 +630,10 @@ impl sut::Runner<Programs> for Runner {
             let needs_moment = tap.inspector().is_some_and(|inspector| inspector.needs_moment());
             !needs_moment || self.controls.until.is_some()
         });
-        self.run_on_worker(scenario, Observers { watch, tap })
+        if scenario.cluster.inventory.is_none() || tap.is_some() || watch.is_on() {
+            return self.run_on_worker(scenario, Observers { watch, tap });
+        }
+        (self.take_inventory(scenario), watch)
     }
 
     fn explain_difference(&mut self, scenario: &Scenario) -> Option<String> {

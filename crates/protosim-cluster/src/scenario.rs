@@ -2,7 +2,7 @@
 //!
 //! It also validates the code locations that steps name.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 
 use protosim_engine::engine::{NodeIndex, Span};
@@ -102,6 +102,12 @@ pub struct Section {
     /// The command that `protosim test` was given. Such a scenario needs no `protosim.toml`.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub(crate) command: Option<String>,
+    /// The only test of that command that runs. Time zero is just before it.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub test: Option<String>,
+    /// Set if its tests run one by one, to show what each of them uses.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub inventory: Option<InventoryPlan>,
     /// The search that has drawn this scenario. It does not affect the run.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub search: Option<String>,
@@ -153,6 +159,14 @@ pub struct Section {
     pub(crate) traced: Vec<String>,
     #[serde(skip)]
     pub(crate) fixed: Fixed,
+}
+
+/// The tests of an inventory.
+#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
+#[serde(deny_unknown_fields, default)]
+pub struct InventoryPlan {
+    /// Those that do not run.
+    pub without: BTreeSet<String>,
 }
 
 /// The parts of a section that come from the cluster, and that no file can change.

@@ -8,8 +8,10 @@ use protosim_engine::scenario::{Overrides, Profile};
 use protosim_engine::sut::SeedPlan;
 
 use crate::cluster::Cluster;
-use crate::scenario::{Drawn, Scenario, Settings};
-use crate::search::{Draw, FixedStudy};
+use crate::pool::lock;
+use crate::scenario::{Drawn, InventoryPlan, Scenario, Settings};
+use crate::search::{Draw, FixedStudy, Study};
+use crate::single_test::TestStudy;
 
 impl Cluster {
     /// Draws the scenario of a seed.
@@ -18,8 +20,20 @@ impl Cluster {
     /// runs.
     #[must_use]
     pub fn draw(self: &Arc<Self>, seed: Seed, overrides: &Overrides) -> Scenario {
-        let draw = Draw::new(&self.config, seed, overrides, self);
+        let single = self.test_of(seed).map(|test| TestStudy::new(self, test));
+        let study: &dyn Study = match &single {
+            Some(single) => single,
+            None => self,
+        };
+        let draw = Draw::new(&self.config, seed, overrides, study);
         let (search, mut scenario) = self.searches.draw(&draw);
+        if let Some(single) = &single {
+            scenario.cluster.test = Some(single.test.clone());
+            scenario.cluster.boot = false;
+        } else if self.config.load.lists_tests && seed.number() == 0 {
+            let without = lock(&self.learned).costly_tests.clone();
+            scenario.cluster.inventory = Some(InventoryPlan { without });
+        }
         scenario.cluster.attach(&self.workloads);
         // An experiment continues the calm run, so it keeps the load and the settings of that.
         if search.experiments(&self.config).is_some() {
@@ -28,7 +42,8 @@ impl Cluster {
 
         scenario.cluster.settings = self.draw_settings(seed);
         scenario.cluster.fixed.has_drawn_requests = overrides.requests.is_none();
-        if !draw.is_calm() && scenario.cluster.drawn() == Drawn::Nothing {
+        let is_calm = draw.is_calm() || scenario.cluster.inventory.is_some();
+        if !is_calm && scenario.cluster.drawn() == Drawn::Nothing {
             scenario.cluster.set_drawn(Drawn::Faults);
         }
         for workload in &self.workloads {

@@ -184,6 +184,14 @@ impl ScenarioRules for Programs {
             validation.refuse(&section.field("maintenance"), message);
         }
 
+        let Section { test, inventory, boot, .. } = &scenario.cluster;
+        if (test.is_some() || inventory.is_some()) && !config.load.lists_tests {
+            let message = "`test` and `inventory` need a runner that `protosim test` knows";
+            validation.refuse(&section, message);
+        } else if test.is_some() && (inventory.is_some() || *boot) {
+            validation.refuse(&section.field("test"), "`test` excludes `inventory` and `boot`");
+        }
+
         if let Err(message) = check_experiment(cluster, scenario) {
             validation.refuse(&section.field("experiment"), message);
         }

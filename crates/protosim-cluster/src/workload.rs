@@ -73,6 +73,14 @@ pub trait Workload: Debug + Send + Sync {
         None
     }
 
+    /// Where its suite waits during a boot. `None` while it is on its way.
+    fn gate(&self, world: &World) -> Option<Gate> {
+        None
+    }
+
+    /// Lets that suite go on to its next gate. It skips the test there unless that `is_selected`.
+    fn open_gate(&self, world: &mut World, is_selected: bool) {}
+
     /// Selects the part of its load that a drawn scenario runs, and times the faults to meet that
     /// part. It adds and removes no fault, and the result must stay a function of the seed.
     fn select_load(&self, cluster: &Arc<Cluster>, scenario: &mut Scenario) {}
@@ -139,6 +147,19 @@ pub trait Workload: Debug + Send + Sync {
 
     /// Collects statistics about a run that has passed. `counters` has the sums of all agents.
     fn record(&self, outcome: &Outcome, history: &History, counters: &Counters) {}
+}
+
+/// A point at which a suite waits while a boot looks for one of its tests.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub enum Gate {
+    /// No program has started.
+    Start,
+    /// The test with this name is next.
+    Before(String),
+    /// The selected test has the fixtures that it shares with others.
+    Ready,
+    /// All programs have exited.
+    End,
 }
 
 /// The answer of a coordinator in a phase: the time by which it must be called again, `None` if it

@@ -163,7 +163,7 @@ fn real_config(mut machine: Machine) -> Arc<MachineConfig> {
         let list =
             list.map(|(_, list)| Vec::from_iter(list.parts().map(|(_, part)| part)).concat());
         let text = String::from_utf8_lossy(list.as_deref().unwrap_or(b"[]")).into_owned();
-        if config.files.contains(&pytest::file()) {
+        if pytest::files().iter().all(|file| config.files.contains(file)) {
             Arc::make_mut(&mut config).files.push((RESUME_FILE.to_owned(), text));
         }
     }

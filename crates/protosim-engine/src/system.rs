@@ -66,6 +66,8 @@ pub struct System {
     pub options: Vec<String>,
     /// The command line under test, if there is one. Its scenarios have it in `cluster.command`.
     pub tested_command: Option<String>,
+    /// Whether seed 0 has a [profile](crate::run::TestProfile) of each test of that command.
+    pub lists_tests: bool,
     /// Further options for the second process, in which a sweep repeats some seeds.
     pub cross_check_options: Vec<&'static str>,
     /// How explanations present the steps of a node.
@@ -143,6 +145,7 @@ impl System {
             mutation: None,
             may_reuse: false,
             tested_command: None,
+            lists_tests: false,
             wait_max: None,
             purpose: Purpose::default(),
             is_trial: false,

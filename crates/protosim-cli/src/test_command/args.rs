@@ -28,7 +28,7 @@ const HIDDEN: [&str; 5] = ["clients", "only_faults", "profile", "requests", "tes
 pub(crate) fn definition() -> Command {
     let words = Arg::new(WORDS)
         .value_name("COMMAND")
-        .help("pytest, cargo test, go test, node --test, mvn test, or any executable")
+        .help("pytest, cargo test, go test, npm test, mvn test, ctest, or any executable")
         .help_heading("Arguments")
         .num_args(1..)
         .required(true)

@@ -1,4 +1,4 @@
-//! Runs a build tool on the host, with its output in protosim's cache instead of the project.
+//! Runs a build tool on the host, and gives it a directory in protosim's cache.
 //!
 //! Builds are not simulated: that would be slow, and simulated files lack the modification times
 //! by which tools notice an edit.
@@ -58,12 +58,18 @@ impl BuildDirectory {
     }
 
     /// Runs a `tool` that starts its test processes through [`Recorder::command`].
-    pub(super) fn record(&self, mut tool: Command) -> Result<Built, Diagnostic> {
+    pub(super) fn record(&self, tool: Command) -> Result<Built, Diagnostic> {
         print_diagnostic(&format!("building the tests in {}", self.path.display()));
-        let recorder = Recorder::attach(&mut tool, &self.path).map_err(cache_error)?;
-        let output = run(tool)?;
-        Ok(Built { processes: recorder.finish().map_err(cache_error)?, output })
+        record(tool)
     }
+}
+
+/// As [`BuildDirectory::record`], for a tool whose output goes where it always does.
+pub(super) fn record(mut tool: Command) -> Result<Built, Diagnostic> {
+    let cache = protosim_containers::cache::open()?;
+    let recorder = Recorder::attach(&mut tool, &cache).map_err(cache_error)?;
+    let output = run(tool)?;
+    Ok(Built { processes: recorder.finish().map_err(cache_error)?, output })
 }
 
 impl Built {

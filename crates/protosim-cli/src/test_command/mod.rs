@@ -3,30 +3,23 @@
 //! It is a sweep of a cluster with one machine. The other subcommands get the same cluster from
 //! `--test 'COMMAND'`, or from a scenario, which records its command.
 //!
-//! `plan` decides which processes to simulate. Compilers are not among them: `build` runs `cargo`,
-//! `go`, `maven` and `gradle` on the host, and `recorder` intercepts the test processes that they
-//! start. `scripts` and `java` add the files in `plugins/` to test runners.
+//! One of the `runners` makes the `plan`: the processes to simulate. Compilers are not among them:
+//! `build` runs those on the host, and `recorder` intercepts the test processes that they start.
 //!
-//! Where a plugin can pause the runner before its first test, the boot ends there, so runs do not
-//! repeat the runner's start. `host.rs` in `protosim-config` gives the machine the host's variables
-//! and overlays.
+//! `host.rs` in `protosim-config` gives the machine the host's variables and overlays.
 
 mod args;
 mod build;
-mod cargo;
-mod go;
-mod gradle;
-mod java;
-mod jvm_build;
-mod maven;
 mod mirror;
 mod plan;
 mod recorder;
-mod scripts;
+mod runners;
 
 use std::process::ExitCode;
+use std::sync::Arc;
 
 use clap::ArgMatches;
+use protosim_cluster::Cluster;
 use protosim_cluster::scenario::Programs;
 use protosim_commands::{ClusterSource, ConfigArgs, Prepared};
 use protosim_config::HostEnvironment;
@@ -56,15 +49,16 @@ pub(crate) fn run(
         command: args.line(),
         launches: plan.launches(&host).map_err(CliError::usage)?,
         files: plan.files,
-        pauses: plan.pauses,
         within: args.within(),
         max_delay,
     };
-    let into_system = |cluster, options| {
+    let into_system = |cluster: Arc<Cluster>, options| {
+        let lists_tests = cluster.config.load.lists_tests;
         let options = [args.to_repeat(), options].concat();
         let mut system = System::with_options::<Programs>(cluster, options);
         system.options.push(format!("--plan={}", plan_file.display()));
         system.tested_command = Some(args.line());
+        system.lists_tests = lists_tests;
         system
     };
     let load = |_: &ConfigArgs, flags| suite.cluster(&host, flags);
@@ -76,9 +70,10 @@ fn prepare(args: &TestArgs) -> Result<(Plan, HostEnvironment), Diagnostic> {
     let words = args.words()?;
     let plan = match &args.plan {
         Some(file) => Plan::load(file)?,
-        None => Plan::of(&words, &HostEnvironment::capture(&words)?)?,
+        None => runners::plan(&words, &HostEnvironment::capture(&words)?)?,
     };
-    let host = HostEnvironment::capture(&plan.mentioned_paths())?;
+    let mut host = HostEnvironment::capture(&plan.mentioned_paths())?;
+    host.variables.extend(plan.inherited.clone());
 
     let mut redacted = args.line();
     host.secrets().redact(&mut redacted);

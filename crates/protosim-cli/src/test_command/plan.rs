@@ -1,4 +1,4 @@
-//! Recognizes the test runner of a command, and decides which processes to simulate for it.
+//! The processes to simulate for a test command.
 
 use std::collections::BTreeMap;
 use std::path::Path;
@@ -7,11 +7,9 @@ use std::{fs, io};
 
 use protosim_config::HostEnvironment;
 use protosim_diagnostic::Diagnostic;
-use protosim_workloads::suite::{Launch, Reporting};
+use protosim_workloads::suite::{Harness, Launch, Reporting, Scope};
 use serde::{Deserialize, Serialize};
 use tempfile::{NamedTempFile, TempPath};
-
-use super::{cargo, go, gradle, java, maven, scripts};
 
 /// The directory on the simulated machine for the [files](Plan::files) of a plan.
 pub(super) const GUEST_DIRECTORY: &str = "/run/protosim/plugins";
@@ -25,45 +23,41 @@ pub(super) struct Process {
     pub(super) variables: BTreeMap<String, String>,
     /// Its package or module, if the names of its tests lack that.
     pub(super) label: Option<String>,
+    pub(super) harness: Option<Harness>,
+    /// The name of its test, if its runner starts a process for each.
+    pub(super) test: Option<String>,
+}
+
+impl Process {
+    /// The command as the user has typed it.
+    pub(super) fn of(words: &[String], host: &HostEnvironment) -> Self {
+        Self { directory: host.directory.clone(), words: words.to_vec(), ..Self::default() }
+    }
 }
 
 /// What each run executes.
 #[derive(Serialize, Deserialize)]
 pub(super) struct Plan {
     pub(super) processes: Vec<Process>,
+    /// That of the processes without a harness.
     pub(super) reporting: Reporting,
-    /// Whether a plugin pauses the first process before its first test.
-    pub(super) pauses: bool,
     /// The paths and contents of files that exist only on the simulated machine.
     pub(super) files: Vec<(String, String)>,
+    /// The variables from a wrapper that is not simulated itself. Like the user's, they may be secret.
+    pub(super) inherited: BTreeMap<String, String>,
 }
 
 impl Plan {
     pub(super) const fn new(processes: Vec<Process>, reporting: Reporting) -> Self {
-        let pauses = matches!(reporting, Reporting::Plugin);
-        Self { processes, reporting, pauses, files: Vec::new() }
+        Self { processes, reporting, files: Vec::new(), inherited: BTreeMap::new() }
     }
 
-    /// The plan for a command. Compiles its tests, if it would do so itself.
-    pub(super) fn of(words: &[String], host: &HostEnvironment) -> Result<Self, Diagnostic> {
-        host.find(&words[0])?;
-        let has = |name| words.iter().any(|word| file_name(word) == name);
-        let process = Process {
-            directory: host.directory.clone(),
-            words: words.to_vec(),
-            ..Process::default()
-        };
-        match file_name(&words[0]) {
-            "cargo" => cargo::plan(words, host),
-            "go" => go::plan(words, host),
-            "mvn" | "mvnw" => maven::plan(words, host),
-            "gradle" | "gradlew" => gradle::plan(words, host),
-            "java" => java::plan(process, host),
-            "node" | "nodejs" if has("--test") => Ok(scripts::node(process)),
-            // This includes `python -m pytest` and `poetry run pytest`.
-            _ if has("pytest") || has("pytest-3") => Ok(scripts::pytest(process, host)),
-            _ => Ok(Self::new(vec![process], Reporting::Unknown)),
+    /// Adds the files of a plugin, by their names in [`GUEST_DIRECTORY`].
+    pub(super) fn with_plugin(mut self, files: &[(&str, &str)]) -> Self {
+        for (name, text) in files {
+            self.files.push((format!("{GUEST_DIRECTORY}/{name}"), (*text).to_owned()));
         }
+        self
     }
 
     /// Writes the plan to a private file, which is deleted when the result is dropped.
@@ -80,7 +74,7 @@ impl Plan {
 
     /// All strings in which a process may name a file.
     pub(super) fn mentioned_paths(&self) -> Vec<String> {
-        let mut texts = Vec::new();
+        let mut texts = Vec::from_iter(self.inherited.values().cloned());
         for Process { directory, words, variables, .. } in &self.processes {
             texts.extend(words.iter().chain(variables.values()).chain([directory]).cloned());
         }
@@ -100,11 +94,21 @@ impl Plan {
             let mut prefix = String::new();
             if let Some(label) = &process.label {
                 program.name.clone_from(label);
-                if self.processes.len() > 1 {
+                if self.processes.iter().any(|other| other.label != process.label) {
                     prefix = format!("{label} ");
                 }
             }
-            launches.push(Launch { program: Arc::new(program), prefix, reporting: self.reporting });
+            launches.push(Launch {
+                program: Arc::new(program),
+                prefix,
+                reporting: if process.harness.is_some() {
+                    Reporting::Output
+                } else {
+                    self.reporting
+                },
+                harness: process.harness,
+                scope: process.test.clone().map_or(Scope::All, Scope::Test),
+            });
         }
         Ok(launches)
     }

@@ -26,6 +26,9 @@ const RECORDS: &str = "PROTOSIM_RECORDS";
 /// The variable with the fingerprints of the tool's own variables, which are not recorded.
 const INHERITED: &str = "PROTOSIM_INHERITED";
 
+/// With this variable the processes also run, for a tool that only makes them list their tests.
+pub(super) const ALSO_RUN: &str = "PROTOSIM_ALSO_RUN";
+
 /// Collects the records of one build.
 pub(super) struct Recorder {
     directory: TempDir,
@@ -80,8 +83,15 @@ pub(crate) fn record_launch(words: &[OsString]) -> io::Result<()> {
         directory: env::current_dir()?.display().to_string(),
         words: words.iter().map(|word| word.to_string_lossy().into_owned()).collect(),
         variables,
-        label: None,
+        ..Process::default()
     };
     let path = PathBuf::from(records).join(std::process::id().to_string());
-    fs::write(path, serde_json::to_vec(&process)?)
+    fs::write(path, serde_json::to_vec(&process)?)?;
+    if env::var_os(ALSO_RUN).is_some()
+        && let [program, arguments @ ..] = words
+        && !Command::new(program).args(arguments).status()?.success()
+    {
+        return Err(io::Error::other(format!("{} has failed", program.display())));
+    }
+    Ok(())
 }

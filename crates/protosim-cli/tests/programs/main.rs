@@ -49,6 +49,7 @@ mod schedules;
 mod settings;
 mod signatures;
 mod simulation;
+mod single_tests;
 mod starts;
 mod store;
 mod suites;

@@ -62,6 +62,7 @@ fn broken_tests_do_not_hide_a_flaky_one() {
     test(&project, 24, "sh suite").has(
         exit::SAFETY,
         &[
+            "the whole command was searched as one test",
             "stable         1 test never failed",
             "always fails   broken: failed in 24 of 24 runs\n  always fails   installs",
             "probably due to the simulator: /usr",
@@ -130,12 +131,8 @@ fn values_of_variables_do_not_hide_failures() {
 #[test]
 fn options_that_write_to_the_project_are_rejected() {
     let project = with_script("");
-    project.shell("ln -s /bin/true go; ln -s /bin/true cargo");
-    for command in [
-        "./go test -coverprofile=c.out",
-        "./go test . --test.cpuprofile cpu",
-        "./cargo test --target-dir out",
-    ] {
+    project.shell("ln -s /bin/true go");
+    for command in ["./go test -coverprofile=c.out", "./go test . --test.cpuprofile cpu"] {
         test(&project, 1, command).has(exit::BAD_INPUT, &["write to your files"]);
     }
 }
@@ -216,13 +213,12 @@ fn mistakes_in_the_command_have_a_remedy() {
 /// arguments `nothing`, its command selects no test.
 #[track_caller]
 fn check_runner(project: &Project, command: &str, [broken, coin]: [&str; 2], nothing: &str) {
-    let list =
-        "find . -type f ! -path './target/cache/*' ! -path './target/protosim/*' ! -name '.p*'";
+    let list = "find . -type f ! -path './target/cache/*' ! -path './target/protosim/*' ! -path './target/debug/*' ! -path './target/.*' ! -name '.p*'";
     let files = project.shell(list).text;
     let broken = format!("always fails   {broken}: ");
     let coin = format!("flaky          {coin}: ");
     test(project, 12, command)
-        .has(exit::SAFETY, &["1 test never failed", &broken, &coin])
+        .has(exit::SAFETY, &["without delays", "searched  ", &broken, &coin])
         .lacks("another process");
     project.run("replay latest --exact").has(exit::SAFETY, &["as recorded"]);
     test(project, 1, &format!("{command} {nothing}")).has(exit::UNKNOWN, &["no test ran"]);
@@ -281,6 +277,58 @@ fn attempt_that_pytest_reruns_is_a_failure() {
 }
 
 #[test_kind::slow]
+fn runner_unittest() {
+    let project = Project::empty("project");
+    project.write(
+        "test_a.py",
+        "import random, unittest\nclass A(unittest.TestCase):\n def test_fine(self): pass\n \
+         def test_broken(self): assert False\n def test_coin(self): assert random.random() < 0.5",
+    );
+    let names = ["test_a.A.test_broken", "test_a.A.test_coin"];
+    check_runner(&project, "/usr/bin/python3 -m unittest", names, "-k nothing");
+}
+
+#[test_kind::needs(pytest)]
+fn report_shows_the_exception_that_has_ended_a_thread() {
+    let project = Project::empty("project");
+    project.write(
+        "test_a.py",
+        "import threading\ndef test_a():\n t = threading.Thread(target=lambda: 1 / 0)\n \
+         t.start(); t.join(); assert False",
+    );
+    test(&project, 1, "/usr/bin/python3 -m pytest -q")
+        .has(exit::SAFETY, &["a thread has died", "ZeroDivisionError"]);
+}
+
+#[test_kind::needs(gtest)]
+fn runner_google_test() {
+    let project = Project::empty("project");
+    project.write(
+        "a.cc",
+        "#include <gtest/gtest.h>\n#include <sys/random.h>
+        TEST(A, Fine) {} TEST(A, Broken) { FAIL(); }
+        TEST(A, Coin) { char byte; getrandom(&byte, 1, 0); EXPECT_TRUE(byte & 1); }",
+    );
+    project.shell("c++ a.cc -lgtest -lgtest_main").exits(exit::OK);
+    check_runner(&project, "./a.out", ["A.Broken", "A.Coin"], "--gtest_filter=nothing");
+}
+
+#[test_kind::needs(cmake)]
+fn runner_ctest() {
+    let project = Project::empty("project");
+    project.write("coin", "test $(od -An -N1 -tu1 /dev/urandom) -lt $LIMIT");
+    project.write(
+        "CTestTestfile.cmake",
+        "add_test(fine.1 false)\nset_tests_properties(fine.1 PROPERTIES WILL_FAIL ON)\n\
+         add_test(broken false)\n\
+         add_test(coin sh coin)\nset_tests_properties(coin PROPERTIES ENVIRONMENT LIMIT=128)",
+    );
+    test(&project, 8, "ctest")
+        .has(exit::SAFETY, &["always fails   broken: ", "flaky          coin: "])
+        .lacks("fine.1: failed");
+}
+
+#[test_kind::slow]
 fn runner_cargo() {
     let project = Project::empty("project");
     project.write("Cargo.toml", "package = { name = 'a', edition = '2021' }\n[workspace]");
@@ -294,6 +342,9 @@ fn runner_cargo() {
     );
     project.shell("cargo generate-lockfile --offline").exits(exit::OK);
     check_runner(&project, "cargo test -q", ["broken", "coin"], "nothing");
+    test(&project, 12, "cargo nextest run --no-fail-fast -j 2")
+        .has(exit::SAFETY, &["always fails   broken: ", "flaky          coin: "])
+        .lacks("fine: failed");
 
     project.write("src/lib.rs", "no Rust");
     test(&project, 1, "cargo test").has(exit::BAD_INPUT, &["do not build"]);
@@ -331,7 +382,42 @@ fn runner_node() {
         test('fine', () => {}); test('broken', () => assert(false));
         test('coin', () => assert(Math.random() < 0.5));",
     );
-    check_runner(&project, "node --test", ["broken", "coin"], "--test-name-pattern=nothing");
+    check_runner(&project, "node --test", NODE_TESTS, "--test-name-pattern=nothing");
+}
+
+const NODE_TESTS: [&str; 2] = ["a.test.js > broken", "a.test.js > coin"];
+
+/// Installs a runner from npm, and starts it through `npm test`.
+fn check_npm_runner(package: &str, script: &str) {
+    let project = Project::empty("project");
+    project.write("package.json", format!(r#"{{"scripts": {{"test": "{script}"}}}}"#));
+    project.write(
+        "a.test.js",
+        "it('fine', () => {}); it('broken', () => { throw Error('always'); });
+        it('coin', () => { if (Math.random() < 0.5) throw Error('tails'); });",
+    );
+    project.shell(&format!("npm install --no-audit --no-fund {package}")).exits(exit::OK);
+    let [broken, coin] = NODE_TESTS;
+    let rows = [format!("always fails   {broken}: "), format!("flaky          {coin}: ")];
+    project
+        .run("test --jobs 1 --seeds 16..26 --shrink-limit 0s -- npm test")
+        .has(exit::SAFETY, &["1 test with nothing to vary", &rows[0], &rows[1]])
+        .lacks("another process");
+}
+
+#[test_kind::needs(npm)]
+fn runner_jest() {
+    check_npm_runner("jest@29.7.0", "jest");
+}
+
+#[test_kind::needs(npm)]
+fn runner_mocha() {
+    check_npm_runner("mocha@9.2.2", "mocha a.test.js");
+}
+
+#[test_kind::needs(npm)]
+fn runner_vitest() {
+    check_npm_runner("vitest@3.2.4", "vitest --globals");
 }
 
 const JAVA_TESTS: [&str; 2] = ["ShopTest#broken", "ShopTest#coin"];

@@ -32,6 +32,8 @@ pub struct Load {
     pub races: Option<RaceSettings>,
     /// Whether clients get their agents before the boot, so that all runs share their first work.
     pub boots_clients: bool,
+    /// Whether a suite waits at [gates](crate::workload::Gate), so that a run can have a single test.
+    pub lists_tests: bool,
     /// Whether machines report each reply that leaves before a change is durable.
     pub reports_unsynced_replies: bool,
     /// The latency of links between clients and servers, in percent of that of other links.

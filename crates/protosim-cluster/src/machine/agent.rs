@@ -6,8 +6,10 @@
 //! with messages. A `Job` is the kernel's handle for a started program and its children.
 
 use std::any::Any;
+use std::cell::Cell;
 use std::collections::BTreeMap;
 use std::fmt::Debug;
+use std::time::Duration;
 
 use dyn_clone::DynClone;
 use protosim_engine::engine::process::identity_of_text;
@@ -32,6 +34,9 @@ pub trait Agent: Any + Debug + DynClone {
     fn deadline(&self) -> Option<u64> {
         None
     }
+
+    /// If it takes an inventory, it sets `timer` to the real time at which its present test began.
+    fn time_test(&self, timer: &Cell<Option<Duration>>) {}
 
     /// Takes the operations that a client must request.
     fn assign(&mut self, now: u64, work: Work) {}

@@ -31,3 +31,4 @@ pub use self::node::{Blueprint, Execution, Message, Node, NodeCommand};
 pub use self::outage::RESET_BURST;
 pub(crate) use self::supervisor::{CRASH_LOOP, exit_text};
 pub use self::supervisor::{Exited, FACT, Goal, Purpose, StatusReport, Supervisor};
+pub use protosim_linux::coarse_time;

@@ -19,6 +19,7 @@ use protosim_linux::{Host, SpinLoop};
 use protosim_traffic::Traffic;
 
 use super::monitor::{Monitor, Notes, Record};
+use super::seek::{self, Checkpoints};
 use crate::accounts::Accounts;
 use crate::cluster::Cluster;
 use crate::config::{Config, MachineConfig};
@@ -125,24 +126,25 @@ pub(crate) fn learn_spin_loops(host: &Host, stored: &[scenario::SpinLoop]) -> Ve
 }
 
 /// Boots the cluster until all machines are ready, or until only their setup is done if the run
-/// begins before their first start.
+/// begins before their first start. `checkpoints` shorten the way to a single test.
 pub(crate) fn boot(
     cluster: &Arc<Cluster>,
     host: &Rc<Host>,
     accounts: &Accounts,
     section: &Section,
+    checkpoints: Option<&mut Checkpoints>,
     tap: &mut Option<Box<dyn Tap>>,
 ) -> Booted {
     let config = &cluster.config;
     let spin_loops = host.spin_loops();
     if config.host.boot_cache.is_none() {
         tracing::debug!("the boot cache is off for this command");
-        return simulate(cluster, host, accounts, section, tap);
+        return simulate(cluster, host, accounts, section, checkpoints, tap);
     }
     // A trace reads more memory than the cache has.
     if tap.as_ref().is_some_and(|tap| tap.records_syscalls()) {
         tracing::debug!("system calls are traced, so the boot cache is not used");
-        return simulate(cluster, host, accounts, section, tap);
+        return simulate(cluster, host, accounts, section, None, tap);
     }
 
     let settings = cluster.complete(&section.settings);
@@ -158,7 +160,7 @@ pub(crate) fn boot(
         section.date,
     );
     host.cached(&format!("{name:?} {}", config.flags.is_cross_check), || {
-        let mut booted = simulate(cluster, host, accounts, section, tap);
+        let mut booted = simulate(cluster, host, accounts, section, None, tap);
         // After a new spin loop the boot starts again, and its processes are not needed.
         if host.spin_loops() == spin_loops {
             booted = booted.fork(u8::MAX);
@@ -190,14 +192,25 @@ fn simulate(
     host: &Rc<Host>,
     accounts: &Accounts,
     section: &Section,
+    mut checkpoints: Option<&mut Checkpoints>,
     tap: &mut Option<Box<dyn Tap>>,
 ) -> Booted {
-    let mut world = match world(cluster, host, accounts, section, tap) {
-        Ok(world) => world,
-        Err(error) => return Booted::failed(Verdict::Unknown(error.to_string())),
+    let mut result = Ok(());
+    let restored = checkpoints.as_mut().and_then(|checkpoints| checkpoints.restore(section));
+    let (mut world, position) = match restored {
+        Some(restored) => restored,
+        None => match world(cluster, host, accounts, section, tap) {
+            Ok(mut world) => {
+                let goal = if section.boot { Goal::Installed } else { Goal::Running };
+                result = run(&mut world, cluster, goal);
+                (world, 0)
+            }
+            Err(error) => return Booted::failed(Verdict::Unknown(error.to_string())),
+        },
     };
-    let goal = if section.boot { Goal::Installed } else { Goal::Running };
-    let result = run(&mut world, cluster, goal);
+    if result.is_ok() && cluster.config.load.lists_tests && !section.boot {
+        result = seek::seek(&mut world, position, section.test.as_deref(), checkpoints);
+    }
 
     *tap = world.monitor_mut().record.observers.tap.take();
     let is_reproducible = world.monitor().run_context.is_reproducible();
@@ -270,7 +283,9 @@ fn run(world: &mut Watched<Programs>, cluster: &Cluster, goal: Goal) -> Result<(
         if world.now().since(progress.reached_at) > limit {
             return Err(failed(config, finding));
         }
-        advance(world, config, config.timeout.percent(10))?;
+        let interval =
+            if config.load.lists_tests { seek::POLL_INTERVAL } else { config.timeout.percent(10) };
+        advance(world, config, interval)?;
     }
     Ok(())
 }
@@ -360,7 +375,11 @@ fn fail_on_crash_loop(
 }
 
 /// Runs for `span`, in slices between which a slow boot can report its progress.
-fn advance(world: &mut Watched<Programs>, config: &Config, span: Span) -> Result<(), Verdict> {
+pub(super) fn advance(
+    world: &mut Watched<Programs>,
+    config: &Config,
+    span: Span,
+) -> Result<(), Verdict> {
     let end = world.now().plus(span);
     let stop = loop {
         let next = end.min(world.now().plus(POLL_INTERVAL));

@@ -22,6 +22,28 @@ const MAX_CALLS: usize = 6;
 /// The frames of these sources lie between a user's code and an instruction, and explain nothing.
 const LIBRARY_SOURCES: [&str; 3] = ["(/rustc/", "/lib/rustlib/", "(/usr/include/"];
 
+/// The packages of Go and Java that lie between a user's code and a system call.
+const LIBRARY_PACKAGES: [&str; 15] = [
+    "bufio.",
+    "fmt.",
+    "internal/",
+    "java.",
+    "jdk.",
+    "log.",
+    "net.",
+    "org.junit.",
+    "os.",
+    "runtime.",
+    "runtime/",
+    "sync.",
+    "syscall.",
+    "testing.",
+    "time.",
+];
+
+/// These mark a bare address, and the sources of Python, of our plugins and of Node.js.
+const FOREIGN_SOURCES: [&str; 4] = ["+0x", "/lib/python", "/run/protosim/", "/out/../"];
+
 /// Whether the holds of a run are recorded. Among the hundreds that a seed draws, the last ones
 /// would explain nothing. Only a user names a function or a line.
 pub(super) fn are_recorded(scenario: &Scenario) -> bool {
@@ -53,9 +75,16 @@ pub(super) fn parts(node: &Node, scenario: &Scenario) -> Vec<Part> {
             } else if *at == HeldAt::Place(Activation::SyscallExit.name()) {
                 text += " after a system call";
             }
-            let frames = Vec::from_iter(frames(kernel.describe(stack), script));
+            let native = kernel.describe(stack);
+            let frames = if scenario.cluster.test.is_some() {
+                own_frames(native, script)
+            } else {
+                frames(native, script).collect()
+            };
             if frames.is_empty() {
                 parts.push(Part::prose(text + "."));
+            } else if scenario.cluster.test.is_some() && !is_own(&frames[0]) {
+                parts.push(Part::prose(format!("{text} in {}.", frames[0])));
             } else {
                 parts.push(Part::Stack { title: text + " in:", frames });
             }
@@ -99,6 +128,21 @@ fn starvation(node: &Node, scenario: &Scenario) -> Option<String> {
          on an overloaded computer. To accept that, lower `--max-delay` of `protosim test`, or \
          `faults.max_delay` in a file."
     ))
+}
+
+/// A frame without a source line, or in the library of a language, is seldom the user's.
+pub(super) fn is_own(frame: &str) -> bool {
+    let is_foreign =
+        FOREIGN_SOURCES.iter().chain(&LIBRARY_SOURCES).any(|text| frame.contains(text));
+    let is_unnamed = frame.starts_with("??") || frame.starts_with("0x");
+    !is_foreign && !is_unnamed && !LIBRARY_PACKAGES.iter().any(|package| frame.starts_with(package))
+}
+
+/// The frames in the user's code, without those of the runtime and the test runner around them.
+fn own_frames(native: Vec<String>, script: &[String]) -> Vec<String> {
+    let all = if script.is_empty() { &native } else { script };
+    let own: Vec<_> = all.iter().filter(|frame| is_own(frame)).take(MAX_FRAMES).cloned().collect();
+    if own.is_empty() { frames(native, script).collect() } else { own }
 }
 
 /// The frames that say most. Those of a script replace those of its interpreter.

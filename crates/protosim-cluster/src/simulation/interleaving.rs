@@ -20,21 +20,6 @@ const MAX_TRACED: usize = 48;
 const MAX_BURSTS: usize = 12;
 const MAX_STEPS: usize = 8;
 
-/// The packages of Go that lie between a user's code and a system call.
-const GO_LIBRARY: [&str; 11] = [
-    "bufio.",
-    "fmt.",
-    "internal/",
-    "log.",
-    "net.",
-    "os.",
-    "runtime.",
-    "runtime/",
-    "sync.",
-    "syscall.",
-    "testing.",
-];
-
 /// The number of bursts that are shown before a hold, and after its end.
 const CONTEXT: usize = 3;
 
@@ -48,7 +33,9 @@ pub(crate) fn locations_to_trace(cluster: &Arc<Cluster>, scenario: &Scenario) ->
         return Vec::new();
     }
     let points: Vec<_> = scenario.steps.iter().flat_map(preemption_points).collect();
-    let mut sites: Vec<&Site> = cluster.survey().sites.iter().collect();
+    let of_test = scenario.cluster.test.as_ref().map(|test| cluster.survey_of_test(test));
+    let survey = of_test.as_deref().unwrap_or_else(|| cluster.survey());
+    let mut sites: Vec<&Site> = survey.sites.iter().collect();
     sites.retain(|site| site.sharing == Sharing::Observed);
     let mut stops = sites.clone();
     stops.retain(|site| points.contains(&&site.location.to_string()));
@@ -149,13 +136,11 @@ fn abridged<T>(items: &[T], limit: usize) -> impl Iterator<Item = Option<&T>> {
 
 fn line(kernel: &Machine, step: &ThreadStep) -> String {
     let frames: Vec<_> = held::frames(kernel.describe(&step.stack), &step.script).collect();
-    // A frame without a source line, or in the library of Python or Go, is seldom the user's.
-    let is_own = |frame: &&String| {
-        !frame.contains("+0x")
-            && !frame.contains("/lib/python")
-            && !GO_LIBRARY.iter().any(|package| frame.starts_with(package))
-    };
-    let frame = frames.iter().find(is_own).or_else(|| frames.first()).map_or("??", String::as_str);
+    let frame = frames
+        .iter()
+        .find(|frame| held::is_own(frame))
+        .or_else(|| frames.first())
+        .map_or("??", String::as_str);
     let frame = without_directory(frame);
 
     let object =

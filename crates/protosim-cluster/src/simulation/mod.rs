@@ -12,6 +12,7 @@
 //! - `twins`: forks without the later faults, which show what should have happened.
 //! - `observer_set`: holds the observers, and passes each event to them.
 //! - `audits`, `branch`: call the auditors, and give them forks to experiment with.
+//! - `seek`: continues the boot of a suite up to one of its tests.
 //! - `snapshot`: lets new runs begin at any moment of this one.
 //! - `survey`: a few runs that find code locations for faults to aim at.
 //! - `calm`: records the run without faults that all searches share.
@@ -41,6 +42,7 @@ mod profile;
 mod properties;
 mod roles;
 mod run;
+mod seek;
 mod snapshot;
 mod survey;
 mod transcript;
@@ -56,6 +58,7 @@ pub use self::monitor::{Monitor, Run, World};
 pub use self::roles::Roles;
 pub(crate) use self::run::Observers;
 pub use self::run::{Simulation, SimulationError};
+pub(crate) use self::seek::Checkpoints;
 pub use self::snapshot::Snapshot;
-pub(crate) use self::survey::survey;
+pub(crate) use self::survey::{survey, survey_test};
 pub use self::wait::{Wait, unfinished_clients};

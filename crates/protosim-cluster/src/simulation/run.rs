@@ -109,7 +109,7 @@ impl Simulation {
         // A boot that finds a new spin loop is not reproducible, so it starts again.
         let booted = loop {
             let known = host.spin_loop_count();
-            let booted = boot::boot(cluster, &host, &accounts, &scenario.cluster, &mut None);
+            let booted = boot::boot(cluster, &host, &accounts, &scenario.cluster, None, &mut None);
             if host.spin_loop_count() == known {
                 break booted;
             }
@@ -296,29 +296,10 @@ impl Simulation {
     /// A fork in which `change` has been applied to the kernel of one machine.
     #[must_use]
     pub fn fork_with(&mut self, machine: &str, change: &dyn Fn(&mut Machine)) -> Self {
-        let monitor = self.world.monitor();
-        let run_context = Rc::new((*monitor.run_context).clone());
-        let notes = monitor.notes.clone();
-        let record = monitor.record.clone();
-        let meter = monitor.meter.fork();
-        let mut monitor = Monitor::new(&self.cluster, &run_context, notes, record);
-        monitor.meter = meter;
-        monitor.is_retried = self.world.monitor().is_retried;
-        let observers = RunObserver { monitor, watch: Watch::default() };
-        let fork = |node: &mut Node| {
-            let mut copy = node.fork(&run_context);
-            if copy.supervisor().config.name == machine {
-                change(&mut copy.machine.kernel);
-            }
-            copy
-        };
-        // Before the first step, the nodes are still in the blueprint.
-        let waiting = self.world.blueprint_mut().nodes.get_mut();
-        let waiting = waiting.iter_mut().map(|node| node.as_mut().map(fork)).collect();
         Self {
             cluster: Arc::clone(&self.cluster),
             scenario: Rc::clone(&self.scenario),
-            world: self.world.fork(Blueprint { nodes: RefCell::new(waiting) }, observers, fork),
+            world: fork_world(&mut self.world, machine, change),
             progress: self.progress.clone(),
             phases: self.phases.clone(),
             origins: self.origins.clone(),
@@ -379,6 +360,34 @@ impl Simulation {
     }
 }
 
+/// A copy of a world without its listeners, in which `change` has been applied to one `machine`.
+pub(super) fn fork_world(
+    world: &mut Watched<Programs>,
+    machine: &str,
+    change: &dyn Fn(&mut Machine),
+) -> Watched<Programs> {
+    let monitor = world.monitor();
+    let run_context = Rc::new((*monitor.run_context).clone());
+    let notes = monitor.notes.clone();
+    let record = monitor.record.clone();
+    let meter = monitor.meter.fork();
+    let mut monitor = Monitor::new(&monitor.cluster, &run_context, notes, record);
+    monitor.meter = meter;
+    monitor.is_retried = world.monitor().is_retried;
+    let observers = RunObserver { monitor, watch: Watch::default() };
+    let fork = |node: &mut Node| {
+        let mut copy = node.fork(&run_context);
+        if copy.supervisor().config.name == machine {
+            change(&mut copy.machine.kernel);
+        }
+        copy
+    };
+    // Before the first step, the nodes are still in the blueprint.
+    let waiting = world.blueprint_mut().nodes.get_mut();
+    let waiting = waiting.iter_mut().map(|node| node.as_mut().map(fork)).collect();
+    world.fork(Blueprint { nodes: RefCell::new(waiting) }, observers, fork)
+}
+
 /// How much a run must know about its traffic, unless an observer asks for more.
 fn detail(cluster: &Cluster, watch: &Watch<Programs>, has_round_trips: bool) -> Detail {
     if has_round_trips {
@@ -405,7 +414,7 @@ fn prepare(
     kernel.set_disk_fault(DiskFault::IgnoresFiles, mutation == Some(Mutation::FileSyncIgnored));
     let ignores_directories = mutation == Some(Mutation::DirectorySyncIgnored);
     kernel.set_disk_fault(DiskFault::IgnoresDirectories, ignores_directories);
-    if held::are_recorded(scenario) {
+    if !controls.is_trial && !controls.defers_evidence && held::are_recorded(scenario) {
         kernel.record_holds();
     }
     if !controls.is_trial && (scenario.shrunk_from.is_some() || !section.traced.is_empty()) {

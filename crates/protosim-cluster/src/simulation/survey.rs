@@ -4,12 +4,12 @@
 //! The runs have fixed seeds, so a scenario stays a function of its own seed.
 //!
 //! It runs at most once for a cluster, when its result is first needed, and later commands find it
-//! in the cache. Counting turns limits the work without a real clock.
+//! in the cache. Each test that runs on its own has a smaller one. Counting turns limits the work without a real clock.
 
 use std::rc::Rc;
 use std::sync::Arc;
 
-use protosim_engine::engine::{NodeIndex, Seed, Time};
+use protosim_engine::engine::{NodeIndex, Seed, Span, Time};
 use protosim_engine::run::Controls;
 use protosim_engine::scenario::Profile;
 use protosim_engine::sut::Cluster as _;
@@ -33,11 +33,42 @@ const TURNS: u64 = 20_000;
 /// A user with a focus wants all its code found, also that of a recovery.
 const FOCUS_FACTOR: u64 = 4;
 
+/// The most turns in a run of a whole suite whose tests can also run on their own.
+const SUITE_TURNS: u64 = 5 * TURNS;
+
+/// How often these surveys count their turns.
+const TEST_SLICE: Span = Span::from_ms(10);
+
 /// `booted` has all machines running, with the first settings.
-pub(crate) fn survey(cluster: &Arc<Cluster>, host: &Rc<Host>, mut booted: Booted) -> Survey {
+pub(crate) fn survey(cluster: &Arc<Cluster>, host: &Rc<Host>, booted: Booted) -> Survey {
     if let Some(survey) = cache::survey(cluster) {
         return survey;
     }
+    let (survey, is_complete) = run(cluster, host, booted, None);
+    if is_complete {
+        cache::save_survey(cluster, &survey);
+    }
+    survey
+}
+
+/// `booted` is just before that test.
+pub(crate) fn survey_test(
+    cluster: &Arc<Cluster>,
+    host: &Rc<Host>,
+    booted: Booted,
+    test: &str,
+) -> Survey {
+    let (survey, _) = run(cluster, host, booted, Some(test));
+    survey
+}
+
+/// Also returns whether another attempt would have the same result.
+fn run(
+    cluster: &Arc<Cluster>,
+    host: &Rc<Host>,
+    mut booted: Booted,
+    test: Option<&str>,
+) -> (Survey, bool) {
     let config = &cluster.config;
     let has_focus = !config.faults.focus.is_empty();
     for ((number, node), server) in (0..).zip(&mut booted.nodes).zip(config.servers()) {
@@ -60,18 +91,29 @@ pub(crate) fn survey(cluster: &Arc<Cluster>, host: &Rc<Host>, mut booted: Booted
     let mut turns = 0;
     let mut is_complete = booted.failure.is_none();
     host.begin_survey(&config.faults.focus);
-    for seed in 0..factor * RUNS_MAX {
+    let runs = if test.is_some() { runs_per_test(cluster) } else { factor * RUNS_MAX };
+    for seed in 0..runs {
         if turns >= factor * TURNS || booted.failure.is_some() {
             break;
         }
         let profile = if has_focus && seed > 0 { Profile::Swarm } else { Profile::Calm };
         let mut scenario = cluster.draw_for_study(Seed::new(seed), profile);
         scenario.cluster.boot = false;
+        scenario.cluster.test = test.map(str::to_owned);
         let fork = booted.fork(scenario.cluster.servers() + scenario.cluster.clients());
+        let controls = Controls { defers_evidence: true, ..Controls::default() };
         let observers = Observers::default();
-        let mut run =
-            Simulation::start(cluster, host, fork, &scenario, &Controls::default(), observers);
-        run.run_until(Time::MAX);
+        let mut run = Simulation::start(cluster, host, fork, &scenario, &controls, observers);
+        if config.load.lists_tests {
+            // A stress test shows nothing new after its first rounds.
+            let limit = if test.is_some() { TURNS } else { SUITE_TURNS };
+            run.run_until(Time::ZERO);
+            while !run.has_ended() && turns_of(&run.world) < before + limit {
+                run.run_until(run.now().plus(TEST_SLICE));
+            }
+        } else {
+            run.run_until(Time::MAX);
+        }
         is_complete &= run.world.monitor().record.aborted.is_none() && run.is_reproducible();
         if seed == 0 {
             activations = activations_in(&run.world, config);
@@ -80,9 +122,7 @@ pub(crate) fn survey(cluster: &Arc<Cluster>, host: &Rc<Host>, mut booted: Booted
                 break;
             }
         }
-        let after =
-            run.world.nodes().map(|node| run.world.view().latest(node).machine.kernel.turns());
-        turns += after.sum::<u64>().saturating_sub(before);
+        turns += turns_of(&run.world).saturating_sub(before);
     }
 
     let mut survey = host.end_survey();
@@ -95,10 +135,20 @@ pub(crate) fn survey(cluster: &Arc<Cluster>, host: &Rc<Host>, mut booted: Booted
         tracing::debug!("the boot fails, so the survey finds no code locations");
         survey.unmatched.clear();
     }
-    if is_complete {
-        cache::save_survey(cluster, &survey);
+    (survey, is_complete)
+}
+
+/// A run of a survey costs several schedules, and one of many tests may get only twenty of those.
+fn runs_per_test(cluster: &Cluster) -> u64 {
+    match cluster.test_count() {
+        ..4 => RUNS_MAX,
+        4..60 => 2,
+        60.. => 1,
     }
-    survey
+}
+
+fn turns_of(world: &World) -> u64 {
+    world.nodes().map(|node| world.view().latest(node).machine.kernel.turns()).sum()
 }
 
 fn census(world: &World, node: NodeIndex) -> Option<&Census> {

@@ -96,6 +96,7 @@ impl Simulation {
             requests: request_counts(&world, &scenario),
             skipped_tests: judgement.skipped_tests,
             tests: judgement.tests,
+            test: scenario.cluster.test.clone(),
             symptoms: judgement.symptoms,
             properties,
             suspects,

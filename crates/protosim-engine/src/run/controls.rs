@@ -8,6 +8,7 @@ use crate::engine::{Mutation, PacketFault, PacketName, Span, Time};
 
 /// Changes all later runs of a [`Runner`](crate::sut::Runner). The default changes nothing.
 #[derive(Debug, Default)]
+#[expect(clippy::struct_excessive_bools, reason = "independent settings")]
 pub struct Controls {
     /// What the costs of the runs count as.
     pub purpose: super::Purpose,
@@ -16,6 +17,9 @@ pub struct Controls {
     /// The most steps for the check of a history, if the system has such a limit. A history that
     /// needs more has no verdict.
     pub check_steps: Option<u64>,
+    /// The real time after which a costly run is [cancelled](super::Cancellation), without its boot.
+    /// In the inventory of a suite, it is the limit of each test.
+    pub time_limit: Option<Span>,
     /// The time at which a run is interrupted.
     pub until: Option<Time>,
     /// The only property that matters to the caller. A run may end as soon as it can no longer
@@ -38,6 +42,8 @@ pub struct Controls {
     /// Whether the run is a *trial*: a variant of a failure, whose findings no one will read. It
     /// need not collect their evidence, and a report can do without it.
     pub is_trial: bool,
+    /// Whether a failure will be run again for its report, so that costly evidence can wait.
+    pub defers_evidence: bool,
     /// A runner sets this if its last run must start again, which its listener cannot watch.
     pub needs_new_listener: bool,
 }

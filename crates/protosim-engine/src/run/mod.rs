@@ -34,6 +34,7 @@ mod outcome;
 pub mod panics;
 mod prepare;
 mod programs;
+mod suite;
 mod symptoms;
 mod watch;
 pub mod watchdog;
@@ -59,7 +60,8 @@ pub use outcome::{FaultCounts, Outcome, Unfired, Verdict};
 pub use prepare::{prepare, setup};
 pub use programs::{
     LostWrite, MachineFile, ProgramDetails, PropertyResult, PropertyStatus, RequestCounts,
-    RunningProgram, TestCounts,
+    RunningProgram,
 };
+pub use suite::{CalmResult, Omission, TestCounts, TestProfile, Variation};
 pub use symptoms::Symptoms;
 pub use watch::{RunObserver, Watch};

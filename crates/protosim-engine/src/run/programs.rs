@@ -5,10 +5,9 @@
 
 use std::collections::BTreeMap;
 
-use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
 
-use super::Effects;
+use super::{Effects, TestCounts};
 use crate::engine::{NodeIndex, Span, Time};
 
 /// The details of a run of real programs.
@@ -30,6 +29,8 @@ pub struct ProgramDetails {
     pub skipped_tests: Vec<String>,
     /// The results of the other tests, if only the timing of the run can make them fail.
     pub tests: BTreeMap<String, TestCounts>,
+    /// The one test of a suite that the scenario has selected.
+    pub test: Option<String>,
     /// The places that were wrong along with each finding, if its workload knows them.
     pub symptoms: super::Symptoms,
     /// Each property of the test.
@@ -39,18 +40,6 @@ pub struct ProgramDetails {
     pub suspects: Vec<(Time, NodeIndex, String)>,
     /// What power losses have taken, in order. Most of it is harmless.
     pub lost_writes: Vec<LostWrite>,
-}
-
-/// The results of one test, in any number of runs.
-#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
-pub struct TestCounts {
-    /// The runs in which its runner has reported it as passed.
-    pub passed: u64,
-    /// The runs in which it has failed, crashed or hung.
-    pub failed: u64,
-    /// A limitation of the simulator that would explain its error.
-    #[serde(default, skip_serializing_if = "Option::is_none")]
-    pub limitation: Option<String>,
 }
 
 /// A file or a directory of one machine.

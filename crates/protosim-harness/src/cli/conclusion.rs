@@ -15,6 +15,7 @@ use protosim_engine::system::System;
 use super::directory::Directory;
 use super::interrupt::is_interrupted;
 use super::known::KnownArgs;
+use super::shown::Shown;
 use super::shrinking::{Shrinking, limit_trials};
 use super::{ADVANCED, CliError, Output, github, junit, print_diagnostic};
 use crate::report::color::Palette;
@@ -37,13 +38,21 @@ const REPORTS_MAX: usize = 5;
 /// limited.
 const DEFAULT_SHRINK_LIMIT: Span = Span::from_secs(300);
 
+/// The same for the first flaky test of a suite, and for each further one. A single test shrinks fast.
+const FIRST_TEST_LIMIT: Span = Span::from_secs(8);
+const FURTHER_TEST_LIMIT: Span = Span::from_secs(3);
+
+/// After this many reports, or this much time for them, a suite's further failures are only listed.
+const SUITE_REPORTS_MAX: usize = 3;
+const SUITE_REPORTS_LIMIT: Span = Span::from_secs(8);
+
 /// How to report results.
 #[derive(Debug, Args)]
 pub(super) struct ConclusionArgs {
     #[command(flatten)]
     known: KnownArgs,
     /// The time limit for shrinking and explaining each new failure; 0s turns shrinking off. Defaults
-    /// to 300s, or to 0s with `--partition`, where `merge` does the shrinking.
+    /// to 300s, to a few seconds for a single test, or to 0s with `--partition`, where `merge` does the shrinking.
     #[arg(long, value_name = "TIME", help_heading = ADVANCED)]
     shrink_limit: Option<Span>,
     #[command(flatten)]
@@ -109,6 +118,7 @@ impl Conclusion<'_> {
         for shard in &results.shards {
             context.costs.merge(&shard.costs);
         }
+        context.has_unknown_runner = system.tested_command.is_some() && !system.lists_tests;
         context.regressions = results.regressions();
         context.host_change = system.host_changes().stop_reason();
         let printed = text::sweep(&summary, &context, Palette::Ansi);
@@ -149,6 +159,9 @@ impl Conclusion<'_> {
         let mut records = Vec::new();
         earlier.retain(|record| record.report.is_some());
         let mut reports = earlier.len();
+        let mut shown = Shown::of(summary, &earlier);
+        let stopwatch = Stopwatch::start();
+        let is_hurried = summary.lists_tests() && self.args.shrink_limit.is_none();
         let mut groups = groups::of(summary, known);
         groups.sort_by_key(|group| summary.is_persistent(group.main));
         for Group { main: group, also } in &groups {
@@ -179,17 +192,32 @@ impl Conclusion<'_> {
                 record = FindingRecord { also, seeds, ..earlier.swap_remove(index) };
             } else if record.known.is_none()
                 && reports < REPORTS_MAX
+                && !(is_hurried && reports >= SUITE_REPORTS_MAX)
+                && !(is_hurried && stopwatch.ns() > SUITE_REPORTS_LIMIT.as_ns())
+                && !shown.has_tests_of(*group)
                 && let Some(failure) = failures.iter().find(is_first_new)
             {
                 reports += 1;
                 let _meter = ThreadMeter::start(self.system, Purpose::Explain);
-                self.announce(failure);
-                let report = self.explain_in_time(failure);
+                let default_limit = match reports {
+                    _ if self.is_slice => Span::ZERO,
+                    _ if !is_hurried => DEFAULT_SHRINK_LIMIT,
+                    1 => FIRST_TEST_LIMIT,
+                    _ => FURTHER_TEST_LIMIT,
+                };
+                if !is_hurried {
+                    self.announce(failure);
+                }
+                let report = self.explain_in_time(failure, default_limit);
                 let finding = report.outcome.finding().unwrap_or(&failure.finding);
                 record.message = MessageRecord::of(self.system, finding, report.outcome.replicas);
                 record.explained = Some(report.explained());
                 record.report = Some(report.text(0, Palette::Plain));
-                self.args.output.print_text(&format!("{}\n", report.text(0, Palette::Ansi)))?;
+                let text = match shown.add(*group, &record.message.description) {
+                    Some(line) => line,
+                    None => report.text(0, Palette::Ansi),
+                };
+                self.args.output.print_text(&format!("{text}\n"))?;
             }
             record.shrunk = self.shrunk_scenario(*group);
             records.push(record);
@@ -216,8 +244,7 @@ impl Conclusion<'_> {
         }
     }
 
-    fn explain_in_time(&self, failure: &Failure) -> Report<'_> {
-        let default_limit = if self.is_slice { Span::ZERO } else { DEFAULT_SHRINK_LIMIT };
+    fn explain_in_time(&self, failure: &Failure, default_limit: Span) -> Report<'_> {
         let limit = self.args.shrink_limit.unwrap_or(default_limit);
         // Zero turns off only the shrinking.
         let enforced = if limit.is_zero() { DEFAULT_SHRINK_LIMIT } else { limit };

@@ -15,14 +15,14 @@ use crate::report::summary::{Known, Summary};
 const MARKER: &str = "flaky-search";
 
 /// The limits of a search without `--duration`.
-const DEFAULT_DURATION: Span = Span::from_secs(60);
-const DEFAULT_SEEDS: u64 = 10_000;
+pub(super) const DEFAULT_DURATION: Span = Span::from_secs(60);
+pub(super) const DEFAULT_SEEDS: u64 = 10_000;
 
 /// The default duration waits for these, however slow they are: a calm run, and one schedule.
 const MIN_SEEDS: u64 = 2;
 
 /// The limit once there is a flaky test to report, or if there are no threads to reorder.
-const FEW_SEEDS: u64 = 200;
+pub(super) const FEW_SEEDS: u64 = 200;
 
 /// A search gives up after this many runs in which no test has passed.
 const HOPELESS_RUNS: u64 = 32;
@@ -35,18 +35,25 @@ const UNKNOWN_RUNS: u64 = 3;
 pub fn flaky_search(sweep: Command) -> Command {
     let duration = format!(
         "Search for up to this long, such as 10m [default: {DEFAULT_DURATION}, or \
-         {DEFAULT_SEEDS} seeds]"
+         {DEFAULT_SEEDS} schedules of each test]"
     );
     sweep
         .arg(Arg::new(MARKER).long(MARKER).hide(true).default_value("true"))
-        .mut_arg("seeds", |option| option.help("Run exactly these seeds, such as 0..1000"))
+        .mut_arg("seeds", |option| {
+            option.help("Give each test exactly these schedules, such as 0..100")
+        })
         .mut_arg("max_failures", |option| option.help("Stop after this many failed runs"))
         .mut_arg("duration", |option| option.help(duration))
 }
 
+/// Whether these are the arguments of such a search.
+pub(super) fn is_requested(matches: &ArgMatches) -> bool {
+    matches.try_contains_id(MARKER).unwrap_or(false)
+}
+
 #[derive(Debug)]
 pub(super) struct FlakySearch {
-    has_default_limits: bool,
+    pub(super) has_default_limits: bool,
     is_done: AtomicBool,
     has_minimum: AtomicBool,
 }
@@ -54,7 +61,7 @@ pub(super) struct FlakySearch {
 impl FlakySearch {
     /// `None` for an ordinary sweep, and if the user has chosen the seeds.
     pub(super) fn read(matches: &ArgMatches) -> Option<Self> {
-        if !matches.try_contains_id(MARKER).unwrap_or(false) || matches.contains_id("seeds") {
+        if !is_requested(matches) || matches.contains_id("seeds") {
             return None;
         }
         let has_default_limits = !matches.contains_id("duration");
@@ -68,6 +75,11 @@ impl FlakySearch {
     /// Takes the results after each seed.
     pub(super) fn update(&self, summary: &Summary, known: &Known) {
         self.has_minimum.store(summary.seeds >= MIN_SEEDS, Ordering::Relaxed);
+        // The queue of single tests has its own limits.
+        if summary.lists_tests() {
+            self.has_minimum.store(true, Ordering::Relaxed);
+            return;
+        }
         // A known failure must not end the search for new ones.
         let has_known_failure =
             summary.failures.keys().any(|signature| known.contains_key(signature));

@@ -2,12 +2,13 @@
 //!
 //! `sweep` and `merge` write it to `junit.xml` when they end. A test for each seed would swamp the
 //! reader, so all seeds share one, and each signature adds another. A known failure counts as
-//! skipped.
+//! skipped. The tests of a suite have their own names, and take the place of their signatures.
 
 use std::io;
 use std::time::Duration;
 
 use protosim_engine::control_codes::printable;
+use protosim_engine::format::signature;
 use protosim_engine::run::Description;
 use quick_xml::Writer;
 use quick_xml::events::{BytesDecl, BytesText, Event};
@@ -15,6 +16,7 @@ use quick_xml::events::{BytesDecl, BytesText, Event};
 use crate::report::effects::vacuity;
 use crate::report::json::FindingRecord;
 use crate::report::summary::Summary;
+use crate::report::test_table::{self, TestRow, TestStatus};
 use crate::report::text::SweepContext;
 
 /// A test and its result.
@@ -91,7 +93,9 @@ pub(super) fn report(
         output: Some(format!("{} seeds, {} passed", summary.seeds, summary.passed)),
     });
 
-    for record in found {
+    let rows = test_table::all(summary);
+    tests.extend(rows.iter().map(|row| of_suite(row, found)));
+    for record in found.iter().filter(|record| !rows.iter().any(|row| is_about(record, row))) {
         let name = format!("{} {}", record.property, record.signature);
         tests.push(match &record.known {
             None => Test::failed(name, &record.message.description, record.report.as_deref()),
@@ -105,6 +109,36 @@ pub(super) fn report(
 
     let bytes = write(name, context.wall_ns, &tests).expect("the report is written to memory");
     String::from_utf8(bytes).expect("the report is made of text")
+}
+
+fn is_about(record: &FindingRecord, row: &TestRow<'_>) -> bool {
+    let mut own = row.signatures.iter().copied().map(signature);
+    own.any(|own| record.signature == own || record.also.contains(&own))
+}
+
+fn of_suite(row: &TestRow<'_>, found: &[FindingRecord]) -> Test {
+    let problem = |element, message| Some(Problem { element, message, details: String::new() });
+    let mut test = Test::passed(row.name);
+    match row.status {
+        TestStatus::Passes => {}
+        TestStatus::Skipped => test.problem = problem(SKIPPED, row.details.clone()),
+        TestStatus::NotSearched => {
+            test.problem = problem(SKIPPED, format!("not searched: {}", row.details));
+        }
+        TestStatus::Flaky | TestStatus::Fails => {
+            let records = found.iter().filter(|record| is_about(record, row));
+            match records.min_by_key(|record| (record.known.is_some(), record.report.is_none())) {
+                Some(FindingRecord { known: Some(reason), .. }) => {
+                    test.problem = problem(SKIPPED, format!("known failure: {reason}"));
+                }
+                Some(FindingRecord { message, report, .. }) => {
+                    test = Test::failed(test.name, &message.description, report.as_deref());
+                }
+                None => test.problem = problem(FAILURE, row.details.clone()),
+            }
+        }
+    }
+    Test { output: Some(row.details.clone()), ..test }
 }
 
 fn write(name: &str, wall_ns: u64, tests: &[Test]) -> io::Result<Vec<u8>> {

@@ -11,6 +11,7 @@
 //! - `parse`, `options`, `overrides`, `seeds`, `known`: the command line and its shared options.
 //! - `output`, `error`, `directory`, `interrupt`: printing, exit codes, output files and Ctrl-C.
 //! - `replay`, `questions`: the parts of `run` for scenario files, `--at` and `--without`.
+//! - `flaky_search`, `test_search`, `test_history`: the sweep of `protosim test`.
 //! - `resume`, `conclusion`, `junit`, `github`: how a sweep continues, ends, and reports to CI.
 
 mod accounting;
@@ -41,9 +42,12 @@ mod running_sweep;
 mod scenario;
 pub mod schema;
 mod seeds;
+mod shown;
 mod shrink;
 mod shrinking;
 mod sweep;
+mod test_history;
+mod test_search;
 
 use std::panic::{AssertUnwindSafe, catch_unwind};
 use std::process::ExitCode;

@@ -37,7 +37,7 @@ impl Jobs {
 pub(super) struct SearchArgs {
     /// Stop searching after this time, such as 90s, 10m or 8h.
     #[arg(long, value_name = "TIME", value_parser = seeds::parse_duration)]
-    duration: Option<u64>,
+    pub(super) duration: Option<u64>,
     #[command(flatten)]
     pub(super) jobs: Jobs,
     /// The output directory. Defaults to a new directory in `target`.
@@ -45,7 +45,7 @@ pub(super) struct SearchArgs {
     out: Option<PathBuf>,
     /// Continue the search in the `--out` directory if there is one, or else the latest search.
     #[arg(long)]
-    resume: bool,
+    pub(super) resume: bool,
 }
 
 /// Where a search keeps its results.

@@ -6,6 +6,8 @@
 //! If runs are costly, the search pauses at its first failure, so that the user can read the report
 //! while it goes on.
 
+mod suite;
+
 use std::collections::BTreeSet;
 use std::ops::Range;
 use std::path::{Path, PathBuf};
@@ -19,6 +21,7 @@ use protosim_engine::run::{Costs, FindingKind, HostChanges, Outcome, Purpose, Ru
 use protosim_engine::scenario::Scenario;
 use protosim_engine::system::System;
 
+pub(super) use self::suite::SuiteSetup;
 use super::conclusion::{Conclusion, ConclusionArgs};
 use super::cpu_time::cpu_ns;
 use super::directory::Directory;
@@ -56,6 +59,7 @@ pub(super) struct Setup<'a> {
     /// Whether the end of the seeds is one that the user expects to reach.
     pub(super) has_last_seed: bool,
     pub(super) is_slice: bool,
+    pub(super) begins_with_inventory: bool,
 }
 
 impl Setup<'_> {
@@ -75,7 +79,7 @@ impl Setup<'_> {
         if !system.has_costly_runs() {
             return build_of(system);
         }
-        if plan.seeds.start == 0 && !is_resumed {
+        if plan.seeds.start == 0 && !is_resumed || self.begins_with_inventory {
             return String::new();
         }
         self.in_time(|| {
@@ -92,6 +96,8 @@ pub(super) struct RunningSweep<'a> {
     directory: Directory,
     /// The directories of failures that the sweep removes when it has shorter ones.
     written: BTreeSet<PathBuf>,
+    /// Failures of a whole suite. Their files wait, because a single test may replace them.
+    deferred: Vec<Outcome>,
     /// How many more seeds may fail.
     failures_left: u64,
     /// The first new failure, until another process has replayed it.
@@ -105,6 +111,8 @@ pub(super) struct RunningSweep<'a> {
     /// Whether Ctrl-C has cost the sweep any seeds.
     is_interrupted: bool,
     is_too_short: bool,
+    /// What it could not plan, in the form of [`SweepContext::missing`].
+    missing: Vec<String>,
     since_save: Stopwatch,
     /// The CPU time of this process at the last save.
     saved_cpu_ns: u64,
@@ -137,6 +145,7 @@ impl<'a> RunningSweep<'a> {
             directory: Directory::create(setup.system, destination.directory.as_deref(), "sweep"),
             written: written.collect(),
             failures_left: setup.plan.failures_max,
+            deferred: Vec::new(),
             unchecked: None,
             is_cross_checked: false,
             nondeterministic: None,
@@ -144,6 +153,7 @@ impl<'a> RunningSweep<'a> {
             reported: Vec::new(),
             is_interrupted: false,
             is_too_short: false,
+            missing: Vec::new(),
             since_save: Stopwatch::start(),
             saved_cpu_ns: 0,
         })
@@ -252,7 +262,8 @@ impl<'a> RunningSweep<'a> {
         let news = self.announcement(outcome, known);
         if let Some(news) = &news {
             bar.suspend(|| print_diagnostic(news));
-            if self.reported.is_empty() {
+            let is_whole_suite = self.shards.current.tests.is_some() && !suite::is_single(outcome);
+            if self.reported.is_empty() && !is_whole_suite {
                 self.unchecked.get_or_insert_with(|| outcome.clone());
             }
         }
@@ -265,7 +276,11 @@ impl<'a> RunningSweep<'a> {
         if let Some(search) = self.setup.flaky_search {
             search.update(&shard.summary, known);
         }
-        self.save_failures(outcome);
+        if shard.tests.is_some() && !suite::is_single(outcome) {
+            self.defer(outcome);
+        } else {
+            self.save_failures(outcome);
+        }
         if news.is_some() || self.since_save.ns() >= SAVE_INTERVAL.as_ns() {
             self.save();
         }
@@ -308,10 +323,11 @@ impl<'a> RunningSweep<'a> {
             self.unfinished.is_some_and(|(_, ns)| shard.summary.looks_stuck(ns, shard.wall_ns));
         let is_stopped = self.is_interrupted || self.is_too_short || !changes.exposed.is_empty();
         // `merge` passes only if each shard is finished.
-        shard.is_finished = !is_stopped && !is_stuck;
+        shard.is_finished = !is_stopped && !is_stuck && self.missing.is_empty();
         self.write_results();
         match self.shards.current.done() {
-            done if done.end == plan.seeds.end || flaky_search.is_some() => {}
+            _ if flaky_search.is_some() || self.shards.current.tests.is_some() => {}
+            done if done.end == plan.seeds.end => {}
             done if done.is_empty() && is_stopped => {}
             done if done.is_empty() => print_diagnostic("stopped after the regressions"),
             done => print_diagnostic(&format!("stopped after seeds {done:?}")),
@@ -326,6 +342,9 @@ impl<'a> RunningSweep<'a> {
             !known.contains_key(&signature) && !summary.failures.contains_key(&signature)
         })?;
         let seed = outcome.seed;
+        if self.shards.current.tests.is_some() {
+            return suite::announcement(&outcome, summary);
+        }
         Some(format!(
             "found: seed {} violates {}\n  {}\n  {}",
             seed.number(),
@@ -347,6 +366,7 @@ impl<'a> RunningSweep<'a> {
         context.nondeterministic = self.nondeterministic;
         context.unfinished = self.unfinished;
         context.is_too_short = self.is_too_short;
+        context.missing.clone_from(&self.missing);
         context.lacks_cross_check = self.setup.system.has_costly_runs() && !self.is_cross_checked;
         self.conclusion().conclude(context, found)
     }

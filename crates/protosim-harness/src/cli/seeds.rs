@@ -24,7 +24,7 @@ pub(super) struct Slice {
     /// Its number, starting at 1.
     pub(super) index: u64,
     /// The number of slices.
-    total: u64,
+    pub(super) total: u64,
 }
 
 impl Slice {

@@ -8,15 +8,15 @@ use std::sync::atomic::{AtomicU64, Ordering};
 
 use clap::{Arg, ArgMatches, Args, value_parser};
 use protosim_engine::engine::Seed;
-use protosim_engine::run::{Outcome, Runs};
+use protosim_engine::run::{Outcome, Runs, TestProfile};
 use protosim_engine::scenario::Scenario;
 use protosim_engine::system::System;
 
 use super::conclusion::ConclusionArgs;
 use super::cpu_time::cpu_ns;
-use super::flaky_search::FlakySearch;
+use super::flaky_search::{self, FlakySearch};
 use super::interrupt::{self, is_interrupted};
-use super::running_sweep::{RunningSweep, Setup};
+use super::running_sweep::{RunningSweep, Setup, SuiteSetup};
 use super::seeds::{Seeds, Slice, parse_seeds, parse_slice};
 use super::{
     ADVANCED, CliError, Frontend, OverrideArgs, ProfileName, SearchArgs, accounting, deadline,
@@ -72,6 +72,8 @@ pub(super) struct Length {
     flaky_search: Option<FlakySearch>,
     /// Whether the user has left the seeds open.
     is_default: bool,
+    /// Whether each test gets a search of its own, where the system can list them.
+    splits_suites: bool,
 }
 
 impl Length {
@@ -101,9 +103,11 @@ impl Length {
     pub(super) fn read(matches: &ArgMatches) -> Self {
         let seeds = matches.get_one("seeds").cloned();
         let max_failures = matches.get_one("max_failures").copied();
+        let splits_suites = flaky_search::is_requested(matches);
         if let Some(search) = FlakySearch::read(matches) {
             return Self {
-                seeds: Some(0..u64::MAX),
+                splits_suites,
+                seeds: Some(DURATION_SEEDS),
                 max_failures,
                 flaky_search: Some(search),
                 is_default: false,
@@ -116,9 +120,10 @@ impl Length {
                 max_failures,
                 flaky_search: None,
                 is_default: true,
+                splits_suites,
             };
         }
-        Self { seeds, max_failures, flaky_search: None, is_default: false }
+        Self { seeds, max_failures, flaky_search: None, is_default: false, splits_suites }
     }
 
     /// All seeds, and the one before which failures do not end the sweep. By default, a plan of
@@ -148,6 +153,29 @@ impl Length {
 }
 
 impl SweepArgs {
+    /// `None` unless the tests of a suite are searched one by one.
+    fn suite_setup(
+        &self,
+        length: &Length,
+        system: &System,
+    ) -> Result<Option<SuiteSetup>, CliError> {
+        if !length.splits_suites || !system.lists_tests || self.count_failures {
+            return Ok(None);
+        }
+        if self.search.resume {
+            let error = CliError::usage("--resume does not apply to a suite of several tests");
+            return Err(error.hint("leave it out: each search continues the previous one anyway"));
+        }
+        let is_too_high = |seeds: &Seeds| seeds.start >= TestProfile::SEEDS;
+        if length.seeds.as_ref().is_some_and(is_too_high) {
+            let error = CliError::usage("--seeds: each test has only a million schedules");
+            return Err(error
+                .hint(format!("to repeat a seed, use `{} run --seed`", system.names().command)));
+        }
+        let slice = self.partition.unwrap_or(Slice { index: 1, total: 1 });
+        Ok(Some(SuiteSetup { slice, duration_ns: self.search.duration }))
+    }
+
     /// The regressions to replay first, if there are any.
     fn regressions(&self, system: &System) -> Result<Option<Vec<(PathBuf, Scenario)>>, CliError> {
         // One slice is enough to replay them.
@@ -185,6 +213,7 @@ pub(super) fn run(
     accounting::charge_loading(system);
     let settings = length.settings(overrides, system);
     let context = SweepContext { jobs: args.search.jobs.count(), ..args.conclusion.context()? };
+    let suite = args.suite_setup(length, system)?;
     let scenarios = args.regressions(system)?;
     let destination = args.search.destination(system, RESULTS)?;
     interrupt::listen_and_cancel(&system.cancellation)?;
@@ -192,8 +221,8 @@ pub(super) fn run(
 
     let (whole, runs_up_to) = length.seeds(settings, system);
     let seeds = match args.partition {
-        Some(slice) => slice.of(&whole).map_err(CliError::usage)?,
-        None => whole.clone(),
+        Some(slice) if suite.is_none() => slice.of(&whole).map_err(CliError::usage)?,
+        Some(_) | None => whole.clone(),
     };
     // The duration includes the regressions, but neither the boot nor a report.
     let stopwatch = Stopwatch::start();
@@ -224,15 +253,23 @@ pub(super) fn run(
         paused_ns: &paused_ns,
         conclusion: &args.conclusion,
         flaky_search: length.flaky_search.as_ref(),
-        has_last_seed: length.seeds.is_some(),
+        has_last_seed: length.seeds.is_some() && length.flaky_search.is_none(),
+        begins_with_inventory: suite.is_some(),
         is_slice: args.partition.is_some(),
     };
     let mut running = RunningSweep::new(setup, &destination, whole)?;
     running.replay_regressions(scenarios.as_deref());
-    running.search()?;
+    match suite {
+        Some(suite) => running.search_suite(suite)?,
+        None => running.search()?,
+    }
     let exit_code = running.conclude(context.clone())?;
 
-    if exit_code == 0 && length.seeds == Some(FIRST_SEEDS) && args.partition.is_none() {
+    if exit_code == 0
+        && length.seeds == Some(FIRST_SEEDS)
+        && args.partition.is_none()
+        && suite.is_none()
+    {
         let longer =
             format!("{} sweep --duration 10m{}", system.names().command, plan.settings.flags());
         args.conclusion.output.print_text(&text::search_longer(&longer))?;

@@ -2,36 +2,42 @@
 //!
 //! A test is *flaky* if it has both passed and failed in runs that differ only in their timing.
 
-use protosim_engine::format::{count, counted};
+use protosim_engine::format::{count, counted, signature};
 use protosim_engine::run::TestCounts;
 
 use super::effects::Row;
 use super::summary::Summary;
 
 /// A test "always fails" once it has failed this often without a pass.
-const MIN_FAILURES: u64 = 8;
+pub(crate) const MIN_FAILURES: u64 = 8;
 
 /// Some runners name only the tests that fail, so a run that passes as a whole counts too.
-pub(crate) const fn is_flaky(test: &TestCounts, summary: &Summary) -> bool {
-    test.failed > 0 && (test.passed > 0 || summary.passed > 0)
+pub(crate) fn is_flaky(test: &TestCounts, summary: &Summary) -> bool {
+    test.failed > 0 && (test.passed > 0 || summary.passed > 0 && !summary.lists_tests())
 }
 
 /// The number of stable tests, and a row for each other one. The flaky ones come last.
 pub(super) fn rows(summary: &Summary) -> Vec<Row> {
     let mut rows = Vec::new();
     let stable = summary.tests.values().filter(|test| test.failed == 0).count() as u64;
-    if stable > 0 {
+    let lists_tests = summary.lists_tests();
+    if stable > 0 && !lists_tests {
         rows.push(("stable", format!("{} never failed", counted(stable, "test"))));
     }
 
     let mut flaky = Vec::new();
     let mut is_unexplained = false;
     for (name, test) in summary.tests.iter().filter(|(_, test)| test.failed > 0) {
-        let runs = counted(summary.seeds, "run");
-        let text = format!("{name}: failed in {} of {runs}", count(test.failed));
+        let runs = if lists_tests { test.passed + test.failed } else { summary.seeds };
+        let mut text =
+            format!("{name}: failed in {} of {}", count(test.failed), counted(runs, "run"));
+        let signatures: Vec<_> = summary.signatures_of(name).map(signature).collect();
+        if lists_tests && !signatures.is_empty() {
+            text += &format!(" ({})", signatures.join(", "));
+        }
         if is_flaky(test, summary) {
             flaky.push(("flaky", text));
-        } else if test.failed < MIN_FAILURES || test.failed < summary.failed / 2 {
+        } else if test.failed < MIN_FAILURES || test.failed < summary.failed / 2 && !lists_tests {
             rows.push(("fails", format!("{text}, too few to tell whether it is flaky")));
         } else {
             rows.push(("always fails", text));

@@ -17,5 +17,6 @@ pub mod moment;
 mod profile;
 pub mod sentences;
 pub mod summary;
+pub mod test_table;
 pub mod text;
 pub mod transcript;

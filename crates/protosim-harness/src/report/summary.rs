@@ -13,7 +13,7 @@ use protosim_engine::engine::Seed;
 use protosim_engine::faults::Fault;
 use protosim_engine::run::{
     Coverage, Effects, FaultCounts, Finding, FindingKind, Outcome, ProgramDetails, Purpose,
-    RequestCounts, Symptoms, TestCounts, Verdict,
+    RequestCounts, Symptoms, TestCounts, TestProfile, Verdict,
 };
 use protosim_engine::scenario::Overrides;
 use serde::{Deserialize, Serialize};
@@ -160,6 +160,12 @@ pub struct Summary {
     /// The results of each test, if the runs differ only in their timing.
     #[serde(default, skip_serializing_if = "BTreeMap::is_empty")]
     pub tests: BTreeMap<String, TestCounts>,
+    /// The runs of the whole suite after seed 0.
+    #[serde(default)]
+    pub whole_suite_runs: u64,
+    /// The names of the tests that have failed with each signature.
+    #[serde(default, skip_serializing_if = "BTreeMap::is_empty")]
+    pub tests_by_signature: BTreeMap<u64, BTreeSet<String>>,
     /// The coverage marks that were reached.
     pub coverage: Coverage,
     /// How many seeds reached each mark.
@@ -214,6 +220,8 @@ impl Summary {
             self.symptoms.merge(&details.symptoms);
             self.skipped_tests.extend(details.skipped_tests.iter().cloned());
             self.add_tests(&details.tests);
+            let is_whole_suite = !details.tests.is_empty() && details.test.is_none();
+            self.whole_suite_runs += u64::from(is_whole_suite && outcome.seed.number() > 0);
             self.credit_search(outcome, details);
             // Any other run has ended early for a reason that it reports itself.
             if outcome.verdict == Verdict::Pass {
@@ -247,6 +255,12 @@ impl Summary {
                 continue;
             }
             *self.failures_by_signature.entry(finding.signature()).or_default() += 1;
+            if let Some(test) = Self::test_of(outcome, finding) {
+                self.tests_by_signature
+                    .entry(finding.signature())
+                    .or_default()
+                    .insert(test.clone());
+            }
             let run = xxh3_64(&outcome.trace_hash.to_le_bytes());
             *self.runs_by_signature.entry(finding.signature()).or_default() += run;
             self.keep(Failure {
@@ -290,18 +304,48 @@ impl Summary {
 
     fn add_tests(&mut self, more: &BTreeMap<String, TestCounts>) {
         for (name, more) in more {
-            let test = self.tests.entry(name.clone()).or_default();
-            test.passed += more.passed;
-            test.failed += more.failed;
-            // The result must not depend on the order of the runs.
-            test.limitation = test.limitation.take().max(more.limitation.clone());
+            self.tests.entry(name.clone()).or_default().merge(more);
         }
+    }
+
+    /// Whether its tests can run on their own.
+    #[must_use]
+    pub fn lists_tests(&self) -> bool {
+        self.tests.values().any(|test| test.profile.is_some())
+    }
+
+    /// The test to blame for a finding: the one that it names, or the only one that has failed.
+    #[must_use]
+    pub fn test_of<'a>(outcome: &'a Outcome, finding: &Finding) -> Option<&'a String> {
+        let details = outcome.programs.as_ref()?;
+        let failed = details.tests.iter().filter(|(_, test)| test.failed > 0);
+        let failed: Vec<_> = failed.map(|(name, _)| name).collect();
+        if let [only] = failed[..] {
+            return Some(only);
+        }
+        let is_named = |name: &&String| finding.place.starts_with(&format!("`{name}`"));
+        failed.into_iter().find(is_named)
+    }
+
+    /// The signatures with which a test has failed.
+    pub fn signatures_of(&self, test: &str) -> impl Iterator<Item = u64> {
+        let own = self.tests_by_signature.iter().filter(move |(_, tests)| tests.contains(test));
+        own.map(|(signature, _)| *signature)
+    }
+
+    /// The tests that have failed with this signature.
+    fn tests_with(&self, signature: u64) -> impl Iterator<Item = &TestCounts> {
+        let names = self.tests_by_signature.get(&signature).into_iter().flatten();
+        names.filter_map(|name| self.tests.get(name))
     }
 
     /// Whether this is the signature of a test that has failed in most runs, none of which has
     /// passed. Such a failure must not crowd out those of flaky tests.
     #[must_use]
     pub fn is_persistent(&self, signature: u64) -> bool {
+        if self.lists_tests() {
+            return self.tests_with(signature).map(|test| test.passed).max() == Some(0);
+        }
         let runs = self.failures_by_signature.get(&signature).copied().unwrap_or_default();
         !self.tests.is_empty() && self.passed == 0 && 10 * runs >= 9 * self.failed
     }
@@ -317,8 +361,14 @@ impl Summary {
 
     /// Keeps a failure if it is among the shortest ones with its signature.
     fn keep(&mut self, failure: Failure) {
+        // The run of a single test is easier to read, even if it has more events.
+        let lists_tests = self.lists_tests();
+        let is_whole_suite =
+            |failure: &Failure| lists_tests && failure.seed.number() < TestProfile::SEEDS;
         let kept = self.failures.entry(failure.finding.signature()).or_default();
-        let rank = |failure: &Failure| (failure.events, failure.seed, failure.overrides);
+        let rank = |failure: &Failure| {
+            (is_whole_suite(failure), failure.events, failure.seed, failure.overrides)
+        };
         // Another build may have run the same seed.
         if let Err(index) = kept.binary_search_by_key(&rank(&failure), rank) {
             kept.insert(index, failure);
@@ -376,6 +426,10 @@ impl Summary {
         self.drawn_requests += other.drawn_requests;
         self.skipped_tests.extend(other.skipped_tests);
         self.add_tests(&other.tests);
+        self.whole_suite_runs += other.whole_suite_runs;
+        for (signature, tests) in other.tests_by_signature {
+            self.tests_by_signature.entry(signature).or_default().extend(tests);
+        }
         self.coverage.merge(&other.coverage);
         self.seeds_by_mark.merge(&other.seeds_by_mark);
         self.slowest.extend(other.slowest);

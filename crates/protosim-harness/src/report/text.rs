@@ -16,9 +16,9 @@ use protosim_engine::system::System;
 
 use super::costs::CostsRecord;
 use super::effects::{self, Row};
-use super::flakiness;
 use super::json::worse;
 use super::summary::{Known, Regressions, Summary, Unmet};
+use super::{flakiness, test_table};
 use crate::explain::{Cause, Explanation};
 use crate::report::color::{Palette, Tone};
 
@@ -334,6 +334,8 @@ pub struct SweepContext {
     pub is_too_short: bool,
     /// Whether no run was compared with one in another process.
     pub lacks_cross_check: bool,
+    /// Whether it has run a test command whose tests cannot run on their own.
+    pub has_unknown_runner: bool,
 }
 
 #[derive(Clone, Copy, Debug)]
@@ -496,7 +498,8 @@ fn omissions(summary: &Summary, context: &SweepContext) -> Vec<Row> {
         line("unfinished", format!("seed {} was stopped after {}", seed.number(), wall(ns)));
     }
     if context.lacks_cross_check && summary.passed > 0 {
-        line("determinism", "not checked in a second process, which takes 16 seeds".to_owned());
+        let need = if summary.lists_tests() { "a longer search" } else { "16 seeds" };
+        line("determinism", format!("not checked in a second process, which takes {need}"));
     }
     if let Some(reason) = &context.host_change {
         line("stopped", format!("{reason}: {HOST_CHANGED_HINT}"));
@@ -512,7 +515,10 @@ const SHALLOW_SEEDS: u64 = 100;
 
 fn is_shallow(summary: &Summary) -> bool {
     let has_strategies = !summary.tests.is_empty() || !summary.effects.round_trips.is_empty();
-    has_strategies && summary.seeds < SHALLOW_SEEDS && !summary.effects.has_one_schedule()
+    has_strategies
+        && !summary.lists_tests()
+        && summary.seeds < SHALLOW_SEEDS
+        && !summary.effects.has_one_schedule()
 }
 
 /// The verdict of a sweep, and its speed.
@@ -525,6 +531,7 @@ fn headline(summary: &Summary, context: &SweepContext, palette: Palette) -> Stri
         0 => " of all sweeps".to_owned(),
         _ => format!(" on {} ({rate})", counted(jobs as u64, "thread")),
     };
+    let not_searched = test_table::not_searched(summary);
     let but = match verdict {
         SweepVerdict::Unknown if context.host_change.is_some() => ": the host changed",
         SweepVerdict::Unknown if context.is_too_short => ": it needs a longer --duration",
@@ -536,6 +543,9 @@ fn headline(summary: &Summary, context: &SweepContext, palette: Palette) -> Stri
         }
         SweepVerdict::Known => ": no seed passed, but no failure is new",
         SweepVerdict::Pass if summary.failed > 0 => ", apart from known failures",
+        SweepVerdict::Pass if not_searched > 0 => {
+            &format!(", with {} not searched", counted(not_searched, "test"))
+        }
         SweepVerdict::Pass
         | SweepVerdict::Fail
         | SweepVerdict::Unknown
@@ -578,7 +588,15 @@ fn simulated(summary: &Summary) -> String {
 /// What runs of real programs have tested, and what they have left out.
 pub(super) fn tested(summary: &Summary, context: &SweepContext) -> Vec<Row> {
     let is_verbose = context.is_verbose;
-    let mut rows = effects::rows(&summary.effects, summary.seeds, is_verbose);
+    let mut rows = if summary.lists_tests() {
+        test_table::rows(summary, is_verbose)
+    } else {
+        effects::rows(&summary.effects, summary.seeds, is_verbose)
+    };
+    if context.has_unknown_runner {
+        let text = "not recognized, so the whole command was searched as one test";
+        rows.push(("test runner", text.to_owned()));
+    }
     if !summary.skipped_tests.is_empty() {
         let names: Vec<_> = summary.skipped_tests.iter().map(String::as_str).collect();
         rows.push(("skipped tests", effects::list(&names, is_verbose)));
@@ -661,6 +679,12 @@ fn failures(summary: &Summary, known: &Known) -> Vec<(&'static str, String)> {
     };
     let mut lines = Vec::new();
     for group in super::groups::of(summary, known) {
+        let has_row = |signature| summary.tests_by_signature.contains_key(signature);
+        let is_listed =
+            summary.lists_tests() && has_row(&group.main) && group.also.iter().all(has_row);
+        if is_listed && !known.contains_key(&group.main) {
+            continue;
+        }
         let label = if known.contains_key(&group.main) { "known failure" } else { "failure" };
         lines.push((label, describe(group.main)));
         lines.extend(group.also.into_iter().map(|signature| ("  also as", describe(signature))));

@@ -3,7 +3,7 @@
 //! A sweep can be split over several machines. Each runs one range of seeds, a [`Shard`], and
 //! writes it to `results.json`. [`Results::join`] combines shards so that no seed counts twice.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 use std::fs;
 use std::ops::Range;
 use std::path::{Path, PathBuf};
@@ -41,6 +41,9 @@ pub struct Shard {
     pub seeds: Range<u64>,
     /// The seeds of all shards of the sweep.
     pub whole: Range<u64>,
+    /// Set if it has searched single tests. Its seeds are then not consecutive.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub tests: Option<TestSlice>,
     /// Whether the shard ended by itself: after its last seed, by its time, or by its failures.
     pub is_finished: bool,
     /// The wall time, in nanoseconds.
@@ -54,6 +57,15 @@ pub struct Shard {
     pub regressions: Option<Regressions>,
     /// The summary of the first seeds, without a gap.
     pub summary: Summary,
+}
+
+/// One machine's share of the tests of a suite.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
+pub struct TestSlice {
+    /// Its number, starting at 1.
+    pub index: u64,
+    /// The number of slices.
+    pub total: u64,
 }
 
 impl Shard {
@@ -118,6 +130,12 @@ impl Results {
             order.then(longer_first).then(finished_first).then(times)
         });
 
+        // Searches of single tests are repetitions only if all their runs are equal.
+        let mut of_tests: Vec<_> = shards.extract_if(.., |shard| shard.tests.is_some()).collect();
+        let identity = |shard: &Shard| (shard.tests, shard.summary.trace_hash);
+        of_tests.sort_by_key(identity);
+        of_tests.dedup_by_key(|shard| identity(shard));
+
         let mut joined: Vec<Shard> = Vec::new();
         for shard in shards {
             let overlaps = |last: &&mut Shard| {
@@ -141,6 +159,7 @@ impl Results {
                 last.regressions = shard.regressions;
             }
         }
+        joined.extend(of_tests);
         Ok(Self { format: FORMAT, shards: joined })
     }
 
@@ -201,12 +220,12 @@ impl Results {
     #[must_use]
     pub fn missing(&self) -> Vec<String> {
         let mut sweeps: BTreeMap<_, Vec<Range<u64>>> = BTreeMap::new();
-        for shard in &self.shards {
+        for shard in self.shards.iter().filter(|shard| shard.tests.is_none()) {
             let whole = (shard.whole.start, shard.whole.end);
             sweeps.entry((shard.settings, whole)).or_default().push(shard.settled());
         }
 
-        let mut missing = Vec::new();
+        let mut missing = self.missing_tests();
         for ((settings, (start, end)), mut settled) in sweeps {
             settled.sort_by_key(|range| range.start);
             // This empty range reveals a gap after the last shard.
@@ -223,6 +242,20 @@ impl Results {
                     missing.push(format!("{next}..{end}{}", settings.flags()));
                 }
                 next = next.max(range.end);
+            }
+        }
+        missing
+    }
+
+    fn missing_tests(&self) -> Vec<String> {
+        let totals = self.shards.iter().filter_map(|shard| Some(shard.tests?.total));
+        let mut missing = Vec::new();
+        for total in BTreeSet::from_iter(totals) {
+            for index in 1..=total {
+                let slice = Some(TestSlice { index, total });
+                if !self.shards.iter().any(|shard| shard.tests == slice && shard.is_finished) {
+                    missing.push(format!("of the tests in slice:{index}/{total}"));
+                }
             }
         }
         missing
@@ -259,6 +292,7 @@ mod tests {
             settings: Settings::default(),
             seeds: start..end,
             whole: 0..100,
+            tests: None,
             is_finished: start + done == end,
             wall_ns: 7,
             cpu_ns: 7,

@@ -129,7 +129,7 @@ pub fn is_discarded(system: &System, outcome: &Outcome) -> bool {
 }
 
 /// Every multiple of this seed runs twice, to find nondeterminism in the code under test.
-const CHECK_EVERY: u64 = 64;
+pub const CHECK_EVERY: u64 = 64;
 
 /// How many blocks of memory are allocated before a second run. Two of three become gaps.
 const HEAP_BLOCKS: usize = 1_024;

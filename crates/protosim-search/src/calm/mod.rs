@@ -2,12 +2,13 @@
 
 use protosim_cluster::scenario::Scenario;
 use protosim_cluster::search::{Draw, Search};
+use protosim_engine::run::TestProfile;
 
 use crate::nemesis::Conditions;
 
 /// Without servers, one in this many seeds is calm, so that a very fragile test is seen to pass too.
 /// That includes the first one, which thus has a result before any survey.
-const CONTROL_PERIOD: u64 = 1_000;
+const CONTROL_PERIOD: u64 = TestProfile::CALM_PERIOD;
 
 #[derive(Debug)]
 pub(crate) struct Calm;

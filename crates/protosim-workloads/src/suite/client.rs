@@ -4,22 +4,29 @@
 //! A *control request*, such as `curl protosim/kill/db`, asks for a fault. The agent cannot reach
 //! other machines, so it queues the request until the workload sends `Respond`.
 
+mod stepping;
+
 use std::any::Any;
+use std::cell::Cell;
 use std::collections::VecDeque;
 use std::sync::Arc;
+use std::time::Duration;
 
-use protosim_cluster::config::MachineConfig;
 use protosim_cluster::machine::{Agent, Event, Exited, Machine, Purpose};
-use protosim_engine::engine::Time;
+use protosim_cluster::workload::Gate;
+use protosim_engine::engine::{Seed, Time};
 use protosim_kernel::{Exit, Job, Packet, Stream};
 
-use super::console::{self, Console};
+use self::stepping::Mode;
+pub(super) use self::stepping::{Begin, OpenGate};
+use super::console;
 use super::contacts::Contacts;
 use super::control::Control;
 use super::failure::violation;
-use super::launch::{Launch, Reporting};
-use super::plugin::{Plugin, RESUME_FILE};
+use super::launch::{Launch, Reporting, Scope};
+use super::plugin::{PluginEvent, RESUME_FILE, Report};
 use super::results::{self, Test, TestStatus};
+use super::running::Running;
 use super::{junit, pytest};
 
 /// The name of the suite among the commands of its machine.
@@ -46,38 +53,6 @@ pub(super) struct Resume {
     pub(super) tests: Vec<String>,
 }
 
-/// A launch that has started, and what it has reported.
-#[derive(Clone, Debug)]
-struct Running {
-    launch: Launch,
-    config: Arc<MachineConfig>,
-    console: Console,
-    plugin: Plugin,
-}
-
-impl Running {
-    fn tests(&self) -> Vec<Test> {
-        let mut tests = match self.launch.reporting {
-            Reporting::Plugin => self.plugin.results.tests(),
-            Reporting::Output | Reporting::Unknown => self.console.tests(),
-        };
-        for test in &mut tests {
-            test.redact(&self.config.secrets);
-            test.name.insert_str(0, &self.launch.prefix);
-        }
-        tests
-    }
-
-    /// Blames a crash or a hang on the only running test, or else on the whole program.
-    fn culprit(&self, output: String) -> Test {
-        let name = match results::running(&self.tests())[..] {
-            [only] => only.to_owned(),
-            _ => self.launch.program.name.clone(),
-        };
-        Test { name, status: TestStatus::Failed(output) }
-    }
-}
-
 #[derive(Clone, Debug, Default)]
 pub(super) struct SuiteRunner {
     has_started: bool,
@@ -85,8 +60,8 @@ pub(super) struct SuiteRunner {
     running: Option<Running>,
     /// The tests of the launches that have exited.
     finished: Vec<Test>,
-    /// A violation ends the run, so these wait for the last launch.
-    violations: Vec<Event>,
+    /// A violation ends the run, so these wait for the last launch. Each has its test's name.
+    violations: Vec<(String, Event)>,
     /// Whether the suite is known to name its tests, so that silence means that none has run.
     names_tests: bool,
     has_run_tests: bool,
@@ -96,6 +71,13 @@ pub(super) struct SuiteRunner {
     pub(super) contacts: Contacts,
     /// How the [`COMMAND`] of the machine reports its tests.
     reporting: Reporting,
+    mode: Mode,
+    /// Where the suite waits for a message.
+    gate: Option<Gate>,
+    /// The source of the random numbers in the answers to a plugin.
+    seed: u64,
+    /// The time of the run when a launch has last started, or a plugin has got an answer.
+    progress_ns: u64,
 }
 
 impl SuiteRunner {
@@ -106,7 +88,8 @@ impl SuiteRunner {
 
     /// Whether the suite has yet to reach its first test.
     pub(super) fn is_collecting(&self) -> bool {
-        self.running.as_ref().map_or(!self.has_started, |running| !running.plugin.has_collected)
+        self.gate.is_none()
+            && self.running.as_ref().map_or(!self.has_started, |running| !running.has_collected)
     }
 
     /// Why the suite has exited without running any test, if it has.
@@ -138,6 +121,13 @@ impl SuiteRunner {
             return;
         }
 
+        if tests.is_empty()
+            && !running.console.summaries.has_empty_run
+            && let Some(name) = running.only_test()
+        {
+            tests.push(Test { name, status: TestStatus::Failed(exited.last_lines()) });
+        }
+
         // The output only explains a bad exit code: a runner may have retried a test with success.
         if reporting != Reporting::Plugin && exited.is_success() {
             for test in tests.iter_mut().filter(|test| test.has_failed()) {
@@ -157,11 +147,12 @@ impl SuiteRunner {
         self.has_run_tests |= running.console.summaries.has_run_tests()
             || tests.iter().any(|test| test.status != TestStatus::Skipped);
 
-        let all = if is_complete { &tests[..] } else { &[] };
-        self.violations.extend(tests.iter().filter_map(|test| violation(test, all)));
+        let all = if is_complete && running.only_test().is_none() { &tests[..] } else { &[] };
+        self.add_violations(&tests, all);
         let has_aborted = match reporting {
             Reporting::Plugin => !results::running(&tests).is_empty(),
             Reporting::Output | Reporting::Unknown => running.console.has_aborted,
+            Reporting::ExitCode => false,
         };
         let is_explained = tests.iter().any(Test::has_failed)
             && !has_aborted
@@ -169,60 +160,100 @@ impl SuiteRunner {
         // A test that calls `exit(0)` keeps all later ones from running.
         let is_clean = exited.is_success() && !(reporting == Reporting::Plugin && has_aborted);
         if !is_clean && !is_explained {
-            tests.push(running.culprit(exited.last_lines()));
-            self.report_violations(machine);
-            machine.supervisor.reject_exit(SUITE_PASSES, exited);
-            self.waiting.clear();
+            let culprit = running.culprit(exited.last_lines());
+            if self.inventory().is_some_and(|inventory| !inventory.unfinished().is_empty()) {
+                // The other tests still get their turn.
+                self.add_violations(std::slice::from_ref(&culprit), &[]);
+            } else {
+                self.report_violations(machine);
+                machine.supervisor.reject_exit(SUITE_PASSES, exited);
+                self.waiting.clear();
+            }
+            tests.push(culprit);
         }
+        self.note_exit(machine, running, &tests);
         self.finished.extend(tests);
     }
 
+    fn add_violations(&mut self, tests: &[Test], all: &[Test]) {
+        for test in tests {
+            self.violations.extend(violation(test, all).map(|event| (test.name.clone(), event)));
+        }
+    }
+
     fn report_violations(&mut self, machine: &mut Machine) {
-        for violation in self.violations.drain(..) {
+        for (_, violation) in self.violations.drain(..) {
             machine.emit(violation);
         }
     }
 }
 
 impl Agent for SuiteRunner {
-    fn poll(&mut self, Machine { kernel, supervisor, now, .. }: &mut Machine) -> bool {
-        if *now < START_NS {
+    fn poll(&mut self, machine: &mut Machine) -> bool {
+        if machine.now < START_NS || self.gate.is_some() || !machine.supervisor.is_ready() {
             return false;
         }
-        if self.running.is_some() || !supervisor.is_ready() {
-            return false;
-        }
-        if !self.has_started && self.waiting.is_empty() {
+        if !self.has_started
+            && let Some(program) = machine.supervisor.config.commands.get(COMMAND)
+        {
             self.waiting.push_back(Launch {
-                program: Arc::clone(&supervisor.config.commands[COMMAND]),
+                program: Arc::clone(program),
                 prefix: String::new(),
                 reporting: self.reporting,
+                harness: None,
+                scope: Scope::All,
             });
         }
         self.has_started = true;
-        let Some(launch) = self.waiting.pop_front() else { return false };
-        let program = Arc::clone(&launch.program);
-        self.running = Some(Running {
-            launch,
-            config: Arc::clone(&supervisor.config),
-            console: Console::default(),
-            plugin: Plugin::default(),
-        });
-        supervisor.start(kernel, Purpose::Main, program)
+        // The plugin goes on in the next step. Otherwise one step could last for the whole suite.
+        self.answer_reports(machine);
+        self.stop_stuck_test(machine);
+        if self.running.is_some() {
+            return false;
+        }
+        let Some(launch) = self.next_launch(machine) else {
+            if self.waiting.is_empty() {
+                self.report_violations(machine);
+            }
+            return false;
+        };
+        let program = launch.scoped_program();
+        self.running = Some(Running::new(launch, &machine.supervisor.config));
+        machine.supervisor.start(&mut machine.kernel, Purpose::Main, program)
     }
 
     fn deadline(&self) -> Option<u64> {
-        (!self.has_started).then_some(START_NS)
+        if self.has_started {
+            return self.test_deadline();
+        }
+        self.gate.is_none().then_some(START_NS)
+    }
+
+    fn time_test(&self, timer: &Cell<Option<Duration>>) {
+        if let Some(inventory) = self.inventory() {
+            timer.set(inventory.ready_at());
+        }
+    }
+
+    fn reseed(&mut self, seed: Seed) {
+        self.seed = seed.number();
     }
 
     /// From its start on, the running command keeps the machine busy.
     fn is_busy(&self) -> bool {
-        !self.has_started
+        !self.has_started || self.gate.is_some()
     }
 
     fn problem(&self) -> Option<String> {
         let mut text = String::new();
-        for name in results::running(&self.running.as_ref()?.tests()) {
+        let running = self.running.as_ref()?;
+        let tests = running.tests();
+        let only_test = running.only_test();
+        let mut names = results::running(&tests);
+        if names.is_empty() {
+            names.extend(only_test.as_deref());
+        }
+        for name in names {
             text += &format!("The test `{name}` has not finished.\n");
         }
         Some(text + "If the suite is slow rather than stuck, raise `within`.")
@@ -237,6 +268,12 @@ impl Agent for SuiteRunner {
             && let Some(packet) = self.control.respond(result)
         {
             machine.kernel.receive(packet);
+        }
+        if let Some(open) = message.downcast_ref() {
+            self.open_gate(machine, *open);
+        }
+        if let Some(begin) = message.downcast_ref() {
+            self.begin(machine, begin);
         }
         if let Some(Resume { tests }) = message.downcast_ref() {
             let list = serde_json::to_vec(tests).expect("strings are valid JSON");
@@ -255,6 +292,10 @@ impl Agent for SuiteRunner {
             && running.launch.reporting != Reporting::Plugin
             && machine.supervisor.job(Purpose::Main) == Some(job)
         {
+            if running.launch.scope == Scope::Listing {
+                running.listing.push(line.to_owned());
+                return true;
+            }
             running.console.read(line);
             if let Some((test, status)) = console::progress(line.trim()) {
                 self.contacts.on_status(test, &status);
@@ -264,14 +305,31 @@ impl Agent for SuiteRunner {
     }
 
     fn on_assertion(&mut self, line: &str) {
-        if let Some(running) = &mut self.running {
-            running.plugin.read(line, &mut self.contacts);
+        let Some(running) = &mut self.running else { return };
+        let Some(report) = Report::parse(line) else { return };
+        running.has_collected |= report.event == PluginEvent::Collected;
+        if let Some(status) = report.status() {
+            self.contacts.on_status(&report.test, &status);
+            running.reported.record(&report.test, status);
+        }
+        if !matches!(self.mode, Mode::Plain) {
+            running.unanswered.push_back(report);
         }
     }
 
     fn on_exit(&mut self, machine: &mut Machine, exited: &Exited) {
         let Some(running) = self.running.take() else { return };
-        self.judge(machine, &running, exited);
+        match running.launch.scope {
+            Scope::Listing => self.queue_listed(machine, &running, exited),
+            Scope::Recheck => self.acquit(&running.tests()),
+            // A runner may fail if it has had to skip all its tests.
+            Scope::All if running.has_skipped && running.tests_begun == 0 => {
+                if self.inventory().is_some() {
+                    self.keep_results(&running);
+                }
+            }
+            Scope::All | Scope::Test(_) => self.judge(machine, &running, exited),
+        }
         if self.waiting.is_empty() {
             self.report_violations(machine);
         }

@@ -1,6 +1,6 @@
 //! Finds the results of tests in the output of a suite that writes no JUnit XML.
 //!
-//! It knows `go test`, `cargo test`, pytest, Python's `unittest`, and the Test Anything Protocol
+//! It knows `go test`, `cargo test`, GoogleTest, pytest, Python's `unittest`, and the Test Anything Protocol
 //! (TAP). Each has a line that names a failed test, and that test's output below a heading.
 
 use std::collections::BTreeMap;
@@ -14,6 +14,9 @@ use super::summaries::{NO_GO_TESTS, NO_TAP_PASS, Summaries};
 
 /// The most lines that are kept of one test's output.
 const MAX_LINES: usize = 200;
+
+/// GoogleTest pads its words to this width, unlike the logs of other programs.
+const GOOGLE_WORD_WIDTH: usize = 10;
 
 /// A runner prints one of these if it ends without running all tests.
 const ABORTS: [&str; 7] = [
@@ -64,7 +67,8 @@ impl Console {
             if !self.failed.iter().any(|failed| failed == name) {
                 self.failed.push(name.to_owned());
             }
-            self.heading = Some(name.to_owned());
+            // GoogleTest prints the output before the result.
+            self.heading = google_test(line).is_none().then(|| name.to_owned());
         } else if let Some(name) = heading(line) {
             self.is_captured = true;
             self.heading = Some(name.to_owned());
@@ -182,6 +186,12 @@ pub(super) fn progress(line: &str) -> Option<(&str, TestStatus)> {
                 _ => None,
             }
         }
+        "[" => match google_test(line)? {
+            ("RUN", name) => Some((name, TestStatus::Running)),
+            ("OK", name) => Some((name, TestStatus::Passed)),
+            ("SKIPPED" | "DISABLED", name) => Some((name, TestStatus::Skipped)),
+            _ => None,
+        },
         // TAP: `ok 1 - name # SKIP`
         "ok" => {
             let (number, rest) = rest.split_once(' ')?;
@@ -205,9 +215,17 @@ fn failed_test(line: &str) -> Option<&str> {
         "FAILED" | "ERROR" if rest.contains(".py::") => rest.split(" - ").next(),
         // unittest: `FAIL: test_name (module.Class.test_name)`
         "FAIL:" | "ERROR:" if rest.starts_with("test") && rest.ends_with(')') => Some(rest),
+        "[" => google_test(line).filter(|(word, _)| *word == "FAILED").map(|(_, name)| name),
         "not" => failed_tap_test(rest),
         _ => None,
     }
+}
+
+/// The word and the name in `[  FAILED  ] Suite.Name (0 ms)`.
+fn google_test(line: &str) -> Option<(&str, &str)> {
+    let (word, rest) = line.strip_prefix('[')?.split_once("] ")?;
+    let name = rest.split([' ', ',']).next()?;
+    (word.len() == GOOGLE_WORD_WIDTH && name.contains('.')).then(|| (word.trim(), name))
 }
 
 /// The name in TAP's `not ok 1 - name`, unless a directive says that the failure is expected.
@@ -220,8 +238,8 @@ fn failed_tap_test(after_not: &str) -> Option<&str> {
 
 /// The test whose output follows this line.
 fn heading(line: &str) -> Option<&str> {
-    for go in ["=== RUN ", "=== CONT ", "=== NAME "] {
-        if let Some(name) = line.strip_prefix(go) {
+    for start in ["=== RUN ", "=== CONT ", "=== NAME ", "[ RUN      ] "] {
+        if let Some(name) = line.strip_prefix(start) {
             return Some(name.trim_start());
         }
     }
@@ -236,9 +254,10 @@ fn heading(line: &str) -> Option<&str> {
 
 /// Whether a line is about other tests, or about all of them.
 fn ends_section(line: &str) -> bool {
-    let starts = ["====", "--- PASS", "FAIL\t", "ok ", "Ran ", "test result:", "note: run with"];
-    let is_tap = ["# Subtest: ", "1.."].iter().any(|start| line.trim_start().starts_with(start));
-    is_tap
+    let starts = ["====", "FAIL\t", "ok ", "Ran ", "test result:", "note: run with"];
+    let is_nested =
+        ["# Subtest: ", "1..", "--- PASS"].iter().any(|start| line.trim_start().starts_with(start));
+    is_nested
         || ["FAIL", "failures:"].contains(&line)
         || starts.iter().any(|start| line.starts_with(start))
 }

@@ -31,6 +31,13 @@ pub(super) fn violation(test: &Test, all: &[Test]) -> Option<Event> {
     Some(Event::violated(FindingKind::Safety, TEST, place, message))
 }
 
+/// The violation of a test that was killed, so that the others could run.
+pub(super) fn hang(name: &str) -> Event {
+    let message =
+        format!("The test `{name}` does not finish. If it is only slow, raise `--within`.");
+    Event::violated(FindingKind::NoProgress, TEST, format!("`{name}`"), message)
+}
+
 /// The name of a failed test with the error in its output.
 pub(super) fn place(name: &str, output: &str) -> String {
     let lines: Vec<_> = output.lines().filter(|line| !line.trim().is_empty()).collect();

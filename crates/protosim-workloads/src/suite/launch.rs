@@ -2,8 +2,10 @@
 
 use std::sync::Arc;
 
-use protosim_cluster::config::Program;
+use protosim_cluster::config::{Program, Secrets};
 use serde::{Deserialize, Serialize};
+
+use super::harness::Harness;
 
 /// Where the results of single tests come from.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
@@ -15,6 +17,8 @@ pub enum Reporting {
     Output,
     /// From a plugin in the test runner.
     Plugin,
+    /// The program is one test, which passes if it exits with 0.
+    ExitCode,
 }
 
 /// A program that runs tests. A suite starts its launches one after the other.
@@ -26,4 +30,54 @@ pub struct Launch {
     pub prefix: String,
     /// How it reports them.
     pub reporting: Reporting,
+    /// How to list them and start one alone, if that is known.
+    pub harness: Option<Harness>,
+    /// Which of them it runs.
+    pub scope: Scope,
+}
+
+/// The tests that a launch runs.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub enum Scope {
+    /// All that its command selects.
+    All,
+    /// The one with this name. Without a harness, the whole command is that test.
+    Test(String),
+    /// None: it only prints their names.
+    Listing,
+    /// All, to see whether those that have failed alone pass together with the others.
+    Recheck,
+}
+
+impl Launch {
+    pub(super) fn with_scope(&self, scope: Scope) -> Self {
+        Self { scope, ..self.clone() }
+    }
+
+    /// The same command, counted as one test.
+    pub(super) fn as_one_test(&self) -> Self {
+        Self { harness: None, ..self.with_scope(Scope::Test(self.program.name.clone())) }
+    }
+
+    /// The command for its scope.
+    pub(super) fn scoped_program(&self) -> Arc<Program> {
+        let mut program = Arc::clone(&self.program);
+        let Some(harness) = self.harness else { return program };
+        match &self.scope {
+            Scope::All | Scope::Recheck => {}
+            Scope::Listing => harness.list(&mut Arc::make_mut(&mut program).command.arguments),
+            Scope::Test(test) => {
+                harness.select(&mut Arc::make_mut(&mut program).command.arguments, test);
+            }
+        }
+        program
+    }
+
+    /// The name under which reports and scenarios know one of its tests.
+    pub(super) fn qualify(&self, test: &str, secrets: &Secrets) -> String {
+        let mut name = test.to_owned();
+        secrets.redact(&mut name);
+        name.insert_str(0, &self.prefix);
+        name
+    }
 }

@@ -7,6 +7,9 @@
 //! `client` starts each `launch`. `junit`, `console` and `plugin` read the `results`, which
 //! `failure` and `limitation` explain. `summaries` tells whether any test has run.
 //!
+//! `protosim test` also runs single tests: a plugin asks before each one, and a compiled `harness`
+//! starts it alone. The `inventory` notes what each test uses.
+//!
 //! The calm run shows which tests reach which servers, from their `contacts`. `targeting` uses
 //! that to choose the tests of a seed, through the plugin for `pytest`, and to time its faults.
 //!
@@ -19,7 +22,9 @@ mod contacts;
 mod control;
 mod failure;
 mod fault_request;
+mod harness;
 mod injection;
+mod inventory;
 mod junit;
 mod launch;
 mod limitation;
@@ -27,6 +32,7 @@ mod plugin;
 pub mod pytest;
 mod real_run;
 mod results;
+mod running;
 mod standalone;
 mod summaries;
 mod table;
@@ -34,7 +40,8 @@ mod targeting;
 mod workload;
 
 pub use self::fault_request::FaultRequest;
-pub use self::launch::{Launch, Reporting};
+pub use self::harness::Harness;
+pub use self::launch::{Launch, Reporting, Scope};
 pub use self::plugin::RESUME_FILE;
 pub use self::real_run::failed_tests;
 pub use self::standalone::Standalone;

@@ -1,59 +1,67 @@
-//! Reads the reports of protosim's plugins for pytest, JUnit and Node.js.
+//! The protocol of protosim's plugins for test runners.
 //!
-//! A plugin writes JSON lines to `/dev/assertions`, which no test runner captures. After it has
-//! reported `collected`, it waits until [`RESUME_FILE`] exists. All seeds start from a snapshot of
-//! that moment, so they share the imports and the collection.
+//! A plugin writes JSON lines to `/dev/assertions`, which no test runner captures. Under
+//! `protosim test`, it then reads the answer from there: `skip`, or `run` and a random number. The
+//! simulator takes its snapshots while it withholds an answer.
+//!
+//! | event | when | further keys |
+//! |---|---|---|
+//! | `started` | before a test, which `skip` leaves out. No `skip` follows a `run` | `file` |
+//! | `ready` | after the fixtures that it shares with other tests, and before its own | |
+//! | `passed`, `failed`, `skipped` | after its teardown | `text`, `uses` |
+//!
+//! The suite of a `protosim.toml` also runs on Docker, where no one could answer. So its plugin
+//! reports `collected` instead, and waits until [`RESUME_FILE`] exists.
 
+use std::collections::BTreeMap;
+
+use protosim_engine::run::Variation;
 use serde::Deserialize;
 
-use super::contacts::Contacts;
-use super::results::{Results, TestStatus};
+use super::results::TestStatus;
 
 /// The file whose creation lets the tests begin. It has a JSON list of those to run, which is empty
 /// for all.
 pub const RESUME_FILE: &str = "/run/protosim/resume";
 
-#[derive(Deserialize)]
-struct Report {
-    event: Event,
+#[derive(Clone, Debug, Deserialize)]
+pub(super) struct Report {
+    pub(super) event: PluginEvent,
     #[serde(default)]
-    test: String,
+    pub(super) test: String,
     #[serde(default)]
     text: String,
+    pub(super) file: Option<String>,
+    /// What the plugin knows better than the kernel, which also sees the threads of a runtime.
+    #[serde(default)]
+    pub(super) uses: BTreeMap<Variation, bool>,
 }
 
-#[derive(Deserialize)]
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Deserialize)]
 #[serde(rename_all = "lowercase")]
-enum Event {
+pub(super) enum PluginEvent {
     Collected,
     Started,
+    Ready,
     Passed,
     Skipped,
     Failed,
 }
 
-/// What a plugin has reported so far.
-#[derive(Clone, Debug, Default)]
-pub(super) struct Plugin {
-    pub(super) has_collected: bool,
-    pub(super) results: Results,
-}
+impl Report {
+    /// `None` for the line of an assertion SDK, which writes to the same device.
+    pub(super) fn parse(line: &str) -> Option<Self> {
+        serde_json::from_str(line).ok()
+    }
 
-impl Plugin {
-    pub(super) fn read(&mut self, line: &str, contacts: &mut Contacts) {
-        // Assertion SDKs write to the same device.
-        let Ok(Report { event, test, text }) = serde_json::from_str(line) else { return };
-        let status = match event {
-            Event::Collected => {
-                self.has_collected = true;
-                return;
-            }
-            Event::Started => TestStatus::Running,
-            Event::Passed => TestStatus::Passed,
-            Event::Skipped => TestStatus::Skipped,
-            Event::Failed => TestStatus::Failed(text),
-        };
-        contacts.on_status(&test, &status);
-        self.results.record(&test, status);
+    /// The new status of its test.
+    pub(super) fn status(&self) -> Option<TestStatus> {
+        match self.event {
+            PluginEvent::Collected | PluginEvent::Ready => None,
+            PluginEvent::Started => Some(TestStatus::Running),
+            PluginEvent::Passed => Some(TestStatus::Passed),
+            PluginEvent::Skipped => Some(TestStatus::Skipped),
+            PluginEvent::Failed => Some(TestStatus::Failed(self.text.clone())),
+        }
     }
 }

@@ -1,28 +1,23 @@
-"""Reports each test to protosim, and pauses after the collection for its snapshot.
+"""Reports each test to protosim, and lets it choose which ones run.
 
 PYTEST_DONT_REWRITE
 """
 
 import atexit
 import gc
-import random
 import sys
 from contextlib import suppress
+from itertools import dropwhile
 
 # Tests may patch these modules.
-from json import dumps, loads
-from os import F_OK, O_WRONLY, _exit, access, environ, urandom, write
-from os import open as open_file
+from json import loads
+from os import F_OK, _exit, access, environ, urandom
 from time import sleep
 
+import protosim_reporter as reporter
 import pytest
 
 RESUME_FILE = "/run/protosim/resume"
-CHANNEL = open_file("/dev/assertions", O_WRONLY)
-INITIAL_RANDOM_STATE = random.getstate()
-
-# The simulator splits longer lines. The end of a traceback matters most.
-MAX_TEXT = 50_000
 
 # One run in this many frees all objects at its exit, where a destructor could hang or crash.
 TEARDOWN_PERIOD = 8
@@ -39,17 +34,24 @@ gc.freeze()
 environ["PYTEST_PLUGINS"] = environ["PYTEST_PLUGINS"].rpartition(",")[0]
 
 
-def send(event, test="", text=""):
-    line = dumps({"event": event, "test": test, "text": text[-MAX_TEXT:]}, ensure_ascii=False)
-    write(CHANNEL, line.encode(errors="replace") + b"\n")
+@pytest.hookimpl(hookwrapper=True, tryfirst=True)
+def pytest_load_initial_conftests(early_config, args):
+    # The files of pytest-cov would be discarded, and its threshold is not meant for one test.
+    if not reporter.IS_TARGETED and hasattr(early_config.known_args_namespace, "no_cov"):
+        early_config.known_args_namespace.no_cov = True
+        args.insert(0, "--no-cov")
+    yield
 
 
 @pytest.hookimpl(hookwrapper=True, tryfirst=True)
 def pytest_cmdline_main(config):
-    # The workers of pytest-xdist would run all tests, and their packets could not be told apart.
-    if "PROTOSIM_TARGETED" in environ and hasattr(config.option, "numprocesses"):
+    # The workers of pytest-xdist would run all tests, and what they do could not be told apart.
+    if hasattr(config.option, "numprocesses"):
         config.option.numprocesses = 0
         config.option.dist = "no"
+    if not reporter.IS_TARGETED:
+        # A broken test must not hide the later ones.
+        config.option.maxfail = 0
     outcome = yield
     if skips_teardown and outcome.excinfo is None:
         atexit.register(exit_without_teardown, int(outcome.get_result()))
@@ -69,30 +71,78 @@ def exit_without_teardown(code):
 
 @pytest.hookimpl(hookwrapper=True, tryfirst=True)
 def pytest_runtestloop(session):
-    global skips_teardown
     # Otherwise each run would inherit a collection that is nearly due.
     gc.collect()
-    send("collected")
+    if reporter.IS_TARGETED:
+        await_selection(session)
+    elif not session.testsfailed or session.config.option.continue_on_collection_errors:
+        # The skipped tests always come first, and leaving them out here costs no hooks.
+        session.items[:] = list(dropwhile(lambda item: not start(item), session.items))
+    yield
+
+
+def await_selection(session):
+    reporter.send("collected")
     while not access(RESUME_FILE, F_OK):
         sleep(0.001)
     with open(RESUME_FILE, "rb") as file:
         selected = set(loads(file.read()))
     if selected:
         session.items[:] = [item for item in session.items if item.nodeid in selected]
-    # Each run needs its own random numbers, unless the project has chosen a seed.
-    if random.getstate() == INITIAL_RANDOM_STATE:
-        random.seed()
-    skips_teardown = IS_MAIN_PROGRAM and urandom(1)[0] % TEARDOWN_PERIOD != 0
-    yield
+    reporter.reseed(None)
+    choose_teardown(urandom(1)[0])
+
+
+def choose_teardown(number):
+    global skips_teardown
+    skips_teardown = IS_MAIN_PROGRAM and number % TEARDOWN_PERIOD != 0
+
+
+# The test that has started, until it is ready.
+starting = None
+
+
+def start(item):
+    global starting
+    starting = item
+    return reporter.started(item.nodeid, str(getattr(item, "path", None) or item.fspath))
+
+
+def report_ready():
+    global starting
+    if starting is not None and not reporter.IS_TARGETED:
+        choose_teardown(reporter.ready(starting.nodeid))
+    starting = None
 
 
 def pytest_collectreport(report):
     if report.failed:
-        send("failed", report.nodeid, report.longreprtext)
+        reporter.finished("failed", report.nodeid, report.longreprtext)
 
 
-def pytest_runtest_logstart(nodeid):
-    send("started", nodeid)
+@pytest.hookimpl(hookwrapper=True, tryfirst=True)
+def pytest_runtest_protocol(item):
+    if item is not starting:
+        start(item)
+    # With pytest-forked, all further steps happen in a child, which cannot report.
+    if getattr(item.config.option, "forked", False) or item.get_closest_marker("forked"):
+        report_ready()
+    yield
+
+
+@pytest.hookimpl(hookwrapper=True, tryfirst=True)
+def pytest_fixture_setup(fixturedef):
+    # A test often races with the threads that its own fixtures start.
+    if fixturedef.scope == "function":
+        report_ready()
+    yield
+
+
+@pytest.hookimpl(hookwrapper=True, trylast=True)
+def pytest_runtest_call():
+    report_ready()
+    with reporter.watching_threads():
+        yield
 
 
 outcomes = {}
@@ -101,14 +151,14 @@ outcomes = {}
 def pytest_runtest_logreport(report):
     # pytest-rerunfailures renames the outcome of each failed attempt but the last.
     if report.failed or report.outcome == "rerun":
-        send("failed", report.nodeid, report.longreprtext)
+        reporter.finished("failed", report.nodeid, report.longreprtext)
     elif report.when == "call" and report.passed:
         outcomes[report.nodeid] = "passed"
 
 
 def pytest_runtest_logfinish(nodeid):
     # A test can still hang in its teardown. After a failure, the simulator ignores this.
-    send(outcomes.pop(nodeid, "skipped"), nodeid)
+    reporter.finished(outcomes.pop(nodeid, "skipped"), nodeid)
 
 
 def pytest_sessionfinish(session, exitstatus):

@@ -15,10 +15,12 @@ const USAGE_ERRORS: [&str; 5] = [
     "ERROR: Wrong expression",
 ];
 
-/// The path and the contents of the plugin.
+/// The paths and the contents of the plugin, and of the module through which it reports.
 #[must_use]
-pub fn file() -> (String, String) {
-    (format!("{DIRECTORY}/{MODULE}.py"), include_str!("protosim_pytest.py").to_owned())
+pub fn files() -> [(String, String); 2] {
+    let plugin = (MODULE, include_str!("protosim_pytest.py"));
+    let reporter = ("protosim_reporter", include_str!("protosim_reporter.py"));
+    [plugin, reporter].map(|(name, text)| (format!("{DIRECTORY}/{name}.py"), text.to_owned()))
 }
 
 /// The variables that must change in `environment`.

@@ -1,9 +1,8 @@
 //! Reads the results of a suite that has run outside the simulator.
 
 use super::console::Console;
-use super::contacts::Contacts;
-use super::plugin::Plugin;
-use super::results::{Test, TestStatus};
+use super::plugin::Report;
+use super::results::{Results, Test, TestStatus};
 use super::{failure, junit};
 
 /// The failed tests, each with its error, as the findings of a simulation name them.
@@ -12,16 +11,18 @@ use super::{failure, junit};
 /// These name a test differently, so it may be listed several times.
 #[must_use]
 pub fn failed_tests(reports: &str, xml: &[String], output: &[String]) -> Vec<String> {
-    let mut plugin = Plugin::default();
-    for line in reports.lines() {
-        plugin.read(line, &mut Contacts::default());
+    let mut plugin = Results::default();
+    for report in reports.lines().filter_map(Report::parse) {
+        if let Some(status) = report.status() {
+            plugin.record(&report.test, status);
+        }
     }
     let mut console = Console::default();
     for line in output {
         console.read(line);
     }
 
-    let mut tests = plugin.results.tests();
+    let mut tests = plugin.tests();
     tests.extend(
         xml.iter().filter(|text| text.contains("<testcase")).flat_map(|text| junit::parse(text)),
     );

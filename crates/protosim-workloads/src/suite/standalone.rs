@@ -8,7 +8,7 @@ use protosim_config::HostEnvironment;
 use protosim_diagnostic::Diagnostic;
 use protosim_engine::engine::Span;
 
-use super::launch::Launch;
+use super::launch::{Launch, Reporting};
 use super::workload::{NAME, Suite};
 
 /// Without servers, this only sets how often the simulation looks at the machine.
@@ -29,8 +29,6 @@ pub struct Standalone {
     pub launches: Vec<Launch>,
     /// The paths and contents of the files that they need, such as a plugin.
     pub files: Vec<(String, String)>,
-    /// Whether a plugin pauses the first launch before its first test. All runs then start there.
-    pub pauses: bool,
     /// The simulated time after which they count as stuck.
     pub within: Span,
     /// The longest time for which a seed starves a thread.
@@ -61,7 +59,9 @@ impl Standalone {
         config.load.warmup = Span::ZERO;
         config.load.is_self_paced = true;
         config.load.drain_timeout = Some(self.within);
-        config.load.boots_clients = self.pauses;
+        config.load.lists_tests =
+            self.launches.iter().all(|launch| launch.reporting != Reporting::Unknown);
+        config.load.boots_clients = config.load.lists_tests;
 
         // Lengths decide the layout of a program's memory. A hash would give a weak password away.
         let lengths = host.variables.iter().map(|(name, value)| format!("{name}[{}]", value.len()));

@@ -5,9 +5,9 @@
 pub(super) const NO_GO_TESTS: &str = "testing: warning: no tests to run";
 pub(super) const NO_TAP_PASS: &str = "# pass 0";
 
-/// Go, Rust, `unittest` and Node.js begin a line with one of these if no test has passed.
-const EMPTY_RUNS: [&str; 4] =
-    [NO_GO_TESTS, "test result: ok. 0 passed", "Ran 0 tests", NO_TAP_PASS];
+/// Go, Rust, `unittest`, Node.js and GoogleTest begin a line with one of these if no test has passed.
+const EMPTY_RUNS: [&str; 5] =
+    [NO_GO_TESTS, "test result: ok. 0 passed", "Ran 0 tests", NO_TAP_PASS, "[  PASSED  ] 0 tests"];
 
 #[derive(Clone, Debug, Default)]
 pub(super) struct Summaries {

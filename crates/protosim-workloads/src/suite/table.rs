@@ -160,7 +160,7 @@ impl SuiteTable {
             environment.extend(pytest::variables(&environment));
             environment.insert("PROTOSIM_TARGETED".to_owned(), "1".to_owned());
             program.command.environment = environment.into_iter().collect();
-            client.files.push(pytest::file());
+            client.files.extend(pytest::files());
         }
         client.starts_warm = self.warm_start;
         client.agent_host = Some(CONTROL_HOST);

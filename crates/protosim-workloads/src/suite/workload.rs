@@ -11,7 +11,7 @@ use protosim_cluster::config::{Config, FaultKind};
 use protosim_cluster::machine::{Agent, ClientSettings, NodeCommand};
 use protosim_cluster::oracle::{Checked, Property};
 use protosim_cluster::scenario::Scenario;
-use protosim_cluster::workload::{Coordinator, Due, Judgement, Workload};
+use protosim_cluster::workload::{Coordinator, Due, Gate, Judgement, Workload};
 use protosim_cluster::{Cluster, Run, Simulation, World};
 use protosim_engine::engine::{NodeSet, Span, Time};
 use protosim_engine::run::{
@@ -21,7 +21,7 @@ use protosim_engine::scenario::source_location::Path;
 use protosim_engine::scenario::validate::Validation;
 use serde_json::Value;
 
-use super::client::{Resume, SUITE_PASSES, SuiteRunner};
+use super::client::{Begin, OpenGate, Resume, SUITE_PASSES, SuiteRunner};
 use super::injection::Injector;
 use super::launch::{Launch, Reporting};
 use super::limitation;
@@ -73,9 +73,22 @@ impl Workload for Suite {
     }
 
     fn client(self: Arc<Self>, _: u8, _: ClientSettings) -> Option<Box<dyn Agent>> {
+        if self.config.load.lists_tests {
+            return Some(Box::new(SuiteRunner::with_gates(&self.launches)));
+        }
         let has_plugin = self.config.load.boots_clients;
         let reporting = if has_plugin { Reporting::Plugin } else { Reporting::Unknown };
         Some(Box::new(SuiteRunner::new(&self.launches, reporting)))
+    }
+
+    fn gate(&self, world: &World) -> Option<Gate> {
+        runners(self.config.clients_of(NAME), world).next()?.gate()
+    }
+
+    fn open_gate(&self, world: &mut World, is_selected: bool) {
+        for client in self.config.clients_of(NAME).iter() {
+            world.command(client, NodeCommand::Message(Arc::new(OpenGate { is_selected })));
+        }
     }
 
     fn select_load(&self, cluster: &Arc<Cluster>, scenario: &mut Scenario) {
@@ -125,18 +138,27 @@ impl Workload for Suite {
             .config
             .clients_of(NAME)
             .intersection(NodeSet::first(names.servers + names.clients));
+        let Selection { tests } = Selection::of(scenario);
+        let load = &self.config.load;
+        let resume = if let Some(plan) = scenario.cluster.inventory.clone() {
+            Some(NodeCommand::Message(Arc::new(Begin::Inventory(
+                plan,
+                self.config.drain_timeout(),
+            ))))
+        } else if load.lists_tests {
+            Some(NodeCommand::Message(Arc::new(Begin::Run)))
+        } else {
+            load.boots_clients.then(|| NodeCommand::Message(Arc::new(Resume { tests })))
+        };
         Box::new(SuiteRun {
+            test: scenario.cluster.test.clone(),
             config: Arc::clone(&self.config),
             clients,
             injectors: clients.iter().map(Injector::new).collect(),
             calm_time: Span::ZERO,
             has_exited: false,
             may_start_early: self.may_start_early,
-            resume: self
-                .config
-                .load
-                .boots_clients
-                .then(|| Arc::new(Resume { tests: Selection::of(scenario).tests })),
+            resume,
         })
     }
 }
@@ -153,7 +175,9 @@ struct SuiteRun {
     has_exited: bool,
     may_start_early: bool,
     /// Set while they wait before their first test.
-    resume: Option<Arc<Resume>>,
+    resume: Option<NodeCommand>,
+    /// The only test that runs.
+    test: Option<String>,
 }
 
 fn runners(clients: NodeSet, world: &World) -> impl Iterator<Item = &SuiteRunner> {
@@ -167,12 +191,15 @@ fn counts(tests: &[Test]) -> BTreeMap<String, TestCounts> {
         match status {
             TestStatus::Running | TestStatus::Skipped => {}
             TestStatus::Passed => {
-                let passed = TestCounts { passed: 1, failed: 0, limitation: None };
+                let passed = TestCounts { passed: 1, ..TestCounts::default() };
                 counts.entry(name.clone()).or_insert(passed);
             }
             TestStatus::Failed(output) => {
                 let limitation = limitation::behind(output);
-                counts.insert(name.clone(), TestCounts { passed: 0, failed: 1, limitation });
+                counts.insert(
+                    name.clone(),
+                    TestCounts { failed: 1, limitation, ..TestCounts::default() },
+                );
             }
         }
     }
@@ -183,7 +210,7 @@ impl Coordinator for SuiteRun {
     fn during_faults(&mut self, run: &mut Run<'_>) -> Due {
         if let Some(resume) = self.resume.take() {
             for client in self.clients.iter() {
-                run.world.command(client, NodeCommand::Message(Arc::<Resume>::clone(&resume)));
+                run.world.command(client, resume.clone());
             }
         }
         Ok(None)
@@ -206,7 +233,12 @@ impl Coordinator for SuiteRun {
             let mut clients = self.clients.iter().filter_map(|node| run.world.process(node));
             self.has_exited = clients.all(|client| !client.is_busy());
         }
-        Ok(None)
+        // Tests that would overlap take longer one by one, so each of them has the whole time limit.
+        let now = run.world.now();
+        let progress_ns = runners(self.clients, run.world).find_map(SuiteRunner::last_progress_ns);
+        let limit = self.config.drain_timeout();
+        let is_in_time = progress_ns.is_some_and(|ns| now <= Time::from_ns(ns).plus(limit));
+        Ok(is_in_time.then(|| now.plus(self.config.timeout)))
     }
 
     fn verify(&mut self, run: &mut Run<'_>) -> Due {
@@ -241,13 +273,26 @@ impl Coordinator for SuiteRun {
         let mut tests = Vec::new();
         for runner in runners(self.clients, simulation.world()) {
             tests.extend(runner.tests(simulation.has_violation()));
-            if let Some(reason) = runner.why_no_test_ran() {
+            // A single test may skip itself under some schedules.
+            if self.test.is_none()
+                && let Some(reason) = runner.why_no_test_ran()
+            {
                 judgement.unknown = Some(format!("no test ran: {reason}"));
             }
         }
         // A test that fails under any other fault is not flaky.
         if self.config.faults.kinds == [FaultKind::Delay] {
             judgement.tests = counts(&tests);
+        }
+        for runner in runners(self.clients, simulation.world()) {
+            for (test, profile) in runner.profiles(simulation.has_violation()) {
+                judgement.tests.entry(test).or_default().profile = Some(profile);
+            }
+        }
+        if let Some(test) = &self.test
+            && !judgement.tests.is_empty()
+        {
+            judgement.tests.entry(test.clone()).or_default().schedules = 1;
         }
         for test in &tests {
             if test.status == TestStatus::Skipped {

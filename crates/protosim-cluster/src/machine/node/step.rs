@@ -241,6 +241,9 @@ impl Node {
         self.update_attachment(own);
         for agent in &mut self.agents {
             has_work |= agent.poll(&mut self.machine);
+            if self.run_context.config.load.lists_tests {
+                agent.time_test(&self.run_context.accounts.timer());
+            }
         }
         has_work
     }

@@ -174,6 +174,13 @@ impl Supervisor {
         self.forget_facts();
     }
 
+    /// Ends the main program without a trace, because its agent has seen all that it needs.
+    pub fn dismiss_main(&mut self, kernel: &mut Machine) {
+        for (job, _) in self.tasks.extract_if(.., |_, task| task.purpose == Purpose::Main) {
+            kernel.kill(job);
+        }
+    }
+
     /// Kills all [attached](Purpose::Attached) commands.
     pub fn kill_attached(&mut self, kernel: &mut Machine) {
         for (job, task) in

@@ -11,6 +11,7 @@ use protosim_engine::system::System;
 use serde_json::{Value, json};
 
 use crate::report::summary::{Failure, Regressions, Summary};
+use crate::report::test_table;
 use crate::report::text::{self, SweepContext};
 
 /// The page of a sweep. Its file belongs in the directory of the sweep.
@@ -40,6 +41,11 @@ pub fn sweep(
         summary.unknowns.iter().map(|(seed, why)| (seed_string(*seed), why, command(*seed)));
     let slowest = summary.slowest.iter().map(|(ns, seed)| (seed_string(*seed), ns, command(*seed)));
 
+    let tests = test_table::all(summary).into_iter().map(|row| {
+        let report = row.signatures.first().map(|signature| link(&summary.failures[signature][0]));
+        (row, report)
+    });
+
     let sweep = json!({
         "kind": "sweep",
         "verdict": context.verdict(summary).word(),
@@ -61,6 +67,8 @@ pub fn sweep(
         "regressions": context.regressions.as_ref().map(Regressions::text),
         // The labels and values that say which faults have hit work.
         "tested": text::tested(summary, context),
+        // Each test of a suite, with the report of its first failure.
+        "tests": tests.collect::<Vec<_>>(),
         // The rarest marks, and the number of seeds that reached them.
         "rarest": summary.rarest(8),
         "groups": groups.collect::<Value>(),

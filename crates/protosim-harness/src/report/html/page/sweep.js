@@ -16,6 +16,7 @@ function sweepPage(data) {
     figures(data),
     data.tested.length > 0 && make("section", {}, make("h2", {}, "What was tested"), tested(data.tested)),
     data.groups.length > 0 && make("section", { class: "groups" }, make("h2", {}, "Failures by signature"), data.groups.map((group) => failureGroup(group, data))),
+    data.tests.length > 0 && make("section", { class: "tests" }, make("h2", {}, "Tests"), testTable(data.tests)),
     data.unknown.length > 0 && make("section", {}, make("h2", {}, "Seeds without a verdict"), data.unknown.map(([seed, budget, command]) => make("p", {}, `seed ${seed}: ${budget} `, copyButton(command)))),
     make(
       "div", { class: "columns" },
@@ -41,6 +42,16 @@ function figures(data) {
 /** Which faults have hit work, in the same columns as on a terminal. */
 function tested(rows) {
   return make("pre", {}, rows.map(([label, value]) => label.padEnd(15) + value).join("\n"));
+}
+
+/** A row for each test of a suite. */
+function testTable(tests) {
+  const row = (tag, cells) => make("tr", {}, cells.map((cell) => make(tag, {}, cell)));
+  const rows = tests.map(([test, report]) => {
+    const name = report ? make("a", { href: report }, test.name) : test.name;
+    return row("td", [test.status, name, test.uses, count(test.schedules), test.details]);
+  });
+  return make("table", {}, row("th", ["result", "test", "uses", "schedules", ""]), rows);
 }
 
 /** The marks that the fewest seeds have reached. */

@@ -7,13 +7,16 @@ use std::{fs, io};
 use protosim_config::HostEnvironment;
 use protosim_diagnostic::Diagnostic;
 use protosim_engine::engine::process::identity_of_text;
-use protosim_workloads::suite::Reporting;
+use protosim_workloads::suite::{Harness, Reporting};
 use tempfile::TempDir;
 
-use super::build::{BuildDirectory, cache_error, output_option_error};
-use super::mirror::copy_if_changed;
-use super::plan::{Plan, Process, file_name};
-use super::recorder::Recorder;
+use super::{Runner, starts};
+use crate::test_command::build::{BuildDirectory, cache_error, output_option_error};
+use crate::test_command::mirror::copy_if_changed;
+use crate::test_command::plan::{Plan, Process, file_name};
+use crate::test_command::recorder::Recorder;
+
+pub(super) const RUNNER: Runner = Runner { recognizes: |words| starts(words, &["go"]), plan };
 
 /// `go test` omits the symbols that gdb needs.
 const KEEP_SYMBOLS: &str = "-ldflags=-s=false -w=false -compressdwarf=false";
@@ -30,7 +33,7 @@ const OUTPUT_OPTIONS: [&str; 8] = [
     "pkgdir",
 ];
 
-pub(super) fn plan(words: &[String], host: &HostEnvironment) -> Result<Plan, Diagnostic> {
+fn plan(words: &[String], host: &HostEnvironment) -> Result<Plan, Diagnostic> {
     if words.get(1).is_none_or(|word| word != "test") {
         return Err(Diagnostic::new("this Go subcommand is not supported")
             .hint("use `go test`, or name an executable that you have built"));
@@ -55,10 +58,20 @@ pub(super) fn plan(words: &[String], host: &HostEnvironment) -> Result<Plan, Dia
         // Coverage files would go to the temporary directory. Only `-v` names the tests that pass.
         process.words.retain(|word| !word.contains(&*work) && !word.starts_with("-test.v="));
         process.words.insert(1, "-test.v=true".to_owned());
+        if can_split(&process.words) {
+            process.harness = Some(Harness::Go);
+        }
         let package = process.directory.strip_prefix(&format!("{}/", host.directory));
         process.label = Some(package.unwrap_or_else(|| file_name(&process.directory)).to_owned());
     }
     Ok(Plan::new(processes, Reporting::Output))
+}
+
+/// In a filter such as `A/b|C`, the subtests to run differ between the tests.
+fn can_split(words: &[String]) -> bool {
+    let is_mixed =
+        |word: &String| word.starts_with("-test.run=") && word.contains('/') && word.contains('|');
+    !words.iter().any(is_mixed)
 }
 
 fn check_options(words: &[String], host: &HostEnvironment) -> Result<(), Diagnostic> {

@@ -16,11 +16,11 @@ use protosim_engine::engine::process::identity_of_text;
 use protosim_workloads::suite::Reporting;
 use tempfile::TempDir;
 
-use super::build::{BuildDirectory, Built, cache_error};
 use super::java::{self, JUNIT4, PLATFORM};
-use super::mirror::Mirror;
-use super::plan::{GUEST_DIRECTORY, Plan, Process};
-use super::recorder::Recorder;
+use crate::test_command::build::{BuildDirectory, Built, cache_error};
+use crate::test_command::mirror::Mirror;
+use crate::test_command::plan::{GUEST_DIRECTORY, Plan, Process};
+use crate::test_command::recorder::Recorder;
 
 /// The keys of a description that `Selection.java` reads. Others differ from build to build.
 const SELECTION_KEYS: [&str; 8] = [

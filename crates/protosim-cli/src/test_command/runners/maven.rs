@@ -8,9 +8,13 @@ use std::{fs, io};
 use protosim_config::HostEnvironment;
 use protosim_diagnostic::Diagnostic;
 
-use super::build::{build_error, cache_error};
 use super::jvm_build::JvmBuild;
-use super::plan::Plan;
+use super::{Runner, starts};
+use crate::test_command::build::{build_error, cache_error};
+use crate::test_command::plan::Plan;
+
+pub(super) const RUNNER: Runner =
+    Runner { recognizes: |words| starts(words, &["mvn", "mvnw"]), plan };
 
 const OPTIONS: [&str; 6] = [
     "--batch-mode",
@@ -38,7 +42,7 @@ exec $PROTOSIM_RECORDER "$PROTOSIM_DESCRIPTIONS/$$" "$PROTOSIM_JAVA" "$@"
 /// The options whose value is the path of what is built.
 const PROJECT_OPTIONS: [&str; 2] = ["-f", "--file"];
 
-pub(super) fn plan(words: &[String], host: &HostEnvironment) -> Result<Plan, Diagnostic> {
+fn plan(words: &[String], host: &HostEnvironment) -> Result<Plan, Diagnostic> {
     let directory = Path::new(&host.directory);
     let projects = directory.ancestors().filter(|path| path.join("pom.xml").exists());
     let Some(root) = projects.last() else {

@@ -6,11 +6,15 @@ use std::path::Path;
 use protosim_config::HostEnvironment;
 use protosim_diagnostic::Diagnostic;
 
-use super::build::cache_error;
 use super::jvm_build::JvmBuild;
-use super::plan::Plan;
+use super::{Runner, starts};
+use crate::test_command::build::cache_error;
+use crate::test_command::plan::Plan;
 
-const INIT_SCRIPT: &str = include_str!("../../plugins/record.gradle");
+pub(super) const RUNNER: Runner =
+    Runner { recognizes: |words| starts(words, &["gradle", "gradlew"]), plan };
+
+const INIT_SCRIPT: &str = include_str!("../../../plugins/record.gradle");
 
 /// A daemon would outlive the command, and a cache would skip the tasks or record them as passed.
 const OPTIONS: [&str; 4] =
@@ -20,7 +24,7 @@ const OPTIONS: [&str; 4] =
 const PROJECT_OPTIONS: [&str; 7] =
     ["-b", "--build-file", "-c", "--settings-file", "-p", "--project-dir", "--include-build"];
 
-pub(super) fn plan(words: &[String], host: &HostEnvironment) -> Result<Plan, Diagnostic> {
+fn plan(words: &[String], host: &HostEnvironment) -> Result<Plan, Diagnostic> {
     let directory = Path::new(&host.directory);
     let root = directory.ancestors().find(|path| has_script(path, "settings"));
     if root.is_none() && !has_script(directory, "build") {

@@ -1,0 +1,112 @@
+"""Runs `unittest`, reports each test to protosim, and lets it choose which ones run."""
+
+import gc
+import sys
+import unittest
+from collections import Counter
+
+import protosim_reporter as reporter
+
+# By `id`, because a class that two modules import yields tests that are equal.
+names = {}
+occurrences = Counter()
+
+
+def start(test):
+    """Returns whether the test must run."""
+    name = test.id()
+    occurrences[name] += 1
+    if occurrences[name] > 1:
+        name += f" #{occurrences[name]}"
+    module = sys.modules.get(type(test).__module__)
+    runs = reporter.started(name, getattr(module, "__file__", None))
+    if runs:
+        names[id(test)] = name
+    return runs
+
+
+def skip_to_first_test(suite):
+    """Removes the skipped tests, so that their classes are not set up. Returns whether any is left."""
+    for index, test in enumerate(suite):
+        is_suite = isinstance(test, unittest.BaseTestSuite)
+        if skip_to_first_test(test) if is_suite else start(test):
+            del suite._tests[:index]
+            return True
+    suite._tests.clear()
+    return False
+
+
+class Result(unittest.TextTestResult):
+    current = None
+
+    def startTest(self, test):
+        if id(test) not in names:
+            self.abandon_first_test()
+            start(test)
+        self.current = names.pop(id(test))
+        self.event = "passed"
+        self.text = ""
+        super().startTest(test)
+        reporter.ready(self.current)
+
+    def stopTest(self, test):
+        super().stopTest(test)
+        if self.current is not None:
+            reporter.finished(self.event, self.current, self.text)
+        self.current = None
+
+    def stopTestRun(self):
+        super().stopTestRun()
+        self.abandon_first_test()
+
+    def abandon_first_test(self):
+        """It has started before the setup of its class, which may have failed or skipped it."""
+        while names:
+            reporter.finished("skipped", names.popitem()[1])
+
+    def fail(self, test, text):
+        if self.current is None:
+            reporter.finished("failed", test.id(), text)
+        elif self.event != "failed":
+            self.event = "failed"
+            self.text = text
+
+    def addError(self, test, error):
+        super().addError(test, error)
+        self.fail(test, self.errors[-1][1])
+
+    def addFailure(self, test, error):
+        super().addFailure(test, error)
+        self.fail(test, self.failures[-1][1])
+
+    def addSubTest(self, test, subtest, error):
+        super().addSubTest(test, subtest, error)
+        if error is not None:
+            self.fail(test, self._exc_info_to_string(error, test))
+
+    def addUnexpectedSuccess(self, test):
+        super().addUnexpectedSuccess(test)
+        self.fail(test, "unexpected success")
+
+    def addSkip(self, test, reason):
+        super().addSkip(test, reason)
+        is_subtest = hasattr(test, "test_case")
+        if self.current is not None and self.event == "passed" and not is_subtest:
+            self.event = "skipped"
+
+
+class Runner(unittest.TextTestRunner):
+    resultclass = Result
+
+    def run(self, suite):
+        # A broken test must not hide the later ones.
+        self.failfast = False
+        # Otherwise each run would inherit a collection that is nearly due.
+        gc.collect()
+        skip_to_first_test(suite)
+        with reporter.watching_threads():
+            return super().run(suite)
+
+
+if __name__ == "__main__":
+    unittest.main(module=None, testRunner=Runner)

@@ -1,0 +1,104 @@
+//! `protosim test` on a suite whose tests can run on their own.
+
+use serde_json::Value;
+
+use crate::support::{Output, Project, exit};
+
+/// A runner that speaks the protocol of the plugins. Its arguments are its tests.
+const RUNNER: &str = r#"#!/bin/sh
+plain() { :; }
+waits() { sleep 0.001; }
+races() { cp pytest copy & sleep 0.005; test -s copy; }
+broken() { false; }
+exits() { exit 3; }
+prepares() { is_prepared=yes; }
+depends() { sleep 0.001; test "$is_prepared"; }
+hangs() { test -z "$is_prepared" || sleep 999; }
+computes() { while :; do : </dev/null; done; }
+
+exec 3<>/dev/assertions
+report() { echo "{\"event\": \"$1\", \"test\": \"$test\"}" >&3; read -r answer _ <&3; }
+for test in ${*:-waits plain}; do
+  report started
+  [ "$answer" = skip ] && continue
+  report ready
+  echo "running $test"
+  if $test; then report passed; else report failed; fi
+done
+"#;
+
+fn project() -> Project {
+    let project = Project::empty("project");
+    project.write_executable("pytest", RUNNER);
+    project
+}
+
+fn search(project: &Project, options: &str, tests: &str) -> Output {
+    project.run(format!("test --jobs 1 --shrink-limit 0s {options} -- ./pytest {tests}").trim_end())
+}
+
+fn summary(project: &Project) -> Value {
+    serde_json::from_str(&project.read("target/protosim/latest/summary.json")).unwrap()
+}
+
+#[test]
+fn each_test_gets_its_own_verdict() {
+    let project = project();
+    search(&project, "--seeds 0..14", "plain prepares depends broken waits races exits").has(
+        exit::SAFETY,
+        &[
+            "5 tests passed · 2 failed",
+            "2 tests with nothing to vary",
+            "1 test: passes only with other tests\n                   depends",
+            "always fails   broken: ",
+            "always fails   exits: ",
+            "flaky          races: ",
+        ],
+    );
+    let tests = &summary(&project)["tests"];
+    assert_eq!([&tests["plain"]["schedules"], &tests["waits"]["schedules"]], [0, 14]);
+    let junit = project.read("target/protosim/latest/junit.xml");
+    assert!(junit.contains(r#"tests="8" skipped="1" failures="3""#), "{junit}");
+}
+
+#[test]
+fn failure_replays_without_the_other_tests_and_comes_first_next_time() {
+    let project = project();
+    let search = || search(&project, "--max-failures 1", "waits races plain");
+    search().has(exit::SAFETY, &["found: races fails"]);
+    let seed = summary(&project)["failures"][0]["seed"].clone();
+    project
+        .run("replay latest --exact --logs -")
+        .has(exit::SAFETY, &["as recorded", "running races"])
+        .lacks("running waits")
+        .lacks("running plain");
+
+    search().exits(exit::SAFETY);
+    let again = summary(&project);
+    assert_eq!(again["failures"][0]["seed"], seed);
+    assert_eq!(again["tests"]["waits"]["schedules"], 0);
+}
+
+#[test]
+fn slices_share_out_the_tests_and_merge() {
+    let project = project();
+    for slice in 1..=2 {
+        let options = format!("--seeds 0..3 --partition slice:{slice}/2 --out {slice}");
+        search(&project, &options, "").exits(exit::OK);
+    }
+    let merge = |slices| project.run(&format!("--test ./pytest merge {slices}"));
+    merge("2").has(exit::UNKNOWN, &["slice:1/2"]);
+    merge("2 1 2").has(exit::OK, &["1 test, with 3 schedules"]).lacks("another slice");
+}
+
+#[test]
+fn hang_after_another_test_fails_and_does_not_block_later_ones() {
+    search(&project(), "--seeds 0..1 --within 1s", "prepares hangs waits")
+        .has(exit::NO_PROGRESS, &["2 tests passed · 1 failed", "`hangs` does not finish"]);
+}
+
+#[test_kind::slow]
+fn endless_test_does_not_block_the_others() {
+    search(&project(), "--max-failures 1", "plain computes races")
+        .has(exit::SAFETY, &["(stopped: too costly)", "flaky          races: "]);
+}

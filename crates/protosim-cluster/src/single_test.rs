@@ -1,0 +1,82 @@
+//! The seeds that run a single test of a suite. Seed 0 shows which seeds belong to which test.
+
+use std::cell::OnceCell;
+use std::collections::BTreeMap;
+use std::sync::Arc;
+
+use protosim_engine::engine::{Seed, Span};
+use protosim_engine::run::{Outcome, Purpose, TestProfile};
+use protosim_engine::scenario::Overrides;
+use protosim_engine::sut::Runner as _;
+use protosim_linux::{Site, Survey};
+
+use crate::calm_run::CalmRun;
+use crate::cluster::Cluster;
+use crate::pool::lock;
+use crate::runner::Runner;
+use crate::search::Study;
+
+/// The real time for each test of an inventory that only needs their names.
+const LOOKUP_LIMIT: Span = Span::from_secs(1);
+
+impl Cluster {
+    /// The number of tests that are known so far.
+    pub(crate) fn test_count(&self) -> usize {
+        lock(&self.learned).tests.as_ref().map_or(0, BTreeMap::len)
+    }
+
+    /// `None` if the seed runs the whole suite. The first call may have to run seed 0.
+    pub(crate) fn test_of(self: &Arc<Self>, seed: Seed) -> Option<String> {
+        let first_seed = seed.number() - seed.number() % TestProfile::SEEDS;
+        if !self.config.load.lists_tests || first_seed == 0 {
+            return None;
+        }
+        if lock(&self.learned).tests.is_none() {
+            // The debugging tools are meant for the seed itself.
+            let tap = lock(&self.learned).tap.take();
+            let mut runner = Runner::new(self);
+            runner.controls().purpose = Purpose::Survey;
+            runner.controls().time_limit = Some(LOOKUP_LIMIT);
+            runner.run(&self.draw(Seed::new(0), &Overrides::default()));
+            lock(&self.learned).tap = tap;
+        }
+        lock(&self.learned).tests.get_or_insert_default().get(&first_seed).cloned()
+    }
+
+    /// Gives the tests of an inventory their seeds.
+    pub(crate) fn learn_tests(&self, inventory: &mut Outcome) {
+        let Some(details) = &mut inventory.programs else { return };
+        crate::inventory::assign_seeds(&mut details.tests);
+        for (name, test) in &details.tests {
+            if let Some(profile) = &test.profile {
+                let tests = &mut lock(&self.learned).tests;
+                tests.get_or_insert_default().insert(profile.first_seed, name.clone());
+            }
+        }
+    }
+}
+
+/// Shows searches only the code that one test executes.
+#[derive(Debug)]
+pub(crate) struct TestStudy<'a> {
+    cluster: &'a Arc<Cluster>,
+    pub(crate) test: String,
+    survey: OnceCell<Arc<Survey>>,
+}
+
+impl<'a> TestStudy<'a> {
+    pub(crate) const fn new(cluster: &'a Arc<Cluster>, test: String) -> Self {
+        Self { cluster, test, survey: OnceCell::new() }
+    }
+}
+
+impl Study for TestStudy<'_> {
+    /// It is about the traffic between machines, and there is only one.
+    fn calm_run(&self) -> Option<&CalmRun> {
+        None
+    }
+
+    fn sites(&self) -> &[Site] {
+        &self.survey.get_or_init(|| self.cluster.survey_of_test(&self.test)).sites
+    }
+}

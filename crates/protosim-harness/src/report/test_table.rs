@@ -1,0 +1,215 @@
+//! Says what each test of a suite uses, and how far it has been searched.
+
+use std::cmp::Reverse;
+use std::collections::{BTreeMap, BTreeSet};
+
+use protosim_engine::format::{count, counted, wall};
+use protosim_engine::run::{CalmResult, Omission, TestCounts, TestProfile};
+use serde::Serialize;
+
+use super::effects::Row;
+use super::flakiness::is_flaky;
+use super::summary::Summary;
+use crate::search::test_queue::BASIC_SCHEDULES;
+
+const NOTHING_TO_VARY: &str = "nothing to vary";
+
+/// How many names a list shows without `--verbose`.
+const NAMES_SHOWN: usize = 3;
+
+fn uses(profile: &TestProfile) -> String {
+    let names: Vec<_> = profile.uses.iter().map(|used| used.name()).collect();
+    if names.is_empty() { NOTHING_TO_VARY.to_owned() } else { names.join(", ") }
+}
+
+fn profiles(summary: &Summary) -> impl Iterator<Item = (&str, &TestCounts, &TestProfile)> {
+    summary.tests.iter().filter_map(|(name, test)| Some((&**name, test, test.profile.as_ref()?)))
+}
+
+/// The table of the first run, with a row for each group of tests that use the same things.
+#[must_use]
+pub fn inventory(summary: &Summary, wall_ns: u64) -> String {
+    let mut groups = BTreeMap::<_, Vec<_>>::new();
+    for (name, _, profile) in profiles(summary) {
+        let label = match profile.result {
+            CalmResult::Passed => uses(profile),
+            CalmResult::Failed => "(failed)".to_owned(),
+            CalmResult::Stopped => "(stopped: too costly)".to_owned(),
+        };
+        groups.entry((profile.result, !profile.needs_search(), label)).or_default().push(name);
+    }
+    let total =
+        |result| profiles(summary).filter(|(.., test)| test.result == result).count() as u64;
+    let mut text = format!(
+        "\n{} passed · {} failed · {} skipped, without delays, in {}\n\n",
+        counted(total(CalmResult::Passed), "test"),
+        count(total(CalmResult::Failed)),
+        count(summary.skipped_tests.len() as u64),
+        wall(wall_ns),
+    );
+    let mut groups = Vec::from_iter(groups);
+    groups.sort_by_key(|((result, is_plain, _), names)| (*result, *is_plain, Reverse(names.len())));
+    let width = groups.iter().map(|((.., label), _)| label.len()).max().unwrap_or_default();
+    text += &format!("  tests  {:width$}  such as\n", "use");
+    for ((.., label), names) in groups {
+        text += &format!("{:>7}  {label:width$}  {}\n", count(names.len() as u64), names[0]);
+    }
+    text
+}
+
+const fn reason(omission: &Omission) -> &'static str {
+    match omission {
+        Omission::OtherSlice => "in another slice",
+        Omission::NoTime => "the search ended first",
+        Omission::TooCostly | Omission::Unfinished(_) => "too costly",
+        Omission::NeedsOthers => "passes only with other tests",
+    }
+}
+
+/// Why a test has had no schedule, although it should have.
+fn why_not_searched(test: &TestCounts) -> Option<&'static str> {
+    if test.schedules > 0 {
+        return None;
+    }
+    let needs_search = test.profile.as_ref().is_some_and(TestProfile::needs_search);
+    test.omission.as_ref().map(reason).or_else(|| needs_search.then_some("does not run on its own"))
+}
+
+/// The number of tests that should have had a schedule here, and have not.
+pub(super) fn not_searched(summary: &Summary) -> u64 {
+    let own = summary.tests.values().filter(|test| test.omission != Some(Omission::OtherSlice));
+    own.filter_map(why_not_searched).count() as u64
+}
+
+/// How many tests were searched with how many schedules, and which were not.
+pub(super) fn rows(summary: &Summary, is_verbose: bool) -> Vec<Row> {
+    let mut schedules = Vec::new();
+    let mut omitted = BTreeMap::<_, Vec<_>>::new();
+    let mut shallow = Vec::new();
+    let mut stopped = Vec::new();
+    let mut plain = 0;
+    for (name, test, profile) in profiles(summary) {
+        if let Some(reason) = why_not_searched(test) {
+            omitted.entry(reason).or_default().push(name);
+        } else if test.schedules == 0 {
+            plain += 1;
+        } else {
+            schedules.push(test.schedules);
+            if test.schedules < BASIC_SCHEDULES && test.failed == 0 && profile.is_concurrent() {
+                shallow.push(name);
+            }
+        }
+        if let Some(Omission::Unfinished(seed)) = test.omission {
+            stopped.push(format!("{name} (seed {seed})"));
+        }
+    }
+    schedules.sort_unstable();
+
+    let mut rows = Vec::new();
+    if let (Some(least), Some(most)) = (schedules.first(), schedules.last()) {
+        let tests = counted(schedules.len() as u64, "test");
+        let mut each = format!("{} each", counted(*most, "schedule"));
+        if least < most {
+            let median = count(schedules[schedules.len() / 2]);
+            each = format!("{} to {each} (median {median})", count(*least));
+        }
+        rows.push(("searched", format!("{tests}, with {each}")));
+    }
+    rows.push(match summary.whole_suite_runs {
+        0 => (
+            "whole suite",
+            "not searched, so tests that disturb each other may be missed".to_owned(),
+        ),
+        runs => ("whole suite", counted(runs, "schedule")),
+    });
+    if plain > 0 {
+        rows.push(("sequential", format!("{} with {NOTHING_TO_VARY}", counted(plain, "test"))));
+    }
+    let mut list = |label, what: &str, names: &[&str]| {
+        if names.is_empty() {
+            return;
+        }
+        let shown = if is_verbose { names.len() } else { names.len().min(NAMES_SHOWN) };
+        let more = if shown < names.len() { " (-v lists all)" } else { "" };
+        rows.push((label, format!("{}: {what}{more}", counted(names.len() as u64, "test"))));
+        rows.extend(names[..shown].iter().map(|name| ("", format!("  {name}"))));
+    };
+    list("shallow", &format!("fewer than {BASIC_SCHEDULES} schedules"), &shallow);
+    for (reason, names) in omitted {
+        list("not searched", reason, &names);
+    }
+    let stopped = Vec::from_iter(stopped.iter().map(String::as_str));
+    list("unfinished", "a run was stopped, and may be slow or stuck", &stopped);
+    rows
+}
+
+/// One test, for web pages and CI systems.
+#[derive(Debug, Serialize)]
+pub struct TestRow<'a> {
+    /// Its name.
+    pub name: &'a str,
+    /// What the search has found.
+    pub status: TestStatus,
+    /// The same in more words.
+    pub details: String,
+    /// What could make its runs differ.
+    pub uses: String,
+    /// The runs that it had to itself.
+    pub schedules: u64,
+    /// Its failures.
+    #[serde(skip)]
+    pub signatures: BTreeSet<u64>,
+}
+
+/// The result of one test. The more important ones come first.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Serialize)]
+#[serde(rename_all = "lowercase")]
+pub enum TestStatus {
+    /// It has both passed and failed.
+    Flaky,
+    /// It has never passed.
+    Fails,
+    /// It has had no schedule.
+    #[serde(rename = "not searched")]
+    NotSearched,
+    /// It has never failed.
+    Passes,
+    /// Its runner has skipped it.
+    Skipped,
+}
+
+/// All tests, the most important first.
+#[must_use]
+pub fn all(summary: &Summary) -> Vec<TestRow<'_>> {
+    let mut rows = Vec::new();
+    for (name, test) in &summary.tests {
+        let runs = counted(test.passed + test.failed, "run");
+        let (status, details) = if test.failed > 0 {
+            let status =
+                if is_flaky(test, summary) { TestStatus::Flaky } else { TestStatus::Fails };
+            (status, format!("failed in {} of {runs}", count(test.failed)))
+        } else if let Some(reason) = why_not_searched(test) {
+            (TestStatus::NotSearched, reason.to_owned())
+        } else if test.passed > 0 {
+            (TestStatus::Passes, format!("passed in {runs}"))
+        } else {
+            // Its subtests have the failures.
+            continue;
+        };
+        let uses = test.profile.as_ref().map(uses).unwrap_or_default();
+        let signatures = summary.signatures_of(name).collect();
+        rows.push(TestRow { name, status, details, uses, schedules: test.schedules, signatures });
+    }
+    for name in summary.skipped_tests.iter().filter(|name| !summary.tests.contains_key(*name)) {
+        rows.push(TestRow {
+            name,
+            status: TestStatus::Skipped,
+            details: "the suite skips it".to_owned(),
+            uses: String::new(),
+            schedules: 0,
+            signatures: BTreeSet::new(),
+        });
+    }
+    rows.sort_by_key(|row| (row.status, row.schedules == 0));
+    rows
+}

@@ -1,0 +1,199 @@
+//! Notes what each test uses in seed 0, which runs the tests of a suite one by one.
+//!
+//! The evidence is the difference between two readings of the kernel's counters. A test that wrongly
+//! counts as concurrent only costs time, so doubts are decided that way.
+
+use std::collections::{BTreeMap, BTreeSet};
+use std::time::Duration;
+
+use protosim_cluster::machine::{Machine, coarse_time};
+use protosim_engine::engine::Span;
+use protosim_engine::run::{CalmResult, TestProfile, Variation};
+use protosim_kernel::Totals;
+
+use super::harness::Harness;
+
+/// Runtimes take shorter naps of their own.
+const MIN_SLEEP: Span = Span::from_us(500);
+
+/// The function behind Go's `go` statement.
+const SPAWNS_GOROUTINE: &str = "runtime.newproc";
+
+#[derive(Clone, Copy, Debug)]
+struct Reading {
+    totals: Totals,
+    goroutines: u64,
+    switches: u64,
+    /// The simulated time in which no thread has run.
+    idle_ns: u64,
+}
+
+impl Reading {
+    fn of(Machine { kernel, .. }: &mut Machine, harness: Option<Harness>) -> Self {
+        let switches = kernel.context_switches();
+        let is_go = harness == Some(Harness::Go);
+        Self {
+            totals: kernel.totals(),
+            goroutines: if is_go { kernel.count_visits(SPAWNS_GOROUTINE) } else { 0 },
+            switches: switches.voluntary + switches.involuntary,
+            idle_ns: kernel.idle_time(),
+        }
+    }
+}
+
+/// A test that has begun.
+#[derive(Clone, Debug)]
+struct Begun {
+    before: Reading,
+    harness: Option<Harness>,
+    file: Option<String>,
+    /// The real time at which it had its shared fixtures.
+    ready_at: Option<Duration>,
+}
+
+#[derive(Clone, Debug)]
+pub(super) struct Inventory {
+    /// The simulated time after which a test is stopped.
+    pub(super) within: Span,
+    begun: BTreeMap<String, Begun>,
+    profiles: BTreeMap<String, TestProfile>,
+    /// The tests that must not run, or not again.
+    excluded: BTreeSet<String>,
+    /// The excluded tests for which a runner may still start again. Once each is enough, unless the
+    /// names of the tests differ between its starts.
+    pub(super) restarts_left: BTreeSet<String>,
+    /// Whether the current executable usually runs its tests together, and none of them is excluded.
+    pub(super) can_recheck: bool,
+    /// The goroutines that the current executable starts without any test.
+    idle_goroutines: u64,
+}
+
+impl Inventory {
+    pub(super) fn new(within: Span, without: BTreeSet<String>) -> Self {
+        Self {
+            within,
+            begun: BTreeMap::new(),
+            profiles: BTreeMap::new(),
+            restarts_left: without.clone(),
+            can_recheck: false,
+            excluded: without,
+            idle_goroutines: 0,
+        }
+    }
+
+    pub(super) fn excludes(&self, test: &str) -> bool {
+        self.excluded.contains(test)
+    }
+
+    pub(super) fn note_ready(&mut self, test: &str) {
+        if let Some(begun) = self.begun.get_mut(test) {
+            begun.ready_at = Some(coarse_time());
+        }
+    }
+
+    /// The real time since which a test has been running.
+    pub(super) fn ready_at(&self) -> Option<Duration> {
+        self.begun.values().filter_map(|begun| begun.ready_at).min()
+    }
+
+    /// The tests that have begun, but not ended.
+    pub(super) fn unfinished(&self) -> Vec<String> {
+        self.begun.keys().cloned().collect()
+    }
+
+    pub(super) fn begin(
+        &mut self,
+        machine: &mut Machine,
+        test: String,
+        harness: Option<Harness>,
+        file: Option<String>,
+    ) {
+        self.begun.insert(
+            test,
+            Begun { before: Reading::of(machine, harness), harness, file, ready_at: None },
+        );
+    }
+
+    /// Ends what turns out not to be a test, or is skipped.
+    pub(super) fn discard(&mut self, test: &str) {
+        self.begun.remove(test);
+        self.excluded.insert(test.to_owned());
+    }
+
+    /// Ends a program that has only listed its tests.
+    pub(super) fn end_listing(&mut self, machine: &mut Machine) {
+        self.can_recheck = true;
+        if let Some((_, Begun { before, harness, .. })) = self.begun.pop_first() {
+            self.idle_goroutines = Reading::of(machine, harness).goroutines - before.goroutines;
+        }
+    }
+
+    /// Ends a test with this many `parts`, counting itself and its subtests. Returns what it uses.
+    pub(super) fn end(
+        &mut self,
+        machine: &mut Machine,
+        test: &str,
+        result: CalmResult,
+        parts: u64,
+    ) -> Option<&mut BTreeSet<Variation>> {
+        let Begun { before, harness, file, ready_at } = self.begun.remove(test)?;
+        self.excluded.insert(test.to_owned());
+        let after = Reading::of(machine, harness);
+        let threads = after.totals.threads - before.totals.threads;
+        let has_processes = after.totals.processes > before.totals.processes;
+        let entropy_reads = after.totals.entropy_reads - before.totals.entropy_reads;
+        let (has_threads, is_random) = match harness {
+            // It gives the test a thread, and has a hash table.
+            Some(Harness::Libtest) => (threads > 1, entropy_reads > 1),
+            // Each part has a goroutine. The order of any map is random, without a system call.
+            Some(Harness::Go) => {
+                (after.goroutines - before.goroutines > self.idle_goroutines + parts, true)
+            }
+            // The threads may belong to a fixture that an earlier test has set up.
+            Some(Harness::GoogleTest) | None => (
+                threads > 0 || after.switches > before.switches && !has_processes,
+                entropy_reads > 0,
+            ),
+        };
+        let evidence = [
+            (Variation::Threads, has_threads),
+            (Variation::Processes, has_processes),
+            (Variation::Timers, after.idle_ns > before.idle_ns + MIN_SLEEP.as_ns()),
+            (Variation::Sockets, after.totals.binds > before.totals.binds),
+            (Variation::Randomness, is_random),
+        ];
+        let profile = self.profiles.entry(test.to_owned()).or_default();
+        profile.result = profile.result.max(result);
+        profile.uses.extend(evidence.iter().filter(|(_, is_used)| *is_used).map(|(used, _)| *used));
+        profile.wall_ms = millis_since(ready_at);
+        profile.file = file;
+        Some(&mut profile.uses)
+    }
+
+    /// Notes that a test has passed along with the others.
+    pub(super) fn acquit(&mut self, test: &str) {
+        if let Some(profile) = self.profiles.get_mut(test)
+            && profile.result == CalmResult::Failed
+        {
+            profile.result = CalmResult::Passed;
+            // Its own runs will show whether it needs the others, or has failed by chance.
+            profile.uses.insert(Variation::Randomness);
+        }
+    }
+
+    /// The profiles so far. If the run `has_failed`, a test that is still running is to blame.
+    pub(super) fn profiles(&self, has_failed: bool) -> BTreeMap<String, TestProfile> {
+        let mut profiles = self.profiles.clone();
+        for (test, begun) in self.begun.iter().filter(|(test, _)| !test.is_empty()) {
+            let profile = profiles.entry(test.clone()).or_default();
+            profile.result = if has_failed { CalmResult::Failed } else { CalmResult::Stopped };
+            profile.wall_ms = millis_since(begun.ready_at);
+        }
+        profiles
+    }
+}
+
+fn millis_since(start: Option<Duration>) -> u64 {
+    let elapsed = start.map_or(Duration::ZERO, |start| coarse_time() - start);
+    elapsed.as_millis().try_into().unwrap_or(u64::MAX)
+}

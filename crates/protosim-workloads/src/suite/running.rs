@@ -1,0 +1,76 @@
+//! A launch that has started, and what it has reported.
+
+use std::collections::VecDeque;
+use std::sync::Arc;
+
+use protosim_cluster::config::MachineConfig;
+
+use super::console::Console;
+use super::launch::{Launch, Reporting, Scope};
+use super::plugin::Report;
+use super::results::{self, Results, Test, TestStatus};
+
+#[derive(Clone, Debug)]
+pub(super) struct Running {
+    pub(super) launch: Launch,
+    config: Arc<MachineConfig>,
+    pub(super) console: Console,
+    /// The results from its plugin.
+    pub(super) reported: Results,
+    /// The reports of that plugin that wait for their answers.
+    pub(super) unanswered: VecDeque<Report>,
+    /// How many tests it has been told to run, and whether it has had to skip any.
+    pub(super) tests_begun: u64,
+    pub(super) has_skipped: bool,
+    pub(super) has_collected: bool,
+    /// The output of a [listing](Scope::Listing).
+    pub(super) listing: Vec<String>,
+}
+
+impl Running {
+    pub(super) fn new(launch: Launch, config: &Arc<MachineConfig>) -> Self {
+        Self {
+            launch,
+            config: Arc::clone(config),
+            console: Console::default(),
+            reported: Results::default(),
+            unanswered: VecDeque::new(),
+            tests_begun: 0,
+            has_skipped: false,
+            has_collected: false,
+            listing: Vec::new(),
+        }
+    }
+
+    pub(super) fn qualify(&self, test: &str) -> String {
+        self.launch.qualify(test, &self.config.secrets)
+    }
+
+    /// The name of its test, if it has only one.
+    pub(super) fn only_test(&self) -> Option<String> {
+        let Scope::Test(test) = &self.launch.scope else { return None };
+        Some(self.qualify(test))
+    }
+
+    pub(super) fn tests(&self) -> Vec<Test> {
+        let mut tests = match self.launch.reporting {
+            Reporting::Plugin => self.reported.tests(),
+            Reporting::Output | Reporting::Unknown => self.console.tests(),
+            Reporting::ExitCode => Vec::new(),
+        };
+        for test in &mut tests {
+            test.redact(&self.config.secrets);
+            test.name.insert_str(0, &self.launch.prefix);
+        }
+        tests
+    }
+
+    /// Blames a crash or a hang on the only running test, or else on the whole program.
+    pub(super) fn culprit(&self, output: String) -> Test {
+        let name = match results::running(&self.tests())[..] {
+            [only] => only.to_owned(),
+            _ => self.only_test().unwrap_or_else(|| self.launch.program.name.clone()),
+        };
+        Test { name, status: TestStatus::Failed(output) }
+    }
+}
