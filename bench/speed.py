@@ -374,8 +374,15 @@ def waits(old, new, args):
 def passes(old, new, args):
     """Passing commands, with all their fixed costs. Only the sweep of etcd has run before."""
     def measure(test, seeds):
-        run = command_time if test == "etcd" else first_invocation
-        return [run(build, test, f"--seeds {seeds}")[1] for build in (old, new)]
+        times, counts = [], []
+        for build in (old, new):
+            if test != "etcd":
+                build.clear_cache()
+            _, time, record = command_time(build, test, f"--seeds {seeds}")
+            times.append(time)
+            counts.append(record["seeds"])
+        # A build that splits a suite gives these seeds to each test, and to the whole suite.
+        return [times[0], times[1] * counts[0] / counts[1]]
 
     def native():
         before = cpu_so_far()
