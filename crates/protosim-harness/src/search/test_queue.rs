@@ -220,12 +220,16 @@ impl TestQueue {
     #[must_use]
     pub fn new(entries: Vec<Entry>, budget: Budget) -> Self {
         let is_costly = |entry: &&Entry| entry.name.is_some() && !entry.is_only_random();
-        let shares = entries.iter().filter(is_costly).count().max(1) as u64;
+        let mut costs: Vec<_> = entries.iter().filter(is_costly).map(Entry::run_ns).collect();
+        costs.sort_unstable();
+        let shares = costs.len().max(1) as u64;
         let allowance_ns = match budget {
             Budget::Time(ns) => (ns / shares).saturating_mul(ALLOWED_SHARES),
             Budget::Schedules(_) => u64::MAX,
         };
-        let allowance_ns = allowance_ns.max(MIN_ALLOWANCE.as_ns());
+        // However large the suite is, a typical test is affordable, so that searches take turns.
+        let median_ns = costs.get(costs.len().saturating_sub(1) / 2).copied().unwrap_or_default();
+        let allowance_ns = allowance_ns.max(MIN_ALLOWANCE.as_ns()).max(BASIC_SCHEDULES * median_ns);
         Self { entries, budget, allowance_ns, spent_ns: 0, max_runs: u64::MAX }
     }
 
@@ -298,7 +302,8 @@ impl TestQueue {
             let is_affordable = needed_ns <= budget_ns && entry.begun < LONE_SUITE_RUNS;
             return is_affordable.then_some(Rank::LoneSuite);
         }
-        if entry.begun < entry.basic_schedules() && self.can_afford(entry) {
+        let is_urgent = priority == Priority::Suspect && visits == 0;
+        if is_urgent || entry.begun < entry.basic_schedules() && self.can_afford(entry) {
             return Some(basic);
         }
         let weight = if is_only_random { RANDOMNESS_WEIGHT } else { 1 };
