@@ -8,7 +8,8 @@
 //!
 //! The other modules support them:
 //!
-//! - `parse`, `options`, `overrides`, `seeds`, `known`: the command line and its shared options.
+//! - `parse`, `options`, `overrides`, `seeds`, `known`, `fail_on`: the command line and its shared
+//!   options.
 //! - `output`, `error`, `directory`, `interrupt`: printing, exit codes, output files and Ctrl-C.
 //! - `replay`, `questions`: the parts of `run` for scenario files, `--at` and `--without`.
 //! - `flaky_search`, `test_search`, `test_history`: the sweep of `protosim test`.
@@ -22,6 +23,7 @@ mod directory;
 mod environment;
 mod error;
 mod explore;
+mod fail_on;
 mod flaky_search;
 mod github;
 mod hashes;
@@ -57,6 +59,7 @@ use protosim_engine::run::panics;
 use protosim_engine::system::System;
 
 pub use self::error::CliError;
+pub use self::fail_on::{Class, FailOn};
 pub use self::flaky_search::flaky_search;
 pub use self::options::Jobs;
 use self::options::{ADVANCED, SearchArgs, find_scenario};
