@@ -10,6 +10,7 @@
 //! | `gdb` | `--gdb` | time-travel debugging of one process |
 //!
 //! `options` parses the command line, and `inspection` stops the run for `--exec` and `--gdb`.
+//! `protosim crash` has no cluster, and uses only [`Sink`] and [`debug`].
 
 mod capture;
 mod command;
@@ -21,6 +22,8 @@ mod terminal;
 
 use std::io::{self, Write as _};
 
+pub use self::capture::Sink;
+pub use self::gdb::{Debuggee, debug, split_target};
 pub use self::options::Capture;
 
 /// Prints a line. Unlike `println!`, it does not panic if standard output is a closed pipe.

@@ -8,6 +8,7 @@ use protosim_cluster::tap::Tap;
 use protosim_diagnostic::Diagnostic;
 
 use crate::capture::{Outputs, Recording, Sink};
+use crate::gdb::split_target;
 use crate::inspection::{Inspection, Tool};
 
 /// The files that the user asks for. Each begins with the boot of the cluster.
@@ -36,6 +37,7 @@ pub struct Capture {
     exec: Vec<String>,
     /// Debug a process on this machine in gdb, with reverse execution: from the moment of `replay
     /// --at`, or else from the start. `MACHINE:2` chooses another one of the listed processes.
+    /// For a failure of `protosim crash`, name `command`, `state` or `retry`.
     #[arg(long, value_name = "MACHINE", conflicts_with = "exec")]
     gdb: Option<String>,
 }
@@ -49,12 +51,8 @@ impl Capture {
     /// The machine and the tool that `--gdb` or `--exec` asks for.
     fn tool(&self) -> Option<(&str, Tool)> {
         if let Some(target) = &self.gdb {
-            if let Some((machine, number)) = target.split_once(':')
-                && let Ok(number) = number.parse()
-            {
-                return Some((machine, Tool::Gdb { process: Some(number) }));
-            }
-            return Some((target, Tool::Gdb { process: None }));
+            let (machine, process) = split_target(target);
+            return Some((machine, Tool::Gdb { process }));
         }
 
         let (machine, words) = self.exec.split_first()?;

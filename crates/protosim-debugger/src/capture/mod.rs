@@ -24,7 +24,7 @@ use protosim_engine::format;
 use protosim_kernel::{Packet, TracedCall};
 
 use self::perfetto::Perfetto;
-pub(crate) use self::sink::Sink;
+pub use self::sink::Sink;
 use crate::inspection::Inspection;
 
 /// The destinations of a recording, named after their command-line options.

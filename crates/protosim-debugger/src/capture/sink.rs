@@ -11,17 +11,24 @@ use std::path::{Path, PathBuf};
 use protosim_cluster::tap::warn_incomplete;
 use protosim_diagnostic::Diagnostic;
 
+/// Where a capture goes.
 #[derive(Debug)]
-pub(crate) enum Sink {
+pub enum Sink {
     /// The user has not asked for this capture, or writing it has failed.
     Closed,
+    /// The user has asked for `-`.
     Stderr,
+    /// Dropping it writes what is still buffered.
     File(BufWriter<File>),
 }
 
 impl Sink {
     /// Opens the value of an option, where `-` stands for standard error.
-    pub(crate) fn create(path: Option<PathBuf>) -> Result<Self, Diagnostic> {
+    ///
+    /// # Errors
+    ///
+    /// If the file cannot be created.
+    pub fn create(path: Option<PathBuf>) -> Result<Self, Diagnostic> {
         let Some(path) = path else { return Ok(Self::Closed) };
         if path == Path::new("-") {
             return Ok(Self::Stderr);
@@ -31,11 +38,14 @@ impl Sink {
         Ok(Self::File(BufWriter::new(file)))
     }
 
-    pub(super) const fn is_open(&self) -> bool {
+    /// Whether writes have any effect.
+    #[must_use]
+    pub const fn is_open(&self) -> bool {
         !matches!(self, Self::Closed)
     }
 
-    pub(super) fn write(&mut self, bytes: &[u8]) {
+    /// Appends bytes.
+    pub fn write(&mut self, bytes: &[u8]) {
         let result = match self {
             Self::Closed => return,
             Self::Stderr => io::stderr().write_all(bytes),

@@ -25,6 +25,7 @@ use protosim_engine::format;
 
 use self::remote::Remote;
 use self::replay::Replay;
+pub use self::timeline::Debuggee;
 pub(crate) use self::timeline::Timeline;
 
 /// The usual port of remote targets. If it is taken, any free one serves.
@@ -95,14 +96,6 @@ fn process_list(timeline: &Timeline, chosen: &Process, others: &[Process]) -> St
     text
 }
 
-/// The host directory in which gdb finds the machine's executables and libraries.
-fn sysroot(timeline: &Timeline) -> String {
-    let machines = &timeline.origin.config().machines;
-    let machine = machines.iter().find(|machine| machine.name == timeline.machine);
-    let container = machine.and_then(|machine| machine.container.as_ref());
-    container.map_or("/", |container| &container.image.path).to_owned()
-}
-
 /// Tells the user how to connect, and waits for that.
 fn accept(process_list: &str, sysroot: &str, now: Time) -> io::Result<TcpStream> {
     let listener = TcpListener::bind((Ipv4Addr::LOCALHOST, PORT)).or_else(|error| {
@@ -110,7 +103,7 @@ fn accept(process_list: &str, sysroot: &str, now: Time) -> io::Result<TcpStream>
         TcpListener::bind((Ipv4Addr::LOCALHOST, 0))
     })?;
     crate::say(&format!(
-        "{process_list}\nThe cluster is paused at {}, the nearest moment at which this process \
+        "{process_list}\nThe run is paused at {}, the nearest moment at which this process \
          runs.\nIn another terminal or an editor, run:\n\n  \
          gdb -ex 'set sysroot {sysroot}' -ex 'target remote {}'\n",
         format::time(now),
@@ -120,9 +113,33 @@ fn accept(process_list: &str, sysroot: &str, now: Time) -> io::Result<TcpStream>
     Ok(stream)
 }
 
-/// Serves one gdb session. `wanted` is the number of a process.
+/// Splits the value of `--gdb` into a machine and the number of a process.
+#[must_use]
+pub fn split_target(target: &str) -> (&str, Option<usize>) {
+    if let Some((machine, number)) = target.split_once(':')
+        && let Ok(number) = number.parse()
+    {
+        return (machine, Some(number));
+    }
+    (target, None)
+}
+
+/// Records a run of the host's programs, and serves one gdb session on it. `target` is the value of
+/// `--gdb`. The session begins at `moment`, or else at the start.
+///
+/// # Errors
+///
+/// If there is no such process, or if the run does not repeat.
+pub fn debug(run: Box<dyn Debuggee>, target: &str, moment: Option<Time>) -> Result<(), Diagnostic> {
+    let (name, process) = split_target(target);
+    serve(Timeline::record(run, name), "/", process, moment)
+}
+
+/// Serves one gdb session. `sysroot` is the host directory with the machine's executables and
+/// libraries, and `wanted` is the number of a process.
 pub(super) fn serve(
     timeline: Timeline,
+    sysroot: &str,
     wanted: Option<usize>,
     moment: Option<Time>,
 ) -> Result<(), Diagnostic> {
@@ -135,14 +152,13 @@ pub(super) fn serve(
     };
     let chosen = processes.remove(index);
     let list = process_list(&timeline, &chosen, &processes);
-    let sysroot = sysroot(&timeline);
 
     let last_before =
         moment.and_then(|moment| chosen.turns.iter().rfind(|turn| timeline.time(**turn) <= moment));
     let turn = last_before.copied().unwrap_or_else(|| chosen.first_turn());
     let replay = Replay::new(timeline, turn, moment).map_err(|_| diverged())?;
 
-    let stream = accept(&list, &sysroot, replay.now())
+    let stream = accept(&list, sysroot, replay.now())
         .map_err(|error| format!("cannot wait for gdb: {error}"))?;
     match GdbStub::new(stream).run_blocking::<Remote>(&mut Remote::new(replay)) {
         Err(error) if error.is_target_error() => Err(diverged()),

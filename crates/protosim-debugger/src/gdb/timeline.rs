@@ -12,10 +12,24 @@ use std::collections::BTreeMap;
 use std::ops::Range;
 use std::rc::Rc;
 
-use protosim_cluster::Simulation;
 use protosim_engine::engine::Time;
 use protosim_kernel::platform::{Breakpoints, Space};
 use protosim_kernel::{Tracee, Tracer, TurnRecord};
+
+/// A paused run of the machine that is debugged. Each of its forks must go on in the same way.
+pub trait Debuggee {
+    /// An independent copy, whose machine reports to `tracer`.
+    fn fork(&mut self, tracer: Option<&Rc<RefCell<Tracer>>>) -> Box<dyn Debuggee>;
+
+    /// The time that the run has reached.
+    fn now(&self) -> Time;
+
+    /// Takes all steps that begin at this time or before it.
+    fn run_until(&mut self, time: Time);
+
+    /// Runs to the end. Returns the time of each step, by the number of its first turn.
+    fn time_turns(self: Box<Self>) -> BTreeMap<u64, Time>;
+}
 
 /// A search checks whether it can stop after this many turns.
 const STRIDE: usize = 64;
@@ -33,18 +47,17 @@ pub(crate) struct Timeline {
     pub(super) turns: Vec<TurnRecord>,
     /// The time of each step of the machine, by the number of its first turn.
     times: BTreeMap<u64, Time>,
-    /// The run at time zero.
-    pub(super) origin: Simulation,
+    /// The run at its start.
+    origin: Box<dyn Debuggee>,
     /// The run just before the turn that was needed last.
-    checkpoint: Option<Simulation>,
+    checkpoint: Option<Box<dyn Debuggee>>,
 }
 
 impl Timeline {
     /// Runs a fork of `origin` to its end.
-    pub(crate) fn record(mut origin: Simulation, machine: &str) -> Self {
+    pub(crate) fn record(mut origin: Box<dyn Debuggee>, machine: &str) -> Self {
         let tracer = Rc::<RefCell<Tracer>>::default();
-        let run = origin.fork_with(machine, &|kernel| kernel.set_tracer(Rc::clone(&tracer)));
-        let times = run.time_turns(machine);
+        let times = origin.fork(Some(&tracer)).time_turns();
         Self {
             machine: machine.to_owned(),
             turns: tracer.take().turns,
@@ -62,16 +75,16 @@ impl Timeline {
     }
 
     /// A fork that has not reached a turn yet.
-    fn fork_before(&mut self, turn: usize, tracer: &Rc<RefCell<Tracer>>) -> Simulation {
+    fn fork_before(&mut self, turn: usize, tracer: &Rc<RefCell<Tracer>>) -> Box<dyn Debuggee> {
         let time = self.time(turn);
         let mut base = &mut self.origin;
         if let Some(before) = time.as_ns().checked_sub(1).map(Time::from_ns) {
             // A simulation cannot run backwards.
             self.checkpoint.take_if(|checkpoint| checkpoint.now() > before);
-            base = self.checkpoint.get_or_insert_with(|| base.fork());
+            base = self.checkpoint.get_or_insert_with(|| base.fork(None));
             base.run_until(before);
         }
-        base.fork_with(&self.machine, &|kernel| kernel.set_tracer(Rc::clone(tracer)))
+        base.fork(Some(tracer))
     }
 
     /// The process at the start of a turn. `None` if the run does not repeat.

@@ -17,8 +17,9 @@ use crate::search::report::Report;
 /// The directory of one command. Reports are complete without their files, so an error of the file
 /// system is only a warning.
 #[derive(Debug)]
-pub(super) struct Directory {
-    pub(super) path: PathBuf,
+pub struct Directory {
+    /// Its path, which may not exist before the first file is written.
+    pub path: PathBuf,
     has_warned: Cell<bool>,
 }
 
@@ -32,26 +33,30 @@ pub(super) struct SavedFailure {
 }
 
 impl Directory {
-    /// The directory `out`. Without `out`, a new one that is named after the date and the
-    /// `command`, and to which `latest` points.
-    #[expect(clippy::disallowed_methods, clippy::disallowed_types, reason = "the date in the name")]
     pub(super) fn create(system: &System, out: Option<&Path>, command: &str) -> Self {
+        Self::create_below(&artefacts::root(system), out, command)
+    }
+
+    /// The directory `out`. Without `out`, a new one below `root` that is named after the date and
+    /// the `command`, and to which `latest` points.
+    #[must_use]
+    #[expect(clippy::disallowed_methods, clippy::disallowed_types, reason = "the date in the name")]
+    pub fn create_below(root: &Path, out: Option<&Path>, command: &str) -> Self {
         // The first file that cannot be written will report an error.
-        tag_if_new(out.unwrap_or(&artefacts::root(system))).ok();
+        tag_if_new(out.unwrap_or(root)).ok();
         if let Some(out) = out {
             return Self { path: out.to_owned(), has_warned: Cell::new(false) };
         }
 
         let date = humantime::format_rfc3339_seconds(std::time::SystemTime::now());
         let name = format!("{date}-{command}").replace(':', "-");
-        let root = artefacts::root(system);
         let mut directory =
             Self { path: root.join(RUNS).join(&name), has_warned: Cell::new(false) };
         if let Some(path) = directory.warn(create_new(&root.join(RUNS), &name)) {
             // Outside a Rust project, nothing else keeps `target` out of Git.
             directory.warn(fs::write(root.join(".gitignore"), "*\n"));
             #[cfg(unix)]
-            directory.warn(point_latest_to(&root, &path));
+            directory.warn(point_latest_to(root, &path));
             directory.path = path;
         }
         directory
@@ -71,12 +76,12 @@ impl Directory {
     }
 
     /// Writes a file. It is complete or unchanged.
-    pub(super) fn write(&self, name: &str, text: &str) {
+    pub fn write(&self, name: &str, text: &str) {
         self.warn(write_atomically(&self.path.join(name), text.as_bytes()));
     }
 
     /// Writes a record to a file. Returns `None` if that fails.
-    pub(super) fn write_record(&self, name: &str, record: &impl serde::Serialize) -> Option<()> {
+    pub fn write_record(&self, name: &str, record: &impl serde::Serialize) -> Option<()> {
         let text = serde_json::to_string_pretty(record).expect("a record is plain data") + "\n";
         self.warn(write_atomically(&self.path.join(name), text.as_bytes()))
     }

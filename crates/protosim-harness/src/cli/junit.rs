@@ -20,7 +20,8 @@ use crate::report::test_table::{self, TestRow, TestStatus};
 use crate::report::text::SweepContext;
 
 /// A test and its result.
-struct Test {
+#[derive(Debug)]
+pub struct Test {
     name: String,
     /// `None` if the test passed.
     problem: Option<Problem>,
@@ -28,6 +29,7 @@ struct Test {
 }
 
 /// Why a test did not pass.
+#[derive(Debug)]
 struct Problem {
     /// The name of the XML element: [`FAILURE`], [`ERROR`] or [`SKIPPED`].
     element: &'static str,
@@ -37,11 +39,29 @@ struct Problem {
 }
 
 impl Test {
-    fn passed(name: &str) -> Self {
+    /// A test that has passed.
+    #[must_use]
+    pub fn passed(name: &str) -> Self {
         Self { name: name.to_owned(), problem: None, output: None }
     }
 
-    fn failed(name: String, message: &Description, report: Option<&str>) -> Self {
+    /// A test that does not count, for this reason.
+    #[must_use]
+    pub const fn skipped(name: String, message: String) -> Self {
+        let problem = Problem { element: SKIPPED, message, details: String::new() };
+        Self { name, problem: Some(problem), output: None }
+    }
+
+    /// A test without a verdict, for this reason.
+    #[must_use]
+    pub fn incomplete(name: &str, message: String) -> Self {
+        let problem = Problem { element: ERROR, message, details: String::new() };
+        Self { problem: Some(problem), ..Self::passed(name) }
+    }
+
+    /// A test that has failed. Without a `report`, the message supplies the details.
+    #[must_use]
+    pub fn failed(name: String, message: &Description, report: Option<&str>) -> Self {
         let details = report.map_or_else(|| message.to_string(), str::to_owned);
         let problem =
             Some(Problem { element: FAILURE, message: message.headline.clone(), details });
@@ -99,15 +119,17 @@ pub(super) fn report(
         let name = format!("{} {}", record.property, record.signature);
         tests.push(match &record.known {
             None => Test::failed(name, &record.message.description, record.report.as_deref()),
-            Some(reason) => {
-                let message = format!("known failure: {reason}");
-                let problem = Problem { element: SKIPPED, message, details: String::new() };
-                Test { name, problem: Some(problem), output: None }
-            }
+            Some(reason) => Test::skipped(name, format!("known failure: {reason}")),
         });
     }
 
-    let bytes = write(name, context.wall_ns, &tests).expect("the report is written to memory");
+    document(name, context.wall_ns, &tests)
+}
+
+/// The XML of one suite, which has taken `wall_ns` nanoseconds.
+#[must_use]
+pub fn document(name: &str, wall_ns: u64, tests: &[Test]) -> String {
+    let bytes = write(name, wall_ns, tests).expect("the report is written to memory");
     String::from_utf8(bytes).expect("the report is made of text")
 }
 

@@ -13,7 +13,7 @@ const SIGNATURE_DIGITS: usize = 16;
 
 /// The file of known failures.
 #[derive(Debug, Args)]
-pub(super) struct KnownArgs {
+pub struct KnownArgs {
     /// A file of known failures, with a signature and a reason on each line. A run is excused if
     /// all its findings are known.
     #[arg(long, value_name = "FILE", help_heading = ADVANCED)]
@@ -22,7 +22,11 @@ pub(super) struct KnownArgs {
 
 impl KnownArgs {
     /// Reads the list. Lines that begin with `#` are comments.
-    pub(super) fn read(&self) -> Result<Known, CliError> {
+    ///
+    /// # Errors
+    ///
+    /// If the file cannot be read, or has an invalid line.
+    pub fn read(&self) -> Result<Known, CliError> {
         let Some(path) = &self.known else { return Ok(Known::new()) };
         let refuse = |message: String| CliError::usage(format!("{}:{message}", path.display()));
         let list = std::fs::read_to_string(path).map_err(|error| refuse(format!(" {error}")))?;

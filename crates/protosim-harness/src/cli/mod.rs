@@ -28,7 +28,7 @@ mod flaky_search;
 mod github;
 mod hashes;
 pub mod interrupt;
-mod junit;
+pub mod junit;
 mod known;
 mod merge;
 mod mutate;
@@ -58,9 +58,11 @@ use clap::{ArgMatches, Args as _, Command, FromArgMatches};
 use protosim_engine::run::panics;
 use protosim_engine::system::System;
 
+pub use self::directory::Directory;
 pub use self::error::CliError;
 pub use self::fail_on::{Class, FailOn};
 pub use self::flaky_search::flaky_search;
+pub use self::known::KnownArgs;
 pub use self::options::Jobs;
 use self::options::{ADVANCED, SearchArgs, find_scenario};
 pub use self::output::{Output, print, print_diagnostic};
@@ -68,7 +70,7 @@ use self::overrides::{OverrideArgs, ProfileName};
 pub use self::parse::parse;
 pub use self::replay::stored_run;
 pub use self::run::DIVERGED;
-pub use self::seeds::parse_duration;
+pub use self::seeds::{Slice, parse_duration, parse_slice};
 
 /// How an executable presents the shared subcommands.
 #[derive(Clone, Copy, Debug)]

@@ -20,11 +20,11 @@ pub(super) const fn seed_count(seeds: &Seeds) -> Option<u64> {
 
 /// One machine's share of a sweep.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(super) struct Slice {
+pub struct Slice {
     /// Its number, starting at 1.
-    pub(super) index: u64,
+    pub index: u64,
     /// The number of slices.
-    pub(super) total: u64,
+    pub total: u64,
 }
 
 impl Slice {
@@ -128,8 +128,12 @@ fn slice_of_job(variable: impl Fn(&str) -> Option<String>) -> Result<Slice, Stri
 }
 
 /// Parses a slice such as `slice:1/4`, or `auto`.
+///
+/// # Errors
+///
+/// If it is neither, or if no scheduler has set its variables.
 #[expect(clippy::disallowed_methods, reason = "the scheduler numbers its jobs in variables")]
-pub(super) fn parse_slice(text: &str) -> Result<Slice, String> {
+pub fn parse_slice(text: &str) -> Result<Slice, String> {
     if text == "auto" {
         return slice_of_job(|name| std::env::var(name).ok());
     }

@@ -187,6 +187,9 @@ impl SweepArgs {
         let Some(directory) = self.regressions.as_deref().or(stored) else { return Ok(None) };
         let mut scenarios = Vec::new();
         for path in regressions::files_in(directory)? {
+            if regressions::is_crash_scenario(&path) {
+                continue;
+            }
             let command = regressions::tested_command(&path);
             if command != system.tested_command {
                 let owner = command.as_deref().unwrap_or("protosim.toml");

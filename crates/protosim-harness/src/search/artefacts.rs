@@ -59,7 +59,9 @@ pub fn root(system: &System) -> PathBuf {
     root_of(system.names().name)
 }
 
-fn root_of(system: &str) -> PathBuf {
+/// As [`root`], for the system with this name.
+#[must_use]
+pub fn root_of(system: &str) -> PathBuf {
     let target = std::env::var_os("CARGO_TARGET_DIR").unwrap_or_else(|| "target".into());
     Path::new(&target).join(system)
 }

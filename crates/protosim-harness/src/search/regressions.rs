@@ -56,6 +56,13 @@ pub fn tested_command(path: &Path) -> Option<String> {
     scenario["cluster"]["command"].as_str().map(str::to_owned)
 }
 
+/// Whether `protosim crash` has saved the scenario at `path`. Those have a format of their own.
+#[must_use]
+pub fn is_crash_scenario(path: &Path) -> bool {
+    let bytes = fs::read(path).unwrap_or_default();
+    serde_json::from_slice(&bytes).is_ok_and(|file: serde_json::Value| file["crash"].is_object())
+}
+
 /// Reads all scenarios in a directory and below it.
 ///
 /// # Errors

@@ -32,7 +32,7 @@ const PAGE: &str = include_str!("page/page.html");
 const STYLE: &str = include_str!("page/style.css");
 
 /// The scripts, in an order in which each uses only earlier ones.
-const SCRIPTS: [&str; 14] = [
+const SCRIPTS: [&str; 15] = [
     include_str!("page/basics.js"),
     include_str!("page/scale.js"),
     include_str!("page/chatter.js"),
@@ -46,11 +46,13 @@ const SCRIPTS: [&str; 14] = [
     include_str!("page/finding.js"),
     include_str!("page/summary.js"),
     include_str!("page/sweep.js"),
+    include_str!("page/crash.js"),
     include_str!("page/main.js"),
 ];
 
-/// A page that shows `data`.
-fn page(title: &str, mut data: Value) -> String {
+/// A page that shows `data`. Its field `kind` chooses the script that lays it out.
+#[must_use]
+pub fn page(title: &str, mut data: Value) -> String {
     remove_control_codes(&mut data);
     let data = compressed(&data);
     let title = printable(title).replace('&', "&amp;").replace('<', "&lt;");

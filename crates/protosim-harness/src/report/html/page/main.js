@@ -10,7 +10,8 @@ async function main() {
   const data = await readData();
   const page = make("main", {});
   document.body.append(page);
-  page.append(...(data.kind === "sweep" ? sweepPage(data) : runPage(new Run(data))));
+  const layOut = { sweep: sweepPage, crash: crashPage }[data.kind];
+  page.append(...(layOut ? layOut(data) : runPage(new Run(data))));
 }
 
 /** The page of a simulated run. */
