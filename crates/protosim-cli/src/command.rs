@@ -16,7 +16,7 @@ use protosim_cluster::scenario::Programs;
 use protosim_commands::{
     ClusterSource, ConfigArgs, Prepared, definition, root, without_config_file,
 };
-use protosim_crash::{CrashArgs, CrashRecord};
+use protosim_crash::{CrashArgs, CrashRecord, ReplayRecord};
 use protosim_engine::system::System;
 use protosim_harness::cli::{self, CliError, Subcommand, print, print_diagnostic, schema};
 use protosim_workloads::REGISTRY;
@@ -25,7 +25,7 @@ use protosim_workloads::maelstrom::{Invocation, Maelstrom};
 use crate::docker::{self, DockerArgs};
 use crate::init::InitArgs;
 use crate::test_command::TestArgs;
-use crate::{check, init, test_command};
+use crate::{check, crash, init, test_command};
 
 const MAELSTROM: &str = "maelstrom";
 
@@ -113,6 +113,9 @@ fn protosim(words: Vec<OsString>) -> Result<ExitCode, CliError> {
         return test_command::run(Subcommand::Sweep, ClusterSource::TestCommand, matches);
     }
     if let Some((subcommand, matches)) = Subcommand::matched(&matches) {
+        if let Some(path) = crash::saved_failure(matches) {
+            return crash::replay(subcommand, &shared_command(subcommand), &path, matches);
+        }
         if TestArgs::read(matches).has_command() {
             return test_command::run(subcommand, ClusterSource::ConfigFile, matches);
         }
@@ -126,7 +129,7 @@ fn protosim(words: Vec<OsString>) -> Result<ExitCode, CliError> {
 
     match cli::arguments(&matches) {
         OwnCommand::Check(args) => return check::run(&args),
-        OwnCommand::Crash(args) => return crate::crash::run(&args),
+        OwnCommand::Crash(args) => return crash::run(*args),
         OwnCommand::Init(args) => return init::run(&args),
         OwnCommand::Maelstrom => {
             return Err(CliError::usage("`maelstrom` must be the first argument"));
@@ -148,6 +151,7 @@ fn schema_of(subject: SchemaSubject, config: ConfigArgs) -> Result<String, CliEr
         SchemaSubject::Records => schema::records(&[
             |generator| generator.subschema_for::<CheckRecord>(),
             |generator| generator.subschema_for::<CrashRecord>(),
+            |generator| generator.subschema_for::<ReplayRecord>(),
         ]),
         SchemaSubject::Scenario => {
             // The schema lists the names of the cluster's machines.

@@ -8,10 +8,10 @@ use std::path::Path;
 use protosim_kernel::{CrashPoint, FileChange, Landed};
 
 use crate::diagnosis::{Cause, Diagnosis, Group};
+use crate::fault::{Fault, is_output};
 use crate::options::Test;
 use crate::oracle::Problem;
 use crate::scope::Scope;
-use crate::trial::Fault;
 
 const ATOMIC_REPLACEMENT: &str = "Write a temporary file in the same directory, `fsync` it, and";
 
@@ -25,13 +25,22 @@ pub(crate) fn explain(diagnosis: &Diagnosis, points: &[CrashPoint], scope: &Scop
     };
     let [origin, opening] =
         [diagnosis.origin, diagnosis.opening].map(|index| match points.get(index) {
+            Some(point) if is_output(point) => format!("the printed line (call {})", index + 1),
             Some(point) => format!("`{}` (call {})", point.syscall, index + 1),
             None => "the exit".to_owned(),
         });
+    let is_sync =
+        points.get(diagnosis.opening).is_some_and(|point| point.change == FileChange::Sync);
     match diagnosis.cause {
         Cause::WriteInPlace => [
             format!("{path} is changed in place, so for a while no complete version exists."),
-            format!("{ATOMIC_REPLACEMENT} rename it over {path}."),
+            if points.iter().filter(|point| is_output(point)).count() > 1 {
+                "Never overwrite the only copy. Sync each change to a journal first, or write new \
+                 pages, sync them, and then switch to them with one small write."
+                    .to_owned()
+            } else {
+                format!("{ATOMIC_REPLACEMENT} rename it over {path}.")
+            },
         ],
         Cause::RemovedBeforeReplaced => [
             format!("{opening} removes {path} before its replacement is in place."),
@@ -55,7 +64,11 @@ pub(crate) fn explain(diagnosis: &Diagnosis, points: &[CrashPoint], scope: &Scop
         ],
         Cause::NoSyncBeforeRename => [
             format!("The name {path} can reach the disk before the file's contents do."),
-            format!("`fsync` the file after {origin}, and before {opening}."),
+            if diagnosis.origin == diagnosis.opening {
+                format!("`fsync` the file after writing it, and before {opening}.")
+            } else {
+                format!("`fsync` the file after {origin}, and before {opening}.")
+            },
         ],
         Cause::NoFileSync => [
             format!("{path} is not synced, although {opening} relies on its contents."),
@@ -72,21 +85,66 @@ pub(crate) fn explain(diagnosis: &Diagnosis, points: &[CrashPoint], scope: &Scop
              rename a synced copy over it."
                 .to_owned(),
         ],
-        Cause::IgnoredError => [
-            format!("{opening} does not complete, but the command reports success."),
-            "Check the result of every write, flush, `fsync` and `close`, and continue a short \
-             write. Never retry a failed `fsync`: Linux has already dropped the data."
+        Cause::TornRecord => [
+            format!("{path} is only appended to, and recovery cannot handle an incomplete record."),
+            "Give each record a length and a checksum. Let recovery cut off an incomplete last \
+             record with `ftruncate`, before anything else is appended."
                 .to_owned(),
         ],
-        Cause::MishandledError => [
+        Cause::AcknowledgedTooEarly => [
             format!(
-                "The command notices that {opening} fails, but does not restore the old state."
+                "The command prints a line (call {}) before it is true.",
+                diagnosis.opening + 1
             ),
-            "After an error, undo partial writes, and do not rename, remove or commit anything \
-             that depends on them."
-                .to_owned(),
+            format!("Flush all buffers to {path}, and `fsync` it, before acknowledging a write."),
         ],
+        Cause::IgnoredError | Cause::AppendAfterError | Cause::MishandledError => {
+            explain_error(diagnosis.cause, is_sync, &opening, path)
+        }
     }
+}
+
+/// The causes that need a failed `call`.
+fn explain_error(cause: Cause, is_sync: bool, call: &str, path: &str) -> [String; 2] {
+    let (explanation, fix) = match (cause, is_sync) {
+        (Cause::IgnoredError, false) => (
+            format!("{call} does not complete, but the command reports success."),
+            "Check the result of every write, flush and `close`. Continue a short write, and fail \
+             the operation after an error.",
+        ),
+        (Cause::IgnoredError, true) => (
+            format!("{call} fails, but the command reports success."),
+            "Check the result of every `fsync`, and fail the operation after an error. Never retry \
+             it: Linux has already dropped the data.",
+        ),
+        (Cause::AppendAfterError, false) => (
+            format!(
+                "After {call} has failed, the command appends to {path} again. Recovery cannot \
+                 read past the incomplete record."
+            ),
+            "After a failed append, truncate the log to its last complete record, and continue \
+             from there. Or refuse all writes until the store is reopened.",
+        ),
+        (Cause::AppendAfterError, true) => (
+            format!(
+                "After {call} has failed, the command appends to {path} again. Linux has dropped \
+                 the earlier bytes, so the log has a hole."
+            ),
+            "After a failed `fsync`, refuse all writes until the store is reopened. Or truncate \
+             the log to what was synced before, and write the rest again.",
+        ),
+        (_, true) => (
+            format!("The command notices that {call} fails, but then assumes what is on the disk."),
+            "After a failed `fsync`, the data may or may not be there. Remove nothing that it refers \
+             to, and refuse all writes until the store is reopened.",
+        ),
+        (_, false) => (
+            format!("The command notices that {call} fails, but does not restore the old state."),
+            "After an error, undo partial writes, and do not rename, remove or commit anything \
+             that depends on them.",
+        ),
+    };
+    [explanation, fix.to_owned()]
 }
 
 /// The file systems on which the example of a group can happen.
@@ -94,11 +152,14 @@ pub(crate) fn file_systems(group: &Group<'_>) -> &'static str {
     let Diagnosis { cause, origin, opening, .. } = group.diagnosis;
     let state = match &group.example.trial.fault {
         Fault::PowerLoss(state) => state,
-        Fault::Kill | Fault::FullDisk(_) | Fault::IoError { .. } => return "Any file system.",
+        Fault::Kill | Fault::Error(..) => return "Any file system.",
     };
     let mut between = group.example.points.iter().take(opening).skip(origin);
+    let is_rename = |point: &CrashPoint| matches!(point.change, FileChange::Rename(_));
     match (cause, state.files.first().map(|file| &file.landed)) {
-        (Cause::NoSyncBeforeRename, _) => {
+        (Cause::NoSyncBeforeRename, _)
+            if group.example.points.get(opening).is_some_and(is_rename) =>
+        {
             "ext4, xfs and btrfs. ext4 starts writing when a rename replaces a file, which \
              narrows the window but does not close it."
         }
@@ -123,9 +184,17 @@ pub(crate) fn hint(group: &Group<'_>, test: &Test) -> Option<&'static str> {
     if *cause == Cause::Leftover {
         return Some("If users are meant to remove it, pass that command as `--recover`.");
     }
-    if test.args.state.is_some() {
-        let is_partial = problem == Problem::NeitherOldNorNew && *cause == Cause::SeveralSteps;
-        return is_partial.then_some("If a second try is meant to finish it, pass `--partial`.");
+    if *cause == Cause::AcknowledgedTooEarly {
+        return Some(
+            "If the line only announces the work, hide the command's output, or let `--state` print \
+             other lines.",
+        );
+    }
+    if test.spec.state.is_some() {
+        return (problem == Problem::NeitherOldNorNew).then_some(
+            "If the command commits in several steps, let it print and flush each new line of \
+             `--state` after its commit. To allow any state in between, pass `--partial`.",
+        );
     }
 
     // A program that empties a file cannot repair it, unless it has synced a copy.
@@ -138,6 +207,7 @@ pub(crate) fn hint(group: &Group<'_>, test: &Test) -> Option<&'static str> {
         Cause::WriteInPlace
             | Cause::IncompleteNewFile
             | Cause::TornWrite
+            | Cause::TornRecord
             | Cause::SeveralSteps
             | Cause::NoFileSync
     ) && (has_sync || !is_emptied);

@@ -3,20 +3,22 @@
 //! The trials themselves are the experiments. If a kill fails at one moment but not at the one
 //! before, the call between the two has opened an *unsafe window*. If only a power loss fails, the
 //! crash state with a single loss shows which sync is missing.
+//!
+//! A search may skip moments, but it tries those around the first failure of each
+//! [kind](Failure::kind). So only that one is diagnosed, and the later ones join its group.
 
 use std::collections::{BTreeMap, BTreeSet};
-use std::ffi::OsStr;
 use std::path::Path;
 
-use protosim_kernel::{Contents, CrashPoint, CrashState, FileChange, LostContents};
+use protosim_kernel::{Contents, CrashPoint, CrashState, FileChange};
 use schemars::JsonSchema;
 use serde::Serialize;
 
 use crate::disk::Disk;
+use crate::failure::{Failure, NextWrite};
+use crate::fault::{DiskError, Ending, Fault, is_output, written};
 use crate::options::FaultKind;
 use crate::oracle::Problem;
-use crate::trial::Fault;
-use crate::worker::Failure;
 
 /// The mistake behind a failure of `protosim crash`.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Serialize, JsonSchema)]
@@ -32,7 +34,10 @@ pub(crate) enum Cause {
     NoFileSync,
     NoDirectorySync,
     TornWrite,
+    TornRecord,
+    AcknowledgedTooEarly,
     IgnoredError,
+    AppendAfterError,
     MishandledError,
 }
 
@@ -51,6 +56,8 @@ pub(crate) struct Diagnosis {
 /// The failures with one cause.
 #[derive(Debug)]
 pub(crate) struct Group<'a> {
+    /// What tells it from other groups with its cause: a file format, or a kind of call.
+    pub(crate) detail: String,
     /// The first one with the most severe problem.
     pub(crate) example: &'a Failure,
     pub(crate) diagnosis: Diagnosis,
@@ -61,47 +68,77 @@ pub(crate) struct Group<'a> {
     pub(crate) moments: BTreeSet<usize>,
 }
 
-/// Groups failures, which are in the order of their trials. `new` is the result of the command.
+/// By their cause and their detail.
+type Groups<'a> = BTreeMap<(Cause, String), Group<'a>>;
+
+/// Groups failures, which are in the order of their runs, and of their moments within each. `new` is
+/// the result of the command.
 pub(crate) fn group<'a>(failures: &'a [Failure], new: &Disk, has_kills: bool) -> Vec<Group<'a>> {
-    let is_same_run = |one: &Failure, other: &Failure| one.recovery == other.recovery;
-    let mut groups = BTreeMap::<_, Group<'a>>::new();
-    for failures in failures.chunk_by(is_same_run) {
+    let mut groups = Groups::new();
+    for failures in failures.chunk_by(|one, other| one.recovery == other.recovery) {
         let run = FailedRun::new(failures, new, has_kills);
+        let mut firsts = BTreeMap::new();
+        let mut deferred = Vec::new();
         for failure in failures {
-            let Some(diagnosis) = run.diagnose(failure) else { continue };
-            // A log and a data file have different formats, and so need different fixes.
-            let format = if diagnosis.cause == Cause::TornWrite {
-                Path::new(&diagnosis.path).extension().map(OsStr::to_owned)
+            if let Some((key, moment)) = firsts.get(&failure.kind())
+                && *moment != failure.trial.moment
+            {
+                groups.get_mut(key).expect("its first failure is there").add(failure);
+            } else if let Some(diagnosis) = run.diagnose(failure) {
+                let key = run.file_under(&mut groups, failure, diagnosis);
+                firsts.entry(failure.kind()).or_insert((key, failure.trial.moment));
             } else {
-                None
-            };
-            let group = groups.entry((diagnosis.cause, format)).or_insert_with(|| Group {
-                example: failure,
-                diagnosis: diagnosis.clone(),
-                faults: BTreeSet::new(),
-                paths: BTreeSet::new(),
-                moments: BTreeSet::new(),
-            });
-            group.paths.insert(diagnosis.path.clone());
-            if !is_same_run(failure, group.example) {
-                continue;
+                deferred.push(failure);
             }
-            if failure.problem < group.example.problem {
-                group.faults.clear();
+        }
+
+        // A mistake in the rules for causes must never turn a failure into a pass.
+        for failure in deferred {
+            if groups.values().all(|group| group.example.class > failure.class) {
+                run.file_under(&mut groups, failure, run.fallback(failure));
             }
-            if failure.rank() < group.example.rank() {
-                group.example = failure;
-                group.diagnosis = diagnosis;
-            }
-            if failure.problem == group.example.problem {
-                group.faults.insert(failure.trial.fault.kind());
-            }
-            group.moments.insert(failure.call_number());
         }
     }
     let mut groups: Vec<_> = groups.into_values().collect();
-    groups.sort_by_key(|group| group.example.problem);
+    groups.sort_by_key(|group| (group.example.class, group.example.problem));
     groups
+}
+
+impl<'a> Group<'a> {
+    fn offer_example(&mut self, failure: &'a Failure, diagnosis: Diagnosis) {
+        let is_same_run = failure.recovery == self.example.recovery;
+        // One fault is easier to follow than two, unless those do more serious harm.
+        let is_better = if is_same_run {
+            failure.rank() < self.example.rank()
+        } else {
+            failure.class < self.example.class
+        };
+        if !is_better {
+            return;
+        }
+        if !is_same_run {
+            self.moments.clear();
+        }
+        if !is_same_run || failure.problem != self.example.problem {
+            self.faults.clear();
+        }
+        self.example = failure;
+        self.diagnosis = diagnosis;
+    }
+
+    fn add(&mut self, failure: &Failure) {
+        // The windows of two files can overlap, and only the first has an opening call.
+        if failure.trial.fault == Fault::Kill {
+            self.paths.extend(failure.damaged.iter().cloned());
+        }
+        if failure.recovery != self.example.recovery {
+            return;
+        }
+        if failure.problem == self.example.problem {
+            self.faults.insert(failure.trial.fault.kind());
+        }
+        self.moments.insert(failure.trial.call_number());
+    }
 }
 
 /// What the failures of one run say about each other.
@@ -111,14 +148,20 @@ struct FailedRun<'a> {
     has_kills: bool,
     /// The moments at which merely stopping the program is harmful.
     unsafe_stops: BTreeMap<usize, Problem>,
+    /// The files that a kill has damaged at any of them.
+    damaged_by_kills: BTreeSet<&'a str>,
     /// The moments at which a single loss is harmful.
     single_losses: BTreeSet<(usize, Problem)>,
-    /// The first moment at which the loss of each inode's contents is harmful.
-    first_losses: BTreeMap<(u64, Problem), usize>,
+    /// The moments at which the loss of each inode's contents is harmful.
+    losses: BTreeMap<(u64, Problem), BTreeSet<usize>>,
     /// For each moment, the latest change of a name that must not be undone.
     needed_names: BTreeMap<(usize, Problem), u64>,
-    /// The last call at which a full disk has each result.
+    /// The last call at which a disk that stays full has each result.
     last_full_disks: BTreeMap<Option<&'a String>, usize>,
+    /// The moments at which a failed sync is harmful although all its bytes stay in the cache.
+    cached_sync_errors: BTreeSet<(usize, Problem)>,
+    /// The moments at which a full disk causes each problem without failing other calls.
+    single_full_disks: BTreeMap<Problem, BTreeSet<usize>>,
 }
 
 impl<'a> FailedRun<'a> {
@@ -129,29 +172,41 @@ impl<'a> FailedRun<'a> {
             has_kills,
             unsafe_stops: BTreeMap::new(),
             single_losses: BTreeSet::new(),
-            first_losses: BTreeMap::new(),
+            losses: BTreeMap::new(),
             needed_names: BTreeMap::new(),
             last_full_disks: BTreeMap::new(),
+            cached_sync_errors: BTreeSet::new(),
+            single_full_disks: BTreeMap::new(),
+            damaged_by_kills: BTreeSet::new(),
         };
-        for Failure { trial, problem, evidence, .. } in failures {
+        for Failure { trial, problem, evidence, damaged, reaction, .. } in failures {
             let key = (trial.moment, *problem);
             let state = match &trial.fault {
-                Fault::Kill => &CrashState::default(),
+                Fault::Kill => {
+                    run.damaged_by_kills.extend(damaged.iter().map(String::as_str));
+                    &CrashState::default()
+                }
                 Fault::PowerLoss(state) => state,
-                Fault::FullDisk(_) => {
+                Fault::Error(DiskError::Full { calls: None, .. }, _) => {
                     run.last_full_disks.insert(evidence.last(), trial.moment);
                     continue;
                 }
-                Fault::IoError { .. } => continue,
+                Fault::Error(DiskError::Full { .. }, _) if !reaction.has_other_errors => {
+                    run.single_full_disks.entry(*problem).or_default().insert(trial.moment);
+                    continue;
+                }
+                Fault::Error(DiskError::Sync, Ending { reboots: false, .. }) => {
+                    run.cached_sync_errors.insert(key);
+                    continue;
+                }
+                Fault::Error(..) => continue,
             };
             match (state.undone_from, &state.files[..]) {
                 (None, []) => {
                     run.unsafe_stops.insert(trial.moment, *problem);
                 }
                 (None, [file]) => {
-                    let first =
-                        run.first_losses.entry((file.inode, *problem)).or_insert(usize::MAX);
-                    *first = trial.moment.min(*first);
+                    run.losses.entry((file.inode, *problem)).or_default().insert(trial.moment);
                     run.single_losses.insert(key);
                 }
                 (Some(sequence), []) => {
@@ -164,38 +219,120 @@ impl<'a> FailedRun<'a> {
         run
     }
 
+    /// Adds a failure to the group of its diagnosis, and returns the key of that.
+    fn file_under<'f>(
+        &self,
+        groups: &mut Groups<'f>,
+        failure: &'f Failure,
+        diagnosis: Diagnosis,
+    ) -> (Cause, String) {
+        let key = (diagnosis.cause, self.detail(&diagnosis));
+        let group = groups.entry(key.clone()).or_insert_with(|| Group {
+            detail: key.1.clone(),
+            example: failure,
+            diagnosis: diagnosis.clone(),
+            faults: BTreeSet::new(),
+            paths: BTreeSet::new(),
+            moments: BTreeSet::new(),
+        });
+        group.paths.insert(diagnosis.path.clone());
+        group.offer_example(failure, diagnosis);
+        group.add(failure);
+        key
+    }
+
+    /// The most general cause, for a failure whose simpler relative has not been reported.
+    fn fallback(&self, failure: &Failure) -> Diagnosis {
+        let call = failure.trial.call_number() - 1;
+        let Fault::PowerLoss(state) = &failure.trial.fault else {
+            return self.at(Cause::MishandledError, call);
+        };
+        match state.files.last() {
+            Some(file) => Diagnosis { path: file.path.clone(), ..self.at(Cause::NoFileSync, call) },
+            None => self.at(Cause::NoDirectorySync, call),
+        }
+    }
+
     /// `None` if a simpler failure explains this one.
     fn diagnose(&self, failure: &Failure) -> Option<Diagnosis> {
         let Failure { trial, problem, .. } = failure;
-        let moment = trial.moment;
-        let failed_call = match &trial.fault {
-            Fault::Kill => return Some(self.of_stop(moment)),
-            Fault::PowerLoss(state) => return self.of_power_loss(moment, *problem, state),
-            Fault::FullDisk(_) => {
-                // The disk stays full, so the harm may come from a later call on another file.
-                let last = self.last_full_disks[&failure.evidence.last()];
-                if self.points[last].inode != self.points[moment].inode {
-                    return None;
-                }
-                moment
-            }
-            Fault::IoError { .. } => moment - 1,
-        };
-        if failure.ignores_error {
-            return Some(self.at(Cause::IgnoredError, failed_call));
+        match &trial.fault {
+            Fault::Kill => Some(self.of_stop(trial.moment)),
+            Fault::PowerLoss(state) => self.of_power_loss(trial.moment, *problem, state),
+            Fault::Error(error, _) => self.of_error(failure, *error),
         }
-        if let Some(stop) =
-            (moment..=failed_call + 1).find(|stop| self.is_unsafe_stop(*stop, *problem))
+    }
+
+    /// Bugs with one cause still need separate fixes if this differs.
+    fn detail(&self, diagnosis: &Diagnosis) -> String {
+        let Diagnosis { cause, path, opening, .. } = diagnosis;
+        if matches!(cause, Cause::TornWrite | Cause::TornRecord) {
+            // A log and a data file have different formats.
+            return Path::new(path).extension().unwrap_or_default().to_string_lossy().into_owned();
+        }
+        let is_error =
+            matches!(cause, Cause::IgnoredError | Cause::AppendAfterError | Cause::MishandledError);
+        let is_sync = is_error && self.points[*opening].change == FileChange::Sync;
+        if is_sync { "sync".to_owned() } else { String::new() }
+    }
+
+    fn of_error(&self, failure: &Failure, error: DiskError) -> Option<Diagnosis> {
+        let Failure { trial, problem, reaction, .. } = failure;
+        let call = trial.call_number() - 1;
+        let inode = self.points[call].inode;
+        if matches!(error, DiskError::Full { calls: None, .. }) {
+            // The disk stays full, so the harm may come from a later call on another file.
+            let last = self.last_full_disks[&failure.evidence.last()];
+            if self.points[last].inode != inode {
+                return None;
+            }
+        }
+        // One of its further errors does the same harm on its own, and this one does not.
+        let single = self.single_full_disks.get(problem);
+        if reaction.has_other_errors && single.is_some_and(|all| !all.contains(&trial.moment)) {
+            return None;
+        }
+
+        // Then the harm comes from what the program does, and not from missing bytes.
+        let loses_nothing =
+            error == DiskError::Sync && self.cached_sync_errors.contains(&(trial.moment, *problem));
+        let appends_again = match reaction.next_write {
+            NextWrite::Never => false,
+            NextWrite::AtOnce => error != DiskError::Sync || !reaction.claims_success,
+            NextWrite::Later => !reaction.claims_success,
+        };
+        if appends_again && !loses_nothing && self.is_log(inode) {
+            return Some(self.at(Cause::AppendAfterError, call));
+        }
+        if reaction.claims_success {
+            return Some(self.at(Cause::IgnoredError, call));
+        }
+        // The failed sync has lost what a power loss during it loses too.
+        let losses = self.losses.get(&(inode, *problem));
+        if error == DiskError::Sync
+            && !loses_nothing
+            && losses.is_some_and(|losses| losses.contains(&trial.moment))
         {
+            return self.of_lost_contents(trial.moment, *problem, inode, &self.points[call].path);
+        }
+        let mut stops = trial.moment..=call + 1;
+        if let Some(stop) = stops.find(|stop| self.is_unsafe_stop(*stop, *problem)) {
             return Some(self.of_stop(stop));
         }
-        let is_in_place = self.is_old_file(self.points[failed_call].inode);
-        let cause = if is_in_place && !self.has_kills {
+        let tears_record = error != DiskError::Write
+            && !loses_nothing
+            && self.points[call].change != FileChange::Create
+            && self.is_log(inode);
+        let cause = if tears_record && *problem != Problem::AcknowledgedLost {
+            Cause::TornRecord
+        } else if *problem == Problem::Unreadable && !loses_nothing && self.is_unfinished(call) {
+            Cause::IncompleteNewFile
+        } else if self.is_old_file(inode, call) && !self.has_kills {
             Cause::WriteInPlace
         } else {
             Cause::MishandledError
         };
-        Some(self.at(cause, failed_call))
+        Some(self.at(cause, call))
     }
 
     /// Whether a stop at this moment is at least as bad as `problem`.
@@ -222,9 +359,12 @@ impl<'a> FailedRun<'a> {
         let remains =
             |path: &str| self.new.changes.get(path).is_some_and(|file| file.after.is_some());
 
+        let is_old_file = self.is_old_file(point.inode, opening);
         let cause = match &point.change {
+            FileChange::Output => return self.of_early_output(opening),
+            FileChange::Write(_) if self.is_log(point.inode) => Cause::TornRecord,
             FileChange::Write(_) | FileChange::Resize(_) | FileChange::Sync
-                if self.is_old_file(point.inode) && (is_written_later || !is_edit(point)) =>
+                if is_old_file && (is_written_later || !is_edit(point)) =>
             {
                 Cause::WriteInPlace
             }
@@ -243,8 +383,7 @@ impl<'a> FailedRun<'a> {
                 Cause::Leftover
             }
             FileChange::Remove(_) | FileChange::Rename(_)
-                if self.is_old_file(point.inode)
-                    && later.iter().any(|other| new_path(other) == point.path) =>
+                if is_old_file && later.iter().any(|other| new_path(other) == point.path) =>
             {
                 return self.at(Cause::RemovedBeforeReplaced, opening);
             }
@@ -266,6 +405,13 @@ impl<'a> FailedRun<'a> {
         Diagnosis { path: new_path(point).to_owned(), ..self.at(cause, opening) }
     }
 
+    /// A line is printed before it is true. The next write probably makes it so.
+    fn of_early_output(&self, opening: usize) -> Diagnosis {
+        let next = self.points[opening..].iter().find(|point| written(point).is_some());
+        let path = next.map(|point| point.path.clone()).unwrap_or_default();
+        Diagnosis { path, ..self.at(Cause::AcknowledgedTooEarly, opening) }
+    }
+
     fn of_power_loss(
         &self,
         moment: usize,
@@ -277,38 +423,62 @@ impl<'a> FailedRun<'a> {
         }
         let key = (moment, problem);
         match (state.undone_from, &state.files[..]) {
-            (None, [file]) => Some(self.of_lost_contents(moment, problem, file)),
+            (None, [file]) => self.of_lost_contents(moment, problem, file.inode, &file.path),
             (Some(sequence), []) if self.needed_names[&key] == sequence => {
                 let origin = self.points.partition_point(|point| point.sequence < sequence);
                 // Undoing names can also lead back into a window that a kill has.
                 if self.is_unsafe_stop(origin, problem) {
                     return Some(self.of_stop(origin));
                 }
+                // The sync that a new file's contents lack would save its name too.
+                if let Some(CrashPoint { change: FileChange::Create, inode, .. }) =
+                    self.points.get(origin)
+                    && self
+                        .losses
+                        .get(&(*inode, problem))
+                        .is_some_and(|losses| losses.contains(&moment))
+                {
+                    return None;
+                }
                 let path = self.points.get(origin).map_or("", new_path).to_owned();
                 Some(Diagnosis { cause: Cause::NoDirectorySync, path, origin, opening: moment - 1 })
             }
             _ if self.single_losses.contains(&key) => None,
             // The oldest file is the most likely one, because it was not tried on its own.
-            (_, files) => Some(self.of_lost_contents(moment, problem, files.last()?)),
+            (_, files) => {
+                let file = files.last()?;
+                self.of_lost_contents(moment, problem, file.inode, &file.path)
+            }
         }
     }
 
-    fn of_lost_contents(&self, moment: usize, problem: Problem, file: &LostContents) -> Diagnosis {
-        let first = self
-            .first_losses
-            .get(&(file.inode, problem))
-            .map_or(moment, |first| moment.min(*first));
-        let past = self.points.iter().enumerate().take(moment);
-        let own: Vec<_> = past.filter(|(_, point)| point.inode == file.inode).collect();
-        let last_edit = own.iter().rfind(|(_, point)| is_edit(point));
-        let origin = last_edit.map_or(first - 1, |(index, _)| *index);
-        let diagnosis =
-            |cause, opening| Diagnosis { cause, path: file.path.clone(), origin, opening };
+    fn of_lost_contents(
+        &self,
+        moment: usize,
+        problem: Problem,
+        inode: u64,
+        path: &str,
+    ) -> Option<Diagnosis> {
+        // The window has opened since the file's last sync. The call at `moment` is not complete.
+        let is_sync = |point: &CrashPoint| point.inode == inode && point.change == FileChange::Sync;
+        let synced = self.points.iter().take(moment - 1).rposition(is_sync);
+        let losses = self.losses.get(&(inode, problem));
+        let since = synced.map_or(0, |index| index + 2)..=moment;
+        let first = *losses.and_then(|losses| losses.range(since).next()).unwrap_or(&moment);
+
+        let past = self.points.iter().enumerate().take(first);
+        let own: Vec<_> = past.filter(|(_, point)| point.inode == inode).collect();
+        // There is none if the file was written in an ignored directory, such as a cache.
+        let last_edit = own.iter().rfind(|(_, point)| is_edit(point)).map(|(index, _)| *index);
+        let diagnosis = |cause, opening| {
+            let origin = last_edit.unwrap_or(opening);
+            Some(Diagnosis { cause, path: path.to_owned(), origin, opening })
+        };
 
         let rename = own.iter().rfind(|(_, point)| {
             new_path(point) != point.path && !matches!(point.change, FileChange::Remove(_))
         });
-        if let Some((index, _)) = rename.filter(|(index, _)| *index > origin) {
+        if let Some((index, _)) = rename.filter(|(index, _)| Some(*index) > last_edit) {
             return diagnosis(Cause::NoSyncBeforeRename, *index);
         }
         // The loss of the last writes can lead back into a window that a kill has.
@@ -316,19 +486,90 @@ impl<'a> FailedRun<'a> {
             own.iter().find(|(index, _)| self.is_unsafe_stop(index + 1, problem))
         {
             let stop = self.of_stop(index + 1);
-            if stop.path == file.path {
-                return stop;
+            let is_at_own_call =
+                self.points.get(moment - 1).is_some_and(|point| point.inode == inode);
+            if stop.path == path || is_at_own_call || self.damaged_by_kills.contains(path) {
+                return Some(stop);
             }
             return diagnosis(Cause::NoFileSync, moment - 1);
         }
-        let is_harmful_alone =
-            self.points.get(first - 1).is_some_and(|point| point.inode == file.inode);
-        diagnosis(if is_harmful_alone { Cause::TornWrite } else { Cause::NoFileSync }, first - 1)
+
+        let is_harmful_alone = self.points.get(first - 1).is_some_and(|point| point.inode == inode);
+        let is_log = self.is_log(inode);
+        if !is_harmful_alone || is_log && problem == Problem::AcknowledgedLost {
+            return diagnosis(Cause::NoFileSync, first - 1);
+        }
+        if is_log {
+            return diagnosis(Cause::TornRecord, first - 1);
+        }
+        if self.is_unfinished(first - 1) && self.points.iter().any(is_sync) {
+            return diagnosis(Cause::IncompleteNewFile, first - 1);
+        }
+        // A file that is never synced loses acknowledged data too, and that is the bug to report.
+        let mut lost = self.losses.get(&(inode, Problem::AcknowledgedLost)).into_iter().flatten();
+        let loses_output = lost.any(|moment| self.points.get(moment - 1).is_some_and(is_output));
+        if !loses_output || self.points.iter().any(is_sync) {
+            return diagnosis(Cause::TornWrite, first - 1);
+        }
+        if problem == Problem::AcknowledgedLost {
+            diagnosis(Cause::NoFileSync, first - 1)
+        } else {
+            None
+        }
     }
 
-    /// Whether an inode has existed before the run.
-    fn is_old_file(&self, inode: u64) -> bool {
-        !self.points.iter().any(|point| point.inode == inode && point.change == FileChange::Create)
+    /// Whether a call concerns a new file that has its final name, and has never been synced.
+    fn is_unfinished(&self, call: usize) -> bool {
+        let CrashPoint { inode, path, .. } = &self.points[call];
+        let mut earlier = self.points[..call].iter().filter(|point| point.inode == *inode);
+        self.new.created.contains(path)
+            && earlier.next().is_some_and(|point| point.change == FileChange::Create)
+            && earlier.all(is_edit)
+    }
+
+    /// Whether an inode has data at a call that was complete before: from before the run, or from a
+    /// commit that the run has acknowledged.
+    fn is_old_file(&self, inode: u64, call: usize) -> bool {
+        let creates =
+            |point: &CrashPoint| point.inode == inode && point.change == FileChange::Create;
+        let Some(creation) = self.points.iter().position(creates) else { return true };
+        let since = self.points.get(creation..call).unwrap_or_default();
+        let is_synced =
+            |point: &CrashPoint| point.inode == inode && point.change == FileChange::Sync;
+        since.iter().skip_while(|point| !is_synced(point)).any(is_output)
+    }
+
+    /// Whether a file is only ever appended to, one record at a time. A file that is merely written
+    /// from its start to its end is not.
+    fn is_log(&self, inode: u64) -> bool {
+        let mut has_records = false;
+        let mut has_only_appends = true;
+        // The end of the last write, and whether a sync or a line has followed it.
+        let mut last: Option<(u64, bool)> = None;
+        for point in self.points.iter().filter(|point| point.inode == inode || is_output(point)) {
+            match (&point.change, &mut last) {
+                (FileChange::Write(write), _) => {
+                    let (end, is_committed) = last.unwrap_or((write.old_size, write.old_size > 0));
+                    // The first write of a preallocated log is before its end.
+                    let is_preallocated = last.is_none() && write.range.start == 0;
+                    if write.range.start < end && !is_preallocated {
+                        return false;
+                    }
+                    has_records |= is_committed && !is_preallocated;
+                    has_only_appends &= write.is_append;
+                    last = Some((write.range.end, false));
+                }
+                (FileChange::Sync | FileChange::Output, Some((_, is_committed))) => {
+                    *is_committed = true;
+                }
+                (FileChange::Resize(size), Some((end, _))) if size < end => last = None,
+                // It is a temporary file.
+                (FileChange::Rename(_), _) => has_only_appends = false,
+                _ => {}
+            }
+        }
+        let is_written = |point: &CrashPoint| point.inode == inode && written(point).is_some();
+        has_records || has_only_appends && self.points.iter().any(is_written)
     }
 }
 
@@ -340,29 +581,37 @@ const fn is_edit(point: &CrashPoint) -> bool {
 fn new_path(point: &CrashPoint) -> &str {
     match &point.change {
         FileChange::Link(path) | FileChange::Rename(path) | FileChange::Remove(path) => path,
-        FileChange::Create | FileChange::Write(_) | FileChange::Resize(_) | FileChange::Sync => {
-            &point.path
-        }
+        FileChange::Create
+        | FileChange::Write(_)
+        | FileChange::Resize(_)
+        | FileChange::Sync
+        | FileChange::Output => &point.path,
     }
 }
 
 #[cfg(test)]
 mod tests {
-    use protosim_kernel::Landed;
+    use protosim_kernel::{Landed, LostContents};
 
     use super::*;
+    use crate::failure::{Reaction, Recovery};
+    use crate::fault::Trial;
+    use crate::options::{Class, Program};
+    use crate::site::sites;
     use crate::test_support::{absolute, disk, inode, points, scope};
-    use crate::trial::Trial;
 
     /// The failures of one run, each with a moment and a fault.
     fn failures(calls: &str, trials: &[(usize, Fault)]) -> Vec<Failure> {
-        let failure = |(moment, fault)| Failure {
+        let failure = |(moment, fault): (usize, Fault)| Failure {
             recovery: None,
             points: points(calls).into(),
+            site: sites(&points(calls))[moment],
+            class: Class::Damage,
             trial: Trial { moment, fault },
             problem: Problem::NeitherOldNorNew,
             evidence: Vec::new(),
-            ignores_error: false,
+            damaged: Vec::new(),
+            reaction: Reaction::default(),
         };
         trials.iter().cloned().map(failure).collect()
     }
@@ -412,6 +661,49 @@ mod tests {
     }
 
     #[test]
+    fn missing_sync_before_a_rename_is_one_bug_until_the_next_sync() {
+        let calls = "create f.tmp, write f.tmp, rename f.tmp f, write f, sync f";
+        let mut trials = [3, 4, 5].map(|moment| (moment, loses(&["f"], &Landed::Nothing))).to_vec();
+        trials.push((5, Fault::Error(DiskError::Sync, Ending { is_killed: false, reboots: true })));
+        assert_eq!(causes(&failures(calls, &trials)), ["NoSyncBeforeRename f 2-3"]);
+    }
+
+    #[test]
+    fn file_that_is_never_synced_is_reported_even_if_its_first_loss_is_at_a_write() {
+        let trials = [3, 4].map(|moment| (moment, loses(&["f"], &Landed::Nothing)));
+        let mut failures = failures("overwrite f, print, overwrite f, print", &trials);
+        for failure in &mut failures {
+            failure.problem = Problem::AcknowledgedLost;
+        }
+        assert_eq!(causes(&failures), ["NoFileSync f 3-3"]);
+    }
+
+    #[test]
+    fn two_kills_outrank_a_power_loss_with_the_same_cause() {
+        let trials = [(1, loses(&[], &Landed::Nothing)), (1, Fault::Kill)];
+        let mut failures = failures("truncate f, write f", &trials);
+        failures[0].class = Class::PowerLoss;
+        let after = failures[1].trial.clone();
+        failures[1].recovery = Some(Recovery { after, program: Program::State });
+        let [group] = &group(&failures, &disk(&[]), true)[..] else { panic!("expected one group") };
+        assert_eq!(group.example.class, Class::Damage);
+    }
+
+    #[test]
+    fn failed_sync_that_loses_no_byte_is_not_blamed_on_a_torn_record() {
+        let mut failures = failures("append f, sync f, append f", &[(2, error(DiskError::Sync))]);
+        failures[0].reaction.next_write = NextWrite::Later;
+        assert_eq!(causes(&failures), ["MishandledError f 2-2"]);
+    }
+
+    #[test]
+    fn torn_first_write_of_a_database_needs_a_temporary_name() {
+        let calls = "create new, write new 8192, sync new, overwrite new";
+        let failures = failures(calls, &[(2, loses(&["new"], &Landed::TornAt(4096)))]);
+        assert_eq!(causes(&failures), ["IncompleteNewFile new 2-2"]);
+    }
+
+    #[test]
     fn undone_names_are_blamed_on_the_latest_one_that_is_needed() {
         let undo =
             |call| Fault::PowerLoss(CrashState { undone_from: Some(call), files: Vec::new() });
@@ -432,24 +724,77 @@ mod tests {
     fn torn_writes_are_grouped_by_file_extension() {
         let trials = [(1, "a.db"), (2, "b.db"), (3, "c.wal")]
             .map(|(moment, name)| (moment, loses(&[name], &Landed::TornAt(4096))));
-        let failures = failures("write a.db, write b.db, write c.wal", &trials);
+        let failures = failures("overwrite a.db, overwrite b.db, overwrite c.wal", &trials);
         assert_eq!(causes(&failures), ["TornWrite a.db 1-1", "TornWrite c.wal 3-3"]);
     }
+
+    fn error(error: DiskError) -> Fault {
+        Fault::Error(error, Ending::default())
+    }
+
+    const BRIEFLY_FULL: DiskError = DiskError::Full { free: 0, calls: Some(1) };
 
     #[test]
     fn disk_error_is_ignored_if_the_command_succeeds_and_otherwise_mishandled() {
         let calls = "create t, write t, sync t, rename t f";
         let mut failures =
-            failures(calls, &[(1, Fault::FullDisk(0)), (3, Fault::IoError { reboots: true })]);
-        failures[1].ignores_error = true;
+            failures(calls, &[(1, error(BRIEFLY_FULL)), (3, error(DiskError::Sync))]);
+        failures[1].reaction.claims_success = true;
         failures[1].problem = Problem::FalseSuccess;
         // The more severe problem comes first.
         assert_eq!(causes(&failures), ["MishandledError t 2-2", "IgnoredError t 3-3"]);
+
+        failures[0].reaction.claims_success = true;
+        assert_eq!(causes(&failures), ["IgnoredError t 2-2", "IgnoredError t 3-3"]);
+    }
+
+    #[test]
+    fn log_is_told_from_a_file_that_is_written_once() {
+        for (calls, moment, expected) in [
+            ("create new, append new, append new", 2, "TornRecord"),
+            ("create new, write new, write new, sync new, write new", 2, "TornRecord"),
+            ("create new, write new, append new, sync new", 2, "IncompleteNewFile"),
+            ("create t, append t, rename t f", 2, "Leftover"),
+            ("create f, write f, sync f, print, overwrite f, overwrite f", 5, "WriteInPlace"),
+        ] {
+            let mut failures = failures(calls, &[(moment, Fault::Kill)]);
+            failures[0].problem = Problem::SecondTryFails;
+            assert!(causes(&failures)[0].starts_with(expected), "{calls}: {:?}", causes(&failures));
+        }
+    }
+
+    #[test]
+    fn log_must_not_go_on_after_a_failed_append() {
+        for (claims_success, next_write, expected) in [
+            (false, NextWrite::Later, "AppendAfterError f 1-1"),
+            (true, NextWrite::AtOnce, "AppendAfterError f 1-1"),
+            (true, NextWrite::Later, "IgnoredError f 1-1"),
+            (false, NextWrite::Never, "TornRecord f 1-1"),
+        ] {
+            let mut failures = failures("append f, print, append f", &[(0, error(BRIEFLY_FULL))]);
+            failures[0].reaction = Reaction { claims_success, next_write, has_other_errors: false };
+            assert_eq!(causes(&failures), [expected]);
+        }
+    }
+
+    #[test]
+    fn file_that_is_linked_from_a_cache_needs_a_sync_before_the_link() {
+        let failures = failures("link cache/a c.py", &[(1, loses(&["c.py"], &Landed::Nothing))]);
+        assert_eq!(causes(&failures), ["NoSyncBeforeRename c.py 1-1"]);
+    }
+
+    #[test]
+    fn sampled_failure_in_the_middle_of_a_window_joins_the_first_of_its_kind() {
+        let calls =
+            "print, ".to_owned() + &"remove f, create t, rename t f, print, ".repeat(3) + "print";
+        let failures = failures(&calls, &[2, 3, 11].map(|moment| (moment, Fault::Kill)));
+        assert_eq!(causes(&failures), ["RemovedBeforeReplaced f 2-2"]);
     }
 
     #[test]
     fn group_shows_its_worst_problem_with_only_the_faults_that_cause_it() {
-        let trials = [(1, Fault::Kill), (2, loses(&[], &Landed::Nothing)), (2, Fault::FullDisk(0))];
+        let trials =
+            [(1, Fault::Kill), (2, loses(&[], &Landed::Nothing)), (2, error(BRIEFLY_FULL))];
         let mut failures = failures("truncate f, write f, write f", &trials);
         failures[0].problem = Problem::SecondTryFails;
         let [group] = &group(&failures, &disk(&[]), true)[..] else { panic!("expected one group") };

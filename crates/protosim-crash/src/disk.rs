@@ -2,10 +2,13 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::path::Path;
+use std::rc::Rc;
+use std::sync::Arc;
 
 use protosim_engine::format::counted;
 use protosim_kernel::{Contents, Difference, Machine};
 
+use crate::fingerprint::Fingerprint;
 use crate::scope::{Role, Scope};
 
 #[derive(Clone, Debug, Default)]
@@ -14,7 +17,12 @@ pub(crate) struct Disk {
     pub(crate) changes: BTreeMap<String, Difference>,
     /// All new paths, including temporary ones.
     pub(crate) created: BTreeSet<String>,
-    /// Disks with the same hash get the same verdict. It is zero if nothing has changed.
+    /// All that has changed.
+    pub(crate) all: Rc<Fingerprint>,
+    /// The changes that no fault damages: those of paths without data, and of permissions.
+    pub(crate) others: Arc<Fingerprint>,
+    /// Disks with the same hash get the same verdict, unless it has depended on `others`. It is zero
+    /// if nothing has changed.
     pub(crate) hash: u128,
     /// The part of that hash that covers temporary files.
     pub(crate) scratch_hash: u128,
@@ -22,25 +30,47 @@ pub(crate) struct Disk {
 
 impl Disk {
     pub(crate) fn of(machine: &mut Machine, baseline: &mut Machine, scope: &Scope) -> Self {
-        let is_ignored = |path: &str| scope.role(path) == Role::Ignored;
-        Self::from_differences(machine.fork().differences(baseline, &is_ignored), scope)
+        Self::from_differences(machine.fork().differences(baseline), scope)
     }
 
     pub(crate) fn from_differences(differences: Vec<Difference>, scope: &Scope) -> Self {
         let mut disk = Self::default();
+        let mut all = Fingerprint::default();
+        let mut others = Fingerprint::default();
         for mut difference in differences {
-            if difference.before.is_none() {
+            let role = scope.role(&difference.path);
+            let digest = difference.digest();
+            let attributes = u128::from(difference.attributes.unwrap_or(0));
+            let modified = u128::from(difference.modified.unwrap_or(0)) << 64;
+            all.add(&difference, digest ^ attributes ^ modified);
+            let has_new_contents = difference.before != difference.after;
+            if role != Role::Data && has_new_contents {
+                others.add(&difference, digest ^ attributes);
+            } else if difference.attributes.is_some() {
+                others.add(&difference, attributes);
+            }
+            if !has_new_contents {
+                continue;
+            }
+
+            if difference.before.is_none() && role != Role::Ignored {
                 disk.created.insert(difference.path.clone());
             }
-            if scope.role(&difference.path) == Role::Data {
-                disk.hash ^= difference.digest();
-                disk.changes.insert(difference.path.clone(), difference);
-            } else {
-                // A PID file may be empty or complete. Other contents of scratch files do not count.
-                difference.after.take_if(|after| size(after) > 0);
-                disk.scratch_hash ^= difference.digest();
+            match role {
+                Role::Data => {
+                    disk.hash ^= digest;
+                    disk.changes.insert(difference.path.clone(), difference);
+                }
+                Role::Temporary => {
+                    // A PID file may be empty or complete. Other contents do not count.
+                    difference.after.take_if(|after| size(after) > 0);
+                    disk.scratch_hash ^= difference.digest();
+                }
+                Role::Ignored => {}
             }
         }
+        disk.all = Rc::new(all);
+        disk.others = Arc::new(others);
         disk.hash ^= disk.scratch_hash;
         disk
     }

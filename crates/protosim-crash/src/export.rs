@@ -17,15 +17,14 @@ pub(crate) fn check_unused(directory: &Path) -> Result<(), CliError> {
     if is_empty || !directory.exists() {
         return Ok(());
     }
-    Err(CliError::usage(format!("--export: {} exists and is not empty", directory.display()))
+    Err(CliError::usage(format!("--files: {} exists and is not empty", directory.display()))
         .hint("remove it, or choose a new directory"))
 }
 
-/// Writes the working directory to `root/NUMBER`. The changed files outside of it go below
-/// `root/NUMBER-outside`, with their absolute paths.
+/// Writes the working directory to `root/files`. The changed files outside of it go below
+/// `root/outside`, with their absolute paths.
 pub(crate) fn write(
     root: &Path,
-    number: usize,
     machine: &mut Machine,
     disk: &Disk,
     scope: &Scope,
@@ -34,7 +33,7 @@ pub(crate) fn write(
     fs::create_dir_all(root)?;
     fs::write(root.join(OUTPUT_TAG), "")?;
 
-    let inside = root.join(number.to_string());
+    let inside = root.join("files");
     fs::create_dir_all(&inside)?;
     let mut result = Ok(());
     machine.read_tree(&scope.directory, &mut |path, contents, permissions| {
@@ -44,7 +43,7 @@ pub(crate) fn write(
     });
     result?;
 
-    let outside = root.join(format!("{number}-outside"));
+    let outside = root.join("outside");
     for (path, change) in &disk.changes {
         if let Some(contents) = &change.after
             && !scope.is_local(path)

@@ -3,19 +3,69 @@
 use std::path::PathBuf;
 
 use clap::{Args, ValueEnum};
-use protosim_harness::cli::{Jobs, Output, parse_duration};
+use protosim_engine::engine::Span;
+use protosim_harness::cli::{
+    CliError, FailOn, Jobs, KnownArgs, Output, Slice, parse_duration, parse_slice,
+};
 use protosim_kernel::{Command, Mount};
 use schemars::JsonSchema;
-use serde::Serialize;
+use serde::{Deserialize, Serialize};
 
-use crate::scope::Scope;
+use crate::scope::{OUTPUT_FILE, OUTPUT_VARIABLE, Scope};
+
+const TIMEOUT_MAX: Span = Span::from_secs(24 * 3600);
 
 /// The options of `protosim crash`.
-#[derive(Clone, Debug, Args)]
+#[derive(Debug, Args)]
 pub struct CrashArgs {
+    /// What is tested.
+    #[command(flatten)]
+    pub spec: Spec,
+    /// Also inject a second fault, at each crash point of the recovery and of the second try.
+    #[arg(long)]
+    pub(crate) during_recovery: bool,
+    /// Inject only these kinds of faults.
+    #[arg(long, value_name = "KINDS", value_delimiter = ',')]
+    only_faults: Vec<FaultKind>,
+    #[command(flatten)]
+    pub(crate) fail_on: FailOn<Class>,
+    /// Search for this long after the run without faults, such as 90s or 1h. By default, the search
+    /// takes at most a minute, and less after a failure.
+    #[arg(long, value_name = "TIME", value_parser = parse_duration)]
+    pub(crate) duration: Option<u64>,
+    #[command(flatten)]
+    pub(crate) jobs: Jobs,
+    /// The output directory. Without it, failures are saved in a new directory in `target`.
+    #[arg(long, value_name = "DIR")]
+    pub out: Option<PathBuf>,
+    /// The format of the report.
+    #[command(flatten)]
+    pub output: Output,
+    #[command(flatten)]
+    pub(crate) known: KnownArgs,
+    /// Try only one slice of the crash points: slice:1/4 on the first of four machines. `auto` reads
+    /// the variables of Slurm, Kubernetes, GitLab and Buildkite.
+    #[arg(long, value_name = "slice:I/N", value_parser = parse_slice, help_heading = "Advanced")]
+    pub(crate) partition: Option<Slice>,
+}
+
+impl CrashArgs {
+    pub(crate) fn allows(&self, kind: FaultKind) -> bool {
+        self.only_faults.is_empty() || self.only_faults.contains(&kind)
+    }
+}
+
+/// The command, and what it guarantees. A saved failure has a copy.
+#[derive(Clone, Debug, PartialEq, Eq, Args, Serialize, Deserialize)]
+#[serde(deny_unknown_fields)]
+pub struct Spec {
+    /// The command to test, with its arguments. It never changes your real files.
+    #[arg(value_name = "COMMAND", required = true, trailing_var_arg = true)]
+    pub command: Vec<String>,
     /// A shell command that prints the state, and fails if it is corrupt. After each fault, it must
-    /// print the old or the new state. Without it, each existing file must have its old or its new
-    /// contents.
+    /// print the old or the new state. If the command prints lines of that state as it commits them,
+    /// those must survive instead. The file `$PROTOSIM_OUTPUT` has all that the command has printed.
+    /// Without this option, each existing file must have its old or its new contents.
     #[arg(long, value_name = "SCRIPT")]
     pub state: Option<String>,
     /// A shell command that prepares the files, inside the simulation and without faults.
@@ -30,41 +80,27 @@ pub struct CrashArgs {
     /// Allow a state between the old and the new one, if a second try completes the work.
     #[arg(long)]
     pub(crate) partial: bool,
-    /// Also inject a second fault, at each crash point of the recovery and of the second try.
-    #[arg(long)]
-    pub(crate) during_recovery: bool,
     /// Neither damage nor check this file or directory, such as a log. Can be repeated.
     #[arg(long, value_name = "PATH")]
     pub(crate) ignore: Vec<PathBuf>,
-    /// Inject only these kinds of faults.
-    #[arg(long, value_name = "KINDS", value_delimiter = ',')]
-    only_faults: Vec<FaultKind>,
     /// The exit code that means success.
     #[arg(long, value_name = "N", default_value_t = 0)]
     pub(crate) exit_code: u8,
     /// The simulated time after which a program counts as hung.
     #[arg(long, value_name = "TIME", default_value = "2m", value_parser = parse_duration)]
+    #[serde(rename = "timeout_ns")]
     pub(crate) timeout: u64,
-    /// Copy the damaged directory of each failure to DIR/1, DIR/2 and so on.
-    #[arg(long, value_name = "DIR")]
-    pub(crate) export: Option<PathBuf>,
-    /// Stop after this time, such as 90s or 1h. By default, the search ends after 15 minutes, or
-    /// one minute after its first failure.
-    #[arg(long, value_name = "TIME", value_parser = parse_duration)]
-    pub(crate) duration: Option<u64>,
-    #[command(flatten)]
-    pub(crate) jobs: Jobs,
-    /// The format of the report.
-    #[command(flatten)]
-    pub output: Output,
-    /// The command to test, with its arguments. It never changes your real files.
-    #[arg(value_name = "COMMAND", required = true, trailing_var_arg = true)]
-    pub command: Vec<String>,
 }
 
-impl CrashArgs {
-    pub(crate) fn allows(&self, kind: FaultKind) -> bool {
-        self.only_faults.is_empty() || self.only_faults.contains(&kind)
+impl Spec {
+    pub(crate) fn check(&self) -> Result<(), CliError> {
+        if self.command.is_empty() {
+            return Err(CliError::usage("the command is empty"));
+        }
+        if !(1..=TIMEOUT_MAX.as_ns()).contains(&self.timeout) {
+            return Err(CliError::usage("the timeout must be positive, and at most 24h"));
+        }
+        Ok(())
     }
 }
 
@@ -90,6 +126,28 @@ impl FaultKind {
     }
 }
 
+/// How serious a finding of `protosim crash` is, the most serious first.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, ValueEnum, Serialize, JsonSchema)]
+#[serde(rename_all = "kebab-case")]
+#[schemars(rename = "CrashClass")]
+pub(crate) enum Class {
+    /// A kill, a full disk or an I/O error does harm.
+    Damage,
+    /// A power loss does harm, although the command acknowledges its writes or has `--durable`.
+    Durability,
+    /// Only a power loss does harm, and the command has promised nothing.
+    PowerLoss,
+}
+
+impl protosim_harness::cli::Class for Class {
+    const FAILING: &'static str = "damage,durability,power-loss";
+}
+
+/// The name of a value on the command line.
+pub(crate) fn name_of(value: &impl ValueEnum) -> String {
+    value.to_possible_value().map(|value| value.get_name().to_owned()).unwrap_or_default()
+}
+
 /// What the command inherits from the host.
 #[derive(Clone, Debug)]
 pub struct Environment {
@@ -104,7 +162,7 @@ pub struct Environment {
 /// Everything that the runs of a search depend on.
 #[derive(Clone, Debug)]
 pub(crate) struct Test {
-    pub(crate) args: CrashArgs,
+    pub(crate) spec: Spec,
     pub(crate) environment: Environment,
     pub(crate) scope: Scope,
     /// The standard input of the command. `None` until it turns out to read any.
@@ -112,7 +170,8 @@ pub(crate) struct Test {
 }
 
 /// One of the programs of a test.
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(rename_all = "kebab-case")]
 pub(crate) enum Program {
     Setup,
     Command,
@@ -120,16 +179,36 @@ pub(crate) enum Program {
     State,
 }
 
+impl Program {
+    /// Its name in captures and for `--gdb`, when it runs after a fault.
+    pub(crate) const fn name_after_fault(self) -> &'static str {
+        match self {
+            Self::Setup => "setup",
+            Self::Command => "retry",
+            Self::Recover => "recover",
+            Self::State => "state",
+        }
+    }
+}
+
 impl Test {
+    pub(crate) fn new(spec: Spec, environment: Environment) -> Self {
+        let scope = Scope::new(&environment.command, &environment.host.shared, &spec.ignore);
+        Self { spec, environment, scope, input: None }
+    }
+
     /// `None` if the user has not given this program.
     pub(crate) fn command(&self, program: Program) -> Option<Command> {
-        let command = self.environment.command.clone();
+        let mut command = self.environment.command.clone();
         let script = match program {
             Program::Command => return Some(command),
-            Program::Setup => self.args.setup.as_ref()?,
-            Program::Recover => self.args.recover.as_ref()?,
-            Program::State => self.args.state.as_ref()?,
+            Program::Setup => self.spec.setup.as_ref()?,
+            Program::Recover => self.spec.recover.as_ref()?,
+            Program::State => self.spec.state.as_ref()?,
         };
+        if program == Program::State {
+            command.environment.push((OUTPUT_VARIABLE.to_owned(), OUTPUT_FILE.to_owned()));
+        }
         // With `-e`, `fsck; dump` fails if `fsck` does. A repair may find nothing to do.
         let flags = if program == Program::Recover { "-c" } else { "-ec" };
         Some(Command { arguments: ["/bin/sh", flags, script].map(str::to_owned).into(), ..command })

@@ -1,21 +1,26 @@
 //! Judges the disk that a fault has left: its state must be readable, it must be the old or the new
 //! one, and a second try must complete the work.
 //!
-//! The *state* is the output of `--state`, or else the contents of the files.
+//! The *state* is the output of `--state`, or else the contents of the files. `commits` has the rules
+//! for a command that acknowledges many changes.
+
+mod commits;
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::rc::Rc;
+use std::sync::Arc;
 
 use protosim_engine::format::{abridged, counted};
-use protosim_kernel::{Contents, Difference, Machine};
+use protosim_kernel::{Contents, Difference, Lookups, Machine};
 use schemars::JsonSchema;
 use serde::Serialize;
 
+use crate::acknowledgements::Tally;
+use crate::checker::Checked;
 use crate::disk::{self, Disk};
-use crate::options::Program;
 use crate::precedents::Precedents;
 use crate::reference::Reference;
-use crate::run::{Abort, LINE_CHARS, Outcome, Run, Stage};
+use crate::run::{Abort, LINE_CHARS, Outcome, Run};
 use crate::scope::Scope;
 
 /// The most files that the evidence of one problem lists.
@@ -26,12 +31,28 @@ const FILES_MAX: usize = 3;
 #[serde(rename_all = "kebab-case")]
 pub(crate) enum Problem {
     Unreadable,
+    AcknowledgedLost,
     NeitherOldNorNew,
     OriginalLost,
     FalseSuccess,
     LostAfterSuccess,
     SecondTryDiffers,
     SecondTryFails,
+}
+
+impl Problem {
+    pub(crate) const fn phrase(self) -> &'static str {
+        match self {
+            Self::Unreadable => "the state is unreadable",
+            Self::AcknowledgedLost => "acknowledged data is lost",
+            Self::NeitherOldNorNew => "the state is neither old nor new",
+            Self::OriginalLost => "a file is gone, and its replacement is incomplete",
+            Self::FalseSuccess => "the command reports success without having done its work",
+            Self::LostAfterSuccess => "the work of a successful command is lost",
+            Self::SecondTryDiffers => "a second try gives a wrong result",
+            Self::SecondTryFails => "a second try fails",
+        }
+    }
 }
 
 /// How a disk relates to the reference run.
@@ -45,72 +66,126 @@ pub(crate) enum Lineage {
 
 /// The verdict on a disk.
 #[derive(Clone, Debug, Default)]
-pub(crate) struct Assessment {
+pub(crate) struct Verdict {
     /// Whether the work of the command is complete.
     pub(crate) is_new: bool,
     pub(crate) problem: Option<Problem>,
     /// Lines that show the problem, or else why the state is not the new one.
     pub(crate) evidence: Vec<String>,
+    /// Without `--state`, the existing files that are neither old nor new.
+    pub(crate) damaged: Vec<String>,
 }
 
-impl Assessment {
-    const NEW: Self = Self { is_new: true, problem: None, evidence: Vec::new() };
+impl Verdict {
+    const NEW: Self =
+        Self { is_new: true, problem: None, evidence: Vec::new(), damaged: Vec::new() };
 
-    const fn not_new(problem: Option<Problem>, evidence: Vec<String>) -> Self {
-        Self { is_new: false, problem, evidence }
+    pub(crate) const fn not_new(problem: Option<Problem>, evidence: Vec<String>) -> Self {
+        Self { is_new: false, problem, evidence, damaged: Vec::new() }
     }
 }
 
+/// All that is known about a disk. Faults that leave it can differ in what they have acknowledged.
+#[derive(Debug, Default)]
+pub(crate) struct Assessment {
+    /// The verdict if nothing was acknowledged.
+    verdict: Verdict,
+    tally: Tally,
+    /// The lines of the state that are wrong, unless the command has printed them in this run.
+    unknown: Vec<String>,
+    /// How `--state` has failed, if it has. That may be fine before the first commit.
+    failed_state: Option<Vec<String>>,
+}
+
 #[derive(Debug)]
-pub(crate) struct Oracle<'a> {
-    pub(crate) reference: Reference<'a>,
+pub(crate) struct Oracle {
+    pub(crate) reference: Reference,
     /// The outcomes of `--state`.
     observations: Precedents<Rc<Outcome>>,
     /// The second tries that have passed, and whether each began with the new state.
     second_tries: Precedents<bool>,
+    /// What the runs of `--state` for the current disk have looked at.
+    lookups: Vec<Arc<Lookups>>,
 }
 
-impl<'a> Oracle<'a> {
-    pub(crate) fn new(reference: Reference<'a>) -> Self {
-        Self { reference, observations: Precedents::default(), second_tries: Precedents::default() }
+impl Oracle {
+    pub(crate) fn new(reference: Reference) -> Self {
+        Self {
+            reference,
+            observations: Precedents::default(),
+            second_tries: Precedents::default(),
+            lookups: Vec::new(),
+        }
     }
 
-    /// Judges a machine without processes, which has `disk`.
+    /// Judges a machine without processes, which has `disk`, and on which the command has `printed`
+    /// these lines. Also returns what `--state` has looked at.
     pub(crate) fn assess(
         &mut self,
         machine: &mut Machine,
         disk: &Disk,
+        printed: &[String],
         lineage: Lineage,
-    ) -> Result<Assessment, Abort> {
-        let args = &self.reference.launcher.test.args;
-        let mut assessment = if args.state.is_some() {
-            self.compare_state(machine, disk, lineage)?
+    ) -> Result<(Assessment, Vec<Arc<Lookups>>), Abort> {
+        let test = Arc::clone(&self.reference.launcher.test);
+        self.lookups.clear();
+        let mut assessment = Assessment::default();
+        let mut verdict = if test.spec.state.is_some() {
+            let found = self.observe(machine, disk)?;
+            assessment.tally = self.reference.acknowledgements.tally(&found.stdout);
+            assessment.failed_state = (!found.has_code(0)).then(|| found.describe("`--state`"));
+            if self.reference.is_incremental() {
+                assessment.unknown = self.unknown_lines(&found, lineage)?;
+                self.compare_commits(machine, &found, &assessment.tally, lineage)?
+            } else {
+                self.compare_state(&found, lineage)?
+            }
         } else {
             self.compare_files(disk, lineage)?
         };
-        if args.partial && assessment.problem == Some(Problem::NeitherOldNorNew) {
-            assessment.problem = None;
+        if test.spec.partial && verdict.problem == Some(Problem::NeitherOldNorNew) {
+            verdict.problem = None;
         }
 
-        if assessment.problem.is_some() || !self.needs_second_try(disk, &assessment)? {
-            return Ok(assessment);
+        if verdict.problem.is_none()
+            && self.needs_second_try(disk, &verdict)?
+            && let Some(failure) = self.try_again(machine, disk, printed, verdict.is_new)?
+        {
+            verdict = failure;
         }
-
-        let launcher = self.reference.launcher;
-        let (mut run, footprint) = launcher.trace(machine, Program::Command, Stage::SecondTry)?;
-        let failure = if assessment.is_new {
-            self.judge_repetition(&mut run)?
-        } else {
-            self.judge_second_try(&mut run, disk)?
-        };
-        if failure.is_none() {
-            self.second_tries.add(disk, footprint, assessment.is_new);
-        }
-        Ok(failure.unwrap_or(assessment))
+        assessment.verdict = verdict;
+        Ok((assessment, std::mem::take(&mut self.lookups)))
     }
 
-    fn needs_second_try(&mut self, disk: &Disk, assessment: &Assessment) -> Result<bool, Abort> {
-        let args = &self.reference.launcher.test.args;
+    /// Runs the command again. Returns the failure, if any.
+    fn try_again(
+        &mut self,
+        machine: &mut Machine,
+        disk: &Disk,
+        printed: &[String],
+        is_new: bool,
+    ) -> Result<Option<Verdict>, Abort> {
+        let mut retry;
+        let failure = if self.reference.is_incremental() {
+            let before = self.observe(machine, disk)?;
+            retry = self.commit_more(machine, disk, &before)?;
+            self.judge_further_commits(&mut retry.run, &before, printed)?
+        } else {
+            retry = self.reference.checkers.retry.run(machine, disk)?;
+            if is_new {
+                self.judge_repetition(&mut retry.run)?
+            } else {
+                self.judge_second_try(&mut retry.run, disk)?
+            }
+        };
+        if failure.is_none() {
+            self.second_tries.add(disk, retry.footprint, self.lookups.clone(), is_new);
+        }
+        Ok(failure)
+    }
+
+    fn needs_second_try(&mut self, disk: &Disk, verdict: &Verdict) -> Result<bool, Abort> {
+        let spec = &self.reference.launcher.test.spec;
         let new = &self.reference.new.disk;
         // The reference run has shown that the command works on these two.
         if disk.hash == 0 || disk.hash == new.hash {
@@ -118,67 +193,70 @@ impl<'a> Oracle<'a> {
         }
         // Only `--state` could look at a leftover.
         let is_result = |path: &str| {
-            args.state.is_some() || new.created.contains(path) || !disk.created.contains(path)
+            spec.state.is_some() || new.created.contains(path) || !disk.created.contains(path)
         };
-        if self.second_tries.find(disk, &is_result) == Some(&assessment.is_new) {
+        if let Some(precedent) = self.second_tries.find(disk, &is_result)
+            && precedent.result == verdict.is_new
+        {
+            self.lookups.extend_from_slice(&precedent.inputs.lookups);
             return Ok(false);
         }
-        if !assessment.is_new || self.reference.is_state_blind() {
+        if self.reference.is_incremental() {
+            return self.reference.is_repeatable();
+        }
+        if !verdict.is_new || self.reference.is_state_blind() {
             return Ok(true);
         }
         // The work is done, but a leftover lock may block a command that can usually be repeated.
+        let success = spec.exit_code;
         Ok(!disk.created.is_subset(&new.created)
-            && self.reference.repetition()?.command.has_code(args.exit_code))
+            && self.reference.repetition()?.command.has_code(success))
     }
 
     /// Runs `--state` on a fork. Otherwise it could repair what the second try must cope with.
     fn observe(&mut self, machine: &mut Machine, disk: &Disk) -> Result<Rc<Outcome>, Abort> {
-        let Reference { launcher, old_state, new, .. } = &self.reference;
-        if disk.hash == 0 {
-            return Ok(Rc::new(old_state.clone()));
+        if let Some(precedent) = self.observations.find(disk, &|_| false) {
+            self.lookups.extend_from_slice(&precedent.inputs.lookups);
+            return Ok(Rc::clone(&precedent.result));
         }
-        if disk.hash == new.disk.hash {
-            return Ok(Rc::new(new.state.clone()));
-        }
-        if let Some(known) = self.observations.find(disk, &|_| false) {
-            return Ok(Rc::clone(known));
-        }
-        let (run, footprint) = launcher.trace(machine, Program::State, Stage::Observation)?;
+        let Checked { run, footprint, lookups } =
+            self.reference.checkers.state.run(machine, disk)?;
         let outcome = Rc::new(run.outcome);
-        self.observations.add(disk, footprint, Rc::clone(&outcome));
+        self.lookups.push(Arc::clone(&lookups));
+        self.observations.add(disk, footprint, vec![lookups], Rc::clone(&outcome));
         Ok(outcome)
     }
 
-    fn compare_state(
-        &mut self,
-        machine: &mut Machine,
-        disk: &Disk,
-        lineage: Lineage,
-    ) -> Result<Assessment, Abort> {
-        let found = self.observe(machine, disk)?;
+    /// Runs `--state` on a machine whose disk is not known yet.
+    fn observe_machine(&mut self, machine: &mut Machine) -> Result<Rc<Outcome>, Abort> {
+        let disk = self.reference.disk(machine);
+        self.observe(machine, &disk)
+    }
+
+    fn compare_state(&mut self, found: &Outcome, lineage: Lineage) -> Result<Verdict, Abort> {
         let new = Rc::clone(&self.reference.new);
         let old = &self.reference.old_state;
         if found.has_code(0) && found.stdout == new.state.stdout {
-            return Ok(Assessment::NEW);
+            return Ok(Verdict::NEW);
         }
         let has_old_end = found.has_code(0) && old.has_code(0) || found.ends_like(old);
         if has_old_end && found.stdout == old.stdout {
-            return Ok(Assessment::not_new(None, vec!["`--state` shows the old state".to_owned()]));
+            return Ok(Verdict::not_new(None, vec!["`--state` shows the old state".to_owned()]));
         }
         if !found.has_code(0) {
-            return Ok(Assessment::not_new(Some(Problem::Unreadable), found.describe("`--state`")));
+            return Ok(Verdict::not_new(Some(Problem::Unreadable), found.describe("`--state`")));
         }
 
         let evidence = differing_lines(&found.stdout, &old.stdout, &new.state.stdout);
         if lineage == Lineage::OtherRun
             && fits(&found.stdout, &new.state.stdout, &self.reference.variant()?.state.stdout)
         {
-            return Ok(Assessment::NEW);
+            return Ok(Verdict::NEW);
         }
-        Ok(Assessment::not_new(Some(Problem::NeitherOldNorNew), evidence))
+        Ok(Verdict::not_new(Some(Problem::NeitherOldNorNew), evidence))
     }
 
-    fn compare_files(&mut self, disk: &Disk, lineage: Lineage) -> Result<Assessment, Abort> {
+    fn compare_files(&mut self, disk: &Disk, lineage: Lineage) -> Result<Verdict, Abort> {
         let wrong = self.files_not_new(disk, lineage)?;
         Ok(assess_files(&wrong, &self.reference.new.disk, &self.reference.launcher.test.scope))
     }
@@ -221,17 +299,14 @@ impl<'a> Oracle<'a> {
     }
 
     /// Judges a run of the command on the unfinished work in `disk`. Returns the failure, if any.
-    fn judge_second_try(
-        &mut self,
-        run: &mut Run<'_>,
-        disk: &Disk,
-    ) -> Result<Option<Assessment>, Abort> {
-        let launcher = self.reference.launcher;
+    fn judge_second_try(&mut self, run: &mut Run, disk: &Disk) -> Result<Option<Verdict>, Abort> {
+        let launcher = self.reference.launcher.clone();
         let result = self.reference.disk(&mut run.machine);
-        let has_succeeded = run.outcome.has_code(launcher.test.args.exit_code);
+        let has_succeeded = run.outcome.has_code(launcher.test.spec.exit_code);
 
-        let shortcomings = if launcher.test.args.state.is_some() {
-            self.compare_state(&mut run.machine, &result, Lineage::OtherRun)?.evidence
+        let shortcomings = if launcher.test.spec.state.is_some() {
+            let found = self.observe(&mut run.machine, &result)?;
+            self.compare_state(&found, Lineage::OtherRun)?.evidence
         } else {
             let mut wrong = self.files_not_new(&result, Lineage::OtherRun)?;
             if has_succeeded && !wrong.is_empty() {
@@ -260,31 +335,31 @@ impl<'a> Oracle<'a> {
         } else {
             (Problem::SecondTryFails, run.outcome.describe("the second try"))
         };
-        if launcher.test.args.state.is_none()
+        if launcher.test.spec.state.is_none()
             && let Some(path) = disk.lost_original(&self.reference.new.disk)
         {
             problem = Problem::OriginalLost;
             evidence.insert(0, format!("{} is gone", launcher.test.scope.short(path)));
         }
-        if has_succeeded || launcher.test.args.state.is_none() {
+        if has_succeeded || launcher.test.spec.state.is_none() {
             evidence.extend(shortcomings);
         }
-        Ok(Some(Assessment::not_new(Some(problem), evidence)))
+        Ok(Some(Verdict::not_new(Some(problem), evidence)))
     }
 
     /// Judges a run of the command on work that looks finished.
-    fn judge_repetition(&mut self, run: &mut Run<'_>) -> Result<Option<Assessment>, Abort> {
-        let success = self.reference.launcher.test.args.exit_code;
+    fn judge_repetition(&mut self, run: &mut Run) -> Result<Option<Verdict>, Abort> {
+        let success = self.reference.launcher.test.spec.exit_code;
         let usual = self.reference.repetition()?;
         if !run.outcome.has_code(success) && !run.outcome.ends_like(&usual.command) {
             let evidence = run.outcome.describe("the second try");
-            return Ok(Some(Assessment::not_new(Some(Problem::SecondTryFails), evidence)));
+            return Ok(Some(Verdict::not_new(Some(Problem::SecondTryFails), evidence)));
         }
         if self.reference.is_state_blind() && usual.state.has_code(0) {
-            let result = self.reference.disk(&mut run.machine);
-            let state = self.compare_state(&mut run.machine, &result, Lineage::OtherRun)?;
+            let found = self.observe_machine(&mut run.machine)?;
+            let state = self.compare_state(&found, Lineage::OtherRun)?;
             if state.problem == Some(Problem::Unreadable) {
-                return Ok(Some(Assessment { problem: Some(Problem::SecondTryDiffers), ..state }));
+                return Ok(Some(Verdict { problem: Some(Problem::SecondTryDiffers), ..state }));
             }
         }
         Ok(None)
@@ -317,15 +392,17 @@ fn differing_files(disk: &Disk, new: &Disk, scope: &Scope) -> Vec<Difference> {
 }
 
 /// The verdict on a disk on which the files in `wrong` lack their new contents.
-fn assess_files(wrong: &[Difference], new: &Disk, scope: &Scope) -> Assessment {
+fn assess_files(wrong: &[Difference], new: &Disk, scope: &Scope) -> Verdict {
     let is_damaged = |file: &&Difference| file.before.is_some() && file.after != file.before;
     let damaged: Vec<_> = wrong.iter().filter(is_damaged).cloned().collect();
     if !damaged.is_empty() {
-        Assessment::not_new(Some(Problem::NeitherOldNorNew), describe(&damaged, new, scope))
+        let evidence = describe(&damaged, new, scope);
+        let damaged = damaged.into_iter().map(|file| file.path).collect();
+        Verdict { damaged, ..Verdict::not_new(Some(Problem::NeitherOldNorNew), evidence) }
     } else if wrong.is_empty() {
-        Assessment::NEW
+        Verdict::NEW
     } else {
-        Assessment::not_new(None, describe(wrong, new, scope))
+        Verdict::not_new(None, describe(wrong, new, scope))
     }
 }
 
@@ -388,7 +465,7 @@ mod tests {
     use super::*;
     use crate::test_support::{disk, scope};
 
-    fn assess(found: &Disk, new: &Disk) -> Assessment {
+    fn assess(found: &Disk, new: &Disk) -> Verdict {
         assess_files(&differing_files(found, new, &scope()), new, &scope())
     }
 

@@ -7,10 +7,14 @@ use protosim_harness::cli::CliError;
 use protosim_kernel::{Config, Machine};
 use protosim_linux::Host;
 
+use crate::acknowledgements::Acknowledgements;
+use crate::checker::{Checked, Checkers, Start};
+use crate::cursor::Cursor;
 use crate::disk::Disk;
+use crate::fault::LINES_BEFORE_KILL;
 use crate::options::Program;
-use crate::run::{Abort, Launcher, NOT_FOUND, Outcome, Run, Stage};
-use crate::trial::Cursor;
+use crate::run::{Abort, Launcher, NOT_FOUND, Outcome, Stage};
+use crate::scope::OUTPUT_FILE;
 
 /// The result of a complete run of the command.
 #[derive(Debug, Default)]
@@ -19,11 +23,15 @@ pub(crate) struct Completed {
     pub(crate) disk: Disk,
     /// The outcome of `--state` afterwards.
     pub(crate) state: Outcome,
+    /// Whether `--state` has looked at the command's output.
+    pub(crate) reads_output: bool,
 }
 
 #[derive(Debug)]
-pub(crate) struct Reference<'a> {
-    pub(crate) launcher: Launcher<'a>,
+pub(crate) struct Reference {
+    pub(crate) launcher: Launcher,
+    /// The runs without faults already leave snapshots in these.
+    pub(crate) checkers: Checkers,
     /// The machine before and after the command.
     before: Machine,
     after: Machine,
@@ -32,21 +40,25 @@ pub(crate) struct Reference<'a> {
     /// `--state` may fail here, if the command has yet to create its database.
     pub(crate) old_state: Outcome,
     pub(crate) new: Rc<Completed>,
+    pub(crate) acknowledgements: Rc<Acknowledgements>,
+    /// How often the command acknowledges changes.
+    pub(crate) commits: usize,
     variant: Option<Rc<Completed>>,
     repetition: Option<Rc<Completed>>,
+    survives_kill: Option<bool>,
 }
 
-impl<'a> Reference<'a> {
+impl Reference {
     /// Runs the setup and the command. The cursor can return to each crash point of the latter.
-    pub(crate) fn record(host: &Host, launcher: Launcher<'a>) -> Result<(Self, Cursor<'a>), Abort> {
-        let test = launcher.test;
+    pub(crate) fn record(host: &Host, launcher: &Launcher) -> Result<(Self, Cursor), Abort> {
+        let test = &launcher.test;
         let mut before = prepare(host, launcher)?;
         let start = launcher.start(&mut before, Program::Command, Stage::FirstTry);
         let (cursor, mut end) = Cursor::record(start)?;
         if test.input.is_none() && end.job.is_some_and(|job| end.machine.has_read_input(job)) {
             return Err(Abort::NeedsInput);
         }
-        if !end.outcome.has_code(test.args.exit_code) {
+        if !end.outcome.has_code(test.spec.exit_code) {
             let hint = "if that exit code means success, pass it as `--exit-code`. The simulated \
                         machine has no network and no terminal";
             return Err(invalid(&end.outcome, "without any fault, the command", hint));
@@ -57,20 +69,35 @@ impl<'a> Reference<'a> {
         }
 
         let mut reference = Self {
-            launcher,
-            old_state: launcher.complete(&mut before, Program::State, Stage::Observation)?.outcome,
+            launcher: launcher.clone(),
+            checkers: Checkers::new(launcher, &Start::Warm),
+            old_state: Outcome::default(),
             baseline: before.fork(),
             before,
             after: end.machine.fork(),
             new: Rc::default(),
+            acknowledgements: Rc::default(),
+            commits: 0,
             variant: None,
             repetition: None,
+            survives_kill: None,
         };
-        reference.new = reference.examine(end)?;
-        if !reference.new.state.has_code(0) {
+        let untouched = reference.before.fork();
+        reference.old_state = reference.examine(untouched, Outcome::default(), &[])?.state.clone();
+        reference.new = reference.examine(end.machine, end.outcome, &[])?;
+        let Completed { command, state, reads_output, .. } = &*reference.new;
+        if !state.has_code(0) {
             let hint =
                 "it must succeed after the command, and print the state. It runs with `sh -e`";
-            return Err(invalid(&reference.new.state, "without any fault, `--state`", hint));
+            return Err(invalid(state, "without any fault, `--state`", hint));
+        }
+
+        // A `--state` that reads the output judges it alone.
+        if !reads_output {
+            let old = &reference.old_state.stdout;
+            let all = Acknowledgements::new(&command.stdout, old, &state.stdout);
+            reference.commits = all.commits(&cursor.points, |index| cursor.printed_at(index));
+            reference.acknowledgements = Rc::new(all);
         }
         Ok((reference, cursor))
     }
@@ -79,9 +106,16 @@ impl<'a> Reference<'a> {
         Disk::of(machine, &mut self.baseline, &self.launcher.test.scope)
     }
 
+    /// Whether the command commits its work piece by piece, and its output says how far it is.
+    /// Otherwise it is one change, from the old state to the new one.
+    pub(crate) fn is_incremental(&self) -> bool {
+        self.commits > 1 || self.new.reads_output
+    }
+
     /// Whether `--state` prints the same before and after the command, as a mere check does.
     pub(crate) fn is_state_blind(&self) -> bool {
-        self.launcher.test.args.state.is_some()
+        self.launcher.test.spec.state.is_some()
+            && !self.new.reads_output
             && self.old_state.has_code(0)
             && self.old_state.stdout == self.new.state.stdout
     }
@@ -92,8 +126,8 @@ impl<'a> Reference<'a> {
         if let Some(known) = &self.variant {
             return Ok(Rc::clone(known));
         }
-        let run = self.launcher.complete(&mut self.before, Program::Command, Stage::SecondTry)?;
-        let completed = self.examine(run)?;
+        let run = self.checkers.retry.run(&mut self.before, &Disk::default())?.run;
+        let completed = self.examine(run.machine, run.outcome, &[])?;
         Ok(Rc::clone(self.variant.insert(completed)))
     }
 
@@ -102,20 +136,51 @@ impl<'a> Reference<'a> {
         if let Some(known) = &self.repetition {
             return Ok(Rc::clone(known));
         }
-        let run = self.launcher.complete(&mut self.after, Program::Command, Stage::SecondTry)?;
-        let completed = self.examine(run)?;
+        let first = Rc::clone(&self.new);
+        self.launcher.install_output(&mut self.after, &first.command.stdout)?;
+        let run = self.checkers.retry.run(&mut self.after, &first.disk)?.run;
+        let completed = self.examine(run.machine, run.outcome, &first.command.stdout)?;
         Ok(Rc::clone(self.repetition.insert(completed)))
     }
 
-    fn examine(&mut self, mut run: Run<'_>) -> Result<Rc<Completed>, Abort> {
-        let state = self.launcher.complete(&mut run.machine, Program::State, Stage::Observation)?;
-        let disk = self.disk(&mut run.machine);
-        Ok(Rc::new(Completed { command: run.outcome, disk, state: state.outcome }))
+    /// Whether the command and `--state` also succeed on the result of the command.
+    pub(crate) fn is_repeatable(&mut self) -> Result<bool, Abort> {
+        let twice = self.repetition()?;
+        Ok(twice.command.has_code(self.launcher.test.spec.exit_code) && twice.state.has_code(0))
+    }
+
+    /// Whether the first few acknowledgements survive a kill. If not, a kill of a second try would
+    /// only show that bug again, and blame it on the first fault.
+    pub(crate) fn survives_kill(&mut self) -> Result<bool, Abort> {
+        if let Some(known) = self.survives_kill {
+            return Ok(known);
+        }
+        let all = Rc::clone(&self.acknowledgements);
+        let nothing = all.tally(&[]);
+        let mut run = self.launcher.start(&mut self.before, Program::Command, Stage::FirstTry);
+        run.finish_or_kill(|printed| all.lost(printed, &nothing).len() >= LINES_BEFORE_KILL)?;
+        let Completed { command, state, .. } = &*self.examine(run.machine, run.outcome, &[])?;
+        let has_all = all.lost(&command.stdout, &all.tally(&state.stdout)).is_empty();
+        Ok(*self.survives_kill.insert(state.has_code(0) && has_all))
+    }
+
+    /// Runs `--state` after a `command`. `earlier` is the output of its earlier runs on the machine.
+    fn examine(
+        &mut self,
+        mut machine: Machine,
+        command: Outcome,
+        earlier: &[String],
+    ) -> Result<Rc<Completed>, Abort> {
+        self.launcher.install_output(&mut machine, &[earlier, &command.stdout].concat())?;
+        let disk = self.disk(&mut machine);
+        let Checked { run, lookups, .. } = self.checkers.state.run(&mut machine, &disk)?;
+        let reads_output = lookups.contains(OUTPUT_FILE);
+        Ok(Rc::new(Completed { command, disk, state: run.outcome, reads_output }))
     }
 }
 
 /// A machine with the host's files, on which the result of `--setup` is durable.
-fn prepare(host: &Host, launcher: Launcher<'_>) -> Result<Machine, Abort> {
+fn prepare(host: &Host, launcher: &Launcher) -> Result<Machine, Abort> {
     let config = Config::new("protosim", Ipv4Addr::new(10, 0, 0, 1));
     let mut machine = host.machine(config, 0).map_err(|error| Abort::Failed(error.to_string()))?;
     for mount in &launcher.test.environment.mounts {

@@ -1,18 +1,19 @@
 //! Runs one program on a simulated machine, from one crash point to the next.
 
 use std::collections::{BTreeSet, VecDeque};
+use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering};
 
 use protosim_engine::engine::Span;
 use protosim_engine::engine::clock::EPOCH;
 use protosim_engine::format::abridged;
 use protosim_harness::cli::CliError;
-use protosim_kernel::{
-    Clocks, CrashPoint, Event, Exit, FileChange, Footprint, Job, Machine, Stream,
-};
+use protosim_kernel::{Clocks, CrashPoint, Event, Exit, FileChange, Job, Machine, Stream};
 
+use crate::capture::Capture;
+use crate::fault::{Fault, LINES_BEFORE_KILL, is_store};
 use crate::options::{Program, Test};
-use crate::scope::Role;
+use crate::scope::{OUTPUT_FILE, Role};
 
 /// How long background processes may go on after the program has exited. This is well below the 30
 /// seconds after which the kernel would write their changes back.
@@ -60,10 +61,14 @@ pub(crate) enum Stage {
 /// What a program has printed, and how it has ended.
 #[derive(Clone, Debug, Default)]
 pub(crate) struct Outcome {
-    /// `None` if it hangs.
+    /// `None` if it hangs, or was cut short.
     pub(crate) exit: Option<Exit>,
+    /// Whether it was killed because it had printed enough.
+    pub(crate) is_cut_short: bool,
     pub(crate) stdout: Vec<String>,
     pub(crate) stderr: Vec<String>,
+    /// For each line of `stdout`, the number of lines of `stderr` before it.
+    pub(crate) errors_before: Vec<usize>,
     /// The features that it has asked for, and that are not simulated.
     pub(crate) unsupported: BTreeSet<String>,
 }
@@ -77,6 +82,15 @@ impl Outcome {
         self.exit == other.exit && self.stderr.last() == other.stderr.last()
     }
 
+    /// As [`Self::describe`], but the output of a success explains nothing.
+    pub(crate) fn describe_briefly(&self, subject: &str) -> Vec<String> {
+        let mut text = self.describe(subject);
+        if self.has_code(0) && self.stderr.is_empty() {
+            text.truncate(1);
+        }
+        text
+    }
+
     /// A sentence about how `subject` has ended, and the lines that most likely say why.
     pub(crate) fn describe(&self, subject: &str) -> Vec<String> {
         let mut text = vec![match self.exit {
@@ -86,6 +100,7 @@ impl Outcome {
         }];
         let stream = if self.stderr.is_empty() { &self.stdout } else { &self.stderr };
         let mut lines: Vec<_> = stream.iter().filter(|line| !line.trim().is_empty()).collect();
+        lines.dedup();
         if lines.len() > EXCERPT_LINES {
             // Stack traces are indented, and may come before or after their message.
             let is_frame = |line: &&String| line.starts_with(char::is_whitespace);
@@ -105,16 +120,16 @@ impl Outcome {
 }
 
 /// Starts the programs of a test.
-#[derive(Clone, Copy, Debug)]
-pub(crate) struct Launcher<'a> {
-    pub(crate) test: &'a Test,
-    pub(crate) is_stopped: &'a AtomicBool,
+#[derive(Clone, Debug)]
+pub(crate) struct Launcher {
+    pub(crate) test: Arc<Test>,
+    pub(crate) is_stopped: Arc<AtomicBool>,
 }
 
-impl<'a> Launcher<'a> {
+impl Launcher {
     /// Starts a program on a fork of `machine`. One that the user has not given succeeds at once.
-    pub(crate) fn start(self, machine: &mut Machine, program: Program, stage: Stage) -> Run<'a> {
-        let timeout = self.test.args.timeout;
+    pub(crate) fn start(&self, machine: &mut Machine, program: Program, stage: Stage) -> Run {
+        let timeout = self.test.spec.timeout;
         let mut machine = machine.fork();
         // Programs often take a monotonic time of zero for "never".
         let monotonic = machine.clocks().monotonic.max(Span::from_secs(1).as_ns());
@@ -122,6 +137,7 @@ impl<'a> Launcher<'a> {
         machine.set_clocks(Clocks { monotonic, realtime });
         machine.reseed(stage as u64);
         machine.skip_process_ids(stage as u32 * PROCESS_IDS_PER_STAGE);
+        machine.set_extra_crash_points(false);
 
         let mut outcome = Outcome::default();
         let mut job = None;
@@ -140,62 +156,105 @@ impl<'a> Launcher<'a> {
             }
         }
         let deadline = monotonic + timeout;
-        Run { launcher: self, machine, job, outcome, deadline, reached: VecDeque::new() }
+        let progress = Progress { deadline, ..Progress::default() };
+        Run { launcher: self.clone(), machine, job, outcome, progress }
     }
 
     /// Runs a program to its end, on a fork of `machine`.
     pub(crate) fn complete(
-        self,
+        &self,
         machine: &mut Machine,
         program: Program,
         stage: Stage,
-    ) -> Result<Run<'a>, Abort> {
+    ) -> Result<Run, Abort> {
         let mut run = self.start(machine, program, stage);
         run.finish()?;
         Ok(run)
     }
 
-    /// As [`Self::complete`], and also returns which blocks the program has depended on.
-    pub(crate) fn trace(
-        self,
+    /// Gives a machine the file from which `--state` can read what the command has printed.
+    pub(crate) fn install_output(
+        &self,
         machine: &mut Machine,
-        program: Program,
-        stage: Stage,
-    ) -> Result<(Run<'a>, Footprint), Abort> {
-        let mut machine = machine.fork();
-        machine.begin_footprint();
-        let mut run = self.complete(&mut machine, program, stage)?;
-        let footprint = run.machine.end_footprint();
-        Ok((run, footprint))
+        lines: &[String],
+    ) -> Result<(), Abort> {
+        if self.test.spec.state.is_none() {
+            return Ok(());
+        }
+        let text: String = lines.iter().flat_map(|line| [line, "\n"]).collect();
+        let installed = machine.install(OUTPUT_FILE, Some(text.as_bytes()), 0o644);
+        installed.map_err(|error| Abort::Failed(error.to_string()))
     }
 
-    pub(crate) fn check_stop(self) -> Result<(), Abort> {
+    pub(crate) fn check_stop(&self) -> Result<(), Abort> {
         if self.is_stopped.load(Ordering::Relaxed) { Err(Abort::Stopped) } else { Ok(()) }
     }
 }
 
+/// A crash point, with its number among all those of the run, including the ignored ones.
+pub(crate) type NumberedPoint = (CrashPoint, usize);
+
+/// The state of a run outside of its machine.
+#[derive(Clone, Debug, Default)]
+struct Progress {
+    /// When its processes are killed, on the monotonic clock.
+    deadline: u64,
+    /// Whether the caller wants to see crash points.
+    is_watched: bool,
+    /// Those that it has not seen yet. One call can have several.
+    reached: VecDeque<NumberedPoint>,
+    /// Counts all crash points.
+    points: usize,
+    /// The fault that strikes when that count has reached this number.
+    planned: Option<(usize, Fault)>,
+    /// The program is killed once it has printed this many lines.
+    last_line: Option<usize>,
+    capture: Option<Capture>,
+}
+
 /// A program on its machine.
 #[derive(Debug)]
-pub(crate) struct Run<'a> {
-    launcher: Launcher<'a>,
+pub(crate) struct Run {
+    launcher: Launcher,
     pub(crate) machine: Machine,
     /// `None` if nothing has started.
     pub(crate) job: Option<Job>,
     pub(crate) outcome: Outcome,
-    /// When its processes are killed, on the monotonic clock.
-    deadline: u64,
-    /// The crash points that the caller has not seen yet. One call can have several.
-    reached: VecDeque<CrashPoint>,
+    progress: Progress,
 }
 
-impl Run<'_> {
+impl Run {
     pub(crate) fn fork(&mut self) -> Self {
+        let machine = self.machine.fork();
+        self.continued_on(machine)
+    }
+
+    /// A copy of this run on a fork of its machine.
+    pub(crate) fn continued_on(&self, machine: Machine) -> Self {
         Self {
-            machine: self.machine.fork(),
+            launcher: self.launcher.clone(),
+            machine,
+            job: self.job,
             outcome: self.outcome.clone(),
-            reached: self.reached.clone(),
-            ..*self
+            progress: self.progress.clone(),
         }
+    }
+
+    /// From now on, the run reports its crash points.
+    pub(crate) fn watch(&mut self) {
+        self.progress.is_watched = true;
+        self.machine.set_extra_crash_points(true);
+    }
+
+    pub(crate) fn record(&mut self, capture: Capture) {
+        self.machine.trace(true);
+        self.progress.capture = Some(capture);
+    }
+
+    /// Lets a fault strike after this [number](NumberedPoint) of crash points. A power loss only
+    /// kills the program here.
+    pub(crate) fn plan(&mut self, points: usize, fault: Fault) {
+        self.progress.planned = Some((points, fault));
     }
 
     /// A fork of the machine in which the program has just been killed. Unsynced changes stay so.
@@ -209,20 +268,62 @@ impl Run<'_> {
 
     /// Runs to the end, and returns the crash points on the way.
     pub(crate) fn finish(&mut self) -> Result<Vec<CrashPoint>, Abort> {
-        std::iter::from_fn(|| self.next_point().transpose()).collect()
+        let mut points = Vec::new();
+        while let Some((point, _)) = self.next_point()? {
+            points.push(point);
+        }
+        Ok(points)
+    }
+
+    /// Runs to the end, or kills the program as soon as its output `is_enough`.
+    pub(crate) fn finish_or_kill(
+        &mut self,
+        mut is_enough: impl FnMut(&[String]) -> bool,
+    ) -> Result<(), Abort> {
+        self.run_while(|run, _| run.outcome.exit.is_some() || !is_enough(&run.outcome.stdout))?;
+        if let Some(job) = self.job.filter(|job| self.machine.is_running(*job)) {
+            self.machine.kill(job);
+            self.outcome.is_cut_short = true;
+        }
+        Ok(())
     }
 
     /// Runs to the next crash point. At the end, this returns `None`, and no process is left.
-    pub(crate) fn next_point(&mut self) -> Result<Option<CrashPoint>, Abort> {
-        let Some(job) = self.job else { return Ok(None) };
+    pub(crate) fn next_point(&mut self) -> Result<Option<NumberedPoint>, Abort> {
+        self.run_while(|run, _| run.progress.reached.is_empty())?;
+        Ok(self.progress.reached.pop_front())
+    }
+
+    /// Lets the threads take this many turns. Returns whether the program is still running.
+    pub(crate) fn take_turns(&mut self, count: u64) -> Result<bool, Abort> {
+        let last = self.machine.turns() + count;
+        self.machine.pause_at_turn(last);
+        self.run_while(|run, _| run.machine.turns() < last)?;
+        Ok(self.job.is_some_and(|job| self.machine.is_running(job)))
+    }
+
+    /// Takes steps until the program ends, or until `goes_on` refuses the next one, of which it
+    /// gets the time.
+    pub(crate) fn run_while(
+        &mut self,
+        mut goes_on: impl FnMut(&Self, u64) -> bool,
+    ) -> Result<(), Abort> {
+        let Some(job) = self.job else { return Ok(()) };
         protosim_linux::without_counter(|| {
-            while self.reached.is_empty() && self.machine.is_running(job) {
+            loop {
+                self.inject_if_due(job);
+                if !self.machine.is_running(job) {
+                    return Ok(());
+                }
+                let next = self.machine.deadline().unwrap_or(u64::MAX);
+                if !goes_on(self, next) {
+                    return Ok(());
+                }
                 self.launcher.check_stop()?;
-                let Some(next) = self.machine.deadline().filter(|next| *next < self.deadline)
-                else {
+                if next >= self.progress.deadline {
                     self.machine.kill(job);
-                    break;
-                };
+                    return Ok(());
+                }
                 let now = self.machine.clocks();
                 let realtime = now.realtime + (next - now.monotonic);
                 self.machine.set_clocks(Clocks { monotonic: next, realtime });
@@ -230,23 +331,56 @@ impl Run<'_> {
                     self.on_event(event)?;
                 }
             }
-            Ok(self.reached.pop_front())
         })
+    }
+
+    fn inject_if_due(&mut self, job: Job) {
+        let Progress { planned, points, last_line, .. } = &mut self.progress;
+        let lines = self.outcome.stdout.len();
+        match planned.take_if(|(due, _)| due <= points) {
+            Some((_, Fault::Kill | Fault::PowerLoss(_))) => self.machine.kill(job),
+            Some((_, Fault::Error(error, ending))) => {
+                error.begin(&mut self.machine);
+                *last_line = ending.is_killed.then_some(lines + LINES_BEFORE_KILL);
+            }
+            None if last_line.is_some_and(|last| lines >= last) && self.outcome.exit.is_none() => {
+                self.machine.kill(job);
+                self.outcome.is_cut_short = true;
+            }
+            None => {}
+        }
     }
 
     #[expect(clippy::wildcard_enum_match_arm, reason = "the others concern clusters and debuggers")]
     fn on_event(&mut self, event: Event) -> Result<(), Abort> {
+        let now = self.machine.clocks().monotonic;
         match event {
-            Event::Line { job, stream, text } if Some(job) == self.job => match stream {
-                Stream::Stdout => self.outcome.stdout.push(text),
-                Stream::Stderr => self.outcome.stderr.push(text),
-                Stream::Assertions => {}
-            },
+            Event::Line { job, stream, text } if Some(job) == self.job => {
+                if let Some(capture) = &self.progress.capture {
+                    capture.log(now, &text);
+                }
+                match stream {
+                    Stream::Stdout => {
+                        self.outcome.stdout.push(text);
+                        self.outcome.errors_before.push(self.outcome.stderr.len());
+                    }
+                    Stream::Stderr => self.outcome.stderr.push(text),
+                    Stream::Assertions => {}
+                }
+            }
+            Event::Call(call) if let Some(capture) = &self.progress.capture => {
+                capture.call(call.time.start, &call.line);
+            }
             Event::Exited { job, exit } if Some(job) == self.job => {
                 self.outcome.exit = Some(exit);
-                self.deadline = self.machine.clocks().monotonic + BACKGROUND_TIME.as_ns();
+                self.progress.deadline = now + BACKGROUND_TIME.as_ns();
             }
-            Event::CrashPoint(point) if self.matters(&point) => self.reached.push_back(*point),
+            Event::CrashPoint(point) if self.progress.is_watched => {
+                self.progress.points += 1;
+                if self.matters(&point) {
+                    self.progress.reached.push_back((*point, self.progress.points));
+                }
+            }
             // There is no other machine, so a check for updates fails at once instead of waiting.
             Event::Packet(packet) => {
                 if let Some(error) = packet.unanswered() {
@@ -263,16 +397,21 @@ impl Run<'_> {
     }
 
     fn matters(&self, point: &CrashPoint) -> bool {
-        let role = |path| self.launcher.test.scope.role(path);
+        let test = &self.launcher.test;
+        let counts = |path| test.scope.role(path) != Role::Ignored;
         match &point.change {
             FileChange::Rename(other) | FileChange::Link(other) => {
-                role(&point.path) != Role::Ignored || role(other) != Role::Ignored
+                counts(&point.path) || counts(other)
             }
-            FileChange::Remove(path) => role(path) != Role::Ignored,
+            FileChange::Remove(path) => counts(path),
+            // Each JVM keeps counters in a mapped temporary file.
+            FileChange::Write(_) if is_store(point) => test.scope.role(&point.path) == Role::Data,
             FileChange::Create
             | FileChange::Write(_)
             | FileChange::Resize(_)
-            | FileChange::Sync => role(&point.path) != Role::Ignored,
+            | FileChange::Sync => counts(&point.path),
+            // Only `--state` can tell whether a line is true.
+            FileChange::Output => test.spec.state.is_some(),
         }
     }
 }

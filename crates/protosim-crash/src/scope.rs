@@ -6,14 +6,18 @@ use protosim_kernel::Command;
 
 const TEMPORARY: [&str; 4] = ["/tmp", "/var/tmp", "/run", "/dev"];
 
+/// The file with the lines that the command has printed so far, and the variable that names it.
+pub(crate) const OUTPUT_FILE: &str = "/run/protosim-output";
+pub(crate) const OUTPUT_VARIABLE: &str = "PROTOSIM_OUTPUT";
+
 /// The role of a path.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) enum Role {
     /// Faults damage it, and its contents are checked.
     Data,
-    /// Only its existence matters, because it may be a lock that blocks a second try.
+    /// Its existence matters, because it may be a lock that blocks a second try.
     Temporary,
-    /// It has no crash points, and is never compared.
+    /// It has no crash points, and matters only if `--state` or `--recover` looks at it.
     Ignored,
 }
 
@@ -43,6 +47,7 @@ impl Scope {
         // The `go` command counts each of its runs there.
         roots.extend(variable("HOME").map(|home| (home + "/.config/go/telemetry", Role::Ignored)));
         roots.push((directory.clone(), Role::Data));
+        roots.push((OUTPUT_FILE.to_owned(), Role::Ignored));
         roots.extend(ignored.iter().map(|path| (absolute(&directory, path), Role::Ignored)));
         // The sort is stable, so the later one of two equal paths wins.
         roots.sort_by_key(|(path, _)| path.len());
@@ -53,11 +58,7 @@ impl Scope {
         let mut roots = self.roots.iter().rev();
         let found = roots.find_map(|(root, role)| Some((below(root, path)?, *role)));
         let (rest, role) = found.unwrap_or((path, Role::Data));
-        if role != Role::Ignored && !rest.split('/').any(is_cache) {
-            return role;
-        }
-        // Ignoring a directory above the working directory would hide that one too.
-        if below(path, &self.directory).is_some() { Role::Temporary } else { Role::Ignored }
+        if rest.split('/').any(is_cache) { Role::Ignored } else { role }
     }
 
     /// Whether a path is in the working directory.
@@ -130,7 +131,5 @@ mod tests {
         let scope = Scope::new(&command, &[], &[]);
         assert_eq!(scope.role("/tmp/.cache/app/f"), Role::Data);
         assert_eq!(scope.role("/tmp/.cache/other"), Role::Ignored);
-        // The comparison of two disks does not descend into an ignored directory.
-        assert_eq!(scope.role("/tmp/.cache"), Role::Temporary);
     }
 }

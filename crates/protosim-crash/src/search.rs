@@ -9,117 +9,90 @@
     reason = "workers are outside of all simulations"
 )]
 
-use std::collections::BTreeSet;
-use std::io::{self, IsTerminal as _, Read as _};
-use std::sync::atomic::{AtomicBool, Ordering};
 use std::sync::mpsc::{Receiver, RecvTimeoutError, Sender, channel};
 use std::sync::{Arc, Mutex};
 use std::thread::{self, JoinHandle};
 use std::time::Duration;
 
 use protosim_engine::engine::Span;
-use protosim_engine::format::{counted, wall};
 use protosim_harness::cli::{CliError, interrupt, print_diagnostic};
+use protosim_harness::report::summary::Known;
+use protosim_harness::search::artefacts::SUMMARY;
 use protosim_harness::search::clock::{PROGRESS, Stopwatch};
-use protosim_linux::{Host, HostView, SpinLoop};
 
-use crate::export;
+use crate::agenda::Agenda;
 use crate::options::{CrashArgs, Environment, Test};
 use crate::report::{self, CrashRecord};
-use crate::run::{Abort, Launcher};
-use crate::scope::Scope;
-use crate::worker::{Ledger, Worker, lock};
+use crate::run::Abort;
+use crate::scenario::{self, Regression};
+use crate::session::{self, Session, Thread, join};
+use crate::tester::{Tester, lock};
+use crate::worker::{Ledger, Worker, rounds};
 
 const POLL_INTERVAL: Duration = Duration::from_millis(100);
-/// The leader works alone for at least this long.
-const HELP_AFTER: Span = Span::from_secs(1);
-/// Without `--duration`, no search lasts longer.
-const DURATION: Span = Span::from_secs(900);
-/// How long such a search looks for further causes after its first failure.
-const AFTER_FAILURE: Span = Span::from_secs(60);
+/// The leader works alone for at least this long. A shorter search announces no failure either.
+const QUICK_SEARCH: Span = Span::from_secs(1);
+/// The run without faults may take this long.
+const REFERENCE_LIMIT: Span = Span::from_secs(900);
+/// The default of `--duration`.
+const DURATION: Span = Span::from_secs(60);
+/// Without that option, a search that has failed ends after its first pass, but not before this.
+const DURATION_MIN: Span = Span::from_secs(5);
 
-/// What the threads of one attempt at a search share.
-struct Shared {
-    test: Test,
-    view: Arc<HostView>,
-    /// The loops that wait without a system call. A run that finds a new one may not repeat.
-    spin_loops: Mutex<BTreeSet<SpinLoop>>,
+/// What the workers of all attempts share.
+#[derive(Debug)]
+struct Search {
+    args: CrashArgs,
+    known: Known,
+    regressions: Vec<Regression>,
     ledger: Mutex<Ledger>,
-    is_stopped: AtomicBool,
 }
 
-type Thread<T> = JoinHandle<Result<T, Abort>>;
-
-/// Injects each fault at each crash point of a command.
+/// Injects faults at the crash points of a command. The result is not [saved](CrashRecord::save).
 ///
 /// # Errors
 ///
 /// If the test does not work even without faults.
-pub fn search(args: &CrashArgs, environment: Environment) -> Result<CrashRecord, CliError> {
-    if let Some(directory) = &args.export {
-        export::check_unused(directory)?;
+pub fn search(args: CrashArgs, environment: Environment) -> Result<CrashRecord, CliError> {
+    args.spec.check()?;
+    if let Some(out) = args.out.as_ref().filter(|out| out.join(SUMMARY).exists()) {
+        let error = format!("{} contains the results of another search", out.display());
+        return Err(CliError::usage(error).hint("remove it, or choose a new directory"));
     }
+    let known = args.known.read()?;
+    let regressions = scenario::regressions(&args.spec)?;
     interrupt::listen()?;
     let stopwatch = Stopwatch::start();
-    let view = Arc::new(HostView::new(environment.host.clone(), None));
-    let scope = Scope::new(&environment.command, &environment.host.shared, &args.ignore);
-    let input = io::stdin().is_terminal().then(Vec::new);
-    let mut test = Test { args: args.clone(), environment, scope, input };
-    let mut spin_loops = BTreeSet::new();
-
-    let record = loop {
-        let shared = Arc::new(Shared {
-            test: test.clone(),
-            view: Arc::clone(&view),
-            spin_loops: Mutex::new(spin_loops.clone()),
-            ledger: Mutex::default(),
-            is_stopped: AtomicBool::new(false),
-        });
-        let result = attempt(&shared, stopwatch);
-        let known = std::mem::replace(&mut spin_loops, lock(&shared.spin_loops).clone());
-        view.check();
-        if let Some(path) = view.changes().exposed.first() {
-            break CrashRecord::unknown(format!(
-                "{path} has changed on the host during the search"
-            ));
-        }
-        match result {
-            Ok(record) => break record,
-            Err(Abort::Invalid(error)) => return Err(error),
-            // Reading it only now avoids waiting for an inherited pipe that the command ignores.
-            Err(Abort::NeedsInput) => {
-                io::stdin().read_to_end(test.input.insert(Vec::new()))?;
-            }
-            Err(Abort::Diverged) if spin_loops != known => {}
-            Err(Abort::Diverged) => {
-                break CrashRecord::unknown("two runs with the same inputs differ".to_owned());
-            }
-            Err(Abort::Failed(reason)) => break CrashRecord::unknown(reason),
-            Err(Abort::Stopped) => {
-                break CrashRecord::unknown("the run without faults has not ended yet".to_owned());
-            }
-        }
-    };
-    Ok(record.concluded(stopwatch.ns()))
+    let test = Test::new(args.spec.clone(), environment);
+    let search = Arc::new(Search { args, known, regressions, ledger: Mutex::default() });
+    let result = session::run(test, |session| attempt(&search, session))?;
+    Ok(result.unwrap_or_else(CrashRecord::unknown).concluded(stopwatch.ns()))
 }
 
-fn attempt(shared: &Arc<Shared>, stopwatch: Stopwatch) -> Result<CrashRecord, Abort> {
+fn attempt(search: &Arc<Search>, session: &Session) -> Result<CrashRecord, Abort> {
+    *lock(&search.ledger) = Ledger::default();
     // Nothing is sent. Each channel reports that all of its senders are gone.
     let (working, leader_is_idle) = channel();
     let (supervising, all_are_idle) = channel::<()>();
-    let leader = spawn(shared, move |shared, mut worker| {
-        match worker.work() {
-            Ok(()) | Err(Abort::Stopped) => drop::<Sender<()>>(working),
-            Err(other) => return Err(other),
+    let leader = session.spawn({
+        let search = Arc::clone(search);
+        let session = session.clone();
+        move |mut tester| {
+            search.plan(&tester);
+            match search.work(&mut tester) {
+                Ok(()) | Err(Abort::Stopped) => drop::<Sender<()>>(working),
+                Err(other) => return Err(other),
+            }
+            all_are_idle.recv().ok();
+            session.set_stopped(false);
+            let ledger = std::mem::take(&mut *lock(&search.ledger));
+            let verdicts = std::mem::take(&mut *lock(&session.verdicts));
+            report::compile(tester, ledger, &verdicts, &search.args, &search.known)
         }
-        all_are_idle.recv().ok();
-        shared.is_stopped.store(false, Ordering::Relaxed);
-        let ledger = std::mem::take(&mut *lock(&shared.ledger));
-        report::compile(&mut worker, ledger)
     });
 
-    let helpers = supervise(shared, stopwatch, &leader_is_idle, &leader);
-    shared.is_stopped.store(true, Ordering::Relaxed);
+    let helpers = supervise(search, session, &leader_is_idle, &leader);
+    session.set_stopped(true);
     let results: Vec<_> = helpers.into_iter().map(join).collect();
     drop(supervising);
     let record = join(leader)?;
@@ -131,18 +104,57 @@ fn attempt(shared: &Arc<Shared>, stopwatch: Stopwatch) -> Result<CrashRecord, Ab
     Ok(record)
 }
 
+impl Search {
+    /// Lists the tasks, with those of the regressions first.
+    fn plan(&self, tester: &Tester) {
+        let cursor = &tester.cursor;
+        let Self { args, regressions, .. } = self;
+        let mut agenda = Agenda::new(&cursor.points, &cursor.sites, &rounds(args), args.partition);
+        for regression in regressions {
+            let reason = match regression.task(&cursor.points, &tester.launcher.test.scope) {
+                Some(task) if agenda.prefer(task) => continue,
+                Some(_) => "skipped: this search does not have its fault at that call",
+                None => "stale: the command no longer makes its call",
+            };
+            print_diagnostic(&format!("warning: {} is {reason}", regression.path.display()));
+        }
+        let mut ledger = lock(&self.ledger);
+        ledger.agenda = agenda;
+        ledger.points = Some(Arc::clone(&cursor.points));
+    }
+
+    fn work(&self, tester: &mut Tester) -> Result<(), Abort> {
+        Worker { args: &self.args, ledger: &self.ledger, tester }.work()
+    }
+
+    /// Whether a search that has taken `elapsed_ns` since its reference run must end.
+    fn is_over(&self, ledger: &Ledger, elapsed_ns: u64) -> bool {
+        if let Some(duration) = self.args.duration {
+            return elapsed_ns >= duration;
+        }
+        // Whether a failure is known shows only when its cause does.
+        let mut failures = ledger.failures.values().flatten();
+        let has_failed = self.known.is_empty()
+            && failures.any(|failure| self.args.fail_on.includes(failure.class));
+        let ends_early = has_failed
+            && ledger.agenda.has_tried_all_sites()
+            && ledger.agenda.has_explained_failures();
+        elapsed_ns >= if ends_early { DURATION_MIN } else { DURATION }.as_ns()
+    }
+}
+
 /// Returns when the search is over or must stop, with the further workers that it has started.
 fn supervise(
-    shared: &Arc<Shared>,
-    stopwatch: Stopwatch,
+    search: &Arc<Search>,
+    session: &Session,
     leader_is_idle: &Receiver<()>,
     leader: &Thread<CrashRecord>,
 ) -> Vec<Thread<()>> {
-    let args = &shared.test.args;
-    let mut helpers: Vec<Thread<()>> = Vec::new();
-    let mut deadline = args.duration.unwrap_or(DURATION.as_ns());
-    let mut help_at = None;
+    let stopwatch = Stopwatch::start();
     let mut since_progress = Stopwatch::start();
+    let mut helpers: Vec<Thread<()>> = Vec::new();
+    let mut reference_ns = None;
+    let mut has_announced = false;
     loop {
         if leader_is_idle.recv_timeout(POLL_INTERVAL) == Err(RecvTimeoutError::Disconnected) {
             if leader.is_finished() || helpers.iter().all(JoinHandle::is_finished) {
@@ -150,73 +162,45 @@ fn supervise(
             }
             thread::sleep(POLL_INTERVAL);
         }
+        if interrupt::is_interrupted() {
+            return helpers;
+        }
 
         let now = stopwatch.ns();
-        let ledger = lock(&shared.ledger);
-        if args.duration.is_none() && !ledger.failures.is_empty() {
-            deadline = deadline.min(now + AFTER_FAILURE.as_ns());
-        }
-        let is_complete = ledger.done > 0 && ledger.done == ledger.tasks.len();
-        if is_complete || interrupt::is_interrupted() || now >= deadline {
+        let ledger = lock(&search.ledger);
+        let Some(points) = &ledger.points else {
+            if now >= REFERENCE_LIMIT.as_ns() {
+                return helpers;
+            }
+            if since_progress.lap(PROGRESS) {
+                print_diagnostic("running the command without faults");
+            }
+            continue;
+        };
+        let reference_ns = *reference_ns.get_or_insert(now);
+        let elapsed_ns = now - reference_ns;
+        let is_done = ledger.agenda.is_complete() && ledger.agenda.has_explained_failures();
+        if is_done || search.is_over(&ledger, elapsed_ns) {
             return helpers;
         }
         if since_progress.lap(PROGRESS) {
-            print_diagnostic(&progress(&ledger, now));
+            print_diagnostic(&report::progress(&ledger.agenda, search.args.jobs.count()));
         }
-
+        if now < QUICK_SEARCH.as_ns() {
+            continue;
+        }
+        if !has_announced && let Some(failure) = ledger.failures.values().flatten().next() {
+            let fault = failure.trial.fault.kind().phrase();
+            print_diagnostic(&format!("found: after {fault}, {}", failure.problem.phrase()));
+            has_announced = true;
+        }
         // The trials must first take as long as the reference run has.
-        let Some(points) = &ledger.points else { continue };
-        if now >= *help_at.get_or_insert_with(|| (2 * now).max(HELP_AFTER.as_ns())) {
-            let count = (args.jobs.count() - 1).min(points.len());
-            helpers.resize_with(count, || spawn(shared, |_, mut worker| worker.work()));
+        if elapsed_ns >= reference_ns {
+            let count = (search.args.jobs.count() - 1).min(points.len());
+            helpers.resize_with(count, || {
+                let search = Arc::clone(search);
+                session.spawn(move |mut tester| search.work(&mut tester))
+            });
         }
     }
-}
-
-fn progress(ledger: &Ledger, elapsed_ns: u64) -> String {
-    let Some(position) = report::position(ledger) else {
-        return "running the command without faults".to_owned();
-    };
-    let failures = ledger.failures.values().map(Vec::len).sum::<usize>() as u64;
-    let left = (ledger.tasks.len() - ledger.done) as u64;
-    let estimate = wall((elapsed_ns / ledger.done.max(1) as u64).saturating_mul(left));
-    format!(
-        "{position}: {}, {}, roughly {estimate} to go",
-        counted(ledger.disks(), "disk"),
-        counted(failures, "failed trial")
-    )
-}
-
-fn spawn<T: Send + 'static>(
-    shared: &Arc<Shared>,
-    work: impl FnOnce(&Shared, Worker<'_>) -> Result<T, Abort> + Send + 'static,
-) -> Thread<T> {
-    let shared = Arc::clone(shared);
-    let on_host = move || {
-        let host = Host::with_view(Arc::clone(&shared.view))
-            .map_err(|error| Abort::Invalid(CliError::usage(error)))?;
-        for known in &*lock(&shared.spin_loops) {
-            host.add_spin_loop(known.clone());
-        }
-        let launcher = Launcher { test: &shared.test, is_stopped: &shared.is_stopped };
-        let result = Worker::new(&host, launcher, &shared.ledger).and_then(|worker| {
-            lock(&shared.spin_loops).extend(host.spin_loops());
-            work(&shared, worker)
-        });
-        lock(&shared.spin_loops).extend(host.spin_loops());
-        if result.is_err() {
-            shared.is_stopped.store(true, Ordering::Relaxed);
-        }
-        result
-    };
-    thread::spawn(|| {
-        let mut result = Err(Abort::Stopped);
-        // This lets the worker handle system calls inside the programs' own processes.
-        protosim_linux::migrating(|| result = on_host());
-        result
-    })
-}
-
-fn join<T>(thread: Thread<T>) -> Result<T, Abort> {
-    thread.join().unwrap_or_else(|panic| std::panic::resume_unwind(panic))
 }

@@ -2,10 +2,13 @@
 //!
 //! Paths are relative to that directory, unless they begin with a slash.
 
+use std::collections::BTreeMap;
+
 use clap::{Args as _, FromArgMatches as _};
-use protosim_kernel::{Command, Contents, CrashPoint, Difference, FileChange};
+use protosim_kernel::{Command, Contents, CrashPoint, Difference, FileChange, Written};
 
 use crate::disk::Disk;
+use crate::fault::BLOCK;
 use crate::options::{CrashArgs, Environment, Test};
 use crate::scope::Scope;
 
@@ -15,24 +18,26 @@ pub(crate) fn absolute(path: &str) -> String {
     if path.starts_with('/') { path.to_owned() } else { format!("{DIRECTORY}/{path}") }
 }
 
-pub(crate) fn test_with(options: &str) -> Test {
+pub(crate) fn args(options: &str) -> CrashArgs {
     let words = format!("crash {options} -- tool");
     let parser = CrashArgs::augment_args(clap::Command::new("crash"));
     let matches = parser.try_get_matches_from(words.split_whitespace()).unwrap();
-    let args = CrashArgs::from_arg_matches(&matches).unwrap();
+    CrashArgs::from_arg_matches(&matches).unwrap()
+}
+
+pub(crate) fn test_with(options: &str) -> Test {
     let command = Command {
         directory: DIRECTORY.to_owned(),
         environment: vec![("HOME".to_owned(), "/home/me".to_owned())],
         ..Command::default()
     };
-    let scope = Scope::new(&command, &[], &args.ignore);
     let host = protosim_linux::Options::default();
-    Test {
-        args,
-        environment: Environment { command, mounts: Vec::new(), host },
-        scope,
-        input: None,
-    }
+    Test::new(args(options).spec, Environment { command, mounts: Vec::new(), host })
+}
+
+/// A line for each word.
+pub(crate) fn lines(words: &str) -> Vec<String> {
+    words.split_whitespace().map(str::to_owned).collect()
 }
 
 pub(crate) fn scope() -> Scope {
@@ -50,28 +55,48 @@ pub(crate) fn disk(changes: &[(&str, &str, &str)]) -> Disk {
         path: absolute(path),
         before: contents(before),
         after: contents(after),
+        attributes: None,
+        modified: None,
     });
     Disk::from_differences(differences.collect(), &scope())
 }
 
-/// Parses calls such as `create t, write t 4097, rename t f`. The sequence number of a call is its
-/// position, starting at 1.
+/// Parses calls such as `create t, write t 4097, rename t f, print`. Writes extend their file, and
+/// `append` has `O_APPEND`. The sequence number of a call is its position, starting at 1.
 pub(crate) fn points(calls: &str) -> Vec<CrashPoint> {
+    let mut sizes = BTreeMap::new();
     let point = |(call, sequence): (&str, u64)| {
         let words: Vec<_> = call.split(' ').collect();
+        let name = words.get(1).copied().unwrap_or("\0");
+        let size = sizes.entry(inode(name)).or_insert(0_u64);
+        let mut write = |is_append| {
+            let old_size = *size;
+            *size += words.get(2).map_or(4, |length| length.parse().unwrap());
+            let needs_space = size.div_ceil(BLOCK) > old_size.div_ceil(BLOCK);
+            FileChange::Write(Written { range: old_size..*size, old_size, is_append, needs_space })
+        };
+        let overwrite =
+            FileChange::Write(Written { range: 1..4, old_size: 4, ..Written::default() });
         let (syscall, change) = match words[..] {
             ["create", _] => ("openat", FileChange::Create),
-            ["truncate", _] => ("ftruncate", FileChange::Resize(0)),
-            ["write", _] => ("write", FileChange::Write(0..4)),
-            ["write", _, size] => ("write", FileChange::Write(0..size.parse().unwrap())),
+            ["write", ..] => ("write", write(false)),
+            ["append", ..] => ("write", write(true)),
+            ["overwrite", _] => ("pwrite64", overwrite),
+            ["store", _] => ("mmap", overwrite),
+            ["truncate", _] => {
+                *size = 0;
+                ("ftruncate", FileChange::Resize(0))
+            }
             ["sync", _] => ("fsync", FileChange::Sync),
             ["rename", _, new] => ("renameat", FileChange::Rename(absolute(new))),
+            ["link", _, new] => ("linkat", FileChange::Link(absolute(new))),
             ["remove", path] => ("unlinkat", FileChange::Remove(absolute(path))),
+            ["print"] => ("write", FileChange::Output),
             _ => panic!("unknown call `{call}`"),
         };
-        let path = absolute(words[1]);
         let syscall = syscall.parse().unwrap();
-        CrashPoint { change, syscall, path, inode: inode(words[1]), sequence, thread: None }
+        let path = absolute(name);
+        CrashPoint { change, syscall, path, inode: inode(name), sequence, thread: None }
     };
     calls.split(", ").zip(1..).map(point).collect()
 }

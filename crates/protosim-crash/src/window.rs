@@ -2,15 +2,24 @@
 
 use std::collections::BTreeSet;
 
-use protosim_engine::format::{count, counted};
-use protosim_kernel::{CrashPoint, FileChange, Landed, LostContents, Machine};
+use protosim_engine::format::{abridged, count, counted};
+use protosim_kernel::{CrashPoint, FileChange, Landed, LostContents, Machine, Written};
 use schemars::JsonSchema;
 use serde::Serialize;
 
+use crate::cursor::Cursor;
 use crate::diagnosis::Group;
+use crate::failure::Recovery;
+use crate::fault::{
+    BLOCK, DiskError, Ending, Fault, LINES_BEFORE_KILL, Trial, is_store, spans, written,
+};
+use crate::options::Program;
 use crate::run::Abort;
 use crate::scope::Scope;
-use crate::trial::{Cursor, Fault, Trial};
+use crate::tester::Tester;
+
+/// The most of a printed line that is shown with its call.
+const OUTPUT_CHARS: usize = 30;
 
 /// A system call in or around an unsafe window.
 #[derive(Debug, Serialize, JsonSchema)]
@@ -28,13 +37,13 @@ pub(crate) struct WindowCall {
 /// The calls around the beginning and the end of the window that has the group's example.
 pub(crate) fn calls(
     group: &Group<'_>,
-    cursor: &mut Cursor<'_>,
+    cursor: &mut Cursor,
     scope: &Scope,
 ) -> Result<Vec<WindowCall>, Abort> {
     let points = &group.example.points;
     let origin = group.diagnosis.origin + 1;
     let opening = group.diagnosis.opening + 1;
-    let example = group.example.call_number();
+    let example = group.example.trial.call_number();
     let closing = (example..cursor.exit()).find(|moment| !group.moments.contains(moment));
     let closing = closing.unwrap_or_else(|| cursor.exit());
     let numbers =
@@ -47,9 +56,10 @@ pub(crate) fn calls(
             calls.push(WindowCall { number, text: "exit".to_owned(), source: None, is_unsafe });
             continue;
         };
+        let text = describe_call(point, cursor.printed_at(number - 1), scope);
         let machine = &mut cursor.seek(number)?.machine;
         let source = point.thread.and_then(|thread| source(machine, thread, scope));
-        calls.push(WindowCall { number, text: describe_call(point, scope), source, is_unsafe });
+        calls.push(WindowCall { number, text, source, is_unsafe });
     }
     Ok(calls)
 }
@@ -77,19 +87,22 @@ fn source(machine: &mut Machine, thread: u32, scope: &Scope) -> Option<String> {
 fn short_name(function: &str) -> String {
     if let Some((owner, rest)) = function.strip_prefix('<').and_then(|rest| rest.split_once(" as "))
         && let Some((_, method)) = rest.rsplit_once(">::")
-        && !owner.contains('<')
     {
+        let owner = owner.split('<').next().unwrap_or(owner);
         return format!("{}::{method}", owner.rsplit("::").next().unwrap_or(owner));
     }
     function.rsplit('/').next().unwrap_or(function).to_owned()
 }
 
-fn describe_call(point: &CrashPoint, scope: &Scope) -> String {
+fn describe_call(point: &CrashPoint, printed: &[String], scope: &Scope) -> String {
     let call = point.syscall;
     let path = scope.short(&point.path);
     match &point.change {
         FileChange::Create => format!("{call} {path}: creates it"),
-        FileChange::Write(range) => {
+        FileChange::Write(write) if is_store(point) => {
+            format!("store to mapped {path}: at {}", count(write.range.start))
+        }
+        FileChange::Write(Written { range, .. }) => {
             let size = counted(range.end - range.start, "byte");
             format!("{call} {path}: {size} at {}", count(range.start))
         }
@@ -101,11 +114,37 @@ fn describe_call(point: &CrashPoint, scope: &Scope) -> String {
         FileChange::Remove(name) => format!("{call} {}", scope.short(name)),
         FileChange::Sync if call.name().contains("write") => format!("{call} {path}: syncs it"),
         FileChange::Sync => format!("{call} {path}"),
+        FileChange::Output => {
+            format!(
+                "print \"{}\"",
+                abridged(printed.last().map_or("", String::as_str), OUTPUT_CHARS)
+            )
+        }
     }
 }
 
-/// Says what the fault of a trial does, and when.
-pub(crate) fn describe_trial(trial: &Trial, points: &[CrashPoint], scope: &Scope) -> String {
+/// Says what the one or two faults of a failure do, and when.
+pub(crate) fn describe_faults(
+    tester: &mut Tester,
+    recovery: Option<&Recovery>,
+    trial: &Trial,
+) -> Result<String, Abort> {
+    let Some(recovery) = recovery else {
+        return Ok(describe_trial(trial, &tester.cursor.points, &tester.launcher.test.scope));
+    };
+    let points = tester.enter(recovery)?.points;
+    let scope = &tester.launcher.test.scope;
+    let first = describe_trial(&recovery.after, &tester.cursor.points, scope);
+    let program = match recovery.program {
+        Program::Recover => "`--recover`",
+        Program::State => "`--state`",
+        Program::Setup | Program::Command => "the second try",
+    };
+    let second = describe_trial(trial, &points, scope);
+    Ok(format!("In the command: {first} Then in {program}: {second}"))
+}
+
+fn describe_trial(trial: &Trial, points: &[CrashPoint], scope: &Scope) -> String {
     let moment = trial.moment;
     let when = match points.get(moment.saturating_sub(1)) {
         None => "after the exit".to_owned(),
@@ -114,12 +153,7 @@ pub(crate) fn describe_trial(trial: &Trial, points: &[CrashPoint], scope: &Scope
     };
     match &trial.fault {
         Fault::Kill => format!("A kill {when}."),
-        Fault::FullDisk(0) => format!("The disk is full from call {} on (ENOSPC).", moment + 1),
-        Fault::FullDisk(_) => format!("The disk fills up during call {}.", moment + 1),
-        Fault::IoError { reboots: false } => format!("Call {moment} fails with EIO."),
-        Fault::IoError { reboots: true } => {
-            format!("Call {moment} fails with EIO, and a later reboot empties the page cache.")
-        }
+        Fault::Error(error, ending) => describe_error(*error, *ending, trial.call_number(), points),
         Fault::PowerLoss(state) => {
             let mut text = format!("A power loss {when}.");
             if let Some(sequence) = state.undone_from {
@@ -133,6 +167,39 @@ pub(crate) fn describe_trial(trial: &Trial, points: &[CrashPoint], scope: &Scope
             }
         }
     }
+}
+
+fn describe_error(error: DiskError, ending: Ending, call: usize, points: &[CrashPoint]) -> String {
+    let mut text = match error {
+        DiskError::Write | DiskError::Sync => format!("Call {call} fails with EIO."),
+        DiskError::Full { free, calls } => {
+            let is_short = written(&points[call - 1]).is_some_and(|write| {
+                spans(write, BLOCK) && (free > 0 || !write.range.start.is_multiple_of(BLOCK))
+            });
+            match (is_short, calls) {
+                (false, None) => format!("The disk is full from call {call} on (ENOSPC)."),
+                (true, None) => format!("The disk fills up during call {call}, and stays full."),
+                (false, Some(_)) => {
+                    format!("Call {call} fails with ENOSPC, and then there is room.")
+                }
+                (true, Some(1)) => {
+                    format!("Call {call} writes only a part, and then there is room.")
+                }
+                (true, Some(calls)) => format!(
+                    "Call {call} writes only a part. There is room again after {} with ENOSPC.",
+                    counted((calls - 1).into(), "failure")
+                ),
+            }
+        }
+    };
+    if ending.is_killed {
+        text +=
+            &format!(" The command is killed after it has printed {LINES_BEFORE_KILL} more lines.");
+    }
+    if ending.reboots {
+        text += " A later reboot empties the page cache.";
+    }
+    text
 }
 
 fn describe_loss(file: &LostContents, scope: &Scope) -> String {

@@ -112,6 +112,9 @@ pub(crate) fn write(kernel: &mut Kernel, thread: Pid, console: Console, bytes: &
         end_line(kernel, job, Stream::Stderr);
     }
     append(kernel, job, stream, bytes);
+    if stream == Stream::Stdout && bytes.contains(&b'\n') {
+        crate::fs::mark_output(kernel, thread);
+    }
     bytes.len() as u64
 }
 

@@ -160,8 +160,8 @@ pub struct CrashPoint {
 pub enum FileChange {
     /// A file, a directory or a symbolic link was created.
     Create,
-    /// These bytes were written or zeroed.
-    Write(std::ops::Range<u64>),
+    /// Bytes were written or zeroed.
+    Write(Written),
     /// The file was truncated or extended to this size.
     Resize(u64),
     /// The file has got this further path.
@@ -172,6 +172,22 @@ pub enum FileChange {
     Remove(String),
     /// A sync is at its last moment, when nothing is durable yet.
     Sync,
+    /// No file has changed, but a job has printed a line. See
+    /// [`Machine::set_extra_crash_points`](crate::Machine::set_extra_crash_points).
+    Output,
+}
+
+/// The place of a write in its file.
+#[derive(Clone, Debug, Default, PartialEq, Eq)]
+pub struct Written {
+    /// The offsets of the bytes.
+    pub range: std::ops::Range<u64>,
+    /// The size of the file before the write.
+    pub old_size: u64,
+    /// Whether the write has `O_APPEND`.
+    pub is_append: bool,
+    /// Whether it needs a new block, so that a full disk would fail it.
+    pub needs_space: bool,
 }
 
 impl CrashPoint {

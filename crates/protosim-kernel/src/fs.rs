@@ -10,7 +10,8 @@
 //! - Storage: `tree` has the inodes, `image` the pages of a file, `extents` its reserved space, and
 //!   `disk` the latency and the faults.
 //! - Crash testing: `crash_states` lists the outcomes of a power loss, `comparison` finds the
-//!   files that differ between two machines, and `footprint` the pages that programs depend on.
+//!   files that differ between two machines, and `graft` copies them. `lookups` and `footprint`
+//!   record the names and the pages that programs depend on.
 //! - Where files come from: `layout` builds the first tree, `host` reads the real computer,
 //!   `overlay` copies container images lazily from a `source`, `mount` and `sharing` add volumes,
 //!   and `proc` and `mount_table` generate files. `layer` resets the files of a container.
@@ -28,6 +29,7 @@ mod disk;
 mod extents;
 mod file;
 mod footprint;
+pub(crate) mod graft;
 mod host;
 mod image;
 pub(crate) mod inotify;
@@ -36,6 +38,7 @@ pub(crate) mod layer;
 mod layout;
 mod lock_gate;
 mod locks;
+pub(crate) mod lookups;
 mod mapping;
 mod mount;
 mod mount_table;
@@ -73,13 +76,14 @@ pub(crate) use data::{
     sendfile, truncate, write,
 };
 pub use disk::DiskFault;
-pub(crate) use disk::{decay, limit_space, set_fault};
+pub(crate) use disk::{decay, limit_space, mark_output, set_fault};
 pub use footprint::Footprint;
 pub use image::Image;
 pub(crate) use layout::{complete_image, create_directories, export, install, protect_root};
 pub use lock_gate::{LockGate, LockHold};
 pub(crate) use locks::{descriptor_closed, flock, lock_holders, lock_range};
-pub(crate) use mapping::{map, mirror_of};
+pub use lookups::Lookups;
+pub(crate) use mapping::{map, mark_stores, mirror_of};
 pub use mount::{Mount, Storage};
 pub(crate) use mount::{clear_memory, is_noexec, mount};
 pub(crate) use names::{
@@ -114,6 +118,7 @@ pub(crate) struct FileSystem {
     aio: aio::Aio,
     /// It is empty unless the simulator has begun a recording.
     footprint: Footprint,
+    lookups: Option<lookups::Recorder>,
     locks: locks::Locks,
     pub(crate) lock_gate: LockGate,
     /// The inotify instances.
@@ -140,6 +145,7 @@ impl FileSystem {
             syncs: sync::Syncs::default(),
             aio: aio::Aio::default(),
             footprint: Footprint::default(),
+            lookups: None,
             locks: locks::Locks::default(),
             lock_gate: LockGate::default(),
             watchers: inotify::Watchers::default(),

@@ -53,11 +53,13 @@ mod wait_queues;
 pub use clock::Clocks;
 pub use config::{Command, Config, Forward, Owner, PidNamespace, Stdio, User};
 pub use error::Error;
-pub use event::{CrashPoint, Event, Exit, FileChange, HeldAt, Job, RunError, Stream, TracedCall};
+pub use event::{
+    CrashPoint, Event, Exit, FileChange, HeldAt, Job, RunError, Stream, TracedCall, Written,
+};
 pub use fs::{
     Attributes, Contents, CrashState, Difference, DiskFault, Footprint, HardLinks, Image, Landed,
-    LockGate, LockHold, Loss, LostContents, Metadata, Mount, Permissions, Persistence, STRICT_ONLY,
-    SharedChange, Source, Storage,
+    LockGate, LockHold, Lookups, Loss, LostContents, Metadata, Mount, Permissions, Persistence,
+    STRICT_ONLY, SharedChange, Source, Storage,
 };
 pub use machine::{Census, Hold, Machine, Stall, Totals};
 pub use net::SocketChange;

@@ -9,7 +9,11 @@ const CALM_SCENARIO: &str = r#"{"format": 1, "duration": "8s", "steps": []}"#;
 /// Replays the latest failure with a gdb server on the machine `bank`, and attaches with the
 /// command that the replay prints. `script` has gdb's commands, separated by `; `.
 pub(crate) fn run_gdb(project: &Project, options: &str, script: &str) -> Output {
-    let mut server = project.spawn(&format!("$PROTOSIM replay latest --gdb bank {options}"));
+    run_gdb_on(project, "bank", options, script)
+}
+
+pub(crate) fn run_gdb_on(project: &Project, machine: &str, options: &str, script: &str) -> Output {
+    let mut server = project.spawn(&format!("$PROTOSIM replay latest --gdb {machine} {options}"));
     let mut lines = BufReader::new(server.stdout.take().unwrap()).lines().map(Result::unwrap);
     let gdb = lines.find(|line| line.starts_with("  gdb ")).unwrap();
 

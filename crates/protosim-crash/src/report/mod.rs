@@ -1,27 +1,32 @@
-//! The result of a search, as a record. `text` renders it for people.
+//! The result of a search, as a record. `text` renders it for people, and `files` saves it.
 
+mod caveats;
+mod files;
+mod finding;
+mod replay;
 mod text;
 
 use std::collections::BTreeMap;
 
 use protosim_engine::run::{FindingKind, Verdict};
-use protosim_harness::cli::{interrupt, print_diagnostic};
+use protosim_harness::cli::interrupt;
 use protosim_harness::report::json::FORMAT;
+use protosim_harness::report::summary::Known;
 use protosim_harness::report::text::INTERRUPTED;
-use protosim_kernel::{CrashPoint, FileChange};
 use schemars::JsonSchema;
 use serde::Serialize;
 
-use crate::diagnosis::{self, Cause, Group};
-use crate::options::{FaultKind, Program, Test};
-use crate::oracle::Problem;
-use crate::reference::Completed;
+use self::finding::{CrashFinding, Status};
+pub use self::replay::ReplayRecord;
+pub(crate) use self::text::progress;
+use crate::agenda::Coverage;
+use crate::checker::Start;
+use crate::diagnosis;
+use crate::options::{CrashArgs, FaultKind};
 use crate::run::Abort;
 use crate::scope::Role;
-use crate::trial::{BLOCK, Round};
-use crate::window::{self, WindowCall};
-use crate::worker::{Ledger, Worker};
-use crate::{advice, export};
+use crate::tester::{Tester, Verdicts};
+use crate::worker::Ledger;
 
 /// The result of `protosim crash`.
 #[derive(Debug, Default, Serialize, JsonSchema)]
@@ -37,8 +42,17 @@ pub struct CrashRecord {
     trials: BTreeMap<FaultKind, u64>,
     /// The number of distinct disks that were checked.
     disks: u64,
+    /// The slice of `--partition`, such as `1/4`. All other fields cover only its crash points.
+    slice: Option<String>,
+    /// How many of the crash points were tried.
+    coverage: Vec<Coverage>,
+    /// If some were not, a sentence about the time that they would take.
+    forecast: Option<String>,
     /// The files that the command changes.
     changed: Vec<String>,
+    /// The number of printed lines that must survive, and of the commits that they belong to.
+    acknowledgements: u32,
+    commits: usize,
     /// One for each cause, the most severe first.
     findings: Vec<CrashFinding>,
     /// The reasons why the search cannot pass, even without a finding.
@@ -48,42 +62,18 @@ pub struct CrashRecord {
     wall_ns: u64,
 }
 
-/// The failures of `protosim crash` that have one cause.
-#[derive(Debug, Serialize, JsonSchema)]
-struct CrashFinding {
-    problem: Problem,
-    cause: Cause,
-    faults: Vec<FaultKind>,
-    /// The number of crash points at which it happens.
-    points: usize,
-    /// The affected files. The first one is that of the example.
-    paths: Vec<String>,
-    window: Vec<WindowCall>,
-    /// The fault of one failure.
-    example: String,
-    /// What was wrong after that fault.
-    evidence: Vec<String>,
-    explanation: String,
-    fix: String,
-    file_systems: &'static str,
-    /// The option to use if the tool does not promise this.
-    hint: Option<&'static str>,
-    /// The copy of the damaged directory.
-    export: Option<String>,
-}
-
 impl CrashRecord {
     pub(crate) fn unknown(reason: String) -> Self {
         Self { incomplete: vec![reason], ..Self::default() }
     }
 
     pub(crate) fn concluded(self, wall_ns: u64) -> Self {
-        let exit_code = if !self.findings.is_empty() {
+        let exit_code = if self.findings.iter().any(|finding| finding.status == Status::Fail) {
             FindingKind::Safety.exit_code()
-        } else if self.incomplete.is_empty() {
-            0
         } else if interrupt::is_interrupted() {
             INTERRUPTED
+        } else if self.incomplete.is_empty() {
+            0
         } else {
             Verdict::UNKNOWN
         };
@@ -92,185 +82,89 @@ impl CrashRecord {
 
     /// The lines that quote programs, which may print secrets.
     pub fn quotations(&mut self) -> impl Iterator<Item = &mut String> {
-        self.findings.iter_mut().flat_map(|finding| &mut finding.evidence)
+        self.findings.iter_mut().flat_map(CrashFinding::quotations).chain(&mut self.caveats)
     }
 }
 
-/// How far a search has come. `None` before its first task, and after its last one.
-pub(crate) fn position(ledger: &Ledger) -> Option<String> {
-    let (round, moment) = ledger.tasks.get(ledger.done)?;
-    let exit = ledger.points.as_ref()?.len() + 1;
-    let name = match round {
-        Round::Kills => "kills",
-        Round::PowerLosses => "power losses",
-        Round::DiskErrors => "disk errors",
-        Round::TornWrites => "torn writes",
-        Round::Recoveries => "second faults",
-    };
-    let percent = 100 * ledger.done / ledger.tasks.len();
-    Some(format!("{percent}% ({name} at crash point {moment} of {exit})"))
-}
-
-/// Explains the failures of a search that has ended, and exports their disks.
-pub(crate) fn compile(worker: &mut Worker<'_>, ledger: Ledger) -> Result<CrashRecord, Abort> {
-    let test = worker.launcher.test;
-    let reference = &worker.oracle.reference;
-    let new = &reference.new.disk;
+/// Explains the failures of a search that has ended.
+pub(crate) fn compile(
+    tester: Tester,
+    ledger: Ledger,
+    verdicts: &Verdicts,
+    args: &CrashArgs,
+    known: &Known,
+) -> Result<CrashRecord, Abort> {
+    let mut tester = tester.restarted(&Start::Cold(None));
     let mut record = CrashRecord {
-        points: worker.cursor.exit(),
-        disks: ledger.disks(),
-        changed: new.changes.keys().map(|path| test.scope.short(path).to_owned()).collect(),
-        caveats: caveats(test, &reference.new, &worker.cursor.points, reference.is_state_blind()),
+        points: tester.cursor.exit(),
+        disks: verdicts.disks(),
+        slice: args.partition.map(|slice| format!("{}/{}", slice.index, slice.total)),
+        coverage: ledger.agenda.coverage(),
+        forecast: text::forecast(&ledger.agenda, args.jobs.count()),
+        caveats: caveats::list(&mut tester.oracle.reference, &tester.cursor, args, verdicts)?,
+        incomplete: Vec::from_iter(shortcoming(&tester, &ledger)),
+        trials: ledger.trials,
         ..CrashRecord::default()
     };
-
-    let touches_data =
-        worker.cursor.points.iter().any(|point| test.scope.role(&point.path) == Role::Data);
-    if let Some(position) = position(&ledger) {
-        record
-            .incomplete
-            .push(format!("stopped at {position}: use less input, or raise `--duration`"));
-    } else if new.changes.is_empty() {
-        let how = if touches_data { "leaves all files as they were" } else { "changes no file" };
-        record.incomplete.push(format!(
-            "the command {how}, apart from caches and temporary directories: give it work to do, \
-             for example with `--setup`"
-        ));
-    } else if test.args.durable && reference.is_state_blind() {
-        record
-            .incomplete
-            .push("`--durable` needs a `--state` whose output the command changes".to_owned());
-    } else if ledger.trials.is_empty() {
-        record.incomplete.push("the faults of `--only-faults` cannot fail any call".to_owned());
-    }
     record.incomplete.extend(ledger.undecided);
-    record.trials = ledger.trials;
+    let reference = &tester.oracle.reference;
+    let new = std::rc::Rc::clone(&reference.new);
+    let scope = &tester.launcher.test.scope;
+    record.changed = new.disk.changes.keys().map(|path| scope.short(path).to_owned()).collect();
+    record.acknowledgements = reference.acknowledgements.count();
+    record.commits = reference.commits;
 
-    let failures: Vec<_> = ledger.failures.into_values().flatten().collect();
-    let has_kills = test.args.allows(FaultKind::Kill) || test.args.allows(FaultKind::PowerLoss);
-    for (index, group) in diagnosis::group(&failures, new, has_kills).iter().enumerate() {
-        record.findings.push(finding(worker, group, index + 1)?);
+    // The sort is stable, so second faults stay together with the others of their run.
+    let mut failures: Vec<_> = ledger.failures.into_values().flatten().collect();
+    failures.sort_by_key(|failure| match failure.recovery {
+        None => failure.trial.moment,
+        Some(_) => usize::MAX,
+    });
+    let has_kills = args.allows(FaultKind::Kill) || args.allows(FaultKind::PowerLoss);
+    for group in diagnosis::group(&failures, &new.disk, has_kills) {
+        match CrashFinding::confirmed(&mut tester, &group, args, known)? {
+            Some(finding) => record.findings.push(finding),
+            None => record.incomplete.push(format!(
+                "a failure at call {} does not repeat when its checks start afresh. It may depend \
+                 on the times or the inode numbers of files",
+                group.example.trial.call_number()
+            )),
+        }
     }
     Ok(record)
 }
 
-fn caveats(
-    test: &Test,
-    new: &Completed,
-    points: &[CrashPoint],
-    is_state_blind: bool,
-) -> Vec<String> {
-    let Test { args, scope, .. } = test;
-    let mut caveats = Vec::new();
-    if is_state_blind {
-        caveats.push("atomicity and durability: `--state` prints the same before and after");
-    } else if !args.durable {
-        caveats.push("whether a success survives a power loss (`--durable`)");
+/// The reason why a search without a failure has not shown anything.
+fn shortcoming(tester: &Tester, ledger: &Ledger) -> Option<String> {
+    let test = &tester.launcher.test;
+    let reference = &tester.oracle.reference;
+    if !ledger.agenda.has_tried_all_sites() {
+        return Some(
+            "some kinds of calls have not had all faults: raise `--duration`, or use less input"
+                .to_owned(),
+        );
     }
-    let changes = &new.disk.changes;
-    if args.state.is_none() && changes.len() > 1 {
-        caveats.push("whether the files are consistent with each other (`--state`)");
+    if reference.new.disk.changes.is_empty() {
+        let mut paths = tester.cursor.points.iter().map(|point| &point.path);
+        let touches_data =
+            paths.any(|path| !path.is_empty() && test.scope.role(path) == Role::Data);
+        let how = if touches_data { "leaves all files as they were" } else { "changes no file" };
+        return Some(format!(
+            "the command {how}, apart from caches and temporary directories: give it work to do, \
+             for example with `--setup`"
+        ));
     }
-    if args.state.is_none() && changes.values().any(|change| change.before.is_none()) {
-        caveats.push("whether new files are complete before the second try (`--state`)");
+    if test.spec.durable && reference.is_state_blind() {
+        return Some("`--durable` needs a `--state` whose output the command changes".to_owned());
     }
-    // A long write to a cache or a temporary directory says nothing about the files that matter.
-    let is_long_write = |point: &CrashPoint| {
-        let FileChange::Write(range) = &point.change else { return false };
-        range.end - range.start > BLOCK && scope.role(&point.path) == Role::Data
-    };
-    if args.allows(FaultKind::FullDisk) && !points.iter().any(is_long_write) {
-        caveats.push("short writes, which need a write of more than 4 KiB");
-    }
-    if !args.during_recovery {
-        caveats.push("a second fault (`--during-recovery`)");
-    }
-    let unsupported = new.command.unsupported.iter();
-    let unsupported = unsupported.map(|feature| format!("{feature}, which is not simulated"));
-    caveats.into_iter().map(str::to_owned).chain(unsupported).collect()
-}
-
-fn finding(
-    worker: &mut Worker<'_>,
-    group: &Group<'_>,
-    number: usize,
-) -> Result<CrashFinding, Abort> {
-    let test = worker.launcher.test;
-    let scope = &test.scope;
-    let failure = group.example;
-    let mut example = window::describe_trial(&failure.trial, &failure.points, scope);
-    let mut in_recovery = None;
-    if let Some(recovery) = &failure.recovery {
-        let first = window::describe_trial(&recovery.after, &worker.cursor.points, scope);
-        let program = match recovery.program {
-            Program::Recover => "`--recover`",
-            Program::State => "`--state`",
-            Program::Setup | Program::Command => "the second try",
-        };
-        example = format!("In the command: {first} Then in {program}, shown above: {example}");
-        in_recovery = Some(worker.enter(recovery)?);
-    }
-    let cursor = in_recovery.as_mut().unwrap_or(&mut worker.cursor);
-
-    let mut export = None;
-    if let Some(root) = &test.args.export {
-        let mut machine = cursor.inject(&failure.trial)?.ok_or(Abort::Diverged)?.machine;
-        let disk = worker.oracle.reference.disk(&mut machine);
-        match export::write(root, number, &mut machine, &disk, scope) {
-            Ok(()) => export = Some(root.join(number.to_string()).display().to_string()),
-            Err(error) => print_diagnostic(&format!("warning: {}: {error}", root.display())),
-        }
-    }
-
-    let own = &group.diagnosis.path;
-    let paths = std::iter::once(own).chain(group.paths.iter().filter(|path| *path != own));
-    let [explanation, fix] = advice::explain(&group.diagnosis, &failure.points, scope);
-    Ok(CrashFinding {
-        problem: failure.problem,
-        cause: group.diagnosis.cause,
-        faults: group.faults.iter().copied().collect(),
-        points: group.moments.len(),
-        paths: paths.map(|path| scope.short(path).to_owned()).collect(),
-        window: window::calls(group, cursor, scope)?,
-        example,
-        evidence: failure.evidence.clone(),
-        explanation,
-        fix,
-        file_systems: advice::file_systems(group),
-        hint: advice::hint(group, test),
-        export,
-    })
+    // One slice may have no work if the others have it all.
+    (ledger.trials.is_empty() && !ledger.agenda.has_other_slices())
+        .then(|| "the chosen faults cannot fail any call".to_owned())
 }
 
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::test_support::{disk, points, test_with};
-
-    fn lists(caveat: &str, options: &str, calls: &str) -> bool {
-        let new = Completed {
-            disk: disk(&[("f", "old", "new"), ("g", "old", "new")]),
-            ..Completed::default()
-        };
-        caveats(&test_with(options), &new, &points(calls), false)
-            .iter()
-            .any(|text| text.contains(caveat))
-    }
-
-    #[test]
-    fn pass_lists_each_unused_option_as_a_caveat() {
-        for (option, value) in [("--durable", ""), ("--during-recovery", ""), ("--state", "dump")] {
-            assert!(lists(option, "", "write f"), "{option}");
-            assert!(!lists(option, &format!("{option} {value}"), "write f"), "{option}");
-        }
-    }
-
-    #[test]
-    fn short_writes_are_a_caveat_unless_a_data_file_has_a_long_write() {
-        assert!(lists("short writes", "", "write f 4096"));
-        assert!(lists("short writes", "", "write /tmp/f 9000"));
-        assert!(!lists("short writes", "", "write f 4097"));
-    }
 
     #[test]
     fn incomplete_search_does_not_pass() {

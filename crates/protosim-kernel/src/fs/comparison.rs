@@ -4,14 +4,16 @@
 //! machine has adopted is equal on both, so a comparison costs only what programs have touched.
 
 use std::collections::BTreeSet;
+use std::hash::Hash as _;
 use std::sync::Arc;
 
-use xxhash_rust::xxh3::Xxh3;
+use xxhash_rust::xxh3::{Xxh3, xxh3_64};
 
 use super::file::File;
 use super::path::LastLink;
-use super::tree::{Ino, Kind, Name, ROOT};
+use super::tree::{Ino, Inode, Kind, Name, ROOT};
 use super::{Image, Node, Vfs, host, mapping};
+use crate::abi::*;
 use crate::kernel::Kernel;
 use crate::platform::Platform;
 
@@ -28,7 +30,7 @@ pub enum Contents {
     Special,
 }
 
-/// A path with different contents on two machines. `None` means that it does not exist.
+/// A path with different contents or metadata on two machines. `None` means that it does not exist.
 #[derive(Clone, Debug)]
 pub struct Difference {
     /// The absolute path.
@@ -37,6 +39,10 @@ pub struct Difference {
     pub before: Option<Contents>,
     /// On the later one.
     pub after: Option<Contents>,
+    /// A hash of its later mode, owner and extended attributes, unless those are as before.
+    pub attributes: Option<u64>,
+    /// A hash of the later modification time of a regular file, unless that is as before.
+    pub modified: Option<u64>,
 }
 
 impl Difference {
@@ -65,21 +71,13 @@ impl Difference {
 /// A kernel with its platform.
 pub(crate) type Side<'a> = (&'a mut Kernel, &'a mut dyn Platform);
 
-/// The differences between two machines, without the paths that are skipped and all below them.
-pub(crate) fn compare(
-    earlier: Side<'_>,
-    later: Side<'_>,
-    is_skipped: &dyn Fn(&str) -> bool,
-) -> Vec<Difference> {
+/// The differences between two machines.
+pub(crate) fn compare(earlier: Side<'_>, later: Side<'_>) -> Vec<Difference> {
     let mut earlier = Vfs::new(earlier.0, earlier.1);
     let mut later = Vfs::new(later.0, later.1);
     let mut differences = Vec::new();
     let mut pending = vec![(String::new(), Some(ROOT), Some(ROOT))];
     while let Some((path, old, new)) = pending.pop() {
-        if is_skipped(&path) {
-            continue;
-        }
-
         // A directory that was moved, removed or replaced takes its unadopted names along.
         let has_same_origin = earlier.origin(old) == later.origin(new);
         let mut names = earlier.names(old, !has_same_origin);
@@ -94,11 +92,28 @@ pub(crate) fn compare(
 
         let before = old.map(|ino| earlier.contents(ino));
         let after = new.map(|ino| later.contents(ino));
-        if before != after {
-            differences.push(Difference { path, before, after });
+        let old = old.map(|ino| &earlier.kernel.fs.tree[ino]);
+        let new = new.map(|ino| &later.kernel.fs.tree[ino]);
+        let changed = |hash: fn(&Inode) -> Option<u64>| {
+            new.and_then(hash).filter(|new| old.and_then(hash) != Some(*new))
+        };
+        let attributes = changed(|inode| Some(hash_attributes(inode)));
+        let modified = changed(hash_modified);
+        if before != after || attributes.is_some() || modified.is_some() {
+            differences.push(Difference { path, before, after, attributes, modified });
         }
     }
     differences
+}
+
+fn hash_attributes(inode: &Inode) -> u64 {
+    let mut hasher = Xxh3::new();
+    (inode.permissions, inode.owner.user, inode.owner.group, &inode.attributes).hash(&mut hasher);
+    hasher.digest()
+}
+
+fn hash_modified(inode: &Inode) -> Option<u64> {
+    inode.file().map(|_| xxh3_64(&inode.modified.to_bytes()))
 }
 
 /// Visits a directory and all below it, parents first, with their paths and permissions.
@@ -131,13 +146,16 @@ impl Vfs<'_> {
         }
     }
 
-    /// Whether a name of a directory is certain to have the contents that it has on the host.
+    /// Whether a name of a directory is certain to be as it is on the host.
     fn is_pristine(&self, directory: Option<Ino>, name: &[u8]) -> bool {
         let tree = &self.kernel.fs.tree;
         let Some(entries) = directory.and_then(|ino| tree[ino].entries()) else { return false };
         let Some(child) = entries.cache.get(name) else { return !entries.adopted.contains(name) };
         let Some(File { host_path: Some(path), .. }) = tree[*child].file() else { return false };
-        self.origin(directory).and_then(|above| host::join(above, name)).as_ref() == Some(path)
+        // Each change of metadata sets this time.
+        tree[*child].changed == tree[*child].born
+            && self.origin(directory).and_then(|above| host::join(above, name)).as_ref()
+                == Some(path)
     }
 
     /// The names that a directory has, or has adopted and lost. Other nodes have none.
@@ -150,7 +168,7 @@ impl Vfs<'_> {
         entries.cache.keys().chain(&entries.adopted).cloned().collect()
     }
 
-    fn entry(&mut self, directory: Option<Ino>, name: &[u8]) -> Option<Ino> {
+    pub(super) fn entry(&mut self, directory: Option<Ino>, name: &[u8]) -> Option<Ino> {
         let directory = directory?;
         let known = self.kernel.fs.tree[directory].entries()?.cache.get(name).copied();
         known.or_else(|| self.adopt(directory, name))

@@ -18,7 +18,7 @@ use super::{disk, handle, host, is_assertions, mapping, node_of, usable};
 use crate::abi::*;
 use crate::call::{Call, Outcome};
 use crate::descriptors::FileId;
-use crate::event::FileChange;
+use crate::event::{FileChange, Written};
 use crate::io;
 use crate::kernel::Kernel;
 use crate::process::Signal;
@@ -55,13 +55,26 @@ pub(super) fn record(kernel: &mut Kernel, ino: Ino, call: Sysno, edit: Edit) {
 /// Applies a program's edit with all its effects: seals, inotify, mappings, the log and a crash
 /// point.
 fn change(call: &mut Call<'_>, ino: Ino, edit: Edit) -> Result<(), Errno> {
+    change_with_flags(call, ino, edit, 0)
+}
+
+/// As [`change`], for a write with these `O_` flags.
+fn change_with_flags(call: &mut Call<'_>, ino: Ino, edit: Edit, flags: u32) -> Result<(), Errno> {
     call.kernel.fs.tree.file(ino).check_edit(&edit)?;
     call.kernel.fs.notify(ino, IN_MODIFY);
     Vfs::of(call).mirror(ino, &edit);
     let syscall = call.number;
     if call.kernel.fs.tree[ino].is_on_disk() {
+        let file = call.kernel.fs.tree.file(ino);
+        let range = edit.range();
+        let old_size = file.cache.size;
         let change = match edit {
-            Edit::Write(..) | Edit::Zero(_) => FileChange::Write(edit.range()),
+            Edit::Write(..) => {
+                let needs_space = file.holes(&range).next().is_some();
+                let is_append = flags & O_APPEND != 0;
+                FileChange::Write(Written { range, old_size, is_append, needs_space })
+            }
+            Edit::Zero(_) => FileChange::Write(Written { range, old_size, ..Written::default() }),
             Edit::Shrink(size) | Edit::Grow(size) => FileChange::Resize(size),
         };
         disk::crash_point(&mut Vfs::of(call), syscall, change, ino);
@@ -216,6 +229,7 @@ pub(super) fn store(
     // On Linux, `O_APPEND` overrides even the offset of `pwrite(2)`.
     let start = if flags & O_APPEND == 0 { offset.unwrap_or(current) } else { file.cache.size };
     check_direct(call, id, ino, start, bytes.len())?;
+    disk::check_write(call, ino)?;
 
     // A write is cut short at the size limit, and at the first new page that the disk has no room
     // for. It fails only if not even one byte fits.
@@ -231,7 +245,7 @@ pub(super) fn store(
         disk::fail(call.kernel, call.number, ino, Errno::ENOSPC);
     }
 
-    change(call, ino, Edit::Write(start, bytes[..count as usize].into()))?;
+    change_with_flags(call, ino, Edit::Write(start, bytes[..count as usize].into()), flags)?;
     if offset.is_none() {
         *position(call.kernel, id) = start + count;
     }

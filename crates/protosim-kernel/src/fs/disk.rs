@@ -17,6 +17,7 @@ use crate::call::Call;
 use crate::clock::{MICROSECOND, MILLISECOND, Nanos};
 use crate::event::{CrashPoint, Event, FileChange};
 use crate::kernel::Kernel;
+use crate::process::Pid;
 use crate::random::Seed;
 use crate::wait_queues::Channel;
 
@@ -36,6 +37,9 @@ pub enum DiskFault {
     OneWriteError,
     /// The same, except that no page at all is written.
     OneTotalWriteError,
+    /// The next `write` itself fails with `EIO`, and changes nothing. Linux does so if it cannot
+    /// read the rest of a partly written page, or the metadata of the file.
+    OneFailedWrite,
     /// No sync and no write-back finishes.
     Hang,
     /// A sync of a file succeeds and does nothing. No program survives that, so it shows whether a
@@ -58,12 +62,16 @@ pub(crate) struct Disk {
     faults: BTreeSet<DiskFault>,
     /// The number of used pages at which the disk is full, while a fault limits it.
     limit: Option<u64>,
+    /// If that limit is brief, the number of calls that it has yet to fail or to cut short.
+    pub(crate) failures_left: Option<u32>,
     /// The calls that the disk has failed, in phrases for a report.
     pub(crate) errors: BTreeSet<String>,
     /// Counts the power losses.
     pub(super) boots: u64,
     /// Whether a call has just reached a crash point, which ends the machine's step.
     pub(crate) is_at_crash_point: bool,
+    /// Whether output and writes through mappings are crash points too.
+    pub(crate) has_extra_crash_points: bool,
 }
 
 impl Default for Disk {
@@ -75,9 +83,11 @@ impl Default for Disk {
             latency: 100,
             faults: BTreeSet::new(),
             limit: None,
+            failures_left: None,
             errors: BTreeSet::new(),
             boots: 0,
             is_at_crash_point: false,
+            has_extra_crash_points: false,
         }
     }
 }
@@ -115,6 +125,7 @@ pub(crate) fn set_fault(kernel: &mut Kernel, fault: DiskFault, is_on: bool) {
 pub(crate) fn limit_space(kernel: &mut Kernel, free_bytes: Option<u64>) {
     let FileSystem { disk, tree, .. } = &mut kernel.fs;
     disk.limit = free_bytes.map(|free| disk.limit.unwrap_or(tree.used + free / PAGE));
+    disk.failures_left = None;
 }
 
 /// Notes that a call about a node fails because of the disk, and returns the error.
@@ -127,6 +138,15 @@ pub(super) fn fail(kernel: &mut Kernel, syscall: Sysno, ino: Ino, error: Errno) 
     let name = syscall.name();
     let path = tree.display(ino);
     disk.errors.insert(format!("`{name}` of {path} fails with {}", error.name().unwrap_or("")));
+    if error == Errno::ENOSPC
+        && let Some(left) = disk.failures_left.take()
+    {
+        if left > 1 {
+            disk.failures_left = Some(left - 1);
+        } else {
+            disk.limit = None;
+        }
+    }
     error
 }
 
@@ -141,6 +161,22 @@ pub(super) fn crash_point(vfs: &mut Vfs<'_>, syscall: Sysno, change: FileChange,
     let path = fs.tree.display(inode);
     let point = CrashPoint { change, syscall, path, inode, sequence, thread };
     vfs.kernel.events.push(Event::CrashPoint(Box::new(point)));
+}
+
+/// Marks the moment after a thread has printed a line, which may acknowledge a write.
+pub(crate) fn mark_output(kernel: &mut Kernel, thread: Pid) {
+    if !kernel.fs.disk.has_extra_crash_points {
+        return;
+    }
+    kernel.fs.disk.is_at_crash_point = true;
+    kernel.events.push(Event::CrashPoint(Box::new(CrashPoint {
+        change: FileChange::Output,
+        syscall: Sysno::write,
+        path: String::new(),
+        inode: 0,
+        sequence: kernel.fs.tree.sequence,
+        thread: Some(thread),
+    })));
 }
 
 /// The key of the next random decision about a node: the hash of its first path, and a counter.
@@ -170,6 +206,15 @@ pub(super) fn check_read(call: &mut Call<'_>, ino: Ino, range: &Range<u64>) -> R
     let is_cached =
         file.mirror.is_some() || pieces(range.clone(), PAGE).all(|page| file.is_dirty(&page));
     if is_cached { Ok(()) } else { Err(fail(call.kernel, call.number, ino, Errno::EIO)) }
+}
+
+/// Fails a write under [`DiskFault::OneFailedWrite`].
+pub(super) fn check_write(call: &mut Call<'_>, ino: Ino) -> Result<(), Errno> {
+    let fs = &mut call.kernel.fs;
+    if fs.tree[ino].is_on_disk() && fs.disk.faults.remove(&DiskFault::OneFailedWrite) {
+        return Err(fail(call.kernel, call.number, ino, Errno::EIO));
+    }
+    Ok(())
 }
 
 /// Writes the changes of a file up to a sequence number, or fails to.

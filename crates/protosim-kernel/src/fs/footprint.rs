@@ -69,6 +69,16 @@ impl super::FileSystem {
 }
 
 impl Footprint {
+    /// Treats a file as if the machine had had it when the recording began.
+    pub(super) fn add(&mut self, path: &str, ino: Ino) {
+        self.inodes.insert(path.to_owned(), ino);
+        self.files.insert(ino, Usage::default());
+    }
+
+    pub(super) fn remove(&mut self, path: &str) {
+        self.inodes.remove(path);
+    }
+
     pub(super) fn note_read(&mut self, ino: Ino, range: &Range<u64>) {
         if let Some(Usage { read, overwritten, .. }) = self.files.get_mut(&ino) {
             read.extend(pages(range).filter(|page| !overwritten.contains(*page)));

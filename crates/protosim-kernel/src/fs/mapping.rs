@@ -13,12 +13,14 @@ use std::ops::Range;
 use super::file::{Edit, File, Mirror, SIZE_MAX};
 use super::image::{Image, pages, pieces};
 use super::tree::{Device, Ino, Kind};
-use super::{Node, Vfs, data, node_of, seals, sync};
+use super::{Caller, Node, Vfs, data, disk, node_of, seals, sync};
 use crate::abi::*;
 use crate::call::Call;
 use crate::descriptors::FileId;
+use crate::event::{FileChange, Written};
 use crate::kernel::Kernel;
 use crate::platform::{Backing, Platform};
+use crate::process::Pid;
 
 /// The bytes of an open node from `offset` on, for `mmap`.
 ///
@@ -127,6 +129,29 @@ fn stores(platform: &mut dyn Platform, file: &File, range: &Range<u64>) -> Vec<E
     edits.collect()
 }
 
+/// Makes a crash point of what a thread has just written through the mappings of each file.
+pub(crate) fn mark_stores(kernel: &mut Kernel, platform: &mut dyn Platform, tid: Pid) {
+    let caller = Some(Caller { pid: kernel.tasks.owner(tid), tid });
+    let is_mapped = |ino: &Ino| {
+        let mirror = kernel.fs.tree.get(*ino).and_then(|inode| inode.file()?.mirror);
+        mirror.is_some_and(|mirror| mirror.is_writable)
+    };
+    // A file with a writable mapping always counts as dirty.
+    let mapped: Vec<_> = kernel.fs.syncs.dirty.keys().copied().filter(is_mapped).collect();
+
+    let mut vfs = Vfs { kernel, platform, caller };
+    for ino in mapped {
+        let file = vfs.kernel.fs.tree.file(ino);
+        let edits = stores(vfs.platform, file, &(0..SIZE_MAX));
+        if let (Some(first), Some(last)) = (edits.first(), edits.last()) {
+            let range = first.range().start..last.range().end;
+            let written = Written { range, old_size: file.cache.size, ..Written::default() };
+            disk::crash_point(&mut vfs, Sysno::mmap, FileChange::Write(written), ino);
+        }
+        vfs.absorb(ino, &(0..SIZE_MAX), edits);
+    }
+}
+
 /// The newest bytes of a whole file.
 pub(super) fn snapshot(platform: &mut dyn Platform, file: &File) -> Image {
     let mut image = file.cache.clone();
@@ -139,7 +164,12 @@ pub(super) fn snapshot(platform: &mut dyn Platform, file: &File) -> Image {
 impl Vfs<'_> {
     /// Takes what programs have written through mappings into the cache, for the pages of a range.
     pub(super) fn absorb_stores(&mut self, ino: Ino, range: &Range<u64>) {
-        for edit in stores(self.platform, self.kernel.fs.tree.file(ino), range) {
+        let edits = stores(self.platform, self.kernel.fs.tree.file(ino), range);
+        self.absorb(ino, range, edits);
+    }
+
+    fn absorb(&mut self, ino: Ino, range: &Range<u64>, stores: Vec<Edit>) {
+        for edit in stores {
             data::record(self.kernel, ino, Sysno::mmap, edit);
         }
         if let Some(Mirror { region, is_writable: true }) = self.kernel.fs.tree.file(ino).mirror {

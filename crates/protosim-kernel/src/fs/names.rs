@@ -8,7 +8,7 @@ use super::file::File;
 use super::journal::Link;
 use super::path::{self, At, LastLink, Lookup, Target, WRITE};
 use super::tree::{Entries, Ino, Kind, Volume};
-use super::{Node, Vfs, disk, handle, permissions, proc, sharing, status, usable};
+use super::{Node, Vfs, disk, handle, lookups, permissions, proc, sharing, status, usable};
 use crate::abi::*;
 use crate::call::{Call, Outcome};
 use crate::descriptors::Object;
@@ -173,6 +173,7 @@ fn movable(call: &Call<'_>, parent: Ino, lookup: &Lookup) -> Result<Option<Ino>,
 fn check_removal(call: &mut Call<'_>, ino: Ino, is_directory: bool) -> Result<(), Errno> {
     // A directory from an image may have entries that have not been looked up yet.
     Vfs::of(call).adopt_all(ino);
+    lookups::note_listing(call.kernel, ino);
     match (call.kernel.fs.tree[ino].entries(), is_directory) {
         (Some(_), false) => Err(Errno::EISDIR),
         (None, true) => Err(Errno::ENOTDIR),
@@ -275,6 +276,9 @@ pub(crate) fn rename(call: &mut Call<'_>, old: At, new: At, flags: u32) -> Outco
     if is_image_directory(call, ino) || left.is_some_and(|left| is_image_directory(call, left)) {
         return Err(Errno::EXDEV.into());
     }
+    if is_directory || is_exchange {
+        lookups::note_moved_directory(call.kernel);
+    }
     relink(call, ino, vec![Link::new(from, &old.name, left), Link::new(to, &new.name, Some(ino))]);
     Ok(0)
 }
@@ -322,6 +326,7 @@ impl Vfs<'_> {
         let names: Vec<Vec<u8>> = match directory {
             Node::Own(ino) => {
                 self.adopt_all(*ino);
+                lookups::note_listing(self.kernel, *ino);
                 let entries = self.kernel.fs.tree[*ino].entries().expect("it is a directory");
                 let lower = entries.lower.as_ref().map(|path| self.platform.host_directory(path));
                 let mut names: Vec<Vec<u8>> = bytes(lower.unwrap_or_default());

@@ -6,7 +6,7 @@
 
 use super::proc::{Entry, missing};
 use super::tree::{Ino, Kind, ROOT};
-use super::{Node, Vfs, host, node_of, usable};
+use super::{Node, Vfs, host, lookups, node_of, usable};
 use crate::abi::*;
 use crate::call::{Call, Outcome};
 use crate::descriptors::{FileId, Object};
@@ -284,6 +284,9 @@ impl Vfs<'_> {
                 return Err(Errno::ENAMETOOLONG);
             }
 
+            if let Node::Own(ino) = directory {
+                lookups::note_name(self.kernel, ino, name);
+            }
             let is_at_top = name == b".." && directory == walk.root;
             let node = if is_at_top { Some(walk.top()?) } else { self.child(&directory, name) };
             if let Some(node) = &node {

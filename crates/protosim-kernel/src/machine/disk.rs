@@ -39,6 +39,13 @@ impl Machine {
         fs::limit_space(&mut self.kernel, free_bytes);
     }
 
+    /// As [`limit_disk_space`](Self::limit_disk_space), but there is room again as soon as this
+    /// many `calls` have failed or were cut short.
+    pub fn limit_disk_space_briefly(&mut self, free_bytes: u64, calls: u32) {
+        self.limit_disk_space(Some(free_bytes));
+        self.kernel.fs.disk.failures_left = Some(calls);
+    }
+
     /// Takes the phrases about the calls that the disk has failed, such as
     /// `` `fsync` of /data/log fails with EIO ``. A program may end itself after one of them.
     pub fn disk_errors(&mut self) -> Vec<String> {

@@ -101,6 +101,8 @@ pub(crate) struct Scheduler {
     pub(crate) hash: u64,
     /// Counts the turns of all threads.
     pub(crate) turns: u64,
+    /// [`run`] returns once that count has reached this one.
+    pub(crate) last_turn: u64,
     /// The sum of the backoffs of threads that were polling or spinning.
     throttled: Nanos,
     pub(crate) call_stacks: CallStacks,
@@ -283,16 +285,23 @@ pub(crate) fn run(kernel: &mut Kernel, platform: &mut dyn Platform) {
         let Some(slice) = &mut kernel.scheduler.current else { return };
         slice.steps_left -= 1;
         let tid = slice.tid;
+        let turns = kernel.scheduler.turns;
         match warm_start::job_of(kernel, tid) {
             Some(job) => warm_start::step(kernel, platform, job),
             None => step(&mut Call::idle(kernel, platform, tid)),
         }
         wake_waiters(kernel);
+        if kernel.fs.disk.has_extra_crash_points && kernel.scheduler.turns > turns {
+            fs::mark_stores(kernel, platform, tid);
+        }
 
         // Give the simulator the chance to inject a fault at exactly this point.
         if std::mem::take(&mut kernel.fs.disk.is_at_crash_point)
             || std::mem::take(&mut kernel.scheduler.holds.preemption.is_at_failpoint)
         {
+            break;
+        }
+        if kernel.scheduler.turns > turns && kernel.scheduler.turns == kernel.scheduler.last_turn {
             break;
         }
         // Finding a spin loop can take seconds, which profiles charge to the thread that ran last.

@@ -1,0 +1,159 @@
+//! The record of the failures that have one cause.
+
+use std::collections::BTreeSet;
+use std::path::Path;
+use std::sync::Arc;
+
+use protosim_engine::format::signature;
+use protosim_harness::report::summary::Known;
+use schemars::JsonSchema;
+use serde::Serialize;
+use xxhash_rust::xxh3::xxh3_64;
+
+use crate::advice;
+use crate::diagnosis::{Cause, Group};
+use crate::failure::Failure;
+use crate::options::{Class, CrashArgs, FaultKind};
+use crate::oracle::Problem;
+use crate::run::Abort;
+use crate::scenario::{Scenario, SecondStep, Step};
+use crate::site::pattern;
+use crate::tester::Tester;
+use crate::window::{self, WindowCall};
+
+/// Whether a finding of `protosim crash` fails the command.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, JsonSchema)]
+#[serde(rename_all = "kebab-case")]
+#[schemars(rename = "CrashStatus")]
+pub(super) enum Status {
+    Fail,
+    /// `--fail-on` leaves out its class.
+    Warning,
+    /// `--known` lists all its signatures.
+    Known,
+}
+
+/// The failures of `protosim crash` that have one cause.
+#[derive(Debug, Serialize, JsonSchema)]
+pub(super) struct CrashFinding {
+    pub(super) status: Status,
+    pub(super) class: Class,
+    pub(super) problem: Problem,
+    cause: Cause,
+    /// One for each type of file that is affected. They survive edits that move or add calls.
+    pub(super) signatures: Vec<String>,
+    /// The reason that `--known` gives.
+    pub(super) known: Option<String>,
+    pub(super) faults: Vec<FaultKind>,
+    /// The numbers of the calls at which it has happened.
+    pub(super) calls: Vec<usize>,
+    /// The affected files. The first one is that of the example.
+    pub(super) paths: Vec<String>,
+    pub(super) window: Vec<WindowCall>,
+    /// The fault of one failure.
+    pub(super) example: String,
+    /// What was wrong after that fault.
+    pub(super) evidence: Vec<String>,
+    pub(super) explanation: String,
+    pub(super) fix: String,
+    pub(super) file_systems: &'static str,
+    /// The option to use if the tool does not promise this.
+    pub(super) hint: Option<&'static str>,
+    /// The directory with its scenario and its web page.
+    pub(super) directory: Option<String>,
+    #[serde(skip)]
+    pub(super) scenario: Scenario,
+}
+
+impl CrashFinding {
+    /// Repeats the example of a group as a replay would. Returns `None` if it passes then.
+    pub(super) fn confirmed(
+        tester: &mut Tester,
+        group: &Group<'_>,
+        args: &CrashArgs,
+        known: &Known,
+    ) -> Result<Option<Self>, Abort> {
+        let failure = group.example;
+        let recovery = failure.recovery.as_ref();
+        let Some(repeated) = tester.repeat(recovery, &failure.trial)? else { return Ok(None) };
+
+        let test = Arc::clone(&tester.launcher.test);
+        let scope = &test.scope;
+        let window = match recovery {
+            Some(recovery) => window::calls(group, &mut tester.enter(recovery)?, scope)?,
+            None => window::calls(group, &mut tester.cursor, scope)?,
+        };
+
+        let signatures = signatures(group);
+        let reasons: Option<Vec<_>> = signatures.iter().map(|own| known.get(own)).collect();
+        let known = reasons.and_then(|reasons| reasons.first().copied().cloned());
+        let status = if known.is_some() {
+            Status::Known
+        } else if args.fail_on.includes(failure.class) {
+            Status::Fail
+        } else {
+            Status::Warning
+        };
+
+        let own = &group.diagnosis.path;
+        let paths = std::iter::once(own).chain(group.paths.iter().filter(|path| *path != own));
+        let [explanation, fix] = advice::explain(&group.diagnosis, &failure.points, scope);
+        Ok(Some(Self {
+            status,
+            class: failure.class,
+            problem: repeated.problem,
+            cause: group.diagnosis.cause,
+            signatures: signatures.into_iter().map(signature).collect(),
+            known,
+            faults: group.faults.iter().copied().collect(),
+            calls: group.moments.iter().copied().collect(),
+            paths: paths.map(|path| scope.short(path).to_owned()).collect(),
+            window,
+            example: window::describe_faults(tester, recovery, &failure.trial)?,
+            evidence: repeated.evidence,
+            explanation,
+            fix,
+            file_systems: advice::file_systems(group),
+            hint: advice::hint(group, &test),
+            directory: None,
+            scenario: scenario(tester, failure),
+        }))
+    }
+
+    pub(super) fn quotations(&mut self) -> impl Iterator<Item = &mut String> {
+        self.evidence.iter_mut().chain(self.window.iter_mut().map(|call| &mut call.text))
+    }
+}
+
+/// A known bug must not excuse the same mistake in another type of file, or a more serious effect.
+fn signatures(group: &Group<'_>) -> BTreeSet<u64> {
+    let signature = |path: &String| {
+        let path = Path::new(path);
+        let name = path.extension().or_else(|| path.file_name()).unwrap_or_default();
+        let file_type = pattern(&name.to_string_lossy());
+        let words = (
+            group.diagnosis.cause,
+            &group.detail,
+            group.example.class,
+            group.example.problem,
+            file_type,
+        );
+        xxh3_64(&serde_json::to_vec(&words).expect("they are plain data"))
+    };
+    group.paths.iter().map(signature).collect()
+}
+
+fn scenario(tester: &Tester, failure: &Failure) -> Scenario {
+    let test = &tester.launcher.test;
+    let first = failure.recovery.as_ref().map_or(&failure.trial, |recovery| &recovery.after);
+    let second_fault = failure.recovery.as_ref().map(|recovery| SecondStep {
+        during: recovery.program,
+        fault: Step::of(&failure.trial, &failure.points, &test.scope),
+    });
+    Scenario {
+        crash: test.spec.clone(),
+        fault: Step::of(first, &tester.cursor.points, &test.scope),
+        second_fault,
+        hash: signature(tester.cursor.marks[first.moment].hash),
+    }
+}
