@@ -12,6 +12,9 @@ pub(crate) const MICROSECOND: Nanos = 1_000;
 pub(crate) const MILLISECOND: Nanos = 1_000_000;
 pub(crate) const SECOND: Nanos = 1_000_000_000;
 
+/// The period of the timer interrupt with `CONFIG_HZ=250`, as in Debian.
+pub(crate) const TICK: Nanos = 4 * MILLISECOND;
+
 /// The readings of a machine's two clocks at one instant, in nanoseconds.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Hash)]
 pub struct Clocks {

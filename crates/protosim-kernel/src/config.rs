@@ -38,6 +38,11 @@ pub struct Config {
     pub processors: u32,
     /// The size of the memory that programs see, in bytes.
     pub memory: u64,
+    /// Whether files get the time of the last timer tick, as they always did before Linux 6.13.
+    pub has_coarse_file_times: bool,
+    /// Whether `bind` prefers the ephemeral port that it has chosen before. Linux draws a random
+    /// one, which may be the same.
+    pub reuses_ports: bool,
 }
 
 impl Config {
@@ -62,6 +67,8 @@ impl Config {
             tcp_keepalive: [None; 3],
             processors: 2,
             memory: 4 << 30,
+            has_coarse_file_times: false,
+            reuses_ports: false,
         }
     }
 }

@@ -6,7 +6,7 @@
 use std::collections::BTreeSet;
 use std::sync::Arc;
 
-use crate::clock::{Clocks, Nanos};
+use crate::clock::{Clocks, Nanos, TICK};
 use crate::config::Config;
 use crate::console::Consoles;
 use crate::descriptors::OpenFiles;
@@ -81,6 +81,7 @@ impl Kernel {
         // Holds are the faults that pause single threads.
         self.scheduler.holds = Holds::default();
         self.scheduler.holds_end = 0;
+        self.scheduler.stalls_end = 0;
 
         // Recorded holds stay for the report. They must not look active now that the clock is at
         // zero.
@@ -91,6 +92,12 @@ impl Kernel {
 
     pub(crate) const fn now(&self) -> Nanos {
         self.clocks.monotonic
+    }
+
+    /// The clocks with which a change of a file is stamped.
+    pub(crate) fn file_clocks(&self) -> Clocks {
+        let lag = if self.config.has_coarse_file_times { self.now() % TICK } else { 0 };
+        Clocks { realtime: self.clocks.realtime.saturating_sub(lag), ..self.clocks }
     }
 
     /// Tells the user, once, that a program has asked for something that is not simulated.

@@ -69,6 +69,16 @@ impl Machine {
         self.kernel.seed = Seed(seed);
     }
 
+    /// Replaces that seed only for the choice of the next thread, where no schedule makes it.
+    pub const fn reseed_scheduler(&mut self, seed: u64) {
+        self.kernel.scheduler.seed = Some(Seed(seed));
+    }
+
+    /// Its settings. Programs that are running may have read them already.
+    pub fn config_mut(&mut self) -> &mut Config {
+        std::sync::Arc::make_mut(&mut self.kernel.config)
+    }
+
     /// The machine's own time. Calls take time, so after [`run`](Self::run) it is up to 500 µs
     /// later than the one that was set.
     #[must_use]

@@ -32,8 +32,9 @@ const COPY_TO_STREAM_MAX: u64 = 1 << 20;
 
 /// Changes the cache of a file, without logging the edit.
 pub(super) fn edit_cache(kernel: &mut Kernel, ino: Ino, edit: &Edit) {
+    let now = kernel.file_clocks().realtime;
     let tree = &mut kernel.fs.tree;
-    tree[ino].touch(kernel.clocks.realtime);
+    tree[ino].touch(now);
     tree[ino].is_written = true;
     tree.update(ino, |file| file.apply(edit));
 }
@@ -308,7 +309,8 @@ pub(super) fn resize(call: &mut Call<'_>, ino: Ino, size: u64) -> Outcome {
     match size.cmp(&call.kernel.fs.tree.file(ino).cache.size) {
         std::cmp::Ordering::Less => change(call, ino, Edit::Shrink(size))?,
         std::cmp::Ordering::Equal => {
-            call.kernel.fs.tree[ino].touch(call.kernel.clocks.realtime);
+            let now = call.kernel.file_clocks().realtime;
+            call.kernel.fs.tree[ino].touch(now);
             call.kernel.fs.notify(ino, IN_MODIFY);
         }
         std::cmp::Ordering::Greater => {

@@ -33,7 +33,8 @@ fn relink(call: &mut Call<'_>, subject: Ino, links: Vec<Link>) {
     }
     call.kernel.fs.publish_links(subject, &links);
     call.kernel.fs.notify_links(subject, &links);
-    call.kernel.fs.tree.relink(call.number, subject, links, call.kernel.clocks);
+    let clocks = call.kernel.file_clocks();
+    call.kernel.fs.tree.relink(call.number, subject, links, clocks);
     super::sync::schedule(call.kernel);
 }
 

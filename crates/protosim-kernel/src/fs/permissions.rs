@@ -62,6 +62,7 @@ pub(super) fn create(
     mut mode: u32,
 ) -> Ino {
     let mut owner = call.credentials().owner();
+    let now = call.kernel.file_clocks().realtime;
     let tree = &mut call.kernel.fs.tree;
 
     // `inode(7)`: a set-group-ID directory passes on its group, and to subdirectories the bit too.
@@ -72,7 +73,7 @@ pub(super) fn create(
         }
     }
 
-    let ino = tree.create(parent, name, kind, mode, call.kernel.clocks.realtime);
+    let ino = tree.create(parent, name, kind, mode, now);
     tree[ino].owner = owner;
     ino
 }

@@ -79,7 +79,7 @@ pub(super) fn device_of(volume: Volume) -> u32 {
 impl Vfs<'_> {
     /// Updates the change time, and notifies inotify and the machines that share the file.
     pub(super) fn attributes_changed(&mut self, ino: Ino) {
-        self.kernel.fs.tree[ino].changed = self.kernel.clocks.realtime;
+        self.kernel.fs.tree[ino].changed = self.kernel.file_clocks().realtime;
         self.kernel.fs.tree[ino].image_links = None;
         self.kernel.fs.notify(ino, IN_ATTRIB);
         self.kernel.fs.publish_attributes(ino);
@@ -325,7 +325,7 @@ pub(crate) fn umask(call: &mut Call<'_>, mask: u32) -> u64 {
 /// Serves `utime`, `utimes`, `futimesat` and `utimensat`, which differ in the format of their
 /// times.
 pub(crate) fn utimes(call: &mut Call<'_>, at: At, address: u64) -> Outcome {
-    let now = Timespec::new(call.kernel.clocks.realtime);
+    let now = Timespec::new(call.kernel.file_clocks().realtime);
     let times = if address == 0 {
         [now; 2]
     } else if call.number == Sysno::utime {

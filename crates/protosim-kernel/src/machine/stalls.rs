@@ -148,6 +148,13 @@ impl Machine {
         self.kernel.scheduler.time_held
     }
 
+    /// The nanoseconds for which a stall has held a thread while no other one had work. That time
+    /// reorders nothing, and only lets timers expire.
+    #[must_use]
+    pub const fn time_paused(&self) -> u64 {
+        self.kernel.scheduler.time_paused
+    }
+
     /// One line for each function of a stack.
     #[must_use]
     pub fn describe(&self, stack: &[Location]) -> Vec<String> {

@@ -136,7 +136,9 @@ pub(super) fn ephemeral_ports(
     let layer = &mut kernel.net.ip;
     let epoch = *layer.epoch.get_or_insert(kernel.clocks.realtime / SECOND);
     let drawn = layer.ports_drawn.entry(to).or_default();
-    *drawn += 1;
+    if to.is_some() || !kernel.config.reuses_ports {
+        *drawn += 1;
+    }
     let first = kernel.seed.below(pairs, "port", &[epoch, to.map_or(0, address::subject)]) + *drawn;
     let config = std::sync::Arc::clone(&kernel.config);
 

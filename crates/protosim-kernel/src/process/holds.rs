@@ -98,4 +98,8 @@ pub(super) fn announce(call: &mut Call<'_>, at: HeldAt, span: Nanos) {
     let scheduler = &mut call.kernel.scheduler;
     scheduler.time_held += end.saturating_sub(scheduler.holds_end.max(now));
     scheduler.holds_end = scheduler.holds_end.max(end);
+    if at != HeldAt::Bytecode {
+        scheduler.time_paused += end.saturating_sub(scheduler.stalls_end.max(now));
+        scheduler.stalls_end = scheduler.stalls_end.max(end);
+    }
 }

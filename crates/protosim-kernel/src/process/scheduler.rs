@@ -83,12 +83,18 @@ pub(crate) struct Scheduler {
     period: u64,
     /// The number of choices within that period.
     choices: u64,
+    /// Replaces the machine's seed in those choices.
+    pub(crate) seed: Option<Seed>,
     /// The active faults that pause threads.
     pub(crate) holds: Holds,
     /// When all holds so far will have ended.
     pub(crate) holds_end: Nanos,
     /// The time during which at least one thread was held.
     pub(crate) time_held: Nanos,
+    /// When all stalls so far will have ended. These are the holds that no interpreter needs.
+    pub(crate) stalls_end: Nanos,
+    /// The time during which a thread was stalled, and no other one had a turn.
+    pub(crate) time_paused: Nanos,
     /// The last holds, if they are recorded.
     pub(crate) held: Option<Vec<HeldThread>>,
     /// Present if a report needs the interleaving.
@@ -254,7 +260,7 @@ fn choose(kernel: &mut Kernel) -> Option<Slice> {
     }
 
     // Separate bits of one draw select the thread and the length.
-    let draw = kernel.seed.draw("schedule", &[period, scheduler.choices]);
+    let draw = scheduler.seed.unwrap_or(kernel.seed).draw("schedule", &[period, scheduler.choices]);
     let tid = ready[((draw >> 32) % count) as usize];
     scheduler.choices += 1;
 
@@ -340,6 +346,10 @@ fn charge(call: &mut Call<'_>, span: Nanos) {
     call.kernel.clocks.advance(span);
     call.process().cpu_time += span;
     call.thread().cpu_time += span;
+    let scheduler = &mut call.kernel.scheduler;
+    if call.kernel.clocks.monotonic < scheduler.stalls_end {
+        scheduler.time_paused = scheduler.time_paused.saturating_sub(span);
+    }
 }
 
 /// Counts a context switch, unless `next` also had the previous turn.
