@@ -4,20 +4,25 @@ import gc
 import sys
 import unittest
 from collections import Counter
+from copy import copy
 
 import protosim_reporter as reporter
 
 # By `id`, because a class that two modules import yields tests that are equal.
 names = {}
+listed_names = {}
 occurrences = Counter()
+
+
+def unique_name(test):
+    name = test.id()
+    occurrences[name] += 1
+    return name if occurrences[name] == 1 else f"{name} #{occurrences[name]}"
 
 
 def start(test):
     """Returns whether the test must run."""
-    name = test.id()
-    occurrences[name] += 1
-    if occurrences[name] > 1:
-        name += f" #{occurrences[name]}"
+    name = listed_names.pop(id(test), None) or unique_name(test)
     module = sys.modules.get(type(test).__module__)
     runs = reporter.started(name, getattr(module, "__file__", None))
     if runs:
@@ -34,6 +39,31 @@ def skip_to_first_test(suite):
             return True
     suite._tests.clear()
     return False
+
+
+def flatten(suite):
+    for test in suite:
+        if isinstance(test, unittest.BaseTestSuite):
+            yield from flatten(test)
+        else:
+            yield test
+
+
+def reorder(suite):
+    """Returns a suite of the listed tests. One that runs twice gets a second instance."""
+    occurrences.clear()
+    tests = {unique_name(test): test for test in flatten(suite)}
+    ordered = unittest.TestSuite()
+    seen = set()
+    for name in reporter.listed_tests():
+        if name in tests:
+            test = copy(tests[name]) if name in seen else tests[name]
+            if name in seen:
+                test._cleanups = []
+            seen.add(name)
+            listed_names[id(test)] = name
+            ordered.addTest(test)
+    return ordered
 
 
 class Result(unittest.TextTestResult):
@@ -103,7 +133,10 @@ class Runner(unittest.TextTestRunner):
         self.failfast = False
         # Otherwise each run would inherit a collection that is nearly due.
         gc.collect()
-        skip_to_first_test(suite)
+        try:
+            skip_to_first_test(suite)
+        except reporter.NewOrder:
+            suite = reorder(suite)
         with reporter.watching_threads():
             return super().run(suite)
 

@@ -11,7 +11,7 @@ use std::time::Duration;
 
 use protosim_diagnostic::Diagnostic;
 use protosim_engine::model::HistoryVerdict;
-use protosim_engine::run::{Cancellation, Costs, Finding, HostChanges};
+use protosim_engine::run::{Cancellation, Costs, Finding, HostChanges, TestProfile};
 use protosim_kernel::Packet;
 use protosim_linux::{DeterminismWarning, HostView, SpinLoop, Survey, ViewChanges};
 
@@ -96,8 +96,10 @@ pub(crate) struct Learned {
     pub(crate) slowest_reported: Duration,
     /// What auditors have found, by the seed and the trace hash of the run, and by their property.
     pub(crate) audits: BTreeMap<(u64, u128, HealthProperty), Vec<Finding>>,
-    /// The name of each test by its first seed, once a run has listed them.
-    pub(crate) tests: Option<BTreeMap<u64, String>>,
+    /// The name and the profile of each test by its first seed, once a run has listed them.
+    pub(crate) tests: Option<BTreeMap<u64, (String, TestProfile)>>,
+    /// The tests on which the results of others have turned out to depend, the latest one last.
+    pub(crate) culprits: Vec<String>,
     /// The tests that the inventory has had to stop.
     pub(crate) costly_tests: BTreeSet<String>,
     pub(crate) test_surveys: BTreeMap<String, Arc<Survey>>,

@@ -39,6 +39,8 @@
 //! | [`tap`] | the traits through which `protosim-debugger` records a run |
 //! | [`search`], `seeds` | the trait for a way to look for bugs, and how a seed becomes a scenario |
 //! | [`calm_run`] | what the one run without faults tells all searches |
+//! | [`circumstance`] | what differs between the machines and days on which a test runs |
+//! | `diagnosis` | the experiments that find the cause of a flaky test |
 //! | `pool` | the threads that own machines |
 //! | `cluster` | [`Cluster`], which joins all of these |
 //! | `simulation` | [`Simulation`]: the boot, the phases of a run, and its verdict |
@@ -84,8 +86,10 @@ mod bridges;
 mod cache;
 pub mod calm_run;
 mod cancellation;
+pub mod circumstance;
 mod cluster;
 pub mod config;
+mod diagnosis;
 mod dns;
 pub mod experiment;
 pub mod history;

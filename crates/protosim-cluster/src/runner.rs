@@ -15,7 +15,7 @@ use std::thread;
 use protosim_diagnostic::Diagnostic;
 use protosim_engine::engine::Span;
 use protosim_engine::format::wall;
-use protosim_engine::run::{Controls, Outcome, Purpose, Runs, Verdict, Watch};
+use protosim_engine::run::{Controls, Outcome, Purpose, Runs, TestProfile, Verdict, Watch};
 use protosim_engine::sut::{self, Cluster as _};
 use protosim_harness::report::event_at::SharedText;
 use protosim_harness::search::clock::Stopwatch;
@@ -544,6 +544,10 @@ impl Study for Arc<Cluster> {
 
     fn sites(&self) -> &[Site] {
         &self.survey().sites
+    }
+
+    fn tests(&self) -> Vec<(String, TestProfile)> {
+        Cluster::tests(self)
     }
 }
 

@@ -9,7 +9,7 @@ use protosim_engine::engine::{NodeIndex, Span};
 use protosim_engine::faults::plan::REACHED;
 use protosim_engine::faults::{Fault, Step};
 use protosim_engine::names::NodeNames;
-use protosim_engine::run::Hits;
+use protosim_engine::run::{Hits, TEST_ORDER};
 use protosim_engine::scenario::Action;
 use protosim_engine::scenario::source_location::Path;
 use protosim_engine::scenario::validate::Validation;
@@ -20,6 +20,7 @@ use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
 use serde_json::Value;
 
+use crate::circumstance::Circumstance;
 use crate::config::{Config, Date, FaultKind};
 use crate::workload::Workload;
 
@@ -108,6 +109,12 @@ pub struct Section {
     /// Set if its tests run one by one, to show what each of them uses.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub inventory: Option<InventoryPlan>,
+    /// Set if some of its tests run together, or all of them in another order.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub order: Option<Order>,
+    /// How its machine differs from the usual one.
+    #[serde(skip_serializing_if = "Vec::is_empty")]
+    pub circumstances: Vec<Circumstance>,
     /// The search that has drawn this scenario. It does not affect the run.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub search: Option<String>,
@@ -167,6 +174,28 @@ pub struct Section {
 pub struct InventoryPlan {
     /// Those that do not run.
     pub without: BTreeSet<String>,
+}
+
+/// The tests of a run, and their order.
+#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
+#[serde(deny_unknown_fields, default)]
+pub struct Order {
+    /// The tests that run. The default is all. pytest and `unittest` keep the order of this list.
+    #[serde(skip_serializing_if = "Vec::is_empty")]
+    pub tests: Vec<String>,
+    /// The seed with which Go or GoogleTest shuffles them.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub shuffle: Option<u32>,
+    /// Whether each runs twice in the same process.
+    #[serde(skip_serializing_if = "std::ops::Not::not")]
+    pub twice: bool,
+}
+
+impl Order {
+    /// Only these tests, once each.
+    pub const fn of(tests: Vec<String>) -> Self {
+        Self { tests, shuffle: None, twice: false }
+    }
 }
 
 /// The parts of a section that come from the cluster, and that no file can change.
@@ -291,6 +320,12 @@ impl Section {
         self.search.as_deref().unwrap_or("unnamed")
     }
 
+    /// The names of what it varies for a test command.
+    pub(crate) fn varied(&self) -> BTreeSet<String> {
+        let order = self.order.as_ref().map(|_| TEST_ORDER);
+        self.circumstances.iter().map(Circumstance::name).chain(order).map(str::to_owned).collect()
+    }
+
     /// All machines of a cluster, with the first settings.
     pub fn of(config: &Config) -> Self {
         let mut section = Self::default();
@@ -384,6 +419,11 @@ impl sut::Cluster for Section {
         all.push(Self { idle_traffic: false, ..self.clone() });
         all.push(Self { maintenance: false, ..self.clone() });
         all.extend(settings.map(|settings| Self { settings, ..self.clone() }));
+        for index in 0..self.circumstances.len() {
+            let mut fewer = self.clone();
+            fewer.circumstances.remove(index);
+            all.push(fewer);
+        }
         all.retain(|other| other != self);
         all
     }

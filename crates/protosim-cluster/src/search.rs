@@ -7,6 +7,7 @@
 use std::fmt::Debug;
 
 use protosim_engine::engine::Seed;
+use protosim_engine::run::TestProfile;
 use protosim_engine::scenario::{Overrides, Profile};
 use protosim_linux::Site;
 
@@ -107,6 +108,16 @@ pub trait Study: Debug {
 
     /// The code locations at which faults can aim. Finding them takes a few runs with breakpoints.
     fn sites(&self) -> &[Site];
+
+    /// Whether the seed runs only one test of a suite.
+    fn is_single_test(&self) -> bool {
+        false
+    }
+
+    /// The tests of a whole suite in their own order, if its runner lists them.
+    fn tests(&self) -> Vec<(String, TestProfile)> {
+        Vec::new()
+    }
 }
 
 /// A study that runs nothing. The empty one draws the runs of the real study.

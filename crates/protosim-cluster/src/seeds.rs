@@ -9,7 +9,7 @@ use protosim_engine::sut::SeedPlan;
 
 use crate::cluster::Cluster;
 use crate::pool::lock;
-use crate::scenario::{Drawn, InventoryPlan, Scenario, Settings};
+use crate::scenario::{Drawn, InventoryPlan, Scenario, Section, Settings};
 use crate::search::{Draw, FixedStudy, Study};
 use crate::single_test::TestStudy;
 
@@ -29,7 +29,6 @@ impl Cluster {
         let (search, mut scenario) = self.searches.draw(&draw);
         if let Some(single) = &single {
             scenario.cluster.test = Some(single.test.clone());
-            scenario.cluster.boot = false;
         } else if self.config.load.lists_tests && seed.number() == 0 {
             let without = lock(&self.learned).costly_tests.clone();
             scenario.cluster.inventory = Some(InventoryPlan { without });
@@ -42,7 +41,8 @@ impl Cluster {
 
         scenario.cluster.settings = self.draw_settings(seed);
         scenario.cluster.fixed.has_drawn_requests = overrides.requests.is_none();
-        let is_calm = draw.is_calm() || scenario.cluster.inventory.is_some();
+        let Section { inventory, order, .. } = &scenario.cluster;
+        let is_calm = draw.is_calm() || inventory.is_some() || order.is_some();
         if !is_calm && scenario.cluster.drawn() == Drawn::Nothing {
             scenario.cluster.set_drawn(Drawn::Faults);
         }

@@ -19,6 +19,9 @@ use crate::search::Study;
 /// The real time for each test of an inventory that only needs their names.
 const LOOKUP_LIMIT: Span = Span::from_secs(1);
 
+/// The same if it matters which tests are too costly. A default search has this limit too.
+const SEARCH_LIMIT: Span = Span::from_secs(5);
+
 impl Cluster {
     /// The number of tests that are known so far.
     pub(crate) fn test_count(&self) -> usize {
@@ -31,16 +34,35 @@ impl Cluster {
         if !self.config.load.lists_tests || first_seed == 0 {
             return None;
         }
+        self.list_tests(LOOKUP_LIMIT);
+        let learned = lock(&self.learned);
+        let (name, _) = learned.tests.as_ref()?.get(&first_seed)?;
+        Some(name.clone())
+    }
+
+    /// All tests in the suite's own order. The first call may have to run seed 0.
+    pub(crate) fn tests(self: &Arc<Self>) -> Vec<(String, TestProfile)> {
+        if !self.config.load.lists_tests {
+            return Vec::new();
+        }
+        self.list_tests(SEARCH_LIMIT);
+        let mut tests =
+            Vec::from_iter(lock(&self.learned).tests.iter().flat_map(BTreeMap::values).cloned());
+        tests.sort_by_key(|(_, profile)| profile.position);
+        tests
+    }
+
+    fn list_tests(self: &Arc<Self>, limit: Span) {
         if lock(&self.learned).tests.is_none() {
             // The debugging tools are meant for the seed itself.
             let tap = lock(&self.learned).tap.take();
             let mut runner = Runner::new(self);
             runner.controls().purpose = Purpose::Survey;
-            runner.controls().time_limit = Some(LOOKUP_LIMIT);
+            runner.controls().time_limit = Some(limit);
             runner.run(&self.draw(Seed::new(0), &Overrides::default()));
             lock(&self.learned).tap = tap;
         }
-        lock(&self.learned).tests.get_or_insert_default().get(&first_seed).cloned()
+        lock(&self.learned).tests.get_or_insert_default();
     }
 
     /// Gives the tests of an inventory their seeds.
@@ -50,7 +72,9 @@ impl Cluster {
         for (name, test) in &details.tests {
             if let Some(profile) = &test.profile {
                 let tests = &mut lock(&self.learned).tests;
-                tests.get_or_insert_default().insert(profile.first_seed, name.clone());
+                tests
+                    .get_or_insert_default()
+                    .insert(profile.first_seed, (name.clone(), profile.clone()));
             }
         }
     }
@@ -78,5 +102,9 @@ impl Study for TestStudy<'_> {
 
     fn sites(&self) -> &[Site] {
         &self.survey.get_or_init(|| self.cluster.survey_of_test(&self.test)).sites
+    }
+
+    fn is_single_test(&self) -> bool {
+        true
     }
 }

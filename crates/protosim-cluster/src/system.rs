@@ -16,8 +16,8 @@ use protosim_engine::fields::Fields;
 use protosim_engine::model::HistoryVerdict;
 use protosim_engine::names::{NodeNames, Party, split_server, with_server};
 use protosim_engine::run::{
-    self, Cancellation, Costs, Driven, Finding, FindingKind, HostChanges, Outcome, RunningProgram,
-    Watched,
+    self, Cancellation, Cause, Costs, Driven, Finding, FindingKind, HostChanges, Outcome,
+    RunningProgram, Watched,
 };
 use protosim_engine::scenario::source_location::Path;
 use protosim_engine::scenario::validate::Validation;
@@ -30,8 +30,9 @@ use protosim_engine::sut::{
 use protosim_harness::scenario::{Expectation, Workload};
 use serde_json::{Map, Value};
 
+use crate::circumstance::Circumstance;
 use crate::cluster::Cluster;
-use crate::config::{Config, FaultKind, HealthProperty, Remedies};
+use crate::config::{Config, FaultKind, HealthProperty, Remedies, Reordering};
 use crate::history::{Answer, History, Operation};
 use crate::machine::{EVENT_KINDS, Event, HttpRequest, Message, Node, NodeCommand, Work, output};
 use crate::packet_text;
@@ -140,6 +141,15 @@ impl Search for Programs {
         cluster.workloads.iter().any(|workload| workload.rules_out(scenario, property))
     }
 
+    fn diagnose(
+        cluster: &Arc<Cluster>,
+        scenario: Scenario,
+        finding: &Finding,
+        test: Option<&str>,
+    ) -> Option<(Cause, Scenario)> {
+        crate::diagnosis::diagnose(cluster, scenario, finding, test)
+    }
+
     fn instrument(cluster: &Arc<Cluster>, scenario: &Scenario, section: &mut Section) {
         section.traced = crate::simulation::interleaving::locations_to_trace(cluster, scenario);
     }
@@ -190,6 +200,15 @@ impl ScenarioRules for Programs {
             validation.refuse(&section, message);
         } else if test.is_some() && (inventory.is_some() || *boot) {
             validation.refuse(&section.field("test"), "`test` excludes `inventory` and `boot`");
+        }
+
+        if let Some(message) = invalid_order(config, &scenario.cluster) {
+            validation.refuse(&section.field("order"), message);
+        }
+        for (index, circumstance) in scenario.cluster.circumstances.iter().enumerate() {
+            if let Some(message) = invalid_circumstance(config, &scenario.cluster, circumstance) {
+                validation.refuse(&section.field("circumstances").item(index), message);
+            }
         }
 
         if let Err(message) = check_experiment(cluster, scenario) {
@@ -263,6 +282,34 @@ fn check_requests(cluster: &Cluster, requests: u32) -> Result<(), String> {
         return Err("no workload of this test takes requests".to_owned());
     }
     Ok(())
+}
+
+fn invalid_order(config: &Config, section: &Section) -> Option<&'static str> {
+    let order = section.order.as_ref()?;
+    match config.load.reordering {
+        _ if section.test.is_some() || section.inventory.is_some() => {
+            Some("`order` excludes `test` and `inventory`")
+        }
+        Reordering::Fixed => Some("`order` needs pytest, unittest, `go test` or GoogleTest"),
+        Reordering::Listed if order.shuffle.is_some() || order.tests.is_empty() => {
+            Some("this runner needs a list in `tests`, and no `shuffle`")
+        }
+        Reordering::Listed | Reordering::Shuffled => None,
+    }
+}
+
+fn invalid_circumstance(
+    config: &Config,
+    section: &Section,
+    circumstance: &Circumstance,
+) -> Option<&'static str> {
+    if config.command.is_none() {
+        return Some("`circumstances` apply only to `protosim test`");
+    }
+    if circumstance.is_read_at_start() && config.load.boots_runner && !section.boot {
+        return Some("the test runner has started by then: set `boot` instead of `test`");
+    }
+    circumstance.problem()
 }
 
 fn check_experiment(cluster: &Cluster, scenario: &Scenario) -> Result<(), String> {

@@ -40,7 +40,7 @@ pub(crate) fn invalid_fault(fault: &Fault) -> Option<String> {
     Some(message.to_owned())
 }
 
-fn parse(text: &str) -> Option<WallTime> {
+pub(crate) fn parse(text: &str) -> Option<WallTime> {
     let since_1970 = humantime::parse_rfc3339(text).ok()?.duration_since(UNIX_EPOCH).ok()?;
     // This ends in 2106, which keeps all clocks far from an overflow.
     let seconds = u32::try_from(since_1970.as_secs()).ok()?;

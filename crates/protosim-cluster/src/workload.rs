@@ -35,7 +35,7 @@ use crate::history::{History, Operation};
 use crate::machine::{Agent, ClientSettings, Counters};
 use crate::observer::Observer;
 use crate::oracle::Property;
-use crate::scenario::Scenario;
+use crate::scenario::{Order, Scenario};
 use crate::simulation::{Run, Simulation, World};
 
 /// A source of load for a cluster.
@@ -80,6 +80,11 @@ pub trait Workload: Debug + Send + Sync {
 
     /// Lets that suite go on to its next gate. It skips the test there unless that `is_selected`.
     fn open_gate(&self, world: &mut World, is_selected: bool) {}
+
+    /// The shell command that runs these tests of its suite on the host, if it knows one.
+    fn native_command(&self, order: &Order) -> Option<String> {
+        None
+    }
 
     /// Selects the part of its load that a drawn scenario runs, and times the faults to meet that
     /// part. It adds and removes no fault, and the result must stay a function of the seed.

@@ -16,6 +16,7 @@ mod focus;
 mod http;
 mod idle;
 mod leaks;
+mod orders;
 mod random;
 mod recovery;
 mod requests;
@@ -37,6 +38,7 @@ pub fn table() -> Searches {
     Searches::default()
         .with(requests::Requests, Share::Any)
         .with(calm::Calm, Share::Any)
+        .with(orders::Orders, Share::Any)
         .with(delays::Delays, Share::Any)
         .with(round_trips::RoundTrips, Share::Slots(&[1, 3, 7, 10, 13, 17]))
         .with(recovery::Recovery, Share::Slots(&[4, 12, 18]))

@@ -40,7 +40,7 @@ pub(crate) fn definition() -> Command {
         TestArgs::augment_args,
     ))
     .name(NAME)
-    .about("Find flaky tests: run a test command under many thread schedules")
+    .about("Find flaky tests: run a test command under many schedules, orders and dates")
     .override_usage("protosim test [OPTIONS] -- <COMMAND>...")
     .display_order(0)
     .mut_args(

@@ -45,9 +45,11 @@ pub(crate) fn run(
     // A sweep repeats a seed in a second process, which must not build again.
     let plan_file = plan.save()?;
 
+    let can_reorder = plan.native.is_some();
     let suite = Standalone {
         command: args.line(),
         launches: plan.launches(&host).map_err(CliError::usage)?,
+        native: plan.native,
         files: plan.files,
         within: args.within(),
         max_delay,
@@ -59,6 +61,7 @@ pub(crate) fn run(
         system.options.push(format!("--plan={}", plan_file.display()));
         system.tested_command = Some(args.line());
         system.lists_tests = lists_tests;
+        system.omits_costly_tests = can_reorder;
         system
     };
     let load = |_: &ConfigArgs, flags| suite.cluster(&host, flags);

@@ -7,7 +7,7 @@ use std::{fs, io};
 
 use protosim_config::HostEnvironment;
 use protosim_diagnostic::Diagnostic;
-use protosim_workloads::suite::{Harness, Launch, Reporting, Scope};
+use protosim_workloads::suite::{Harness, Launch, NativeRunner, Reporting, Scope};
 use serde::{Deserialize, Serialize};
 use tempfile::{NamedTempFile, TempPath};
 
@@ -41,6 +41,8 @@ pub(super) struct Plan {
     pub(super) processes: Vec<Process>,
     /// That of the processes without a harness.
     pub(super) reporting: Reporting,
+    /// Set if the runner can change the order of its tests.
+    pub(super) native: Option<NativeRunner>,
     /// The paths and contents of files that exist only on the simulated machine.
     pub(super) files: Vec<(String, String)>,
     /// The variables from a wrapper that is not simulated itself. Like the user's, they may be secret.
@@ -49,7 +51,7 @@ pub(super) struct Plan {
 
 impl Plan {
     pub(super) const fn new(processes: Vec<Process>, reporting: Reporting) -> Self {
-        Self { processes, reporting, files: Vec::new(), inherited: BTreeMap::new() }
+        Self { processes, reporting, native: None, files: Vec::new(), inherited: BTreeMap::new() }
     }
 
     /// Adds the files of a plugin, by their names in [`GUEST_DIRECTORY`].
@@ -58,6 +60,10 @@ impl Plan {
             self.files.push((format!("{GUEST_DIRECTORY}/{name}"), (*text).to_owned()));
         }
         self
+    }
+
+    pub(super) fn with_native(self, runner: NativeRunner) -> Self {
+        Self { native: Some(runner), ..self }
     }
 
     /// Writes the plan to a private file, which is deleted when the result is dropped.

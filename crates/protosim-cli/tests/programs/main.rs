@@ -8,6 +8,7 @@
 #![expect(clippy::unwrap_used, reason = "a helper that fails should fail its test")]
 
 mod antithesis;
+mod causes;
 mod checks;
 mod combined;
 mod command_line;

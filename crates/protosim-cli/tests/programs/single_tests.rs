@@ -13,18 +13,24 @@ broken() { false; }
 exits() { exit 3; }
 prepares() { is_prepared=yes; }
 depends() { sleep 0.001; test "$is_prepared"; }
+unprepared() { test -z "$is_prepared"; }
+counts() { count=$((count + 1)); test $count = 1; }
 hangs() { test -z "$is_prepared" || sleep 999; }
 computes() { while :; do : </dev/null; done; }
 
 exec 3<>/dev/assertions
 report() { echo "{\"event\": \"$1\", \"test\": \"$test\"}" >&3; read -r answer _ <&3; }
-for test in ${*:-waits plain}; do
-  report started
-  [ "$answer" = skip ] && continue
-  report ready
-  echo "running $test"
-  if $test; then report passed; else report failed; fi
-done
+run() {
+  for test; do
+    report started
+    [ "$answer" = skip ] && continue
+    [ "$answer" = order ] && run $(tr -c a-z ' ' </run/protosim/resume) && return
+    report ready
+    echo "running $test"
+    if $test; then report passed; else report failed; fi
+  done
+}
+run ${*:-waits plain}
 "#;
 
 fn project() -> Project {
@@ -52,19 +58,20 @@ fn each_test_gets_its_own_verdict() {
             "1 test: passes only with other tests\n                   depends",
             "always fails   broken: ",
             "always fails   exits: ",
-            "flaky          races: ",
+            "margin         races fails if a thread pauses for",
+            "order          depends fails unless it runs after prepares (",
         ],
     );
     let tests = &summary(&project)["tests"];
     assert_eq!([&tests["plain"]["schedules"], &tests["waits"]["schedules"]], [0, 14]);
     let junit = project.read("target/protosim/latest/junit.xml");
-    assert!(junit.contains(r#"tests="8" skipped="1" failures="3""#), "{junit}");
+    assert!(junit.contains(r#"tests="8" skipped="2" failures="2""#), "{junit}");
 }
 
 #[test]
 fn failure_replays_without_the_other_tests_and_comes_first_next_time() {
     let project = project();
-    let search = || search(&project, "--max-failures 1", "waits races plain");
+    let search = || search(&project, "--max-failures 1 --fail-on margin", "waits races plain");
     search().has(exit::SAFETY, &["found: races fails"]);
     let seed = summary(&project)["failures"][0]["seed"].clone();
     project
@@ -97,8 +104,32 @@ fn hang_after_another_test_fails_and_does_not_block_later_ones() {
         .has(exit::NO_PROGRESS, &["2 tests passed · 1 failed", "`hangs` does not finish"]);
 }
 
+#[test]
+fn order_dependent_tests_are_warnings_that_name_the_other_test() {
+    let project = project();
+    search(&project, "--seeds 0..5", "unprepared plain counts prepares").has(
+        exit::OK,
+        &[
+            "with 2 warnings",
+            "order          counts fails when it runs twice (",
+            "order          unprepared fails after prepares (",
+        ],
+    );
+    // The saved scenario has only those two.
+    project
+        .shell("grep -l '\"prepares' target/protosim/latest/failures/*/scenario.json | xargs cat")
+        .has(exit::OK, &["unprepared"])
+        .lacks("\"counts\"");
+}
+
+#[test]
+fn suite_that_fails_in_its_own_order_is_no_warning() {
+    search(&project(), "--seeds 0..1", "plain prepares unprepared")
+        .has(exit::SAFETY, &["unprepared fails after prepares", "fails in its own order"]);
+}
+
 #[test_kind::slow]
 fn endless_test_does_not_block_the_others() {
-    search(&project(), "--max-failures 1", "plain computes races")
-        .has(exit::SAFETY, &["(stopped: too costly)", "flaky          races: "]);
+    search(&project(), "--max-failures 1 --fail-on margin", "plain computes races")
+        .has(exit::SAFETY, &["(stopped: too costly)", "margin         races fails"]);
 }

@@ -20,9 +20,9 @@ fn test(project: &Project, seeds: u32, command: &str) -> Output {
 #[test]
 fn failure_replays_shrinks_and_becomes_a_regression_without_a_file() {
     let project = with_script(RACE);
-    project.run("test --jobs 1 --shrink-limit 0s -- sh suite").has(
+    project.run("test --jobs 1 --shrink-limit 0s --fail-on margin -- sh suite").has(
         exit::SAFETY,
-        &["flaky          suite: failed in", "protosim --test 'sh suite' replay"],
+        &["margin         suite fails if a thread pauses", "protosim --test 'sh suite' replay"],
     );
 
     let other_terminal = [("OLDPWD", Path::new("/a/long/way")), ("TMUX_PANE", Path::new("%7"))];
@@ -45,7 +45,7 @@ fn thread_that_never_waits_can_miss_its_deadline() {
         ((${EPOCHREALTIME/[.,]} - start < 1400000))",
     );
     project
-        .run("test --jobs 1 --seeds 0..200 --max-failures 1 -- bash suite")
+        .run("test --jobs 1 --seeds 0..200 --max-failures 1 --fail-on margin -- bash suite")
         .has(exit::SAFETY, &["after a system call", "needs a long starvation"]);
     project.run("test --jobs 1 --seeds 0..70 --max-delay 500ms -- bash suite").exits(exit::OK);
     project.run("test --max-delay 1ms -- true").has(exit::BAD_INPUT, &["at least 50ms"]);
@@ -59,14 +59,14 @@ fn broken_tests_do_not_hide_a_flaky_one() {
         if {RACE}; then echo 'ok 3 - races'; else echo 'not ok 3 - races'; fi
         echo 'ok 4 - fine'; exit 1"
     ));
-    test(&project, 24, "sh suite").has(
+    project.run("test --jobs 1 --seeds 0..24 --shrink-limit 0s --fail-on margin -- sh suite").has(
         exit::SAFETY,
         &[
             "the whole command was searched as one test",
             "stable         1 test never failed",
             "always fails   broken: failed in 24 of 24 runs\n  always fails   installs",
             "probably due to the simulator: /usr",
-            "flaky          races: failed in",
+            "margin         races fails if",
             // It leads a report of its own.
             "\n\n  The test `races` fails.",
         ],
@@ -216,7 +216,7 @@ fn check_runner(project: &Project, command: &str, [broken, coin]: [&str; 2], not
     let list = "find . -type f ! -path './target/cache/*' ! -path './target/protosim/*' ! -path './target/debug/*' ! -path './target/.*' ! -name '.p*'";
     let files = project.shell(list).text;
     let broken = format!("always fails   {broken}: ");
-    let coin = format!("flaky          {coin}: ");
+    let coin = format!("randomness     {coin} fails");
     test(project, 12, command)
         .has(exit::SAFETY, &["without delays", "searched  ", &broken, &coin])
         .lacks("another process");
@@ -324,7 +324,7 @@ fn runner_ctest() {
          add_test(coin sh coin)\nset_tests_properties(coin PROPERTIES ENVIRONMENT LIMIT=128)",
     );
     test(&project, 8, "ctest")
-        .has(exit::SAFETY, &["always fails   broken: ", "flaky          coin: "])
+        .has(exit::SAFETY, &["always fails   broken: ", "randomness     coin fails"])
         .lacks("fine.1: failed");
 }
 
@@ -343,7 +343,7 @@ fn runner_cargo() {
     project.shell("cargo generate-lockfile --offline").exits(exit::OK);
     check_runner(&project, "cargo test -q", ["broken", "coin"], "nothing");
     test(&project, 12, "cargo nextest run --no-fail-fast -j 2")
-        .has(exit::SAFETY, &["always fails   broken: ", "flaky          coin: "])
+        .has(exit::SAFETY, &["always fails   broken: ", "randomness     coin fails"])
         .lacks("fine: failed");
 
     project.write("src/lib.rs", "no Rust");
@@ -398,7 +398,7 @@ fn check_npm_runner(package: &str, script: &str) {
     );
     project.shell(&format!("npm install --no-audit --no-fund {package}")).exits(exit::OK);
     let [broken, coin] = NODE_TESTS;
-    let rows = [format!("always fails   {broken}: "), format!("flaky          {coin}: ")];
+    let rows = [format!("always fails   {broken}: "), format!("randomness     {coin} fails")];
     project
         .run("test --jobs 1 --seeds 16..26 --shrink-limit 0s -- npm test")
         .has(exit::SAFETY, &["1 test with nothing to vary", &rows[0], &rows[1]])

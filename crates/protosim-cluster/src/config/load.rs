@@ -4,6 +4,8 @@
 //! built. The searches, which turn seeds into scenarios, draw requests and time their faults from
 //! it, and the phases of a run take their timeouts from it.
 
+use std::collections::BTreeSet;
+
 use protosim_engine::engine::{NodeSet, Span};
 
 /// The amount and the timing of the clients' work. Each workload fills in its part.
@@ -34,6 +36,14 @@ pub struct Load {
     pub boots_clients: bool,
     /// Whether a suite waits at [gates](crate::workload::Gate), so that a run can have a single test.
     pub lists_tests: bool,
+    /// Whether the runner of that suite starts during the boot, and so before most runs.
+    pub boots_runner: bool,
+    /// The names of the variables that its command inherits from the user.
+    pub inherited_variables: BTreeSet<String>,
+    /// How long after midnight the machines boot.
+    pub time_of_day: Span,
+    /// How a run can choose the order of its tests.
+    pub reordering: Reordering,
     /// Whether machines report each reply that leaves before a change is durable.
     pub reports_unsynced_replies: bool,
     /// The latency of links between clients and servers, in percent of that of other links.
@@ -48,6 +58,18 @@ pub struct Load {
     pub request_timeout: Span,
     /// How long clients may go on after the faults, if that differs from the recovery timeout.
     pub drain_timeout: Option<Span>,
+}
+
+/// The orders in which a test runner can run its tests.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
+pub enum Reordering {
+    /// Only its own.
+    #[default]
+    Fixed,
+    /// That of any list.
+    Listed,
+    /// Those that it draws from a seed. Leaving out tests does not change the order of the others.
+    Shuffled,
 }
 
 /// Work that servers do after they have replied. They report its arrival as an event.

@@ -43,7 +43,7 @@ pub use self::fault_kind::FaultKind;
 pub use self::faults::{FaultMix, Faults};
 pub use self::focus::patterns;
 pub use self::health::HealthProperty;
-pub use self::load::{Background, IdleRequests, Load, RaceSettings};
+pub use self::load::{Background, IdleRequests, Load, RaceSettings, Reordering};
 pub use self::machine::{Check, HISTORY_FILE, Holds, MachineConfig, Program, Readiness, address};
 pub use self::secrets::Secrets;
 

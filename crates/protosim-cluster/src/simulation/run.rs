@@ -10,6 +10,7 @@ use std::rc::Rc;
 use std::sync::Arc;
 
 use protosim_diagnostic::Diagnostic;
+use protosim_engine::engine::clock::EPOCH;
 use protosim_engine::engine::{Mutation, Span, Time, World};
 use protosim_engine::faults::{Fault, Skipped, TriggerContext};
 use protosim_engine::run::{
@@ -25,6 +26,7 @@ use super::monitor::{Monitor, Record};
 use super::phases::{Pause, Phases};
 use super::{held, observer_set};
 use crate::accounts::Accounts;
+use crate::circumstance::clock_offset;
 use crate::cluster::Cluster;
 use crate::history::Operation;
 use crate::machine::{Blueprint, ClientSettings, Execution, Node, RunContext};
@@ -138,13 +140,17 @@ impl Simulation {
         let Booted { mut nodes, age, notes, traffic, failure } = booted;
         let mut traffic = Rc::unwrap_or_clone(traffic);
         traffic.detail = detail(cluster, &watch, has_round_trips);
+        let date = scenario.cluster.date.unwrap_or_default();
+        let time_of_day = cluster.config.load.time_of_day;
+        let usual = date.shift(EPOCH).plus(time_of_day).plus(age);
         let run_context = Rc::new(RunContext {
             traffic: RefCell::new(traffic),
             round_trips: RefCell::new(round_trips),
             failpoints: failpoints.into_iter().map(run::intern).collect(),
             nodes: setup.nodes,
             age,
-            date: scenario.cluster.date.unwrap_or_default(),
+            date,
+            clock_offset: time_of_day.plus(clock_offset(&scenario.cluster.circumstances, usual)),
             splits_segments: scenario.cluster.split,
             keeps: scenario.cluster.keeps.clone(),
             mutation: controls.mutation,
@@ -411,6 +417,9 @@ fn prepare(
     let Controls { mutation, sole_property, wait_max, .. } = *controls;
     let kernel = &mut node.machine.kernel;
     kernel.set_strict(section.strict);
+    for circumstance in &section.circumstances {
+        circumstance.apply(kernel, scenario.seed);
+    }
     kernel.set_disk_fault(DiskFault::IgnoresFiles, mutation == Some(Mutation::FileSyncIgnored));
     let ignores_directories = mutation == Some(Mutation::DirectorySyncIgnored);
     kernel.set_disk_fault(DiskFault::IgnoresDirectories, ignores_directories);

@@ -7,8 +7,8 @@
 
 use std::fs::File;
 
-use protosim_engine::engine::Time;
 use protosim_engine::engine::clock::EPOCH;
+use protosim_engine::engine::{Span, Time};
 use protosim_engine::model::HistoryVerdict;
 use protosim_engine::run::{
     Controls, Driver, Effects, Ended, Finding, FindingKind, Monitor as _, Outcome, Part,
@@ -84,11 +84,15 @@ impl Simulation {
         let mut properties = properties::results(&cluster, &outcome, &extent);
         properties.extend(judgement.results);
         let boot = monitor.run_context.age;
+        let pauses = world.nodes().map(|node| world.view().latest(node).kernel().time_paused());
+        let pause = if extent.has_booted { pauses.sum() } else { 0 };
         outcome.programs = Some(Box::new(ProgramDetails {
             boot,
             search: scenario.cluster.search_name().to_owned(),
             found_by: monitor.meter.credit(&outcome, &judgement.findings),
-            booted_at: Some(monitor.run_context.date.shift(EPOCH)),
+            booted_at: Some(
+                monitor.run_context.date.shift(EPOCH).plus(monitor.run_context.clock_offset),
+            ),
             effects: Effects {
                 experiments: judgement.experiments,
                 ..effects::of(monitor, &scenario, &outcome.unfired)
@@ -97,6 +101,8 @@ impl Simulation {
             skipped_tests: judgement.skipped_tests,
             tests: judgement.tests,
             test: scenario.cluster.test.clone(),
+            varied: scenario.cluster.varied(),
+            pause: Span::from_ns(pause),
             symptoms: judgement.symptoms,
             properties,
             suspects,

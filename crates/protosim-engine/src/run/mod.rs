@@ -16,6 +16,7 @@
 //! - `description`: the headline and the evidence of a finding.
 
 mod cancellation;
+mod cause;
 mod controls;
 mod costs;
 mod coverage;
@@ -40,6 +41,7 @@ mod watch;
 pub mod watchdog;
 
 pub use cancellation::{CancelGuard, Cancellation, Runs};
+pub use cause::{Cause, CauseClass, TEST_ORDER};
 pub use controls::Controls;
 pub use costs::{Cost, Costs, Purpose};
 pub use coverage::{Coverage, ERROR, NOT_SIMULATED};

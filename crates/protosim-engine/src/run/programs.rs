@@ -3,7 +3,7 @@
 //! `protosim-cluster` fills them in, and the reports of `protosim-harness` show them. They are
 //! defined here because the harness does not depend on that crate.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 
 use serde::{Deserialize, Serialize};
 
@@ -31,6 +31,10 @@ pub struct ProgramDetails {
     pub tests: BTreeMap<String, TestCounts>,
     /// The one test of a suite that the scenario has selected.
     pub test: Option<String>,
+    /// What it has varied besides its schedule and its random numbers, such as `time zone`.
+    pub varied: BTreeSet<String>,
+    /// How long stalls have held threads while no other thread of their machine had work.
+    pub pause: Span,
     /// The places that were wrong along with each finding, if its workload knows them.
     pub symptoms: super::Symptoms,
     /// Each property of the test.

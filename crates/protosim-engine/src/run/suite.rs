@@ -58,6 +58,12 @@ pub struct TestProfile {
     /// The source file or the executable that contains it.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub file: Option<String>,
+    /// The number of tests before it in the suite's own order.
+    #[serde(default)]
+    pub position: u64,
+    /// Whether it has shared its process with those, and so may depend on them.
+    #[serde(default)]
+    pub follows_others: bool,
     /// The first of the million seeds that run only this test. It follows from the test's name.
     pub first_seed: u64,
 }

@@ -8,7 +8,7 @@ use std::collections::BTreeMap;
 use clap::Args;
 use protosim_engine::engine::Span;
 use protosim_engine::format::{counted, signature};
-use protosim_engine::run::{Finding, Outcome, Purpose, Verdict};
+use protosim_engine::run::{Finding, FindingKind, Outcome, Purpose, Verdict};
 use protosim_engine::scenario::Scenario;
 use protosim_engine::system::System;
 
@@ -20,10 +20,10 @@ use super::shrinking::{Shrinking, limit_trials};
 use super::{ADVANCED, CliError, Output, github, junit, print_diagnostic};
 use crate::report::color::Palette;
 use crate::report::groups::{self, Group};
-use crate::report::html;
 use crate::report::json::{FindingRecord, MessageRecord, SweepRecord};
 use crate::report::summary::{Failure, Known, Summary, Unmet};
 use crate::report::text::{self, SweepContext};
+use crate::report::{causes, html};
 use crate::scenario::file;
 use crate::search::artefacts::{self, PROGRAM, REPORT, SCENARIO, SHRUNK, SUMMARY};
 use crate::search::clock::Stopwatch;
@@ -51,6 +51,9 @@ const SUITE_REPORTS_LIMIT: Span = Span::from_secs(8);
 pub(super) struct ConclusionArgs {
     #[command(flatten)]
     known: KnownArgs,
+    /// Add all failures to the file of `--known`, so that only later ones fail the command.
+    #[arg(long, requires = "known", help_heading = ADVANCED)]
+    update_known: bool,
     /// The time limit for shrinking and explaining each new failure; 0s turns shrinking off. Defaults
     /// to 300s, to a few seconds for a single test, or to 0s with `--partition`, where `merge` does the shrinking.
     #[arg(long, value_name = "TIME", help_heading = ADVANCED)]
@@ -65,6 +68,10 @@ pub(super) struct ConclusionArgs {
 impl ConclusionArgs {
     /// The context of a sweep that has not begun.
     pub(super) fn context(&self) -> Result<SweepContext, CliError> {
+        if self.update_known {
+            // A mistake in its path must show before the search.
+            self.known.add(&Known::new())?;
+        }
         Ok(SweepContext {
             known: self.known.read()?,
             is_verbose: self.verbose,
@@ -94,24 +101,27 @@ impl Conclusion<'_> {
     /// `earlier` records keep their reports.
     pub(super) fn report_failures(
         &self,
-        known: &Known,
+        context: &SweepContext,
         earlier: Vec<FindingRecord>,
     ) -> Result<Vec<FindingRecord>, CliError> {
         let unmet = self.results.regressions().unwrap_or_default().unmet;
         for report in unmet_regressions(self.system, &unmet, Palette::Ansi) {
             self.args.output.print_text(&format!("{report}\n"))?;
         }
-        self.explain_all(&self.results.summary(), known, earlier)
+        self.explain_all(&self.results.summary(), context, earlier)
     }
 
     /// Prints the summary, and writes it to the directory. Returns the exit code.
     pub(super) fn conclude(
         &self,
         mut context: SweepContext,
-        found: Vec<FindingRecord>,
+        mut found: Vec<FindingRecord>,
     ) -> Result<u8, CliError> {
         let Self { kind, system, ref results, directory, .. } = *self;
         let summary = results.summary();
+        if self.args.update_known {
+            self.update_known(&summary, &mut context.known, &mut found)?;
+        }
         context.wall_ns = results.shards.iter().map(|shard| shard.wall_ns).sum();
         let cpu_ns: u64 = results.shards.iter().map(|shard| shard.cpu_ns).sum();
         context.cpu_ns = (cpu_ns > 0).then_some(cpu_ns);
@@ -149,20 +159,47 @@ impl Conclusion<'_> {
         Ok(context.exit_code(&summary))
     }
 
+    /// Makes all failures known, in the file and for this command.
+    fn update_known(
+        &self,
+        summary: &Summary,
+        known: &mut Known,
+        found: &mut [FindingRecord],
+    ) -> Result<(), CliError> {
+        let mut new = Known::new();
+        for (signature, failures) in &summary.failures {
+            // A later run must not be excused for differing from itself.
+            let is_bug = failures[0].finding.kind != FindingKind::Nondeterminism;
+            if is_bug && !known.contains_key(signature) {
+                new.insert(*signature, causes::description(summary, *signature));
+            }
+        }
+        self.args.known.add(&new)?;
+        print_diagnostic(&format!("added {} to --known", counted(new.len() as u64, "failure")));
+        for (number, reason) in new {
+            if let Some(record) = found.iter_mut().find(|old| old.signature == signature(number)) {
+                record.known = Some(reason.clone());
+            }
+            known.insert(number, reason);
+        }
+        Ok(())
+    }
+
     /// Prints the report of each group of signatures. The most frequent ones come first.
     pub(super) fn explain_all(
         &self,
         summary: &Summary,
-        known: &Known,
+        context: &SweepContext,
         mut earlier: Vec<FindingRecord>,
     ) -> Result<Vec<FindingRecord>, CliError> {
+        let excused = &context.excused(summary);
         let mut records = Vec::new();
         earlier.retain(|record| record.report.is_some());
         let mut reports = earlier.len();
         let mut shown = Shown::of(summary, &earlier);
         let stopwatch = Stopwatch::start();
         let is_hurried = summary.lists_tests() && self.args.shrink_limit.is_none();
-        let mut groups = groups::of(summary, known);
+        let mut groups = groups::of(summary, excused);
         groups.sort_by_key(|group| summary.is_persistent(group.main));
         for Group { main: group, also } in &groups {
             let failures = &summary.failures[group];
@@ -173,7 +210,9 @@ impl Conclusion<'_> {
                 property: shortest.finding.property,
                 seeds: summary.failures_by_signature[group],
                 message: MessageRecord::of(self.system, &shortest.finding, shortest.replicas),
-                known: known.get(group).cloned(),
+                known: context.known.get(group).cloned(),
+                cause: shortest.cause.clone(),
+                warning: summary.is_warning(*group, &context.tolerated),
                 shrunk: None,
                 explained: None,
                 report: None,
@@ -182,18 +221,19 @@ impl Conclusion<'_> {
             // A run with several findings is reported under the first one that is not known.
             let is_first_new = |failure: &&Failure| {
                 failure.earlier.iter().all(|other| {
-                    known.contains_key(other)
+                    excused.contains_key(other)
                         || also.contains(other)
                         || summary.is_persistent(*other) && !summary.is_persistent(*group)
                 })
             };
             if let Some(index) = earlier.iter().position(|old| old.signature == record.signature) {
-                let FindingRecord { also, seeds, .. } = record;
-                record = FindingRecord { also, seeds, ..earlier.swap_remove(index) };
-            } else if record.known.is_none()
+                let FindingRecord { also, seeds, cause, warning, .. } = record;
+                record =
+                    FindingRecord { also, seeds, cause, warning, ..earlier.swap_remove(index) };
+            } else if !excused.contains_key(group)
                 && reports < REPORTS_MAX
-                && !(is_hurried && reports >= SUITE_REPORTS_MAX)
-                && !(is_hurried && stopwatch.ns() > SUITE_REPORTS_LIMIT.as_ns())
+                && (!is_hurried
+                    || reports < SUITE_REPORTS_MAX && stopwatch.ns() <= SUITE_REPORTS_LIMIT.as_ns())
                 && !shown.has_tests_of(*group)
                 && let Some(failure) = failures.iter().find(is_first_new)
             {
@@ -208,7 +248,8 @@ impl Conclusion<'_> {
                 if !is_hurried {
                     self.announce(failure);
                 }
-                let report = self.explain_in_time(failure, default_limit);
+                let mut report = self.explain_in_time(failure, default_limit);
+                report.note += &causes::note(failure);
                 let finding = report.outcome.finding().unwrap_or(&failure.finding);
                 record.message = MessageRecord::of(self.system, finding, report.outcome.replicas);
                 record.explained = Some(report.explained());

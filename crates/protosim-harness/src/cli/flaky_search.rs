@@ -3,11 +3,15 @@
 //! It cannot stop at the first failure: that does not show whether the test ever passes, and other
 //! tests may be flaky too.
 
+use std::sync::LazyLock;
 use std::sync::atomic::{AtomicBool, Ordering};
 
-use clap::{Arg, ArgMatches, Command};
+use clap::builder::PossibleValue;
+use clap::{Arg, ArgMatches, Args as _, Command, ValueEnum};
 use protosim_engine::engine::Span;
+use protosim_engine::run::CauseClass;
 
+use super::{Class, FailOn, arguments};
 use crate::report::flakiness::is_flaky;
 use crate::report::summary::{Known, Summary};
 
@@ -30,6 +34,38 @@ const HOPELESS_RUNS: u64 = 32;
 /// A search gives up if its first runs all lack a verdict.
 const UNKNOWN_RUNS: u64 = 3;
 
+/// A class of causes as a value of `--fail-on`.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(super) struct FlakyClass(CauseClass);
+
+impl ValueEnum for FlakyClass {
+    fn value_variants<'a>() -> &'a [Self] {
+        static ALL: LazyLock<Vec<FlakyClass>> =
+            LazyLock::new(|| CauseClass::ALL.map(FlakyClass).into());
+        &ALL
+    }
+
+    fn to_possible_value(&self) -> Option<PossibleValue> {
+        Some(PossibleValue::new(self.0.name()))
+    }
+}
+
+impl Class for FlakyClass {
+    const FAILING: &'static str = "race,hang";
+}
+
+impl FailOn<FlakyClass> {
+    /// The classes that are only warnings.
+    pub(super) fn tolerated(&self) -> Vec<CauseClass> {
+        CauseClass::ALL.into_iter().filter(|class| !self.includes(FlakyClass(*class))).collect()
+    }
+}
+
+/// The same for a sweep. `None` for an ordinary one, which does not look for causes.
+pub(super) fn tolerated(matches: &ArgMatches) -> Option<Vec<CauseClass>> {
+    is_requested(matches).then(|| arguments::<FailOn<FlakyClass>>(matches).tolerated())
+}
+
 /// Turns the definition of `sweep` into that of a search for flaky tests.
 #[must_use]
 pub fn flaky_search(sweep: Command) -> Command {
@@ -37,7 +73,7 @@ pub fn flaky_search(sweep: Command) -> Command {
         "Search for up to this long, such as 10m [default: {DEFAULT_DURATION}, or \
          {DEFAULT_SEEDS} schedules of each test]"
     );
-    sweep
+    FailOn::<FlakyClass>::augment_args(sweep)
         .arg(Arg::new(MARKER).long(MARKER).hide(true).default_value("true"))
         .mut_arg("seeds", |option| {
             option.help("Give each test exactly these schedules, such as 0..100")
@@ -72,26 +108,24 @@ impl FlakySearch {
         })
     }
 
-    /// Takes the results after each seed.
-    pub(super) fn update(&self, summary: &Summary, known: &Known) {
+    /// Takes the results after each seed, and the signatures that do not fail the command.
+    pub(super) fn update(&self, summary: &Summary, excused: &Known) {
         self.has_minimum.store(summary.seeds >= MIN_SEEDS, Ordering::Relaxed);
         // The queue of single tests has its own limits.
         if summary.lists_tests() {
             self.has_minimum.store(true, Ordering::Relaxed);
             return;
         }
-        // A known failure must not end the search for new ones.
-        let has_known_failure =
-            summary.failures.keys().any(|signature| known.contains_key(signature));
-        let has_finding = !has_known_failure && has_flaky_test(summary);
+        // Neither a known failure nor a warning must end the search for others.
+        let has_excused = summary.failures.keys().any(|signature| excused.contains_key(signature));
         let limit = if !self.has_default_limits {
             u64::MAX
-        } else if has_finding || summary.effects.has_one_schedule() {
+        } else if has_flaky_test(summary, excused) || summary.effects.has_one_schedule() {
             FEW_SEEDS
         } else {
             DEFAULT_SEEDS
         };
-        if summary.seeds >= limit || !has_known_failure && is_decided(summary) {
+        if summary.seeds >= limit || !has_excused && is_decided(summary) {
             self.is_done.store(true, Ordering::Relaxed);
         }
     }
@@ -108,9 +142,12 @@ impl FlakySearch {
     }
 }
 
-/// Whether any test is flaky.
-fn has_flaky_test(summary: &Summary) -> bool {
-    summary.tests.values().any(|test| is_flaky(test, summary))
+/// Whether a flaky test fails the command.
+fn has_flaky_test(summary: &Summary, excused: &Known) -> bool {
+    summary.tests.iter().any(|(name, test)| {
+        is_flaky(test, summary)
+            && summary.signatures_of(name).any(|signature| !excused.contains_key(&signature))
+    })
 }
 
 /// Whether further seeds are unlikely to change what is known about any test.

@@ -32,7 +32,7 @@ fn variable(name: &str) -> Option<String> {
 /// `regressions` are the reports of regressions with an unexpected result. `sweep` is the
 /// report of the whole sweep.
 pub(super) fn report(name: &str, found: &[FindingRecord], regressions: &[String], sweep: &str) {
-    let new = found.iter().filter(|found| found.known.is_none());
+    let new = found.iter().filter(|found| found.excuse().is_none());
     let findings = new.clone().map(|found| {
         let title = format!("{name}: {} {}", found.property, found.signature);
         annotation(&title, found.report.as_deref().unwrap_or(&found.message.text))

@@ -1,8 +1,9 @@
 //! The result of a sweep as `JUnit` XML, which most CI systems show.
 //!
 //! `sweep` and `merge` write it to `junit.xml` when they end. A test for each seed would swamp the
-//! reader, so all seeds share one, and each signature adds another. A known failure counts as
-//! skipped. The tests of a suite have their own names, and take the place of their signatures.
+//! reader, so all seeds share one, and each signature adds another. A known failure or a warning
+//! counts as skipped. The tests of a suite have their own names, and take the place of their
+//! signatures.
 
 use std::io;
 use std::time::Duration;
@@ -117,9 +118,9 @@ pub(super) fn report(
     tests.extend(rows.iter().map(|row| of_suite(row, found)));
     for record in found.iter().filter(|record| !rows.iter().any(|row| is_about(record, row))) {
         let name = format!("{} {}", record.property, record.signature);
-        tests.push(match &record.known {
+        tests.push(match record.excuse() {
             None => Test::failed(name, &record.message.description, record.report.as_deref()),
-            Some(reason) => Test::skipped(name, format!("known failure: {reason}")),
+            Some(message) => Test::skipped(name, message),
         });
     }
 
@@ -149,11 +150,11 @@ fn of_suite(row: &TestRow<'_>, found: &[FindingRecord]) -> Test {
         }
         TestStatus::Flaky | TestStatus::Fails => {
             let records = found.iter().filter(|record| is_about(record, row));
-            match records.min_by_key(|record| (record.known.is_some(), record.report.is_none())) {
-                Some(FindingRecord { known: Some(reason), .. }) => {
-                    test.problem = problem(SKIPPED, format!("known failure: {reason}"));
-                }
-                Some(FindingRecord { message, report, .. }) => {
+            let records = records.map(|record| (record.excuse(), record));
+            match records.min_by_key(|(excuse, record)| (excuse.is_some(), record.report.is_none()))
+            {
+                Some((Some(excuse), _)) => test.problem = problem(SKIPPED, excuse),
+                Some((None, FindingRecord { message, report, .. })) => {
                     test = Test::failed(test.name, &message.description, report.as_deref());
                 }
                 None => test.problem = problem(FAILURE, row.details.clone()),

@@ -2,9 +2,12 @@
 //!
 //! Each is identified by its signature.
 
+use std::fs::File;
+use std::io::{Read as _, Write as _};
 use std::path::PathBuf;
 
 use clap::Args;
+use protosim_engine::format::signature;
 
 use super::{ADVANCED, CliError};
 use crate::report::summary::Known;
@@ -35,6 +38,33 @@ impl KnownArgs {
                 .hint("a sweep prints each signature after the name of its property")
         })
     }
+
+    /// Appends entries to the list, which may not exist yet.
+    pub(super) fn add(&self, entries: &Known) -> Result<(), CliError> {
+        let Some(path) = &self.known else { return Ok(()) };
+        let append = || {
+            let mut file = File::options().read(true).append(true).create(true).open(path)?;
+            let mut list = String::new();
+            file.read_to_string(&mut list)?;
+            file.write_all(continuation(&list, entries).as_bytes())
+        };
+        append().map_err(|error| CliError::usage(format!("{}: {error}", path.display())))
+    }
+}
+
+/// The text that adds entries to the end of a list.
+fn continuation(list: &str, entries: &Known) -> String {
+    let mut entries = Vec::from_iter(entries);
+    entries.sort_by_key(|(_, reason)| *reason);
+    let mut text = String::new();
+    if !list.is_empty() && !list.ends_with('\n') && !entries.is_empty() {
+        text.push('\n');
+    }
+    for (number, reason) in entries {
+        let reason = Vec::from_iter(reason.split_whitespace()).join(" ");
+        text += &format!("{}  {reason}\n", signature(*number));
+    }
+    text
 }
 
 /// Returns the number of the first invalid line if there is one.
@@ -61,6 +91,14 @@ fn parse(list: &str) -> Result<Known, usize> {
 #[cfg(test)]
 mod tests {
     use super::*;
+
+    #[test]
+    fn added_entries_get_lines_of_their_own() {
+        let list = "00000000000000ff  old";
+        let entries = Known::from([(1, "two\nlines".to_owned())]);
+        let known = parse(&format!("{list}{}", continuation(list, &entries))).unwrap();
+        assert_eq!(Vec::from_iter(known.values()), ["two lines", "old"]);
+    }
 
     #[test]
     fn each_line_has_a_signature_and_a_reason() {

@@ -13,7 +13,8 @@ use protosim_engine::system::System;
 
 use super::conclusion::{Conclusion, ConclusionArgs};
 use super::directory::Directory;
-use super::{CliError, accounting, interrupt};
+use super::flaky_search::FlakyClass;
+use super::{CliError, FailOn, accounting, interrupt};
 use crate::report::text::SweepContext;
 use crate::search::artefacts::{self, README, SCENARIO};
 use crate::search::parallel::cores;
@@ -35,11 +36,14 @@ pub(super) struct MergeArgs {
     out: Option<PathBuf>,
     #[command(flatten)]
     conclusion: ConclusionArgs,
+    #[command(flatten, next_help_heading = "Flaky tests")]
+    fail_on: FailOn<FlakyClass>,
 }
 
 /// Runs the command. Returns its exit code.
 pub(super) fn run(args: &MergeArgs, system: &System) -> Result<u8, CliError> {
-    let context = args.conclusion.context()?;
+    let context =
+        SweepContext { tolerated: args.fail_on.tolerated(), ..args.conclusion.context()? };
     if let Some(out) = &args.out
         && out.join(RESULTS).exists()
         && !args.directories.contains(out)
@@ -70,7 +74,7 @@ pub(super) fn run(args: &MergeArgs, system: &System) -> Result<u8, CliError> {
         jobs: cores(),
     };
     let is_interrupted = interrupt::is_interrupted();
-    let found = conclusion.report_failures(&context.known, Vec::new())?;
+    let found = conclusion.report_failures(&context, Vec::new())?;
     let costs = accounting::spent(system);
     conclusion.conclude(
         SweepContext { missing: conclusion.results.missing(), is_interrupted, costs, ..context },

@@ -12,10 +12,11 @@
 //!   options.
 //! - `output`, `error`, `directory`, `interrupt`: printing, exit codes, output files and Ctrl-C.
 //! - `replay`, `questions`: the parts of `run` for scenario files, `--at` and `--without`.
-//! - `flaky_search`, `test_search`, `test_history`: the sweep of `protosim test`.
+//! - `flaky_search`, `test_search`, `test_history`, `causes`: the sweep of `protosim test`.
 //! - `resume`, `conclusion`, `junit`, `github`: how a sweep continues, ends, and reports to CI.
 
 mod accounting;
+mod causes;
 mod conclusion;
 mod cpu_time;
 mod deadline;

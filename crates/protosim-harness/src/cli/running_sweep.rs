@@ -22,6 +22,7 @@ use protosim_engine::scenario::Scenario;
 use protosim_engine::system::System;
 
 pub(super) use self::suite::SuiteSetup;
+use super::causes::Causes;
 use super::conclusion::{Conclusion, ConclusionArgs};
 use super::cpu_time::cpu_ns;
 use super::directory::Directory;
@@ -33,8 +34,9 @@ use super::resume::Shards;
 use super::seeds::seed_count;
 use super::{CliError, accounting, deadline, print_diagnostic};
 use crate::explain::Explanation;
+use crate::report::causes;
 use crate::report::json::FindingRecord;
-use crate::report::summary::{Known, Summary};
+use crate::report::summary::{Failure, Known, Summary};
 use crate::report::text::SweepContext;
 use crate::search::artefacts::{self, FAILURES, SHRUNK};
 use crate::search::clock::{PROGRESS, Stopwatch};
@@ -47,15 +49,23 @@ use crate::search::thread_meter::ThreadMeter;
 /// How often to write the results. A killed sweep loses no more than this.
 const SAVE_INTERVAL: Span = Span::from_secs(2);
 
+/// Further warnings appear only in the summary.
+const WARNINGS_ANNOUNCED: usize = 3;
+
 /// What the command line has decided.
 #[derive(Clone, Copy)]
+#[expect(clippy::struct_excessive_bools, reason = "independent facts")]
 pub(super) struct Setup<'a> {
     pub(super) system: &'a System,
     pub(super) plan: &'a SweepPlan<'a>,
     /// The time that does not count towards the duration of the plan.
     pub(super) paused_ns: &'a AtomicU64,
     pub(super) conclusion: &'a ConclusionArgs,
+    /// Its known failures and its tolerated classes.
+    pub(super) context: &'a SweepContext,
     pub(super) flaky_search: Option<&'a FlakySearch>,
+    /// Whether failures get the experiments that find the causes of flaky tests.
+    pub(super) finds_causes: bool,
     /// Whether the end of the seeds is one that the user expects to reach.
     pub(super) has_last_seed: bool,
     pub(super) is_slice: bool,
@@ -98,6 +108,9 @@ pub(super) struct RunningSweep<'a> {
     written: BTreeSet<PathBuf>,
     /// Failures of a whole suite. Their files wait, because a single test may replace them.
     deferred: Vec<Outcome>,
+    causes: Causes,
+    /// The signatures that were a warning when their first cause was found.
+    warnings: BTreeSet<u64>,
     /// How many more seeds may fail.
     failures_left: u64,
     /// The first new failure, until another process has replayed it.
@@ -146,6 +159,8 @@ impl<'a> RunningSweep<'a> {
             written: written.collect(),
             failures_left: setup.plan.failures_max,
             deferred: Vec::new(),
+            causes: Causes::default(),
+            warnings: BTreeSet::new(),
             unchecked: None,
             is_cross_checked: false,
             nondeterministic: None,
@@ -223,10 +238,15 @@ impl<'a> RunningSweep<'a> {
     fn run(&mut self, judge: Judge<'_>, may_pause: bool) -> Option<Summary> {
         let setup = self.setup;
         let paused_at = OnceLock::new();
+        // Whether a seed counts as a failure may depend on its cause, which the sweep does not
+        // know.
+        let counts_failures = setup.finds_causes && self.failures_left > 0;
+        let failures_left = AtomicU64::new(self.failures_left);
+        let has_enough = || failures_left.load(Ordering::Relaxed) == 0;
         let plan = SweepPlan {
             seeds: self.remaining_seeds(),
-            failures_max: self.failures_left,
-            is_over: &|| paused_at.get().is_some() || (setup.plan.is_over)(),
+            failures_max: if counts_failures { u64::MAX } else { self.failures_left },
+            is_over: &|| paused_at.get().is_some() || has_enough() || (setup.plan.is_over)(),
             judge,
             ..*setup.plan
         };
@@ -238,7 +258,10 @@ impl<'a> RunningSweep<'a> {
             if is_discarded(setup.system, &outcome) {
                 return;
             }
-            self.add(&outcome, wall_ns, &progress.bar);
+            let failing = self.add(&outcome, wall_ns, &progress.bar);
+            if counts_failures && !failing.is_empty() && !has_enough() {
+                failures_left.fetch_sub(1, Ordering::Relaxed);
+            }
             progress.advance(self.shards.current.summary.failed);
             if may_pause && paused_at.get().is_none() && self.deserves_report() {
                 paused_at.get_or_init(|| self.shards.results().summary());
@@ -248,7 +271,8 @@ impl<'a> RunningSweep<'a> {
         };
         let swept = setup.in_time(|| sweep(setup.system, &plan, &mut take));
 
-        self.failures_left = self.failures_left.saturating_sub(swept.failures);
+        let uncounted = if counts_failures { 0 } else { swept.failures };
+        self.failures_left = failures_left.load(Ordering::Relaxed).saturating_sub(uncounted);
         self.is_interrupted = is_interrupted();
         if !setup.flaky_search.is_some_and(FlakySearch::is_decided) {
             self.unfinished = swept.unfinished;
@@ -256,27 +280,33 @@ impl<'a> RunningSweep<'a> {
         paused_at.into_inner()
     }
 
-    /// Adds a seed to the results.
-    fn add(&mut self, outcome: &Outcome, wall_ns: u64, bar: &ProgressBar) {
-        let known = self.setup.plan.known;
-        let news = self.announcement(outcome, known);
-        if let Some(news) = &news {
-            bar.suspend(|| print_diagnostic(news));
-            let is_whole_suite = self.shards.current.tests.is_some() && !suite::is_single(outcome);
-            if self.reported.is_empty() && !is_whole_suite {
-                self.unchecked.get_or_insert_with(|| outcome.clone());
-            }
-        }
-
+    /// Adds a seed to the results. Returns those of its signatures that fail the command.
+    fn add(&mut self, outcome: &Outcome, wall_ns: u64, bar: &ProgressBar) -> BTreeSet<u64> {
+        let mut news = self.announcement(outcome, self.setup.plan.known);
         let shard = &mut self.shards.current;
         if shard.build.is_empty() && outcome.seed.number() == 0 {
             shard.build = build_of_run(outcome);
         }
         shard.summary.add(outcome, wall_ns);
-        if let Some(search) = self.setup.flaky_search {
-            search.update(&shard.summary, known);
+        if self.setup.finds_causes {
+            self.find_causes(outcome, wall_ns, bar);
         }
-        if shard.tests.is_some() && !suite::is_single(outcome) {
+
+        let shard = &self.shards.current;
+        let mut failing = outcome.signatures();
+        failing.retain(|signature| !self.is_excused(*signature));
+        if let Some(search) = self.setup.flaky_search {
+            search.update(&shard.summary, &self.setup.context.excused(&shard.summary));
+        }
+        let is_whole_suite = shard.tests.is_some() && !suite::is_single(outcome);
+        news.take_if(|(signature, _)| !failing.contains(signature));
+        if let Some((_, news)) = &news {
+            bar.suspend(|| print_diagnostic(news));
+            if self.reported.is_empty() && !is_whole_suite {
+                self.unchecked.get_or_insert_with(|| outcome.clone());
+            }
+        }
+        if is_whole_suite {
             self.defer(outcome);
         } else {
             self.save_failures(outcome);
@@ -284,20 +314,55 @@ impl<'a> RunningSweep<'a> {
         if news.is_some() || self.since_save.ns() >= SAVE_INTERVAL.as_ns() {
             self.save();
         }
+        failing
+    }
+
+    fn is_excused(&self, signature: u64) -> bool {
+        let SweepContext { known, tolerated, .. } = self.setup.context;
+        known.contains_key(&signature)
+            || self.shards.current.summary.is_warning(signature, tolerated)
+    }
+
+    /// Adds the causes that experiments can find after this run, and saves their scenarios.
+    fn find_causes(&mut self, outcome: &Outcome, wall_ns: u64, bar: &ProgressBar) {
+        let Setup { system, plan, .. } = self.setup;
+        let _meter = ThreadMeter::start(system, Purpose::Explain);
+        let summary = &mut self.shards.current.summary;
+        for (failure, scenario) in self.causes.find(system, plan, summary, (outcome, wall_ns)) {
+            let signature = failure.finding.signature();
+            if self.is_excused(signature)
+                && self.warnings.insert(signature)
+                && self.warnings.len() <= WARNINGS_ANNOUNCED
+            {
+                let text = causes::description(&self.shards.current.summary, signature);
+                bar.suspend(|| print_diagnostic(&format!("warning: {text}")));
+            }
+            self.save_reduced(&failure, scenario);
+        }
+    }
+
+    /// Writes the files of a failure with a cause. Its scenario is the one that the experiments
+    /// have left.
+    fn save_reduced(&mut self, failure: &Failure, scenario: Scenario) {
+        let mut runner = self.setup.system.for_purpose(Purpose::Explain).runner();
+        runner.controls().defers_evidence = true;
+        let outcome = runner.run(&scenario);
+        if let Some(outcome) = outcome.led_by(|found| found.is_form_of(&failure.finding)) {
+            self.save_failure(scenario, outcome);
+        }
     }
 
     /// Whether there is a new failure, other than a test that may be broken rather than flaky.
     fn deserves_report(&self) -> bool {
-        let SweepPlan { known, runs_up_to, .. } = self.setup.plan;
         let shard = &self.shards.current;
-        let mut new = shard.summary.failures.keys().filter(|found| !known.contains_key(found));
-        shard.done().end >= *runs_up_to && new.any(|found| !shard.summary.is_persistent(*found))
+        let mut new = shard.summary.failures.keys().filter(|found| !self.is_excused(**found));
+        shard.done().end >= self.setup.plan.runs_up_to
+            && new.any(|found| !shard.summary.is_persistent(*found))
     }
 
     fn report_early(&mut self, summary: &Summary) -> Result<(), CliError> {
         self.save();
-        self.reported =
-            self.conclusion().explain_all(summary, self.setup.plan.known, Vec::new())?;
+        self.reported = self.conclusion().explain_all(summary, self.setup.context, Vec::new())?;
         self.setup.paused_ns.fetch_add(self.since_save.ns(), Ordering::Relaxed);
         self.check_first_failure();
         // The times of a shard are those of its seeds.
@@ -334,31 +399,33 @@ impl<'a> RunningSweep<'a> {
         }
     }
 
-    /// Describes a failure of a new kind, because its report may be minutes away.
-    fn announcement(&self, outcome: &Outcome, known: &Known) -> Option<String> {
+    /// Describes a failure with a new signature, because its report may be minutes away.
+    fn announcement(&self, outcome: &Outcome, known: &Known) -> Option<(u64, String)> {
         let Shard { summary, settings, .. } = &self.shards.current;
         let outcome = outcome.led_by(|finding| {
             let signature = finding.signature();
             !known.contains_key(&signature) && !summary.failures.contains_key(&signature)
         })?;
         let seed = outcome.seed;
+        let finding = outcome.finding()?;
         if self.shards.current.tests.is_some() {
-            return suite::announcement(&outcome, summary);
+            return Some((finding.signature(), suite::announcement(&outcome, summary)?));
         }
-        Some(format!(
+        let text = format!(
             "found: seed {} violates {}\n  {}\n  {}",
             seed.number(),
-            outcome.finding()?.property,
+            finding.property,
             Explanation::brief(self.setup.system, &outcome).title,
             self.setup.system.by_seed(seed, &settings.of(seed)),
-        ))
+        );
+        Some((finding.signature(), text))
     }
 
     /// Reports the failures, and then the whole sweep. Returns the exit code.
     pub(super) fn conclude(mut self, mut context: SweepContext) -> Result<u8, CliError> {
         let reported = std::mem::take(&mut self.reported);
         let stopwatch = Stopwatch::start();
-        let found = self.conclusion().report_failures(&context.known, reported)?;
+        let found = self.conclusion().report_failures(&context, reported)?;
         self.setup.paused_ns.fetch_add(stopwatch.ns(), Ordering::Relaxed);
         self.check_first_failure();
         self.write_results();
@@ -435,7 +502,8 @@ impl<'a> RunningSweep<'a> {
         for finding in outcome.findings() {
             let shard = &self.shards.current;
             let shortest = &shard.summary.failures[&finding.signature()];
-            if !shortest.iter().any(|failure| failure.seed == outcome.seed) {
+            let has_cause = shortest[0].cause.is_some();
+            if has_cause || !shortest.iter().any(|failure| failure.seed == outcome.seed) {
                 continue;
             }
             // A suite may have hundreds of broken tests, and their files would all show the same run.
@@ -446,25 +514,30 @@ impl<'a> RunningSweep<'a> {
             }
 
             let _meter = ThreadMeter::start(system, Purpose::Explain);
-            let overrides = shard.settings.of(outcome.seed);
-            let scenario = system.draw(outcome.seed, &overrides);
+            let scenario = system.draw(outcome.seed, &shard.settings.of(outcome.seed));
             let outcome = outcome.led_by(|other| other == finding).expect("one of its findings");
-            // The shrinker can reuse the run that writes the files, and explains its own result.
-            let reusing = system.reusing();
-            let mut report = if system.has_costly_runs() {
-                Report::unexplained(&reusing, scenario, outcome)
-            } else {
-                Report::new(system, system, scenario, outcome)
-            };
-            report.add_seed(&overrides);
-            if let Some(saved) = self.directory.save_failure(&mut report, &overrides) {
-                self.written.insert(saved.path);
-                if !saved.is_reproducible {
-                    self.nondeterministic.get_or_insert(report.outcome.seed);
-                }
-            }
-            self.remove_unlisted();
+            self.save_failure(scenario, outcome);
         }
+    }
+
+    fn save_failure(&mut self, scenario: Scenario, outcome: Outcome) {
+        let system = self.setup.system;
+        let overrides = self.shards.current.settings.of(outcome.seed);
+        // The shrinker can reuse the run that writes the files, and explains its own result.
+        let reusing = system.reusing();
+        let mut report = if system.has_costly_runs() {
+            Report::unexplained(&reusing, scenario, outcome)
+        } else {
+            Report::new(system, system, scenario, outcome)
+        };
+        report.add_seed(&overrides);
+        if let Some(saved) = self.directory.save_failure(&mut report, &overrides) {
+            self.written.insert(saved.path);
+            if !saved.is_reproducible {
+                self.nondeterministic.get_or_insert(report.outcome.seed);
+            }
+        }
+        self.remove_unlisted();
     }
 
     /// Removes the failures that the results do not list. A shrunk one stays, so that each

@@ -8,7 +8,7 @@ use std::sync::atomic::{AtomicU64, Ordering};
 
 use clap::{Arg, ArgMatches, Args, value_parser};
 use protosim_engine::engine::Seed;
-use protosim_engine::run::{Outcome, Runs, TestProfile};
+use protosim_engine::run::{CauseClass, Outcome, Runs, TestProfile};
 use protosim_engine::scenario::Scenario;
 use protosim_engine::system::System;
 
@@ -72,8 +72,8 @@ pub(super) struct Length {
     flaky_search: Option<FlakySearch>,
     /// Whether the user has left the seeds open.
     is_default: bool,
-    /// Whether each test gets a search of its own, where the system can list them.
-    splits_suites: bool,
+    /// Set in a search for flaky tests, where it has the classes of causes that are only warnings.
+    tolerated: Option<Vec<CauseClass>>,
 }
 
 impl Length {
@@ -103,10 +103,10 @@ impl Length {
     pub(super) fn read(matches: &ArgMatches) -> Self {
         let seeds = matches.get_one("seeds").cloned();
         let max_failures = matches.get_one("max_failures").copied();
-        let splits_suites = flaky_search::is_requested(matches);
+        let tolerated = flaky_search::tolerated(matches);
         if let Some(search) = FlakySearch::read(matches) {
             return Self {
-                splits_suites,
+                tolerated,
                 seeds: Some(DURATION_SEEDS),
                 max_failures,
                 flaky_search: Some(search),
@@ -120,10 +120,10 @@ impl Length {
                 max_failures,
                 flaky_search: None,
                 is_default: true,
-                splits_suites,
+                tolerated,
             };
         }
-        Self { seeds, max_failures, flaky_search: None, is_default: false, splits_suites }
+        Self { seeds, max_failures, flaky_search: None, is_default: false, tolerated }
     }
 
     /// All seeds, and the one before which failures do not end the sweep. By default, a plan of
@@ -159,7 +159,7 @@ impl SweepArgs {
         length: &Length,
         system: &System,
     ) -> Result<Option<SuiteSetup>, CliError> {
-        if !length.splits_suites || !system.lists_tests || self.count_failures {
+        if length.tolerated.is_none() || !system.lists_tests || self.count_failures {
             return Ok(None);
         }
         if self.search.resume {
@@ -215,7 +215,9 @@ pub(super) fn run(
 ) -> Result<u8, CliError> {
     accounting::charge_loading(system);
     let settings = length.settings(overrides, system);
-    let context = SweepContext { jobs: args.search.jobs.count(), ..args.conclusion.context()? };
+    let tolerated = length.tolerated.clone().unwrap_or_default();
+    let context =
+        SweepContext { jobs: args.search.jobs.count(), tolerated, ..args.conclusion.context()? };
     let suite = args.suite_setup(length, system)?;
     let scenarios = args.regressions(system)?;
     let destination = args.search.destination(system, RESULTS)?;
@@ -255,6 +257,8 @@ pub(super) fn run(
         plan: &plan,
         paused_ns: &paused_ns,
         conclusion: &args.conclusion,
+        context: &context,
+        finds_causes: length.tolerated.is_some(),
         flaky_search: length.flaky_search.as_ref(),
         has_last_seed: length.seeds.is_some() && length.flaky_search.is_none(),
         begins_with_inventory: suite.is_some(),

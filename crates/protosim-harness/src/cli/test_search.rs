@@ -16,6 +16,7 @@ use protosim_engine::system::{Runner, System};
 use super::flaky_search::FEW_SEEDS;
 use super::hashes::OtherProcess;
 use crate::report::flakiness::MIN_FAILURES;
+use crate::report::summary::Summary;
 use crate::search::clock::Stopwatch;
 use crate::search::parallel::in_order;
 use crate::search::sweep::{CHECK_EVERY, SweepPlan, is_discarded, run_again};
@@ -92,25 +93,35 @@ impl<'a> TestSearch<'a> {
             || (self.plan.is_over)()
     }
 
-    /// Passes each run that counts to `done`, until the search is over or pauses.
-    pub(super) fn run(&self, done: &mut dyn FnMut(Timed)) {
+    /// Passes each run that counts to `done`, until the search is over or pauses. That returns
+    /// those of its findings that fail the command.
+    pub(super) fn run(&self, done: &mut dyn FnMut(&Timed) -> BTreeSet<u64>) {
         let _meter = ThreadMeter::start(self.system, Purpose::Search);
         let turns = std::iter::repeat(()).take_while(|()| !self.is_over());
         let init = || (self.system.runner(), None);
         let work = |(runner, visit): &mut _, ()| self.take_turn(runner, visit);
-        let consume = |runs: Vec<Timed>| {
-            runs.into_iter().for_each(&mut *done);
+        let consume = |taken: Option<(Turn, TurnResult, Vec<Timed>)>| {
+            if let Some((turn, result, runs)) = taken
+                && let Some(failing) = Vec::from_iter(runs.iter().map(&mut *done)).pop()
+                && let Some((outcome, _)) = runs.last()
+            {
+                self.note_failures(&turn, result, outcome, failing);
+            }
             ControlFlow::<()>::Continue(())
         };
         let _flow = in_order(turns, self.plan.jobs, init, work, consume);
     }
 
-    fn take_turn(&self, runner: &mut Runner, visit: &mut Option<Visit>) -> Vec<Timed> {
+    fn take_turn(
+        &self,
+        runner: &mut Runner,
+        visit: &mut Option<Visit>,
+    ) -> Option<(Turn, TurnResult, Vec<Timed>)> {
         let _meter = ThreadMeter::start(self.system, Purpose::Search);
         let turn = self.state().queue.take(visit);
         let (Some(turn), Some(visit)) = (turn, visit) else {
             self.state().is_exhausted = true;
-            return Vec::new();
+            return None;
         };
         runner.controls().time_limit = turn.time_limit;
         runner.controls().defers_evidence = true;
@@ -128,14 +139,42 @@ impl<'a> TestSearch<'a> {
         let run_ns = runs.last().map_or(wall_ns, |(_, ns)| *ns);
         state.queue.finish(visit, &turn, result, run_ns);
         state.queue.add_overhead(visit, wall_ns.saturating_sub(run_ns));
-        if let TurnResult::Failed { is_new: true, passes_alone } = result {
-            state.failures_left = state.failures_left.saturating_sub(1);
-            state.has_flaky_test |= passes_alone && turn.entry.name.is_some();
-            if passes_alone && self.has_default_limits {
-                state.queue.max_runs = FEW_SEEDS;
+        Some((turn, result, runs))
+    }
+
+    /// Takes the signatures with which the last run of a turn fails the command.
+    fn note_failures(
+        &self,
+        turn: &Turn,
+        result: TurnResult,
+        run: &Outcome,
+        failing: BTreeSet<u64>,
+    ) {
+        let state = &mut *self.state();
+        let is_single = turn.entry.name.is_some();
+        let is_new = if is_single {
+            !failing.is_empty()
+        } else {
+            for finding in run.findings().filter(|finding| failing.contains(&finding.signature())) {
+                if let Some(test) = Summary::test_of(run, finding) {
+                    state.queue.suspect(test);
+                }
             }
+            !failing.is_subset(&state.explained)
+        };
+        if is_single {
+            state.explained.extend(failing);
         }
-        runs
+        if !is_new {
+            return;
+        }
+        let is_flaky = result != TurnResult::Failed { passes_alone: false };
+        state.queue.add_failure(turn);
+        state.failures_left = state.failures_left.saturating_sub(1);
+        state.has_flaky_test |= is_flaky && is_single;
+        if is_flaky && self.has_default_limits {
+            state.queue.max_runs = FEW_SEEDS;
+        }
     }
 
     /// Makes the run of a turn. Returns its result, and the runs that count.
@@ -160,21 +199,8 @@ impl<'a> TestSearch<'a> {
             return (TurnResult::Passed, vec![(outcome, wall_ns)]);
         }
 
-        let mut new = Vec::from_iter(outcome.signatures());
-        new.retain(|signature| !self.plan.known.contains_key(signature));
-        if !is_single {
-            let state = &mut *self.state();
-            let tests = outcome.programs.iter().flat_map(|details| &details.tests);
-            for (name, _) in tests.filter(|(_, test)| test.failed > 0) {
-                state.queue.suspect(name);
-            }
-            let is_new = new.iter().any(|signature| !state.explained.contains(signature));
-            return (TurnResult::Failed { is_new, passes_alone: true }, vec![(outcome, wall_ns)]);
-        }
-
-        if let Verdict::Unknown(_) = outcome.verdict {
-            let result = TurnResult::Failed { is_new: false, passes_alone: false };
-            return (result, vec![(outcome, wall_ns)]);
+        if !is_single || matches!(outcome.verdict, Verdict::Unknown(_)) {
+            return (TurnResult::Failed { passes_alone: !is_single }, vec![(outcome, wall_ns)]);
         }
 
         let mut runs = Vec::new();
@@ -183,7 +209,10 @@ impl<'a> TestSearch<'a> {
             passes_alone = self.control(runner, turn, &mut runs);
             if turn.entry.profile.result == CalmResult::Passed {
                 match passes_alone {
-                    Some(false) => return (TurnResult::NeedsOthers, Vec::new()),
+                    // One run is enough to look for the tests that it needs.
+                    Some(false) => {
+                        return (TurnResult::NeedsOthers, runs.split_off(runs.len() - 1));
+                    }
                     None if !runs.is_empty() => return (TurnResult::Overran, Vec::new()),
                     // Without a failed control run, nothing excuses the failure.
                     Some(true) | None => {}
@@ -191,9 +220,7 @@ impl<'a> TestSearch<'a> {
             }
         }
         runs.push((outcome, wall_ns));
-        let is_new = !new.is_empty();
-        self.state().explained.extend(new);
-        (TurnResult::Failed { is_new, passes_alone: passes_alone == Some(true) }, runs)
+        (TurnResult::Failed { passes_alone: passes_alone == Some(true) }, runs)
     }
 
     /// Adds control runs until one passes, and returns whether one has. `None` if time runs out.

@@ -1,12 +1,15 @@
 //! Tells flaky tests from broken ones, by comparing their results in all runs of a sweep.
 //!
-//! A test is *flaky* if it has both passed and failed in runs that differ only in their timing.
+//! A test is *flaky* if it has both passed and failed in runs without any fault. Those with a known
+//! cause are listed under its class.
 
 use protosim_engine::format::{count, counted, signature};
 use protosim_engine::run::TestCounts;
 
+use super::causes;
 use super::effects::Row;
 use super::summary::Summary;
+use super::text::SweepContext;
 
 /// A test "always fails" once it has failed this often without a pass.
 pub(crate) const MIN_FAILURES: u64 = 8;
@@ -17,7 +20,7 @@ pub(crate) fn is_flaky(test: &TestCounts, summary: &Summary) -> bool {
 }
 
 /// The number of stable tests, and a row for each other one. The flaky ones come last.
-pub(super) fn rows(summary: &Summary) -> Vec<Row> {
+pub(super) fn rows(summary: &Summary, context: &SweepContext) -> Vec<Row> {
     let mut rows = Vec::new();
     let stable = summary.tests.values().filter(|test| test.failed == 0).count() as u64;
     let lists_tests = summary.lists_tests();
@@ -28,10 +31,18 @@ pub(super) fn rows(summary: &Summary) -> Vec<Row> {
     let mut flaky = Vec::new();
     let mut is_unexplained = false;
     for (name, test) in summary.tests.iter().filter(|(_, test)| test.failed > 0) {
+        let mut signatures = Vec::from_iter(summary.signatures_of(name));
+        // The other rows name it already.
+        let is_listed =
+            |found: &u64| summary.cause(*found).is_some() || context.known.contains_key(found);
+        if !signatures.is_empty() && signatures.iter().all(is_listed) && is_flaky(test, summary) {
+            continue;
+        }
+        signatures.retain(|found| summary.cause(*found).is_none());
+        let signatures = Vec::from_iter(signatures.into_iter().map(signature));
         let runs = if lists_tests { test.passed + test.failed } else { summary.seeds };
         let mut text =
             format!("{name}: failed in {} of {}", count(test.failed), counted(runs, "run"));
-        let signatures: Vec<_> = summary.signatures_of(name).map(signature).collect();
         if lists_tests && !signatures.is_empty() {
             text += &format!(" ({})", signatures.join(", "));
         }
@@ -57,6 +68,7 @@ pub(super) fn rows(summary: &Summary) -> Vec<Row> {
         rows.push(("hint", evidence));
         rows.push(("", "To be sure, run the tests that always fail outside protosim.".to_owned()));
     }
+    rows.extend(causes::rows(summary, context));
     rows.extend(flaky);
     rows
 }

@@ -8,7 +8,9 @@ use std::collections::BTreeMap;
 use protosim_engine::engine::random::Seed;
 use protosim_engine::faults::Fault;
 use protosim_engine::format::signature;
-use protosim_engine::run::{Costs, Description, Effects, Finding, Outcome, TestCounts, Verdict};
+use protosim_engine::run::{
+    self, Costs, Description, Effects, Finding, Outcome, TestCounts, Verdict,
+};
 use protosim_engine::scenario::Overrides;
 use protosim_engine::system::System;
 use schemars::JsonSchema;
@@ -203,6 +205,12 @@ pub struct FindingRecord {
     /// The text in the list of known failures, if it is there.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub known: Option<String>,
+    /// Why its test is flaky, if experiments have shown that.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub cause: Option<run::Cause>,
+    /// Whether `--fail-on` leaves out the class of that cause.
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    pub warning: bool,
     /// The shrunk scenario, from the directory of the command.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub shrunk: Option<String>,
@@ -212,6 +220,18 @@ pub struct FindingRecord {
     /// The same as a report for people.
     #[serde(skip)]
     pub report: Option<String>,
+}
+
+impl FindingRecord {
+    /// Why it does not fail the command, if it does not.
+    #[must_use]
+    pub fn excuse(&self) -> Option<String> {
+        if let Some(reason) = &self.known {
+            return Some(format!("known failure: {reason}"));
+        }
+        let cause = self.cause.as_ref().filter(|_| self.warning)?;
+        Some(format!("warning ({}): fails {}", cause.class.name(), cause.condition))
+    }
 }
 
 impl FailureRecord {
@@ -284,6 +304,9 @@ pub struct SweepRecord {
     /// What those faults have hit, if real programs have run.
     #[serde(default, skip_serializing_if = "Effects::is_empty")]
     effects: Effects,
+    /// How many runs of a test command have varied each thing, such as the time zone.
+    #[serde(default, skip_serializing_if = "BTreeMap::is_empty")]
+    varied: BTreeMap<String, u64>,
     /// The results of each test of a suite, if the runs differ only in their timing.
     #[serde(default, skip_serializing_if = "BTreeMap::is_empty")]
     tests: BTreeMap<String, TestCounts>,
@@ -405,6 +428,7 @@ impl SweepRecord {
             missing: context.missing.clone(),
             faults: Fault::NAMES.into_iter().zip(summary.faults.0).collect(),
             effects: summary.effects.clone(),
+            varied: summary.varied.clone(),
             tests: summary.tests.clone(),
             coverage: summary.coverage.iter().collect(),
         };

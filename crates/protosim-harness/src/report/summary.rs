@@ -12,8 +12,8 @@ use std::num::Wrapping;
 use protosim_engine::engine::Seed;
 use protosim_engine::faults::Fault;
 use protosim_engine::run::{
-    Coverage, Effects, FaultCounts, Finding, FindingKind, Outcome, ProgramDetails, Purpose,
-    RequestCounts, Symptoms, TestCounts, TestProfile, Verdict,
+    Cause, CauseClass, Coverage, Effects, FaultCounts, Finding, FindingKind, Outcome,
+    ProgramDetails, Purpose, RequestCounts, Symptoms, TestCounts, TestProfile, Verdict,
 };
 use protosim_engine::scenario::Overrides;
 use serde::{Deserialize, Serialize};
@@ -47,6 +47,25 @@ pub struct Failure {
     /// The settings with which the seed was drawn.
     #[serde(skip)]
     pub overrides: Overrides,
+    /// Why its test is flaky, if experiments on this run have shown that.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub cause: Option<Cause>,
+}
+
+impl Failure {
+    /// One finding of a run.
+    #[must_use]
+    pub fn of(outcome: &Outcome, finding: &Finding) -> Self {
+        Self {
+            seed: outcome.seed,
+            events: outcome.counters.events,
+            finding: finding.clone(),
+            earlier: Vec::new(),
+            replicas: outcome.replicas,
+            overrides: Overrides::default(),
+            cause: None,
+        }
+    }
 }
 
 /// The lowest seed that has some signature, and what has found it there.
@@ -163,6 +182,9 @@ pub struct Summary {
     /// The runs of the whole suite after seed 0.
     #[serde(default)]
     pub whole_suite_runs: u64,
+    /// How many runs of a test command have varied each thing, such as the time zone.
+    #[serde(default, skip_serializing_if = "BTreeMap::is_empty")]
+    pub varied: BTreeMap<String, u64>,
     /// The names of the tests that have failed with each signature.
     #[serde(default, skip_serializing_if = "BTreeMap::is_empty")]
     pub tests_by_signature: BTreeMap<u64, BTreeSet<String>>,
@@ -222,6 +244,7 @@ impl Summary {
             self.add_tests(&details.tests);
             let is_whole_suite = !details.tests.is_empty() && details.test.is_none();
             self.whole_suite_runs += u64::from(is_whole_suite && outcome.seed.number() > 0);
+            add_counts(&mut self.varied, details.varied.iter().map(|name| (name.clone(), 1)));
             self.credit_search(outcome, details);
             // Any other run has ended early for a reason that it reports itself.
             if outcome.verdict == Verdict::Pass {
@@ -263,14 +286,7 @@ impl Summary {
             }
             let run = xxh3_64(&outcome.trace_hash.to_le_bytes());
             *self.runs_by_signature.entry(finding.signature()).or_default() += run;
-            self.keep(Failure {
-                seed: outcome.seed,
-                events: outcome.counters.events,
-                finding: finding.clone(),
-                earlier: earlier.clone(),
-                replicas: outcome.replicas,
-                overrides: Overrides::default(),
-            });
+            self.keep(Failure { earlier: earlier.clone(), ..Failure::of(outcome, finding) });
             earlier.push(finding.signature());
         }
         self.trim();
@@ -359,7 +375,37 @@ impl Summary {
         }
     }
 
-    /// Keeps a failure if it is among the shortest ones with its signature.
+    /// The most serious cause that is known for a signature.
+    #[must_use]
+    pub fn cause(&self, signature: u64) -> Option<&Cause> {
+        self.failures.get(&signature)?.first()?.cause.as_ref()
+    }
+
+    /// Replaces a failure that has been added by the same one with its cause.
+    pub fn add_cause(&mut self, failure: Failure) {
+        if let Some(kept) = self.failures.get_mut(&failure.finding.signature()) {
+            kept.retain(|other| other.seed != failure.seed);
+        }
+        self.keep(failure);
+    }
+
+    /// Whether the failures with this signature are only a warning, if these classes are
+    /// `tolerated`.
+    #[must_use]
+    pub fn is_warning(&self, signature: u64, tolerated: &[CauseClass]) -> bool {
+        self.cause(signature)
+            .is_some_and(|cause| cause.usually_passes && tolerated.contains(&cause.class))
+    }
+
+    /// The signatures that do not fail a command: the `known` ones, and the warnings.
+    #[must_use]
+    pub fn excused(&self, known: &Known, tolerated: &[CauseClass]) -> Known {
+        let warnings = self.failures.keys().filter(|found| self.is_warning(**found, tolerated));
+        warnings.map(|found| (*found, String::new())).chain(known.clone()).collect()
+    }
+
+    /// Keeps a failure if it is among the first ones with its signature: those with a cause, and
+    /// then the shortest.
     fn keep(&mut self, failure: Failure) {
         // The run of a single test is easier to read, even if it has more events.
         let lists_tests = self.lists_tests();
@@ -367,7 +413,8 @@ impl Summary {
             |failure: &Failure| lists_tests && failure.seed.number() < TestProfile::SEEDS;
         let kept = self.failures.entry(failure.finding.signature()).or_default();
         let rank = |failure: &Failure| {
-            (is_whole_suite(failure), failure.events, failure.seed, failure.overrides)
+            let cause = (failure.cause.is_none(), failure.cause.clone());
+            (cause, is_whole_suite(failure), failure.events, failure.seed, failure.overrides)
         };
         // Another build may have run the same seed.
         if let Err(index) = kept.binary_search_by_key(&rank(&failure), rank) {
@@ -427,6 +474,7 @@ impl Summary {
         self.skipped_tests.extend(other.skipped_tests);
         self.add_tests(&other.tests);
         self.whole_suite_runs += other.whole_suite_runs;
+        add_counts(&mut self.varied, other.varied);
         for (signature, tests) in other.tests_by_signature {
             self.tests_by_signature.entry(signature).or_default().extend(tests);
         }

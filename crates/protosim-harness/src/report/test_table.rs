@@ -68,7 +68,7 @@ const fn reason(omission: &Omission) -> &'static str {
 
 /// Why a test has had no schedule, although it should have.
 fn why_not_searched(test: &TestCounts) -> Option<&'static str> {
-    if test.schedules > 0 {
+    if test.schedules > 0 && test.omission != Some(Omission::NeedsOthers) {
         return None;
     }
     let needs_search = test.profile.as_ref().is_some_and(TestProfile::needs_search);
@@ -88,11 +88,13 @@ pub(super) fn rows(summary: &Summary, is_verbose: bool) -> Vec<Row> {
     let mut shallow = Vec::new();
     let mut stopped = Vec::new();
     let mut plain = 0;
+    let mut never_alone = 0;
     for (name, test, profile) in profiles(summary) {
         if let Some(reason) = why_not_searched(test) {
             omitted.entry(reason).or_default().push(name);
-        } else if test.schedules == 0 {
+        } else if test.schedules <= 1 && !profile.needs_search() {
             plain += 1;
+            never_alone += u64::from(test.schedules == 0 && profile.follows_others);
         } else {
             schedules.push(test.schedules);
             if test.schedules < BASIC_SCHEDULES && test.failed == 0 && profile.is_concurrent() {
@@ -123,7 +125,11 @@ pub(super) fn rows(summary: &Summary, is_verbose: bool) -> Vec<Row> {
         runs => ("whole suite", counted(runs, "schedule")),
     });
     if plain > 0 {
-        rows.push(("sequential", format!("{} with {NOTHING_TO_VARY}", counted(plain, "test"))));
+        let mut text = format!("{} with {NOTHING_TO_VARY}", counted(plain, "test"));
+        if never_alone > 0 {
+            text += &format!(", of which {} never ran alone", count(never_alone));
+        }
+        rows.push(("sequential", text));
     }
     let mut list = |label, what: &str, names: &[&str]| {
         if names.is_empty() {
@@ -187,7 +193,13 @@ pub fn all(summary: &Summary) -> Vec<TestRow<'_>> {
         let (status, details) = if test.failed > 0 {
             let status =
                 if is_flaky(test, summary) { TestStatus::Flaky } else { TestStatus::Fails };
-            (status, format!("failed in {} of {runs}", count(test.failed)))
+            let mut details = format!("failed in {} of {runs}", count(test.failed));
+            if let Some(cause) =
+                summary.signatures_of(name).filter_map(|own| summary.cause(own)).min()
+            {
+                details += &format!(" ({}: {})", cause.class.name(), cause.condition);
+            }
+            (status, details)
         } else if let Some(reason) = why_not_searched(test) {
             (TestStatus::NotSearched, reason.to_owned())
         } else if test.passed > 0 {

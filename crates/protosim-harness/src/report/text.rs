@@ -10,7 +10,7 @@ use protosim_engine::engine::{Seed, Time};
 use protosim_engine::faults::Fault;
 use protosim_engine::format::{count, counted, seconds, signature, time, wall};
 use protosim_engine::run::{
-    Costs, ERROR, FaultCounts, Finding, FindingKind, NOT_SIMULATED, Outcome, Verdict,
+    CauseClass, Costs, ERROR, FaultCounts, Finding, FindingKind, NOT_SIMULATED, Outcome, Verdict,
 };
 use protosim_engine::system::System;
 
@@ -18,7 +18,7 @@ use super::costs::CostsRecord;
 use super::effects::{self, Row};
 use super::json::worse;
 use super::summary::{Known, Regressions, Summary, Unmet};
-use super::{flakiness, test_table};
+use super::{causes, flakiness, test_table};
 use crate::explain::{Cause, Explanation};
 use crate::report::color::{Palette, Tone};
 
@@ -324,6 +324,8 @@ pub struct SweepContext {
     pub is_verbose: bool,
     /// The known failures.
     pub known: Known,
+    /// The classes of flaky tests that are only warnings.
+    pub tolerated: Vec<CauseClass>,
     /// The planned seeds that were not run.
     pub missing: Vec<String>,
     /// A failing seed that ran differently when it was replayed.
@@ -375,9 +377,16 @@ impl SweepContext {
         self.regressions.as_ref().map_or(&[], |regressions| &regressions.unmet)
     }
 
+    /// The signatures that do not fail the sweep.
+    #[must_use]
+    pub fn excused(&self, summary: &Summary) -> Known {
+        summary.excused(&self.known, &self.tolerated)
+    }
+
     /// The exit codes of the regressions and the findings that fail the sweep.
     fn failures(&self, summary: &Summary) -> impl Iterator<Item = u8> {
-        let new = summary.failures.iter().filter(|(key, _)| !self.known.contains_key(key));
+        let excused = self.excused(summary);
+        let new = summary.failures.iter().filter(move |(key, _)| !excused.contains_key(key));
         let codes = new.map(|(_, kept)| kept[0].finding.kind.exit_code());
         let differs = self.nondeterministic.map(|_| FindingKind::Nondeterminism.exit_code());
         codes.chain(differs).chain(self.unmet().iter().map(|unmet| unmet.exit_code))
@@ -476,7 +485,7 @@ pub fn sweep(summary: &Summary, context: &SweepContext, palette: Palette) -> Str
         line("unknown", format!("seed {}: {reason}", seed.number()));
     }
     for (label, value) in
-        failures(summary, &context.known).into_iter().chain(flakiness::rows(summary))
+        failures(summary, &context.known).into_iter().chain(flakiness::rows(summary, context))
     {
         line(label, value);
     }
@@ -532,6 +541,7 @@ fn headline(summary: &Summary, context: &SweepContext, palette: Palette) -> Stri
         _ => format!(" on {} ({rate})", counted(jobs as u64, "thread")),
     };
     let not_searched = test_table::not_searched(summary);
+    let warnings = causes::warning_count(summary, context);
     let but = match verdict {
         SweepVerdict::Unknown if context.host_change.is_some() => ": the host changed",
         SweepVerdict::Unknown if context.is_too_short => ": it needs a longer --duration",
@@ -542,6 +552,7 @@ fn headline(summary: &Summary, context: &SweepContext, palette: Palette) -> Stri
             &format!(": {}", effects::vacuity(&summary.effects))
         }
         SweepVerdict::Known => ": no seed passed, but no failure is new",
+        SweepVerdict::Pass if warnings > 0 => &format!(", with {}", counted(warnings, "warning")),
         SweepVerdict::Pass if summary.failed > 0 => ", apart from known failures",
         SweepVerdict::Pass if not_searched > 0 => {
             &format!(", with {} not searched", counted(not_searched, "test"))
@@ -593,6 +604,7 @@ pub(super) fn tested(summary: &Summary, context: &SweepContext) -> Vec<Row> {
     } else {
         effects::rows(&summary.effects, summary.seeds, is_verbose)
     };
+    rows.extend(causes::varied(summary));
     if context.has_unknown_runner {
         let text = "not recognized, so the whole command was searched as one test";
         rows.push(("test runner", text.to_owned()));
@@ -679,9 +691,11 @@ fn failures(summary: &Summary, known: &Known) -> Vec<(&'static str, String)> {
     };
     let mut lines = Vec::new();
     for group in super::groups::of(summary, known) {
-        let has_row = |signature| summary.tests_by_signature.contains_key(signature);
-        let is_listed =
-            summary.lists_tests() && has_row(&group.main) && group.also.iter().all(has_row);
+        let has_row = |signature| {
+            summary.lists_tests() && summary.tests_by_signature.contains_key(signature)
+                || summary.cause(*signature).is_some()
+        };
+        let is_listed = has_row(&group.main) && group.also.iter().all(has_row);
         if is_listed && !known.contains_key(&group.main) {
             continue;
         }

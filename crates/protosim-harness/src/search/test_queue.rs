@@ -2,7 +2,8 @@
 //!
 //! First, each test that can afford it gets [`BASIC_SCHEDULES`]. Then the one that has had the least
 //! time is next, so a costly test waits until the others have had as much as it needs. A thread stays
-//! with its test for a *visit* of several runs, which share a snapshot.
+//! with its test for a *visit* of several runs, which share a snapshot. A test with nothing to vary
+//! gets one calm run, which shows whether it passes on its own.
 //!
 //! The order depends on measured times, but each run is a function of its seed.
 
@@ -28,16 +29,18 @@ const MIN_ALLOWANCE: Span = Span::from_secs(2);
 const RANDOMNESS_WEIGHT: u64 = 8;
 
 /// The whole suite gets one in this many seconds.
-const SUITE_PERIOD: u64 = 10;
+const SUITE_PERIOD: u64 = 5;
 
-/// The same for its first run, once all tests have their basic schedules.
+/// The same for each of its first runs, once all tests have their basic schedules. Those reverse
+/// the order of the tests, and change the circumstances.
 const FIRST_SUITE_PERIOD: u64 = 4;
+const FIRST_SUITE_RUNS: u64 = 2;
 
 /// A schedule makes a test about this much slower.
 const SLOWDOWN: u64 = 2;
 
-/// The most runs of the whole suite if none of its tests is left to search.
-const LONE_SUITE_RUNS: u64 = 200;
+/// The same if none of its tests is left to search.
+const LONE_SUITE_PERIOD: u64 = 2;
 
 /// How much a search may do.
 #[derive(Clone, Debug)]
@@ -76,6 +79,8 @@ pub struct Entry {
     pub passes_alone: Option<bool>,
     /// What has gone wrong with its search.
     pub omission: Option<Omission>,
+    /// Whether it only needs to run alone once.
+    is_plain: bool,
     /// A schedule that has reached its time limit. It gets another try after the basic ones.
     overrun: Option<u64>,
     /// The runs that it has begun, and the most that it may.
@@ -95,6 +100,8 @@ impl Entry {
     pub fn new(name: Option<String>, profile: TestProfile, priority: Priority, next: u64) -> Self {
         let is_wanted = name.is_none() || profile.needs_search() || priority == Priority::Suspect;
         Self {
+            limit: if is_wanted { TestProfile::SEEDS } else { profile.follows_others.into() },
+            is_plain: !is_wanted,
             name,
             profile,
             priority,
@@ -104,7 +111,6 @@ impl Entry {
             omission: None,
             overrun: None,
             begun: 0,
-            limit: if is_wanted { TestProfile::SEEDS } else { 0 },
             finished: 0,
             visits: 0,
             threads: 0,
@@ -157,6 +163,7 @@ enum Rank {
         is_single_threaded: bool,
     },
     FirstSuite,
+    Alone(Priority),
     Fair {
         threads: usize,
         weighted_ns: u64,
@@ -177,6 +184,7 @@ pub struct Visit {
 pub struct Turn {
     /// Its test, as it was before.
     pub entry: Entry,
+    index: usize,
     schedule: u64,
     /// Its seed.
     pub seed: Seed,
@@ -191,8 +199,6 @@ pub enum TurnResult {
     Passed,
     /// It has failed, or has no verdict.
     Failed {
-        /// Whether that makes the search fail.
-        is_new: bool,
         /// Whether any run of it has passed.
         passes_alone: bool,
     },
@@ -213,6 +219,8 @@ pub struct TestQueue {
     spent_ns: u64,
     /// The most runs of any test.
     pub max_runs: u64,
+    /// The most runs of the whole suite if none of its tests is left to search.
+    pub max_lone_runs: u64,
 }
 
 impl TestQueue {
@@ -230,7 +238,14 @@ impl TestQueue {
         // However large the suite is, a typical test is affordable, so that searches take turns.
         let median_ns = costs.get(costs.len().saturating_sub(1) / 2).copied().unwrap_or_default();
         let allowance_ns = allowance_ns.max(MIN_ALLOWANCE.as_ns()).max(BASIC_SCHEDULES * median_ns);
-        Self { entries, budget, allowance_ns, spent_ns: 0, max_runs: u64::MAX }
+        Self {
+            entries,
+            budget,
+            allowance_ns,
+            spent_ns: 0,
+            max_runs: u64::MAX,
+            max_lone_runs: u64::MAX,
+        }
     }
 
     /// The next run of a thread, which continues its `visit` or begins another one.
@@ -242,7 +257,8 @@ impl TestQueue {
             *visit = Some(Visit { index, runs: 0, spent_ns: 0 });
             self.entries[index].visits += 1;
         }
-        let entry = &mut self.entries[visit.as_ref()?.index];
+        let index = visit.as_ref()?.index;
+        let entry = &mut self.entries[index];
         let limit_ns = match self.budget {
             Budget::Schedules(_) => None,
             Budget::Time(ns) if entry.name.is_none() => Some(ns / FIRST_SUITE_PERIOD),
@@ -250,10 +266,11 @@ impl TestQueue {
             Budget::Time(_) => Some(self.allowance_ns.max(entry.spent_ns + 2 * entry.run_ns())),
         };
         let may_retry = entry.has_basic_schedules();
-        let schedule = entry.overrun.take_if(|_| may_retry).unwrap_or(entry.next);
+        let next = if entry.is_plain { 0 } else { entry.next };
+        let schedule = entry.overrun.take_if(|_| may_retry).unwrap_or(next);
         let seed = entry.profile.seed(schedule);
         let time_limit = limit_ns.map(Span::from_ns);
-        let turn = Turn { entry: entry.clone(), schedule, seed, time_limit };
+        let turn = Turn { entry: entry.clone(), index, schedule, seed, time_limit };
         entry.next = entry.next.max(schedule + 1);
         entry.begun += 1;
         entry.threads += 1;
@@ -273,6 +290,7 @@ impl TestQueue {
 
     fn has_runs_left(&self, entry: &Entry) -> bool {
         match &self.budget {
+            _ if entry.is_plain => entry.begun < entry.limit,
             Budget::Time(_) => entry.begun < entry.limit.min(self.max_runs),
             Budget::Schedules(range) => entry.limit > 0 && entry.next < range.end,
         }
@@ -281,6 +299,9 @@ impl TestQueue {
     fn rank(&self, entry: &Entry) -> Option<Rank> {
         if !self.has_runs_left(entry) {
             return None;
+        }
+        if entry.is_plain {
+            return Some(Rank::Alone(entry.priority));
         }
         let Entry { threads, visits, priority, next, spent_ns, .. } = *entry;
         let ahead_ns = entry.run_ns();
@@ -292,14 +313,15 @@ impl TestQueue {
             return Some(if entry.name.is_some() { basic } else { Rank::LoneSuite });
         };
         if entry.name.is_none() {
-            let needed_ns = (spent_ns + ahead_ns) * SUITE_PERIOD;
-            if needed_ns <= self.spent_ns && threads == 0 {
+            let needed_ns = spent_ns + ahead_ns;
+            if needed_ns * SUITE_PERIOD <= self.spent_ns && threads == 0 {
                 return Some(Rank::Suite);
             }
-            if entry.begun == 0 && ahead_ns * FIRST_SUITE_PERIOD <= budget_ns {
+            if entry.begun < FIRST_SUITE_RUNS && ahead_ns * FIRST_SUITE_PERIOD <= budget_ns {
                 return Some(Rank::FirstSuite);
             }
-            let is_affordable = needed_ns <= budget_ns && entry.begun < LONE_SUITE_RUNS;
+            let is_affordable =
+                needed_ns * LONE_SUITE_PERIOD <= budget_ns && entry.begun < self.max_lone_runs;
             return is_affordable.then_some(Rank::LoneSuite);
         }
         let is_urgent = priority == Priority::Suspect && visits == 0;
@@ -332,14 +354,10 @@ impl TestQueue {
                 entry.finished += 1;
                 entry.passes_alone = Some(true);
             }
-            TurnResult::Failed { is_new, passes_alone } => {
+            TurnResult::Failed { passes_alone } => {
                 entry.finished += 1;
                 entry.passes_alone = entry.passes_alone.max(Some(passes_alone));
-                if is_new {
-                    entry.failure.get_or_insert(turn.schedule);
-                }
-                // A known failure must not end the search for new ones.
-                if entry.name.is_some() && (is_new || !passes_alone) {
+                if entry.name.is_some() && !passes_alone {
                     entry.limit = entry.limit.min(BASIC_SCHEDULES);
                 }
             }
@@ -353,6 +371,16 @@ impl TestQueue {
             }
             // The next search begins with it.
             TurnResult::Cancelled => entry.next = entry.next.min(turn.entry.next),
+        }
+    }
+
+    /// Notes that a turn has failed the command. A known failure or a warning must not end the
+    /// search for others, and so does not count.
+    pub fn add_failure(&mut self, turn: &Turn) {
+        let entry = &mut self.entries[turn.index];
+        entry.failure.get_or_insert(turn.schedule);
+        if entry.name.is_some() {
+            entry.limit = entry.limit.min(BASIC_SCHEDULES);
         }
     }
 
@@ -373,7 +401,8 @@ impl TestQueue {
             && entry.priority != Priority::Suspect
         {
             entry.priority = Priority::Suspect;
-            if entry.begun == 0 {
+            if entry.omission.is_none() && (entry.begun == 0 || entry.is_plain) {
+                entry.is_plain = false;
                 entry.limit = entry.limit.max(BASIC_SCHEDULES);
             }
         }
@@ -383,7 +412,8 @@ impl TestQueue {
     #[must_use]
     pub fn entries(&self) -> Vec<Entry> {
         let mut entries = self.entries.clone();
-        for entry in entries.iter_mut().filter(|entry| entry.finished == 0 && entry.limit > 0) {
+        let is_omitted = |entry: &Entry| entry.finished == 0 && entry.limit > 0 && !entry.is_plain;
+        for entry in entries.iter_mut().filter(|entry| is_omitted(entry)) {
             let reason =
                 if self.can_afford(entry) { Omission::NoTime } else { Omission::TooCostly };
             entry.omission.get_or_insert(reason);
@@ -432,11 +462,14 @@ mod tests {
     }
 
     #[test]
-    fn whole_suite_gets_a_tenth_and_a_sequential_test_nothing() {
+    fn whole_suite_gets_a_fifth_and_a_sequential_test_at_most_one_run() {
         let whole = Entry { name: None, ..test(100) };
         let plain = Entry::new(Some(String::new()), TestProfile::default(), Priority::Changed, 1);
-        let entries = search(vec![whole, plain, test(100)], |_| 100);
-        assert!((55..=60).contains(&entries[0].finished));
+        let profile = TestProfile { follows_others: true, ..TestProfile::default() };
+        let follower = Entry::new(Some(String::new()), profile, Priority::Changed, 1);
+        let entries = search(vec![whole, plain, follower, test(100)], |_| 100);
+        assert_eq!(entries[2].finished, 1);
+        assert!((115..=120).contains(&entries[0].finished));
         assert_eq!((entries[1].finished, &entries[1].omission), (0, &None));
     }
 

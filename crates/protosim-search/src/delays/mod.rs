@@ -2,7 +2,7 @@
 //!
 //! The share of seeds in `delay_percent` gets network latency, and *stalls*: short pauses of threads
 //! at one of 16 groups of system call sites. A suite with concurrent threads also gets a schedule.
-//! These are the seeds of `protosim test`.
+//! These are most seeds of `protosim test`.
 
 use protosim_cluster::config::FaultKind;
 use protosim_cluster::scenario::{Drawn, Scenario};
@@ -11,7 +11,7 @@ use protosim_engine::engine::{LinkRates, NodeIndex, Span, Stream, Time};
 use protosim_engine::faults::{Fault, Step};
 use protosim_engine::scenario::Action;
 
-use crate::nemesis::{BRIDGE_US, Conditions, schedule_suites, small};
+use crate::nemesis::{BRIDGE_US, Conditions, schedule_suites, small, vary_circumstances};
 
 /// The longest delay of a packet or a thread.
 const DELAY_MAX_US: u64 = 50_000;
@@ -32,6 +32,7 @@ impl Search for Delays {
         }
         let mut scenario = Conditions::of(draw).scenario;
         scenario.cluster.set_drawn(Drawn::Delays);
+        vary_circumstances(draw, &mut scenario);
         let ordered = schedule_suites(draw, &mut scenario);
 
         let names = scenario.names();

@@ -148,7 +148,9 @@ impl Conditions {
         // So the seeds 3, 7, 15 and so on start from scratch. They thin out, because they are slow.
         let position = draw.seed.number() % SERVERLESS_PERIOD;
         let starts_from_scratch = position > 1 && (position + 1).is_power_of_two();
-        scenario.cluster.boot = starts_from_scratch && config.load.boots_clients && !draw.is_calm();
+        // A test command does that more often, for its circumstances.
+        let has_snapshot = config.load.boots_clients && config.command.is_none();
+        scenario.cluster.boot = starts_from_scratch && has_snapshot && !draw.is_calm();
         Self {
             lossy_links: scenario.network,
             scenario,

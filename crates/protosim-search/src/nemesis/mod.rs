@@ -10,9 +10,11 @@
 //! | `named` | a fault of a kind that `--only-faults` names |
 //! | `disruption`, `batch` | what can go wrong with a round trip, and which ones share a run |
 //! | `code`, `schedules`, `sites` | stalls, stops and thread schedules at code locations |
+//! | `circumstances` | the machine and the day on which a test command runs |
 //! | `wall_clocks` | clocks that disagree |
 
 pub(crate) mod batch;
+mod circumstances;
 pub mod code;
 mod conditions;
 pub(crate) mod disruption;
@@ -23,6 +25,7 @@ mod schedules;
 mod sites;
 mod wall_clocks;
 
+pub(crate) use self::circumstances::{SuiteTurn, vary_circumstances};
 pub(crate) use self::conditions::{BRIDGE_US, Conditions, Theme, draw_idle_traffic};
 pub(crate) use self::plan::{EVEN_PPM, SLOW_DISK_PERCENT};
 pub use self::plan::{FRESH_PPM, Plan, apart, event, small};

@@ -53,6 +53,10 @@ pub(super) struct Resume {
     pub(super) tests: Vec<String>,
 }
 
+/// The message with further environment variables for the launches that have yet to start.
+#[derive(Debug)]
+pub(super) struct SetVariables(pub(super) Vec<(&'static str, String)>);
+
 #[derive(Clone, Debug, Default)]
 pub(super) struct SuiteRunner {
     has_started: bool,
@@ -72,6 +76,7 @@ pub(super) struct SuiteRunner {
     /// How the [`COMMAND`] of the machine reports its tests.
     reporting: Reporting,
     mode: Mode,
+    variables: Vec<(&'static str, String)>,
     /// Where the suite waits for a message.
     gate: Option<Gate>,
     /// The source of the random numbers in the answers to a plugin.
@@ -188,6 +193,13 @@ impl SuiteRunner {
     }
 }
 
+fn write_resume_file(machine: &mut Machine, tests: &[String]) {
+    let list = serde_json::to_vec(tests).expect("strings are valid JSON");
+    if let Err(error) = machine.kernel.install(RESUME_FILE, Some(&list), 0o644) {
+        machine.emit(Event::Aborted(error.to_string()));
+    }
+}
+
 impl Agent for SuiteRunner {
     fn poll(&mut self, machine: &mut Machine) -> bool {
         if machine.now < START_NS || self.gate.is_some() || !machine.supervisor.is_ready() {
@@ -217,7 +229,12 @@ impl Agent for SuiteRunner {
             }
             return false;
         };
-        let program = launch.scoped_program();
+        let mut program = launch.scoped_program();
+        for (name, value) in &self.variables {
+            let environment = &mut Arc::make_mut(&mut program).command.environment;
+            environment.retain(|(other, _)| other != name);
+            environment.push(((*name).to_owned(), value.clone()));
+        }
         self.running = Some(Running::new(launch, &machine.supervisor.config));
         machine.supervisor.start(&mut machine.kernel, Purpose::Main, program)
     }
@@ -272,14 +289,14 @@ impl Agent for SuiteRunner {
         if let Some(open) = message.downcast_ref() {
             self.open_gate(machine, *open);
         }
+        if let Some(SetVariables(variables)) = message.downcast_ref() {
+            self.variables.clone_from(variables);
+        }
         if let Some(begin) = message.downcast_ref() {
             self.begin(machine, begin);
         }
         if let Some(Resume { tests }) = message.downcast_ref() {
-            let list = serde_json::to_vec(tests).expect("strings are valid JSON");
-            if let Err(error) = machine.kernel.install(RESUME_FILE, Some(&list), 0o644) {
-                machine.emit(Event::Aborted(error.to_string()));
-            }
+            write_resume_file(machine, tests);
         }
     }
 
@@ -328,7 +345,9 @@ impl Agent for SuiteRunner {
                     self.keep_results(&running);
                 }
             }
-            Scope::All | Scope::Test(_) => self.judge(machine, &running, exited),
+            Scope::All | Scope::Test(_) | Scope::Ordered(_) => {
+                self.judge(machine, &running, exited);
+            }
         }
         if self.waiting.is_empty() {
             self.report_violations(machine);

@@ -1,5 +1,6 @@
 //! The command lines of compiled test executables: how to list their tests, and to run one alone.
 
+use protosim_cluster::scenario::Order;
 use serde::{Deserialize, Serialize};
 
 /// The options of libtest that still apply to a test that is named exactly.
@@ -69,6 +70,39 @@ impl Harness {
             }
         }
     }
+
+    /// Makes a command run its tests in this order. Libtest shuffles only with an unstable option.
+    pub(super) fn reorder(self, arguments: &mut Vec<String>, order: &Order) {
+        match self {
+            Self::Libtest => unreachable!("scenarios are validated"),
+            Self::GoogleTest => {
+                if !order.tests.is_empty() {
+                    self.select(arguments, &order.tests.join(":"));
+                }
+                if let Some(seed) = order.shuffle {
+                    arguments.push("--gtest_shuffle".to_owned());
+                    arguments.push(format!("--gtest_random_seed={seed}"));
+                }
+                arguments.extend(order.twice.then(|| "--gtest_repeat=2".to_owned()));
+            }
+            Self::Go => {
+                if !order.tests.is_empty() {
+                    self.select(arguments, &format!("({})", order.tests.join("|")));
+                }
+                if let Some(seed) = order.shuffle {
+                    set_go_option(arguments, "-test.shuffle=", seed);
+                }
+                if order.twice {
+                    set_go_option(arguments, "-test.count=", 2);
+                }
+            }
+        }
+    }
+}
+
+fn set_go_option(arguments: &mut Vec<String>, option: &str, value: u32) {
+    arguments.retain(|argument| !argument.starts_with(option));
+    arguments.insert(1, format!("{option}{value}"));
 }
 
 fn is_go_test(line: &str) -> bool {

@@ -59,6 +59,8 @@ pub(super) struct Inventory {
     profiles: BTreeMap<String, TestProfile>,
     /// The tests that must not run, or not again.
     excluded: BTreeSet<String>,
+    /// The number of tests that earlier parts of the inventory have had.
+    excluded_at_start: u64,
     /// The excluded tests for which a runner may still start again. Once each is enough, unless the
     /// names of the tests differ between its starts.
     pub(super) restarts_left: BTreeSet<String>,
@@ -76,6 +78,7 @@ impl Inventory {
             profiles: BTreeMap::new(),
             restarts_left: without.clone(),
             can_recheck: false,
+            excluded_at_start: without.len() as u64,
             excluded: without,
             idle_goroutines: 0,
         }
@@ -128,16 +131,17 @@ impl Inventory {
         }
     }
 
-    /// Ends a test with this many `parts`, counting itself and its subtests. Returns what it uses.
+    /// Ends a test with this many `parts`, counting itself and its subtests. Returns its profile.
     pub(super) fn end(
         &mut self,
         machine: &mut Machine,
         test: &str,
         result: CalmResult,
         parts: u64,
-    ) -> Option<&mut BTreeSet<Variation>> {
+    ) -> Option<&mut TestProfile> {
         let Begun { before, harness, file, ready_at } = self.begun.remove(test)?;
         self.excluded.insert(test.to_owned());
+        let position = self.excluded_at_start + self.profiles.len() as u64;
         let after = Reading::of(machine, harness);
         let threads = after.totals.threads - before.totals.threads;
         let has_processes = after.totals.processes > before.totals.processes;
@@ -162,12 +166,13 @@ impl Inventory {
             (Variation::Sockets, after.totals.binds > before.totals.binds),
             (Variation::Randomness, is_random),
         ];
-        let profile = self.profiles.entry(test.to_owned()).or_default();
+        let new = TestProfile { position, ..TestProfile::default() };
+        let profile = self.profiles.entry(test.to_owned()).or_insert(new);
         profile.result = profile.result.max(result);
         profile.uses.extend(evidence.iter().filter(|(_, is_used)| *is_used).map(|(used, _)| *used));
         profile.wall_ms = millis_since(ready_at);
         profile.file = file;
-        Some(&mut profile.uses)
+        Some(profile)
     }
 
     /// Notes that a test has passed along with the others.

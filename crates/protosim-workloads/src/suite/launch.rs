@@ -3,6 +3,7 @@
 use std::sync::Arc;
 
 use protosim_cluster::config::{Program, Secrets};
+use protosim_cluster::scenario::Order;
 use serde::{Deserialize, Serialize};
 
 use super::harness::Harness;
@@ -43,6 +44,8 @@ pub enum Scope {
     All,
     /// The one with this name. Without a harness, the whole command is that test.
     Test(String),
+    /// Those that its harness runs in this order.
+    Ordered(Order),
     /// None: it only prints their names.
     Listing,
     /// All, to see whether those that have failed alone pass together with the others.
@@ -59,6 +62,13 @@ impl Launch {
         Self { harness: None, ..self.with_scope(Scope::Test(self.program.name.clone())) }
     }
 
+    /// Its share of an order, with the names that its runner knows. `None` if it has no test there.
+    pub(super) fn share_of(&self, order: &Order) -> Option<Order> {
+        let own = order.tests.iter().filter_map(|test| test.strip_prefix(&self.prefix));
+        let tests = Vec::from_iter(own.map(str::to_owned));
+        (!tests.is_empty() || order.tests.is_empty()).then_some(Order { tests, ..*order })
+    }
+
     /// The command for its scope.
     pub(super) fn scoped_program(&self) -> Arc<Program> {
         let mut program = Arc::clone(&self.program);
@@ -66,6 +76,9 @@ impl Launch {
         match &self.scope {
             Scope::All | Scope::Recheck => {}
             Scope::Listing => harness.list(&mut Arc::make_mut(&mut program).command.arguments),
+            Scope::Ordered(order) => {
+                harness.reorder(&mut Arc::make_mut(&mut program).command.arguments, order);
+            }
             Scope::Test(test) => {
                 harness.select(&mut Arc::make_mut(&mut program).command.arguments, test);
             }

@@ -8,7 +8,8 @@
 //! `failure` and `limitation` explain. `summaries` tells whether any test has run.
 //!
 //! `protosim test` also runs single tests: a plugin asks before each one, and a compiled `harness`
-//! starts it alone. The `inventory` notes what each test uses.
+//! starts it alone. The `inventory` notes what each test uses, and `native` has the commands with
+//! which a user runs some of them.
 //!
 //! The calm run shows which tests reach which servers, from their `contacts`. `targeting` uses
 //! that to choose the tests of a seed, through the plugin for `pytest`, and to time its faults.
@@ -28,6 +29,7 @@ mod inventory;
 mod junit;
 mod launch;
 mod limitation;
+mod native;
 mod plugin;
 pub mod pytest;
 mod real_run;
@@ -42,6 +44,7 @@ mod workload;
 pub use self::fault_request::FaultRequest;
 pub use self::harness::Harness;
 pub use self::launch::{Launch, Reporting, Scope};
+pub use self::native::NativeRunner;
 pub use self::plugin::RESUME_FILE;
 pub use self::real_run::failed_tests;
 pub use self::standalone::Standalone;

@@ -10,6 +10,9 @@
 //! | `ready` | after the fixtures that it shares with other tests, and before its own | |
 //! | `passed`, `failed`, `skipped` | after its teardown | `text`, `uses` |
 //!
+//! The plugins for Python may also get the answer `order` to their first `started`. They then begin
+//! again, with the tests that [`RESUME_FILE`] lists, in that order and as often as it names them.
+//!
 //! The suite of a `protosim.toml` also runs on Docker, where no one could answer. So its plugin
 //! reports `collected` instead, and waits until [`RESUME_FILE`] exists.
 

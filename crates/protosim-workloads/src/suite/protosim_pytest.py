@@ -7,17 +7,15 @@ import atexit
 import gc
 import sys
 from contextlib import suppress
+from copy import copy
 from itertools import dropwhile
 
 # Tests may patch these modules.
-from json import loads
 from os import F_OK, _exit, access, environ, urandom
 from time import sleep
 
 import protosim_reporter as reporter
 import pytest
-
-RESUME_FILE = "/run/protosim/resume"
 
 # One run in this many frees all objects at its exit, where a destructor could hang or crash.
 TEARDOWN_PERIOD = 8
@@ -76,17 +74,41 @@ def pytest_runtestloop(session):
     if reporter.IS_TARGETED:
         await_selection(session)
     elif not session.testsfailed or session.config.option.continue_on_collection_errors:
-        # The skipped tests always come first, and leaving them out here costs no hooks.
-        session.items[:] = list(dropwhile(lambda item: not start(item), session.items))
+        try:
+            # The skipped tests always come first, and leaving them out here costs no hooks.
+            session.items[:] = list(dropwhile(lambda item: not start(item), session.items))
+        except reporter.NewOrder:
+            reorder(session)
     yield
+
+
+def reorder(session):
+    global starting
+    starting = None
+    items = {item.nodeid: item for item in session.items}
+    session.items.clear()
+    for name in reporter.listed_tests():
+        if name in items:
+            is_repeat = session.items[-1:] == [items[name]]
+            session.items.append(duplicate(items[name]) if is_repeat else items[name])
+
+
+def duplicate(item):
+    """The same item would keep its fixtures, and the instance of its class."""
+    item = copy(item)
+    if hasattr(item, "_initrequest"):
+        if getattr(item, "cls", None) is not None:
+            vars(item).pop("_obj", None)
+            vars(item).pop("_instance", None)
+        item._initrequest()
+    return item
 
 
 def await_selection(session):
     reporter.send("collected")
-    while not access(RESUME_FILE, F_OK):
+    while not access(reporter.RESUME_FILE, F_OK):
         sleep(0.001)
-    with open(RESUME_FILE, "rb") as file:
-        selected = set(loads(file.read()))
+    selected = set(reporter.listed_tests())
     if selected:
         session.items[:] = [item for item in session.items if item.nodeid in selected]
     reporter.reseed(None)

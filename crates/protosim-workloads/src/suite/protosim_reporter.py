@@ -6,12 +6,13 @@ import traceback
 from contextlib import contextmanager
 
 # Tests may patch these modules.
-from json import dumps
-from os import O_RDWR, environ, getpid, read, write
+from json import dumps, loads
+from os import O_RDONLY, O_RDWR, close, environ, fstat, getpid, read, write
 from os import open as open_file
 
 CHANNEL = open_file("/dev/assertions", O_RDWR)
 PID = getpid()
+RESUME_FILE = "/run/protosim/resume"
 
 # The suite of a protosim.toml gets no answers.
 IS_TARGETED = "PROTOSIM_TARGETED" in environ
@@ -24,6 +25,17 @@ random_state = None
 thread_errors = []
 
 
+class NewOrder(Exception):
+    """The runner must begin again, with the tests that `listed_tests` returns."""
+
+
+def listed_tests():
+    file = open_file(RESUME_FILE, O_RDONLY)
+    names = loads(read(file, fstat(file).st_size))
+    close(file)
+    return names
+
+
 def send(event, test="", **details):
     """Returns the random number in the answer, or None if the test must be skipped."""
     # A forked child that falls back into the runner would take its parent's answers.
@@ -34,6 +46,8 @@ def send(event, test="", **details):
     if IS_TARGETED:
         return 0
     answer = read(CHANNEL, 64).split()
+    if answer[0] == b"order":
+        raise NewOrder
     return int(answer[1]) if answer[0] == b"run" else None
 
 

@@ -3,16 +3,20 @@
 use std::sync::Arc;
 
 use protosim_cluster::Cluster;
-use protosim_cluster::config::{Config, FaultKind, Flags, MachineConfig, Remedies};
+use protosim_cluster::config::{Config, FaultKind, Flags, MachineConfig, Remedies, Reordering};
 use protosim_config::HostEnvironment;
 use protosim_diagnostic::Diagnostic;
 use protosim_engine::engine::Span;
 
 use super::launch::{Launch, Reporting};
+use super::native::NativeRunner;
 use super::workload::{NAME, Suite};
 
 /// Without servers, this only sets how often the simulation looks at the machine.
 const TIMEOUT: Span = Span::from_secs(1);
+
+/// The first second of a year is no ordinary moment. Seeds choose such moments on purpose.
+const TIME_OF_DAY: Span = Span::from_secs(20 * 60 + 10);
 
 const REMEDIES: Remedies = Remedies {
     server_count: "`count` in a protosim.toml",
@@ -27,6 +31,8 @@ pub struct Standalone {
     pub command: String,
     /// The programs that run its tests.
     pub launches: Vec<Launch>,
+    /// Set if their runner can change the order of its tests.
+    pub native: Option<NativeRunner>,
     /// The paths and contents of the files that they need, such as a plugin.
     pub files: Vec<(String, String)>,
     /// The simulated time after which they count as stuck.
@@ -57,11 +63,20 @@ impl Standalone {
         config.faults.max_delay = self.max_delay;
         config.host.shared.clone_from(&host.overlays);
         config.load.warmup = Span::ZERO;
+        config.load.time_of_day = TIME_OF_DAY;
         config.load.is_self_paced = true;
         config.load.drain_timeout = Some(self.within);
         config.load.lists_tests =
             self.launches.iter().all(|launch| launch.reporting != Reporting::Unknown);
         config.load.boots_clients = config.load.lists_tests;
+        config.load.boots_runner =
+            self.launches.first().is_some_and(|first| first.reporting == Reporting::Plugin);
+        config.load.inherited_variables = host.variables.keys().cloned().collect();
+        config.load.reordering = match &self.native {
+            None => Reordering::Fixed,
+            Some(NativeRunner::Pytest(_) | NativeRunner::Unittest(_)) => Reordering::Listed,
+            Some(NativeRunner::Go(_) | NativeRunner::GoogleTest(_)) => Reordering::Shuffled,
+        };
 
         // Lengths decide the layout of a program's memory. A hash would give a weak password away.
         let lengths = host.variables.iter().map(|(name, value)| format!("{name}[{}]", value.len()));
@@ -74,6 +89,7 @@ impl Standalone {
         cluster.workloads.push(Arc::new(Suite {
             config,
             launches: self.launches,
+            native: self.native,
             targeting: None,
             may_start_early: false,
         }));

@@ -7,10 +7,11 @@ use std::collections::BTreeMap;
 use std::sync::Arc;
 
 use protosim_cluster::calm_run::Tests;
+use protosim_cluster::circumstance::Circumstance;
 use protosim_cluster::config::{Config, FaultKind};
 use protosim_cluster::machine::{Agent, ClientSettings, NodeCommand};
 use protosim_cluster::oracle::{Checked, Property};
-use protosim_cluster::scenario::Scenario;
+use protosim_cluster::scenario::{Order, Scenario};
 use protosim_cluster::workload::{Coordinator, Due, Gate, Judgement, Workload};
 use protosim_cluster::{Cluster, Run, Simulation, World};
 use protosim_engine::engine::{NodeSet, Span, Time};
@@ -21,10 +22,11 @@ use protosim_engine::scenario::source_location::Path;
 use protosim_engine::scenario::validate::Validation;
 use serde_json::Value;
 
-use super::client::{Begin, OpenGate, Resume, SUITE_PASSES, SuiteRunner};
+use super::client::{Begin, OpenGate, Resume, SUITE_PASSES, SetVariables, SuiteRunner};
 use super::injection::Injector;
 use super::launch::{Launch, Reporting};
 use super::limitation;
+use super::native::NativeRunner;
 use super::results::{Test, TestStatus};
 use super::targeting::{Selection, Targeting};
 
@@ -39,6 +41,8 @@ pub(super) struct Suite {
     pub(super) config: Arc<Config>,
     /// Empty if each machine has its own command.
     pub(super) launches: Vec<Launch>,
+    /// Set if their runner can change the order of its tests.
+    pub(super) native: Option<NativeRunner>,
     /// Set by the key `targeted`.
     pub(super) targeting: Option<Targeting>,
     /// Whether Compose would start it before a dependency is ready. The simulator always waits.
@@ -89,6 +93,17 @@ impl Workload for Suite {
         for client in self.config.clients_of(NAME).iter() {
             world.command(client, NodeCommand::Message(Arc::new(OpenGate { is_selected })));
         }
+    }
+
+    fn native_command(&self, order: &Order) -> Option<String> {
+        let shares = self.launches.iter().filter_map(|launch| launch.share_of(order));
+        let tests = Vec::from_iter(shares.flat_map(|share| share.tests));
+        if tests.is_empty() {
+            return None;
+        }
+        let mut command = self.native.as_ref()?.command(&Order { tests, ..*order })?;
+        self.config.machines[0].secrets.redact(&mut command);
+        Some(command)
     }
 
     fn select_load(&self, cluster: &Arc<Cluster>, scenario: &mut Scenario) {
@@ -145,11 +160,21 @@ impl Workload for Suite {
                 plan,
                 self.config.drain_timeout(),
             ))))
+        } else if let Some(order) = scenario.cluster.order.clone() {
+            Some(NodeCommand::Message(Arc::new(Begin::Ordered(order))))
         } else if load.lists_tests {
             Some(NodeCommand::Message(Arc::new(Begin::Run)))
         } else {
             load.boots_clients.then(|| NodeCommand::Message(Arc::new(Resume { tests })))
         };
+        let variables = Vec::from_iter(
+            scenario.cluster.circumstances.iter().filter_map(Circumstance::variable),
+        );
+        let mut messages = Vec::new();
+        if !variables.is_empty() {
+            messages.push(NodeCommand::Message(Arc::new(SetVariables(variables))));
+        }
+        messages.extend(resume);
         Box::new(SuiteRun {
             test: scenario.cluster.test.clone(),
             config: Arc::clone(&self.config),
@@ -158,7 +183,7 @@ impl Workload for Suite {
             calm_time: Span::ZERO,
             has_exited: false,
             may_start_early: self.may_start_early,
-            resume,
+            messages,
         })
     }
 }
@@ -174,8 +199,8 @@ struct SuiteRun {
     /// Whether all of them were idle at the last poll.
     has_exited: bool,
     may_start_early: bool,
-    /// Set while they wait before their first test.
-    resume: Option<NodeCommand>,
+    /// What they must be told before their first test.
+    messages: Vec<NodeCommand>,
     /// The only test that runs.
     test: Option<String>,
 }
@@ -208,9 +233,9 @@ fn counts(tests: &[Test]) -> BTreeMap<String, TestCounts> {
 
 impl Coordinator for SuiteRun {
     fn during_faults(&mut self, run: &mut Run<'_>) -> Due {
-        if let Some(resume) = self.resume.take() {
+        for message in self.messages.drain(..) {
             for client in self.clients.iter() {
-                run.world.command(client, resume.clone());
+                run.world.command(client, message.clone());
             }
         }
         Ok(None)

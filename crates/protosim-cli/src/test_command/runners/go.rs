@@ -7,7 +7,7 @@ use std::{fs, io};
 use protosim_config::HostEnvironment;
 use protosim_diagnostic::Diagnostic;
 use protosim_engine::engine::process::identity_of_text;
-use protosim_workloads::suite::{Harness, Reporting};
+use protosim_workloads::suite::{Harness, NativeRunner, Reporting};
 use tempfile::TempDir;
 
 use super::{Runner, starts};
@@ -64,7 +64,9 @@ fn plan(words: &[String], host: &HostEnvironment) -> Result<Plan, Diagnostic> {
         let package = process.directory.strip_prefix(&format!("{}/", host.directory));
         process.label = Some(package.unwrap_or_else(|| file_name(&process.directory)).to_owned());
     }
-    Ok(Plan::new(processes, Reporting::Output))
+    let can_reorder = processes.iter().all(|process| process.harness.is_some());
+    let native = can_reorder.then(|| NativeRunner::Go(words.to_vec()));
+    Ok(Plan { native, ..Plan::new(processes, Reporting::Output) })
 }
 
 /// In a filter such as `A/b|C`, the subtests to run differ between the tests.

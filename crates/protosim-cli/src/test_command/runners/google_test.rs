@@ -5,7 +5,7 @@ use std::fs;
 use memchr::memmem;
 use protosim_config::HostEnvironment;
 use protosim_diagnostic::Diagnostic;
-use protosim_workloads::suite::{Harness, Reporting};
+use protosim_workloads::suite::{Harness, NativeRunner, Reporting};
 
 use super::Runner;
 use crate::test_command::plan::{Plan, Process};
@@ -27,5 +27,6 @@ fn recognizes(words: &[String]) -> bool {
 
 fn plan(words: &[String], host: &HostEnvironment) -> Result<Plan, Diagnostic> {
     let process = Process { harness: Some(Harness::GoogleTest), ..Process::of(words, host) };
-    Ok(Plan::new(vec![process], Reporting::Output))
+    Ok(Plan::new(vec![process], Reporting::Output)
+        .with_native(NativeRunner::GoogleTest(words.to_vec())))
 }

@@ -2,7 +2,7 @@
 
 use protosim_config::HostEnvironment;
 use protosim_diagnostic::Diagnostic;
-use protosim_workloads::suite::{Reporting, pytest};
+use protosim_workloads::suite::{NativeRunner, Reporting, pytest};
 
 use super::{Runner, mentions};
 use crate::test_command::plan::{Plan, Process};
@@ -13,5 +13,7 @@ pub(super) const RUNNER: Runner =
 fn plan(words: &[String], host: &HostEnvironment) -> Result<Plan, Diagnostic> {
     let variables = pytest::variables(&host.variables);
     let process = Process { variables, ..Process::of(words, host) };
-    Ok(Plan { files: pytest::files().into(), ..Plan::new(vec![process], Reporting::Plugin) })
+    let plan =
+        Plan { files: pytest::files().into(), ..Plan::new(vec![process], Reporting::Plugin) };
+    Ok(plan.with_native(NativeRunner::Pytest(words.to_vec())))
 }

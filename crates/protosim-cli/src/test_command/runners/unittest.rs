@@ -2,7 +2,7 @@
 
 use protosim_config::HostEnvironment;
 use protosim_diagnostic::Diagnostic;
-use protosim_workloads::suite::{Reporting, pytest};
+use protosim_workloads::suite::{NativeRunner, Reporting, pytest};
 
 use super::Runner;
 use crate::test_command::plan::{Plan, Process};
@@ -24,5 +24,5 @@ fn plan(words: &[String], host: &HostEnvironment) -> Result<Plan, Diagnostic> {
     process.variables.extend(pytest::variables(&host.variables).remove_entry("PYTHONPATH"));
     let plan =
         Plan { files: pytest::files().into(), ..Plan::new(vec![process], Reporting::Plugin) };
-    Ok(plan.with_plugin(&[PLUGIN]))
+    Ok(plan.with_plugin(&[PLUGIN]).with_native(NativeRunner::Unittest(words.to_vec())))
 }

@@ -41,6 +41,8 @@ pub(crate) struct RunContext {
     pub(crate) date: Date,
     /// How long the machines have run before this world.
     pub(crate) age: Span,
+    /// How far the time of day and the circumstances of the scenario advance the wall clock.
+    pub(crate) clock_offset: Span,
     /// The sum of all `skip-time` faults so far.
     pub(crate) skipped: Cell<Span>,
     /// Whether each segment with data travels in two parts.
@@ -90,6 +92,7 @@ impl RunContext {
             nodes: config.names.servers + config.names.clients,
             date: Date::default(),
             age: Span::ZERO,
+            clock_offset: config.load.time_of_day,
             skipped: Cell::default(),
             http_faults: RefCell::default(),
             splits_segments: false,
@@ -111,7 +114,7 @@ impl RunContext {
 
     /// What programs see when the engine's wall clock has this reading.
     pub(crate) fn wall_clock(&self, reading: WallTime) -> WallTime {
-        self.date.shift(reading).plus(self.age).plus(self.skipped.get())
+        self.date.shift(reading).plus(self.age).plus(self.clock_offset).plus(self.skipped.get())
     }
 
     /// Applies the faults that the engine leaves to the cluster as a whole.

@@ -25,6 +25,10 @@ const MIN_SEARCH: Span = Span::from_secs(20);
 /// The inventory stops a test that takes more than one in this many seconds of the whole search.
 const INVENTORY_SHARE: u64 = 12;
 
+/// Without `--duration`, the whole suite gets this many runs once no test is left to search. They
+/// include each special date once.
+const LONE_SUITE_RUNS: u64 = 36;
+
 /// What the command line has decided about a suite.
 #[derive(Clone, Copy, Debug)]
 pub(in crate::cli) struct SuiteSetup {
@@ -101,6 +105,7 @@ impl RunningSweep<'_> {
         let has_default_limits = flaky_search.is_some_and(|search| search.has_default_limits);
         if has_default_limits {
             queue.max_runs = DEFAULT_SEEDS;
+            queue.max_lone_runs = LONE_SUITE_RUNS;
         }
         let search = TestSearch::new(system, plan, queue, &inventory, has_default_limits);
         search.state().failures_left = self.failures_left;
@@ -176,9 +181,18 @@ impl RunningSweep<'_> {
                 test.omission = Some(Omission::OtherSlice);
             }
         }
-        let mut profiles = listed.tests.values().filter_map(|test| test.profile.as_ref());
-        if slice.index == 1 && profiles.all(|profile| profile.result != CalmResult::Stopped) {
-            let whole = TestProfile { wall_ms: inventory_ns / 1_000_000, ..TestProfile::default() };
+        let profiles = listed.tests.values().filter_map(|test| test.profile.as_ref());
+        let (stopped, others): (Vec<_>, Vec<_>) =
+            profiles.partition(|profile| profile.result == CalmResult::Stopped);
+        let can_end =
+            stopped.is_empty() || self.setup.system.omits_costly_tests && !others.is_empty();
+        if slice.index == 1 && can_end {
+            let wall_ms = if stopped.is_empty() {
+                inventory_ns / 1_000_000
+            } else {
+                others.iter().map(|profile| profile.wall_ms).sum()
+            };
+            let whole = TestProfile { wall_ms, ..TestProfile::default() };
             entries.push(entry(None, whole, first.max(1)));
         }
         entries
@@ -189,8 +203,9 @@ impl RunningSweep<'_> {
         let mut progress = Progress::new(self.shards.current.summary.seeds, None);
         setup.in_time(|| {
             search.run(&mut |(outcome, wall_ns)| {
-                self.add(&outcome, wall_ns, &progress.bar);
+                let failing = self.add(outcome, *wall_ns, &progress.bar);
                 progress.advance(self.shards.current.summary.failed);
+                failing
             });
         });
     }

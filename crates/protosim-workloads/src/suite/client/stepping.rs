@@ -7,18 +7,18 @@ use std::collections::BTreeMap;
 use std::sync::Arc;
 
 use protosim_cluster::machine::{Exited, Machine, Purpose};
-use protosim_cluster::scenario::InventoryPlan;
+use protosim_cluster::scenario::{InventoryPlan, Order};
 use protosim_cluster::workload::Gate;
 use protosim_engine::engine::{Seed, Span};
 use protosim_engine::run::{CalmResult, TestProfile};
 
-use super::SuiteRunner;
-use crate::suite::failure;
+use super::{SuiteRunner, write_resume_file};
 use crate::suite::inventory::Inventory;
 use crate::suite::launch::{Launch, Reporting, Scope};
 use crate::suite::plugin::{PluginEvent, Report};
 use crate::suite::results::{Results, Test, TestStatus};
 use crate::suite::running::Running;
+use crate::suite::{failure, native};
 
 /// The message that lets a suite go on to its next gate.
 #[derive(Clone, Copy, Debug)]
@@ -31,6 +31,8 @@ pub(in crate::suite) struct OpenGate {
 pub(in crate::suite) enum Begin {
     /// The selected test if there is one, and otherwise the whole suite.
     Run,
+    /// Several tests, in this order.
+    Ordered(Order),
     /// Each test, for at most this much simulated time.
     Inventory(InventoryPlan, Span),
 }
@@ -46,8 +48,19 @@ pub(super) enum Mode {
     Selected(String),
     /// The run ends with the result of this test.
     Single(String),
+    /// The plugin gets this order as soon as it asks about a test. The mode is `Whole` from then
+    /// on.
+    Reordering(Order),
     Whole,
     Inventory(Box<Inventory>),
+}
+
+/// What a plugin is told.
+#[derive(Clone, Copy)]
+enum Answer {
+    Run,
+    Skip,
+    Order,
 }
 
 impl SuiteRunner {
@@ -106,7 +119,7 @@ impl SuiteRunner {
         };
         running.reported = Results::default();
         running.reported.record(&running.unanswered[0].test, TestStatus::Running);
-        self.answer(machine, is_selected);
+        self.answer(machine, if is_selected { Answer::Run } else { Answer::Skip });
     }
 
     pub(super) fn begin(&mut self, machine: &Machine, begin: &Begin) {
@@ -116,11 +129,24 @@ impl SuiteRunner {
         self.mode = match (begin, std::mem::take(&mut self.mode)) {
             (_, Mode::Selected(test)) => Mode::Single(test),
             (Begin::Run, _) => Mode::Whole,
+            (Begin::Ordered(order), _) => self.reorder(order),
             (Begin::Inventory(InventoryPlan { without }, within), _) => {
                 self.has_run_tests |= !without.is_empty();
                 Mode::Inventory(Box::new(Inventory::new(*within, without.clone())))
             }
         };
+    }
+
+    /// Passes an order to the compiled launches, or keeps it for the plugin.
+    fn reorder(&mut self, order: &Order) -> Mode {
+        if self.waiting.front().is_none_or(|launch| launch.harness.is_none()) {
+            return Mode::Reordering(order.clone());
+        }
+        let ordered =
+            |launch: &Launch| Some(launch.with_scope(Scope::Ordered(launch.share_of(order)?)));
+        self.waiting = self.waiting.iter().filter_map(ordered).collect();
+        self.names_tests = true;
+        Mode::Whole
     }
 
     /// Answers the plugin up to the next gate.
@@ -130,9 +156,14 @@ impl SuiteRunner {
         {
             let test = running.qualify(&report.test);
             let is_result = report.status().is_some_and(|status| status != TestStatus::Running);
-            let mut runs = true;
+            let mut answer = Answer::Run;
             match (&mut self.mode, report.event) {
                 (Mode::Seeking, PluginEvent::Started) => self.gate = Some(Gate::Before(test)),
+                (Mode::Reordering(order), PluginEvent::Started) => {
+                    write_resume_file(machine, &native::sequence(order));
+                    self.mode = Mode::Whole;
+                    answer = Answer::Order;
+                }
                 // If a fixture fails, a result comes instead of `ready`.
                 (Mode::Selected(selected), _) if *selected == test || is_result => {
                     self.gate = Some(Gate::Ready);
@@ -147,7 +178,7 @@ impl SuiteRunner {
                 }
                 (Mode::Inventory(inventory), PluginEvent::Started) if inventory.excludes(&test) => {
                     if running.tests_begun == 0 {
-                        runs = false;
+                        answer = Answer::Skip;
                     } else if inventory.restarts_left.remove(&test) {
                         // A runner can skip only its first tests.
                         self.start_again(machine);
@@ -160,26 +191,33 @@ impl SuiteRunner {
             if self.gate.is_some() {
                 break;
             }
-            self.answer(machine, runs);
+            self.answer(machine, answer);
         }
     }
 
     /// Answers the oldest report.
-    fn answer(&mut self, machine: &mut Machine, runs: bool) {
+    fn answer(&mut self, machine: &mut Machine, answer: Answer) {
         let Some(running) = &mut self.running else { return };
         let Some(report) = running.unanswered.pop_front() else { return };
         let Some(job) = machine.supervisor.job(Purpose::Main) else { return };
         self.progress_ns = machine.now;
-        let answer = if runs {
-            running.tests_begun += u64::from(report.event == PluginEvent::Started);
-            let random = Seed::new(self.seed).derive("answer", running.tests_begun).number();
-            format!("run {}\n", random >> 32)
-        } else {
-            running.has_skipped = true;
-            running.reported.forget(&report.test);
-            "skip\n".to_owned()
+        let line = match answer {
+            Answer::Run => {
+                running.tests_begun += u64::from(report.event == PluginEvent::Started);
+                let random = Seed::new(self.seed).derive("answer", running.tests_begun).number();
+                format!("run {}\n", random >> 32)
+            }
+            Answer::Skip => {
+                running.has_skipped = true;
+                running.reported.forget(&report.test);
+                "skip\n".to_owned()
+            }
+            Answer::Order => {
+                running.reported.forget(&report.test);
+                "order\n".to_owned()
+            }
         };
-        machine.kernel.answer(job, &answer);
+        machine.kernel.answer(job, &line);
     }
 
     /// Saves the runner's own report and its exit. Runs of the whole suite include those.
@@ -217,7 +255,7 @@ impl SuiteRunner {
         match running.launch.scope {
             Scope::Recheck => self.acquit(&running.tests()),
             Scope::Listing => self.queue_tests(machine, &running.launch, &[]),
-            Scope::All | Scope::Test(_) => {
+            Scope::All | Scope::Test(_) | Scope::Ordered(_) => {
                 self.keep_results(&running);
                 self.has_run_tests = true;
                 for name in self.inventory().map(Inventory::unfinished).unwrap_or_default() {
@@ -365,12 +403,13 @@ fn note(inventory: &mut Inventory, machine: &mut Machine, test: String, report: 
         PluginEvent::Passed => CalmResult::Passed,
         PluginEvent::Failed => CalmResult::Failed,
     };
-    let Some(uses) = inventory.end(machine, &test, result, 1) else { return };
+    let Some(profile) = inventory.end(machine, &test, result, 1) else { return };
+    profile.follows_others = profile.position > 0;
     for (variation, is_used) in &report.uses {
         if *is_used {
-            uses.insert(*variation);
+            profile.uses.insert(*variation);
         } else {
-            uses.remove(variation);
+            profile.uses.remove(variation);
         }
     }
 }

@@ -1,0 +1,199 @@
+//! `protosim test` varies what differs between machines and days, and names the cause of a failure.
+
+use crate::support::{Output, Project, exit};
+
+fn with_file(name: &str, text: &str) -> Project {
+    let project = Project::empty("project");
+    project.write(name, text);
+    project
+}
+
+fn with_program(source: &str) -> Project {
+    let project = with_file("a.c", source);
+    project.shell("cc -pthread a.c").exits(exit::OK);
+    project
+}
+
+fn test(project: &Project, options: &str, command: &str) -> Output {
+    project.run(&format!("test --jobs 1 --shrink-limit 0s {options} -- {command}"))
+}
+
+/// Checks that there are this many native commands, and that each fails on the host.
+#[track_caller]
+fn check_native_commands(project: &Project, output: &Output, count: usize) {
+    let commands = output.text.lines().filter_map(|line| line.trim().strip_prefix("$ "));
+    let commands = Vec::from_iter(commands);
+    assert_eq!(commands.len(), count, "{}", output.text);
+    for command in commands {
+        project.shell(command).exits(1);
+    }
+}
+
+#[test]
+fn each_circumstance_is_found_and_named() {
+    let project = with_file(
+        "suite",
+        r#"check() { if eval "$2"; then echo "ok 1 - $1"; else echo "not ok 1 - $1"; code=1; fi; }
+        check leap '[ $(date -u +%m%d) != 0229 ]'
+        check zone '[ "$TZ" != Pacific/Auckland ]'
+        check hash '[ $((${PYTHONHASHSEED:-0} % 2)) = 0 ]'
+        check cpus '[ $(nproc) != 1 ]'
+        check stamps 'echo >a; echo >b; [ b -nt a ]'
+        check coin '[ $(od -An -N1 -tu1 /dev/urandom) -ge 64 ]'
+        exit $code"#,
+    );
+    let output = test(&project, "--seeds 0..40", "sh suite");
+    output.has(
+        exit::OK,
+        &[
+            "with 6 warnings",
+            "clock          leap fails at 2028-02-29T",
+            "clock          zone fails in the time zone Pacific/Auckland (",
+            "randomness     hash fails with the hash seed ",
+            "randomness     coin fails with some random numbers",
+            "environment    cpus fails with one CPU (",
+            "environment    stamps fails if file times are as coarse",
+            "$ taskset -c 0 sh suite",
+            "$ TZ=Pacific/Auckland sh suite",
+        ],
+    );
+}
+
+#[test]
+fn wall_clock_can_tick_early_and_ports_can_repeat() {
+    let project = with_program(
+        r#"#include <netinet/in.h>
+        #include <stdio.h>
+        #include <time.h>
+        #include <unistd.h>
+        int free_port(void) {
+            struct sockaddr_in address = {AF_INET};
+            socklen_t size = sizeof address;
+            int fd = socket(AF_INET, SOCK_STREAM, 0);
+            bind(fd, (void *)&address, size); getsockname(fd, (void *)&address, &size); close(fd);
+            return address.sin_port;
+        }
+        int main(void) {
+            time_t start = time(0);
+            usleep(10000);
+            int ticks = time(0) != start, repeats = free_port() == free_port();
+            printf("%sok 1 - ticks\n%sok 2 - ports\n", ticks ? "not " : "", repeats ? "not " : "");
+            return ticks || repeats;
+        }"#,
+    );
+    test(&project, "--seeds 0..20", "./a.out").has(
+        exit::OK,
+        &["clock          ticks fails if the wall clock ticks", "environment    ports fails if a"],
+    );
+}
+
+/// Two threads count. The same assertion fails if one is slow, and with `RACE` if an update is
+/// lost.
+const COUNTER: &str = "#include <pthread.h>
+    #include <unistd.h>
+    int count;
+    void *add(void *unused) {
+        if (RACE) count++; else __atomic_add_fetch(&count, 1, __ATOMIC_SEQ_CST);
+        return unused;
+    }
+    int main(void) {
+        pthread_t thread;
+        pthread_create(&thread, 0, add, 0); pthread_create(&thread, 0, add, 0);
+        usleep(20000);
+        return count != 2;
+    }";
+
+#[test]
+fn margin_is_a_warning_until_it_is_chosen_or_known() {
+    let project = with_program(&COUNTER.replace("RACE", "0"));
+    let test = |options: &str| test(&project, &format!("--seeds 0..21{options}"), "./a.out");
+    test("").has(exit::OK, &["margin         a.out fails if a thread pauses for 20 ms ("]);
+    project.run("replay latest --exact").has(exit::SAFETY, &["as recorded"]);
+    test(" --fail-on race,margin").has(exit::SAFETY, &["cause       margin: if a thread"]);
+    test(" --fail-on slowness").has(exit::BAD_INPUT, &["race, hang, margin"]);
+
+    test(" --fail-on margin --known list --update-known").exits(exit::OK);
+    assert!(project.read("list").contains("  margin: a.out fails if"));
+    test(" --fail-on margin --known list").has(exit::OK, &["known failure"]);
+}
+
+#[test]
+fn margin_does_not_hide_a_race_with_the_same_signature() {
+    let project = with_program(&COUNTER.replace("RACE", "1"));
+    // The first of these seeds starves a thread.
+    test(&project, "--seeds 13..43", "./a.out")
+        .has(exit::SAFETY, &["warning: margin: a.out", "race           a.out fails under some"]);
+}
+
+#[test_kind::needs(pytest)]
+fn native_commands_of_pytest_fail() {
+    let project = with_file(
+        "test_a.py",
+        "import pytest\nstate = set()\n\
+         def test_victim(): assert 'dirty' not in state\n\
+         def test_setter(): state.add('ready')\n\
+         def test_polluter(): state.add('dirty')\n\
+         def test_brittle(): assert 'ready' in state\n\
+         def test_once(): assert 'once' not in state; state.add('once')\n\
+         @pytest.fixture\ndef fresh(): return []\n\
+         class TestClean:\n def test_clean(self, fresh):\n  \
+         assert not fresh and not vars(self); fresh.append(1); self.x = 1",
+    );
+    let output = test(&project, "--seeds 0..5", "/usr/bin/python3 -m pytest -q test_a.py");
+    output.has(
+        exit::OK,
+        &[
+            "with 3 warnings",
+            "test_a.py::test_victim fails after test_a.py::test_polluter (",
+            "test_a.py::test_brittle fails unless it runs after test_a.py::test_setter (",
+            "test_a.py::test_once fails when it runs twice (",
+        ],
+    );
+    check_native_commands(&project, &output, 2);
+}
+
+#[test_kind::slow]
+fn native_commands_of_unittest_fail() {
+    let project = with_file(
+        "test_a.py",
+        "import unittest\nstate = []\nclass A(unittest.TestCase):\n \
+         def test_a(self): assert not state\n def test_b(self): state.append(1)\n \
+         def test_clean(self): assert not hasattr(self, 'x'); self.x = 1\n \
+         def test_hash(self): assert list({'a', 'b'}) == ['a', 'b']",
+    );
+    let output = test(&project, "--seeds 0..15", "/usr/bin/python3 -m unittest");
+    output.has(
+        exit::OK,
+        &["with 2 warnings", "test_a fails after test_a.A.test_b (", "fails with the hash seed"],
+    );
+    check_native_commands(&project, &output, 2);
+}
+
+#[test_kind::needs(go)]
+fn native_command_of_go_fails() {
+    let project = with_file(
+        "a_test.go",
+        r#"package a; import "testing"
+        var isDirty bool
+        func TestVictim(t *testing.T) { if isDirty { t.Fatal("dirty") } }
+        func TestOther(t *testing.T) {}
+        func TestPolluter(t *testing.T) { isDirty = true }"#,
+    );
+    let output = test(&project, "--seeds 0..10", "go test a_test.go");
+    output.has(exit::OK, &["order          TestVictim fails after TestPolluter ("]);
+    check_native_commands(&project, &output, 1);
+}
+
+#[test_kind::needs(gtest)]
+fn native_command_of_google_test_fails() {
+    let project = with_file(
+        "a.cc",
+        "#include <gtest/gtest.h>
+        bool dirty;
+        TEST(A, Victim) { EXPECT_FALSE(dirty); } TEST(A, Other) {} TEST(B, Dirt) { dirty = true; }",
+    );
+    project.shell("c++ a.cc -lgtest -lgtest_main").exits(exit::OK);
+    let output = test(&project, "--seeds 0..10", "./a.out");
+    output.has(exit::OK, &["order          A.Victim fails after B.Dirt ("]);
+    check_native_commands(&project, &output, 1);
+}

@@ -1,0 +1,165 @@
+//! What differs between the real machines and days on which a test runs, besides its schedule.
+
+use protosim_engine::engine::clock::EPOCH;
+use protosim_engine::engine::{Seed, Span, WallTime};
+use protosim_engine::run::CauseClass;
+use protosim_kernel::Machine;
+use schemars::JsonSchema;
+use serde::{Deserialize, Serialize};
+
+use crate::time_skip::parse;
+
+const SECOND: u64 = Span::from_secs(1).as_ns();
+
+/// One way in which the machine of a test command differs from the usual one.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
+#[serde(rename_all = "kebab-case")]
+pub enum Circumstance {
+    /// The run begins at this time in UTC, such as `2026-01-31T23:59:59Z`.
+    Date(String),
+    /// The wall clock begins its next second after this time. Its milliseconds then also begin at
+    /// other moments than those of the monotonic clock.
+    Phase(Span),
+    /// The value of `TZ`.
+    TimeZone(String),
+    /// The value of `PYTHONHASHSEED`.
+    HashSeed(u32),
+    /// The number of CPUs.
+    Processors(u32),
+    /// Files get the time of the last timer tick, which is up to 4 ms old.
+    CoarseFileTimes,
+    /// Binding to port 0 yields the previous port again, if that is free.
+    ReusedPorts,
+    /// Threads take turns in another order, but get the same random numbers. Each number is another
+    /// draw.
+    Interleaving(u32),
+}
+
+impl Circumstance {
+    /// The name of what it varies.
+    pub(crate) const fn name(&self) -> &'static str {
+        match self {
+            Self::Date(_) => "date",
+            Self::Phase(_) => "timer phase",
+            Self::TimeZone(_) => "time zone",
+            Self::HashSeed(_) => "hash seed",
+            Self::Processors(_) => "CPUs",
+            Self::CoarseFileTimes => "file times",
+            Self::ReusedPorts => "ports",
+            Self::Interleaving(_) => "interleaving",
+        }
+    }
+
+    /// The class of a failure that needs it.
+    pub(crate) const fn class(&self) -> CauseClass {
+        match self {
+            Self::Date(_) | Self::Phase(_) | Self::TimeZone(_) => CauseClass::Clock,
+            Self::HashSeed(_) => CauseClass::Randomness,
+            Self::Processors(_) | Self::CoarseFileTimes | Self::ReusedPorts => {
+                CauseClass::Environment
+            }
+            Self::Interleaving(_) => CauseClass::Race,
+        }
+    }
+
+    /// Completes the sentence "The test fails".
+    pub(crate) fn condition(&self) -> String {
+        match self {
+            Self::Date(time) => format!("at {time}"),
+            Self::Phase(_) => "if the wall clock ticks at the wrong moment".to_owned(),
+            Self::TimeZone(zone) => format!("in the time zone {zone}"),
+            Self::HashSeed(seed) => format!("with the hash seed {seed}"),
+            Self::Processors(1) => "with one CPU".to_owned(),
+            Self::Processors(count) => format!("with {count} CPUs"),
+            Self::CoarseFileTimes => "if file times are as coarse as a timer tick".to_owned(),
+            Self::ReusedPorts => "if a port that was just free is handed out again".to_owned(),
+            Self::Interleaving(_) => "if its threads are reordered".to_owned(),
+        }
+    }
+
+    /// Whether programs learn of it when they start, so that it must not change afterwards.
+    pub const fn is_read_at_start(&self) -> bool {
+        matches!(self, Self::Date(_) | Self::TimeZone(_) | Self::HashSeed(_) | Self::Processors(_))
+    }
+
+    /// The environment variable that sets it, if there is one.
+    pub fn variable(&self) -> Option<(&'static str, String)> {
+        match self {
+            Self::TimeZone(zone) => Some(("TZ", zone.clone())),
+            Self::HashSeed(seed) => Some(("PYTHONHASHSEED", seed.to_string())),
+            Self::Date(_)
+            | Self::Phase(_)
+            | Self::Processors(_)
+            | Self::CoarseFileTimes
+            | Self::ReusedPorts
+            | Self::Interleaving(_) => None,
+        }
+    }
+
+    /// Why its value is invalid, if it is.
+    pub(crate) fn problem(&self) -> Option<&'static str> {
+        match self {
+            Self::Date(time) if parse(time).is_none_or(|time| time < EPOCH) => {
+                Some("expected a time in UTC from 2026 on, such as \"2026-01-31T23:59:59Z\"")
+            }
+            Self::Phase(span) if span.as_ns() > SECOND => Some("`phase` exceeds the maximum of 1s"),
+            Self::Processors(count) if !(1..=64).contains(count) => {
+                Some("expected 1 to 64 processors")
+            }
+            Self::Date(_)
+            | Self::Phase(_)
+            | Self::TimeZone(_)
+            | Self::HashSeed(_)
+            | Self::Processors(_)
+            | Self::CoarseFileTimes
+            | Self::ReusedPorts
+            | Self::Interleaving(_) => None,
+        }
+    }
+
+    /// Does the kernel's part. Clocks and variables are set elsewhere.
+    pub(crate) fn apply(&self, kernel: &mut Machine, seed: Seed) {
+        match self {
+            Self::Date(_) | Self::Phase(_) | Self::TimeZone(_) | Self::HashSeed(_) => {}
+            Self::Processors(count) => kernel.config_mut().processors = *count,
+            Self::CoarseFileTimes => kernel.config_mut().has_coarse_file_times = true,
+            Self::ReusedPorts => kernel.config_mut().reuses_ports = true,
+            Self::Interleaving(draw) => {
+                kernel.reseed_scheduler(seed.derive("interleaving", (*draw).into()).number());
+            }
+        }
+    }
+}
+
+/// How far these circumstances advance a wall clock that would otherwise begin the run at `usual`.
+pub(crate) fn clock_offset(circumstances: &[Circumstance], usual: WallTime) -> Span {
+    let mut start = usual.as_ns();
+    for circumstance in circumstances {
+        if let Circumstance::Date(time) = circumstance {
+            start = start.max(parse(time).expect("scenarios are validated").as_ns());
+        }
+    }
+    for circumstance in circumstances {
+        if let Circumstance::Phase(span) = circumstance {
+            start += (2 * SECOND - start % SECOND - span.as_ns()) % SECOND;
+        }
+    }
+    WallTime::from_ns(start).since(usual)
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn phase_is_the_time_until_the_next_second_with_or_without_a_date() {
+        let usual = EPOCH.plus(Span::from_ms(10_800));
+        let phase = Circumstance::Phase(Span::from_ms(300));
+        assert_eq!(clock_offset(&[], usual), Span::ZERO);
+        assert_eq!(clock_offset(std::slice::from_ref(&phase), usual), Span::from_ms(900));
+
+        let date = Circumstance::Date("2026-01-31T23:59:59Z".to_owned());
+        let start = usual.plus(clock_offset(&[phase, date], usual));
+        assert_eq!(start.plus(Span::from_ms(300)), parse("2026-02-01T00:00:00Z").unwrap());
+    }
+}

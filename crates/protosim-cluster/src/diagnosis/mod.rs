@@ -1,0 +1,358 @@
+//! Finds the cause of a flaky test by experiment.
+//!
+//! A failing scenario varies many things at once. Each experiment takes one of them away, and keeps
+//! the result if the test still fails in the same way. The cause is what remains:
+//!
+//! | what remains | class |
+//! |---|---|
+//! | a schedule or stalls | a race, a hang or a margin: see `timing` |
+//! | other tests, or their absence | order: see `order` |
+//! | a [`Circumstance`] | the class of that |
+//! | only the seed | a race if another interleaving passes, and otherwise randomness |
+//!
+//! The caller ends the experiments by cancelling their runs. A function returns `None` if that
+//! leaves its question open.
+
+mod order;
+mod timing;
+
+use std::collections::BTreeSet;
+use std::sync::Arc;
+
+use protosim_engine::engine::Span;
+use protosim_engine::run::{
+    CalmResult, Cause, CauseClass, Finding, FindingKind, Outcome, Purpose, TestProfile,
+};
+use protosim_engine::sut::Runner as _;
+
+use crate::circumstance::Circumstance;
+use crate::cluster::Cluster;
+use crate::config::Reordering;
+use crate::runner::Runner;
+use crate::scenario::{Order, Scenario};
+
+/// A result that this many other seeds share does not depend on the seed.
+const OTHER_SEEDS: u64 = 4;
+
+/// A failure that survives this many other interleavings is no race.
+const INTERLEAVINGS: u32 = 8;
+
+/// The hash seeds that are compared with a suspect one.
+const HASH_SEEDS: std::ops::RangeInclusive<u32> = 1..=5;
+
+/// What Go prints instead of hanging.
+const GO_DEADLOCK: &str = "all goroutines are asleep";
+
+/// The cause of a finding, and a scenario that has little else. `None` if no cause was proven.
+pub(crate) fn diagnose(
+    cluster: &Arc<Cluster>,
+    scenario: Scenario,
+    finding: &Finding,
+    test: Option<&str>,
+) -> Option<(Cause, Scenario)> {
+    let mut runner = Runner::new(cluster);
+    runner.controls().purpose = Purpose::Explain;
+    runner.controls().is_trial = true;
+    let tests = cluster.tests();
+    // A subtest runs only along with its parent.
+    let is_named = |(name, _): &&(String, TestProfile)| {
+        let rest = test.and_then(|test| test.strip_prefix(name));
+        rest.is_some_and(|subtest| subtest.is_empty() || subtest.starts_with('/'))
+    };
+    let is_affordable = |(_, profile): &(_, TestProfile)| profile.result != CalmResult::Stopped;
+    let mut diagnosis = Diagnosis {
+        cluster,
+        runner,
+        finding,
+        test: tests.iter().find(is_named).cloned(),
+        suite: tests.into_iter().filter(is_affordable).map(|(name, _)| name).collect(),
+        best: scenario.clone(),
+        pause: Span::ZERO,
+        fails_alone: false,
+    };
+    let cause = Cause { test: test.map(str::to_owned), ..diagnosis.find_cause()? };
+    // The files of a failure are named after its seed.
+    let reduced = if diagnosis.best.seed == scenario.seed { diagnosis.best } else { scenario };
+    Some((cause, reduced))
+}
+
+struct Diagnosis<'a> {
+    cluster: &'a Arc<Cluster>,
+    runner: Runner,
+    finding: &'a Finding,
+    /// The failing test, if it can run on its own.
+    test: Option<(String, TestProfile)>,
+    /// The tests that are not too costly, in the suite's own order.
+    suite: Vec<String>,
+    /// The simplest scenario so far that has the finding.
+    best: Scenario,
+    /// Its pause, once an experiment has measured that.
+    pause: Span,
+    /// Whether the test has failed whenever it ran alone, although with another error.
+    fails_alone: bool,
+}
+
+impl Diagnosis<'_> {
+    fn find_cause(&mut self) -> Option<Cause> {
+        if self.needs_delays()? {
+            return self.timing();
+        }
+        let section = &self.best.cluster;
+        let is_usual_order = section.test.is_none() && section.order.is_none();
+        let is_alone = self.isolate()?;
+        self.remove_circumstances()?;
+
+        let mut cause = if is_alone { None } else { self.polluters(is_usual_order) };
+        if cause.is_none() {
+            cause = self.circumstances();
+        }
+        if cause.is_some() {
+            return cause;
+        }
+        if !self.fails_with_any_seed()? {
+            return self.chance();
+        }
+        if is_alone { self.prerequisites().or_else(|| self.usual_hash_seed()) } else { None }
+    }
+
+    fn run(&mut self, scenario: &Scenario) -> Option<Outcome> {
+        let outcome = self.runner.run(scenario);
+        (!outcome.verdict.is_unfinished()).then_some(outcome)
+    }
+
+    fn has_finding(&self, outcome: &Outcome) -> bool {
+        outcome.findings().any(|found| found.is_form_of(self.finding))
+    }
+
+    fn fails(&mut self, scenario: &Scenario) -> Option<bool> {
+        let outcome = self.run(scenario)?;
+        Some(self.has_finding(&outcome))
+    }
+
+    /// Keeps a change of the best scenario if the test still fails. Returns whether it has.
+    fn try_change(&mut self, change: impl FnOnce(&mut Scenario)) -> Option<bool> {
+        let scenario = self.changed(change);
+        let outcome = self.run(&scenario)?;
+        if !self.has_finding(&outcome) {
+            return Some(false);
+        }
+        self.pause = outcome.programs.map_or(Span::ZERO, |details| details.pause);
+        self.best = scenario;
+        Some(true)
+    }
+
+    fn changed(&self, change: impl FnOnce(&mut Scenario)) -> Scenario {
+        let mut scenario = self.best.clone();
+        change(&mut scenario);
+        scenario
+    }
+
+    fn fails_with_any_seed(&mut self) -> Option<bool> {
+        for number in 0..OTHER_SEEDS {
+            let seed = self.best.seed.derive("diagnosis", number);
+            if !self.fails(&Scenario { seed, ..self.best.clone() })? {
+                return Some(false);
+            }
+        }
+        Some(true)
+    }
+
+    /// Removes the schedule and the stalls, unless the failure needs them.
+    fn needs_delays(&mut self) -> Option<bool> {
+        if self.best.steps.is_empty() || self.try_change(|scenario| scenario.steps.clear())? {
+            return Some(false);
+        }
+        // They may only have changed which thread gets which random number.
+        for number in 0..OTHER_SEEDS {
+            let has_failed = self.try_change(|scenario| {
+                scenario.steps.clear();
+                scenario.seed = scenario.seed.derive("diagnosis", number);
+            })?;
+            if has_failed {
+                return Some(false);
+            }
+        }
+        Some(true)
+    }
+
+    /// Removes those that the failure does not need. A hash seed stays, because programs would draw
+    /// one of their own instead.
+    fn remove_circumstances(&mut self) -> Option<()> {
+        // A run that starts from scratch is slow.
+        if self.best.cluster.boot {
+            self.try_change(|scenario| {
+                scenario.cluster.boot = false;
+                scenario.cluster.circumstances.clear();
+            })?;
+        }
+        if self.best.cluster.boot {
+            self.try_change(|scenario| {
+                scenario.cluster.boot = false;
+                scenario.cluster.circumstances.retain(|other| !other.is_read_at_start());
+            })?;
+        }
+        for circumstance in self.best.cluster.circumstances.clone() {
+            if !matches!(circumstance, Circumstance::HashSeed(_)) {
+                self.try_change(|scenario| {
+                    scenario.cluster.circumstances.retain(|other| *other != circumstance);
+                })?;
+            }
+        }
+        Some(())
+    }
+
+    /// The cause that consists of the remaining circumstances, if the failure needs any.
+    fn circumstances(&mut self) -> Option<Cause> {
+        let mut needed = self.plain_circumstances();
+        // A race that shows with more CPUs is still a race.
+        let has_processors =
+            needed.iter().any(|other| matches!(other, Circumstance::Processors(_)));
+        if has_processors && !self.fails_with_any_seed()? {
+            return None;
+        }
+        if needed.is_empty() {
+            needed.push(self.needed_hash_seed()?);
+        }
+        let class = needed.iter().map(Circumstance::class).min()?;
+        let mut cause = cause_of(class, None, &needed);
+        cause.native_command = self.native_command(self.selection(), &needed);
+        Some(cause)
+    }
+
+    /// The remaining circumstances that an experiment has failed to remove.
+    fn plain_circumstances(&self) -> Vec<Circumstance> {
+        let mut all = self.best.cluster.circumstances.clone();
+        all.retain(|other| !matches!(other, Circumstance::HashSeed(_)));
+        all
+    }
+
+    /// The hash seed of the best scenario, if the test passes with another one.
+    fn needed_hash_seed(&mut self) -> Option<Circumstance> {
+        let circumstances = &self.best.cluster.circumstances;
+        let index =
+            circumstances.iter().position(|own| matches!(own, Circumstance::HashSeed(_)))?;
+        for seed in HASH_SEEDS {
+            let other = self.changed(|scenario| {
+                scenario.cluster.circumstances[index] = Circumstance::HashSeed(seed);
+            });
+            if !self.fails(&other)? {
+                return Some(self.best.cluster.circumstances[index].clone());
+            }
+        }
+        None
+    }
+
+    /// All runs from a snapshot share one hash seed, which may be the cause.
+    fn usual_hash_seed(&mut self) -> Option<Cause> {
+        if self.best.cluster.boot || self.cluster.config.load.reordering != Reordering::Listed {
+            return None;
+        }
+        let order = self.selection()?;
+        for seed in HASH_SEEDS {
+            let has_failed = self.try_change(|scenario| {
+                scenario.cluster.test = None;
+                scenario.cluster.order = Some(order.clone());
+                scenario.cluster.boot = true;
+                scenario.cluster.circumstances.push(Circumstance::HashSeed(seed));
+            })?;
+            if has_failed {
+                return self.circumstances();
+            }
+        }
+        None
+    }
+
+    /// The cause of a failure that only some seeds have. A seed decides two things: how threads
+    /// take turns, and which random numbers they get.
+    fn chance(&mut self) -> Option<Cause> {
+        if self.may_race() {
+            for draw in 0..INTERLEAVINGS {
+                let other = self.changed(|scenario| {
+                    scenario.cluster.circumstances.push(Circumstance::Interleaving(draw));
+                });
+                if !self.fails(&other)? {
+                    return Some(self.race());
+                }
+            }
+        }
+        Some(self.randomness())
+    }
+
+    /// Whether timing can matter to the test.
+    fn may_race(&self) -> bool {
+        let section = &self.best.cluster;
+        let has_others = self.selection().is_none_or(|order| order.tests.len() != 1);
+        has_others && section.test.is_none()
+            || self.test.as_ref().is_none_or(|(_, profile)| profile.is_concurrent())
+    }
+
+    fn is_hang(&self) -> bool {
+        self.finding.kind == FindingKind::NoProgress
+            || self.finding.message.to_string().contains(GO_DEADLOCK)
+    }
+
+    fn race(&self) -> Cause {
+        let needed = self.plain_circumstances();
+        let class = if needed.iter().any(|other| matches!(other, Circumstance::Date(_))) {
+            // It is no race on any other day.
+            CauseClass::Clock
+        } else if self.is_hang() {
+            CauseClass::Hang
+        } else {
+            CauseClass::Race
+        };
+        cause_of(class, Some("under some thread schedules".to_owned()), &needed)
+    }
+
+    fn randomness(&self) -> Cause {
+        // Go's `select` is random, and so many of its deadlocks are.
+        let class = if self.is_hang() { CauseClass::Hang } else { CauseClass::Randomness };
+        let condition = "with some random numbers or orders of unordered data".to_owned();
+        cause_of(class, Some(condition), &self.plain_circumstances())
+    }
+
+    /// The tests of the best scenario. `None` for the whole suite.
+    fn selection(&self) -> Option<Order> {
+        let section = &self.best.cluster;
+        section.order.clone().or_else(|| Some(Order::of(vec![section.test.clone()?])))
+    }
+
+    /// The command that runs these tests on the host, under these circumstances.
+    fn native_command(
+        &self,
+        tests: Option<Order>,
+        circumstances: &[Circumstance],
+    ) -> Option<String> {
+        let mut variables = String::new();
+        let mut wrapper = "";
+        for circumstance in circumstances {
+            if *circumstance == Circumstance::Processors(1) {
+                wrapper = "taskset -c 0 ";
+            } else {
+                let (name, value) = circumstance.variable()?;
+                variables += &format!("{name}={value} ");
+            }
+        }
+        let suite = &self.cluster.workloads[0];
+        let command = match tests.and_then(|order| suite.native_command(&order)) {
+            Some(command) => command,
+            None if circumstances.is_empty() || self.best.cluster.order.is_some() => return None,
+            None => self.cluster.config.command.clone()?,
+        };
+        Some(format!("{variables}{wrapper}{command}"))
+    }
+}
+
+/// A cause with its own `condition`, which also needs these circumstances.
+fn cause_of(class: CauseClass, condition: Option<String>, needed: &[Circumstance]) -> Cause {
+    let conditions = condition.into_iter().chain(needed.iter().map(Circumstance::condition));
+    Cause {
+        class,
+        usually_passes: true,
+        test: None,
+        pause: None,
+        needs: BTreeSet::from_iter(needed.iter().map(|each| each.name().to_owned())),
+        condition: Vec::from_iter(conditions).join(", and "),
+        native_command: None,
+    }
+}

@@ -1,0 +1,110 @@
+//! Lists the flaky tests whose causes are known, by class, and what their search has varied.
+
+use std::collections::BTreeMap;
+
+use protosim_engine::format::{count, counted, signature};
+use protosim_engine::run::{Cause, CauseClass, TEST_ORDER};
+
+use super::effects::Row;
+use super::summary::{Failure, Summary};
+use super::text::{SweepContext, row};
+
+/// How many warnings of each class are listed without `--verbose`.
+const WARNINGS_SHOWN: usize = 10;
+
+/// One cause of one test. It has several signatures if the text of its error varies.
+struct Entry<'a> {
+    cause: &'a Cause,
+    is_warning: bool,
+    signatures: Vec<u64>,
+}
+
+/// The causes of the failures that are not known. Within a class, the errors come first.
+fn entries<'a>(summary: &'a Summary, context: &SweepContext) -> Vec<Entry<'a>> {
+    let mut entries = BTreeMap::new();
+    for &found in summary.failures.keys().filter(|found| !context.known.contains_key(found)) {
+        let Some(cause) = summary.cause(found) else { continue };
+        let is_warning = summary.is_warning(found, &context.tolerated);
+        let new = Entry { cause, is_warning, signatures: Vec::new() };
+        let key = (cause.class, is_warning, sentence(cause));
+        entries.entry(key).or_insert(new).signatures.push(found);
+    }
+    entries.into_values().collect()
+}
+
+pub(super) fn warning_count(summary: &Summary, context: &SweepContext) -> u64 {
+    entries(summary, context).iter().filter(|entry| entry.is_warning).count() as u64
+}
+
+/// The tests of each class with their native commands, and its remedy. The most serious class is
+/// last.
+pub(super) fn rows(summary: &Summary, context: &SweepContext) -> Vec<Row> {
+    let mut rows = Vec::new();
+    let mut warned = Vec::new();
+    let entries = entries(summary, context);
+    for entries in entries.chunk_by(|one, other| one.cause.class == other.cause.class).rev() {
+        let class = entries[0].cause.class;
+        let warnings = entries.iter().filter(|entry| entry.is_warning).count();
+        let hidden = if context.is_verbose { 0 } else { warnings.saturating_sub(WARNINGS_SHOWN) };
+        for Entry { cause, signatures, .. } in &entries[..entries.len() - hidden] {
+            let runs = signatures.iter().map(|found| summary.failures_by_signature[found]).sum();
+            let signatures = Vec::from_iter(signatures.iter().copied().map(signature)).join(", ");
+            let text = format!("{} ({}, {signatures})", sentence(cause), counted(runs, "run"));
+            rows.push((class.name(), text));
+            if !cause.usually_passes {
+                rows.push(("", "  an error, because the suite fails in its own order".to_owned()));
+            }
+            rows.extend(cause.native_command.iter().map(|command| ("", format!("  $ {command}"))));
+        }
+        if hidden > 0 {
+            rows.push(("", format!("and {hidden} more (-v lists all)")));
+        }
+        rows.push(("  remedy", class.remedy().to_owned()));
+        if warnings > 0 {
+            warned.push(class.name());
+        }
+    }
+    if !warned.is_empty() {
+        rows.push(("only warnings", format!("{} (see --fail-on)", warned.join(", "))));
+    }
+    rows
+}
+
+/// Such as "`TestA` fails after `TestB`".
+fn sentence(cause: &Cause) -> String {
+    let verb = if cause.class == CauseClass::Hang { "hangs" } else { "fails" };
+    format!("{} {verb} {}", cause.test.as_deref().unwrap_or("the command"), cause.condition)
+}
+
+/// The reason for a signature in a list of known failures.
+pub(crate) fn description(summary: &Summary, signature: u64) -> String {
+    let Failure { finding, cause, .. } = &summary.failures[&signature][0];
+    match cause {
+        Some(cause) => format!("{}: {}", cause.class.name(), sentence(cause)),
+        None => format!("{} {}", finding.property, finding.place),
+    }
+}
+
+/// The lines about its cause in the report of a failure.
+pub(crate) fn note(failure: &Failure) -> String {
+    let Some(cause) = &failure.cause else { return String::new() };
+    let native = cause.native_command.as_ref().map(|command| row("natively", command));
+    row("cause", &format!("{}: {}", cause.class.name(), cause.condition))
+        + &native.unwrap_or_default()
+}
+
+/// In how many runs each thing was varied, and whether the order of the tests was not.
+pub(super) fn varied(summary: &Summary) -> Vec<Row> {
+    let each = summary.varied.iter().map(|(name, runs)| format!("{name} {}", count(*runs)));
+    let mut rows = Vec::new();
+    if !summary.varied.is_empty() {
+        rows.push(("runs varied", Vec::from_iter(each).join(" · ")));
+    }
+    if summary.whole_suite_runs > 0
+        && summary.lists_tests()
+        && !summary.varied.contains_key(TEST_ORDER)
+    {
+        rows.push(("test order", "not varied".to_owned()));
+    }
+    rows
+}
