@@ -18,29 +18,14 @@ const ATOMIC_REPLACEMENT: &str = "Write a temporary file in the same directory, 
 /// The explanation of a cause, and its fix. Calls are numbered from 1, as in the window.
 pub(crate) fn explain(diagnosis: &Diagnosis, points: &[CrashPoint], scope: &Scope) -> [String; 2] {
     let path = scope.short(&diagnosis.path);
-    let parent = Path::new(&diagnosis.path).parent().and_then(Path::to_str);
-    let directory = match parent.map(|parent| scope.short(parent)) {
-        Some(".") | None => "the working directory".to_owned(),
-        Some(other) => format!("the directory {other}"),
-    };
-    let [origin, opening] =
-        [diagnosis.origin, diagnosis.opening].map(|index| match points.get(index) {
-            Some(point) if is_output(point) => format!("the printed line (call {})", index + 1),
-            Some(point) => format!("`{}` (call {})", point.syscall, index + 1),
-            None => "the exit".to_owned(),
-        });
+    let directory = directory(&diagnosis.path, scope);
+    let [origin, opening] = [diagnosis.origin, diagnosis.opening].map(|index| call(points, index));
     let is_sync =
         points.get(diagnosis.opening).is_some_and(|point| point.change == FileChange::Sync);
     match diagnosis.cause {
         Cause::WriteInPlace => [
             format!("{path} is changed in place, so for a while no complete version exists."),
-            if points.iter().filter(|point| is_output(point)).count() > 1 {
-                "Never overwrite the only copy. Sync each change to a journal first, or write new \
-                 pages, sync them, and then switch to them with one small write."
-                    .to_owned()
-            } else {
-                format!("{ATOMIC_REPLACEMENT} rename it over {path}.")
-            },
+            fix_for_write_in_place(points, path),
         ],
         Cause::RemovedBeforeReplaced => [
             format!("{opening} removes {path} before its replacement is in place."),
@@ -101,6 +86,35 @@ pub(crate) fn explain(diagnosis: &Diagnosis, points: &[CrashPoint], scope: &Scop
         Cause::IgnoredError | Cause::AppendAfterError | Cause::MishandledError => {
             explain_error(diagnosis.cause, is_sync, &opening, path)
         }
+    }
+}
+
+/// How advice names the directory of a file.
+fn directory(path: &str, scope: &Scope) -> String {
+    let parent = Path::new(path).parent().and_then(Path::to_str);
+    match parent.map(|parent| scope.short(parent)) {
+        Some(".") | None => "the working directory".to_owned(),
+        Some(other) => format!("the directory {other}"),
+    }
+}
+
+/// How advice names the call at a crash point.
+fn call(points: &[CrashPoint], index: usize) -> String {
+    match points.get(index) {
+        Some(point) if is_output(point) => format!("the printed line (call {})", index + 1),
+        Some(point) => format!("`{}` (call {})", point.syscall, index + 1),
+        None => "the exit".to_owned(),
+    }
+}
+
+/// A program with many commits cannot rewrite its whole file for each.
+fn fix_for_write_in_place(points: &[CrashPoint], path: &str) -> String {
+    if points.iter().filter(|point| is_output(point)).count() > 1 {
+        "Never overwrite the only copy. Sync each change to a journal first, or write new pages, \
+         sync them, and then switch to them with one small write."
+            .to_owned()
+    } else {
+        format!("{ATOMIC_REPLACEMENT} rename it over {path}.")
     }
 }
 

@@ -90,7 +90,7 @@ fn finding_can_be_accepted_by_its_class_or_its_signature() {
     let finding = &output.exits(exit::OK).record()["findings"][0];
     assert_eq!([&finding["class"], &finding["status"]], ["power-loss", "warning"]);
 
-    project.write("known", &format!("{} open", finding["signatures"][0].as_str().unwrap()));
+    project.write("known", format!("{} open", finding["signatures"][0].as_str().unwrap()));
     crash(&project, "--known known", &format!(": >h; {unsynced}")).has(exit::OK, &["KNOWN"]);
     crash(&project, "--known known", &format!("{unsynced}; echo new >t; mv t g"))
         .exits(exit::SAFETY);
