@@ -29,8 +29,8 @@ ROWS = {
         ../venv/bin/pip install --quiet chromadb==1.5.9
         cat >store.py <<'END'\n{CHROMA}END
         ../venv/bin/python store.py put a""",
-        ["--state", "../venv/bin/python store.py show"]
-        + ["--", "../venv/bin/python", "store.py", "put", "b"],
+        ["--state", "VENV/bin/python store.py show"]
+        + ["--", "VENV/bin/python", "store.py", "put", "b"],
     ),
     "pip": (
         f"""{sys.executable} -m venv env
@@ -83,6 +83,9 @@ def main():
     print("| command | kills | old, CPU s | new, CPU s | new / old |\n|---|--:|--:|--:|--:|")
     for name in args.only or ROWS:
         script, arguments = ROWS[name]
+        # An old executable sees nothing beside the directory under a relative path.
+        venv = (args.work / "venv").resolve()
+        arguments = [argument.replace("VENV", str(venv)) for argument in arguments]
         directory = args.work / name
         if not directory.exists():
             directory.mkdir(parents=True)
