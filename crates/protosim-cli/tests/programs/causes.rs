@@ -125,11 +125,29 @@ fn margin_does_not_hide_a_race_with_the_same_signature() {
         .has(exit::SAFETY, &["warning: margin: a.out", "race           a.out fails under some"]);
 }
 
+#[test]
+fn hang_and_crash_are_errors_whatever_they_need() {
+    let project = with_file("hangs", "[ $(nproc) != 1 ] || sleep 9999");
+    test(&project, "--seeds 0..20", "sh hangs").has(exit::NO_PROGRESS, &["hangs with one CPU"]);
+    project.write("crashes", "[ $(nproc) != 1 ] || kill -SEGV $$");
+    test(&project, "--seeds 0..20", "sh crashes").has(exit::CRASH, &["because it is a crash"]);
+}
+
+#[test]
+fn tolerated_cause_does_not_hide_a_chosen_one() {
+    let project = with_file("a", r#"[ "$TZ" != Pacific/Auckland ] && [ $(nproc) != 1 ]"#);
+    test(&project, "--seeds 0..40", "sh a").exits(exit::OK);
+    for class in ["clock", "environment"] {
+        test(&project, &format!("--seeds 0..40 --fail-on {class}"), "sh a").exits(exit::SAFETY);
+    }
+}
+
 #[test_kind::needs(pytest)]
 fn native_commands_of_pytest_fail() {
     let project = with_file(
         "test_a.py",
         "import pytest\nstate = set()\n\
+         def documented():\n '>>> len([state])\\n1'\n\
          def test_victim(): assert 'dirty' not in state\n\
          def test_setter(): state.add('ready')\n\
          def test_polluter(): state.add('dirty')\n\
@@ -139,7 +157,8 @@ fn native_commands_of_pytest_fail() {
          class TestClean:\n def test_clean(self, fresh):\n  \
          assert not fresh and not vars(self); fresh.append(1); self.x = 1",
     );
-    let output = test(&project, "--seeds 0..5", "/usr/bin/python3 -m pytest -q test_a.py");
+    let command = "/usr/bin/python3 -m pytest -q --doctest-modules test_a.py";
+    let output = test(&project, "--seeds 0..5", command);
     output.has(
         exit::OK,
         &[
@@ -196,4 +215,11 @@ fn native_command_of_google_test_fails() {
     let output = test(&project, "--seeds 0..10", "./a.out");
     output.has(exit::OK, &["order          A.Victim fails after B.Dirt ("]);
     check_native_commands(&project, &output, 1);
+
+    let source = "#include <gtest/gtest.h>
+        bool dirty;
+        TEST(A, Dirt) { dirty = true; } TEST(A, Victim) { EXPECT_FALSE(dirty); }";
+    project.write("a.cc", source);
+    project.shell("c++ a.cc -lgtest -lgtest_main").exits(exit::OK);
+    test(&project, "--seeds 0..10", "./a.out").has(exit::SAFETY, &["fails in its own order"]);
 }

@@ -28,6 +28,7 @@ use protosim_engine::sut::Runner as _;
 use crate::circumstance::Circumstance;
 use crate::cluster::Cluster;
 use crate::config::Reordering;
+use crate::machine::sanitizer;
 use crate::runner::Runner;
 use crate::scenario::{Order, Scenario};
 
@@ -70,7 +71,14 @@ pub(crate) fn diagnose(
         pause: Span::ZERO,
         fails_alone: false,
     };
-    let cause = Cause { test: test.map(str::to_owned), ..diagnosis.find_cause()? };
+    let mut cause = Cause { test: test.map(str::to_owned), ..diagnosis.find_cause()? };
+    if diagnosis.is_hang() {
+        cause.class = CauseClass::Hang;
+    }
+    // What a sanitizer reports is a defect under any circumstances.
+    if finding.property == sanitizer::PROPERTY && cause.class > CauseClass::Hang {
+        return None;
+    }
     // The files of a failure are named after its seed.
     let reduced = if diagnosis.best.seed == scenario.seed { diagnosis.best } else { scenario };
     Some((cause, reduced))
@@ -98,7 +106,9 @@ impl Diagnosis<'_> {
             return self.timing();
         }
         let section = &self.best.cluster;
-        let is_usual_order = section.test.is_none() && section.order.is_none();
+        let is_shuffled = self.cluster.config.load.reordering == Reordering::Shuffled;
+        let is_own = |order: &Order| is_shuffled && order.shuffle.is_none() && !order.twice;
+        let is_usual_order = section.test.is_none() && section.order.as_ref().is_none_or(is_own);
         let is_alone = self.isolate()?;
         self.remove_circumstances()?;
 
@@ -293,22 +303,15 @@ impl Diagnosis<'_> {
 
     fn race(&self) -> Cause {
         let needed = self.plain_circumstances();
-        let class = if needed.iter().any(|other| matches!(other, Circumstance::Date(_))) {
-            // It is no race on any other day.
-            CauseClass::Clock
-        } else if self.is_hang() {
-            CauseClass::Hang
-        } else {
-            CauseClass::Race
-        };
+        // It is no race on any other day.
+        let has_date = needed.iter().any(|other| matches!(other, Circumstance::Date(_)));
+        let class = if has_date { CauseClass::Clock } else { CauseClass::Race };
         cause_of(class, Some("under some thread schedules".to_owned()), &needed)
     }
 
     fn randomness(&self) -> Cause {
-        // Go's `select` is random, and so many of its deadlocks are.
-        let class = if self.is_hang() { CauseClass::Hang } else { CauseClass::Randomness };
         let condition = "with some random numbers or orders of unordered data".to_owned();
-        cause_of(class, Some(condition), &self.plain_circumstances())
+        cause_of(CauseClass::Randomness, Some(condition), &self.plain_circumstances())
     }
 
     /// The tests of the best scenario. `None` for the whole suite.

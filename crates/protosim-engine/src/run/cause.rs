@@ -108,8 +108,23 @@ impl Cause {
     /// Whether a run has had all that this cause needs. If it has failed without that, the same
     /// error has a second cause.
     #[must_use]
-    pub fn is_present_in(&self, run: &ProgramDetails) -> bool {
+    pub fn is_in(&self, run: &Exposure) -> bool {
         self.needs.is_subset(&run.varied)
             && self.pause.is_none_or(|pause| run.pause >= pause.percent(SAME_MARGIN_PERCENT))
+    }
+}
+
+/// What a run has had of the things that a cause may need.
+#[derive(Clone, Debug, Default, PartialEq, Eq, PartialOrd, Ord)]
+pub struct Exposure {
+    varied: BTreeSet<String>,
+    pause: Span,
+}
+
+impl Exposure {
+    /// That of a run.
+    #[must_use]
+    pub fn of(run: &ProgramDetails) -> Self {
+        Self { varied: run.varied.clone(), pause: run.pause }
     }
 }

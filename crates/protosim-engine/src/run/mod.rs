@@ -41,7 +41,7 @@ mod watch;
 pub mod watchdog;
 
 pub use cancellation::{CancelGuard, Cancellation, Runs};
-pub use cause::{Cause, CauseClass, TEST_ORDER};
+pub use cause::{Cause, CauseClass, Exposure, TEST_ORDER};
 pub use controls::Controls;
 pub use costs::{Cost, Costs, Purpose};
 pub use coverage::{Coverage, ERROR, NOT_SIMULATED};

@@ -2,12 +2,13 @@
 //!
 //! Those take a dozen runs, so one failure usually stands for all with its signature. But a margin
 //! and a race can fail the same assertion. So a later failure gets its own experiments if its run
-//! has lacked something that the known cause needs.
+//! has lacked something that each known cause needs. Until these have found a cause for it, its
+//! signature is no warning.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 
 use protosim_engine::engine::Span;
-use protosim_engine::run::{CauseClass, Outcome};
+use protosim_engine::run::{CauseClass, Exposure, Outcome};
 use protosim_engine::scenario::Scenario;
 use protosim_engine::system::System;
 
@@ -26,25 +27,37 @@ const LIMIT_RUNS: u64 = 8;
 /// without a cause fails the command, so stopping on time would turn the last warnings into errors.
 const OVERTIME: Span = Span::from_secs(30);
 
+/// How many failures of a signature wait for its test to pass once.
+const WAITING: usize = 32;
+
 /// A failure that waits for its experiments.
 struct Candidate {
     failure: Failure,
     test: Option<String>,
+    exposure: Exposure,
     wall_ns: u64,
+}
+
+/// The open questions about one signature.
+#[derive(Default)]
+struct Doubts {
+    /// What has varied in the failing runs that no cause explains.
+    unexplained: BTreeSet<Exposure>,
+    /// The number of failures that might have had a new cause.
+    count: u64,
 }
 
 #[derive(Default)]
 pub(super) struct Causes {
     /// By signature. Until a test has passed once, it may simply be broken.
-    waiting: BTreeMap<u64, Candidate>,
-    /// For each signature, the number of failures that its cause did not explain.
-    unexplained: BTreeMap<u64, u64>,
+    waiting: BTreeMap<u64, Vec<Candidate>>,
+    doubts: BTreeMap<u64, Doubts>,
     overtime_ns: u64,
 }
 
 impl Causes {
     /// Takes a run that `summary` has counted, and adds the causes that can now be found. Returns
-    /// each failure that has a new one, and a smaller scenario for it.
+    /// each failure whose cause is now the most serious of its signature, and a smaller scenario.
     pub(super) fn find(
         &mut self,
         system: &System,
@@ -53,29 +66,48 @@ impl Causes {
         (outcome, wall_ns): (&Outcome, u64),
     ) -> Vec<(Failure, Scenario)> {
         for finding in outcome.findings() {
-            let signature = finding.signature();
-            if plan.known.contains_key(&signature) || is_explained(summary, signature, outcome) {
+            if plan.known.contains_key(&finding.signature()) {
                 continue;
             }
-            let count = self.unexplained.entry(signature).or_default();
-            *count += 1;
-            // Experiments that keep finding nothing new become rarer.
-            if *count <= 4 || count.is_power_of_two() {
-                let test = Summary::test_of(outcome, finding).cloned();
-                let candidate = Candidate { failure: Failure::of(outcome, finding), test, wall_ns };
-                self.waiting.entry(signature).or_insert(candidate);
+            let waiting = self.waiting.entry(finding.signature()).or_default();
+            if waiting.len() < WAITING {
+                waiting.push(Candidate {
+                    failure: Failure::of(outcome, finding),
+                    test: Summary::test_of(outcome, finding).cloned(),
+                    exposure: outcome.programs.as_deref().map(Exposure::of).unwrap_or_default(),
+                    wall_ns,
+                });
             }
         }
 
-        let is_ready = |signature: &u64, _: &mut Candidate| !summary.is_persistent(*signature);
+        let is_ready = |signature: &u64, _: &mut Vec<_>| !summary.is_persistent(*signature);
+        let ready = Vec::from_iter(self.waiting.extract_if(.., is_ready));
         let mut found = Vec::new();
-        for (signature, candidate) in Vec::from_iter(self.waiting.extract_if(.., is_ready)) {
-            let Some((failure, scenario)) = self.diagnose(system, plan, candidate) else {
-                continue;
+        for candidate in ready.into_iter().flat_map(|(_, candidates)| candidates) {
+            let signature = candidate.failure.finding.signature();
+            let doubts = self.doubts.entry(signature).or_default();
+            let exposure = candidate.exposure.clone();
+            let diagnosis = if doubts.deserves_experiments(summary, signature, &exposure) {
+                self.diagnose(system, plan, candidate)
+                    .filter(|(failure, _)| !only_adds_pause(summary, failure))
+            } else {
+                None
             };
-            if summary.cause(signature).is_none_or(|known| failure.cause.as_ref() < Some(known)) {
-                summary.add_cause(failure.clone());
-                found.push((failure, scenario));
+
+            let unexplained = &mut self.doubts.entry(signature).or_default().unexplained;
+            match diagnosis {
+                Some((failure, scenario)) => {
+                    if summary.add_cause(failure.clone()) {
+                        found.push((failure, scenario));
+                    }
+                }
+                None => drop(unexplained.insert(exposure)),
+            }
+            unexplained.retain(|run| !summary.causes_of(signature).any(|own| own.is_in(run)));
+            if unexplained.is_empty() {
+                summary.unexplained.remove(&signature);
+            } else {
+                summary.unexplained.insert(signature);
             }
         }
         found
@@ -85,7 +117,7 @@ impl Causes {
         &mut self,
         system: &System,
         plan: &SweepPlan<'_>,
-        Candidate { failure, test, wall_ns }: Candidate,
+        Candidate { failure, test, wall_ns, .. }: Candidate,
     ) -> Option<(Failure, Scenario)> {
         if is_interrupted() || self.overtime_ns > OVERTIME.as_ns() {
             return None;
@@ -105,10 +137,33 @@ impl Causes {
     }
 }
 
-fn is_explained(summary: &Summary, signature: u64, outcome: &Outcome) -> bool {
-    let (Some(cause), Some(run)) = (summary.cause(signature), &outcome.programs) else {
+/// Whether a failure has needed a pause only to meet a known cause, such as a tick of the clock.
+fn only_adds_pause(summary: &Summary, failure: &Failure) -> bool {
+    let Some(new) = failure.cause.as_ref().filter(|cause| cause.pause.is_some()) else {
         return false;
     };
-    // Nothing would be more serious.
-    cause.class <= CauseClass::Hang || !cause.usually_passes || cause.is_present_in(run)
+    let mut known = summary.causes_of(failure.finding.signature());
+    known.any(|cause| cause.class == CauseClass::Clock && cause.needs.is_subset(&new.needs))
+}
+
+impl Doubts {
+    /// Counts a failure whose run has had this exposure.
+    fn deserves_experiments(&mut self, summary: &Summary, signature: u64, run: &Exposure) -> bool {
+        let mut is_explained = false;
+        for cause in summary.causes_of(signature) {
+            // Nothing would be more serious.
+            if cause.class <= CauseClass::Hang || !cause.usually_passes {
+                return false;
+            }
+            // Most runs have what the lesser classes need, so that proves little.
+            if cause.is_in(run) && cause.class <= CauseClass::Order {
+                return false;
+            }
+            is_explained |= cause.is_in(run);
+        }
+        self.count += 1;
+        // Experiments that keep finding nothing new become rarer.
+        let is_due = self.count <= 4 || self.count.is_power_of_two();
+        is_due || !is_explained && self.unexplained.is_empty()
+    }
 }

@@ -47,13 +47,12 @@ pub(super) fn rows(summary: &Summary, context: &SweepContext) -> Vec<Row> {
         let warnings = entries.iter().filter(|entry| entry.is_warning).count();
         let hidden = if context.is_verbose { 0 } else { warnings.saturating_sub(WARNINGS_SHOWN) };
         for Entry { cause, signatures, .. } in &entries[..entries.len() - hidden] {
+            let reason = summary.aggravation(signatures[0], &context.tolerated);
             let runs = signatures.iter().map(|found| summary.failures_by_signature[found]).sum();
             let signatures = Vec::from_iter(signatures.iter().copied().map(signature)).join(", ");
             let text = format!("{} ({}, {signatures})", sentence(cause), counted(runs, "run"));
             rows.push((class.name(), text));
-            if !cause.usually_passes {
-                rows.push(("", "  an error, because the suite fails in its own order".to_owned()));
-            }
+            rows.extend(reason.map(|reason| ("", format!("  an error, because {reason}"))));
             rows.extend(cause.native_command.iter().map(|command| ("", format!("  $ {command}"))));
         }
         if hidden > 0 {

@@ -188,6 +188,12 @@ pub struct Summary {
     /// The names of the tests that have failed with each signature.
     #[serde(default, skip_serializing_if = "BTreeMap::is_empty")]
     pub tests_by_signature: BTreeMap<u64, BTreeSet<String>>,
+    /// All causes that experiments have found for each signature.
+    #[serde(default, skip_serializing_if = "BTreeMap::is_empty")]
+    pub causes: BTreeMap<u64, BTreeSet<Cause>>,
+    /// The signatures with a failure that none of these causes explains.
+    #[serde(default, skip_serializing_if = "BTreeSet::is_empty")]
+    pub unexplained: BTreeSet<u64>,
     /// The coverage marks that were reached.
     pub coverage: Coverage,
     /// How many seeds reached each mark.
@@ -381,20 +387,50 @@ impl Summary {
         self.failures.get(&signature)?.first()?.cause.as_ref()
     }
 
-    /// Replaces a failure that has been added by the same one with its cause.
-    pub fn add_cause(&mut self, failure: Failure) {
-        if let Some(kept) = self.failures.get_mut(&failure.finding.signature()) {
+    /// All causes that are known for a signature, the most serious first.
+    pub fn causes_of(&self, signature: u64) -> impl Iterator<Item = &Cause> {
+        self.causes.get(&signature).into_iter().flatten()
+    }
+
+    /// Takes a failure that has been added, now with its cause. Returns whether that is the most
+    /// serious one of its signature so far.
+    pub fn add_cause(&mut self, failure: Failure) -> bool {
+        let signature = failure.finding.signature();
+        self.causes.entry(signature).or_default().extend(failure.cause.clone());
+        if self.cause(signature).is_some_and(|known| Some(known) <= failure.cause.as_ref()) {
+            return false;
+        }
+        if let Some(kept) = self.failures.get_mut(&signature) {
             kept.retain(|other| other.seed != failure.seed);
         }
         self.keep(failure);
+        true
+    }
+
+    /// Why the failures with this signature are an error, whatever the class of their most serious
+    /// cause.
+    #[must_use]
+    pub fn aggravation(&self, signature: u64, tolerated: &[CauseClass]) -> Option<&'static str> {
+        let kind = self.failures.get(&signature)?.first()?.finding.kind;
+        if self.causes_of(signature).any(|cause| !cause.usually_passes) {
+            Some("the suite fails in its own order")
+        } else if !tolerated.contains(&self.cause(signature)?.class) {
+            None
+        } else if kind == FindingKind::Panic {
+            Some("it is a crash")
+        } else if self.causes_of(signature).any(|cause| !tolerated.contains(&cause.class)) {
+            Some("it has a second cause, whose class is in --fail-on")
+        } else {
+            self.unexplained.contains(&signature).then_some("it has also failed without that")
+        }
     }
 
     /// Whether the failures with this signature are only a warning, if these classes are
     /// `tolerated`.
     #[must_use]
     pub fn is_warning(&self, signature: u64, tolerated: &[CauseClass]) -> bool {
-        self.cause(signature)
-            .is_some_and(|cause| cause.usually_passes && tolerated.contains(&cause.class))
+        self.cause(signature).is_some_and(|cause| tolerated.contains(&cause.class))
+            && self.aggravation(signature, tolerated).is_none()
     }
 
     /// The signatures that do not fail a command: the `known` ones, and the warnings.
@@ -478,6 +514,10 @@ impl Summary {
         for (signature, tests) in other.tests_by_signature {
             self.tests_by_signature.entry(signature).or_default().extend(tests);
         }
+        for (signature, causes) in other.causes {
+            self.causes.entry(signature).or_default().extend(causes);
+        }
+        self.unexplained.extend(other.unexplained);
         self.coverage.merge(&other.coverage);
         self.seeds_by_mark.merge(&other.seeds_by_mark);
         self.slowest.extend(other.slowest);

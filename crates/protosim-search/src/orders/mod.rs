@@ -60,7 +60,10 @@ fn order(seed: Seed, reordering: Reordering, mut tests: Vec<(String, TestProfile
     let twice = is_round(1);
     let mut shuffle = None;
     if reordering == Reordering::Shuffled {
-        shuffle = (!twice).then(|| small(seed.stream("test order").within(1, SHUFFLE_MAX)));
+        // The suite's own order comes first, so that a failure in it is not blamed on a shuffle.
+        let is_first = turn == SuiteTurn::Order && round == 0;
+        let is_shuffled = !twice && !is_first;
+        shuffle = is_shuffled.then(|| small(seed.stream("test order").within(1, SHUFFLE_MAX)));
     } else if is_round(0) {
         tests.reverse();
     } else if !twice {

@@ -89,8 +89,11 @@ def reorder(session):
     session.items.clear()
     for name in reporter.listed_tests():
         if name in items:
-            is_repeat = session.items[-1:] == [items[name]]
-            session.items.append(duplicate(items[name]) if is_repeat else items[name])
+            if session.items[-1:] != [items[name]]:
+                session.items.append(items[name])
+            # Other items may run only once. A doctest clears its globals, for example.
+            elif hasattr(items[name], "originalname"):
+                session.items.append(duplicate(items[name]))
 
 
 def duplicate(item):
