@@ -13,7 +13,7 @@ use protosim_engine::format::signature;
 use protosim_harness::cli::CliError;
 use protosim_kernel::{Machine, Tracer};
 
-use crate::capture::Capture;
+use crate::capture::{Capture, Transcript};
 use crate::checker::Start;
 use crate::export;
 use crate::failure::{Failure, Recovery};
@@ -75,26 +75,35 @@ pub fn replay(
         let inputs = Arc::clone(&inputs);
         join(session.spawn(move |tester| repeat(tester, &inputs.0, &inputs.1)))
     })?;
-    Ok(result.unwrap_or_else(ReplayRecord::unknown))
+    let (record, transcript) = match result {
+        Ok(finished) => finished,
+        Err(reason) => return Ok(ReplayRecord::unknown(reason)),
+    };
+    let (_, options) = &*inputs;
+    for (path, text) in [(&options.logs, transcript.logs), (&options.strace, transcript.strace)] {
+        Sink::create(path.clone()).map_err(CliError::usage)?.write(text.as_bytes());
+    }
+    Ok(record)
 }
 
 fn repeat(
     tester: Tester,
     scenario: &Scenario,
     options: &ReplayOptions,
-) -> Result<ReplayRecord, Abort> {
+) -> Result<(ReplayRecord, Transcript), Abort> {
     let mut tester = tester.restarted(&Start::Cold(None));
     let Some((case, failure)) = worst_case(&mut tester, scenario)? else {
         let reason =
             "the command no longer makes the call of this fault: run `protosim crash` again";
-        return Ok(ReplayRecord::unknown(reason.to_owned()));
+        return Ok((ReplayRecord::unknown(reason.to_owned()), Transcript::default()));
     };
     let hash = tester.cursor.marks[case.first().moment].hash;
     let fault = window::describe_faults(&mut tester, case.recovery.as_ref(), &case.trial)?;
     let record = ReplayRecord::new(fault, failure, signature(hash) == scenario.hash);
 
-    let open = |path: &Option<PathBuf>| Sink::create(path.clone()).map_err(invalid);
-    if let Some(capture) = Capture::new(open(&options.logs)?, open(&options.strace)?) {
+    let mut transcript = Transcript::default();
+    if options.logs.is_some() || options.strace.is_some() {
+        let capture = Capture::new();
         let mut command = tester.cursor.restart(case.first())?;
         command.record(capture.clone());
         command.finish()?;
@@ -103,8 +112,9 @@ fn repeat(
             interrupted.record(capture.named(recovery.program));
             interrupted.finish()?;
         }
-        tester = tester.restarted(&Start::Cold(Some(capture)));
+        tester = tester.restarted(&Start::Cold(Some(capture.clone())));
         tester.repeat(case.recovery.as_ref(), &case.trial)?;
+        transcript = capture.take();
     }
     if let Some(directory) = &options.files {
         let mut machine = damaged(&mut tester, &case)?;
@@ -115,7 +125,7 @@ fn repeat(
     if let Some(target) = &options.gdb {
         debug(&mut tester, &case, target)?;
     }
-    Ok(record)
+    Ok((record, transcript))
 }
 
 fn invalid(error: impl std::fmt::Display) -> Abort {

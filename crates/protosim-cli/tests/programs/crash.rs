@@ -49,8 +49,11 @@ fn failure_is_saved_and_replays_until_it_is_fixed() {
         .shell("grep -q crashPage target/protosim/latest/failures/*/report.html")
         .exits(exit::OK);
 
-    let replay = project.run("replay latest --exact --files out --strace -");
-    replay.has(exit::SAFETY, &["f is empty", "same system calls", "command [pid", "rename"]);
+    let replay = project.run("replay latest --exact --files out --strace calls");
+    replay.has(exit::SAFETY, &["f is empty", "same system calls"]);
+    let calls = project.read("calls");
+    assert!(calls.contains("command [pid") && calls.contains("rename"), "{calls}");
+    project.shell("rm calls").exits(exit::OK);
     let files = ["f", "out/files/f", "out/files/g"].map(|name| project.read(name));
     assert_eq!(files, ["old\n", "", "old\n"]);
     project.run("replay latest --files out").has(exit::BAD_INPUT, &["is not empty"]);
