@@ -7,8 +7,9 @@ use std::path::Path;
 
 use protosim_kernel::{CrashPoint, FileChange, Landed};
 
-use crate::diagnosis::{Cause, Diagnosis, Group};
+use crate::diagnosis::{Cause, Diagnosis};
 use crate::fault::{Fault, is_output};
+use crate::groups::Group;
 use crate::options::Test;
 use crate::oracle::Problem;
 use crate::scope::Scope;

@@ -1,11 +1,8 @@
-//! Finds the cause of each failure, and groups the failures that have the same one.
+//! Finds the cause of a failure.
 //!
 //! The trials themselves are the experiments. If a kill fails at one moment but not at the one
 //! before, the call between the two has opened an *unsafe window*. If only a power loss fails, the
 //! crash state with a single loss shows which sync is missing.
-//!
-//! A search may skip moments, but it tries those around the first failure of each
-//! [kind](Failure::kind). So only that one is diagnosed, and the later ones join its group.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::path::Path;
@@ -17,7 +14,6 @@ use serde::Serialize;
 use crate::disk::Disk;
 use crate::failure::{Failure, NextWrite};
 use crate::fault::{DiskError, Ending, Fault, is_output, written};
-use crate::options::FaultKind;
 use crate::oracle::Problem;
 
 /// The mistake behind a failure of `protosim crash`.
@@ -53,96 +49,8 @@ pub(crate) struct Diagnosis {
     pub(crate) opening: usize,
 }
 
-/// The failures with one cause.
-#[derive(Debug)]
-pub(crate) struct Group<'a> {
-    /// What tells it from other groups with its cause: a file format, or a kind of call.
-    pub(crate) detail: String,
-    /// The first one with the most severe problem.
-    pub(crate) example: &'a Failure,
-    pub(crate) diagnosis: Diagnosis,
-    /// The faults that have led to that problem.
-    pub(crate) faults: BTreeSet<FaultKind>,
-    pub(crate) paths: BTreeSet<String>,
-    /// The moments of the example's run at which a fault has this effect.
-    pub(crate) moments: BTreeSet<usize>,
-}
-
-/// By their cause and their detail.
-type Groups<'a> = BTreeMap<(Cause, String), Group<'a>>;
-
-/// Groups failures, which are in the order of their runs, and of their moments within each. `new` is
-/// the result of the command.
-pub(crate) fn group<'a>(failures: &'a [Failure], new: &Disk, has_kills: bool) -> Vec<Group<'a>> {
-    let mut groups = Groups::new();
-    for failures in failures.chunk_by(|one, other| one.recovery == other.recovery) {
-        let run = FailedRun::new(failures, new, has_kills);
-        let mut firsts = BTreeMap::new();
-        let mut deferred = Vec::new();
-        for failure in failures {
-            if let Some((key, moment)) = firsts.get(&failure.kind())
-                && *moment != failure.trial.moment
-            {
-                groups.get_mut(key).expect("its first failure is there").add(failure);
-            } else if let Some(diagnosis) = run.diagnose(failure) {
-                let key = run.file_under(&mut groups, failure, diagnosis);
-                firsts.entry(failure.kind()).or_insert((key, failure.trial.moment));
-            } else {
-                deferred.push(failure);
-            }
-        }
-
-        // A mistake in the rules for causes must never turn a failure into a pass.
-        for failure in deferred {
-            if groups.values().all(|group| group.example.class > failure.class) {
-                run.file_under(&mut groups, failure, run.fallback(failure));
-            }
-        }
-    }
-    let mut groups: Vec<_> = groups.into_values().collect();
-    groups.sort_by_key(|group| (group.example.class, group.example.problem));
-    groups
-}
-
-impl<'a> Group<'a> {
-    fn offer_example(&mut self, failure: &'a Failure, diagnosis: Diagnosis) {
-        let is_same_run = failure.recovery == self.example.recovery;
-        // One fault is easier to follow than two, unless those do more serious harm.
-        let is_better = if is_same_run {
-            failure.rank() < self.example.rank()
-        } else {
-            failure.class < self.example.class
-        };
-        if !is_better {
-            return;
-        }
-        if !is_same_run {
-            self.moments.clear();
-        }
-        if !is_same_run || failure.problem != self.example.problem {
-            self.faults.clear();
-        }
-        self.example = failure;
-        self.diagnosis = diagnosis;
-    }
-
-    fn add(&mut self, failure: &Failure) {
-        // The windows of two files can overlap, and only the first has an opening call.
-        if failure.trial.fault == Fault::Kill {
-            self.paths.extend(failure.damaged.iter().cloned());
-        }
-        if failure.recovery != self.example.recovery {
-            return;
-        }
-        if failure.problem == self.example.problem {
-            self.faults.insert(failure.trial.fault.kind());
-        }
-        self.moments.insert(failure.trial.call_number());
-    }
-}
-
 /// What the failures of one run say about each other.
-struct FailedRun<'a> {
+pub(crate) struct FailedRun<'a> {
     points: &'a [CrashPoint],
     new: &'a Disk,
     has_kills: bool,
@@ -165,7 +73,7 @@ struct FailedRun<'a> {
 }
 
 impl<'a> FailedRun<'a> {
-    fn new(failures: &'a [Failure], new: &'a Disk, has_kills: bool) -> Self {
+    pub(crate) fn new(failures: &'a [Failure], new: &'a Disk, has_kills: bool) -> Self {
         let mut run = Self {
             points: &failures[0].points,
             new,
@@ -219,30 +127,8 @@ impl<'a> FailedRun<'a> {
         run
     }
 
-    /// Adds a failure to the group of its diagnosis, and returns the key of that.
-    fn file_under<'f>(
-        &self,
-        groups: &mut Groups<'f>,
-        failure: &'f Failure,
-        diagnosis: Diagnosis,
-    ) -> (Cause, String) {
-        let key = (diagnosis.cause, self.detail(&diagnosis));
-        let group = groups.entry(key.clone()).or_insert_with(|| Group {
-            detail: key.1.clone(),
-            example: failure,
-            diagnosis: diagnosis.clone(),
-            faults: BTreeSet::new(),
-            paths: BTreeSet::new(),
-            moments: BTreeSet::new(),
-        });
-        group.paths.insert(diagnosis.path.clone());
-        group.offer_example(failure, diagnosis);
-        group.add(failure);
-        key
-    }
-
     /// The most general cause, for a failure whose simpler relative has not been reported.
-    fn fallback(&self, failure: &Failure) -> Diagnosis {
+    pub(crate) fn fallback(&self, failure: &Failure) -> Diagnosis {
         let call = failure.trial.call_number() - 1;
         let Fault::PowerLoss(state) = &failure.trial.fault else {
             return self.at(Cause::MishandledError, call);
@@ -254,7 +140,7 @@ impl<'a> FailedRun<'a> {
     }
 
     /// `None` if a simpler failure explains this one.
-    fn diagnose(&self, failure: &Failure) -> Option<Diagnosis> {
+    pub(crate) fn diagnose(&self, failure: &Failure) -> Option<Diagnosis> {
         let Failure { trial, problem, .. } = failure;
         match &trial.fault {
             Fault::Kill => Some(self.of_stop(trial.moment)),
@@ -264,7 +150,7 @@ impl<'a> FailedRun<'a> {
     }
 
     /// Bugs with one cause still need separate fixes if this differs.
-    fn detail(&self, diagnosis: &Diagnosis) -> String {
+    pub(crate) fn detail(&self, diagnosis: &Diagnosis) -> String {
         let Diagnosis { cause, path, opening, .. } = diagnosis;
         if matches!(cause, Cause::TornWrite | Cause::TornRecord) {
             // A log and a data file have different formats.
@@ -596,7 +482,8 @@ mod tests {
     use super::*;
     use crate::failure::{Reaction, Recovery};
     use crate::fault::Trial;
-    use crate::options::{Class, Program};
+    use crate::groups::{Group, group};
+    use crate::options::{Class, FaultKind, Program};
     use crate::site::sites;
     use crate::test_support::{absolute, disk, inode, points, scope};
 

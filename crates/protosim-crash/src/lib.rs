@@ -14,7 +14,8 @@
 //! | `checker`, `precedents` | skip the start of a check, or all of it |
 //! | `site`, `agenda` | which crash points are alike; which faults come next |
 //! | `tester`, `worker`, `session`, `search` | one trial; one thread; its host; all threads |
-//! | `failure`, `diagnosis`, `advice`, `window` | groups failures by cause; the fix; the calls |
+//! | `failure`, `diagnosis`, `groups` | what went wrong; its cause; the failures that share one |
+//! | `advice`, `window` | the fix; the calls |
 //! | `report` | the result as text, JSON, JUnit and HTML |
 //! | `scenario`, `replay`, `capture`, `export` | a saved failure; repeating and inspecting it |
 //!
@@ -34,6 +35,7 @@ mod export;
 mod failure;
 mod fault;
 mod fingerprint;
+mod groups;
 mod options;
 mod oracle;
 mod precedents;

@@ -8,11 +8,11 @@ use schemars::JsonSchema;
 use serde::Serialize;
 
 use crate::cursor::Cursor;
-use crate::diagnosis::Group;
 use crate::failure::Recovery;
 use crate::fault::{
     BLOCK, DiskError, Ending, Fault, LINES_BEFORE_KILL, Trial, is_store, spans, written,
 };
+use crate::groups::Group;
 use crate::options::Program;
 use crate::run::Abort;
 use crate::scope::Scope;

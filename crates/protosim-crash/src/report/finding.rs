@@ -11,8 +11,9 @@ use serde::Serialize;
 use xxhash_rust::xxh3::xxh3_64;
 
 use crate::advice;
-use crate::diagnosis::{Cause, Group};
+use crate::diagnosis::Cause;
 use crate::failure::Failure;
+use crate::groups::Group;
 use crate::options::{Class, CrashArgs, FaultKind};
 use crate::oracle::Problem;
 use crate::run::Abort;

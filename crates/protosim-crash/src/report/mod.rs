@@ -21,7 +21,7 @@ pub use self::replay::ReplayRecord;
 pub(crate) use self::text::progress;
 use crate::agenda::Coverage;
 use crate::checker::Start;
-use crate::diagnosis;
+use crate::groups;
 use crate::options::{CrashArgs, FaultKind};
 use crate::run::Abort;
 use crate::scope::Role;
@@ -121,7 +121,7 @@ pub(crate) fn compile(
         Some(_) => usize::MAX,
     });
     let has_kills = args.allows(FaultKind::Kill) || args.allows(FaultKind::PowerLoss);
-    for group in diagnosis::group(&failures, &new.disk, has_kills) {
+    for group in groups::group(&failures, &new.disk, has_kills) {
         match CrashFinding::confirmed(&mut tester, &group, args, known)? {
             Some(finding) => record.findings.push(finding),
             None => record.incomplete.push(format!(
