@@ -35,6 +35,9 @@ use crate::scenario::{Order, Scenario};
 /// A result that this many other seeds share does not depend on the seed.
 const OTHER_SEEDS: u64 = 4;
 
+/// The same for a test that runs alone, where runs are cheap.
+const ALONE_SEEDS: u64 = 8;
+
 /// A failure that survives this many other interleavings is no race.
 const INTERLEAVINGS: u32 = 8;
 
@@ -157,8 +160,28 @@ impl Diagnosis<'_> {
         scenario
     }
 
+    fn other_seeds(&self) -> u64 {
+        let is_alone = self.selection().is_some_and(|order| order.tests.len() == 1);
+        if is_alone { ALONE_SEEDS } else { OTHER_SEEDS }
+    }
+
+    /// Keeps a change if the test still fails with any other seed. The change may only have altered
+    /// which random numbers the test gets.
+    fn try_with_other_seeds(&mut self, change: impl Fn(&mut Scenario)) -> Option<bool> {
+        for number in 0..self.other_seeds() {
+            let has_failed = self.try_change(|scenario| {
+                change(scenario);
+                scenario.seed = scenario.seed.derive("diagnosis", number);
+            })?;
+            if has_failed {
+                return Some(true);
+            }
+        }
+        Some(false)
+    }
+
     fn fails_with_any_seed(&mut self) -> Option<bool> {
-        for number in 0..OTHER_SEEDS {
+        for number in 0..self.other_seeds() {
             let seed = self.best.seed.derive("diagnosis", number);
             if !self.fails(&Scenario { seed, ..self.best.clone() })? {
                 return Some(false);
@@ -172,17 +195,7 @@ impl Diagnosis<'_> {
         if self.best.steps.is_empty() || self.try_change(|scenario| scenario.steps.clear())? {
             return Some(false);
         }
-        // They may only have changed which thread gets which random number.
-        for number in 0..OTHER_SEEDS {
-            let has_failed = self.try_change(|scenario| {
-                scenario.steps.clear();
-                scenario.seed = scenario.seed.derive("diagnosis", number);
-            })?;
-            if has_failed {
-                return Some(false);
-            }
-        }
-        Some(true)
+        Some(!self.try_with_other_seeds(|scenario| scenario.steps.clear())?)
     }
 
     /// Removes those that the failure does not need. A hash seed stays, because programs would draw
@@ -207,6 +220,13 @@ impl Diagnosis<'_> {
                     scenario.cluster.circumstances.retain(|other| *other != circumstance);
                 })?;
             }
+        }
+        // A runtime may seed its random numbers from the clock, for example.
+        let needed = self.plain_circumstances();
+        if !needed.is_empty() {
+            self.try_with_other_seeds(|scenario| {
+                scenario.cluster.circumstances.retain(|other| !needed.contains(other));
+            })?;
         }
         Some(())
     }

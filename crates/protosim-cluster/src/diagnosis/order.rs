@@ -5,7 +5,7 @@
 
 use protosim_engine::run::{CalmResult, Cause, CauseClass, Outcome, TEST_ORDER, TestProfile};
 
-use super::{Diagnosis, cause_of};
+use super::{ALONE_SEEDS, Diagnosis, cause_of};
 use crate::config::Reordering;
 use crate::pool::lock;
 use crate::scenario::{Order, Scenario};
@@ -15,9 +15,6 @@ const NAMES_SHOWN: usize = 3;
 
 /// One test often disturbs many, so this many earlier culprits are tried first.
 const CULPRITS_TRIED: usize = 3;
-
-/// A test that passes alone with this many seeds does not fail by chance.
-const ALONE_SEEDS: u64 = 8;
 
 impl Diagnosis<'_> {
     fn can_reorder(&self) -> bool {

@@ -89,7 +89,7 @@ impl Causes {
             let exposure = candidate.exposure.clone();
             let diagnosis = if doubts.deserves_experiments(summary, signature, &exposure) {
                 self.diagnose(system, plan, candidate)
-                    .filter(|(failure, _)| !only_adds_pause(summary, failure))
+                    .filter(|(failure, _)| !repeats_known_cause(summary, failure))
             } else {
                 None
             };
@@ -137,13 +137,16 @@ impl Causes {
     }
 }
 
-/// Whether a failure has needed a pause only to meet a known cause, such as a tick of the clock.
-fn only_adds_pause(summary: &Summary, failure: &Failure) -> bool {
-    let Some(new) = failure.cause.as_ref().filter(|cause| cause.pause.is_some()) else {
-        return false;
-    };
-    let mut known = summary.causes_of(failure.finding.signature());
-    known.any(|cause| cause.class == CauseClass::Clock && cause.needs.is_subset(&new.needs))
+/// Whether the cause of a failure is probably only another way to meet a known one.
+fn repeats_known_cause(summary: &Summary, failure: &Failure) -> bool {
+    let Some(new) = &failure.cause else { return false };
+    summary.causes_of(failure.finding.signature()).any(|known| {
+        // A pause also moves the test towards a tick of the clock.
+        let meets_tick = known.class == CauseClass::Clock && new.class == CauseClass::Margin;
+        // Among many experiments on a random failure, some blame whatever they have changed.
+        let is_luck = known.class == CauseClass::Randomness && new.class > CauseClass::Margin;
+        (meets_tick || is_luck) && known.needs.is_subset(&new.needs)
+    })
 }
 
 impl Doubts {
