@@ -93,6 +93,7 @@ pub fn fault(fault: &Fault, affected: NodeSet, names: NodeNames) -> String {
                 name.as_deref().unwrap_or("all names")
             )
         }
+        Fault::KillProcess { .. } => format!("kill one process of {affected}"),
         Fault::Terminate { recreate: true, .. } => format!("terminate and recreate {affected}"),
         Fault::FailHttp { how, status, .. } => {
             format!("fail-http {affected}: {}", how.text(*status))

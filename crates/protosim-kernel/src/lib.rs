@@ -70,6 +70,7 @@ pub use platform::Platform;
 pub use process::call_stacks::CallStack;
 pub use process::inspection::Inspection;
 pub use process::interleaving::{Burst, ThreadAction, ThreadStep};
+pub use process::members::Member;
 pub use process::schedule::Strategy;
 pub use process::scheduler::ContextSwitches;
 pub use process::usage::{FileKind, ProcessUsage};

@@ -23,6 +23,7 @@ use crate::event::{Event, Exit, Job};
 use crate::kernel::Kernel;
 use crate::net::{self, Packet};
 use crate::platform::Platform;
+use crate::process::members::{self, Member};
 use crate::process::warm_start::{self, WarmStart};
 use crate::process::{self, Signal, exec, exit, scheduler};
 use crate::random::Seed;
@@ -126,6 +127,11 @@ impl Machine {
         net::receive(&mut self.kernel, packet);
     }
 
+    /// Acknowledges all data from other machines once more, as if it had been retransmitted.
+    pub fn acknowledge_connections(&mut self) {
+        net::acknowledge_connections(&mut self.kernel);
+    }
+
     /// Resets all TCP connections to other machines. Calls on them fail with `ECONNRESET`, and the
     /// next [`run`](Self::run) returns the packets that tell the peers.
     pub fn reset_connections(&mut self) {
@@ -199,6 +205,16 @@ impl Machine {
         if let Some(pid) = self.kernel.tasks.job_leader(job) {
             process::send_from_outside(&mut self.kernel, pid, signal);
         }
+    }
+
+    /// The live processes of all jobs, by ID.
+    pub fn members(&self) -> impl Iterator<Item = Member<'_>> {
+        members::all(&self.kernel)
+    }
+
+    /// Sends `SIGKILL` to one of the [members](Self::members). Its parent sees it die.
+    pub fn kill_member(&mut self, pid: u32) {
+        process::send_from_outside(&mut self.kernel, pid, Signal::KILL);
     }
 
     /// Ends all processes of a job with `SIGKILL`. The kernel closes their sockets, and keeps the

@@ -61,7 +61,8 @@ pub(crate) use pipe::{
     PipeEnd, close as close_pipe, open_fifo, readiness as pipe_readiness, size as pipe_size,
 };
 pub(crate) use tcp::{
-    deadline, drop_orphans, expire, idle_connections, listeners, reset_connections,
+    acknowledge_connections, deadline, drop_orphans, expire, idle_connections, listeners,
+    reset_connections,
 };
 pub(crate) use unix::tunnel;
 pub use unix::tunnel::SocketChange;

@@ -43,6 +43,7 @@ pub(crate) mod inspection;
 pub(crate) mod interleaving;
 pub(crate) mod limits;
 mod linking;
+pub(crate) mod members;
 pub(crate) mod memory;
 mod operand;
 mod overtaking;
@@ -124,6 +125,8 @@ pub(crate) struct Process {
     linking: Option<Box<linking::Linking>>,
     /// Whether it has called `execve` since it was forked.
     has_executed: bool,
+    /// The executable that its parent ran when it forked. Empty for the first process of a job.
+    forked_from: String,
     space: Space,
     parent: Pid,
     pub(crate) group: Pid,

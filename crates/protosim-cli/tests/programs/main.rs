@@ -33,6 +33,7 @@ mod images;
 mod init;
 mod interruptions;
 mod jobs;
+mod kill_process;
 mod life_cycle;
 mod maelstrom;
 mod mocks;

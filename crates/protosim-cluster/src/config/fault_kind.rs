@@ -15,7 +15,7 @@ use serde::{Deserialize, Deserializer, de};
 #[schemars(rename_all = "kebab-case")]
 #[non_exhaustive]
 pub enum FaultKind {
-    /// Sends `SIGKILL`. Sockets are closed, and unsynced data survives in the page cache.
+    /// Sends `SIGKILL` to all processes of a machine, or to one. Unsynced data survives.
     Kill,
     /// Sends `SIGTERM`, then `SIGKILL` after `grace`. A deploy also recreates a container.
     Terminate,
@@ -113,7 +113,7 @@ impl FaultKind {
     /// The kind of a fault. `None` if programs cannot have it.
     pub const fn of(fault: &Fault) -> Option<Self> {
         Some(match fault {
-            Fault::Kill { .. } => Self::Kill,
+            Fault::Kill { .. } | Fault::KillProcess { .. } => Self::Kill,
             Fault::Terminate { .. } => Self::Terminate,
             Fault::Upgrade { .. } => Self::Upgrade,
             Fault::PowerLoss { .. } => Self::PowerLoss,

@@ -50,9 +50,10 @@ impl Outages {
         Some(reset)
     }
 
-    /// Whether a packet of the machine is lost.
+    /// Whether a packet of the machine is lost. A silent outage begins with the last
+    /// acknowledgements, and has no connection that could send more.
     pub(super) fn swallow(&self, packet: &Packet) -> bool {
-        let is_reset = Packet::KINDS[usize::from(packet.kind())] == "Reset";
-        self.silent.iter().any(|is_silent| *is_silent || !is_reset)
+        let kind = Packet::KINDS[usize::from(packet.kind())];
+        self.silent.iter().any(|is_silent| kind != if *is_silent { "Ack" } else { "Reset" })
     }
 }

@@ -73,6 +73,13 @@ pub enum Intervention {
     Recreate,
     /// Undoes one of the above.
     Start,
+    /// One of its processes dies at once.
+    KillProcess {
+        /// Its rank by age, from 1.
+        nth: u32,
+    },
+    /// It restarts if that has left it without a process that nothing supervises.
+    EndKillProcess,
     /// Its programs are suspended until [`Self::Thaw`], and its kernel goes on.
     Freeze,
     /// Undoes one freeze.
@@ -142,9 +149,11 @@ impl Intervention {
     pub const fn end(&self) -> Option<Self> {
         match *self {
             Self::Kill | Self::Terminate | Self::Upgrade | Self::Recreate => Some(Self::Start),
+            Self::KillProcess { .. } => Some(Self::EndKillProcess),
             Self::Freeze => Some(Self::Thaw),
             Self::Outage { silent } => Some(Self::EndOutage { silent }),
             Self::Start
+            | Self::EndKillProcess
             | Self::Thaw
             | Self::Stall { .. }
             | Self::Schedule { .. }

@@ -253,6 +253,16 @@ pub enum Fault {
         /// The machine.
         node: Selector,
     },
+    /// One process of a machine gets `SIGKILL`, as from the OOM killer. The others go on, and may
+    /// exit because of it. If a shell has started it, and nothing has replaced it when the step
+    /// ends, all programs of the machine restart.
+    KillProcess {
+        /// The machine.
+        node: Selector,
+        /// Which process it is, by age: 1 is the oldest. If there are fewer, it is the youngest. A
+        /// machine with a single process loses none.
+        nth: u32,
+    },
     /// The programs of a machine get `SIGTERM`. When the step ends, those that still run are
     /// killed, and all start again.
     Terminate {
@@ -323,7 +333,8 @@ pub enum Fault {
     Outage {
         /// The machine.
         node: Selector,
-        /// Whether it sends no resets, as in a failover. Its peers then keep half-open connections.
+        /// Whether it sends no resets, as in a failover. Its peers then keep half-open connections,
+        /// on which all that has arrived is acknowledged.
         #[serde(default, skip_serializing_if = "std::ops::Not::not")]
         silent: bool,
     },
@@ -448,6 +459,7 @@ macro_rules! selectors {
             | Fault::ReplaceDisk { node }
             | Fault::CopyDisk { node }
             | Fault::Kill { node }
+            | Fault::KillProcess { node, .. }
             | Fault::Terminate { node, .. }
             | Fault::Upgrade { node }
             | Fault::Stall { node, .. }
@@ -505,7 +517,7 @@ impl Fault {
     }
 
     /// The names of all faults, in the order of [`Self::index`].
-    pub const NAMES: [&'static str; 47] = [
+    pub const NAMES: [&'static str; 48] = [
         "crash",
         "restart",
         "power-loss",
@@ -553,6 +565,7 @@ impl Fault {
         "fail-http",
         "skip-time",
         "drop-idle",
+        "kill-process",
     ];
 
     /// The index of the kind of fault in [`Self::NAMES`].
@@ -606,6 +619,7 @@ impl Fault {
             Self::FailHttp { .. } => 44,
             Self::SkipTime { .. } => 45,
             Self::DropIdle { .. } => 46,
+            Self::KillProcess { .. } => 47,
         }
     }
 
@@ -653,6 +667,7 @@ impl Fault {
             | Self::Pause { .. }
             | Self::Sleep { .. }
             | Self::Kill { .. }
+            | Self::KillProcess { .. }
             | Self::Terminate { .. }
             | Self::Upgrade { .. }
             | Self::Stall { .. }
@@ -686,6 +701,7 @@ impl Fault {
         matches!(
             self,
             Self::Kill { .. }
+                | Self::KillProcess { .. }
                 | Self::Terminate { .. }
                 | Self::Upgrade { .. }
                 | Self::Stall { .. }
@@ -736,6 +752,7 @@ impl Fault {
             | Self::Pause { .. }
             | Self::Sleep { .. }
             | Self::Kill { .. }
+            | Self::KillProcess { .. }
             | Self::Terminate { .. }
             | Self::Upgrade { .. }
             | Self::Stall { .. }

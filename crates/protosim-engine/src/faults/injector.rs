@@ -353,6 +353,7 @@ impl<P: Process, O: Observer<P>, R: Resolver<P, O>> Injection<'_, P, O, R> {
             | Fault::WallSet { .. }
             | Fault::Pause { .. }
             | Fault::Kill { .. }
+            | Fault::KillProcess { .. }
             | Fault::Terminate { .. }
             | Fault::Upgrade { .. }
             | Fault::Stall { .. }
@@ -487,6 +488,9 @@ impl Injector {
             }
             Fault::Pause { node } | Fault::Sleep { node } => injection.pause(node, fault)?,
             Fault::Kill { node } => injection.intervene(node, Intervention::Kill)?,
+            &Fault::KillProcess { ref node, nth } => {
+                injection.intervene(node, Intervention::KillProcess { nth })?
+            }
             Fault::Terminate { node, recreate } => injection.intervene(node, stop(*recreate))?,
             Fault::Upgrade { node } => injection.intervene(node, Intervention::Upgrade)?,
             Fault::Stall { node, .. } | Fault::Schedule { node, .. } => {

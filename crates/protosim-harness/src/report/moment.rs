@@ -49,6 +49,7 @@ impl Effect {
             Fault::Crash { .. } | Fault::PowerLoss { .. } => Some(Self::Down),
             Fault::Drain { .. }
             | Fault::Kill { .. }
+            | Fault::KillProcess { .. }
             | Fault::Terminate { .. }
             | Fault::Upgrade { .. }
             | Fault::Outage { .. }

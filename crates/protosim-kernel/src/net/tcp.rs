@@ -291,12 +291,26 @@ fn drive(kernel: &mut Kernel, key: Key, change: impl FnOnce(&mut Connection, &mu
 
 /// Ends all connections to other machines, as if something in between had reset both of their ends.
 pub(crate) fn reset_connections(kernel: &mut Kernel) {
-    let all = kernel.net.tcp.connections.iter();
-    let remote = all.filter(|((_, peer), _)| !ip::is_own(&kernel.config, peer.ip()));
-    let keys: Vec<_> = remote.map(|(_, key)| *key).collect();
-    for key in keys {
+    for key in remote_connections(kernel) {
         drive(kernel, key, |connection, common| connection.abort(common, Errno::ECONNRESET));
     }
+}
+
+/// Acknowledges all that has arrived from other machines, even if that was done before.
+pub(crate) fn acknowledge_connections(kernel: &mut Kernel) {
+    for key in remote_connections(kernel) {
+        drive(kernel, key, |connection, common| {
+            if connection.state == State::Established {
+                connection.send_control(Control::Ack, &common.options);
+            }
+        });
+    }
+}
+
+fn remote_connections(kernel: &Kernel) -> Vec<Key> {
+    let all = kernel.net.tcp.connections.iter();
+    let remote = all.filter(|((_, peer), _)| !ip::is_own(&kernel.config, peer.ip()));
+    remote.map(|(_, key)| *key).collect()
 }
 
 /// The tags of the connections from other machines on which nothing has arrived for `timeout`.

@@ -389,6 +389,7 @@ pub(crate) fn start(
         auxiliary: Vec::new(),
         linking: None,
         has_executed: false,
+        forked_from: String::new(),
         space,
         parent,
         group: pid,

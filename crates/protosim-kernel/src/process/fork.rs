@@ -186,6 +186,7 @@ fn copy_process(call: &mut Call<'_>, pid: Pid, flags: u64) {
         is_init: false,
         vfork_parent: (flags & CLONE_VFORK != 0).then_some(call.tid),
         has_executed: false,
+        forked_from: call.process().program.clone(),
         exit_signal: Signal::new(flags & CSIGNAL),
         settings: call.process().settings.for_child(),
         children_time: 0,

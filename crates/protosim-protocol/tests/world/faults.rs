@@ -482,6 +482,7 @@ fn swarms_draw_all_faults_and_crashes_meet_work() {
             "fail-http",
             "skip-time",
             "drop-idle",
+            "kill-process",
             "schedule",
         ];
         let is_drawn = !others.contains(name) && !of_programs.contains(name);

@@ -25,6 +25,8 @@ impl Supervisor {
                 self.on_manual_stop(kernel);
                 self.kill_services(kernel, now);
             }
+            Intervention::KillProcess { nth } => self.kill_process(kernel, now, nth),
+            Intervention::EndKillProcess => self.replace_killed_process(kernel, now),
             Intervention::Terminate => self.terminate_services(kernel, now),
             Intervention::Upgrade => {
                 if !self.config.upgrade.is_empty() {
@@ -50,7 +52,8 @@ impl Supervisor {
                 }
             }
             // The node keeps the packets away.
-            Intervention::Outage { .. } => kernel.reset_connections(),
+            Intervention::Outage { silent: false } => kernel.reset_connections(),
+            Intervention::Outage { silent: true } => leave_half_open(kernel),
             Intervention::EndOutage { .. }
             | Intervention::SkipTime
             | Intervention::DropIdle { .. } => {}
@@ -132,6 +135,7 @@ impl Supervisor {
         let losses = kernel.lose_power(seed).into_iter().rev();
         self.events.extend(losses.map(Event::Lost));
         self.tasks.clear();
+        self.unsupervised = None;
         self.facts.clear();
         self.stage = Stage::Stopped;
         self.stops = 0;
@@ -192,7 +196,7 @@ impl Supervisor {
     }
 
     /// The programs that run may exit and panic from now on.
-    fn allow_exits(&mut self) {
+    pub(super) fn allow_exits(&mut self) {
         for task in self.tasks.values_mut() {
             task.may_exit = true;
             task.panic = None;
@@ -218,6 +222,13 @@ impl Supervisor {
         let span = format::seconds(Span::from_ns(nanoseconds));
         self.events.push(Event::Noted(format!("holds thread {thread} for {span} {at}")));
     }
+}
+
+/// Forgets all connections. A peer whose data is not acknowledged would send it again, and then get
+/// a reset.
+fn leave_half_open(kernel: &mut Machine) {
+    kernel.acknowledge_connections();
+    kernel.reset_connections();
 }
 
 /// `percent` is the disk's latency relative to the usual one.

@@ -6,6 +6,7 @@
 //! - `startup`: runs the setup, starts the services, and tests readiness.
 //! - `exits`: decides whether an exit or a crash leads to a restart or fails the run.
 //! - `faults`: applies kills, power losses, stalls and disk errors.
+//! - `processes`: kills a single process.
 //! - `container`: adds what a container engine does, such as pauses and health checks.
 //! - `logs`: interprets what programs print.
 //! - `status`: explains why a machine is stuck.
@@ -15,6 +16,7 @@ mod container;
 mod exits;
 mod faults;
 mod logs;
+mod processes;
 mod startup;
 mod status;
 mod warm_starts;
@@ -29,6 +31,7 @@ use protosim_kernel::{Exit, Job, WarmStart};
 pub use self::exits::Exited;
 pub(crate) use self::exits::{Crash, exit_text};
 pub use self::logs::FACT;
+use self::processes::KilledProcess;
 pub use self::status::StatusReport;
 use crate::config::{Config, FaultKind, FaultMix, MachineConfig, Program};
 use crate::machine::event::Event;
@@ -177,6 +180,8 @@ pub struct Supervisor {
     tasks: BTreeMap<Job, Task>,
     /// The number of faults that keep the services stopped.
     stops: u32,
+    /// The victim of a `kill-process` that has not ended, if a shell has started it.
+    unsupervised: Option<KilledProcess>,
     /// No service or probe starts before this time.
     wait_until: Option<u64>,
     /// The number of failed readiness probes since the services started.
@@ -219,6 +224,7 @@ impl Supervisor {
             next_warm_start: None,
             tasks: BTreeMap::new(),
             stops: 0,
+            unsupervised: None,
             wait_until: None,
             probes: 0,
             last_exit: None,

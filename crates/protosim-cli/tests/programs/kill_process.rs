@@ -1,0 +1,29 @@
+//! The fault `kill-process`, which takes one process and leaves the others.
+
+use crate::support::{Project, exit};
+
+const KILL_THIRD: &str =
+    r#"{"at": "1s", "do": {"kill-process": {"node": "app", "nth": 3}}, "for": "2s"}"#;
+
+fn logs(script: &str) -> String {
+    let project = Project::new("process", "machines.app.run = 'bash {dir}/app'");
+    project.write("app", script);
+    project.run_steps(KILL_THIRD, "--logs -").exits(exit::OK).text.clone()
+}
+
+#[test]
+fn supervised_sidecar_restarts_alone() {
+    let text =
+        logs("echo main-$((1+1)); while :; do sleep 999; echo side-$?; done & exec sleep 999");
+    assert_eq!(
+        [text.matches("main-2").count(), text.matches("side-137").count()],
+        [1, 1],
+        "{text}"
+    );
+}
+
+#[test]
+fn machine_restarts_if_a_shell_leaves_its_process_dead() {
+    let text = logs("echo main-$((1+1)); sleep 999 & sleep 999 & exec sleep 999");
+    assert_eq!(text.matches("main-2").count(), 2, "{text}");
+}
