@@ -22,7 +22,7 @@ pub(super) use self::stepping::{Begin, OpenGate};
 use super::console;
 use super::contacts::Contacts;
 use super::control::Control;
-use super::failure::violation;
+use super::failure::{Exposure, violation};
 use super::launch::{Launch, Reporting, Scope};
 use super::plugin::{PluginEvent, RESUME_FILE, Report};
 use super::results::{self, Test, TestStatus};
@@ -71,6 +71,7 @@ pub(super) struct SuiteRunner {
     has_run_tests: bool,
     /// Why the test runner has rejected its command line.
     usage_error: Option<String>,
+    pub(super) exposure: Exposure,
     pub(super) control: Control,
     pub(super) contacts: Contacts,
     /// How the [`COMMAND`] of the machine reports its tests.
@@ -182,7 +183,8 @@ impl SuiteRunner {
 
     fn add_violations(&mut self, tests: &[Test], all: &[Test]) {
         for test in tests {
-            self.violations.extend(violation(test, all).map(|event| (test.name.clone(), event)));
+            let violation = violation(test, all, self.exposure);
+            self.violations.extend(violation.map(|event| (test.name.clone(), event)));
         }
     }
 

@@ -1,6 +1,7 @@
 //! Turns a failed test into a finding, whose signature has the test's name and its error.
 //!
 //! The name alone would let a known failure, such as a refused connection, excuse a wrong result.
+//! Where faults break connections, a network error has no name: any test can meet such a fault.
 
 use protosim_cluster::machine::{Event, reason};
 use protosim_cluster::property_names::TEST;
@@ -8,14 +9,27 @@ use protosim_engine::run::{Description, FindingKind, Part};
 
 use super::results::{Test, TestStatus};
 
+/// The summary of all errors that are about a connection.
+const NETWORK_ERROR: &str = "a network error";
+
+/// What can make a test fail besides its own code.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
+pub(super) enum Exposure {
+    /// Only its timing changes.
+    #[default]
+    Delays,
+    /// Its servers and its connections have faults.
+    Faults,
+}
+
 /// A long message keeps this many lines of its start, and as many of its end.
 const LINES: usize = 10;
 
 /// The violation of a test, if it has failed. `all` is empty unless all results are known.
-pub(super) fn violation(test: &Test, all: &[Test]) -> Option<Event> {
+pub(super) fn violation(test: &Test, all: &[Test], exposure: Exposure) -> Option<Event> {
     let Test { name, status: TestStatus::Failed(text) } = test else { return None };
     let mut lines: Vec<_> = text.lines().filter(|line| !line.trim().is_empty()).collect();
-    let place = place(name, text);
+    let place = place(name, text, exposure);
 
     if lines.len() > 2 * LINES {
         lines.splice(LINES..lines.len() - LINES, ["..."]);
@@ -39,9 +53,12 @@ pub(super) fn hang(name: &str) -> Event {
 }
 
 /// The name of a failed test with the error in its output.
-pub(super) fn place(name: &str, output: &str) -> String {
+pub(super) fn place(name: &str, output: &str, exposure: Exposure) -> String {
     let lines: Vec<_> = output.lines().filter(|line| !line.trim().is_empty()).collect();
     match error(&lines) {
+        Some(error) if error == NETWORK_ERROR && exposure == Exposure::Faults => {
+            format!("any test: {error}")
+        }
         Some(error) if !error.is_empty() => format!("`{name}`: {error}"),
         Some(_) | None => format!("`{name}`"),
     }
@@ -90,7 +107,21 @@ fn is_exception(line: &str) -> bool {
 /// Each fault breaks a connection in its own way, so all of those are one error.
 fn summary(error: &str) -> String {
     if reason::is_of_network(error) {
-        return reason::with_status("a network error".to_owned(), error);
+        return reason::with_status(NETWORK_ERROR.to_owned(), error);
     }
     reason::of(error)
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn tests_that_pass_on_an_injected_error_share_one_place() {
+        let refused = "E   redis.exceptions.ConnectionError: Connection refused";
+        let places = |output, exposure| ["a", "b"].map(|name| place(name, output, exposure));
+        assert_eq!(places(refused, Exposure::Faults), ["any test: a network error"; 2]);
+        assert_eq!(places(refused, Exposure::Delays)[1], "`b`: a network error");
+        assert_eq!(places("E   KeyError: 'x'", Exposure::Faults)[1], "`b`: KeyError");
+    }
 }

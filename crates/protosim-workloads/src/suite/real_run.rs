@@ -29,7 +29,7 @@ pub fn failed_tests(reports: &str, xml: &[String], output: &[String]) -> Vec<Str
     tests.extend(console.tests());
     let place = |Test { name, status }| {
         let TestStatus::Failed(text) = status else { return None };
-        Some(failure::place(&name, &text))
+        Some(failure::place(&name, &text, failure::Exposure::Faults))
     };
     tests.into_iter().filter_map(place).collect()
 }

@@ -23,6 +23,7 @@ use protosim_engine::scenario::validate::Validation;
 use serde_json::Value;
 
 use super::client::{Begin, OpenGate, Resume, SUITE_PASSES, SetVariables, SuiteRunner};
+use super::failure::Exposure;
 use super::injection::Injector;
 use super::launch::{Launch, Reporting};
 use super::limitation;
@@ -82,7 +83,11 @@ impl Workload for Suite {
         }
         let has_plugin = self.config.load.boots_clients;
         let reporting = if has_plugin { Reporting::Plugin } else { Reporting::Unknown };
-        Some(Box::new(SuiteRunner::new(&self.launches, reporting)))
+        let mut runner = SuiteRunner::new(&self.launches, reporting);
+        if self.config.names.servers > 0 && self.config.faults.kinds != [FaultKind::Delay] {
+            runner.exposure = Exposure::Faults;
+        }
+        Some(Box::new(runner))
     }
 
     fn gate(&self, world: &World) -> Option<Gate> {
