@@ -41,7 +41,8 @@ const LINGER_PPM: u32 = 250_000;
 /// If a probe is not done after this many timeouts, it may be lost, so another one follows.
 const PROBE_TIMEOUTS: u64 = 8;
 
-/// An effect may trail its job, as with an outbox. The list must not change for this many timeouts.
+/// A list that has not changed for this many timeouts is stable. An effect may trail its job, as
+/// with an outbox.
 const STABLE_TIMEOUTS: u64 = 10;
 
 impl Workload for Jobs {
@@ -409,7 +410,7 @@ impl Ending {
         }
 
         match self.stage {
-            Stage::Draining if self.is_overdue || self.ledger.is_drained() && !self.lingers => {
+            Stage::Draining if self.is_overdue || self.may_stop_draining(jobs, now) => {
                 if !jobs.has_command(EFFECTS) {
                     return self.begin_probes(now);
                 }
@@ -431,6 +432,24 @@ impl Ending {
             Stage::Draining | Stage::Probing { .. } => Some(self.backoff(jobs, now)),
             Stage::Explaining => None,
         }
+    }
+
+    /// Whether waiting for the jobs of the run can no longer change the verdict.
+    fn may_stop_draining(&self, jobs: &Jobs, now: u64) -> bool {
+        let waited = Span::from_ns(now - self.began);
+        let may_be_lost = jobs.delivery == Delivery::AtMostOnce
+            && waited >= jobs.config.timeout.times(STABLE_TIMEOUTS);
+        !self.lingers && (self.ledger.is_drained() || may_be_lost)
+    }
+
+    /// A probe is done, but jobs that have had all their time are still missing. So the run has
+    /// failed, and only those that the probe has woken can still turn out late instead of lost. They
+    /// need no more time than the probe, one after the other.
+    fn shorten_wait(&mut self, jobs: &Jobs, now: u64) {
+        let probe = Span::from_ns(now - self.began);
+        let woken = probe.times(self.ledger.open_count());
+        let rest = woken.max(jobs.config.timeout.times(STABLE_TIMEOUTS));
+        self.within = self.within.min(probe.plus(rest));
     }
 
     /// Returns the pause before the first probe, if one is needed.
@@ -467,6 +486,7 @@ impl Ending {
         // The probe may have woken older jobs, which take longer than it. Those are late, not lost.
         let misses_jobs = jobs.delivery != Delivery::AtMostOnce && !self.ledger.is_drained();
         if served.is_some() && misses_jobs && !self.is_overdue {
+            self.shorten_wait(jobs, machine.now);
             return Some(self.backoff(jobs, machine.now));
         }
 

@@ -184,8 +184,13 @@ impl Ledger {
         !self.duplicated(&self.latest).is_empty()
     }
 
+    /// The number of accepted jobs that are still missing.
+    pub(super) fn open_count(&self) -> u64 {
+        self.open(&self.latest).len() as u64
+    }
+
     pub(super) fn is_drained(&self) -> bool {
-        self.open(&self.latest).is_empty()
+        self.open_count() == 0
     }
 
     /// A probe of this round that is done.
