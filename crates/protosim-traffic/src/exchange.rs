@@ -98,17 +98,37 @@ fn only_prepares(events: &[Event]) -> bool {
 
 /// Whether a request may have an effect that outlasts its connection.
 fn may_have_effect(events: &[Event]) -> bool {
+    let is_redis_other = |event: &Event| {
+        matches!(
+            event,
+            Event::Statement(Statement { engine: Engine::Redis, kind: Kind::Other, .. })
+        )
+    };
     let may_commit = |event: &Event| {
         let Event::Statement(statement) = event else { return false };
         match statement.kind {
+            // Only a write, or a command such as `PUBLISH`, gives `EXEC` anything to commit.
+            Kind::Commit if statement.engine == Engine::Redis => {
+                statement.follows_write || events.len() == 1 || events.iter().any(is_redis_other)
+            }
             Kind::Commit => true,
             Kind::Begin | Kind::Rollback => false,
             Kind::Read if statement.engine == Engine::Redis => false,
+            Kind::Other if is_redis_handshake(statement) => false,
             // Even a `SELECT` may call a function that writes.
             Kind::Read | Kind::LockingRead | Kind::Write | Kind::Other => !statement.in_transaction,
         }
     };
     events.is_empty() || events.iter().any(may_commit)
+}
+
+/// Whether a command of Redis only sets up or tests its own connection.
+fn is_redis_handshake(statement: &Statement) -> bool {
+    let is_kill =
+        statement.parameters.first().is_some_and(|word| word.eq_ignore_ascii_case("KILL"));
+    statement.engine == Engine::Redis
+        && matches!(&*statement.text, "AUTH" | "CLIENT" | "HELLO" | "INFO" | "PING" | "SELECT")
+        && !is_kill
 }
 
 /// Whether a request only commits. All transactions share that shape.
