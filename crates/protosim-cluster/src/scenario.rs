@@ -9,7 +9,7 @@ use protosim_engine::engine::{NodeIndex, Span};
 use protosim_engine::faults::plan::REACHED;
 use protosim_engine::faults::{Fault, Step};
 use protosim_engine::names::NodeNames;
-use protosim_engine::run::{Hits, TEST_ORDER};
+use protosim_engine::run::{Hits, LapProgress, TEST_ORDER};
 use protosim_engine::scenario::Action;
 use protosim_engine::scenario::source_location::Path;
 use protosim_engine::scenario::validate::Validation;
@@ -209,6 +209,8 @@ pub(crate) struct Fixed {
     pub(crate) has_drawn_requests: bool,
     /// All faults that seeds like this one aim at round trips, each with zero hits.
     pub(crate) round_trip_plan: BTreeMap<String, Hits>,
+    /// Its entry of a lap, if it has one.
+    pub(crate) lap: LapProgress,
     /// They validate and shrink their entries in [`Section::workloads`].
     workloads: Vec<Arc<dyn Workload>>,
 }

@@ -99,6 +99,7 @@ impl<'a> Prepared<'a> {
                 && !cluster.config.servers().is_empty()
             {
                 report_mix(&cluster.config);
+                report_impossible_kinds(&cluster);
             }
             report_focus(&cluster, &options)?;
         }
@@ -160,25 +161,30 @@ fn pin_images(config: &Config, system: &mut System) {
     }
 }
 
-/// Names the fault mix. Only its own key changes it, so a test that looks like that of an
-/// application gets a reminder.
+/// Names the fault mix. A test that has dependencies, like an application, gets a reminder.
 fn report_mix(config: &Config) {
     let mix = config.faults.mix;
-    let has_dependencies = config.machines.iter().any(|machine| machine.is_trusted);
-    let looks_like_application =
-        has_dependencies || config.load.background.is_some() || config.load.is_self_paced;
     let mut line = format!("fault mix: {mix}");
-    if mix == FaultMix::Database && looks_like_application {
+    if mix == FaultMix::Database && config.machines.iter().any(|machine| machine.is_trusted) {
         line += " (for deploys and outages, set `faults.mix = \"application\"`)";
     }
-    let expects_idle = mix == FaultMix::Application || config.load.background.is_some();
-    if expects_idle
+    if config.load.background.is_some()
         && config.faults.kinds.contains(&FaultKind::Idle)
+        && !config.faults.listed.contains(&FaultKind::Idle)
         && let Err(reason) = config.check_allowed(FaultKind::Idle)
     {
         line += &format!("\nnote: no seed lets hours pass: {}", reason.message);
     }
     print_diagnostic(&line);
+}
+
+/// Says at once why no seed will have a kind of fault that the file lists.
+fn report_impossible_kinds(cluster: &Cluster) {
+    for kind in cluster.config.requested_kinds() {
+        if let Err(reason) = cluster.check_kind(kind) {
+            print_diagnostic(&format!("warning: no seed can have this fault: {}", reason.message));
+        }
+    }
 }
 
 /// Says how much code the focus matches, so that a useless pattern shows before a long sweep.

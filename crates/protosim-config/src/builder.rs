@@ -52,7 +52,7 @@ pub struct Builder<'a> {
     pub load: Load,
     /// How long the system takes to notice a failure. Most defaults scale with it.
     pub timeout: Span,
-    /// The fault mix that the file has chosen.
+    /// The fault mix that the file has chosen, or else the default of its workloads.
     pub mix: FaultMix,
     /// Whether a workload rules out runs that begin before the programs have started.
     pub needs_full_boot: bool,
@@ -114,6 +114,11 @@ impl<'a> Builder<'a> {
             text.locate(lookup.search(&text.fill(&values)?))?;
         }
 
+        let mut tables = manifest.workloads.iter().map(|entry| &entry.table);
+        let is_application = !servers.is_empty()
+            && !manifest.workloads.is_empty()
+            && tables.all(|table| table.tests_application());
+        let default_mix = if is_application { FaultMix::Application } else { FaultMix::Database };
         let timeout = duration(manifest.timeout.as_ref(), DEFAULT_TIMEOUT)?;
         Ok(Self {
             values,
@@ -121,7 +126,7 @@ impl<'a> Builder<'a> {
             machines: Vec::new(),
             load: Load::new(count(servers.len()), timeout),
             timeout,
-            mix: manifest.faults.mix(),
+            mix: manifest.faults.mix(default_mix),
             needs_full_boot: false,
             manifest,
             servers,

@@ -28,7 +28,8 @@ const TTL_MAX: Span = Span::from_secs(600);
 #[derive(Debug, Default, Deserialize, JsonSchema)]
 #[serde(deny_unknown_fields)]
 pub(crate) struct FaultsTable {
-    /// How often each kind of fault is injected, and for how long. Defaults to `database`.
+    /// How often each kind of fault is injected, and for how long. Defaults to `application` for
+    /// suites and jobs, and otherwise to `database`.
     mix: Option<MixName>,
     /// The kinds of faults to inject. Defaults to all.
     kinds: Option<Spanned<Vec<FaultKind>>>,
@@ -90,9 +91,10 @@ struct DnsTable {
 }
 
 impl FaultsTable {
-    pub(crate) const fn mix(&self) -> FaultMix {
+    pub(crate) const fn mix(&self, default: FaultMix) -> FaultMix {
         match self.mix {
-            None | Some(MixName::Database) => FaultMix::Database,
+            None => default,
+            Some(MixName::Database) => FaultMix::Database,
             Some(MixName::Application) => FaultMix::Application,
             Some(MixName::Protocol) => FaultMix::Protocol,
         }
@@ -107,6 +109,11 @@ impl FaultsTable {
             }
             Some(_) | None => self.machines.values().any(|kinds| !kinds.get_ref().is_empty()),
         }
+    }
+
+    /// The lists of kinds that the file has.
+    fn lists(&self) -> impl Iterator<Item = &Spanned<Vec<FaultKind>>> {
+        self.kinds.iter().chain(self.machines.values())
     }
 
     fn kinds(&self) -> &[FaultKind] {
@@ -163,10 +170,10 @@ impl FaultsTable {
     }
 
     /// Refuses the kinds that the file lists although no seed would draw them.
-    fn refuse_unused_kinds(&self) -> Result<()> {
-        for list in self.kinds.iter().chain(self.machines.values()) {
-            if list.get_ref().contains(&FaultKind::Outage) && self.mix() != FaultMix::Application {
-                let error = Diagnostic::new(format!("the `{}` mix has no outages", self.mix()));
+    fn refuse_unused_kinds(&self, mix: FaultMix) -> Result<()> {
+        for list in self.lists() {
+            if list.get_ref().contains(&FaultKind::Outage) && mix != FaultMix::Application {
+                let error = Diagnostic::new(format!("the `{mix}` mix has no outages"));
                 return list.refuse(error.hint("set `mix = \"application\"` in `[faults]`"));
             }
             if list.get_ref().contains(&FaultKind::Dns) && self.dns.is_none() {
@@ -219,7 +226,7 @@ impl Builder<'_> {
     /// The settings of fault injection, apart from the focus, which is the same for all parameters.
     pub(crate) fn faults(&self, config: &Config) -> Result<Faults> {
         let table = &self.manifest.faults;
-        table.refuse_unused_kinds()?;
+        table.refuse_unused_kinds(self.mix)?;
         for group in table.machines.keys() {
             if !self.manifest.machines.contains_key(group) {
                 return group.refuse(
@@ -249,8 +256,9 @@ impl Builder<'_> {
             kinds.retain(|kind| *kind == FaultKind::Delay);
         }
         Ok(Faults {
-            mix: table.mix(),
+            mix: self.mix,
             kinds,
+            listed: table.lists().flat_map(|list| list.get_ref().clone()).collect(),
             profile: match table.profile {
                 None | Some(ProfileName::Swarm) => Profile::Swarm,
                 Some(ProfileName::Calm) => Profile::Calm,

@@ -33,6 +33,11 @@ pub trait WorkloadTable: Debug + Send + Sync {
         None
     }
 
+    /// Whether it suits the `application` mix better than that for databases.
+    fn tests_application(&self) -> bool {
+        false
+    }
+
     /// Defines the placeholders and files that servers need. The builder has no machines yet.
     fn prepare(&self, builder: &mut Builder<'_>, clients: &Clients) -> Result<()> {
         Ok(())

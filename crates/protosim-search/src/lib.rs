@@ -5,18 +5,22 @@
 //! directories: [`nemesis`] has the building blocks of their faults, and `health` the checks.
 //!
 //! Random faults find what no one has thought of, but a short sweep of them misses much that is
-//! easy to list. So the systematic searches get fixed slots, and each works through its own list.
+//! easy to list. So a sweep begins with a *lap* through the lists of the systematic searches. Their
+//! order follows what each finds per CPU second, and the costly soak tests come after the lap.
 //!
 //! The order of all draws is an input of every seed: a refactoring must keep it. This crate makes
 //! no promise of stability.
 
 mod calm;
 mod delays;
+mod files;
 mod focus;
 mod http;
 mod idle;
 mod leaks;
 mod orders;
+mod outages;
+mod processes;
 mod random;
 mod recovery;
 mod requests;
@@ -40,11 +44,14 @@ pub fn table() -> Searches {
         .with(calm::Calm, Share::Any)
         .with(orders::Orders, Share::Any)
         .with(delays::Delays, Share::Any)
-        .with(round_trips::RoundTrips, Share::Slots(&[1, 3, 7, 10, 13, 17]))
-        .with(recovery::Recovery, Share::Slots(&[4, 12, 18]))
-        .with(http::Http, Share::Slots(&[5, 15]))
-        .with(leaks::Leaks, Share::Slots(&[9]))
-        .with(idle::Idle, Share::Slots(&[14]))
+        .with(round_trips::RoundTrips, Share::Lap { turn: 4 })
+        .with(recovery::Recovery, Share::Lap { turn: 2 })
+        .with(http::Http, Share::Lap { turn: 1 })
+        .with(files::Files, Share::Lap { turn: 2 })
+        .with(processes::Processes, Share::Lap { turn: 1 })
+        .with(outages::Outages, Share::Lap { turn: 1 })
+        .with(leaks::Leaks, Share::Slots(&[34, 49, 64, 79, 94]))
+        .with(idle::Idle, Share::Slots(&[35, 50, 65, 80, 95]))
         .with(focus::Focus, Share::Any)
         .with(schedules::Schedules, Share::Any)
         .with(random::Random, Share::Any)
@@ -67,15 +74,17 @@ mod tests {
     }
 
     #[test]
-    fn application_gets_each_systematic_search_in_any_twenty_seeds() {
-        let all = searches(&Fixture::new(FaultMix::Application), 60);
-        for window in all.windows(SLOT_COUNT.try_into().unwrap()) {
-            let count = |name| window.iter().filter(|other| **other == name).count();
-            assert_eq!(
-                ["round-trips", "recovery", "http", "leaks", "idle"].map(count),
-                [6, 3, 2, 1, 1]
-            );
-        }
+    fn application_gets_its_whole_lap_before_any_soak_test() {
+        let all = searches(&Fixture::new(FaultMix::Application), SLOT_COUNT);
+        let first = |name| all.iter().position(|other| other == name).unwrap();
+        let order = ["round-trips", "recovery", "http", "outages", "leaks", "idle"].map(first);
+        assert!(order.is_sorted() && order[3] < 20, "{order:?}");
+    }
+
+    #[test]
+    fn database_looks_for_leaks_only_in_a_long_sweep() {
+        let all = searches(&Fixture::new(FaultMix::Database), 2 * SLOT_COUNT);
+        assert_eq!(all.iter().position(|name| name == "leaks"), Some(134));
     }
 
     #[test]
@@ -83,7 +92,7 @@ mod tests {
         let mut test = Fixture::new(FaultMix::Application);
         test.config.health.clear();
         test.study.sites.clear();
-        assert_eq!(searches(&test, 10)[9], "random");
+        assert_eq!(searches(&test, 35)[34], "random");
     }
 
     #[test]

@@ -86,6 +86,7 @@ fn round_trip(request: &str) -> RoundTrip {
         servers: NodeSet::only(NodeIndex::new(1)),
         may_have_effect: true,
         replies: 1,
+        latency: Some(Span::from_ms(300)),
         timeout: Some(Span::from_secs(5)),
         ..RoundTrip::default()
     }

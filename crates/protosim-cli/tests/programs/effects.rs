@@ -46,6 +46,7 @@ fn summary_separates_the_used_machine_from_the_unused_one() {
     let project = project("machines.unused.run = 'sleep inf'", &sender(2));
     let sweep = project.run("sweep --seeds 0..12 --jobs 1 --only-faults kill,disk,partition");
     let rows = [
+        ", but never hit by disk\n",
         "db: hit by kill · never by disk\n",
         "unused: never hit by disk, kill\n",
         "db <-> clients: hit by partition\n",

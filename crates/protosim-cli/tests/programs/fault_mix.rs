@@ -1,4 +1,4 @@
-//! `[faults]` decides which faults seeds draw, and no other key changes that mix.
+//! `[faults]` decides which faults seeds draw. Only the kind of workload changes the default mix.
 
 use insta::assert_snapshot;
 use serde_json::Value;
@@ -26,15 +26,15 @@ fn drawn_steps(keys: &str) -> String {
 
 #[test_kind::slow]
 fn mix_changes_the_faults_and_grace_does_not() {
-    let default = drawn_steps("");
-    assert!(default.contains("partition") && !default.contains("outage"), "{default}");
-    assert_eq!(drawn_steps("machines.db.grace = '10s'"), default);
-    assert!(drawn_steps("faults.mix = 'application'").contains("outage"));
+    let database = drawn_steps("faults.mix = 'database'");
+    assert!(database.contains("partition") && !database.contains("outage"), "{database}");
+    assert_eq!(drawn_steps("faults.mix = 'database'\nmachines.db.grace = '10s'"), database);
+    assert!(drawn_steps("").contains("outage"));
 }
 
 #[test]
 fn sweep_prints_its_mix() {
-    project("").run("sweep --seeds 0..1").has(exit::UNKNOWN, &["fault mix: database"]);
+    project("").run("sweep --seeds 0..1").has(exit::UNKNOWN, &["fault mix: application"]);
     project("faults.mix = 'protocol'")
         .run("sweep --seeds 0..1")
         .has(exit::UNKNOWN, &["fault mix: protocol"]);
@@ -56,8 +56,8 @@ fn mistakes_in_the_table_have_a_location_and_a_remedy() {
     let mistakes = [
         "faults.mix = 'aplication'",
         "faults.profile = 'degraded'",
-        "faults.kinds = ['outage']",
-        "faults.machines.db = ['outage']",
+        "faults = { mix = 'database', kinds = ['outage'] }",
+        "faults = { mix = 'database', machines.db = ['outage'] }",
         "faults.machines.db = ['partition']",
         "faults.machines.web = ['kill']",
         "faults.boot_percent = 101",

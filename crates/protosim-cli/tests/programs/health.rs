@@ -3,7 +3,7 @@
 use crate::support::{Output, Project, exit};
 
 /// The first seed that repeats one fault.
-const REPETITION: &str = "run --seed 9";
+const REPETITION: &str = "run --seed 34";
 
 fn project() -> Project {
     let config = "parameters.mode = 'healthy'\nfaults.mix = 'application'\n\
@@ -27,7 +27,7 @@ fn leak_is_plotted_with_the_call_that_creates_it() {
 
 #[test_kind::slow]
 fn leak_is_reported_without_shrinking() {
-    let sweep = project().run("sweep --seeds 9..10 --set mode=socket");
+    let sweep = project().run("sweep --seeds 34..35 --set mode=socket");
     sweep.has(exit::COST, &["leaks sockets"]).lacks("Shrunk");
 }
 

@@ -47,7 +47,7 @@ fn trigger_names_a_request_without_its_values() {
 #[test]
 fn late_replies_outlast_the_timeout_of_the_caller() {
     let project = application(WORK);
-    for (seed, why, length) in [(10, "late reply", "3.6s"), (13, "very late reply", "6.6s")] {
+    for (seed, why, length) in [(11, "late reply", "3.6s"), (12, "very late reply", "6.6s")] {
         let step = &drawn_steps(&project, seed)[0];
         assert_eq!([&step["why"], &step["for"]], [why, length]);
     }
@@ -56,27 +56,29 @@ fn late_replies_outlast_the_timeout_of_the_caller() {
 #[test]
 fn summary_lists_the_untried_faults() {
     application(WORK).run("sweep --seeds 1..2").exits(exit::OK).has_in_order(&[
-        "2 distinct · 1 of 10 faults tried",
-        "`app -> db: put`: none tried",
-        "`app -> db: get`: all but caller killed, late reply, lost reply, very late reply",
+        "2 distinct · 2 of 14 faults tried",
+        "`app -> db: get`: all but caller killed, late reply, lost reply, outage, reset,",
+        "1 of 12 runs with planned faults · the rest takes about",
     ]);
 }
 
 #[test_kind::slow]
 fn any_hundred_seeds_try_each_fault_at_each_round_trip() {
-    application(WORK).run("sweep --seeds 1234..1334").has(exit::OK, &["10 of 10 faults tried"]);
+    application(WORK)
+        .run("sweep --seeds 1234..1334")
+        .has(exit::OK, &["14 of 14 faults tried", "complete: 12 runs"]);
 }
 
 #[test]
 fn request_of_a_recovery_fails() {
     let script = format!("until ask hello; do sleep 1; done; ask recover || echo BUG; {WORK}");
-    application(&script).run("run --seed 24").has(exit::SAFETY, &["BUG"]);
+    application(&script).run("run --seed 13").has(exit::SAFETY, &["BUG"]);
 }
 
 #[test]
 fn service_restarts_while_its_dependency_is_down() {
     let project = application(&format!("ask hello || echo BUG; {WORK}"));
-    project.run("run --seed 12").has(exit::SAFETY, &["BUG"]);
+    project.run("run --seed 15").has(exit::SAFETY, &["BUG"]);
 }
 
 #[test]

@@ -24,6 +24,13 @@ impl Config {
         machine.faults.contains(&kind)
     }
 
+    /// The kinds that the user has asked for by name. `--only-faults` replaces those of the file.
+    pub fn requested_kinds(&self) -> impl Iterator<Item = FaultKind> {
+        let named =
+            if self.flags.faults.is_empty() { &self.faults.listed } else { &self.flags.faults };
+        FaultKind::ALL.into_iter().filter(|kind| named.contains(kind))
+    }
+
     /// The clients whose thread schedules some seeds search. They run the user's own tests, unlike
     /// those that send drawn requests.
     pub fn scheduled_clients(&self) -> impl Iterator<Item = NodeIndex> {

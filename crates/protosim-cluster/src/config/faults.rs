@@ -43,6 +43,8 @@ pub struct Faults {
     /// The kinds of network faults that seeds may draw. Each machine has its own list of the
     /// others.
     pub kinds: Vec<FaultKind>,
+    /// The kinds that the file lists anywhere. The defaults do not count.
+    pub listed: Vec<FaultKind>,
     /// The profile of runs for which the command line names none.
     pub profile: Profile,
     /// The code at which most seeds aim their stalls and stops. Empty if there is no focus.
@@ -69,6 +71,7 @@ impl Default for Faults {
         Self {
             mix: FaultMix::default(),
             kinds: FaultKind::ALL.into(),
+            listed: Vec::new(),
             profile: Profile::Swarm,
             focus: Vec::new(),
             // Each of these runs may cost as much as twenty others.

@@ -43,6 +43,10 @@ pub struct RoundTrip {
     pub may_have_effect: bool,
     /// When it first occurred.
     pub first_at: Time,
+    /// When it last occurred.
+    pub last_at: Time,
+    /// The shortest time from a request to the moment at which its reply has left.
+    pub latency: Option<Span>,
     /// The number of replies with data.
     pub replies: u32,
     /// The number of replies without.

@@ -51,8 +51,11 @@ impl RoundTripTracker {
         round_trip.callers.insert(caller);
         round_trip.servers.insert(server);
         let Part::Reply { is_empty, .. } = part else {
+            round_trip.last_at = now;
             return Some(Event::Request { text, peer: receiver });
         };
+        let latency = now.since(round_trip.last_at);
+        round_trip.latency = Some(round_trip.latency.map_or(latency, |other| other.min(latency)));
         if *is_empty {
             round_trip.empty_replies += 1;
             text += EMPTY;

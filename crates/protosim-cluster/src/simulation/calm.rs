@@ -7,7 +7,7 @@ use protosim_traffic::Detail;
 
 use super::run::Simulation;
 use super::snapshot::Snapshot;
-use crate::calm_run::{CalmRun, PacketLog};
+use crate::calm_run::{CalmRun, PacketLog, ServerLog};
 use crate::config::Load;
 use crate::experiment::{Experiments, Lab};
 use crate::round_trips::RoundTripTracker;
@@ -39,7 +39,9 @@ impl Snapshot {
         if run.has_booted() {
             let names = scenario.names();
             let all = NodeSet::first(names.servers + names.clients);
-            run.add_observer(PacketLog::new(all.difference(NodeSet::first(names.servers))));
+            let servers = NodeSet::first(names.servers);
+            run.add_observer(PacketLog::new(all.difference(servers)));
+            run.add_observer(ServerLog::new(servers));
             if let Some(experiments) = experiments {
                 run.world.monitor_mut().add_observer(experiments.recorder(&self.cluster.config));
             }
@@ -50,6 +52,7 @@ impl Snapshot {
             calm.round_trips.under_load = seen(run.world.monitor().run_context.round_trips.take());
             tracing::debug!(round_trips = ?calm.round_trips.under_load, "the calm run has ended");
             calm.packets = std::mem::take(run.world.monitor_mut().observer_mut());
+            calm.servers = std::mem::take(run.world.monitor_mut().observer_mut());
             let mut workloads = self.cluster.workloads.iter();
             calm.tests = workloads.find_map(|each| each.tests(&run.world)).unwrap_or_default();
             lab = experiments.map(|experiments| experiments.open(self, scenario, &mut run));

@@ -32,9 +32,30 @@ pub struct Effects {
     /// For each distinct request of an application, the runs that disrupted it in each way.
     #[serde(default, skip_serializing_if = "BTreeMap::is_empty")]
     pub round_trips: BTreeMap<String, Hits>,
+    /// How much of the systematic searches has been tried.
+    #[serde(default, skip_serializing_if = "LapProgress::is_empty")]
+    pub lap: LapProgress,
+    /// The kinds of faults that the test has asked for by name.
+    #[serde(default, skip_serializing_if = "BTreeSet::is_empty")]
+    pub requested_kinds: BTreeSet<String>,
     /// The runs that carried out a planned experiment instead.
     #[serde(default, skip_serializing_if = "ExperimentCounts::is_empty")]
     pub experiments: ExperimentCounts,
+}
+
+/// The entries of a *lap* that have run. A lap tries each fault of the systematic searches once.
+#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
+pub struct LapProgress {
+    /// The number of its entries. Each takes one run.
+    pub length: u64,
+    /// The positions of those that have run, from 0.
+    pub done: BTreeSet<u64>,
+}
+
+impl LapProgress {
+    const fn is_empty(&self) -> bool {
+        self.length == 0
+    }
 }
 
 /// What planned experiments have tried, such as racing two requests.
@@ -93,7 +114,19 @@ impl Effects {
         add_hits(&mut self.machines, &other.machines);
         add_hits(&mut self.connections, &other.connections);
         add_hits(&mut self.round_trips, &other.round_trips);
+        self.lap.length = self.lap.length.max(other.lap.length);
+        self.lap.done.extend(&other.lap.done);
+        self.requested_kinds.extend(other.requested_kinds.iter().cloned());
         self.experiments.merge(&other.experiments);
+    }
+
+    /// The requested kinds of faults that have never hit anything.
+    #[must_use]
+    pub fn missing_kinds(&self) -> Vec<&str> {
+        let targets = || self.machines.values().chain(self.connections.values());
+        let has_hit =
+            |kind: &str| targets().any(|hits| hits.get(kind).is_some_and(|runs| *runs > 0));
+        self.requested_kinds.iter().map(String::as_str).filter(|kind| !has_hit(kind)).collect()
     }
 
     /// Whether there is nothing to report, as for fault-free runs and for state machines.

@@ -51,7 +51,7 @@ pub use description::{
 };
 pub use driven::{Driven, Monitor, Totals, Watched, Work};
 pub use driver::{Driver, Ended, Progress, QUIET_TIMEOUTS};
-pub use effects::{Effects, ExperimentCounts, Hits};
+pub use effects::{Effects, ExperimentCounts, Hits, LapProgress};
 pub use event::{ClientEvent, Relevance};
 pub use finding::{Finding, FindingKind, STEP};
 pub use host_changes::HostChanges;

@@ -10,7 +10,8 @@ use protosim_engine::engine::{Seed, Time};
 use protosim_engine::faults::Fault;
 use protosim_engine::format::{count, counted, seconds, signature, time, wall};
 use protosim_engine::run::{
-    CauseClass, Costs, ERROR, FaultCounts, Finding, FindingKind, NOT_SIMULATED, Outcome, Verdict,
+    CauseClass, Costs, ERROR, FaultCounts, Finding, FindingKind, NOT_SIMULATED, Outcome, Purpose,
+    Verdict,
 };
 use protosim_engine::system::System;
 
@@ -542,6 +543,7 @@ fn headline(summary: &Summary, context: &SweepContext, palette: Palette) -> Stri
     };
     let not_searched = test_table::not_searched(summary);
     let warnings = causes::warning_count(summary, context);
+    let missing_kinds = summary.effects.missing_kinds();
     let but = match verdict {
         SweepVerdict::Unknown if context.host_change.is_some() => ": the host changed",
         SweepVerdict::Unknown if context.is_too_short => ": it needs a longer --duration",
@@ -556,6 +558,9 @@ fn headline(summary: &Summary, context: &SweepContext, palette: Palette) -> Stri
         SweepVerdict::Pass if summary.failed > 0 => ", apart from known failures",
         SweepVerdict::Pass if not_searched > 0 => {
             &format!(", with {} not searched", counted(not_searched, "test"))
+        }
+        SweepVerdict::Pass if !missing_kinds.is_empty() => {
+            &format!(", but never hit by {}", missing_kinds.join(", "))
         }
         SweepVerdict::Pass
         | SweepVerdict::Fail
@@ -596,6 +601,15 @@ fn simulated(summary: &Summary) -> String {
     simulated.join(" · ")
 }
 
+/// The wall time of a sweep, without the share of the work that a longer one would not repeat.
+fn search_time(context: &SweepContext) -> u64 {
+    let is_repeated = |purpose| matches!(purpose, Purpose::Search | Purpose::Twin | Purpose::Audit);
+    let repeated = u128::from(context.costs.total_of(is_repeated).cpu_ns);
+    let total = u128::from(context.costs.total().cpu_ns);
+    let ns = (u128::from(context.wall_ns) * repeated).checked_div(total);
+    ns.and_then(|ns| ns.try_into().ok()).unwrap_or(context.wall_ns)
+}
+
 /// What runs of real programs have tested, and what they have left out.
 pub(super) fn tested(summary: &Summary, context: &SweepContext) -> Vec<Row> {
     let is_verbose = context.is_verbose;
@@ -604,6 +618,8 @@ pub(super) fn tested(summary: &Summary, context: &SweepContext) -> Vec<Row> {
     } else {
         effects::rows(&summary.effects, summary.seeds, is_verbose)
     };
+    let search_ns = search_time(context);
+    rows.extend(effects::lap(&summary.effects.lap, search_ns));
     rows.extend(causes::varied(summary));
     if context.has_unknown_runner {
         let text = "not recognized, so the whole command was searched as one test";

@@ -14,7 +14,7 @@ use protosim_engine::scenario::Action;
 
 use crate::nemesis::{Conditions, small};
 
-/// Each failure with its status, unless that is the default. Any 100 consecutive seeds have all.
+/// Each failure with its status, unless that is the default. The most revealing ones come first.
 const FAILURES: [(HttpFailure, Option<u16>); 10] = [
     (HttpFailure::ErrorAfterActing, None),
     (HttpFailure::RateLimit, None),
@@ -27,6 +27,9 @@ const FAILURES: [(HttpFailure, Option<u16>); 10] = [
     (HttpFailure::ErrorAfterActing, Some(502)),
     (HttpFailure::ErrorAfterActing, Some(503)),
 ];
+
+/// A lap has this many of them. The next lap goes on with the others.
+const LAP_LENGTH: u64 = 3;
 
 /// A fault of this length strikes only the request that triggers it.
 const ONE_REQUEST: Span = Span::from_us(10);
@@ -44,6 +47,10 @@ impl Search for Http {
 
     fn fault_kind(&self) -> Option<FaultKind> {
         Some(FaultKind::Http)
+    }
+
+    fn lap_length(&self, draw: &Draw<'_>) -> u64 {
+        if draw.config.check_allowed(FaultKind::Http).is_ok() { LAP_LENGTH } else { 0 }
     }
 
     fn draw(&self, draw: &Draw<'_>, index: u64) -> Option<Scenario> {
@@ -104,17 +111,13 @@ mod tests {
     use crate::testing::{Fixture, faults};
 
     #[test]
-    fn its_slots_in_100_seeds_walk_through_all_failures_on_the_mock() {
+    fn its_seeds_walk_through_all_failures_on_the_mock() {
         let test = Fixture::new(FaultMix::Application);
         let mut tried = Vec::new();
-        for seed in 0..100 {
-            for fault in faults(&crate::table().draw(&test.seed(seed)).1) {
-                if let Fault::FailHttp { node, how, status } = fault
-                    && seed % 10 == 5
-                {
-                    assert_eq!(test.config.names.node(node), Some(NodeIndex::new(2)));
-                    tried.push((*how, *status));
-                }
+        for fault in test.scenarios(&Http, 10).iter().flat_map(faults) {
+            if let Fault::FailHttp { node, how, status } = fault {
+                assert_eq!(test.config.names.node(node), Some(NodeIndex::new(2)));
+                tried.push((*how, *status));
             }
         }
         tried.dedup();

@@ -12,10 +12,10 @@ mod repetition;
 mod report;
 mod soak;
 
-use protosim_cluster::config::Config;
+use protosim_cluster::config::{Config, FaultMix};
 use protosim_cluster::observer::Observer;
 use protosim_cluster::scenario::Scenario;
-use protosim_cluster::search::{Draw, Search};
+use protosim_cluster::search::{Draw, SLOT_COUNT, Search};
 
 use self::auditor::LeakAuditor;
 
@@ -28,6 +28,11 @@ impl Search for Leaks {
     }
 
     fn draw(&self, draw: &Draw<'_>, index: u64) -> Option<Scenario> {
+        // A database is expensive even when idle, so a default sweep ends before its first leak run.
+        let is_early = (draw.seed.number() / SLOT_COUNT).is_multiple_of(2);
+        if is_early && draw.config.faults.mix != FaultMix::Application {
+            return None;
+        }
         repetition::scenario(draw, index)
     }
 
@@ -38,8 +43,6 @@ impl Search for Leaks {
 
 #[cfg(test)]
 mod tests {
-    use protosim_cluster::config::FaultMix;
-
     use super::*;
     use crate::testing::Fixture;
 

@@ -1,20 +1,17 @@
-//! Shares out a long list of round trips among a few seeds.
-
-use protosim_cluster::round_trips::RoundTrip;
+//! Shares out long lists of targets, such as round trips, among a few seeds.
 
 use super::plan::small;
 
-/// Round trips that get their faults in one run, with what they have in common.
-pub(crate) type Batch<'a, T> = (T, Vec<&'a RoundTrip>);
+/// Targets that get their faults in one run, with what they have in common.
+pub(crate) type Batch<'a, Key, Target> = (Key, Vec<&'a Target>);
 
 /// Splits each list into batches: about `count` in all, unless they would exceed `size_max`.
-/// Successive indexes alternate between the lists, and start over after the last batch.
-pub(crate) fn nth_batch<'a, T: Copy>(
-    lists: &[Batch<'a, T>],
+/// Successive batches alternate between the lists.
+pub(crate) fn split<'a, Key: Copy, Target>(
+    lists: &[Batch<'a, Key, Target>],
     count: usize,
     size_max: usize,
-    index: u64,
-) -> Option<Batch<'a, T>> {
+) -> Vec<Batch<'a, Key, Target>> {
     let total = |size| lists.iter().map(|(_, list)| list.len().div_ceil(size)).sum::<usize>();
     let size = (1..size_max).find(|size| total(*size) <= count).unwrap_or_else(|| size_max.max(1));
 
@@ -28,6 +25,11 @@ pub(crate) fn nth_batch<'a, T: Copy>(
             }
         }
     }
-    let position = index.checked_rem(batches.len() as u64)?;
-    Some(batches.swap_remove(small(position) as usize))
+    batches
+}
+
+/// The entry with this index in a list that starts over at its end. `None` if it is empty.
+pub(crate) fn nth<T>(mut list: Vec<T>, index: u64) -> Option<T> {
+    let position = index.checked_rem(list.len() as u64)?;
+    Some(list.swap_remove(small(position) as usize))
 }

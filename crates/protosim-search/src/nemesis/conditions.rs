@@ -135,6 +135,11 @@ impl Conditions {
         Self { scenario, lossy_links, requests, round, theme, is_operational, swarm }
     }
 
+    /// `None` for the seeds with faults in the boot, whose share the user has chosen.
+    pub(crate) fn after_boot(draw: &Draw<'_>) -> Option<Self> {
+        Some(Self::of(draw)).filter(|conditions| !conditions.scenario.cluster.boot)
+    }
+
     /// A suite of unit tests has no server to break, so its seeds differ only in their timing.
     fn serverless(draw: &Draw<'_>) -> Self {
         let config = draw.config;
@@ -165,13 +170,17 @@ impl Conditions {
 
 /// Lets some runs check that periodic traffic resumes. An idle application costs little.
 pub(crate) fn draw_idle_traffic(config: &Config, scenario: &mut Scenario) {
-    scenario.cluster.idle_traffic = config.faults.mix == FaultMix::Application
+    scenario.cluster.idle_traffic = can_check_idle_traffic(config, scenario)
+        && scenario.seed.stream("idle traffic").chance_ppm(IDLE_TRAFFIC_PPM);
+}
+
+pub(crate) fn can_check_idle_traffic(config: &Config, scenario: &Scenario) -> bool {
+    config.faults.mix == FaultMix::Application
         && config.health.contains(&HealthProperty::TrafficResumes)
         // A suite may change what the servers do when they are idle.
         && !config.load.is_self_paced
         && !scenario.steps.is_empty()
         && !scenario.cluster.boot
-        && scenario.seed.stream("idle traffic").chance_ppm(IDLE_TRAFFIC_PPM);
 }
 
 fn swarm(config: &Config, seed: Seed, clients: u8, requests: u32, duration: Span) -> Swarm {

@@ -6,7 +6,7 @@ use protosim_engine::engine::{NodeIndex, NodeSet, Span};
 use protosim_engine::faults::plan::{REPLY, REQUEST};
 use protosim_engine::faults::{Fault, Gate, Selector, Step, Trigger};
 
-use super::plan::{Plan, event};
+use super::plan::{EVEN_PPM, Plan, event};
 
 /// Idle time costs CPU too, so no reply is held for longer. Random faults do last longer.
 const DELAY_MAX: Span = Span::from_secs(150);
@@ -25,13 +25,26 @@ const TIMEOUT_MIN: Span = Span::from_ms(100);
 const LATE_PERCENT: u64 = 120;
 const VERY_LATE_PERCENT: u64 = 220;
 
+/// A request that takes this share of the cluster's timeout has been read halfway through its time,
+/// whatever the latency of the links.
+const SLOW_PERCENT: u64 = 10;
+
 /// A cut of this length loses a reply, and ends before TCP would send it again.
 const BRIEF_CUT: Span = Span::from_ms(20);
 
+/// An outage of this length breaks connections, and is over before a new one can arrive.
+const INSTANT: Span = Span::from_us(10);
+
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) enum Disruption {
-    /// The connection breaks before the server gets the request.
+    /// The connection breaks before the server gets the request. A new one works at once, so the
+    /// caller's cleanup succeeds.
     Reset,
+    /// The server then also refuses new connections for a while.
+    Outage,
+    /// The server has acknowledged the request, but vanishes with its reply. Only a timeout or a
+    /// keepalive can tell the caller.
+    HalfOpen,
     /// The connection breaks after the server has acted.
     LostReply,
     /// The caller dies after the server has acted.
@@ -42,27 +55,41 @@ pub(crate) enum Disruption {
     VeryLateReply,
     /// The server dies as soon as it has replied.
     ServerKill,
+    /// The server dies in the middle of a slow request. Its caller reads an end of file.
+    ServerKillAtWork,
 }
 
 impl Disruption {
-    pub(crate) const ALL: [Self; 6] = [
+    /// The cheap ones that find the most come first.
+    pub(crate) const ALL: [Self; 9] = [
         Self::Reset,
-        Self::LostReply,
+        Self::HalfOpen,
+        Self::Outage,
         Self::CallerKill,
+        Self::LostReply,
         Self::LateReply,
-        Self::VeryLateReply,
+        Self::ServerKillAtWork,
         Self::ServerKill,
+        Self::VeryLateReply,
     ];
+
+    /// Whether it begins with the request, and not with the reply.
+    const fn precedes_request(self) -> bool {
+        matches!(self, Self::Reset | Self::Outage | Self::ServerKillAtWork)
+    }
 
     /// Its name in summaries, and the comment of its first step.
     pub(crate) const fn name(self) -> &'static str {
         match self {
             Self::Reset => "reset",
+            Self::Outage => "outage",
+            Self::HalfOpen => "half-open",
             Self::LostReply => "lost reply",
             Self::CallerKill => "caller killed",
             Self::LateReply => "late reply",
             Self::VeryLateReply => "very late reply",
             Self::ServerKill => "server killed",
+            Self::ServerKillAtWork => "server killed at work",
         }
     }
 
@@ -82,12 +109,12 @@ impl Disruption {
             })
         };
         let server_allows = |kind| allows(kind, round_trip.servers);
-        if self != Self::Reset && round_trip.reply_text().is_none() {
+        if !self.precedes_request() && round_trip.reply_text().is_none() {
             return false;
         }
         match self {
-            Self::Reset => server_allows(FaultKind::Outage),
-            Self::LostReply => {
+            Self::Reset | Self::Outage => server_allows(FaultKind::Outage),
+            Self::LostReply | Self::HalfOpen => {
                 server_allows(FaultKind::Outage) && server_allows(FaultKind::Partition)
             }
             Self::CallerKill => allows(FaultKind::Kill, round_trip.callers),
@@ -96,6 +123,10 @@ impl Disruption {
                 server_allows(FaultKind::Packets) && delay(round_trip, VERY_LATE_PERCENT).is_some()
             }
             Self::ServerKill => server_allows(FaultKind::Kill),
+            Self::ServerKillAtWork => {
+                let is_slow = round_trip.latency > Some(config.timeout.percent(SLOW_PERCENT));
+                server_allows(FaultKind::Kill) && is_slow
+            }
         }
     }
 }
@@ -118,7 +149,7 @@ impl Plan<'_> {
     ) -> Span {
         let server = self.any_of(round_trip.servers);
         let server = self.names.name(server);
-        let on = if disruption == Disruption::Reset {
+        let on = if disruption.precedes_request() {
             Trigger { text: Some(round_trip.name.clone()), ..event(REQUEST, nth, None) }
         } else {
             Trigger { text: round_trip.reply_text(), ..event(REPLY, nth, Some(server.clone())) }
@@ -127,10 +158,13 @@ impl Plan<'_> {
         // Any machine of the group may be the one that takes the work.
         let peer = Selector::new("peer");
         let fault = match disruption {
-            Disruption::Reset => Fault::Outage { node: peer, silent: false },
+            Disruption::Reset | Disruption::Outage => Fault::Outage { node: peer, silent: false },
             Disruption::CallerKill => Fault::Kill { node: peer },
+            Disruption::ServerKillAtWork => Fault::Wait {},
             Disruption::ServerKill => Fault::Kill { node: server.clone() },
-            Disruption::LostReply => Fault::Cut { from: server.clone(), to: peer },
+            Disruption::LostReply | Disruption::HalfOpen => {
+                Fault::Cut { from: server.clone(), to: peer }
+            }
             // Acknowledgements still pass, so the connection survives.
             Disruption::LateReply | Disruption::VeryLateReply => {
                 Fault::Hold { from: server.clone(), to: peer, kinds: vec!["Data".to_owned()] }
@@ -138,10 +172,19 @@ impl Plan<'_> {
         };
         let span = self.length_of(disruption, round_trip);
         let step = Step { gate, ..Step::on(on, fault) };
-        if disruption == Disruption::LostReply {
+        if let Disruption::LostReply | Disruption::HalfOpen = disruption {
             self.add(step, BRIEF_CUT, disruption.name());
-            let outage = Step::after(BRIEF_CUT, Fault::Outage { node: server, silent: false });
-            self.add(outage, span, "its connection breaks");
+            let outage = Fault::Outage { node: server, silent: disruption == Disruption::HalfOpen };
+            // The cut must be over, or it would take the last acknowledgement too.
+            self.add(Step::after(BRIEF_CUT.plus(INSTANT), outage), span, "its connection breaks");
+        } else if disruption == Disruption::ServerKillAtWork {
+            self.steps.push(Step { why: disruption.name().to_owned(), ..step });
+            let gap = round_trip.latency.unwrap_or_default().percent(50);
+            self.add(
+                Step::after(gap, Fault::Kill { node: server }),
+                span,
+                "it has not replied yet",
+            );
         } else {
             self.add(step, span, disruption.name());
         }
@@ -149,14 +192,20 @@ impl Plan<'_> {
     }
 
     fn length_of(&mut self, disruption: Disruption, round_trip: &RoundTrip) -> Span {
+        let is_instant = self.stream.chance_ppm(EVEN_PPM);
         let is_blind = self.stream.chance_ppm(BLIND_PPM);
         let mut between = |(least, most)| Span::from_ms(self.stream.magnitude(least, most));
         match disruption {
+            Disruption::Reset => INSTANT,
+            Disruption::LostReply if is_instant => INSTANT,
+            // The server is back at once, so only this connection can keep the caller waiting.
+            Disruption::HalfOpen => BRIEF_CUT,
             // A library may hide a short outage from its caller, by retrying.
-            Disruption::Reset => between((100, 8_000)),
-            Disruption::LostReply | Disruption::CallerKill | Disruption::ServerKill => {
-                between((50, 1_000))
-            }
+            Disruption::Outage => between((100, 8_000)),
+            Disruption::LostReply
+            | Disruption::CallerKill
+            | Disruption::ServerKill
+            | Disruption::ServerKillAtWork => between((50, 1_000)),
             Disruption::LateReply if is_blind => between(BLIND_DELAYS),
             Disruption::LateReply => {
                 delay(round_trip, LATE_PERCENT).unwrap_or_else(|| between(BLIND_DELAYS))

@@ -26,7 +26,10 @@ mod sites;
 mod wall_clocks;
 
 pub(crate) use self::circumstances::{SuiteTurn, vary_circumstances};
-pub(crate) use self::conditions::{BRIDGE_US, Conditions, Theme, draw_idle_traffic};
+pub(crate) use self::conditions::{
+    BRIDGE_US, Conditions, Theme, can_check_idle_traffic, draw_idle_traffic,
+};
+pub(crate) use self::named::index_beside_random;
 pub(crate) use self::plan::{EVEN_PPM, SLOW_DISK_PERCENT};
 pub use self::plan::{FRESH_PPM, Plan, apart, event, small};
 pub(crate) use self::schedules::schedule_suites;

@@ -5,6 +5,7 @@
 //! get it. The patterns that the named kinds allow stay, because they are better aimed.
 
 use protosim_cluster::config::FaultKind;
+use protosim_cluster::search::Draw;
 use protosim_engine::engine::{NodeIndex, RateChange, Span, Time};
 use protosim_engine::faults::{Fault, Gate, Selector, Step, Trigger, WorldEventName};
 
@@ -15,6 +16,18 @@ const SKEW_MAX_PPM: u64 = 200_000;
 const JUMP_MAX_MS: u64 = 100_000;
 
 const WHY: &str = "--only-faults asks for it";
+
+/// A systematic search gets one in this many seeds of its kind, if random faults have that kind too.
+const SYSTEMATIC_PERIOD: u64 = 3;
+
+/// The index for a search that shares its kind with the random faults. `None` leaves the seed to
+/// those. Only `--only-faults` changes anything, because it offers the search all seeds of the kind.
+pub(crate) fn index_beside_random(draw: &Draw<'_>, index: u64) -> Option<u64> {
+    if draw.featured_kind().is_none() {
+        return Some(index);
+    }
+    (index % SYSTEMATIC_PERIOD == 1).then_some(index / SYSTEMATIC_PERIOD)
+}
 
 impl Plan<'_> {
     /// Adds faults of `kind` on some of the `servers`, unless one is certain to begin already.

@@ -136,6 +136,15 @@ impl<'a> Plan<'a> {
         }
     }
 
+    /// The quickest way to restart the programs of a machine that the test allows.
+    pub(crate) fn restart_of(&self, machine: NodeIndex) -> Option<Fault> {
+        let node = self.names.name(machine);
+        if self.config.allows_on(FaultKind::Kill, machine) {
+            return Some(Fault::Kill { node });
+        }
+        self.config.allows_on(FaultKind::Terminate, machine).then(|| Fault::terminate(node))
+    }
+
     /// The servers that may have this kind of fault.
     pub fn allowed(&self, fault: &Fault) -> Vec<Selector> {
         let Some(kind) = FaultKind::of(fault) else { return Vec::new() };

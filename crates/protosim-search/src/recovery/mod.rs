@@ -12,6 +12,9 @@ use protosim_cluster::search::{Draw, Search};
 
 use crate::nemesis::{Conditions, draw_idle_traffic, offset_wall_clocks};
 
+/// They are random, and have no list.
+const CATCH_UPS_PER_LAP: u64 = 6;
+
 #[derive(Debug)]
 pub(crate) struct Recovery;
 
@@ -20,13 +23,17 @@ impl Search for Recovery {
         "recovery"
     }
 
+    fn lap_length(&self, draw: &Draw<'_>) -> u64 {
+        match draw.config.faults.mix {
+            FaultMix::Application => application::patterns(draw).len() as u64,
+            FaultMix::Database if draw.config.names.servers > 1 => CATCH_UPS_PER_LAP,
+            FaultMix::Database | FaultMix::Protocol => 0,
+        }
+    }
+
     fn draw(&self, draw: &Draw<'_>, index: u64) -> Option<Scenario> {
         let config = draw.config;
-        let Conditions { scenario, lossy_links, .. } = Conditions::of(draw);
-        // The user has chosen the share of the seeds with faults in the boot.
-        if scenario.cluster.boot {
-            return None;
-        }
+        let Conditions { scenario, lossy_links, .. } = Conditions::after_boot(draw)?;
         let mut scenario = match config.faults.mix {
             FaultMix::Application => application::aim(draw, scenario, index)?,
             FaultMix::Database => {
@@ -50,9 +57,9 @@ mod tests {
 
     #[test]
     fn service_is_killed_and_only_its_startup_requests_are_reset() {
-        let steps = &Fixture::new(FaultMix::Application).scenarios(&Recovery, 1)[0].steps;
+        let steps = &Fixture::new(FaultMix::Application).scenarios(&Recovery, 2)[1].steps;
         assert_eq!(steps[0].why, "caller killed");
-        let resets = steps.iter().filter(|step| step.why == "reset").filter_map(awaited_by);
+        let resets = steps.iter().filter(|step| step.why == "outage").filter_map(awaited_by);
         assert_eq!(Vec::from_iter(resets), ["web -> db: migrate"]);
     }
 

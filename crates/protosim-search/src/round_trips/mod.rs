@@ -14,15 +14,17 @@ use protosim_engine::engine::{Span, Time};
 use protosim_engine::faults::Gate;
 use protosim_engine::run::Hits;
 
-use crate::nemesis::batch::{Batch, nth_batch};
+use crate::nemesis::batch::{self, Batch};
 use crate::nemesis::disruption::Disruption;
-use crate::nemesis::{Conditions, Plan, draw_idle_traffic, offset_wall_clocks, small};
-
-/// With this many batches, any 100 seeds try each one twice.
-const BATCHES: usize = 15;
+use crate::nemesis::{
+    Conditions, Plan, can_check_idle_traffic, draw_idle_traffic, offset_wall_clocks, small,
+};
 
 /// Each disruption needs a request of its own, and may hide the damage of an earlier one.
-const BATCH_SIZE_MAX: u32 = 8;
+const BATCH_SIZE_MAX: usize = 16;
+
+/// The usual number of requests in the calm run of a job test.
+const CALM_REQUESTS: u32 = 8;
 
 /// The next disruption is armed after this long at the latest. A caller that is still blocked
 /// cannot trigger it anyway.
@@ -31,8 +33,8 @@ const SPACING_MAX: Span = Span::from_secs(12);
 /// The time for reconnecting after a disruption.
 const RECOVERY: Span = Span::from_secs(2);
 
-/// The share of runs with a single client. In a burst, one disruption uses up several requests.
-const ONE_CLIENT_PPM: u32 = 650_000;
+/// The share of runs with a single client. The others need the requests for each of theirs.
+const ONE_CLIENT_PPM: u32 = 800_000;
 
 #[derive(Debug)]
 pub(crate) struct RoundTrips;
@@ -42,37 +44,57 @@ impl Search for RoundTrips {
         "round-trips"
     }
 
-    fn draw(&self, draw: &Draw<'_>, index: u64) -> Option<Scenario> {
-        let scenario = Conditions::of(draw).scenario;
-        // The user has chosen the share of the seeds with faults in the boot.
-        if draw.config.faults.mix != FaultMix::Application || scenario.cluster.boot {
-            return None;
-        }
-        with_batch(draw, scenario, index)
+    fn lap_length(&self, draw: &Draw<'_>) -> u64 {
+        batches(&lists(draw)).len() as u64
     }
+
+    fn draw(&self, draw: &Draw<'_>, index: u64) -> Option<Scenario> {
+        with_batch(draw, Conditions::after_boot(draw)?.scenario, index)
+    }
+}
+
+type RoundTripBatch<'a> = Batch<'a, Disruption, RoundTrip>;
+
+/// For each disruption, the round trips that can have it. Only an application has any.
+fn lists<'a>(draw: &Draw<'a>) -> Vec<RoundTripBatch<'a>> {
+    let config = draw.config;
+    if config.faults.mix != FaultMix::Application {
+        return Vec::new();
+    }
+    let Some(calm) = draw.study.calm_run() else { return Vec::new() };
+    let list = |disruption: Disruption| {
+        let applies = |round_trip: &&RoundTrip| {
+            disruption.applies(config, round_trip) && !disruption.is_redundant(round_trip)
+        };
+        (disruption, calm.round_trips.under_load.iter().filter(applies).collect())
+    };
+    Disruption::ALL.map(list).into()
+}
+
+fn batches<'a>(lists: &[RoundTripBatch<'a>]) -> Vec<RoundTripBatch<'a>> {
+    batch::split(lists, Disruption::ALL.len(), BATCH_SIZE_MAX)
 }
 
 /// Gives a scenario the batch with this index, unless the test allows no disruption.
 fn with_batch(draw: &Draw<'_>, mut scenario: Scenario, index: u64) -> Option<Scenario> {
     let Draw { config, overrides, .. } = *draw;
-    let round_trips = &draw.study.calm_run()?.round_trips.under_load;
-    let lists = Disruption::ALL.map(|disruption| {
-        let applies = |round_trip: &&RoundTrip| {
-            disruption.applies(config, round_trip) && !disruption.is_redundant(round_trip)
-        };
-        (disruption, round_trips.iter().filter(applies).collect())
-    });
-    let size_max = BATCH_SIZE_MAX.min(config.load.requests) as usize;
-    let (disruption, mut batch) = nth_batch(&lists, BATCHES, size_max, index)?;
+    let lists = lists(draw);
+    let (disruption, mut batch) = batch::nth(batches(&lists), index)?;
 
     let mut plan = Plan::new(config, &scenario, "round trips");
+    // The calm run has had at least this many requests.
+    let least_requests = config.load.requests.div_ceil(3).max(2);
+    let is_rare =
+        |round_trip: &RoundTrip| round_trip.replies + round_trip.empty_replies < least_requests;
     plan.stream.shuffle(&mut batch);
+    batch.sort_by_key(|round_trip| !is_rare(round_trip));
     let mut at = Time::ZERO;
     for round_trip in &batch {
-        // A suite does not wait for the faults.
-        let gate = if config.load.is_self_paced { Gate::Start } else { Gate::At(at) };
+        // A handshake may occur only for the first request, and a suite does not wait either.
+        let is_armed_at_once = is_rare(round_trip) || config.load.is_self_paced;
+        let gate = if is_armed_at_once { Gate::Start } else { Gate::At(at) };
         // One request of a client may cause this round trip several times.
-        let repeats = round_trip.replies / config.load.requests.clamp(1, BATCH_SIZE_MAX);
+        let repeats = round_trip.replies / config.load.requests.clamp(1, CALM_REQUESTS);
         let nth = plan.stream.magnitude(1, repeats.max(1).into());
         let span = plan.disrupt(gate, round_trip, nth, disruption);
         at = at.plus(span.plus(RECOVERY).min(SPACING_MAX));
@@ -82,7 +104,11 @@ fn with_batch(draw: &Draw<'_>, mut scenario: Scenario, index: u64) -> Option<Sce
     if plan.stream.chance_ppm(ONE_CLIENT_PPM) && overrides.clients.is_none() && !has_other_clients {
         scenario.cluster.clients = Some(config.names.clients.min(1));
     }
-    plan.requests = plan.requests.max(small(2 * batch.len() as u64)).min(config.load.requests);
+    // Some requests follow each other at once, and meet the same disruption.
+    let rounds = small(batch.len() as u64 * 5 / 4 + 1);
+    let needed = rounds * u32::from(scenario.names().clients.min(config.load.requesting_clients));
+    plan.requests =
+        if config.load.background.is_some() { needed } else { needed.max(plan.requests) };
     plan.duration = at.since(Time::ZERO).plus(RECOVERY);
     if config.load.is_self_paced {
         let last = batch.iter().map(|round_trip| round_trip.first_at).max().unwrap_or_default();
@@ -92,12 +118,16 @@ fn with_batch(draw: &Draw<'_>, mut scenario: Scenario, index: u64) -> Option<Sce
     plan.add_to(&mut scenario);
     offset_wall_clocks(config, &mut scenario);
     draw_idle_traffic(config, &mut scenario);
+    // A subscription that waits forever loses no request, and is only silent.
+    if disruption == Disruption::HalfOpen {
+        scenario.cluster.idle_traffic = can_check_idle_traffic(config, &scenario);
+    }
     scenario.cluster.set_round_trip_plan(table(&lists));
     Some(scenario)
 }
 
 /// All pairs of a round trip and a disruption, so that a summary can list the untried ones.
-fn table(lists: &[Batch<'_, Disruption>]) -> BTreeMap<String, Hits> {
+fn table(lists: &[RoundTripBatch<'_>]) -> BTreeMap<String, Hits> {
     let mut table = BTreeMap::<String, Hits>::new();
     for (disruption, round_trips) in lists {
         for round_trip in round_trips {
@@ -121,7 +151,8 @@ mod tests {
 
     #[test]
     fn one_lap_tries_each_disruption_at_each_round_trip_without_mixing_them() {
-        let scenarios = Fixture::new(FaultMix::Application).scenarios(&RoundTrips, BATCHES as u64);
+        let test = Fixture::new(FaultMix::Application);
+        let scenarios = test.scenarios(&RoundTrips, RoundTrips.lap_length(&test.seed(0)));
         let mut tried = Vec::new();
         for batch in scenarios.iter().map(disruptions) {
             assert!(batch.iter().all(|(kind, _)| *kind == batch[0].0));
@@ -138,8 +169,18 @@ mod tests {
         for round_trip in &mut test.study.calm_run.as_mut().unwrap().round_trips.under_load {
             round_trip.may_have_effect = false;
         }
-        let scenarios = test.scenarios(&RoundTrips, 4);
+        let scenarios = test.scenarios(&RoundTrips, RoundTrips.lap_length(&test.seed(0)));
         let first = Vec::from_iter(scenarios.iter().map(|scenario| disruptions(scenario)[0].0));
-        assert_eq!(first, ["reset", "late reply", "very late reply", "reset"]);
+        assert_eq!(
+            first,
+            [
+                "reset",
+                "half-open",
+                "outage",
+                "late reply",
+                "server killed at work",
+                "very late reply"
+            ]
+        );
     }
 }

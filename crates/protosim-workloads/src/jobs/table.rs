@@ -67,6 +67,10 @@ struct Settings {
 }
 
 impl WorkloadTable for JobsTable {
+    fn tests_application(&self) -> bool {
+        true
+    }
+
     fn resolve(
         &self,
         builder: &mut Builder<'_>,

@@ -67,6 +67,10 @@ struct Settings {
 }
 
 impl WorkloadTable for SuiteTable {
+    fn tests_application(&self) -> bool {
+        true
+    }
+
     fn service(&self) -> Option<ServiceUse<'_>> {
         Some(ServiceUse {
             name: self.service.as_ref()?,

@@ -38,8 +38,12 @@ pub(super) fn of(monitor: &Monitor, scenario: &Scenario, unfired: &[Unfired]) ->
         concurrent_runs: tracker.is_concurrent().into(),
         disconnected_runs: tracker.is_disconnected().into(),
         round_trips: round_trips(scenario, unfired),
+        lap: scenario.cluster.fixed.lap.clone(),
         ..Effects::default()
     };
+    if scenario.cluster.drawn() != Drawn::Nothing && !searches_schedules {
+        effects.requested_kinds = config.requested_kinds().map(|kind| kind.to_string()).collect();
+    }
     for target in tracker.targets() {
         for kind in possible.iter().filter(|kind| can_strike(config, **kind, target)) {
             entry(&mut effects, config, target).insert(kind.to_string(), 0);

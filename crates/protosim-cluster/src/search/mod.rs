@@ -4,6 +4,9 @@
 //! whole scenario. That lists the faults with their triggers, so a replay needs no search. The usual
 //! table is in `protosim-search`.
 
+mod lap;
+
+use std::cell::LazyCell;
 use std::fmt::Debug;
 
 use protosim_engine::engine::Seed;
@@ -17,8 +20,8 @@ use crate::experiment::Experiments;
 use crate::observer::Observer;
 use crate::scenario::Scenario;
 
-/// The number of seeds after which the [slots](Share::Slots) repeat.
-pub const SLOT_COUNT: u64 = 20;
+/// The number of seeds after which the [shares](Share) repeat: those of a default sweep.
+pub const SLOT_COUNT: u64 = 100;
 
 /// One way to look for bugs.
 #[expect(unused_variables, reason = "the names document the arguments")]
@@ -29,10 +32,15 @@ pub trait Search: Debug + Send + Sync {
     /// Draws the scenario of a seed, as a function of the arguments alone. `None` leaves the seed to
     /// the next row.
     ///
-    /// `index` counts the lower seeds in its [`Share`], so it can select an entry from a list.
+    /// `index` counts up with the seeds in its [`Share`], so it can select an entry from a list.
     fn draw(&self, draw: &Draw<'_>, index: u64) -> Option<Scenario>;
 
-    /// The kind of fault that no other search draws. `--only-faults` gives it the seeds of that kind.
+    /// How many of its scenarios belong to each [lap](Share::Lap).
+    fn lap_length(&self, draw: &Draw<'_>) -> u64 {
+        0
+    }
+
+    /// Its kind of fault. `--only-faults` offers it the seeds of that kind.
     fn fault_kind(&self) -> Option<FaultKind> {
         None
     }
@@ -147,6 +155,12 @@ pub enum Share {
     /// The seeds with these remainders modulo [`SLOT_COUNT`], unless the user has narrowed the
     /// search. So any range of seeds has the same mix, and needs no shared state.
     Slots(&'static [u64]),
+    /// Its entries of each *lap*, unless the user has narrowed the search. A lap goes through the
+    /// lists of all such searches, which take turns in the order of their rows.
+    Lap {
+        /// How many entries it adds at each turn.
+        turn: u64,
+    },
 }
 
 #[derive(Debug)]
@@ -156,17 +170,17 @@ struct Row {
 }
 
 impl Row {
-    /// The number of lower seeds in the share. `None` if this seed is not in it.
-    fn index_of(&self, draw: &Draw<'_>) -> Option<u64> {
-        let seed = draw.seed.number();
-        let Share::Slots(slots) = self.share else { return Some(seed) };
-        if draw.is_narrowed() {
-            let is_featured = self.search.fault_kind()? == draw.featured_kind()?;
-            return is_featured.then(|| seed / draw.config.flags.faults.len() as u64);
-        }
-        let position = slots.iter().position(|slot| *slot == seed % SLOT_COUNT)?;
-        Some(seed / SLOT_COUNT * slots.len() as u64 + position as u64)
+    /// The number of lower seeds that `--only-faults` offers it. `None` if this one is not.
+    fn featured_index(&self, draw: &Draw<'_>) -> Option<u64> {
+        let is_featured = self.search.fault_kind()? == draw.featured_kind()?;
+        is_featured.then(|| draw.seed.number() / draw.config.flags.faults.len() as u64)
     }
+}
+
+/// The number of lower seeds in these slots. `None` if this seed is in none of them.
+fn slot_index(slots: &[u64], seed: u64) -> Option<u64> {
+    let position = slots.iter().position(|slot| *slot == seed % SLOT_COUNT)?;
+    Some(seed / SLOT_COUNT * slots.len() as u64 + position as u64)
 }
 
 /// A table of searches.
@@ -194,15 +208,41 @@ impl Searches {
     ///
     /// If all searches decline. A table must end with one that never does.
     pub fn draw(&self, draw: &Draw<'_>) -> (&dyn Search, Scenario) {
-        for row in &self.rows {
-            if let Some(index) = row.index_of(draw)
-                && let Some(mut scenario) = row.search.draw(draw, index)
-            {
+        let seed = draw.seed.number();
+        // The lists need the study, which a seed of an earlier row must not cause.
+        let entry = LazyCell::new(|| lap::entry(draw.config.faults.mix, seed, || self.lists(draw)));
+        for (position, row) in self.rows.iter().enumerate() {
+            let (index, lap) = match row.share {
+                Share::Any => (Some(seed), None),
+                Share::Slots(_) | Share::Lap { .. } if draw.is_narrowed() => {
+                    (row.featured_index(draw), None)
+                }
+                Share::Slots(slots) => (slot_index(slots, seed), None),
+                Share::Lap { .. } => {
+                    let own = entry.as_ref().filter(|entry| entry.row == position);
+                    own.map(|entry| (entry.index, entry.progress.clone())).unzip()
+                }
+            };
+            if let Some(mut scenario) = index.and_then(|index| row.search.draw(draw, index)) {
                 scenario.cluster.search = Some(row.search.name().to_owned());
+                scenario.cluster.fixed.lap = lap.unwrap_or_default();
                 return (&*row.search, scenario);
             }
         }
-        panic!("no search takes seed {}", draw.seed.number());
+        panic!("no search takes seed {seed}");
+    }
+
+    fn lists(&self, draw: &Draw<'_>) -> Vec<lap::List> {
+        let mut lists = Vec::new();
+        if draw.config.names.servers == 0 {
+            return lists;
+        }
+        for (position, row) in self.rows.iter().enumerate() {
+            if let Share::Lap { turn } = row.share {
+                lists.push(lap::List { row: position, length: row.search.lap_length(draw), turn });
+            }
+        }
+        lists
     }
 
     pub(crate) fn iter(&self) -> impl Iterator<Item = &dyn Search> {

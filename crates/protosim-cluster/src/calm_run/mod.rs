@@ -2,6 +2,8 @@
 //!
 //! Its seed is fixed, so a scenario that builds on it stays a function of its own seed.
 
+mod servers;
+
 use std::collections::{BTreeMap, BTreeSet};
 use std::net::Ipv4Addr;
 use std::ops::RangeInclusive;
@@ -12,6 +14,7 @@ use protosim_traffic::http::Head;
 use protosim_traffic::is_traffic;
 use serde_json::Value;
 
+pub use self::servers::{FileChange, Process, ServerLog};
 use crate::observer::{Alert, Observer, PacketStage, RunEvent, Transit};
 use crate::round_trips::RoundTrips;
 
@@ -30,6 +33,8 @@ pub struct CalmRun {
     pub tests: Tests,
     /// Who has sent what.
     pub packets: PacketLog,
+    /// The files and the processes of the servers.
+    pub servers: ServerLog,
     /// The values of `cluster.experiment` that are worth a seed each.
     pub experiments: Vec<Value>,
 }
@@ -43,6 +48,7 @@ impl Default for CalmRun {
             round_trips: RoundTrips::default(),
             tests: Tests::default(),
             packets: PacketLog::default(),
+            servers: ServerLog::default(),
             experiments: Vec::new(),
         }
     }
