@@ -6,7 +6,8 @@ they are missing. Each test is a file of examples/. This script chooses versions
 symptoms, and tells the search nothing about the bugs. The defaults take about two hours on one
 core. With 0 for --ranges, --shrink or --control, that column of the table stays as it is. With
 --newest, it sweeps the newest releases instead, which takes six hours. With --searches, it writes
-only the table of what each search costs and finds.
+only the table of what each search costs and finds. With --against, it prints the times of two
+executables, which take turns, and changes no page.
 """
 
 import argparse
@@ -317,6 +318,25 @@ def compare_searches():
     print(text)
 
 
+def compare_executables():
+    """A miss counts with the whole budget, and a bug that both miss does not count."""
+    executables, ratios = [options.against, options.protosim], []
+    print("| row | first seed | earlier | now |\n|--:|--:|--:|--:|")
+    for first in options.first_seeds:
+        for number in options.rows:
+            results = []
+            for executable in executables:
+                options.protosim = executable
+                results.append(search(number, ROWS[number].affected, first, options.budget,
+                                      SearchCosts()))
+            times = [f"> {it.seconds:.0f}" if it.seed is None else f"{it.seconds:.1f}"
+                     for it in results]
+            print(f"| {number} | {first} | {' | '.join(times)} |", flush=True)
+            if any(it.seed is not None for it in results):
+                ratios.append(results[1].seconds / results[0].seconds)
+    print(f"\nGeometric mean of {len(ratios)} ratios: {statistics.geometric_mean(ratios):.2f}")
+
+
 def measure(number):
     row, kept = ROWS[number], options.out / f"{number}.seed"
     if options.ranges:
@@ -372,6 +392,8 @@ parser.add_argument("--ranges", type=int, default=3, help="how many ranges of se
 parser.add_argument("--control", type=int, default=300, help="core-seconds for a control")
 parser.add_argument("--shrink", type=int, default=500, help="the most runs to shrink a failure")
 parser.add_argument("--searches", action="store_true", help="write only the table of searches")
+parser.add_argument("--against", type=os.path.abspath, help="an earlier executable")
+parser.add_argument("--first-seeds", type=int, nargs="+", default=[0], help="for --against")
 parser.add_argument("--newest", nargs="*", choices=NEWEST, help="these systems, or all")
 parser.add_argument("--minutes", type=float, default=20, help="core-minutes for a newest release")
 parser.add_argument("--packages", type=Path, default=PACKAGES)
@@ -387,6 +409,8 @@ options.out.mkdir(parents=True, exist_ok=True)
 cpu = open_counter()
 if options.searches:
     compare_searches()
+elif options.against:
+    compare_executables()
 elif options.newest is None:
     for chosen in options.rows:
         measure(chosen)
