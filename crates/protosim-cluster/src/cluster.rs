@@ -58,6 +58,8 @@ pub struct Cluster {
     pub(crate) survey: OnceLock<Survey>,
     /// It too takes place on first use.
     pub(crate) calm_run: OnceLock<CalmRun>,
+    /// The events of a boot with the default settings, which are counted on first use.
+    pub(crate) boot_events: OnceLock<u64>,
 }
 
 /// Parameters, of which each seed draws one value.
@@ -67,8 +69,8 @@ pub struct Cluster {
 pub struct Parameters {
     /// The possible values of each parameter. The first one is its default.
     pub values: BTreeMap<String, Vec<String>>,
-    /// How many consecutive seeds share their values.
-    pub seeds_per_boot: u32,
+    /// How many consecutive seeds share their values, if the test says so.
+    pub seeds_per_boot: Option<u32>,
     /// Builds the machines for one choice of values.
     pub resolve: Box<Resolve>,
 }
@@ -152,6 +154,7 @@ impl Cluster {
             costs: Mutex::default(),
             survey: OnceLock::new(),
             calm_run: OnceLock::new(),
+            boot_events: OnceLock::new(),
         }
     }
 
@@ -238,7 +241,7 @@ impl Cluster {
     }
 
     /// The parameters that have several values.
-    pub(crate) fn choices(&self) -> impl Iterator<Item = (&String, &Vec<String>)> {
+    pub fn choices(&self) -> impl Iterator<Item = (&String, &Vec<String>)> {
         let all = self.parameters.iter().flat_map(|parameters| &parameters.values);
         all.filter(|(_, values)| values.len() > 1)
     }

@@ -444,6 +444,12 @@ impl Cluster {
         })
     }
 
+    /// The number of events in a boot with the default settings. Unlike its CPU time, this measure
+    /// of its cost is the same on every computer, so seeds may depend on it.
+    pub fn boot_events(self: &Arc<Self>) -> u64 {
+        *self.boot_events.get_or_init(|| self.after_boot(None, |_, _, booted| booted.events))
+    }
+
     /// Simulates a variant of the [calm scenario](Self::calm_scenario), such as one with fewer tests.
     pub fn calm_run_of(self: &Arc<Self>, scenario: Scenario) -> CalmRun {
         self.after_boot(None, move |worker, cluster, booted| {

@@ -130,7 +130,7 @@ pub struct Section {
     pub fresh: bool,
     /// Values for the parameters of `protosim.toml` that have several. The default is the first.
     #[serde(skip_serializing_if = "Settings::is_empty")]
-    pub(crate) settings: Settings,
+    pub settings: Settings,
     /// The day on which the cluster boots. The default is the `date` of `protosim.toml`.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub(crate) date: Option<Date>,
@@ -318,7 +318,7 @@ const fn is_zero(size: &u32) -> bool {
 
 impl Section {
     /// The name under which reports list the costs and the findings of the run.
-    pub(crate) fn search_name(&self) -> &str {
+    pub fn search_name(&self) -> &str {
         self.search.as_deref().unwrap_or("unnamed")
     }
 

@@ -13,6 +13,9 @@ use crate::scenario::{Drawn, InventoryPlan, Scenario, Section, Settings};
 use crate::search::{Draw, FixedStudy, Study};
 use crate::single_test::TestStudy;
 
+/// How many consecutive seeds share one choice of parameters, and so one booted cluster.
+const DEFAULT_SEEDS_PER_BOOT: u32 = 16;
+
 impl Cluster {
     /// Draws the scenario of a seed.
     ///
@@ -73,16 +76,22 @@ impl Cluster {
     }
 
     /// Consecutive seeds form a block with equal settings. The first block has the defaults.
-    fn draw_settings(&self, seed: Seed) -> Settings {
-        let seeds_per_boot =
-            self.parameters.as_ref().map_or(1, |parameters| parameters.seeds_per_boot);
-        let block = seed.number() / u64::from(seeds_per_boot);
+    fn draw_settings(self: &Arc<Self>, seed: Seed) -> Settings {
         let mut settings = Settings::new();
         for (name, values) in self.choices() {
+            let block = seed.number() / u64::from(self.seeds_per_boot());
             let stream = &mut Seed::new(block).stream(&format!("setting {name}"));
             let value = if block == 0 { &values[0] } else { stream.pick(values) };
             settings.insert(name.clone(), value.clone());
         }
         settings
+    }
+
+    /// This may take a boot, so only a test with a choice asks for it.
+    fn seeds_per_boot(self: &Arc<Self>) -> u32 {
+        let given = self.parameters.as_ref().and_then(|parameters| parameters.seeds_per_boot);
+        given
+            .or_else(|| self.workloads.iter().find_map(|workload| workload.seeds_per_boot(self)))
+            .unwrap_or(DEFAULT_SEEDS_PER_BOOT)
     }
 }

@@ -90,6 +90,11 @@ pub trait Workload: Debug + Send + Sync {
     /// part. It adds and removes no fault, and the result must stay a function of the seed.
     fn select_load(&self, cluster: &Arc<Cluster>, scenario: &mut Scenario) {}
 
+    /// How many consecutive seeds should share their parameters, if the test does not say.
+    fn seeds_per_boot(&self, cluster: &Arc<Cluster>) -> Option<u32> {
+        None
+    }
+
     /// The tests that it has run in this world, if it runs any.
     fn tests(&self, world: &World) -> Option<Tests> {
         None

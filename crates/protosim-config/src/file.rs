@@ -65,7 +65,8 @@ pub(crate) struct Manifest {
     /// Your own placeholders, which `--set` can override. Given a list, each seed picks one value.
     #[serde(default)]
     pub(crate) parameters: BTreeMap<String, Spanned<OneOrMany<Word>>>,
-    /// How many consecutive seeds share the same parameter values, and so one boot. Defaults to 16.
+    /// How many consecutive seeds share the same parameter values, and so one boot. Defaults to
+    /// 16, and to fewer for a store that boots quickly.
     pub(crate) seeds_per_boot: Option<Spanned<u32>>,
     /// Environment variables for all programs. `PATH`, `HOME`, `LANG` and `PYTHONUNBUFFERED` are
     /// set by default.

@@ -25,9 +25,6 @@ use crate::registry::Registry;
 use crate::value::{OneOrMany, Result, Spanned, Word, within};
 use crate::workload::{Parameter, Registration, Role};
 
-/// How many consecutive seeds share one choice of parameters, and so one booted cluster.
-const DEFAULT_SEEDS_PER_BOOT: u32 = 16;
-
 /// The parsed file, with its text for error messages.
 struct Source {
     manifest: Manifest,
@@ -68,8 +65,8 @@ pub fn load(path: &Path, registry: &Registry, flags: Flags) -> Result<Arc<Cluste
         workload.install(&mut cluster);
     }
 
-    let seeds_per_boot =
-        within(manifest.seeds_per_boot.as_ref(), 1..=1_000_000, DEFAULT_SEEDS_PER_BOOT);
+    let given = manifest.seeds_per_boot.as_ref();
+    let seeds_per_boot = given.map(|count| within(Some(count), 1..=1_000_000, 1)).transpose();
     let values = manifest.parameters.iter().map(|(name, values)| {
         (name.clone(), values.get_ref().0.iter().map(|word| word.0.clone()).collect())
     });

@@ -29,7 +29,7 @@ pub enum FaultKind {
     Stall,
     /// Clocks drift, and wall clocks jump.
     Clock,
-    /// Disks are slow or hang. With the profile `harsh-disk`, they also fail and fill up.
+    /// Disks are slow or hang. Under `harsh-disk`, they also fail and fill up, as a store's always do.
     Disk,
     /// A sector of a file is silently corrupted. Requires the `harsh-disk` profile.
     BitRot,

@@ -23,6 +23,9 @@ pub const UNSYNCED: &str = "Unsynced";
 /// The kind of [`Event::WorkArrived`].
 pub const WORK_ARRIVED: &str = "WorkArrived";
 
+/// The kind of [`Event::Damaged`].
+pub const DAMAGED: &str = "Damaged";
+
 /// The kind of [`Event::HttpRequest`].
 pub const HTTP_REQUEST: &str = "HttpRequest";
 
@@ -50,6 +53,7 @@ pub(crate) const KINDS: &[&str] = &[
     HTTP_REQUEST,
     REQUEST,
     REPLY,
+    DAMAGED,
 ];
 
 /// What a machine reports about itself.
@@ -295,7 +299,6 @@ impl process::Event for Event {
             Self::Sent(_)
             | Self::Shown(..)
             | Self::Lost(_)
-            | Self::Damaged(_)
             | Self::Noted(_)
             | Self::Mark { .. }
             | Self::Violated(_)
@@ -310,6 +313,7 @@ impl process::Event for Event {
             Self::HttpRequest(_) => 16,
             Self::Request { .. } => 17,
             Self::Reply { .. } => 18,
+            Self::Damaged(_) => 19,
         };
         (kind, identity_of_text(&self.text()))
     }

@@ -25,7 +25,9 @@ mod supervisor;
 pub use self::agent::{Agent, ClientSettings, Counters, Machine, Work};
 pub(crate) use self::assertions::is_assertion_mark;
 pub(crate) use self::event::KINDS as EVENT_KINDS;
-pub use self::event::{Event, HTTP_REQUEST, HttpRequest, UNSYNCED, Violation, WORK_ARRIVED};
+pub use self::event::{
+    DAMAGED, Event, HTTP_REQUEST, HttpRequest, UNSYNCED, Violation, WORK_ARRIVED,
+};
 pub(crate) use self::node::RunContext;
 pub use self::node::{Blueprint, Execution, Message, Node, NodeCommand};
 pub use self::outage::RESET_BURST;

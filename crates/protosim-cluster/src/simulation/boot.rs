@@ -47,6 +47,8 @@ pub(crate) struct Booted {
     pub(super) nodes: Vec<Node>,
     /// The length of the boot.
     pub(super) age: Span,
+    /// How many events it took.
+    pub(crate) events: u64,
     pub(super) notes: Notes,
     /// The connections of the boot.
     pub(super) traffic: Rc<Traffic>,
@@ -62,6 +64,7 @@ impl Booted {
     /// Ends a world, so that runs can begin where it is now.
     pub(super) fn of(mut world: Watched<Programs>) -> Self {
         let age = world.monitor().run_context.age.plus(world.now().since(Time::ZERO));
+        let events = world.counters().events;
         let mut in_flight: Vec<_> = world.network().in_flight().cloned().collect();
         in_flight.sort_by_key(|packet| (packet.sent, packet.name));
         let monitor = world.monitor_mut();
@@ -79,7 +82,7 @@ impl Booted {
                 sender.in_flight.push((packet.name.to, packet.message));
             }
         }
-        Self { nodes, age, notes, traffic, failure: None }
+        Self { nodes, age, events, notes, traffic, failure: None }
     }
 
     /// The accounts of the worker that has booted it. Without nodes, no run has anything to add.
@@ -104,6 +107,7 @@ impl Booted {
         Self {
             nodes,
             age: self.age,
+            events: self.events,
             notes: self.notes.clone(),
             traffic: Rc::clone(&self.traffic),
             failure: self.failure.clone(),

@@ -137,7 +137,7 @@ impl Simulation {
             scenario.steps.iter().flat_map(scenario::failpoints).collect();
         let has_round_trips = scenario.steps.iter().any(|step| awaited_by(step).is_some());
         let round_trips = if has_round_trips { booted.round_trips() } else { None };
-        let Booted { mut nodes, age, notes, traffic, failure } = booted;
+        let Booted { mut nodes, age, notes, traffic, failure, .. } = booted;
         let mut traffic = Rc::unwrap_or_clone(traffic);
         traffic.detail = detail(cluster, &watch, has_round_trips);
         let date = scenario.cluster.date.unwrap_or_default();

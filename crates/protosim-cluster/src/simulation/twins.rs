@@ -19,7 +19,7 @@ use super::run::Simulation;
 use crate::workload::Coordinator;
 
 /// Each origin holds on to the memory that the run changes afterwards.
-const PLANNED_ORIGINS_MAX: usize = 3;
+const PLANNED_ORIGINS_MAX: usize = 4;
 
 impl Simulation {
     /// Makes the run keep an origin just before each likely divergence. This changes neither the

@@ -207,6 +207,7 @@ impl Supervisor {
     pub(crate) fn on_disk_errors(&mut self, errors: Vec<String>) {
         if !errors.is_empty() {
             self.encountered.push(FaultKind::Disk);
+            self.has_seen_disk_error = true;
             self.allow_exits();
         }
         self.events

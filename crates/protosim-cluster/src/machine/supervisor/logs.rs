@@ -20,6 +20,9 @@ pub const FACT: &str = "protosim: ";
 /// Rust's test harness prints this before a test becomes a server or a client.
 const HARNESS_LINE: &str = "running 1 test";
 
+/// The texts of `ENOSPC` and `EIO`, in lower case.
+const DISK_ERRORS: [&str; 2] = ["no space left on device", "input/output error"];
+
 impl Supervisor {
     /// Takes a line that a program has printed at `now`, on the machine's monotonic clock.
     pub(crate) fn on_line(&mut self, now: u64, job: Job, line: String) {
@@ -82,6 +85,11 @@ impl Supervisor {
         }
         let config = &self.config;
         let pattern = config.forbidden.iter().find(|pattern| pattern.is_match(line))?;
+        // It is also right to report the error that a fault has given it.
+        let is_quoted = |error: &&str| line.to_lowercase().contains(error);
+        if self.has_seen_disk_error && DISK_ERRORS.iter().any(is_quoted) {
+            return None;
+        }
         let headline = format!("{} logs a line that matches `{pattern}`:", config.name);
         let message = Description::new(headline).with(Part::log([line]));
         // A pattern such as `ERROR` matches the lines of many bugs.

@@ -157,6 +157,8 @@ pub struct Supervisor {
     pub(crate) was_ready: bool,
     /// Whether a file has become corrupt. The programs may then complain, and refuse to work.
     pub(crate) has_corrupt_file: bool,
+    /// Whether a call has failed because of a fault of the disk.
+    has_seen_disk_error: bool,
     /// Set during the catch-up period after a time skip.
     pub(crate) catches_up_until: Option<u64>,
     /// Whether an exit, an abort or a forbidden line was tolerated during such a period.
@@ -212,6 +214,7 @@ impl Supervisor {
             goal: Goal::Idle,
             was_ready: false,
             has_corrupt_file: false,
+            has_seen_disk_error: false,
             catches_up_until: None,
             was_excused: false,
             facts: Facts::new(),
