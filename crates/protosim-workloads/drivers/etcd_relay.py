@@ -56,9 +56,9 @@ def post(connection, path, body):
     return common.ErrorReply(common.first_line(error))
 
 
-def listing(connection):
+def listing(connection, serializable=False):
     """The latest revision, and all pairs by their keys."""
-    answer = post(connection, "kv/range", ALL)
+    answer = post(connection, "kv/range", {**ALL, "serializable": serializable})
     if type(answer) is common.ErrorReply:
         raise OSError(answer)
     return etcd_connection.revision(answer), {pair["key"]: pair for pair in answer.get("kvs", [])}
@@ -69,7 +69,8 @@ class Mirror:
 
     def __init__(self, server, connection):
         self.server = server
-        self.revision, self.pairs = listing(connection)
+        # Any revision will do, so the member needs no quorum.
+        self.revision, self.pairs = listing(connection, serializable=True)
         self.subscribe()
 
     def subscribe(self):
@@ -113,8 +114,10 @@ def send(server, commands):
     with contextlib.closing(Connection(server, options)) as connection:
         for name in options.watch:
             if name not in mirrors:
-                with contextlib.closing(Connection(name, options)) as own:
-                    mirrors[name] = Mirror(name, own)
+                # A member that is away must not keep the commands from the others.
+                with contextlib.suppress(OSError, HTTPException):
+                    with contextlib.closing(Connection(name, options)) as own:
+                        mirrors[name] = Mirror(name, own)
         for command in commands:
             path, _, body = command.partition(" ")
             body = json.loads(body or "{}")

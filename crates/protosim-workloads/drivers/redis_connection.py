@@ -23,12 +23,12 @@ class Connection:
         self.socket.close()
 
     def send(self, commands):
-        """Sends commands that are lists of words. A word may have any size."""
+        """Sends commands that are lists of words. A word may have any size, and be `bytes`."""
         parts = []
         for words in commands:
             parts.append(b"*%d\r\n" % len(words))
             for word in words:
-                data = str(word).encode()
+                data = word if type(word) is bytes else str(word).encode()
                 parts.append(b"$%d\r\n%b\r\n" % (len(data), data))
         self.socket.sendall(b"".join(parts))
 

@@ -12,7 +12,8 @@ import relay
 
 SEPARATOR = " ; "
 
-# For each type of key, the parts of its tree and the commands that read them.
+# For each type of key, the parts of its tree and the commands that read them. Any other type has
+# only its deadline: `DUMP` shows the representation, which a restart may change.
 READS = {
     "string": {"value": "GET {}"},
     "list": {"items": "LRANGE {} 0 -1"},
@@ -21,9 +22,9 @@ READS = {
     "hash": {"fields": "HGETALL {}"},
     "stream": {"info": "XINFO STREAM {} FULL COUNT 0"},
     "array": {"items": "ARSCAN {} 0 1000000", "next": "ARNEXT {}", "length": "ARLEN {}"},
+    # With a count above their number, this returns all members.
+    "vectorset": {"members": "VRANDMEMBER {} 1000000"},
 }
-
-UNKNOWN_TYPE_READS = {"dump": "DUMP {}"}
 
 
 def pipeline(connection, commands):
@@ -49,9 +50,8 @@ def pipelines(connection, commands):
             yield reply
 
 
-def fill(connection, questions):
+def fill(questions, replies):
     """Each question is a dictionary, one of its keys, and the command for its value."""
-    replies = pipeline(connection, [command for _, _, command in questions])
     for (tree, name, _), reply in zip(questions, replies):
         tree[name] = reply
 
@@ -63,26 +63,34 @@ def read(connection, commands):
     kinds = pipeline(connection, [f"TYPE {key}" for _, key in keys])
 
     questions = []
-    hashes = []
+    found = []
     for (tree, key), kind in zip(keys, kinds):
         if kind == "none":
             continue
         parts = tree.setdefault(kind, {}).setdefault(key, {})
-        for name, template in READS.get(kind, UNKNOWN_TYPE_READS).items():
+        for name, template in READS.get(kind, {}).items():
             questions.append((parts, name, template.format(key)))
         questions.append((parts, "expires", f"PEXPIRETIME {key}"))
-        if kind == "hash":
-            hashes.append((parts, key))
-    fill(connection, questions)
+        found.append((parts, key, kind))
+    fill(questions, pipeline(connection, [command for _, _, command in questions]))
 
-    # Each field of a hash may have its own deadline.
-    questions = []
-    for parts, key in hashes:
-        for field in parts["fields"]:
-            deadlines = parts.setdefault("deadlines", {})
-            questions.append((deadlines, field, f'HPEXPIRETIME {key} FIELDS 1 "{field}"'))
-    fill(connection, questions)
+    # An element may hold any bytes, so it cannot be a word of an inline command.
+    questions = [question for each in found for question in element_questions(*each)]
+    connection.send([words for _, _, words in questions])
+    fill(questions, (connection.reply() for _ in questions))
     return trees
+
+
+def element_questions(parts, key, kind):
+    """Yields the questions for what the elements of a key have besides their names."""
+    if kind == "hash":
+        for field in parts["fields"]:
+            words = ["HPEXPIRETIME", key, "FIELDS", 1, field.encode("latin1")]
+            yield parts.setdefault("deadlines", {}), field, words
+    elif kind == "vectorset":
+        for member in parts.pop("members"):
+            for name, verb in ("vectors", "VEMB"), ("attributes", "VGETATTR"):
+                yield parts.setdefault(name, {}), member, [verb, key, member.encode("latin1")]
 
 
 def send(server, commands):
