@@ -1,5 +1,6 @@
 """A store for the driver `lines`. Its arguments are its mistakes, and `follow` for a replica."""
 
+import contextlib
 import glob
 import json
 import os
@@ -8,7 +9,7 @@ import socket
 import sys
 import time
 
-options, values, files = sys.argv[1:], {}, {}
+options, values, files, rows, session = sys.argv[1:], {}, {}, {}, {}
 
 
 def apply(verb, key, value, is_copy):
@@ -40,6 +41,30 @@ def read_logs():
     return "\n".join(open(name).read() for name in sorted(glob.glob("*.log")))
 
 
+def pack():
+    """Replaces the log by a copy."""
+    text = read_logs()
+    with open("next", "w") as copy:
+        if "hasty" in options:
+            os.rename("next", "all.log")
+        print(text, file=copy, flush=True)
+        os.fsync(copy)
+    if "hasty" not in options:
+        os.rename("next", "all.log")
+    os.sync()
+    files.clear()
+    replay(text)
+
+
+def propose(key):
+    """Logs a write, waits longer than a client does, and takes the write back."""
+    size = os.path.getsize(log(key).name)
+    run("set", key, "proposed")
+    time.sleep(4)
+    log(key).truncate(size)
+    replay(read_logs())
+
+
 def run(verb, key=None, value=None):
     if "follow" in options:
         with socket.create_connection(("db", 7000)) as primary:
@@ -56,6 +81,19 @@ def run(verb, key=None, value=None):
         return values[key]["add"]
     if verb == "sleep":
         return time.sleep(0.05)
+    if verb == "pack":
+        return pack()
+    if verb == "propose":
+        return propose(key)
+    if verb in ("raise", "lower"):  # Neither is logged.
+        return apply("add", key, 1 if verb == "raise" else -1, False)
+    if verb == "use":
+        return session.update(prefix=value)
+    if verb == "set":
+        value = session.get("prefix", "") + value
+    if verb == "push":
+        rows[key] = 1 + (rows.get(key, 0) if "renumbers" in options else len(values.get(key, {})))
+        verb = f"row{rows[key]}"
     if verb == "stamp":
         value = f"{time.time_ns()}/{random.random()}"
     apply(verb, key, value, False)
@@ -65,10 +103,23 @@ def run(verb, key=None, value=None):
     return "ok"
 
 
+def answer(line):
+    try:
+        return "error: no" if line.startswith("no ") else json.dumps(run(*line.split()))
+    except OSError as error:
+        if "fatal" in options:
+            sys.exit(f"FATAL {error}")
+        if "drops" in options:
+            log(None).truncate(0)
+            values.clear()
+        return f"error: {error}"
+
+
 replay(read_logs())
 with socket.create_server(("", 7000)) as listener:
     while True:
         with listener.accept()[0] as connection, connection.makefile() as lines:
-            for line in lines:
-                reply = "error: no" if line.startswith("no ") else json.dumps(run(*line.split()))
-                connection.sendall(reply.encode() + b"\n")
+            session.clear()
+            with contextlib.suppress(ConnectionError):
+                for line in lines:
+                    connection.sendall(answer(line).encode() + b"\n")

@@ -14,6 +14,7 @@ mod combined;
 mod command_line;
 mod compose;
 mod container_files;
+mod controls;
 mod costs;
 mod crash;
 mod databases;

@@ -17,7 +17,7 @@ const TEMPLATES: &str = "templates.all = '''\n> set {id} 0\nadd {id} {1|2|3}\nse
 const BARRIER: &str = "templates.barrier = '@barrier sync'";
 
 /// `log_store.py` with these mistakes. `machines` and `workload` are further keys of those tables.
-fn store(name: &str, mistakes: &str, machines: &str, workload: &str) -> Project {
+pub(crate) fn store(name: &str, mistakes: &str, machines: &str, workload: &str) -> Project {
     let file = format!(
         "[machines]\ndb.run = 'python3 -IS {{dir}}/store.py {mistakes}'\ndb.ready.port = 7000\n\
          {machines}\n[workload.store]\ndriver = 'lines --port 7000'\nsequences = 10\n\
@@ -30,7 +30,12 @@ fn store(name: &str, mistakes: &str, machines: &str, workload: &str) -> Project 
 
 /// Runs batches that are 100 ms apart. A power loss keeps nothing that was not synced. `backup` is
 /// the time of a backup.
-fn run(project: &Project, batches: &[&[&str]], steps: &[Value], backup: Option<&str>) -> Output {
+pub(crate) fn run(
+    project: &Project,
+    batches: &[&[&str]],
+    steps: &[Value],
+    backup: Option<&str>,
+) -> Output {
     let batch = |(slot, commands)| json!({"at": format!("{}ms", 100 * slot), "commands": commands});
     let batches: Vec<_> = batches.iter().enumerate().map(batch).collect();
     run_script(project, &json!({"batches": batches, "backup": backup}), steps)
@@ -43,7 +48,7 @@ fn run_script(project: &Project, script: &Value, steps: &[Value]) -> Output {
     project.run("run steps.json")
 }
 
-fn stop(fault: &str, at: &str) -> Value {
+pub(crate) fn stop(fault: &str, at: &str) -> Value {
     json!({"at": at, "do": {fault: {"node": "db"}}, "for": "10ms"})
 }
 
@@ -98,10 +103,61 @@ fn paths_are_one_finding_only_if_they_differ_in_the_same_sequences() {
         "store.py",
         forgetful.replace("own[verb] =", "own[verb + '-count'] = 1; own[verb] ="),
     );
-    let output = run(&project, &[&["add seq000 1", "set seq001 a"]], &[], None);
-    output.has(exit::SAFETY, &["at value/add-count, in 1", "at value/set-count, in 1"]);
-    let output = run(&project, &[&["add seq000 1", "add seq001 1"]], &[], None);
-    output.has(exit::SAFETY, &["at value/* and value/add-count, in 2"]);
+    run(&project, &[&["add seq000 1", "add seq001 1"], &["set seq001 a"]], &[], None)
+        .has(exit::SAFETY, &["at value/* and value/add-count, in 2", "at value/set-count, in 1"]);
+}
+
+#[test]
+fn bugs_at_one_path_are_told_apart_by_their_commands() {
+    let batches: &[&[&str]] = &[
+        &["add seq000 1", "add seq001 1"],
+        &["raise seq000", "lower seq001"],
+        &["add seq000 1", "add seq001 1"],
+    ];
+    run(&store("", "", "", ""), batches, &[], None)
+        .has(exit::SAFETY, &["first appears with `raise`", "first appears with `lower`"])
+        .lacks("with `add`");
+}
+
+#[test]
+fn command_that_times_out_in_the_twin_too_is_no_false_alarm() {
+    run(&store("", "", "", ""), &[&["propose seq000"]], &[stop("kill", "50ms")], None)
+        .has(exit::OK, &["a command whose outcome is unknown"]);
+}
+
+#[test]
+fn dump_that_fails_has_its_reason_in_the_headline() {
+    let project = store("", "", "", "");
+    project.edit_config("'get {id}'", "'propose {id}'");
+    project.edit_config("[machines]", "recovery = '2s'\n[machines]");
+    run(&project, &[&["get seq000"]], &[], None)
+        .has(exit::NO_PROGRESS, &["without faults: `propose seq000`: timed out"]);
+}
+
+#[test_kind::needs(redis)]
+fn redis_driver_reads_a_field_with_any_bytes() {
+    let project = Project::new(
+        "",
+        "machines.db.run = 'redis-server --protected-mode no --appendonly yes'\n\
+         machines.db.ready.port = 6379\n[workload.store]\ndriver = 'redis'\n\
+         dump.keys = 'READ {id}'\ntemplates.all = 'DEL {id}'",
+    );
+    run(&project, &[&[r#"HSET seq000 "a\"b\r\n\xff" 1"#]], &[], None)
+        .has(exit::OK, &["0 were errors", "1 comparison"]);
+}
+
+#[test]
+fn parameters_change_every_few_seeds_and_the_first_deep_run_has_their_last_values() {
+    let project = store("", "", "", "[parameters]\nlimit = [9, 8, 7, 6, 5, 4, 3, 2, 1]");
+    let drawn = |seed| {
+        project.run(&format!("run --seed {seed} --events-max 1 --write-scenario drawn.json"));
+        project.read("drawn.json").parse::<Value>().unwrap()["cluster"].take()
+    };
+    let deep = drawn(3);
+    assert_eq!(deep["settings"]["limit"], "1");
+    let batches = deep["workloads"]["store"]["batches"].as_array().unwrap();
+    assert!(batches.iter().any(|batch| batch["rounds"] == 500), "{deep}");
+    assert_ne!(drawn(4)["settings"]["limit"], "9");
 }
 
 #[test]

@@ -18,6 +18,10 @@ const SAME_AFTER_RESTORE: &str = "same-after-restore";
 /// Violated when a replica does not reach the primary's state within `recovery`.
 const REPLICAS_CONVERGE: &str = "replicas-converge";
 
+/// Violated when an acknowledged command is lost, or a command is lost while a later one survives.
+/// Also when the final state differs from that of the same commands without faults.
+pub(super) const DURABLE: &str = "durable";
+
 /// An event that should not have changed the state.
 ///
 /// The first four are ordered by how much they may lose. After several stops, the greatest counts.
@@ -31,6 +35,8 @@ pub(crate) enum Cause {
     Restore(usize),
     /// Replication to the server with this number.
     Replica(u8),
+    /// All faults of the primary together, at the end of the run.
+    Faults,
 }
 
 impl Cause {
@@ -41,6 +47,7 @@ impl Cause {
             Self::Upgrade => SAME_AFTER_UPGRADE,
             Self::Restore(_) => SAME_AFTER_RESTORE,
             Self::Replica(_) => REPLICAS_CONVERGE,
+            Self::Faults => DURABLE,
         }
     }
 

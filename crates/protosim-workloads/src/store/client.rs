@@ -234,7 +234,10 @@ fn parse_reply(line: &str) -> Option<Reply> {
     Some(match outcome.as_str()? {
         "ok" => Reply::Ok(take_field(&mut reply, "value", "Value").unwrap_or_default()),
         "fail" => Reply::Error(error(&mut reply)),
-        "unknown" => Reply::Unknown(error(&mut reply)),
+        "unknown" => match error(&mut reply) {
+            reason if reason.is_empty() => Reply::Unknown("the client gives no `error`".to_owned()),
+            reason => Reply::Unknown(reason),
+        },
         _ => Reply::Unknown("`outcome` must be `ok`, `fail` or `unknown`".to_owned()),
     })
 }

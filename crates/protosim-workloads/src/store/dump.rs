@@ -10,12 +10,15 @@ use std::fmt;
 
 use protosim_engine::engine::Time;
 use regex::Regex;
-use serde_json::Value;
+use serde_json::{Value, json};
 
 use super::templates::{Owner, SequenceId};
 
 /// For each owner, an object with the results of the commands of the dump, by their names.
 pub(crate) type Dump = BTreeMap<Owner, Value>;
+
+/// The only key in the part of a dump whose command has failed.
+const ERROR: &str = "error";
 
 /// What has become of a command.
 #[derive(Clone, Debug)]
@@ -52,6 +55,17 @@ pub(crate) fn shortened(text: &str, max_chars: usize) -> String {
         Some((end, _)) => format!("{}…", &text[..end]),
         None => text.to_owned(),
     }
+}
+
+/// The part of a dump for a command that has failed.
+pub(crate) fn error(text: &str) -> Value {
+    json!({ERROR: text})
+}
+
+/// Whether `tree` has an error for a part of which `other` has something else.
+pub(crate) fn refuses(tree: &Value, other: &Value) -> bool {
+    let mut parts = tree.as_object().into_iter().flatten();
+    parts.any(|(name, part)| part.get(ERROR).is_some() && *part != other[name])
 }
 
 /// A path at which two trees differ.
@@ -151,8 +165,6 @@ impl Differ<'_> {
 
 #[cfg(test)]
 mod tests {
-    use serde_json::json;
-
     use super::*;
 
     #[test]

@@ -30,7 +30,7 @@ impl Floor {
         let stop = journal.points[last].at;
         let promise = match cause {
             Cause::Restore(point) => return Self::at(point),
-            Cause::Replica(_) => return Self::at(last),
+            Cause::Replica(_) | Cause::Faults => return Self::at(last),
             Cause::Restart | Cause::Upgrade => None,
             Cause::Kill | Cause::PowerLoss => store.durability.as_ref(),
         };

@@ -10,6 +10,7 @@ use std::rc::Rc;
 use std::sync::Arc;
 
 use protosim_engine::engine::Time;
+use regex::Regex;
 use serde_json::Value;
 
 use super::cause::Cause;
@@ -26,9 +27,25 @@ pub(crate) struct Journal {
     pub(super) responses: Vec<Arc<[Response]>>,
     pub(crate) settled: Option<Settled>,
     pub(crate) comparisons: Vec<Comparison>,
+    /// When the primary has first been stopped, or its disk has first had a fault.
+    pub(super) first_fault: Option<Time>,
+    /// When its programs have got errors from that disk.
+    pub(super) disk_errors: Vec<Time>,
 }
 
 impl Journal {
+    /// Whether the primary has got an error from its disk since its last start before `at`. Many
+    /// stores then refuse some or all work, including dumps.
+    pub(super) fn is_impaired(&self, at: Time) -> bool {
+        let started = self.restarts().filter(|start| *start <= at).max().unwrap_or(Time::ZERO);
+        self.disk_errors.iter().any(|error| (started..=at).contains(error))
+    }
+
+    /// When the primary has started again after a stop.
+    pub(super) fn restarts(&self) -> impl Iterator<Item = Time> {
+        self.comparisons.iter().filter_map(|comparison| comparison.restarted)
+    }
+
     /// The commands between a point and the next one, with their outcomes. A batch that was still
     /// open at the end of the run has none.
     pub(super) fn sent<'a>(
@@ -72,27 +89,6 @@ pub(crate) struct Comparison {
     pub(super) dump: Rc<Dump>,
 }
 
-/// A fork that follows the run up to a moment, and finishes the batch that is open then.
-#[derive(Clone, Copy, Debug)]
-pub(crate) struct Twin {
-    /// Nothing that begins at this time or later happens in the twin.
-    pub(crate) diverges_at: Time,
-    pub(crate) continuation: Continuation,
-    pub(crate) dumps_at: Time,
-}
-
-/// What a twin does between its divergence and its dump.
-#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
-pub(crate) enum Continuation {
-    Idle,
-    /// Its store restarts gracefully.
-    Restart,
-    /// It sends only those commands of this batch that have no ID.
-    MaintenanceOf(usize),
-    /// It sends only the other ones.
-    SequencesOf(usize),
-}
-
 /// The commands of each owner.
 pub(super) type Commands<'a> = BTreeMap<Owner, Vec<&'a str>>;
 
@@ -105,8 +101,12 @@ pub(super) fn commands(batches: &[Batch]) -> Commands<'_> {
 }
 
 /// What compares the dumps of `owner`.
-pub(super) fn differ<'a>(store: &'a Store, commands: &'a Commands<'a>, owner: Owner) -> Differ<'a> {
-    Differ { masks: &store.masks, commands: commands.get(&owner).map_or(&[], Vec::as_slice) }
+pub(super) fn differ<'a>(
+    masks: &'a [Regex],
+    commands: &'a Commands<'a>,
+    owner: Owner,
+) -> Differ<'a> {
+    Differ { masks, commands: commands.get(&owner).map_or(&[], Vec::as_slice) }
 }
 
 /// Whether two trees of `owner` agree, apart from what the masks cover.
@@ -117,5 +117,6 @@ pub(super) fn agree(
     trees: [&Value; 2],
 ) -> bool {
     trees[0] == trees[1]
-        || !store.masks.is_empty() && differ(store, commands, owner).differences(trees).is_empty()
+        || !store.masks.is_empty()
+            && differ(&store.masks, commands, owner).differences(trees).is_empty()
 }

@@ -7,6 +7,7 @@
 use std::collections::BTreeMap;
 use std::sync::Arc;
 
+use protosim_cluster::config::FaultKind;
 use protosim_cluster::machine::Event;
 use protosim_cluster::observer::{Alert, Observer, RunEvent};
 use protosim_engine::engine::{NodeIndex, Time};
@@ -18,7 +19,7 @@ use super::dump::Response;
 #[derive(Debug)]
 pub(super) struct Responded(pub(super) Arc<[Response]>);
 
-/// A fault that has stopped the primary.
+/// A fault that has stopped the primary, or its own exit after a disk error.
 #[derive(Clone, Copy, Debug)]
 pub(super) struct Stop {
     pub(super) at: Time,
@@ -29,8 +30,14 @@ pub(super) struct Stop {
 pub(super) struct StoreRecorder {
     /// The server that gets the commands.
     primary: NodeIndex,
-    /// The faults that have stopped it, in order.
+    /// Its stops, in order.
     pub(super) stops: Vec<Stop>,
+    /// When it has first been stopped, or its disk has first had a fault.
+    pub(super) first_fault: Option<Time>,
+    /// When its programs have got errors from the disk.
+    pub(super) disk_errors: Vec<Time>,
+    /// Whether they have got one since the last stop, and so may give up.
+    may_exit: bool,
     /// When it has started a program.
     pub(super) starts: Vec<Time>,
     /// The reports of clients, until the coordinator takes them.
@@ -39,7 +46,26 @@ pub(super) struct StoreRecorder {
 
 impl StoreRecorder {
     pub(super) const fn new(primary: NodeIndex) -> Self {
-        Self { primary, stops: Vec::new(), starts: Vec::new(), responses: BTreeMap::new() }
+        Self {
+            primary,
+            stops: Vec::new(),
+            first_fault: None,
+            disk_errors: Vec::new(),
+            may_exit: false,
+            starts: Vec::new(),
+            responses: BTreeMap::new(),
+        }
+    }
+
+    /// The coordinator is about to stop the primary, so the next exit is not the store's own.
+    pub(super) const fn expect_stop(&mut self) {
+        self.may_exit = false;
+    }
+
+    fn stop(&mut self, at: Time, cause: Cause) {
+        self.stops.push(Stop { at, cause });
+        self.first_fault.get_or_insert(at);
+        self.may_exit = false;
     }
 }
 
@@ -55,7 +81,20 @@ impl Observer for StoreRecorder {
                 }
             }
             RunEvent::FaultBegins { fault, nodes, .. } if nodes.contains(self.primary) => {
-                self.stops.extend(Cause::of(fault).map(|cause| Stop { at: now, cause }));
+                if let Some(cause) = Cause::of(fault) {
+                    self.stop(now, cause);
+                } else if FaultKind::of(fault) == Some(FaultKind::Disk) {
+                    self.first_fault.get_or_insert(now);
+                }
+            }
+            RunEvent::Machine { node, event: Event::Damaged(_), .. } if node == self.primary => {
+                self.disk_errors.push(now);
+                self.may_exit = true;
+            }
+            RunEvent::Step(node, machine)
+                if self.may_exit && node == self.primary && !machine.supervisor().is_ready() =>
+            {
+                self.stop(now, Cause::Kill);
             }
             RunEvent::Packet(..)
             | RunEvent::Machine { .. }

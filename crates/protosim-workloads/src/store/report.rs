@@ -9,19 +9,21 @@
 use std::collections::{BTreeMap, BTreeSet};
 
 use protosim_cluster::config::Config;
+use protosim_engine::engine::Time;
 use protosim_engine::format::counted;
 use protosim_engine::run::{Description, Finding, FindingKind, Labeled, Part, Symptoms, TimedLine};
+use regex::Regex;
 use serde_json::Value;
 
-use super::cause::Cause;
-use super::dump::{Difference, Dump, Response, shortened};
+use super::cause::{Cause, DURABLE};
+use super::dump::{Differ, Difference, Dump, Response, shortened};
 use super::journal::{self, Commands, Comparison, Journal};
 use super::script::Script;
 use super::settings::Store;
 use super::templates::{Command, Owner};
 
-/// Violated when an acknowledged command is lost, or a command is lost while a later one survives.
-pub(super) const DURABLE: &str = "durable";
+/// For an owner and a place in its dump, the command from which on that place differs.
+pub(super) type Culprits = BTreeMap<(Owner, String), Command>;
 
 /// The most commands and the most differences in a message.
 const COMMANDS: usize = 20;
@@ -39,6 +41,8 @@ pub(super) struct Report<'a> {
     /// The number of clients. Only the commands of one client have a known order.
     pub(super) clients: usize,
     pub(super) owned: &'a Commands<'a>,
+    /// The paths that may differ.
+    pub(super) masks: &'a [Regex],
     pub(super) journal: &'a Journal,
     pub(super) comparison: &'a Comparison,
 }
@@ -58,30 +62,35 @@ impl Report<'_> {
         &self,
         owners: &BTreeSet<Owner>,
         expected: &Dump,
+        culprits: &Culprits,
         symptoms: &mut Symptoms,
     ) -> Vec<Finding> {
-        let mut by_place = BTreeMap::<String, BTreeSet<Owner>>::new();
+        let place_of = |owner: Owner, path: &str| self.place(owner, path, culprits);
+        let mut by_place = BTreeMap::<(String, String), BTreeSet<Owner>>::new();
+        let key = |owner, difference: &Difference<'_>| {
+            (difference.place().to_owned(), place_of(owner, difference.place()))
+        };
         for owner in owners {
             for difference in self.compare(*owner, expected) {
-                by_place.entry(difference.place().to_owned()).or_default().insert(*owner);
+                by_place.entry(key(*owner, &difference)).or_default().insert(*owner);
             }
         }
 
         let property = self.comparison.cause.property();
         let mut shown = BTreeSet::new();
         let mut findings = Vec::new();
-        for (place, owners) in &by_place {
+        for ((path, place), owners) in &by_place {
             let Some(owner) = self.shortest(owners.iter().copied()) else { continue };
             let mut differences = self.compare(owner, expected);
             differences.retain(|difference| {
                 // The user reads the parts of a dump with separate commands. In a run with few
                 // sequences, two bugs in different parts would often coincide.
-                let is_same_part = difference.place().split('/').next() == place.split('/').next();
-                is_same_part && by_place[difference.place()].is_superset(owners)
+                let is_same_part = difference.place().split('/').next() == path.split('/').next();
+                is_same_part && by_place[&key(owner, difference)].is_superset(owners)
             });
-            let places = differences.iter().map(|each| each.place().to_owned()).collect();
-            differences.retain(|difference| by_place[difference.place()] == *owners);
-            if outermost(&differences) != Some(place) {
+            let places = differences.iter().map(|each| place_of(owner, each.place())).collect();
+            differences.retain(|difference| by_place[&key(owner, difference)] == *owners);
+            if outermost(&differences) != Some(path) {
                 continue;
             }
             let patterns: BTreeSet<_> =
@@ -97,6 +106,10 @@ impl Report<'_> {
                 message.push(self.commands(&[owner]));
             }
             message.extend(self.values(&differences));
+            message.extend(culprits.get(&(owner, path.clone())).map(|command| {
+                let name = self.store.templates.name(command);
+                Part::prose(format!("The difference first appears with `{name}`."))
+            }));
             let finding = self.finding(property, place.clone(), message);
             symptoms.record(finding.signature(), &places);
             findings.push(finding);
@@ -104,9 +117,15 @@ impl Report<'_> {
         findings
     }
 
-    /// The pattern that stands for all differences of `owner` from `expected`.
-    pub(super) fn pattern(&self, owner: Owner, expected: &Dump) -> Option<String> {
-        outermost(&self.compare(owner, expected)).map(str::to_owned)
+    /// The place that stands for all differences of `owner` from `expected`.
+    pub(super) fn pattern(
+        &self,
+        owner: Owner,
+        expected: &Dump,
+        culprits: &Culprits,
+    ) -> Option<String> {
+        let differences = self.compare(owner, expected);
+        Some(self.place(owner, outermost(&differences)?, culprits))
     }
 
     /// `owner` is one of `count` that are as they were before a command that had to survive. There
@@ -154,8 +173,19 @@ impl Report<'_> {
     }
 
     pub(super) fn compare<'a>(&'a self, owner: Owner, expected: &'a Dump) -> Vec<Difference<'a>> {
-        let trees = [&expected[&owner], &self.comparison.dump[&owner]];
-        journal::differ(self.store, self.owned, owner).differences(trees)
+        self.differ(owner).differences([&expected[&owner], &self.comparison.dump[&owner]])
+    }
+
+    pub(super) fn differ(&self, owner: Owner) -> Differ<'_> {
+        journal::differ(self.masks, self.owned, owner)
+    }
+
+    /// The place of a signature: a path, and the name of the command that makes it differ.
+    fn place(&self, owner: Owner, path: &str, culprits: &Culprits) -> String {
+        match culprits.get(&(owner, path.to_owned())) {
+            Some(command) => format!("{path}, by `{}`", self.store.templates.name(command)),
+            None => path.to_owned(),
+        }
     }
 
     const fn stop(&self) -> &'static str {
@@ -166,6 +196,7 @@ impl Report<'_> {
             Cause::PowerLoss => "after a power loss",
             Cause::Restore(_) => "after restoring a backup",
             Cause::Replica(_) => "without faults",
+            Cause::Faults => "compared with the same commands without faults",
         }
     }
 
@@ -215,12 +246,22 @@ impl Report<'_> {
         if cause.is_abrupt() {
             let stop = self.stop().trim_start_matches("after ");
             lines.push((self.journal.points[last].at, format!("({stop})")));
+        } else if cause == Cause::Faults {
+            lines.extend(self.faults());
+            lines.sort_by_key(|(at, _)| *at);
         }
 
         let skipped = lines.len().saturating_sub(COMMANDS);
         let events =
             lines.into_iter().skip(skipped).map(|(at, text)| TimedLine::new(at, None, text));
         Part::Timeline { title: None, events: events.collect() }
+    }
+
+    /// The lines of a timeline for the first disk error, and for the restarts before this dump.
+    fn faults(&self) -> impl Iterator<Item = (Time, String)> {
+        let restarts = self.journal.restarts().filter(|at| *at <= self.comparison.at);
+        let error = self.journal.disk_errors.first().map(|at| (*at, "(a disk error)".to_owned()));
+        restarts.map(|at| (at, "(a restart)".to_owned())).chain(error)
     }
 
     /// A part for each of the first differences, with both of its values.
@@ -231,6 +272,7 @@ impl Report<'_> {
             }
             Cause::Restart | Cause::Upgrade => ["before", "after"],
             Cause::Kill | Cause::PowerLoss | Cause::Restore(_) => ["expected", "found"],
+            Cause::Faults => ["without faults", "with faults"],
         };
         let mut parts = Vec::new();
         for Difference { path, values, .. } in differences.iter().take(DIFFERENCES) {

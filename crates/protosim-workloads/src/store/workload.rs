@@ -4,7 +4,6 @@
 //! state. `judge` then needs to know what each dump should have been. A twin shows that: it has no
 //! further faults, and dumps at the same simulated time.
 
-use std::rc::Rc;
 use std::sync::Arc;
 
 use protosim_cluster::config::{Config, FaultKind};
@@ -13,7 +12,7 @@ use protosim_cluster::observer::Observer;
 use protosim_cluster::oracle::Property;
 use protosim_cluster::scenario::Scenario;
 use protosim_cluster::workload::{Coordinator, Due, Judgement, Workload};
-use protosim_cluster::{Run, Simulation};
+use protosim_cluster::{Cluster, Run, Simulation};
 use protosim_diagnostic::Diagnostic;
 use protosim_engine::engine::{Span, Time};
 use protosim_engine::faults::{Fault, Gate};
@@ -21,19 +20,25 @@ use protosim_engine::format::{count, counted};
 use protosim_engine::run::Outcome;
 use protosim_engine::scenario::source_location::Path;
 use protosim_engine::scenario::validate::Validation;
+use protosim_search::nemesis::small;
 use serde::Deserialize as _;
 use serde_json::Value;
 
-use super::cause::Cause;
+use super::cause::{Cause, DURABLE};
 use super::client::Client;
-use super::coordinator::StoreCoordinator;
-use super::dump::Dump;
-use super::journal::Twin;
+use super::coordinator::{StoreCoordinator, Twins};
+use super::journal::Journal;
 use super::recorder::StoreRecorder;
-use super::report::DURABLE;
 use super::script::{Ending, Script};
 use super::settings::{NAME, Store};
-use super::{replies, templates, verdict};
+use super::{replies, search, templates, verdict};
+
+/// Each seed pays for this many events of a boot, which is a small part of its own cost.
+const BOOT_EVENTS_PER_SEED: u64 = 2_000;
+
+/// Even a boot with few events loads its programs, which costs about a third of a seed.
+const SEEDS_PER_BOOT_MIN: u64 = 3;
+const SEEDS_PER_BOOT_MAX: u64 = 16;
 
 #[derive(Debug)]
 pub(super) struct StoreWorkload {
@@ -86,6 +91,21 @@ impl Workload for StoreWorkload {
         Some(Box::new(Client::new(&self.config, self.store.transport)))
     }
 
+    fn select_load(&self, cluster: &Arc<Cluster>, scenario: &mut Scenario) {
+        if search::is_first_deep_run(scenario) {
+            // Tests list the default of a threshold first, and then lower ones.
+            let last = |(name, values): (&String, &Vec<String>)| {
+                Some((name.clone(), values.last()?.clone()))
+            };
+            scenario.cluster.settings = cluster.choices().filter_map(last).collect();
+        }
+    }
+
+    fn seeds_per_boot(&self, cluster: &Arc<Cluster>) -> Option<u32> {
+        let seeds = SEEDS_PER_BOOT_MIN + cluster.boot_events() / BOOT_EVENTS_PER_SEED;
+        Some(small(seeds.min(SEEDS_PER_BOOT_MAX)))
+    }
+
     fn needs_twins(&self) -> bool {
         true
     }
@@ -132,8 +152,8 @@ impl Coordinator for StoreCoordinator {
         self.is_dumping().then_some("dumps")
     }
 
-    /// The start of the backup, and the earliest time of each stop of the primary. Seeds aim a stop
-    /// at the start of a batch, so one origin serves the twins before and after that batch.
+    /// The start of the backup, and the earliest time of each fault of the primary. Seeds aim a
+    /// fault at the start of a batch, so one origin serves the twins before and after that batch.
     fn likely_divergences(&self, scenario: &Scenario) -> Vec<Time> {
         if self.store.dump.is_empty() {
             return Vec::new();
@@ -144,45 +164,49 @@ impl Coordinator for StoreCoordinator {
             targets.any(|nodes| nodes.contains(self.store.primary))
         };
 
-        // A stop follows the step that waits for its batch.
-        let mut stops = Vec::new();
+        // A fault follows the step that waits for its batch.
+        let mut faults = Vec::new();
         let mut gate = None;
         for step in &scenario.steps {
             if let Gate::At(time) = step.gate {
                 gate = Some((time, step.on.is_some()));
             }
-            if let Some(fault) = step.action.fault()
-                && Cause::of(fault).is_some()
-                && may_hit_primary(fault)
-            {
-                stops.extend(gate.take());
+            let Some(fault) = step.action.fault().filter(|fault| may_hit_primary(fault)) else {
+                continue;
+            };
+            let is_stop = Cause::of(fault).is_some();
+            if is_stop || FaultKind::of(fault) == Some(FaultKind::Disk) {
+                faults.extend(gate.take().map(|gate| (gate, is_stop)));
             }
         }
-        stops.sort_unstable();
+        faults.sort_unstable();
 
         let mut times = Vec::from_iter(self.script.backup);
         let mut shift = Span::ZERO;
-        for (time, follows_batch) in stops {
+        for ((time, follows_batch), is_stop) in faults {
             times.push(if follows_batch { time.plus(shift) } else { time });
-            shift = shift.plus(self.store.pause);
+            if is_stop {
+                shift = shift.plus(self.store.pause);
+            }
         }
         times
     }
 
     fn judge(&self, simulation: &mut Simulation) -> Judgement {
         let mut judgement = Judgement::default();
-        for comparison in &self.journal.comparisons {
+        let Journal { comparisons, first_fault, .. } = &self.journal;
+        for comparison in comparisons {
             judgement
                 .properties
                 .extend(Property::of_history(comparison.cause.property(), "The dumps are equal"));
-            if comparison.cause.is_abrupt() {
-                judgement
-                    .properties
-                    .extend(Property::of_history(DURABLE, "Acknowledged commands survive"));
-            }
+        }
+        if first_fault.is_some() || comparisons.iter().any(|each| each.cause.is_abrupt()) {
+            judgement
+                .properties
+                .extend(Property::of_history(DURABLE, "Acknowledged commands survive"));
         }
 
-        match verdict::judge(self, &mut |twin| dump_of(simulation, twin)) {
+        match verdict::judge(self, Twins(simulation)) {
             Ok(verdict::Verdict { findings, symptoms, caveats }) => {
                 judgement.findings = findings;
                 judgement.symptoms = symptoms;
@@ -198,20 +222,4 @@ impl Coordinator for StoreCoordinator {
         }
         judgement
     }
-}
-
-/// Runs a twin. Returns its dump, or the reason why it has none.
-fn dump_of(simulation: &Simulation, plan: Twin) -> Result<Rc<Dump>, String> {
-    let mut twin = simulation.twin(plan.diverges_at);
-    let now = twin.now();
-    twin.coordinator::<StoreCoordinator>().become_twin(now, plan);
-    twin.run_until(Time::MAX);
-
-    // `settled` is the dump after the last batch.
-    if let Some(settled) = &twin.coordinator::<StoreCoordinator>().journal.settled {
-        return Ok(Rc::clone(&settled.dump));
-    }
-    let interruption = twin.interruption();
-    let reason = interruption.lines().next().unwrap_or_default();
-    Err(format!("a twin of the run has no dump: {reason}"))
 }

@@ -3,7 +3,7 @@
 //! Slow commands and recoveries delay the batches by an unknown time. So each pattern first waits
 //! until a client begins its batch, and then for a moment such as the third sync.
 
-use protosim_cluster::machine::UNSYNCED;
+use protosim_cluster::machine::{DAMAGED, UNSYNCED};
 use protosim_engine::engine::{NodeIndex, Span};
 use protosim_engine::faults::plan::{CRASH_POINT, REPORTED};
 use protosim_engine::faults::{Fault, Gate, Selector, Step, StepDuration, Trigger, WorldEventName};
@@ -18,6 +18,20 @@ const REPLIES: [u64; 7] = [1, 1, 1, 1, 2, 3, 5];
 
 /// How many further faults meet a replica that catches up.
 const CATCH_UP_FAULTS: [u8; 6] = [0, 1, 1, 1, 2, 3];
+
+/// How many errors a disk gives before it works again. Stores often retry, or clean up.
+const DISK_ERRORS: [u64; 6] = [1, 1, 1, 2, 4, 32];
+
+/// The size of a block. If one is free, a disk fills up in the middle of a write.
+const BLOCK: u32 = 4096;
+
+#[derive(Clone, Copy, Debug)]
+pub(super) enum DiskFault {
+    /// Calls that need space get `ENOSPC`.
+    Full,
+    /// Data does not reach the disk, and syncs get `EIO`.
+    Failing,
+}
 
 pub(super) struct Faults<'a> {
     pub(super) plan: Plan<'a>,
@@ -75,6 +89,34 @@ impl<'a> Faults<'a> {
         let primary = self.primary.clone();
         let step = next(self.file_change(&primary), self.interruption(&primary));
         self.stop_primary(batch, step, "a stop interrupts maintenance");
+    }
+
+    /// The primary is killed just after its `nth` rename since the start of `batch`.
+    pub(super) fn kill_at_rename(&mut self, batch: &Batch, nth: u64) {
+        let node = self.primary.clone();
+        let step = next(event("Renamed", nth, Some(node.clone())), Fault::Kill { node });
+        self.wait_for(batch);
+        self.plan.push_for(step, 2, 20, "the store is killed at a rename");
+    }
+
+    /// The primary's disk fails during `batch` or a later one, until it has given a few errors.
+    pub(super) fn fail_disk(&mut self, batch: &Batch, how: DiskFault) {
+        let node = self.primary.clone();
+        let stream = &mut self.plan.stream;
+        let errors = event(DAMAGED, *stream.pick(&DISK_ERRORS), Some(node.clone()));
+        // A third of the faults let the first changes of files succeed.
+        let skipped = (stream.below(3) == 0).then(|| stream.magnitude(1, 15));
+        let on = skipped.map(|nth| event(CRASH_POINT, nth, Some(node.clone())));
+        let (fault, why) = match how {
+            DiskFault::Full => {
+                let free = (stream.below(4) == 0).then_some(BLOCK);
+                (Fault::FullDisk { node, free }, "the disk is full for a moment")
+            }
+            DiskFault::Failing => (Fault::WriteError { node }, "the disk fails for a moment"),
+        };
+        let lasts = StepDuration::UntilOrFor(errors, self.plan.config.timeout);
+        self.wait_for(batch);
+        self.plan.push(Step { on, lasts, why: why.to_owned(), ..Step::after(Span::ZERO, fault) });
     }
 
     /// A replica stops while it applies `batch` or a later one.

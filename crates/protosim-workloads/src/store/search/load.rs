@@ -5,7 +5,6 @@
 //! last one to move batches. *Maintenance* commands are those without `{id}`.
 
 use protosim_engine::engine::{Span, Stream, Time};
-use protosim_search::nemesis::small;
 
 use crate::store::settings::{Store, Transport};
 use crate::store::templates::{Batch, Command, Sequences};
@@ -60,6 +59,33 @@ impl<'a> Load<'a> {
         starts
     }
 
+    /// Sends a few maintenance commands once there is data to lose, and again after the last batch.
+    /// Returns where the first round begins, if the store has any maintenance.
+    pub(super) fn add_late_maintenance(&mut self) -> Option<usize> {
+        let round = self.maintenance_round(INTERRUPTED_MAX);
+        let start = self.index_between(30, 80).max(1);
+        self.batches.splice(start..start, round.iter().cloned());
+        // This round may make a loss permanent, by deleting the log that still has the data.
+        self.batches.extend(round.iter().cloned());
+        (!round.is_empty()).then_some(start)
+    }
+
+    /// Sends a command of each maintenance template, `count` times and once more at the end. Returns
+    /// where the first `count` rounds begin. Without maintenance, those are ordinary batches.
+    pub(super) fn repeat_all_maintenance(&mut self, count: usize) -> Vec<usize> {
+        let round = self.maintenance_round(usize::MAX);
+        let length = self.batches.len();
+        let mut starts = Vec::new();
+        for earlier in 0..=count {
+            let start = (length * (earlier + 1)).div_ceil(count + 1) + earlier * round.len();
+            self.batches.splice(start..start, round.iter().cloned());
+            starts.push(start);
+        }
+        starts.pop();
+        starts.retain(|start| *start < self.batches.len());
+        starts
+    }
+
     /// Lets commands run at the same time as others that touch the same objects.
     pub(super) fn overlap(&mut self) {
         // The user's own client may keep a model of its sequences.
@@ -108,8 +134,8 @@ impl<'a> Load<'a> {
     }
 
     /// Inserts a batch with thousands of commands, and then maintenance, which may discard their
-    /// log. Returns the index after these.
-    pub(super) fn add_bulk(&mut self) -> usize {
+    /// log. `percent` is its share of `bulk_commands`. Returns the index after these.
+    pub(super) fn add_bulk(&mut self, percent: u32) -> usize {
         let index = self.index_between(50, 90);
         let most = self.store.bulk_commands;
         let variety = BULK_VARIETY.min(most);
@@ -118,7 +144,7 @@ impl<'a> Load<'a> {
             return index;
         }
 
-        let total = most * small(self.stream.within(60, 100)) / 100;
+        let total = most * percent / 100;
         let bulk = Batch { rounds: (total / variety).max(1), ..Batch::of(commands) };
         let later = self.batches.split_off(index);
 

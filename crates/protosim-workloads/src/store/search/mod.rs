@@ -15,13 +15,13 @@ use std::sync::Arc;
 use protosim_cluster::config::{Config, FaultKind};
 use protosim_cluster::scenario::{Scenario, Section};
 use protosim_cluster::search::{Draw, Search, Searches, Share};
-use protosim_engine::engine::{NodeIndex, Span, Stream, Time};
+use protosim_engine::engine::{NodeIndex, Seed, Span, Stream, Time};
 use protosim_engine::names::NodeNames;
 use protosim_engine::scenario::{Overrides, Profile};
 use protosim_harness::scenario::Workload;
 use protosim_search::nemesis::{FRESH_PPM, Plan, code, small};
 
-use self::faults::Faults;
+use self::faults::{DiskFault, Faults};
 use self::load::Load;
 use self::theme::Theme;
 use super::script::{Ending, Script};
@@ -43,6 +43,12 @@ const MIXED_PPM: u32 = 150_000;
 /// The shares of runs in which a replica crashes, and with a stop that waits for an early reply.
 const REPLICA_CRASH_PPM: u32 = 300_000;
 const UNSYNCED_PPM: u32 = 400_000;
+
+/// The share of runs with a disk fault in which the primary also stops during the load.
+const STOP_AFTER_DISK_PPM: u32 = 250_000;
+
+/// The kills in one run, each at another rename.
+const RENAMES_PER_RUN: usize = 3;
 
 /// Faults end with the batches, which may be late by up to this many timeouts.
 const LATENESS_TIMEOUTS: u64 = 30;
@@ -68,9 +74,20 @@ impl Search for ThemeSearch {
     }
 
     fn draw(&self, draw: &Draw<'_>, _: u64) -> Option<Scenario> {
-        (Theme::of(draw, &self.store) == self.theme)
-            .then(|| scenario(draw, &self.store, self.theme))
+        let (theme, turn) = Theme::of(draw, &self.store);
+        (theme == self.theme).then(|| scenario(draw, &self.store, theme, turn))
     }
+}
+
+/// Whether a drawn scenario is the deep run among the first seeds. Even a short sweep should cross
+/// the store's thresholds once, so that run leaves nothing to chance.
+pub(super) fn is_first_deep_run(scenario: &Scenario) -> bool {
+    scenario.cluster.search_name() == Theme::Deep.name() && is_early(scenario.seed)
+}
+
+/// Whether a seed is among those that have each theme once.
+const fn is_early(seed: Seed) -> bool {
+    seed.number() < Theme::ALL.len() as u64
 }
 
 impl Store {
@@ -80,7 +97,9 @@ impl Store {
         let (primary, replicas) = config.load.servers.split_at(1);
         if FaultKind::STOPS.contains(&kind) {
             &config.load.servers
-        } else if kind == FaultKind::Upgrade || kind == FaultKind::Stall && self.may_stall() {
+        } else if matches!(kind, FaultKind::Upgrade | FaultKind::Disk)
+            || kind == FaultKind::Stall && self.may_stall()
+        {
             primary
         } else if matches!(kind, FaultKind::Partition | FaultKind::Pause) {
             replicas
@@ -95,7 +114,8 @@ impl Store {
     }
 }
 
-fn scenario(draw: &Draw<'_>, store: &Store, theme: Theme) -> Scenario {
+/// `turn` counts the lower seeds with this theme.
+fn scenario(draw: &Draw<'_>, store: &Store, theme: Theme, turn: u64) -> Scenario {
     let Draw { config, seed, overrides, .. } = *draw;
     let stream = &mut seed.stream("store");
     let is_calm = draw.is_calm();
@@ -105,10 +125,12 @@ fn scenario(draw: &Draw<'_>, store: &Store, theme: Theme) -> Scenario {
 
     let count = sequence_count(store, theme, &overrides, stream);
     let mut load = Load::draw(store, count, seed.stream("commands"));
-    if theme == Theme::Overlap || clients > 1 && stream.chance_ppm(MIXED_PPM) && !is_calm {
+    // Overlapping commands rule out a control, which shows most damage by a disk.
+    let may_mix = clients > 1 && !is_calm && theme != Theme::Disk;
+    if theme == Theme::Overlap || may_mix && stream.chance_ppm(MIXED_PPM) {
         load.overlap();
     }
-    let targets = arrange(&mut load, theme, config, stream);
+    let targets = arrange(&mut load, draw, theme, turn, stream);
     let batches = load.batches;
     let end = batches.last().map_or(Time::ZERO, |batch| batch.at).plus(pace(config));
 
@@ -124,14 +146,15 @@ fn scenario(draw: &Draw<'_>, store: &Store, theme: Theme) -> Scenario {
     let mut ending = Ending::Terminate;
     let has_faults = !is_calm && !batches.is_empty();
     if has_faults {
-        aim(&mut faults, theme, &batches, &targets, stream);
+        aim(&mut faults, theme, turn, &batches, &targets, stream);
         ending = draw_ending(config, store, theme, stream);
     }
 
     // Two thirds of the backups begin during the load, and the others after it.
     let during = batches.get(stream.place(batches.len() * 3 / 2 + 1)).map(|batch| batch.at);
-    // A backup needs several twins, and in a deep run, each would repeat the bulk commands.
-    let may_back_up = store.has_backup && theme != Theme::Deep;
+    // A backup needs several twins, and in a deep run, each would repeat the bulk commands. On
+    // a full disk, it may rightly fail.
+    let may_back_up = store.has_backup && !matches!(theme, Theme::Deep | Theme::Disk);
     let has_backup = theme == Theme::Backup || may_back_up && stream.chance_ppm(MIXED_PPM);
     let backup = has_backup.then(|| during.unwrap_or(end));
 
@@ -183,12 +206,23 @@ struct Targets {
     stops: Vec<usize>,
     /// The maintenance that a stop interrupts.
     interruptions: Vec<usize>,
+    /// The batch at which the disk fails.
+    disk_fault: Option<usize>,
+    /// The batches from which a kill counts the renames.
+    renames: Vec<usize>,
     /// The batches that a replica misses.
     absence: Range<usize>,
 }
 
 /// Gives the batches their final order and their times.
-fn arrange(load: &mut Load<'_>, theme: Theme, config: &Config, stream: &mut Stream) -> Targets {
+fn arrange(
+    load: &mut Load<'_>,
+    draw: &Draw<'_>,
+    theme: Theme,
+    turn: u64,
+    stream: &mut Stream,
+) -> Targets {
+    let config = draw.config;
     let mut targets = Targets::default();
     if load.batches.is_empty() {
         return targets;
@@ -204,6 +238,16 @@ fn arrange(load: &mut Load<'_>, theme: Theme, config: &Config, stream: &mut Stre
             targets.stops.extend((0..count).map(|_| stream.place(load.batches.len())));
             targets.stops.dedup();
         }
+        Theme::Disk => {
+            // Seeds aim at maintenance and at ordinary writes in turn.
+            let maintenance = turn.is_multiple_of(2).then(|| load.add_late_maintenance()).flatten();
+            let index = maintenance.unwrap_or_else(|| load.index_between(10, 70));
+            targets.disk_fault = Some(index);
+            if stream.chance_ppm(STOP_AFTER_DISK_PPM) {
+                targets.stops.push(index + stream.place(load.batches.len() - index));
+            }
+        }
+        Theme::Renames => targets.renames = load.repeat_all_maintenance(RENAMES_PER_RUN),
         Theme::Maintenance => targets.interruptions = load.repeat_maintenance(),
         Theme::Overlap => {
             let mut overlaps: Vec<_> = (0..load.batches.len()).collect();
@@ -216,7 +260,10 @@ fn arrange(load: &mut Load<'_>, theme: Theme, config: &Config, stream: &mut Stre
             }
         }
         Theme::CatchUp => targets.absence = load.index_between(0, 30)..load.index_between(60, 99),
-        Theme::Deep => targets.absence = load.index_between(0, 30)..load.add_bulk(),
+        Theme::Deep => {
+            let percent = if is_early(draw.seed) { 100 } else { small(stream.within(60, 100)) };
+            targets.absence = load.index_between(0, 30)..load.add_bulk(percent);
+        }
         Theme::Backup => {}
     }
 
@@ -231,10 +278,21 @@ fn arrange(load: &mut Load<'_>, theme: Theme, config: &Config, stream: &mut Stre
 fn aim(
     faults: &mut Faults<'_>,
     theme: Theme,
+    turn: u64,
     batches: &[Batch],
     targets: &Targets,
     stream: &mut Stream,
 ) {
+    if let Some(index) = targets.disk_fault {
+        // Two of three pairs of turns have a full disk, which far more stores meet.
+        faults.fail_disk(
+            &batches[index],
+            if turn / 2 % 3 == 1 { DiskFault::Failing } else { DiskFault::Full },
+        );
+    }
+    for (nth, index) in (first_rename(turn)..).zip(&targets.renames) {
+        faults.kill_at_rename(&batches[*index], nth);
+    }
     for index in &targets.stops {
         faults.stop(&batches[*index]);
     }
@@ -256,6 +314,12 @@ fn aim(
     }
 }
 
+/// The first of the renames that a turn aims at, counted from 1. Few stores make many, so every other
+/// turn returns to the first ones. The others go further and further.
+fn first_rename(turn: u64) -> u64 {
+    1 + u64::from(turn.trailing_ones()) * RENAMES_PER_RUN as u64
+}
+
 /// Adds the faults of `plan`, the kind that `--only-faults` asks for, and stalled threads.
 fn add_faults(
     draw: &Draw<'_>,
@@ -268,7 +332,7 @@ fn add_faults(
         // Stalls widen the windows in which overlapping commands race.
         Theme::Overlap => 400_000,
         Theme::Stops | Theme::Maintenance => MIXED_PPM,
-        Theme::CatchUp | Theme::Deep | Theme::Backup => 0,
+        Theme::Disk | Theme::Renames | Theme::CatchUp | Theme::Deep | Theme::Backup => 0,
     };
     let mut has_stalls = store.may_stall() && plan.stream.chance_ppm(stall_ppm);
     // The other stops are aimed at batches, and each further one costs a twin.

@@ -3,6 +3,7 @@
 //! Most recovery bugs need several things to coincide. Independent draws would rarely line them up,
 //! so each seed arranges its commands and its faults around one theme.
 
+use protosim_cluster::config::FaultKind;
 use protosim_cluster::search::Draw;
 use protosim_engine::engine::Seed;
 use protosim_search::nemesis::small;
@@ -13,6 +14,10 @@ use crate::store::settings::Store;
 pub(super) enum Theme {
     /// The primary stops in the middle of ordinary commands.
     Stops,
+    /// The primary's disk is full or fails for a moment, and its programs go on.
+    Disk,
+    /// The primary is killed at renames, each of which switches from one set of files to another.
+    Renames,
     /// A stop interrupts maintenance commands, which are repeated after the data has changed.
     Maintenance,
     /// Clients work on the same objects, or during maintenance.
@@ -25,14 +30,36 @@ pub(super) enum Theme {
     Backup,
 }
 
+/// The themes of the first seeds. Each comes once before any repeats, because a minute may buy only
+/// a few seeds.
+#[rustfmt::skip]
+const DECK: [Theme; 18] = {
+    use Theme::{Backup, CatchUp, Deep, Disk, Maintenance, Overlap, Renames, Stops};
+    [
+        Stops, Disk, Maintenance, CatchUp, Deep, Renames, Overlap, Backup,
+        Disk, Stops, CatchUp, Maintenance, Overlap, Backup,
+        Disk, Stops, CatchUp, Maintenance,
+    ]
+};
+
 impl Theme {
-    pub(super) const ALL: [Self; 6] =
-        [Self::Stops, Self::Maintenance, Self::Overlap, Self::CatchUp, Self::Deep, Self::Backup];
+    pub(super) const ALL: [Self; 8] = [
+        Self::Stops,
+        Self::Disk,
+        Self::Renames,
+        Self::Maintenance,
+        Self::Overlap,
+        Self::CatchUp,
+        Self::Deep,
+        Self::Backup,
+    ];
 
     /// The name of its search.
     pub(super) const fn name(self) -> &'static str {
         match self {
             Self::Stops => "store-stops",
+            Self::Disk => "store-disk",
+            Self::Renames => "store-renames",
             Self::Maintenance => "store-maintenance",
             Self::Overlap => "store-overlap",
             Self::CatchUp => "store-catch-up",
@@ -41,41 +68,52 @@ impl Theme {
         }
     }
 
-    /// Consecutive seeds are dealt their themes from a shuffled deck, so that even a short sweep has
-    /// all that apply to the store.
-    pub(super) fn of(draw: &Draw<'_>, store: &Store) -> Self {
-        let Draw { config, seed, overrides, .. } = *draw;
-        let clients = overrides.clients.unwrap_or(config.names.clients);
-        let has_sequences = !store.templates.groups.is_empty();
-        let has_replicas = config.load.servers.len() > 1;
-        let shares = [
-            (Self::Stops, 3, true),
-            (Self::Maintenance, 3, has_sequences && !store.templates.shared.is_empty()),
-            (Self::Overlap, 2, has_sequences && clients > 1),
-            (Self::CatchUp, 3, has_replicas),
-            (Self::Deep, 1, has_sequences && store.bulk_commands > 0),
-            (Self::Backup, 2, store.has_backup),
-        ];
-        let mut deck = Vec::new();
-        for (theme, count, applies) in shares {
-            if applies {
-                deck.extend(std::iter::repeat_n(theme, count));
-            }
-        }
-
+    /// Consecutive seeds are dealt their themes from a deck, so that even a short sweep has all that
+    /// apply to the store. Also returns how many lower seeds have been dealt the same one.
+    pub(super) fn of(draw: &Draw<'_>, store: &Store) -> (Self, u64) {
+        let mut deck = DECK.to_vec();
+        deck.retain(|theme| theme.applies(draw, store));
         let size = deck.len() as u64;
-        let deal = seed.number() / size;
-        Seed::new(deal).stream("themes").shuffle(&mut deck);
-        let theme = deck[small(seed.number() % size) as usize];
+        let deal = draw.seed.number() / size;
+        let position = small(draw.seed.number() % size) as usize;
+        // In a fixed order, a theme might always meet the same parameters.
+        if deal > 0 {
+            Seed::new(deal).stream("themes").shuffle(&mut deck);
+        }
+        let theme = deck[position];
+        let count = |cards: &[Self]| cards.iter().filter(|other| **other == theme).count() as u64;
+        let turn = deal.wrapping_mul(count(&deck)).wrapping_add(count(&deck[..position]));
+
+        // `--only-faults` promises each seed a fault of its kind.
+        if draw.featured_kind() == Some(FaultKind::Disk) {
+            return (Self::Disk, draw.seed.number() / draw.config.flags.faults.len() as u64);
+        }
         // A deep run costs as much as several others, and finds less without a replica.
-        if theme == Self::Deep && !has_replicas && deal % 3 != 1 {
-            return Self::Stops;
+        let has_replicas = draw.config.load.servers.len() > 1;
+        if theme == Self::Deep && !has_replicas && !deal.is_multiple_of(3) {
+            return (Self::Stops, turn);
         }
         // `explore` stops a calm run at every crash point. So that run must be short, and have no
         // overlapping commands, between which a stop cannot be judged.
         if draw.is_calm() && matches!(theme, Self::Overlap | Self::Deep) {
-            return Self::Stops;
+            return (Self::Stops, turn);
         }
-        theme
+        (theme, turn)
+    }
+
+    fn applies(self, draw: &Draw<'_>, store: &Store) -> bool {
+        let Draw { config, overrides, .. } = *draw;
+        let has_sequences = !store.templates.groups.is_empty();
+        let allows = |kind| !draw.is_calm() && config.allows_on(kind, store.primary);
+        match self {
+            Self::Stops => true,
+            Self::Disk => allows(FaultKind::Disk),
+            Self::Renames => allows(FaultKind::Kill),
+            Self::Maintenance => has_sequences && !store.templates.shared.is_empty(),
+            Self::Overlap => has_sequences && overrides.clients.unwrap_or(config.names.clients) > 1,
+            Self::CatchUp => config.load.servers.len() > 1,
+            Self::Deep => has_sequences && store.bulk_commands > 0,
+            Self::Backup => store.has_backup,
+        }
     }
 }

@@ -53,6 +53,20 @@ impl Templates {
         own.chain(&self.shared)
     }
 
+    /// The word that says what a command does, such as `HDEL`. Words with which all templates begin,
+    /// such as the name of a tool, say nothing.
+    pub(crate) fn name<'a>(&self, command: &'a Command) -> &'a str {
+        let id = command.id();
+        let end = command.owner.and_then(|_| command.text.find(&id));
+        let head = &command.text[..end.unwrap_or(command.text.len())];
+        let is_telling = |(index, word): &(usize, &str)| {
+            self.all().any(|other| other.plain(&id).split_whitespace().nth(*index) != Some(word))
+        };
+        let mut words = head.split_whitespace().enumerate();
+        let first = words.clone().next();
+        words.find(is_telling).or(first).map_or("", |(_, word)| word)
+    }
+
     /// How many batches at the start of a run only create objects.
     pub(crate) fn creation_length(&self) -> usize {
         self.groups.iter().map(|group| group.first.len()).max().unwrap_or(0)
@@ -121,4 +135,18 @@ fn sequence<'a>(all: &'a [Template], length: usize, stream: &mut Stream) -> Vec<
     let take = |_| rest.swap_remove(stream.place(rest.len()));
     let subset: Vec<_> = (0..SUBSET.min(all.len())).map(take).collect();
     (0..length).map(|_| *stream.pick(&subset)).collect()
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn name_of_a_command_skips_the_words_of_all_templates() {
+        let parse = |line| Template::parse(line, &|_| unreachable!()).unwrap();
+        let others = ["tool -q put /{id} 1", "tool -q {drop|trim} /{id}"].map(parse).to_vec();
+        let groups = vec![Group { others, ..Group::default() }];
+        let templates = Templates { groups, ..Templates::default() };
+        assert_eq!(templates.name(&"tool -q trim /seq004".to_owned().into()), "trim");
+    }
 }

@@ -6,9 +6,10 @@
 
 use super::Judge;
 use crate::store::cause::Cause;
+use crate::store::coordinator::Continuation;
 use crate::store::dump::{Dump, Reply};
 use crate::store::floor::Floor;
-use crate::store::journal::{self, Continuation};
+use crate::store::journal;
 use crate::store::templates::Owner;
 
 pub(super) const CAVEAT: &str = "sequences that were interrupted between overlapping commands";

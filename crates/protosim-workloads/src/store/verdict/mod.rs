@@ -6,9 +6,16 @@
 //! each sequence must match the twin of some point. The durability promise decides how early that
 //! point may be: see [`Floor`]. `ambiguity` has the exceptions.
 //!
+//! `culprits` finds the command behind a difference. If all stops are harmless by themselves,
+//! `control` looks for damage that they do later.
+//!
 //! This runs after the run has ended.
 
 mod ambiguity;
+mod control;
+mod copies;
+mod culprits;
+mod variation;
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::path::Path;
@@ -18,17 +25,22 @@ use protosim_cluster::config::FaultKind;
 use protosim_engine::run::{Finding, Symptoms};
 
 use super::cause::Cause;
-use super::coordinator::StoreCoordinator;
-use super::dump::{Difference, Dump, Reply, Response};
+use super::coordinator::{Continuation, StoreCoordinator, Twin, Twins};
+use super::dump::{self, Difference, Dump, Reply, Response};
 use super::floor::Floor;
-use super::journal::{self, Comparison, Continuation, Twin};
+use super::journal::{self, Comparison};
 use super::report::Report;
 use super::templates::{Command, Owner};
 
-/// Runs a twin, and returns its dump, or the reason why it has none.
-type Twins<'a> = &'a mut dyn FnMut(Twin) -> Result<Rc<Dump>, String>;
+const UNKNOWN_OUTCOMES: &str = "sequences with a command whose outcome is unknown";
+const REFUSED_DUMPS: &str = "sequences that the store refused to read after a disk error";
+
+/// For the commands that a stop was allowed to take, by point and owner: whether they seem to have
+/// survived.
+type Survival = BTreeMap<(usize, Owner), bool>;
 
 /// The result of all comparisons of a run.
+#[derive(Default)]
 pub(crate) struct Verdict {
     pub(crate) findings: Vec<Finding>,
     /// The paths that differ along with that of each finding.
@@ -44,40 +56,48 @@ pub(crate) struct Verdict {
 /// The reason why a twin has no dump.
 pub(crate) fn judge(coordinator: &StoreCoordinator, twins: Twins<'_>) -> Result<Verdict, String> {
     let StoreCoordinator { config, store, script, journal, .. } = coordinator;
-    let mut findings = Vec::<Finding>::new();
-    let mut symptoms = Symptoms::default();
-    let mut caveats = BTreeSet::new();
     let owned = &journal::commands(&script.batches);
+    let clients = coordinator.clients.into();
+    let masks = &store.masks;
+    let last_dump = control::last_dump(journal);
+    let report =
+        |comparison| Report { config, store, script, clients, owned, masks, journal, comparison };
+
+    let mut verdict = Verdict::default();
+    let mut survival = Survival::new();
     for comparison in &journal.comparisons {
-        let report = Report {
-            config,
-            store,
-            script,
-            clients: coordinator.clients.into(),
-            owned,
-            journal,
-            comparison,
-        };
         let mut judge = Judge {
-            report,
-            twins: &mut *twins,
+            report: report(comparison),
+            twins,
             dumps: BTreeMap::new(),
-            symptoms: &mut symptoms,
-            caveats: &mut caveats,
+            uncertain_in_twins: BTreeSet::new(),
+            survival: Survival::new(),
+            symptoms: &mut verdict.symptoms,
+            caveats: &mut verdict.caveats,
         };
         let new = match judge.findings() {
             Ok(new) => new,
             // A later twin without a dump takes nothing from what is known to be wrong.
-            Err(_) if !findings.is_empty() => break,
+            Err(_) if !verdict.findings.is_empty() => break,
             Err(reason) => return Err(reason),
         };
+        if last_dump.as_ref().is_some_and(|last| comparison.at <= last.at) {
+            for (command, has_survived) in judge.survival {
+                *survival.entry(command).or_insert(true) &= has_survived;
+            }
+        }
         for finding in new {
-            if findings.iter().all(|earlier| earlier.signature() != finding.signature()) {
-                findings.push(finding);
+            if verdict.findings.iter().all(|earlier| earlier.signature() != finding.signature()) {
+                verdict.findings.push(finding);
             }
         }
     }
-    Ok(Verdict { findings, symptoms, caveats })
+
+    // The damage that is known would show again, under further signatures.
+    if let Some(last_dump) = last_dump.as_ref().filter(|_| verdict.findings.is_empty()) {
+        control::judge(&report(last_dump), twins, &survival, &mut verdict)?;
+    }
+    Ok(verdict)
 }
 
 /// Judges one comparison.
@@ -86,6 +106,9 @@ struct Judge<'a> {
     twins: Twins<'a>,
     /// The dumps of twins so far, by their points and continuations.
     dumps: BTreeMap<(usize, Continuation), Rc<Dump>>,
+    /// The owners with a command whose outcome is unknown in one of these twins.
+    uncertain_in_twins: BTreeSet<Owner>,
+    survival: Survival,
     symptoms: &'a mut Symptoms,
     caveats: &'a mut BTreeSet<&'static str>,
 }
@@ -93,11 +116,11 @@ struct Judge<'a> {
 impl<'a> Judge<'a> {
     fn findings(&mut self) -> Result<Vec<Finding>, String> {
         let Report { store, script, journal, comparison, .. } = self.report;
-        let Comparison { cause, last, ref dump, .. } = *comparison;
+        let Comparison { last, ref dump, .. } = *comparison;
         let floor = Floor::new(store, script, journal, comparison);
         let uncertain = self.uncertain(&floor);
         if !uncertain.is_empty() {
-            self.caveats.insert("sequences with a command whose outcome is unknown");
+            self.caveats.insert(UNKNOWN_OUTCOMES);
         }
         let mut judged: BTreeSet<_> = dump.keys().copied().collect();
         judged.retain(|owner| !uncertain.contains(owner));
@@ -109,24 +132,63 @@ impl<'a> Judge<'a> {
         let is_allowed = |owner, point| point >= floor.of(owner);
         let mut open = judged.clone();
         let allowed = self.explain(&mut open, Continuation::Idle, is_allowed)?;
+        self.note_survival(&floor, &allowed);
         if open.is_empty() {
             // Each owner is fine by itself, but they must also fit together.
             return self.hole(&judged, &floor, &allowed).map(Vec::from_iter);
         }
 
         for owner in open.clone() {
-            if self.may_be_within_batch(owner, &floor)? {
-                self.caveats.insert(ambiguity::CAVEAT);
-                open.remove(&owner);
-            } else if self.lacks_only_unacknowledged(owner)? {
+            if self.is_excused(owner, &floor)? {
                 open.remove(&owner);
             }
         }
-        if open.is_empty() {
-            return Ok(Vec::new());
-        }
+        if open.is_empty() { Ok(Vec::new()) } else { self.describe(open, &floor, &allowed) }
+    }
 
-        // The dump is wrong. What remains is to tell lost commands from other differences.
+    /// Whether `owner` may be correct although it matches no twin.
+    fn is_excused(&mut self, owner: Owner, floor: &Floor) -> Result<bool, String> {
+        let Report { journal, comparison, .. } = self.report;
+        let caveat = if self.uncertain_in_twins.contains(&owner) {
+            UNKNOWN_OUTCOMES
+        } else if journal.is_impaired(journal.points[comparison.last].at)
+            && dump::refuses(&self.twin(comparison.last)?[&owner], &comparison.dump[&owner])
+        {
+            REFUSED_DUMPS
+        } else if self.may_be_within_batch(owner, floor)? {
+            ambiguity::CAVEAT
+        } else {
+            return self.lacks_only_unacknowledged(owner);
+        };
+        self.caveats.insert(caveat);
+        Ok(true)
+    }
+
+    /// Notes which commands a stop has taken. `latest` has the latest point that each owner matches.
+    fn note_survival(&mut self, floor: &Floor, latest: &BTreeMap<Owner, usize>) {
+        for point in floor.of(None)..self.report.comparison.last {
+            for (&Command { owner, .. }, response) in self.commands(point) {
+                let has_survived = match latest.get(&owner) {
+                    _ if point < floor.of(owner) => continue,
+                    Some(latest) => point < *latest,
+                    None if matches!(response.outcome, Reply::Unknown(_)) => continue,
+                    None => true,
+                };
+                self.survival.insert((point, owner), has_survived);
+            }
+        }
+    }
+
+    /// The findings about the `open` owners, which are wrong. It tells lost commands from other
+    /// differences. `allowed` has the points of the correct owners.
+    fn describe(
+        &mut self,
+        mut open: BTreeSet<Owner>,
+        floor: &Floor,
+        allowed: &BTreeMap<Owner, usize>,
+    ) -> Result<Vec<Finding>, String> {
+        let Comparison { cause, last, .. } = *self.report.comparison;
+        let is_allowed = |owner, point| point >= floor.of(owner);
         let mut findings = Vec::new();
         let mut differing = open.clone();
         let mut at_restart = BTreeMap::new();
@@ -139,7 +201,7 @@ impl<'a> Judge<'a> {
             let lost = self
                 .explain(&mut open, Continuation::Idle, |owner, point| !is_allowed(owner, point))?;
             differing.retain(|owner| !lost.contains_key(owner));
-            findings = self.losses(lost, &floor, &allowed)?;
+            findings = self.losses(lost, floor, allowed)?;
         }
 
         // A command that the stop was allowed to take is no part of a difference.
@@ -149,11 +211,12 @@ impl<'a> Judge<'a> {
         }
         if matches!(cause, Cause::Kill | Cause::PowerLoss | Cause::Restore(_)) {
             for owner in open {
-                let nearest = self.nearest_twin(owner, &floor)?;
+                let nearest = self.nearest_twin(owner, floor)?;
                 expected.insert(owner, nearest[&owner].clone());
             }
         }
-        findings.extend(self.report.differences(&differing, &expected, self.symptoms));
+        let culprits = culprits::find(&self.report, self.twins, &differing, &expected);
+        findings.extend(self.report.differences(&differing, &expected, &culprits, self.symptoms));
         Ok(findings)
     }
 
@@ -190,12 +253,19 @@ impl<'a> Judge<'a> {
     ) -> Result<Vec<Finding>, String> {
         // If all of the latest commands are lost, it does not matter which they were. A single lost
         // one is named by its path, so that it hides no other cause.
-        let mut by_path = BTreeMap::<Option<String>, BTreeSet<Owner>>::new();
+        let mut singles = Dump::new();
         for (&owner, &point) in &lost {
             // Only the first lost command names the path. Later ones may be lost to another bug.
-            let expected = self.twin(point + 1)?;
-            let is_single = self.keeps_later(owner, point, allowed, &lost)?;
-            let path = if is_single { self.report.pattern(owner, &expected) } else { None };
+            if self.keeps_later(owner, point, allowed, &lost)? {
+                singles.insert(owner, self.twin(point + 1)?[&owner].clone());
+            }
+        }
+        let owners = singles.keys().copied().collect();
+        let culprits = culprits::find(&self.report, self.twins, &owners, &singles);
+        let mut by_path = BTreeMap::<Option<String>, BTreeSet<Owner>>::new();
+        for &owner in lost.keys() {
+            let single = owners.get(&owner);
+            let path = single.and_then(|owner| self.report.pattern(*owner, &singles, &culprits));
             by_path.entry(path).or_default().insert(owner);
         }
 
@@ -220,14 +290,29 @@ impl<'a> Judge<'a> {
     ) -> Result<BTreeMap<Owner, usize>, String> {
         let mut explained = BTreeMap::new();
         for point in (0..=self.report.comparison.last).rev() {
-            // A twin costs a whole run, so it is only made if some owner needs it.
-            if open.iter().any(|owner| counts(*owner, point)) {
+            // A twin costs a whole run, so it is only made if some owner needs it. One that is left
+            // has not matched the next point, and only a command can make this one different.
+            let is_new = |owner: Owner| {
+                point == self.report.comparison.last
+                    || !counts(owner, point + 1)
+                    || self.may_change(owner, point)
+            };
+            if open.iter().any(|owner| counts(*owner, point) && is_new(*owner)) {
                 let twin = self.continued_twin(point, continuation)?;
                 let matches = |owner: &Owner| counts(*owner, point) && self.agrees(*owner, &twin);
                 explained.extend(open.extract_if(.., matches).map(|owner| (owner, point)));
             }
         }
         Ok(explained)
+    }
+
+    /// Whether anything between a point and the next one can change `owner`.
+    fn may_change(&self, owner: Owner, point: usize) -> bool {
+        let mut owners = self.commands(point).map(|(command, _)| command.owner).peekable();
+        // Without commands, the point is that of a stop.
+        owner.is_none()
+            || owners.peek().is_none()
+            || owners.any(|other| other.is_none() || other == owner)
     }
 
     /// Whether most commands after that of `owner` at `point` have survived: in `others`, which are
@@ -290,9 +375,10 @@ impl<'a> Judge<'a> {
         }
 
         let diverges_at = journal.points[point].at;
-        let dump = (self.twins)(Twin { diverges_at, continuation, dumps_at: comparison.at })?;
-        self.dumps.insert((point, continuation), Rc::clone(&dump));
-        Ok(dump)
+        let seen = self.twins.twin(Twin { diverges_at, continuation, dumps_at: comparison.at })?;
+        self.uncertain_in_twins.extend(seen.uncertain());
+        self.dumps.insert((point, continuation), Rc::clone(&seen.dump));
+        Ok(seen.dump)
     }
 
     /// The commands between a point and the next one.
@@ -310,9 +396,15 @@ impl<'a> Judge<'a> {
         let mut owners = BTreeSet::new();
         // A comparison with the run's own settled dump needs no twin.
         let is_settled = journal.settled.as_ref().is_some_and(|settled| settled.point == last);
-        if is_settled && (floor.of(None) == last || cause == Cause::Restart) {
-            return owners;
-        }
+        let needs_no_twin = is_settled && (floor.of(None) == last || cause == Cause::Restart);
+
+        // A write that has failed may be in the log but not in memory, until a restart. Even then,
+        // it may be in the page cache but not on the disk.
+        let is_half_written = |at| {
+            let mut restarts = journal.restarts();
+            let is_replayed = restarts.any(|start| (at..journal.points[last].at).contains(&start));
+            journal.is_impaired(at) && (cause == Cause::PowerLoss || !is_replayed)
+        };
 
         for point in 0..last {
             let next = journal.points[point + 1].at;
@@ -321,6 +413,8 @@ impl<'a> Judge<'a> {
             for (command, Response { sent, at, outcome }) in self.commands(point) {
                 let is_interrupted = *at >= next;
                 let is_uncertain = match outcome {
+                    Reply::Error(_) | Reply::Unknown(_) if is_half_written(*at) => true,
+                    _ if needs_no_twin => false,
                     _ if is_interrupted && is_orderly => true,
                     // A client that was still connecting gets through to the restarted store.
                     Reply::Ok(_) => {
@@ -369,6 +463,8 @@ impl<'a> Judge<'a> {
             let Some(owner) = judged.iter().find(is_ahead) else { return Ok(None) };
             ahead.get_or_insert(*owner);
         }
+        // A twin that has not finished its batch is no prefix either.
+        let ahead = ahead.filter(|_| self.uncertain_in_twins.is_empty());
         Ok(ahead.map(|ahead| self.report.hole(behind, ahead)))
     }
 }

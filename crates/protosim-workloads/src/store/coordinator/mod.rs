@@ -6,6 +6,8 @@
 //!
 //! A *point* is a recorded moment between batches.
 
+mod twins;
+
 use std::collections::VecDeque;
 use std::rc::Rc;
 use std::sync::Arc;
@@ -19,22 +21,26 @@ use protosim_cluster::{Run, not_ready};
 use protosim_engine::engine::{Intervention, Span, Time};
 use protosim_engine::run::{Description, ERROR, Finding, FindingKind, Notice, Part, intern};
 use protosim_kernel::Exit;
-use serde_json::{Value, json};
+use serde_json::Value;
 
-use super::cause::Cause;
-use super::client::CommandList;
-use super::dump::{Dump, Reply, Response};
-use super::journal::{self, Comparison, Continuation, Journal, Point, Settled, Twin};
-use super::recorder::{Stop, StoreRecorder};
-use super::script::{Ending, Script};
-use super::settings::{BACKUP, RESTORE, ROUND, Store};
-use super::templates::{self, Owner};
+pub(super) use self::twins::{Continuation, Control, Observed, Trial, Twin, Twins};
+use crate::store::cause::Cause;
+use crate::store::client::CommandList;
+use crate::store::dump::{self, Dump, Reply, Response};
+use crate::store::journal::{self, Comparison, Journal, Point, Settled};
+use crate::store::recorder::{Stop, StoreRecorder};
+use crate::store::script::Script;
+use crate::store::settings::{BACKUP, RESTORE, ROUND, Store};
+use crate::store::templates::{self, Owner, SequenceId};
 
 /// Violated when the `backup` or `restore` command fails.
 const BACKUP_SUCCEEDS: &str = "backup";
 
 /// The most words of an error in the name of its mark. Later ones often quote the command.
 const ERROR_WORDS: usize = 7;
+
+/// The most characters of a dump command in the headline of its failure.
+const COMMAND_CHARS: usize = 80;
 
 /// How many of the last lines of a failed backup or restore a report shows.
 const OUTPUT_LINES: usize = 8;
@@ -56,6 +62,7 @@ enum Task {
     /// Plan the comparisons with the last dump.
     Conclude,
     Restart,
+    Upgrade,
     Kill,
     LosePower,
     /// Stop the store for a restore.
@@ -64,7 +71,15 @@ enum Task {
     Start,
     /// Wait until the backup or the restore has ended.
     Join,
+    /// Reset the connections of the clients.
+    Disconnect,
+    /// Let the times of the batches count from now.
+    StartClock,
 }
+
+/// What puts the backup in the place of the store's files.
+const RESTORE_TASKS: [Task; 6] =
+    [Task::Stop, Task::Restore, Task::Join, Task::Start, Task::Recover, Task::Settle];
 
 /// A task whose commands the clients are sending.
 #[derive(Clone, Copy, Debug)]
@@ -138,7 +153,7 @@ impl StoreCoordinator {
         }
         Self {
             store: Arc::clone(store),
-            dump_commands: dump_commands(store, &script).into(),
+            dump_commands: dump_commands(store, templates::sequences(&script.batches)).into(),
             script: Rc::new(script),
             clients: scenario.names().clients,
             config: Arc::clone(config),
@@ -175,33 +190,6 @@ impl StoreCoordinator {
         self.tasks.extend([Task::Join, Task::Settle, Task::Dump, Task::Conclude]);
     }
 
-    /// Drops all plans, and does what the twin must do. Its dump is the settled one.
-    pub(crate) fn become_twin(&mut self, now: Time, twin: Twin) {
-        self.tasks.clear();
-        match twin.continuation {
-            Continuation::Idle => {}
-            Continuation::Restart => self.tasks.extend([Task::Restart, Task::Recover]),
-            Continuation::MaintenanceOf(batch) => self.send_only(batch, Owner::is_none),
-            Continuation::SequencesOf(batch) => self.send_only(batch, Owner::is_some),
-        }
-        self.tasks.extend([Task::Wait(twin.dumps_at), Task::Dump]);
-
-        // The clients finish their open commands, but the outcomes are discarded.
-        if let Some(open) = &mut self.open {
-            open.task = Task::Wait(open.began);
-        }
-        self.healed = Some(now);
-        self.retry = now;
-        self.journal.settled = None;
-        self.converged.clear();
-    }
-
-    fn send_only(&mut self, batch: usize, is_sent: fn(&Owner) -> bool) {
-        let commands = &mut Rc::make_mut(&mut self.script).batches[batch].commands;
-        commands.retain(|command| is_sent(&command.owner));
-        self.tasks.push_back(Task::Send(batch));
-    }
-
     /// Does what is due.
     pub(crate) fn step(&mut self, run: &mut Run<'_>) -> Due {
         let now = run.world.now();
@@ -231,11 +219,14 @@ impl StoreCoordinator {
                 | Task::Join
                 | Task::Conclude
                 | Task::Restart
+                | Task::Upgrade
                 | Task::Kill
                 | Task::LosePower
                 | Task::Stop
                 | Task::Restore
-                | Task::Start => now,
+                | Task::Start
+                | Task::Disconnect
+                | Task::StartClock => now,
             };
             if now < due {
                 return Ok(Some(due));
@@ -282,8 +273,14 @@ impl StoreCoordinator {
         let now = run.world.now();
         let node = self.store.primary;
         let machine = Arc::clone(&run.world.view().latest(node).supervisor().config);
-        let announce = |run: &mut Run<'_>, what: &str| {
+        let stop = |run: &mut Run<'_>, what: &str| {
             run.notify(Notice::PhaseBegins(&format!("{} {what}", machine.name)));
+            run.world.monitor_mut().observer_mut::<StoreRecorder>().expect_stop();
+        };
+        let restart = |run: &mut Run<'_>, how: Intervention, what: &str| {
+            stop(run, what);
+            run.world.intervene(node, how);
+            run.world.intervene(node, Intervention::Start);
         };
 
         match task {
@@ -291,7 +288,11 @@ impl StoreCoordinator {
                 self.journal.points.push(Point { at: now, batch: Some(batch) });
                 self.send(run, task);
             }
-            Task::Dump | Task::Compare(..) => self.send(run, task),
+            Task::Dump => {
+                self.journal.settled = None;
+                self.send(run, task);
+            }
+            Task::Compare(..) => self.send(run, task),
             Task::BackUp(_) => {
                 self.backup = Some(Backup { first: self.journal.points.len(), last: None });
                 self.journal.points.push(Point { at: now, batch: None });
@@ -299,34 +300,19 @@ impl StoreCoordinator {
                 return false;
             }
             Task::Conclude => {
-                // Unlike the machine's own copy, this list obeys `--only-faults`.
-                let allowed = self.config.machines[node.index()].faults.clone();
-                self.plan_comparisons(&allowed);
-                if self.tasks.is_empty() && self.journal.comparisons.is_empty() {
-                    run.waive("the state: no dump was compared, as `terminate` is not allowed");
-                }
-                if self.script.backup.is_some() && self.backup.is_none() {
-                    run.waive("the backup: a fault interrupted it");
-                }
+                self.plan_comparisons(run);
                 return false;
             }
-            Task::Restart => {
-                announce(run, "restarts gracefully");
-                run.world.intervene(node, Intervention::Terminate);
-                run.world.intervene(node, Intervention::Start);
-            }
-            Task::Kill => {
-                announce(run, "is killed, and restarts");
-                run.world.intervene(node, Intervention::Kill);
-                run.world.intervene(node, Intervention::Start);
-            }
+            Task::Restart => restart(run, Intervention::Terminate, "restarts gracefully"),
+            Task::Upgrade => restart(run, Intervention::Upgrade, "is upgraded"),
+            Task::Kill => restart(run, Intervention::Kill, "is killed, and restarts"),
             Task::LosePower => {
-                announce(run, "loses its power");
+                stop(run, "loses its power");
                 run.world.crash(node);
                 run.world.restart(node);
             }
             Task::Stop => {
-                announce(run, "is stopped, and its backup is restored");
+                stop(run, "is stopped, and its backup is restored");
                 run.world.intervene(node, Intervention::Kill);
             }
             Task::Restore => self.execute(run, RESTORE, &machine.commands[RESTORE]),
@@ -335,13 +321,17 @@ impl StoreCoordinator {
                 self.idle_since = now;
                 return false;
             }
+            Task::Disconnect => disconnect_clients(run),
+            Task::StartClock => self.shift = now.since(Time::ZERO),
             Task::Settle | Task::Wait(_) | Task::Join => return false,
         }
         true
     }
 
     /// Queues the final dumps: of each replica, and of the primary after a restore or a restart.
-    fn plan_comparisons(&mut self, faults: &[FaultKind]) {
+    fn plan_comparisons(&mut self, run: &mut Run<'_>) {
+        // Unlike the machine's own copy, this list obeys `--only-faults`.
+        let faults = self.config.machines[self.store.primary.index()].faults.clone();
         let last = self.journal.points.len() - 1;
         let replicas = self.config.load.servers[1..].iter();
         self.tasks.extend(replicas.map(|server| Task::Compare(Cause::Replica(*server), last)));
@@ -351,22 +341,43 @@ impl StoreCoordinator {
             if faults.contains(&FaultKind::PowerLoss) {
                 self.tasks.push_back(Task::LosePower);
             }
-            self.tasks.extend([Task::Stop, Task::Restore, Task::Join, Task::Start, Task::Recover]);
-            self.tasks.extend([Task::Settle, Task::Compare(Cause::Restore(first), last)]);
+            self.tasks.extend(RESTORE_TASKS);
+            self.tasks.push_back(Task::Compare(Cause::Restore(first), last));
         } else if faults.contains(&self.script.ending.kind()) {
-            let ending = self.script.ending;
-            let stop = match ending {
-                Ending::Terminate => Task::Restart,
-                Ending::Kill => Task::Kill,
-                Ending::PowerLoss => Task::LosePower,
-            };
-            self.tasks.extend([stop, Task::Recover, Task::Compare(ending.cause(), last)]);
+            let cause = self.script.ending.cause();
+            self.plan_event(cause);
+            self.tasks.push_back(Task::Compare(cause, last));
+        }
+
+        let has_disk_errors = !self.journal.disk_errors.is_empty();
+        if self.tasks.is_empty() && self.journal.comparisons.is_empty() && !has_disk_errors {
+            run.waive("the state: no dump was compared, as `terminate` is not allowed");
+        }
+        if self.script.backup.is_some() && self.backup.is_none() {
+            run.waive("the backup: a fault interrupted it");
+        }
+    }
+
+    /// Queues what brings a cause about while the store is at rest.
+    fn plan_event(&mut self, cause: Cause) {
+        match cause {
+            Cause::Restart => self.tasks.extend([Task::Restart, Task::Recover]),
+            Cause::Upgrade => self.tasks.extend([Task::Upgrade, Task::Recover]),
+            Cause::Kill => self.tasks.extend([Task::Kill, Task::Recover]),
+            Cause::PowerLoss => self.tasks.extend([Task::LosePower, Task::Recover]),
+            Cause::Restore(_) => {
+                self.tasks.extend([Task::BackUp(Time::ZERO), Task::Join]);
+                self.tasks.extend(RESTORE_TASKS);
+            }
+            Cause::Replica(_) | Cause::Faults => {}
         }
     }
 
     /// After a stop of the store, no batch is sent until its state has been dumped.
     fn notice_stops(&mut self, run: &Run<'_>) {
-        let stops = &run.world.monitor().observer::<StoreRecorder>().stops;
+        let StoreRecorder { stops, first_fault, disk_errors, .. } = run.world.monitor().observer();
+        self.journal.first_fault = *first_fault;
+        self.journal.disk_errors.clone_from(disk_errors);
         let new_stops = &stops[self.stops..];
         self.stops = stops.len();
         for &Stop { at, mut cause } in new_stops {
@@ -544,8 +555,9 @@ impl StoreCoordinator {
         }
 
         let mut dump = dump.map_err(|reason| {
-            let headline = format!("The dump fails for {limit} without faults:");
-            let message = Description::new(headline).with(Part::log(reason.lines()));
+            // An explanation of the hang may follow, which would bury the reason.
+            let message =
+                Description::new(format!("The dump fails for {limit} without faults: {reason}"));
             Finding {
                 kind: FindingKind::NoProgress,
                 property: REQUESTS_ANSWERED,
@@ -607,17 +619,25 @@ impl StoreCoordinator {
         {
             dump.entry(*owner).or_insert(Value::Null)[name] = match &response.outcome {
                 Reply::Ok(value) => value.clone(),
-                Reply::Error(error) => json!({"error": error}),
-                Reply::Unknown(reason) => return Err(format!("{text}: {reason}")),
+                Reply::Error(error) => dump::error(error),
+                Reply::Unknown(reason) => {
+                    return Err(format!("`{}`: {reason}", dump::shortened(text, COMMAND_CHARS)));
+                }
             };
         }
         Ok(dump)
     }
 }
 
+fn disconnect_clients(run: &mut Run<'_>) {
+    for (_, node) in run.clients() {
+        run.world.intervene(node, Intervention::Outage { silent: false });
+        run.world.intervene(node, Intervention::EndOutage { silent: false });
+    }
+}
+
 /// The commands that read the shared state, followed by those for each sequence.
-fn dump_commands(store: &Store, script: &Script) -> Vec<DumpCommand> {
-    let sequences = templates::sequences(&script.batches);
+fn dump_commands(store: &Store, sequences: Vec<SequenceId>) -> Vec<DumpCommand> {
     let mut commands = Vec::new();
     for owner in std::iter::once(None).chain(sequences.into_iter().map(Some)) {
         let id = owner.map(|id| id.to_string()).unwrap_or_default();
