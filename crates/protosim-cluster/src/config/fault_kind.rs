@@ -29,7 +29,7 @@ pub enum FaultKind {
     Stall,
     /// Clocks drift, and wall clocks jump.
     Clock,
-    /// Disks are slow or hang. Under `harsh-disk`, they also fail and fill up, as a store's always do.
+    /// Disks are slow, hang, or are full or fail for a moment. `harsh-disk` adds longer errors.
     Disk,
     /// A sector of a file is silently corrupted. Requires the `harsh-disk` profile.
     BitRot,
