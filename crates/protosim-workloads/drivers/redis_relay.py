@@ -28,12 +28,13 @@ READS = {
 
 
 def pipeline(connection, commands):
-    """Yields the reply to each command. For a transaction, that is its last one."""
+    """Yields the reply to each command. For a transaction, that is its first error or last reply."""
     connection.send_inline([command.replace(SEPARATOR, "\r\n") for command in commands])
     for command in commands:
-        for _ in range(command.count(SEPARATOR)):
-            connection.reply()
-        yield connection.reply()
+        # After a refused write, the success of a `WAITAOF` must not acknowledge it.
+        replies = [connection.reply() for _ in range(command.count(SEPARATOR) + 1)]
+        errors = [reply for reply in replies if type(reply) is common.ErrorReply]
+        yield errors[0] if errors else replies[-1]
 
 
 def pipelines(connection, commands):

@@ -135,7 +135,7 @@ fn dump_that_fails_has_its_reason_in_the_headline() {
 }
 
 #[test_kind::needs(redis)]
-fn redis_driver_reads_a_field_with_any_bytes() {
+fn redis_driver_reads_a_field_with_any_bytes_and_hides_no_error() {
     let project = Project::new(
         "",
         "machines.db.run = 'redis-server --protected-mode no --appendonly yes'\n\
@@ -144,6 +144,8 @@ fn redis_driver_reads_a_field_with_any_bytes() {
     );
     run(&project, &[&[r#"HSET seq000 "a\"b\r\n\xff" 1"#]], &[], None)
         .has(exit::OK, &["0 were errors", "1 comparison"]);
+    run(&project, &[&["SET seq000 a"], &["INCR seq000 ; PING"]], &[], None)
+        .has(exit::OK, &["(50 %)"]);
 }
 
 #[test]
