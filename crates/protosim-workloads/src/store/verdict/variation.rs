@@ -10,6 +10,8 @@
 use std::collections::BTreeSet;
 
 use protosim_cluster::config::FaultKind;
+use protosim_engine::engine::Time;
+use protosim_search::nemesis::small;
 use regex::Regex;
 
 use super::copies::{self, Prefix};
@@ -22,6 +24,10 @@ use crate::store::templates::{Batch, Owner};
 /// How many trials in a row must leave a difference standing. Some choices, such as the order of a
 /// hash table, are made only once in each process.
 const TRIALS: u64 = 6;
+
+/// The times of the batches in successive trials, relative to those of the run. A fault can delay a
+/// command past a deadline that it meets in the control.
+const PACES_PERCENT: [u64; 3] = [50, 100, 300];
 
 /// The number of sequences in each trial but the first, and of the copies of each.
 const SAMPLE: usize = 4;
@@ -74,10 +80,15 @@ fn trial(
     let whole = |original: &_| Prefix { original: *original, length: usize::MAX };
     let copies: Vec<_> = sample.iter().flatten().map(whole).collect();
     let is_orderly = config.allows_on(FaultKind::Terminate, store.primary);
+    let mut batches = copies::batches(batches, &copies);
+    let percent = PACES_PERCENT[small(seed % PACES_PERCENT.len() as u64) as usize];
+    for batch in &mut batches {
+        batch.at = Time::ZERO.plus(batch.at.since(Time::ZERO).percent(percent));
+    }
     let seen = twins.trial(Trial {
         seed: Some(seed),
         before: Some(if is_orderly { Cause::Restart } else { Cause::Kill }),
-        batches: copies::batches(batches, &copies),
+        batches,
         after: None,
     })?;
 
