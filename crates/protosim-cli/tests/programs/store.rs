@@ -183,7 +183,7 @@ fn report_names_a_server_that_listens_on_loopback() {
 
 #[test_kind::slow]
 fn sweep_finds_a_loss_during_recovery() {
-    let found = store("recovery").run("--set sync=rewrite sweep --seeds 0..40 --max-failures 1");
+    let found = store("recovery").run("--set sync=rewrite sweep --seeds 0..100 --max-failures 1");
     found.has(exit::BAD_HISTORY, &["store crashes (power loss"]);
 }
 
