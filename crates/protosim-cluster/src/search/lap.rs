@@ -11,6 +11,9 @@ use crate::config::FaultMix;
 /// The seeds at the start of a period in which an application's lap has priority.
 const SPRINT: u64 = 32;
 
+/// The most laps in one period. A short lap would otherwise crowd out the random faults.
+const LAPS_MAX: u64 = 3;
+
 /// What a search contributes to each lap.
 #[derive(Clone, Copy, Debug)]
 pub(super) struct List {
@@ -54,7 +57,10 @@ pub(super) fn entry(mix: FaultMix, seed: u64, lists: impl FnOnce() -> Vec<List>)
     }
 
     let slots_below = |end| (0..end).filter(|slot| is_lap_slot(mix, *slot)).count() as u64;
-    let slots = slots_below(SLOT_COUNT);
+    let slots = slots_below(SLOT_COUNT).min(LAPS_MAX * length);
+    if slots_below(slot) >= slots {
+        return None;
+    }
     // A lap that does not fit into one period goes on in the next.
     let per_period = if length <= slots { slots.next_multiple_of(length) } else { slots };
     let number = period.wrapping_mul(per_period).wrapping_add(slots_below(slot));
@@ -98,12 +104,17 @@ mod tests {
 
     #[test]
     fn each_period_begins_a_new_lap_and_any_hundred_seeds_have_a_whole_one() {
-        assert_eq!(entries(11, 700..701), [(0, 7 * 4 * 11)]);
+        assert_eq!(entries(11, 700..701), [(0, 7 * LAPS_MAX * 11)]);
         for first in 0..SLOT_COUNT {
             let all = entries(11, first..first + SLOT_COUNT).into_iter();
             let offsets = all.map(|(row, index)| (row, index % [11, 2][row]));
             assert_eq!(offsets.collect::<BTreeSet<_>>().len(), 13);
         }
+    }
+
+    #[test]
+    fn short_lap_leaves_most_seeds_to_others() {
+        assert_eq!(entries(1, 0..SLOT_COUNT).len(), 9);
     }
 
     #[test]

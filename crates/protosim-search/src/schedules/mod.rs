@@ -48,7 +48,9 @@ fn is_for_races(draw: &Draw<'_>, conditions: &Conditions) -> bool {
     if rivals.iter().all(|kind| matches!(kind, FaultKind::Disk | FaultKind::BitRot)) {
         return conditions.theme != Theme::Storm;
     }
-    conditions.theme == Theme::Races && !conditions.is_operational
+    // A suite gets the application mix by default, even if it tests one server with many threads.
+    conditions.theme == Theme::Races
+        && (!conditions.is_operational || draw.config.load.is_self_paced)
 }
 
 /// The allowed kinds of faults that need random seeds. Wrong clocks fit into any of those.
