@@ -67,8 +67,8 @@ impl ServerLog {
                 other.node == node && without_numbers(&other.text).eq(without_numbers(text))
             };
             if self.changes.len() < CHANGES_MAX && !self.changes.iter().any(is_same) {
-                let (text, nth) = (text.clone(), counts.changes);
-                self.changes.push(FileChange { node, text, nth, nth_rename: None });
+                let nth = counts.changes;
+                self.changes.push(FileChange { node, text: text.clone(), nth, nth_rename: None });
             }
         } else if let Event::Renamed = event {
             counts.renames += 1;

@@ -46,7 +46,8 @@ const fn is_lap_slot(mix: FaultMix, slot: u64) -> bool {
 
 /// `None` if the seed is no part of a lap. Only one that may be asks for the `lists`.
 pub(super) fn entry(mix: FaultMix, seed: u64, lists: impl FnOnce() -> Vec<List>) -> Option<Entry> {
-    let (period, slot) = (seed / SLOT_COUNT, seed % SLOT_COUNT);
+    let period = seed / SLOT_COUNT;
+    let slot = seed % SLOT_COUNT;
     if !is_lap_slot(mix, slot) {
         return None;
     }

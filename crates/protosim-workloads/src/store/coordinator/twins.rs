@@ -169,8 +169,9 @@ impl Twins<'_> {
 fn observe(mut twin: Simulation, first_batch: usize) -> Result<Observed, String> {
     twin.run_until(Time::MAX);
     let StoreCoordinator { script, journal, tasks, .. } = &*twin.coordinator();
-    let is_done = tasks.is_empty();
-    let Some(settled) = journal.settled.as_ref().filter(|_| is_done) else {
+    // With tasks left, this would be the dump of a reconnection, and not the last one.
+    let last_dump = if tasks.is_empty() { journal.settled.as_ref() } else { None };
+    let Some(settled) = last_dump else {
         let interruption = twin.interruption();
         let reason = interruption.lines().next().unwrap_or_default();
         return Err(format!("a twin of the run has no dump: {reason}"));

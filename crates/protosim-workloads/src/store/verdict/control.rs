@@ -107,10 +107,12 @@ pub(super) fn last_dump(journal: &Journal) -> Option<Comparison> {
         .comparisons
         .last()
         .filter(|ending| ending.last == settled.point && ending.cause <= Cause::PowerLoss);
-    Some(match ending.filter(|_| journal.is_impaired(at)) {
-        Some(ending) => Comparison { cause: Cause::Faults, ..ending.clone() },
-        None => own,
-    })
+    if let Some(ending) = ending
+        && journal.is_impaired(at)
+    {
+        return Some(Comparison { cause: Cause::Faults, ..ending.clone() });
+    }
+    Some(own)
 }
 
 /// The owners whose state no restart should change, not even later.

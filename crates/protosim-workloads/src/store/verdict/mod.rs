@@ -94,7 +94,9 @@ pub(crate) fn judge(coordinator: &StoreCoordinator, twins: Twins<'_>) -> Result<
     }
 
     // The damage that is known would show again, under further signatures.
-    if let Some(last_dump) = last_dump.as_ref().filter(|_| verdict.findings.is_empty()) {
+    if let Some(last_dump) = &last_dump
+        && verdict.findings.is_empty()
+    {
         control::judge(&report(last_dump), twins, &survival, &mut verdict)?;
     }
     Ok(verdict)
@@ -464,7 +466,9 @@ impl<'a> Judge<'a> {
             ahead.get_or_insert(*owner);
         }
         // A twin that has not finished its batch is no prefix either.
-        let ahead = ahead.filter(|_| self.uncertain_in_twins.is_empty());
+        if !self.uncertain_in_twins.is_empty() {
+            return Ok(None);
+        }
         Ok(ahead.map(|ahead| self.report.hole(behind, ahead)))
     }
 }
