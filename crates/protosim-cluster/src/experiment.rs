@@ -14,9 +14,7 @@ use protosim_engine::engine::NodeIndex;
 use protosim_engine::sut::SeedPlan;
 use serde_json::Value;
 
-use crate::config::Config;
 use crate::machine::{Machine, Message};
-use crate::observer::Observer;
 use crate::scenario::Scenario;
 use crate::search::Draw;
 use crate::simulation::Simulation;
@@ -35,10 +33,8 @@ pub trait Experiments {
     /// The reason why it describes no experiment.
     fn validate(&self, experiment: &Value) -> Result<(), String>;
 
-    /// Takes notes in the calm run, for [`Self::open`].
-    fn recorder(&self, config: &Config) -> Box<dyn Observer>;
-
-    /// Opens a lab on a cluster that has booted, and has `run` the `calm` scenario to its end.
+    /// Opens a lab on a cluster that has booted. The `run` of the `calm` scenario has just begun,
+    /// and the lab takes it to its end.
     fn open(&self, boot: Snapshot, calm: Scenario, run: &mut Simulation) -> Box<dyn Lab>;
 }
 
@@ -79,6 +75,12 @@ pub trait Proxy: Any + Debug + DynClone {
         message: &dyn Any,
     ) -> Vec<Message> {
         Vec::new()
+    }
+
+    /// Sees a line that a program has written to `/dev/assertions`. Returns whether the programs
+    /// have new work, such as an answer.
+    fn on_assertion(&mut self, node: NodeIndex, machine: &mut Machine, line: &str) -> bool {
+        false
     }
 
     /// The programs of a machine have run.

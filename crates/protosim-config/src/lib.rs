@@ -44,7 +44,7 @@ pub use builder::Builder;
 pub use clients::{ClientDefaults, ClientKeys, Clients};
 pub use container::Definition;
 pub use host::HostEnvironment;
-pub use load::load;
+pub use load::{load, load_servers};
 pub use lookup::{Environment, Lookup, interpreter, program_in_image};
 pub use placeholders::{Values, fill};
 pub use protosim_cluster::config::tomorrow;

@@ -11,7 +11,7 @@ use std::collections::BTreeSet;
 use std::path::{Path, PathBuf};
 use std::sync::Arc;
 
-use protosim_cluster::config::{Flags, patterns};
+use protosim_cluster::config::{Config, Flags, patterns};
 use protosim_cluster::scenario::Settings;
 use protosim_cluster::{Cluster, Parameters};
 use protosim_diagnostic::Diagnostic;
@@ -76,6 +76,20 @@ pub fn load(path: &Path, registry: &Registry, flags: Flags) -> Result<Arc<Cluste
         resolve: Box::new(move |settings| Ok(source.resolve(settings)?.config)),
     });
     Ok(Arc::new(cluster))
+}
+
+/// The servers that `text` describes, as if it were a file in `directory` without workloads. The
+/// caller adds its clients, and finishes the configuration.
+///
+/// # Errors
+///
+/// If a program or an image is missing.
+pub fn load_servers(text: &str, directory: &Path, flags: &Flags) -> Result<Config> {
+    let mut manifest = parse(text, &[])?;
+    manifest.load_containers(directory, flags, &std::convert::identity)?;
+    let Resolved { mut config, .. } = build(&manifest, directory, &Settings::new())?;
+    config.sources.extend(manifest.container_sources());
+    Ok(config)
 }
 
 impl Source {

@@ -213,11 +213,24 @@ impl<'a> Confirmation<'a> {
 
         let mut failures = 0;
         let mut on_cue = 0;
+        let mut other_symptoms = Vec::new();
         for number in 1..=attempts {
             let observation = run(&format!("attempt {number}"), &plan)?;
             on_cue += u16::from(!observation.has_missed_cue);
             let is_premature = has_faults && !observation.has_injected && self.finding.is_some();
             failures += u16::from(self.shows_failure(&observation) && !is_premature);
+            if !self.shows_failure(&observation) {
+                other_symptoms.extend(observation.symptoms.first().map(ToString::to_string));
+            }
+        }
+        if failures == 0
+            && let Some(symptom) = other_symptoms.first()
+        {
+            let share =
+                format!("{} of {}", other_symptoms.len(), counted(attempts.into(), "attempt"));
+            say(&format!("\nFAILS DIFFERENTLY  on Docker in {share}: {symptom}"));
+            say("It may be the same bug. Compare the logs with `protosim replay --logs -`.");
+            return Ok(Conclusion::Unconfirmed);
         }
         // A fault that has missed its moment says nothing about a fix.
         let is_pass = self.finding.is_none() && failures == 0;

@@ -2,6 +2,7 @@
 
 use std::fmt;
 
+use protosim_cluster::machine::output::cause_of_exit;
 use protosim_cluster::machine::reason;
 use protosim_engine::run::Finding;
 use protosim_kernel::Signal;
@@ -21,6 +22,8 @@ pub(crate) enum Symptom {
     SuiteFails {
         code: u8,
         cause: String,
+        /// Its last line, in the same form. The errors of earlier retries can displace that.
+        last_words: String,
     },
     SuiteHangs,
     ComposeGivesUp,
@@ -39,11 +42,19 @@ pub(crate) enum Symptom {
 }
 
 impl Symptom {
+    /// The exit of a suite after these lines of output.
+    pub(crate) fn of_suite(code: u8, lines: &[String]) -> Self {
+        let last = lines.iter().rposition(|line| !line.trim().is_empty()).unwrap_or(0);
+        let last_words = cause_of_exit(&lines[last..]);
+        Self::SuiteFails { code, cause: cause_of_exit(lines), last_words }
+    }
+
     pub(crate) fn shows(&self, Finding { property, place, .. }: &Finding) -> bool {
         match self {
             Self::TestFails(test) => *property == "test" && place == test,
-            Self::SuiteFails { code, cause } => {
-                *property == "suite-passes" && is_same_exit(place, "client", *code, cause)
+            Self::SuiteFails { code, cause, last_words } => {
+                let is_same = |cause: &String| is_same_exit(place, "client", *code, cause);
+                *property == "suite-passes" && (is_same(cause) || is_same(last_words))
             }
             Self::ComposeGivesUp => false,
             Self::SuiteHangs => *property == "requests-answered",
@@ -80,7 +91,7 @@ impl fmt::Display for Symptom {
     fn fmt(&self, formatter: &mut fmt::Formatter<'_>) -> fmt::Result {
         let text = match self {
             Self::TestFails(test) => format!("a test fails, {test}"),
-            Self::SuiteFails { code, cause } => {
+            Self::SuiteFails { code, cause, .. } => {
                 format!("the suite exits with code {code}: {cause}")
             }
             Self::ComposeGivesUp => "Compose gives up waiting for a dependency".to_owned(),
@@ -100,6 +111,21 @@ impl fmt::Display for Symptom {
 #[cfg(test)]
 mod tests {
     use super::*;
+
+    #[test]
+    fn errors_of_retries_do_not_hide_the_last_words_of_a_suite() {
+        let finding = Finding {
+            kind: protosim_engine::run::FindingKind::Safety,
+            property: "suite-passes",
+            place: "test.sh on client exits with code 1: the note is lost".to_owned(),
+            message: String::new().into(),
+            at: protosim_engine::engine::Time::ZERO,
+        };
+        let retry = "curl: (56) Recv failure: Connection reset by peer";
+        let shows = |last: &str| Symptom::of_suite(1, &[retry.into(), last.into()]).shows(&finding);
+        assert!(shows("the note is lost"));
+        assert!(!shows("the note is wrong"));
+    }
 
     #[test]
     fn exit_needs_the_same_service_code_and_cause() {

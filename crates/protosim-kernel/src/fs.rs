@@ -80,7 +80,7 @@ pub(crate) use disk::{decay, limit_space, mark_output, set_fault};
 pub use footprint::Footprint;
 pub use image::Image;
 pub(crate) use layout::{complete_image, create_directories, export, install, protect_root};
-pub use lock_gate::{LockGate, LockHold};
+pub use lock_gate::{LockGate, LockHold, LockKind};
 pub(crate) use locks::{descriptor_closed, flock, lock_holders, lock_range};
 pub use lookups::Lookups;
 pub(crate) use mapping::{map, mark_stores, mirror_of};

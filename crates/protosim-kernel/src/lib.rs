@@ -58,8 +58,8 @@ pub use event::{
 };
 pub use fs::{
     Attributes, Contents, CrashState, Difference, DiskFault, Footprint, HardLinks, Image, Landed,
-    LockGate, LockHold, Lookups, Loss, LostContents, Metadata, Mount, Permissions, Persistence,
-    STRICT_ONLY, SharedChange, Source, Storage,
+    LockGate, LockHold, LockKind, Lookups, Loss, LostContents, Metadata, Mount, Permissions,
+    Persistence, STRICT_ONLY, SharedChange, Source, Storage,
 };
 pub use machine::{Census, Hold, Machine, Stall, Totals};
 pub use net::SocketChange;

@@ -275,14 +275,14 @@ impl Machine {
         net::listening::all(&self.kernel)
     }
 
-    /// The gate before the write transactions of SQLite.
+    /// The gate before the transactions of SQLite.
     #[must_use]
     pub const fn lock_gate(&self) -> &fs::LockGate {
         &self.kernel.fs.lock_gate
     }
 
     /// Opens that gate, and lets it count from zero up to `closes_at`.
-    pub fn reset_lock_gate(&mut self, closes_at: Option<(u32, fs::LockHold)>) {
+    pub fn reset_lock_gate(&mut self, closes_at: Option<(fs::LockKind, u32, fs::LockHold)>) {
         self.kernel.wait_queues.notify(Channel::Anything);
         self.kernel.fs.lock_gate = fs::LockGate::default();
         self.kernel.fs.lock_gate.closes_at = closes_at;

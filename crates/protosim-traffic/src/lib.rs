@@ -11,6 +11,7 @@
 //! | `exchange`, `shape` | pair requests with replies, and name them |
 //! | [`http`] | recognizes and parses HTTP/1 |
 //! | [`wire`] | decodes PostgreSQL, MySQL and Redis into statements and replies |
+//! | [`in_process`] | reads the requests that tests make without a network, from a plugin's reports |
 //! | [`payload`] | reads what a single payload says without its connection |
 //! | [`state`] | finds the databases of a machine, including SQLite, and reads their rows |
 //!
@@ -22,6 +23,7 @@ mod bytes;
 mod connection;
 mod exchange;
 pub mod http;
+pub mod in_process;
 pub mod payload;
 mod segment;
 mod shape;

@@ -19,7 +19,7 @@ const WITHIN_SECONDS: u64 = 300;
 const SLOWDOWN: u64 = 5;
 
 /// Those of MySQL, PostgreSQL and Redis, which `races` can read.
-const DATABASE_PORTS: [u16; 3] = [3306, 5432, 6379];
+pub(super) const DATABASE_PORTS: [u16; 3] = [3306, 5432, 6379];
 
 const FAULTS: &str = "
 [faults]

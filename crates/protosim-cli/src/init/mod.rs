@@ -111,7 +111,7 @@ fn prove(draft: &mut Draft) -> Result<Trial, CliError> {
 fn attempt(draft: &mut Draft) -> Result<Trial, CliError> {
     guess::trusted(draft).map_err(CliError::usage)?;
     if draft.suite.is_empty() {
-        let hint = format!("add their command to {CONFIG_FILE}, and run `protosim init` again");
+        let hint = format!("use `protosim init -- COMMAND`, or add their command to {CONFIG_FILE}");
         return Err(CliError::usage("found no tests").hint(hint));
     }
     write(CONFIG_FILE, &draft.to_string())?;

@@ -8,7 +8,7 @@ use protosim_engine::engine::NodeSet;
 use protosim_engine::format::{counted, seconds};
 use protosim_engine::run::Verdict;
 
-use super::draft::measured_keys;
+use super::draft::{DATABASE_PORTS, measured_keys};
 use super::needs_docker;
 
 /// How many tests, or files of tests, are named for one set of services.
@@ -38,10 +38,17 @@ pub(super) fn verdict(config: &Config, calm: &CalmRun) -> Verdict {
     let is_offline =
         if has_plugin { calm.network_tests().is_empty() } else { calm.window().is_none() };
     if *verdict == Verdict::Pass && is_offline && !config.servers().is_empty() {
-        let reason = "no test reaches a service. Does the command run your integration tests?";
+        let reason = "no test reaches a service. Does the command run your integration tests? If \
+                      they call a web application in-process, use `protosim test --web-races`";
         return Verdict::Unknown(reason.to_owned());
     }
     verdict.clone()
+}
+
+/// Whether the suite reaches servers that call no others, as a web application's databases would.
+fn uses_only_databases(calm: &CalmRun) -> bool {
+    let Reach { direct, all } = calm.reach();
+    direct == all && DATABASE_PORTS.into_iter().any(|port| calm.has_client_on(port))
 }
 
 pub(super) fn text(config: &Config, calm: &CalmRun, verdict: &Verdict) -> String {
@@ -61,6 +68,8 @@ pub(super) fn text(config: &Config, calm: &CalmRun, verdict: &Verdict) -> String
     let has_races = measured_keys(calm).iter().any(|(key, _)| *key == "races");
     if *verdict == Verdict::Pass && calm.writes_over_http() && !has_races {
         text += "\nWith SQLite or a `dump`, `races = true` can also race these HTTP requests.\n";
+    } else if *verdict == Verdict::Pass && !calm.writes_over_http() && uses_only_databases(calm) {
+        text += "\nIf the tests call a web application in-process, `races = true` races their requests.\n";
     }
     let first = if let Verdict::Fail(finding) = &calm.verdict { Some(&**finding) } else { None };
     let mut findings = first.into_iter().chain(&calm.further);

@@ -13,6 +13,7 @@ use protosim_engine::sut::SystemUnderTest as _;
 use protosim_harness::cli::{self, Subcommand};
 use protosim_harness::search::artefacts::{self, SCENARIO, SHRUNK};
 use protosim_harness::search::regressions::tested_command;
+use protosim_workloads::suite::DatabaseSource;
 
 pub(crate) const NAME: &str = "test";
 
@@ -34,21 +35,18 @@ pub(crate) fn definition() -> Command {
         .required(true)
         .trailing_var_arg(true);
     let source = ClusterSource::TestCommand;
-    cli::flaky_search(protosim_commands::definition(
-        Subcommand::Sweep,
-        source,
-        TestArgs::augment_args,
-    ))
-    .name(NAME)
-    .about("Find flaky tests: run a test command under many schedules, orders and dates")
-    .override_usage("protosim test [OPTIONS] -- <COMMAND>...")
-    .display_order(0)
-    .mut_args(
-        |option| {
+    let sweep = protosim_commands::definition(Subcommand::Sweep, source, TestArgs::augment_args);
+    cli::flaky_search_unless(cli::flaky_search(sweep), "web_races")
+        .name(NAME)
+        .about("Find flaky tests: run a test command under many schedules, orders and dates")
+        .override_usage("protosim test [OPTIONS] -- <COMMAND>...")
+        .display_order(0)
+        .mut_args(|option| {
             if HIDDEN.contains(&option.get_id().as_str()) { option.hide(true) } else { option }
-        },
-    )
-    .arg(words)
+        })
+        // Each further worker would run the whole suite again, which often takes longer than all races.
+        .mut_arg("jobs", |jobs| jobs.default_value_if("web_races", "true", "1"))
+        .arg(words)
 }
 
 #[derive(Debug, Default, Args)]
@@ -63,6 +61,14 @@ pub(crate) struct TestArgs {
     /// The longest time for which a thread of a test command is starved [default: 1500ms].
     #[arg(long, value_name = "TIME", global = true)]
     max_delay: Option<Span>,
+    /// Race the requests that the tests make to their web application, instead of looking for
+    /// flaky tests.
+    #[arg(long, global = true)]
+    pub(super) web_races: bool,
+    /// For --web-races: simulate a server for this URL of PostgreSQL, MySQL or Redis, or those of
+    /// a Compose file.
+    #[arg(long, value_name = "URL|FILE", global = true, requires = "web_races")]
+    pub(super) database: Vec<DatabaseSource>,
     /// The result of a build that another process has just done.
     #[arg(long, hide = true)]
     pub(super) plan: Option<PathBuf>,
@@ -89,7 +95,7 @@ impl TestArgs {
 
     /// Whether the user means a test command, and not the cluster of a file.
     pub(crate) const fn has_command(&self) -> bool {
-        self.line.is_some() || self.within.is_some() || self.max_delay.is_some()
+        self.line.is_some() || self.within.is_some() || self.max_delay.is_some() || self.web_races
     }
 
     pub(super) fn line(&self) -> String {
@@ -98,8 +104,9 @@ impl TestArgs {
 
     pub(super) fn words(&self) -> Result<Vec<String>, Diagnostic> {
         let Some(line) = &self.line else {
-            let error = Diagnostic::new("--within and --max-delay apply only to `protosim test`");
-            return Err(error.hint("set `within` or `faults.max_delay` in protosim.toml"));
+            let error = "--within, --max-delay and --web-races apply only to `protosim test`";
+            let hint = "set `within`, `faults.max_delay` or `races` in protosim.toml";
+            return Err(Diagnostic::new(error).hint(hint));
         };
         let words = shlex::split(line).ok_or("the test command has an unclosed quote")?;
         if words.is_empty() {
@@ -133,6 +140,12 @@ impl TestArgs {
         }
         if let Some(max_delay) = self.max_delay {
             words.extend(["--max-delay".to_owned(), max_delay.to_string()]);
+        }
+        if self.web_races {
+            words.push("--web-races".to_owned());
+        }
+        for source in &self.database {
+            words.extend(["--database".to_owned(), source.to_string()]);
         }
         words
     }

@@ -53,6 +53,7 @@ pub(crate) fn run(
         files: plan.files,
         within: args.within(),
         max_delay,
+        web_races: args.web_races.then(|| args.database.clone()),
     };
     let into_system = |cluster: Arc<Cluster>, options| {
         let lists_tests = cluster.config.load.lists_tests;
@@ -73,6 +74,8 @@ fn prepare(args: &TestArgs) -> Result<(Plan, HostEnvironment), Diagnostic> {
     let words = args.words()?;
     let plan = match &args.plan {
         Some(file) => Plan::load(file)?,
+        // The whole command runs as it is, whatever its test runner is.
+        None if args.web_races => runners::plain(&words, &HostEnvironment::capture(&words)?),
         None => runners::plan(&words, &HostEnvironment::capture(&words)?)?,
     };
     let mut host = HostEnvironment::capture(&plan.mentioned_paths())?;

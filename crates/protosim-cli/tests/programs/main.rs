@@ -31,6 +31,7 @@ mod health;
 mod host_changes;
 mod idle;
 mod images;
+mod in_process;
 mod init;
 mod interruptions;
 mod jobs;

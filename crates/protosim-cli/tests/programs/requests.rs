@@ -2,7 +2,7 @@
 
 use insta::assert_snapshot;
 
-use crate::support::{Project, exit};
+use crate::support::{Output, Project, exit};
 
 /// Sends one request, and prints the body of its response.
 const CLIENT: &str = r#"#!/bin/bash
@@ -35,11 +35,11 @@ fn double_click_loses_an_update_in_sqlite() {
 #[test_kind::slow]
 fn stored_race_replays_until_it_is_fixed() {
     let project = likes("wal", &format!("./send POST /reset; {LIKE}; ./send POST /reset"));
-    project.run("sweep --out out").has(exit::BAD_HISTORY, &["wrong count: posts.likes)"]);
+    project.run("sweep --out out").has(exit::BAD_HISTORY, &["(posts in POST /like)"]);
     project.shell("mkdir regressions; cp out/failures/*/scenario.json regressions").exits(exit::OK);
     project
         .run("replay regressions/scenario.json --logs -")
-        .has(exit::BAD_HISTORY, &["likes is 1 instead of 2"]);
+        .has(exit::BAD_HISTORY, &["`posts.likes` at 1 instead of 2"]);
 
     project.edit_config("wal", "wal locked");
     project.run("sweep").has(exit::OK, &["pairs: 1 raced", "skipped as a fixture: POST /reset"]);
@@ -52,6 +52,36 @@ fn two_successes_fail_if_either_order_refuses_one() {
     likes("single graphql", LIKE).run("run --seed 0").has(exit::BAD_HISTORY, &["both succeed"]);
 }
 
+/// Runs the sweep of an application in `requests/`, whose suite sends these requests.
+fn sweep(server: &str, requests: &[&str]) -> Output {
+    let suite = Vec::from_iter(requests.iter().map(|request| format!("./send {request}")));
+    let project = likes("", &suite.join("; "));
+    project.write("likes.py", server);
+    project.run("sweep --jobs 1 --count-failures")
+}
+
+#[test]
+fn deletion_that_an_acknowledged_write_would_have_prevented_is_not_excused() {
+    let requests = ["POST /folder/file", "DELETE /folder/file", "DELETE /folder"];
+    let output = sweep(include_str!("requests/folders.py"), &requests);
+    output.has(
+        exit::BAD_HISTORY,
+        &["1 failed", "(files in DELETE /folder)", "3 of 3 writing routes"],
+    );
+}
+
+#[test]
+fn pair_that_conflicts_is_also_held_between_its_reads() {
+    let output = sweep(include_str!("requests/revisions.py"), &["PATCH /a", "PATCH /b"]);
+    output.has(exit::BAD_HISTORY, &["(doc in PATCH /a)"]);
+}
+
+#[test]
+fn race_in_statistics_is_only_a_note() {
+    let output = likes("locked counted", LIKE).run("sweep --jobs 1");
+    output.has(exit::OK, &["tolerated: races in `daily_stats`"]);
+}
+
 #[test]
 fn server_that_cannot_race_does_not_pass() {
     let output = likes("serial", LIKE).run("sweep --jobs 1 --count-failures");
@@ -60,7 +90,7 @@ fn server_that_cannot_race_does_not_pass() {
 
 #[test]
 fn kill_between_two_commits_is_not_repaired_by_a_retry() {
-    let output = likes("audited", LIKE).run("run --seed 1");
+    let output = likes("receipts", LIKE).run("run --seed 1");
     output.has(exit::BAD_HISTORY, &["Partial write", "the server is killed before"]);
 }
 
@@ -69,7 +99,7 @@ fn data_outside_a_known_database_needs_a_dump() {
     let project = likes("memory", LIKE);
     project.run("run --seed 0").has(exit::UNKNOWN, &["Set `dump`"]);
     project.append_config("dump = './send GET /'");
-    project.run("run --seed 0").has(exit::BAD_HISTORY, &["likes is 1 instead of 2"]);
+    project.run("run --seed 0").has(exit::BAD_HISTORY, &["`dump.likes` at 1 instead of 2"]);
 }
 
 #[test]
@@ -89,10 +119,10 @@ fn example_has_five_mistakes_and_their_fixes() {
     let example = concat!(env!("CARGO_MANIFEST_DIR"), "/../../examples/tickets");
     project.shell(&format!("cd {example}; cp *.py *.sql *.toml $OLDPWD")).exits(exit::OK);
     let signatures = [
-        "(lost update: users.settings)",
-        "(check-then-act: users.credit)",
-        "(duplicate row: +tickets)",
-        "(partial write: users.credit)",
+        "(users in POST /configure)",
+        "(users in POST /redeem)",
+        "(tickets in POST /book)",
+        "(users in POST /refund)",
         "(unhandled constraint violation: users_pkey)",
     ];
     project.run("sweep --jobs 1 --count-failures").has(exit::BAD_HISTORY, &signatures);

@@ -109,6 +109,8 @@ pub struct PacketLog {
     writes_over_http: bool,
     /// The ports to which servers send.
     backend_ports: BTreeSet<u16>,
+    /// The ports to which clients send.
+    frontend_ports: BTreeSet<u16>,
 }
 
 impl CalmRun {
@@ -164,6 +166,12 @@ impl CalmRun {
         self.packets.backend_ports.contains(&port)
     }
 
+    /// Whether a client sends to this port of a server.
+    #[must_use]
+    pub fn has_client_on(&self, port: u16) -> bool {
+        self.packets.frontend_ports.contains(&port)
+    }
+
     /// The traffic among all machines, in order.
     pub fn traffic(&self) -> &[Sent] {
         &self.packets.traffic
@@ -198,10 +206,11 @@ impl Observer for PacketLog {
         }
         self.traffic.push(Sent { at, from, to, is_data: packet.continues_connection() });
         self.machines.insert(packet.to, to);
+        let (_, port) = packet.ports();
         if self.clients.contains(from) {
+            self.frontend_ports.insert(port);
             self.writes_over_http |= Head::of(packet.data()).is_some_and(Head::is_write);
         } else {
-            let (_, port) = packet.ports();
             self.backend_ports.insert(port);
         }
         None

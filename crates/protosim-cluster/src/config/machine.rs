@@ -29,6 +29,8 @@ pub struct MachineConfig {
     pub group: String,
     /// Its other host names.
     pub aliases: Vec<String>,
+    /// A port that clients without an image reach at `localhost`, as if Docker had published it.
+    pub published_port: Option<u16>,
     /// Whether it is a dependency that is not under test.
     pub is_trusted: bool,
     /// Whether its program is the built-in mock of an HTTP API.

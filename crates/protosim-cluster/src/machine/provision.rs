@@ -67,6 +67,11 @@ fn published_ports(cluster: &Config, host: Ipv4Addr) -> Vec<Forward> {
         if server.endpoints().first().is_some_and(|endpoint| endpoint.is_internal) {
             continue;
         }
+        forwards.extend(server.published_port.map(|port| Forward {
+            from: SocketAddrV4::new(host, port),
+            to: SocketAddrV4::new(address(position), port),
+            is_udp: false,
+        }));
         for port in server.container.iter().flat_map(|container| &container.ports) {
             forwards.extend(port.published.map(|published| Forward {
                 from: SocketAddrV4::new(host, published),

@@ -42,9 +42,7 @@ impl Snapshot {
             let servers = NodeSet::first(names.servers);
             run.add_observer(PacketLog::new(all.difference(servers)));
             run.add_observer(ServerLog::new(servers));
-            if let Some(experiments) = experiments {
-                run.world.monitor_mut().add_observer(experiments.recorder(&self.cluster.config));
-            }
+            lab = experiments.map(|experiments| experiments.open(self.fork(), scenario, &mut run));
             run.run_until(end);
 
             let seen = |tracker: Option<RoundTripTracker>| tracker.unwrap_or_default().seen();
@@ -55,7 +53,6 @@ impl Snapshot {
             calm.servers = std::mem::take(run.world.monitor_mut().observer_mut());
             let mut workloads = self.cluster.workloads.iter();
             calm.tests = workloads.find_map(|each| each.tests(&run.world)).unwrap_or_default();
-            lab = experiments.map(|experiments| experiments.open(self, scenario, &mut run));
             calm.experiments = lab.as_ref().map(|lab| lab.plan()).unwrap_or_default();
         }
         if run.has_ended() {

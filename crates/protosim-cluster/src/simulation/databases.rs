@@ -1,7 +1,7 @@
 //! Reads the databases of a run. `protosim-traffic` does the work in forks of single machines, so
 //! no time passes, and the run does not change.
 
-use protosim_engine::engine::NodeIndex;
+use protosim_engine::engine::{NodeIndex, NodeSet};
 use protosim_kernel::Machine;
 use protosim_traffic::state::{self, Database, DumpError, State};
 use protosim_traffic::wire::Engine;
@@ -11,9 +11,14 @@ use super::run::Simulation;
 impl Simulation {
     /// Finds the databases that the servers have now. That takes a few logins, so keep the result.
     pub fn databases(&mut self) -> Vec<(NodeIndex, Database)> {
+        self.databases_of(NodeSet::first(self.cluster.config.names.servers))
+    }
+
+    /// Like [`Self::databases`], for any machines.
+    pub fn databases_of(&mut self, machines: NodeSet) -> Vec<(NodeIndex, Database)> {
         let traffic = self.world.monitor().run_context.traffic.borrow().clone();
         let mut databases = Vec::new();
-        for node in NodeIndex::first(self.cluster.config.names.servers) {
+        for node in machines.iter() {
             let Some(mut fork) = self.fork_machine(node) else { continue };
             let config = &self.world.view().latest(node).supervisor().config;
             let commands = Vec::from_iter(config.run.iter().map(|program| &program.command));

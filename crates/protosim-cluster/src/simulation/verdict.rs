@@ -165,7 +165,10 @@ fn add_context(finding: &mut Finding, world: &World, scenario: &Scenario, has_bo
         }
     }
     message.extend(transcript::settings(cluster, &scenario.cluster));
-    message.push(notes.transcript.timeline(&cluster.config, finding.at));
+    // In the experiment of a test command, the only lines are old ones of its test runner.
+    if scenario.cluster.experiment.is_none() || cluster.config.command.is_none() {
+        message.push(notes.transcript.timeline(&cluster.config, finding.at));
+    }
     let hint = scenario.cluster.date.unwrap_or_default().hint(&message.to_string());
     message.extend(hint.map(Part::prose));
 }

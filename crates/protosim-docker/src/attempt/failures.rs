@@ -79,7 +79,6 @@ impl Attempt<'_> {
 
     fn judge_exit(&mut self, node: NodeIndex, code: u8, lines: &[String]) {
         let machine = &self.project.machines[node.index()];
-        let cause = cause_of_exit(lines);
         if machine.is_client() {
             self.suites.remove(node);
             // A runner that exits with 0 may have retried a failed test.
@@ -88,9 +87,10 @@ impl Attempt<'_> {
             let tests = failed_tests(&reports.unwrap_or_default(), &self.written_xml(node), output);
             self.symptoms.extend(tests.into_iter().map(Symptom::TestFails));
             if code != 0 {
-                self.symptoms.push(Symptom::SuiteFails { code, cause });
+                self.symptoms.push(Symptom::of_suite(code, lines));
             }
         } else if code != 0 && !is_excused(machine, code, self.judged[&node].failures) {
+            let cause = cause_of_exit(lines);
             self.symptoms.push(Symptom::Exits { group: machine.group.clone(), code, cause });
         }
     }

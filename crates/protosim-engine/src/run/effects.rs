@@ -71,6 +71,27 @@ pub struct ExperimentCounts {
     pub results: BTreeMap<String, Hits>,
     /// Facts that hold for all runs, such as the size of the plan.
     pub notes: BTreeSet<String>,
+    /// For each route that writes, the furthest that any run has got with it.
+    #[serde(default, skip_serializing_if = "BTreeMap::is_empty")]
+    pub routes: BTreeMap<String, RouteProgress>,
+}
+
+/// How far the races of a route have got, the least first.
+#[derive(
+    Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize, JsonSchema,
+)]
+#[serde(rename_all = "kebab-case")]
+pub enum RouteProgress {
+    /// No run has had it.
+    Untried,
+    /// Its request has failed when it was sent again.
+    Failed,
+    /// It has changed no data that is compared.
+    ChangedNothing,
+    /// No other request could run in the middle of it.
+    NeverOverlapped,
+    /// It has overlapped with another request.
+    Raced,
 }
 
 impl ExperimentCounts {
@@ -81,6 +102,15 @@ impl ExperimentCounts {
         self.overlapping_runs += other.overlapping_runs;
         add_hits(&mut self.results, &other.results);
         self.notes.extend(other.notes.iter().cloned());
+        for (route, progress) in &other.routes {
+            self.advance_route(route.clone(), *progress);
+        }
+    }
+
+    /// Notes how far a route has got, unless it has been further.
+    pub fn advance_route(&mut self, route: String, progress: RouteProgress) {
+        let known = self.routes.entry(route).or_insert(progress);
+        *known = progress.max(*known);
     }
 
     const fn is_empty(&self) -> bool {

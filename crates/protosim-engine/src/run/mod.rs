@@ -46,12 +46,12 @@ pub use controls::Controls;
 pub use costs::{Cost, Costs, Purpose};
 pub use coverage::{Coverage, ERROR, NOT_SIMULATED};
 pub use description::{
-    CellChange, Description, DifferingRow, Labeled, ListItem, Part, RowChange, SideStep, TimedLine,
-    TimedOperation,
+    CellChange, Description, DifferingRow, Labeled, ListItem, Part, RowChange, SideStep, StepRole,
+    TimedLine, TimedOperation,
 };
 pub use driven::{Driven, Monitor, Totals, Watched, Work};
 pub use driver::{Driver, Ended, Progress, QUIET_TIMEOUTS};
-pub use effects::{Effects, ExperimentCounts, Hits, LapProgress};
+pub use effects::{Effects, ExperimentCounts, Hits, LapProgress, RouteProgress};
 pub use event::{ClientEvent, Relevance};
 pub use finding::{Finding, FindingKind, STEP};
 pub use host_changes::HostChanges;

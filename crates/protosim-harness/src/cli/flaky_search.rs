@@ -82,6 +82,12 @@ pub fn flaky_search(sweep: Command) -> Command {
         .mut_arg("duration", |option| option.help(duration))
 }
 
+/// Makes a [`flaky_search`] an ordinary sweep if the flag with this ID is given.
+#[must_use]
+pub fn flaky_search_unless(search: Command, flag: &'static str) -> Command {
+    search.mut_arg(MARKER, |marker| marker.default_value_if(flag, "true", None))
+}
+
 /// Whether these are the arguments of such a search.
 pub(super) fn is_requested(matches: &ArgMatches) -> bool {
     matches.try_contains_id(MARKER).unwrap_or(false)

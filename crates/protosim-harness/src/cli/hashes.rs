@@ -34,6 +34,9 @@ const CHEAP_SEEDS: Range<u64> = 0..8;
 /// The same for costly runs. The process needs a boot, which must be a small share of the time so far.
 const COSTLY_SEEDS: Range<u64> = 15..16;
 
+/// The same for the experiments of a test command. The process must first run all its tests again.
+const RECORDED_SEEDS: Range<u64> = 255..256;
+
 /// Ends the line of a run that need not repeat.
 const CUT_SHORT: &str = " (cut short)";
 
@@ -123,7 +126,14 @@ impl Repetition {
 impl<'a> OtherProcess<'a> {
     /// A process for a few of `all` seeds.
     pub(super) fn for_sweep(system: &'a System, settings: Settings, all: &Range<u64>) -> Self {
-        let offsets = if system.has_costly_runs() { COSTLY_SEEDS } else { CHEAP_SEEDS };
+        let has_experiments = || system.seed_plan(&settings.of(Seed::new(0))).is_some();
+        let offsets = if !system.has_costly_runs() {
+            CHEAP_SEEDS
+        } else if system.tested_command.is_some() && has_experiments() {
+            RECORDED_SEEDS
+        } else {
+            COSTLY_SEEDS
+        };
         let seed = |offset| all.end.min(all.start.saturating_add(offset));
         Self::new(system, settings, seed(offsets.start)..seed(offsets.end))
     }

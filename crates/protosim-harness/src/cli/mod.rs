@@ -62,7 +62,7 @@ use protosim_engine::system::System;
 pub use self::directory::Directory;
 pub use self::error::CliError;
 pub use self::fail_on::{Class, FailOn};
-pub use self::flaky_search::flaky_search;
+pub use self::flaky_search::{flaky_search, flaky_search_unless};
 pub use self::known::KnownArgs;
 pub use self::options::Jobs;
 use self::options::{ADVANCED, SearchArgs, find_scenario};

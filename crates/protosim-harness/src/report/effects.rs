@@ -3,7 +3,7 @@
 use std::collections::BTreeMap;
 
 use protosim_engine::format::{count, counted, wall};
-use protosim_engine::run::{Effects, Hits, LapProgress, RequestCounts};
+use protosim_engine::run::{Effects, Hits, LapProgress, RequestCounts, RouteProgress};
 
 /// Why a search in which no run failed has no verdict.
 pub const VACUOUS: &str = "no fault had an effect";
@@ -19,7 +19,42 @@ pub type Row = (&'static str, String);
 pub fn rows(effects: &Effects, runs: u64, is_verbose: bool) -> Vec<Row> {
     let experiments = &effects.experiments;
     let mut rows = labeled("tested", experiments.notes.iter().cloned().chain(experiments.lines()));
+    rows.extend(route_rows(&experiments.routes, is_verbose));
     rows.extend(fault_rows(effects, runs.saturating_sub(experiments.runs), is_verbose));
+    rows
+}
+
+/// Says which of the writing routes have raced, and why the others have not.
+fn route_rows(routes: &BTreeMap<String, RouteProgress>, is_verbose: bool) -> Vec<Row> {
+    if routes.is_empty() {
+        return Vec::new();
+    }
+    let with = |wanted: RouteProgress| {
+        let matching = routes.iter().filter(|(_, progress)| **progress == wanted);
+        Vec::from_iter(matching.map(|(route, _)| route.as_str()))
+    };
+    let limit = if is_verbose { usize::MAX } else { NAMES_SHOWN };
+    let list = |routes: &[&str], remark: &str| {
+        let mut lines =
+            Vec::from_iter(routes.iter().take(limit).map(|route| format!("{route}{remark}")));
+        if routes.len() > limit {
+            lines.push(format!("and {} more{remark}: use -v", routes.len() - limit));
+        }
+        lines
+    };
+
+    let raced = with(RouteProgress::Raced);
+    let all = counted(routes.len() as u64, "writing route");
+    let share = format!("{} of {all} that the tests call", raced.len());
+    let mut rows = labeled("raced", std::iter::once(share).chain(list(&raced, "")));
+    let reasons = [
+        (RouteProgress::Untried, " (not reached)"),
+        (RouteProgress::Failed, " (failed when replayed)"),
+        (RouteProgress::ChangedNothing, " (changed no data)"),
+        (RouteProgress::NeverOverlapped, " (never overlapped)"),
+    ];
+    let others = reasons.into_iter().flat_map(|(progress, remark)| list(&with(progress), remark));
+    rows.extend(labeled("not raced", others));
     rows
 }
 

@@ -508,7 +508,8 @@ fn omissions(summary: &Summary, context: &SweepContext) -> Vec<Row> {
         line("unfinished", format!("seed {} was stopped after {}", seed.number(), wall(ns)));
     }
     if context.lacks_cross_check && summary.passed > 0 {
-        let need = if summary.lists_tests() { "a longer search" } else { "16 seeds" };
+        let is_later = summary.lists_tests() || summary.effects.experiments.runs > 0;
+        let need = if is_later { "a longer search" } else { "16 seeds" };
         line("determinism", format!("not checked in a second process, which takes {need}"));
     }
     if let Some(reason) = &context.host_change {
@@ -621,7 +622,7 @@ pub(super) fn tested(summary: &Summary, context: &SweepContext) -> Vec<Row> {
     let search_ns = search_time(context);
     rows.extend(effects::lap(&summary.effects.lap, search_ns));
     rows.extend(causes::varied(summary));
-    if context.has_unknown_runner {
+    if context.has_unknown_runner && summary.effects.experiments.runs == 0 {
         let text = "not recognized, so the whole command was searched as one test";
         rows.push(("test runner", text.to_owned()));
     }

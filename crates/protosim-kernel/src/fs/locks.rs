@@ -282,9 +282,8 @@ pub(crate) fn lock_range(call: &mut Call<'_>, id: FileId, command: u32, address:
         return Ok(0);
     }
 
-    if lock.is_exclusive {
-        call.kernel.fs.lock_gate.admit(call.tid, &lock.range)?;
-    }
+    let purpose = if lock.is_exclusive { super::LockKind::Write } else { super::LockKind::Read };
+    call.kernel.fs.lock_gate.admit(call.tid, purpose, &lock.range)?;
     match locks.first_conflict(&lock) {
         Some(held) if waits && held.owner.machine().is_some() => {
             return Err(wait_for_remote(call.kernel));

@@ -13,6 +13,12 @@ use super::recording::{Exchange, is_sql_write};
 /// A write of fewer routes may be just what the suite tests.
 const ROUTES_MIN: usize = 4;
 
+/// Words, and parts of words, in the names of tables for audits, revisions and statistics.
+const RECORD_WORDS: [&str; 7] =
+    ["action", "activities", "activity", "log", "logs", "stat", "stats"];
+const RECORD_STEMS: [&str; 7] =
+    ["audit", "changelog", "eventlog", "histor", "logentry", "revision", "statistic"];
+
 #[derive(Debug, Default)]
 pub(crate) struct Bookkeeping {
     /// The shapes of the routine writes.
@@ -21,6 +27,10 @@ pub(crate) struct Bookkeeping {
     pub(crate) routine_tables: BTreeSet<String>,
     /// The tables to which requests add rows, but which they never read or update.
     logs: BTreeSet<String>,
+    /// The tables to which most writing routes add rows, but which none of them reads.
+    journals: BTreeSet<String>,
+    /// All tables that requests use.
+    tables: BTreeSet<String>,
 }
 
 impl Bookkeeping {
@@ -56,11 +66,22 @@ impl Bookkeeping {
             routine_tables: inserts.flat_map(|insert| insert.tables()).collect(),
             routine: of_safe_requests.into_keys().collect(),
             logs: &written - &read,
+            journals: journals(exchanges, ROUTES_MIN.max(writing_routes / 2)),
+            tables: &written | &read,
         }
     }
 
     pub(crate) fn is_log(&self, table: &str) -> bool {
-        self.logs.contains(unqualified(table))
+        self.logs.contains(unqualified(table)) || self.keeps_records(table)
+    }
+
+    /// Whether a table only keeps track of the real data: audits, revisions or statistics.
+    pub(crate) fn keeps_records(&self, table: &str) -> bool {
+        let name = unqualified(table);
+        let versioned = name.strip_suffix("_version").or_else(|| name.strip_suffix("_versions"));
+        has_name_of_records(name)
+            || self.journals.contains(name)
+            || versioned.is_some_and(|original| self.tables.contains(original))
     }
 
     /// Whether a statement only adds to a log, in a transaction of its own.
@@ -78,6 +99,35 @@ impl Bookkeeping {
     }
 }
 
+/// The tables into which at least this many routes insert, and with which no writer does more.
+fn journals(exchanges: &[Exchange], routes_min: usize) -> BTreeSet<String> {
+    let mut routes = BTreeMap::<String, BTreeSet<String>>::new();
+    let mut used = BTreeSet::new();
+    for Exchange { request, statements, .. } in
+        exchanges.iter().filter(|each| !each.request.is_safe())
+    {
+        for statement in statements {
+            if begins_with(statement, "INSERT") {
+                for table in statement.tables() {
+                    routes.entry(table).or_default().insert(request.route());
+                }
+            } else {
+                used.extend(statement.tables());
+            }
+        }
+    }
+    routes.retain(|table, routes| routes.len() >= routes_min && !used.contains(table));
+    routes.into_keys().collect()
+}
+
+fn has_name_of_records(table: &str) -> bool {
+    let name = table.to_lowercase();
+    let is_telling = |word: &str| {
+        RECORD_WORDS.contains(&word) || RECORD_STEMS.iter().any(|stem| word.contains(stem))
+    };
+    name.split(['_', '-', ':']).any(is_telling)
+}
+
 /// The name of a table in statements. In a dump, it may follow a database and a schema.
 pub(crate) fn unqualified(table: &str) -> &str {
     table.rsplit('.').next().unwrap_or(table)
@@ -85,4 +135,19 @@ pub(crate) fn unqualified(table: &str) -> &str {
 
 fn begins_with(statement: &Statement, keyword: &str) -> bool {
     statement.text.split_whitespace().next().is_some_and(|word| word.eq_ignore_ascii_case(keyword))
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn record_keeping_is_told_by_whole_words_or_long_stems() {
+        for table in ["django_admin_log", "db:app.public.shop_historicalorder", "repo_stats"] {
+            assert!(Bookkeeping::default().keeps_records(table), "{table}");
+        }
+        for table in ["catalog", "blog_post", "order_status", "transaction", "log.users"] {
+            assert!(!Bookkeeping::default().keeps_records(table), "{table}");
+        }
+    }
 }

@@ -4,7 +4,7 @@
 //! retry, the data may also be that of two requests, because HTTP does not promise otherwise.
 
 use protosim_engine::engine::{NodeIndex, Span, Time};
-use protosim_kernel::LockHold;
+use protosim_kernel::{LockHold, LockKind};
 
 use super::bookkeeping::Bookkeeping;
 use super::compare::Difference;
@@ -84,7 +84,7 @@ fn commits(
             commits.push((query.sender, points::before(&activity.queries, index)));
         }
     }
-    for point in points::locks(activity, LockHold::Block) {
+    for point in points::locks(activity, LockKind::Write, LockHold::Block) {
         if let Point::Lock { node, .. } = point {
             commits.push((node, point));
         }
@@ -140,9 +140,10 @@ impl Interruptions<'_, '_> {
         if how == Release::Kill && !self.survives_restart(node)? {
             self.conclusion.caveat =
                 Some("a retry after a kill: the request fails after any restart");
-        } else if let Some((reference, difference)) = self.damage(&trial)? {
-            self.conclusion
-                .report(report::interruption(&trial, reference, &difference), &trial.steps);
+        } else if let Some((reference, mut difference)) = self.damage(&trial)? {
+            report::sort_rows(&mut difference, trial.call(0));
+            let finding = report::interruption(&trial, reference, &difference);
+            self.conclusion.report(finding, &trial.steps);
         }
         Ok(())
     }
@@ -189,7 +190,7 @@ impl Interruptions<'_, '_> {
         };
         for table in minor.tables() {
             let note =
-                format!("tolerated after interruptions: rows of `{table}`, which no request reads");
+                format!("tolerated after interruptions: rows of `{table}`, which looks like a log");
             self.conclusion.counts.notes.insert(note);
         }
         Ok(None)

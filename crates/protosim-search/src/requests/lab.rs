@@ -1,10 +1,9 @@
 //! Carries out the cases on one worker.
 //!
-//! Each worker records the suite once. It then repeats that run, pauses it just before the first
-//! request of a case, and takes a snapshot without the suite: the *base* of the case. Cases follow
-//! the order of the suite, so the repetition rarely has to start again.
+//! Each worker records the suite once. For a case, it returns to the moment just before the first
+//! request, and takes a snapshot in which the suite does not go on: the *base* of the case.
 
-use std::collections::VecDeque;
+use std::collections::{BTreeSet, VecDeque};
 use std::rc::Rc;
 use std::sync::Arc;
 
@@ -12,83 +11,122 @@ use protosim_cluster::Simulation;
 use protosim_cluster::config::Config;
 use protosim_cluster::experiment::{Lab, Script, Snapshot};
 use protosim_cluster::scenario::Scenario;
-use protosim_engine::engine::Time;
-use protosim_traffic::state::State;
+use protosim_engine::engine::{NodeIndex, NodeSet, Time};
+use protosim_engine::run::RouteProgress;
+use protosim_traffic::state::{Database, State};
 use serde::Deserialize as _;
 use serde_json::{Value, json};
 
 use super::bookkeeping::Bookkeeping;
+use super::borrowing::borrow;
 use super::compare::Comparer;
-use super::plan::{Case, Plan};
-use super::proxy::{Command, Target};
-use super::recording::{Recorder, Recording};
-use super::script::{Conclusion, QUIET, Step};
+use super::plan::{Case, Plan, first_cases};
+use super::proxy::{Command, Target, TrialProxy};
+use super::recording::{Exchange, Recorder, Recording, Server};
+use super::repetition::Repetition;
+use super::script::{Conclusion, Player, QUIET, Step};
 use super::trial::{Bench, Result, Storage, script};
 use super::{interruption, race};
 
 /// The files of a failure are written while the next seeds run. Each base holds real processes.
 const BASES_MAX: usize = 4;
 
-/// Plans the cases of the calm `run`, which has ended.
+/// Records the calm `run`, and plans its cases.
 pub(super) fn open(boot: Snapshot, calm: Scenario, run: &mut Simulation) -> Box<dyn Lab> {
     let config = Arc::clone(boot.config());
-    let dump = config.load.races.as_ref().and_then(|races| races.dump.clone());
+    let repetition = Repetition::record(boot, calm, run);
     let mut recording = run.observer::<Recorder>().recording.clone();
     let bookkeeping = Bookkeeping::of(&recording.exchanges);
     for statement in recording.exchanges.iter_mut().flat_map(|each| &mut each.statements) {
         bookkeeping.discount(statement);
     }
-    let mut databases = run.databases();
     let mut plan = Plan::of(&recording);
-    if dump.is_some() {
-        let is_unreadable = |database: &mut _| run.dump(std::slice::from_ref(database)).is_err();
-        for (_, database) in databases.extract_if(.., is_unreadable) {
-            plan.notes.insert(format!("not compared: {database}, except through `dump`"));
+    if config.command.is_some() {
+        if run.has_violation() {
+            let note =
+                "warning: the tests fail without any race, so they may have made fewer requests";
+            plan.notes.insert(note.to_owned());
+        }
+        let first = first_cases(&plan.cases);
+        if first < plan.cases.len() {
+            plan.notes
+                .insert(format!("plan: by default the first {first}, and all with `--duration`"));
         }
     }
     for (engine, reason) in run.undecoded_traffic() {
         plan.notes.insert(format!("not decoded: statements of {engine}, because of {reason}"));
         plan.caveat = Some("commits on unreadable database connections: turn off their TLS");
     }
-    plan.notes.extend(databases.iter().map(|(_, database)| format!("compared: {database}")));
-    for node in recording.backends.difference(&recording.web_servers) {
-        if dump.is_none() && databases.iter().all(|(host, _)| host != node) {
-            let name = config.name(node.number());
-            plan.notes.insert(format!("not compared: any data on {name}"));
-            plan.caveat = Some("the data of a server with an unknown protocol: set `dump`");
+
+    // A test runner creates its databases, and drops them at its end. So each base has its own.
+    let mut shared_storage = None;
+    if !recording.is_in_process() {
+        let databases = run.databases();
+        let storage = storage(&config, run, databases, &mut plan.notes);
+        for node in recording.backends.difference(&recording.web_servers) {
+            if storage.command.is_none() && storage.databases.iter().all(|(host, _)| host != node) {
+                let name = config.name(node.number());
+                plan.notes.insert(format!("not compared: any data on {name}"));
+                plan.caveat = Some("the data of a server with an unknown protocol: set `dump`");
+            }
         }
+        shared_storage = Some(Rc::new(storage));
     }
-    let client = config.name(config.names.servers).to_owned();
     Box::new(RequestLab {
-        storage: Storage { databases, command: dump, client },
-        plan,
+        config,
         recording,
         bookkeeping,
-        config,
-        boot,
-        calm,
-        repetition: None,
+        shared_storage,
+        plan,
+        repetition,
         bases: VecDeque::new(),
         failures: Vec::new(),
     })
+}
+
+/// The way to read these databases and the user's `dump`. The `notes` get its description.
+fn storage(
+    config: &Config,
+    run: &mut Simulation,
+    mut databases: Vec<(NodeIndex, Database)>,
+    notes: &mut BTreeSet<String>,
+) -> Storage {
+    let command = config.load.races.as_ref().and_then(|races| races.dump.clone());
+    if command.is_some() {
+        let is_unreadable = |database: &mut _| run.dump(std::slice::from_ref(database)).is_err();
+        for (_, database) in databases.extract_if(.., is_unreadable) {
+            notes.insert(format!("not compared: {database}, except through `dump`"));
+        }
+    }
+    for (node, database) in &databases {
+        // Each test may have a file of its own.
+        if node.number() >= config.names.servers {
+            notes.insert("compared: the SQLite database of each test".to_owned());
+        } else {
+            notes.insert(format!("compared: {database}"));
+        }
+    }
+    Storage { databases, command, client: config.name(config.names.servers).to_owned() }
 }
 
 struct Base {
     /// The index of the request that would have come next.
     index: usize,
     snapshot: Snapshot,
-    state: Rc<State>,
+    storage: Rc<Storage>,
+    state: State,
+    notes: BTreeSet<String>,
 }
 
 struct RequestLab {
     config: Arc<Config>,
-    boot: Snapshot,
-    calm: Scenario,
     recording: Recording,
     bookkeeping: Bookkeeping,
-    storage: Storage,
+    /// That of a separate server.
+    shared_storage: Option<Rc<Storage>>,
     plan: Plan,
-    repetition: Option<Simulation>,
+    repetition: Repetition,
+    /// The most recently used one comes first.
     bases: VecDeque<Base>,
     /// Reports run a failing scenario several times, and need only its staged trial.
     failures: Vec<(Scenario, Conclusion)>,
@@ -105,7 +143,7 @@ impl Lab for RequestLab {
     fn stage(&mut self, scenario: &Scenario, may_reuse: bool) -> (Snapshot, Script) {
         match self.carry_out(scenario, may_reuse) {
             Ok(staged) => staged,
-            Err(conclusion) => (self.boot.fork(), script(&self.config, &[], *conclusion)),
+            Err(conclusion) => (self.repetition.boot(), script(&self.config, &[], *conclusion)),
         }
     }
 }
@@ -116,7 +154,7 @@ impl RequestLab {
         if self.plan.cases.is_empty() {
             return Some(self.recording.why_useless());
         }
-        if self.storage.databases.is_empty() && self.storage.command.is_none() {
+        if self.shared_storage.as_ref().is_some_and(|storage| storage.is_empty()) {
             let text = "no server has PostgreSQL, MySQL, MariaDB, SQLite or Redis. Set `dump` in \
                         [workload.suite] to a command that prints the application's data";
             return Some(text.to_owned());
@@ -141,15 +179,10 @@ impl RequestLab {
             Case::Interrupt(name) => vec![self.find(name)?],
             Case::Record => return Err(Box::default()),
         };
-        let (mut snapshot, before) = self.base(indexes[0])?;
-        let targets = Vec::from_iter(indexes.iter().map(|index| {
-            let exchange = &self.recording.exchanges[*index];
-            Target {
-                request: Rc::clone(&exchange.request),
-                server: exchange.server,
-                redirects: matches!(exchange.status, Some(300..400)),
-            }
-        }));
+        let targets = self.targets(&indexes);
+        self.move_base_to_front(indexes[0])?;
+        let Base { snapshot, storage, state: before, notes, .. } = &mut self.bases[0];
+        let mut snapshot = snapshot.fork();
         if may_reuse && let Some((_, known)) = self.failures.iter().find(|(old, _)| old == scenario)
         {
             return Ok((snapshot, script(&self.config, &targets, known.clone())));
@@ -159,12 +192,12 @@ impl RequestLab {
         let mut bench = Bench {
             config: &self.config,
             scenario,
-            storage: &self.storage,
+            storage,
             bookkeeping: &self.bookkeeping,
             snapshot: &mut snapshot,
-            before: &before,
+            before,
             targets: &targets,
-            comparer: Comparer::new(&before, requests.collect(), self.recording.unix_time),
+            comparer: Comparer::new(before, requests.collect(), self.recording.unix_time),
         };
         bench.comparer.noisy_tables.clone_from(&self.bookkeeping.routine_tables);
         let result = if let Case::Race(_) = case {
@@ -175,40 +208,101 @@ impl RequestLab {
         };
         let mut conclusion = result.unwrap_or_else(|early| *early);
         conclusion.caveat = self.plan.caveat.or(conclusion.caveat);
-        conclusion.counts.runs = 1;
-        conclusion.counts.notes.extend(self.plan.notes.iter().cloned());
-        let noise = bench.comparer.noise().map(|name| format!("ignored as noise: {name}"));
-        conclusion.counts.notes.extend(noise);
+        let counts = &mut conclusion.counts;
+        counts.runs = 1;
+        counts.notes.extend(self.plan.notes.union(notes).cloned());
+        counts.notes.extend(bench.comparer.noise().map(|name| format!("ignored as noise: {name}")));
+        for route in &self.plan.routes {
+            counts.advance_route(route.clone(), RouteProgress::Untried);
+        }
+        // A route that tests have only seen refused has no writes to report.
+        counts.routes.retain(|route, _| self.plan.routes.contains(route));
         if !conclusion.findings.is_empty() {
             self.failures.push((scenario.clone(), conclusion.clone()));
         }
         Ok((snapshot, script(&self.config, &targets, conclusion)))
     }
 
-    /// The idle cluster before the request with this index, and its data.
-    fn base(&mut self, index: usize) -> Result<(Snapshot, Rc<State>)> {
-        if let Some(base) = self.bases.iter_mut().find(|base| base.index == index) {
-            return Ok((base.snapshot.fork(), Rc::clone(&base.state)));
-        }
-        let moment = Time::from_ns(self.recording.exchanges[index].began.as_ns() - 1);
-        self.repetition.take_if(|run| run.now() > moment);
-        let repetition = self.repetition.get_or_insert_with(|| self.boot.start_calm(&self.calm));
-        repetition.run_until(moment);
+    fn targets(&self, indexes: &[usize]) -> Vec<Target> {
+        let host = &self.recording.exchanges[indexes[0]];
+        let target = |index: &usize| {
+            let Exchange { request, server, test, status, .. } = &self.recording.exchanges[*index];
+            let is_borrowed = *server == Server::InProcess
+                && self.plan.tests.get(index) != self.plan.tests.get(&indexes[0]);
+            Target {
+                request: if is_borrowed {
+                    Rc::new(borrow(request, &host.request))
+                } else {
+                    Rc::clone(request)
+                },
+                server: *server,
+                test: test.clone(),
+                redirects: matches!(status, Some(300..400)),
+            }
+        };
+        indexes.iter().map(target).collect()
+    }
 
-        // The servers finish what earlier requests have left them to do.
-        let steps = vec![
-            Step::Tell(Command::StopSuite),
-            Step::Pause(QUIET),
-            Step::Tell(Command::Disconnect),
-            Step::Pause(QUIET),
-        ];
-        let stop = script(&self.config, &[], Conclusion { steps, ..Conclusion::default() });
-        let mut run = repetition.snapshot().start(&self.calm, stop);
-        run.run_until(Time::MAX);
-        let mut snapshot = run.snapshot();
-        let state = Rc::new(self.storage.read(&mut run)?);
-        self.bases.push_front(Base { index, snapshot: snapshot.fork(), state: Rc::clone(&state) });
+    fn move_base_to_front(&mut self, index: usize) -> Result<()> {
+        let known = self.bases.iter().position(|base| base.index == index);
+        let base = match known.and_then(|position| self.bases.remove(position)) {
+            Some(base) => base,
+            None => self.base(index)?,
+        };
+        self.bases.push_front(base);
         self.bases.truncate(BASES_MAX);
-        Ok((snapshot, state))
+        Ok(())
+    }
+
+    /// The idle cluster before the request with this index, and its data.
+    fn base(&mut self, index: usize) -> Result<Base> {
+        let exchange = &self.recording.exchanges[index];
+        let mut snapshot = self.repetition.snapshot_at(exchange.eve());
+        // The servers finish what earlier requests have left them to do.
+        let steps = if exchange.server == Server::InProcess {
+            vec![Step::Tell(Command::Serve), Step::AwaitServing, Step::Pause(QUIET)]
+        } else {
+            let [stop, disconnect] = [Command::StopSuite, Command::Disconnect].map(Step::Tell);
+            vec![stop, Step::Pause(QUIET), disconnect, Step::Pause(QUIET)]
+        };
+        let stop = script(&self.config, &[], Conclusion { steps, ..Conclusion::default() });
+        let mut run = snapshot.start(self.repetition.calm(), stop);
+
+        let mut notes = BTreeSet::new();
+        let storage = if let Some(storage) = &self.shared_storage {
+            run.run_until(Time::MAX);
+            Rc::clone(storage)
+        } else {
+            await_server(&mut run)?;
+            let mut databases = run.databases_of(NodeSet::first(self.config.names.servers + 1));
+            // Earlier tests have left files behind.
+            let is_used = |file: &str| exchange.files.is_empty() || exchange.files.contains(file);
+            databases.retain(|(_, database)| database.file().is_none_or(is_used));
+            Rc::new(storage(&self.config, &mut run, databases, &mut notes))
+        };
+        if storage.is_empty() {
+            let text = "the application has no data in PostgreSQL, MySQL or Redis, and no SQLite \
+                        database that can be read. Only with Python may that be in memory";
+            return Err(Conclusion::unknown(text.to_owned()).into());
+        }
+        let snapshot = run.snapshot();
+        Ok(Base { index, snapshot, state: storage.read(&mut run)?, storage, notes })
+    }
+}
+
+/// Runs a script to its end, which leaves the suite's process running as a server.
+fn await_server(run: &mut Simulation) -> Result<()> {
+    let mut time = Time::ZERO;
+    while !run.has_ended() && (time == Time::ZERO || !run.coordinator::<Player>().is_done()) {
+        time = time.plus(QUIET);
+        run.run_until(time);
+    }
+    let proxy = run.world().monitor().proxy::<TrialProxy>();
+    match &proxy.problem {
+        None if proxy.is_serving => Ok(()),
+        None => {
+            Err(Conclusion::unknown("the test process did not become a server".to_owned()).into())
+        }
+        Some(reason) => Err(Conclusion::unknown(reason.clone()).into()),
     }
 }

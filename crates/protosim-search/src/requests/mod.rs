@@ -3,11 +3,16 @@
 //! The application is its own model: two concurrent requests must leave the data and get the
 //! statuses of one of their two serial orders. So the user writes no oracle.
 //!
+//! The application is either a server, or runs *in-process*, within the suite. A fork of the suite's
+//! process then becomes the server: see [`protosim_traffic::in_process`].
+//!
 //! | module | purpose |
 //! |---|---|
 //! | `recording` | the requests of one fault-free run of the suite, with their statements |
 //! | `bookkeeping` | the writes that are not the purpose of any request |
 //! | `plan` | the *cases*: pairs of requests to race, and single requests to interrupt |
+//! | `pairs`, `borrowing` | which requests meet, in which order, and how those of two tests can |
+//! | `repetition` | returns to any moment of the recorded run |
 //! | `lab` | carries out the case of a seed, from a snapshot just before its first request |
 //! | `race`, `interruption` | choose the *trials* of a case, and judge them |
 //! | `points` | where it is worth holding a request |
@@ -16,14 +21,17 @@
 //! | `report` | the description of a finding |
 
 mod bookkeeping;
+mod borrowing;
 mod compare;
 mod interruption;
 mod lab;
+mod pairs;
 mod plan;
 mod points;
 mod proxy;
 mod race;
 mod recording;
+mod repetition;
 mod report;
 mod script;
 mod trial;
@@ -31,7 +39,6 @@ mod trial;
 use protosim_cluster::Simulation;
 use protosim_cluster::config::Config;
 use protosim_cluster::experiment::{Experiments, Lab, Snapshot};
-use protosim_cluster::observer::Observer;
 use protosim_cluster::scenario::Scenario;
 use protosim_cluster::search::{Draw, Search};
 use protosim_engine::run::Verdict;
@@ -41,7 +48,6 @@ use serde::Deserialize as _;
 use serde_json::Value;
 
 use self::plan::Case;
-use self::recording::Recorder;
 use crate::nemesis::{Conditions, small};
 
 /// The cases and the other searches take turns, and the latter get this many seeds each time.
@@ -56,7 +62,7 @@ impl Search for Requests {
     }
 
     fn draw(&self, draw: &Draw<'_>, index: u64) -> Option<Scenario> {
-        let position = index % self.seed_plan(draw)?.round;
+        let position = index % whole_plan(draw)?.round;
         let experiment = *entries(draw)?.get(small(position) as usize)?;
         let overrides = Overrides { profile: Profile::Calm, ..Overrides::default() };
         let mut scenario = Conditions::of(&Draw { overrides, ..*draw }).scenario;
@@ -71,22 +77,20 @@ impl Search for Requests {
 
 impl Experiments for Requests {
     fn seed_plan(&self, draw: &Draw<'_>) -> Option<SeedPlan> {
-        let Config { load, flags, .. } = draw.config;
-        let fault_seeds = if load.races.as_ref()?.mixes_with_faults { FAULT_SEEDS } else { 0 };
-        // The command line asks for certain faults, or for none.
-        if draw.is_profile_given || !flags.faults.is_empty() {
-            return None;
+        let whole = whole_plan(draw)?;
+        if draw.config.command.is_none() {
+            return Some(whole);
         }
-        let experiments = entries(draw)?.len() as u64;
-        Some(SeedPlan { experiments, round: experiments + fault_seeds })
+        // The plan of a large suite would take hours.
+        let entries = entries(draw)?.into_iter();
+        let case = |entry: Option<&Value>| entry.and_then(|value| Case::deserialize(value).ok());
+        let cases = Vec::from_iter(entries.map(|entry| case(entry).unwrap_or(Case::Record)));
+        let experiments = plan::first_cases(&cases) as u64;
+        Some(SeedPlan { experiments, round: experiments })
     }
 
     fn validate(&self, experiment: &Value) -> Result<(), String> {
         Case::deserialize(experiment).map(drop).map_err(|error| error.to_string())
-    }
-
-    fn recorder(&self, config: &Config) -> Box<dyn Observer> {
-        Box::new(Recorder::new(config.names.servers))
     }
 
     fn open(&self, boot: Snapshot, calm: Scenario, run: &mut Simulation) -> Box<dyn Lab> {
@@ -94,11 +98,25 @@ impl Experiments for Requests {
     }
 }
 
+fn whole_plan(draw: &Draw<'_>) -> Option<SeedPlan> {
+    let Config { load, flags, .. } = draw.config;
+    let fault_seeds = if load.races.as_ref()?.mixes_with_faults { FAULT_SEEDS } else { 0 };
+    // The command line asks for certain faults, or for none.
+    if draw.is_profile_given || !flags.faults.is_empty() {
+        return None;
+    }
+    let experiments = entries(draw)?.len() as u64;
+    Some(SeedPlan { experiments, round: experiments + fault_seeds })
+}
+
 /// The experiments of the first seeds. If the calm run does not pass, the very first seed has none,
 /// and reports that instead.
 fn entries<'a>(draw: &Draw<'a>) -> Option<Vec<Option<&'a Value>>> {
     let calm = draw.study.calm_run()?;
-    let mut entries = if calm.verdict == Verdict::Pass { Vec::new() } else { vec![None] };
+    // The user of `protosim test` has asked only for races. The lab mentions a suite that fails.
+    let is_excused = draw.config.command.is_some() && calm.experiments.len() > 1;
+    let mut entries =
+        if calm.verdict == Verdict::Pass || is_excused { Vec::new() } else { vec![None] };
     entries.extend(calm.experiments.iter().map(Some));
     Some(entries)
 }

@@ -1,21 +1,22 @@
 //! Chooses the cases of a recording. Each becomes one seed.
 //!
-//! A writing request meets itself, as after a double click, and the next few writers of its test.
-//! Both are sent unchanged, in the state before the earlier one, so no ID has to be rewritten.
+//! Both requests of a pair are sent in the state before the earlier one. The races come first, and
+//! then the interruptions.
 //!
 //! A *fixture* is a request that resets the application between tests. It is never raced, and no
 //! pair reaches across it. Requests of the same *shape* run the same code, and are tried only once.
 
 use std::collections::{BTreeMap, BTreeSet};
 
+use protosim_engine::engine::Time;
 use protosim_traffic::wire::{Kind, Statement};
 use serde::{Deserialize, Serialize};
 
+use super::pairs;
 use super::points::Footprint;
-use super::recording::{Exchange, Recording, is_sql_write};
+use super::recording::{Exchange, Recording, Server, is_sql_write};
 
-/// How many later writers each one meets.
-const WINDOW: usize = 4;
+const FIRST_CASES_MIN: usize = 24;
 
 const RESET_WORDS: [&str; 10] = [
     "reset", "flush", "truncate", "wipe", "purge", "clear", "cleanup", "seed", "fixtures",
@@ -38,49 +39,80 @@ pub(crate) struct Plan {
     pub(crate) cases: Vec<Case>,
     /// The name of each exchange.
     pub(crate) names: Vec<String>,
+    /// The test of each exchange that may write, by their indexes.
+    pub(crate) tests: BTreeMap<usize, usize>,
+    /// The routes that have written.
+    pub(crate) routes: BTreeSet<String>,
     /// Describes the plan in the summary of a sweep.
     pub(crate) notes: BTreeSet<String>,
     /// What none of its cases can check.
     pub(crate) caveat: Option<&'static str>,
 }
 
-struct Writer<'a> {
+pub(super) struct Writer<'a> {
+    /// Its index among all exchanges, and among the writers.
+    index: usize,
+    pub(super) position: usize,
     name: &'a String,
-    exchange: &'a Exchange,
-    /// The number of resets before it.
-    test: usize,
+    pub(super) exchange: &'a Exchange,
+    pub(super) route: String,
+    /// Differs between tests.
+    pub(super) test: usize,
     /// Tests often show that a request is refused after another one. Those two are worth a race.
-    was_refused: bool,
-    shape: String,
-    /// `None` if its writes are invisible, as with SQLite.
-    footprint: Option<Footprint>,
+    pub(super) was_refused: bool,
+    pub(super) shape: String,
+    /// `None` if its writes are invisible, as with a server that uses SQLite.
+    pub(super) footprint: Option<Footprint>,
 }
 
 impl Plan {
     pub(crate) fn of(recording: &Recording) -> Self {
         let names = names(&recording.exchanges);
         let (writers, fixtures) = writers(recording, &names);
-        let mut cases = pairs(&writers);
-        let pairs = cases.len();
-        let mut shapes = BTreeSet::new();
-        for writer in &writers {
-            if !writer.was_refused && shapes.insert(&writer.shape) {
-                cases.push(Case::Interrupt(writer.name.clone()));
-            }
-        }
-
-        let mut notes = BTreeSet::from([format!(
-            "plan: {} of {} requests may write, which gives {pairs} pairs and {} to interrupt",
+        let race = |pair: [&Writer<'_>; 2]| Case::Race(pair.map(|writer| writer.name.clone()));
+        let mut cases = Vec::from_iter(pairs::choose(&writers).into_iter().map(race));
+        let mut size = format!(
+            "plan: {} of {} requests may write, which gives {} pairs",
             writers.len(),
             names.len(),
-            shapes.len(),
-        )]);
+            cases.len(),
+        );
+
+        let mut notes = BTreeSet::new();
+        let successful = writers.iter().filter(|writer| !writer.was_refused);
+        if recording.is_in_process() {
+            notes.insert("skipped: interruptions, which need a separate server".to_owned());
+        } else {
+            let mut shapes = BTreeSet::new();
+            let distinct = successful.clone().filter(|writer| shapes.insert(&writer.shape));
+            cases.extend(distinct.map(|writer| Case::Interrupt(writer.name.clone())));
+            size += &format!(" and {} to interrupt", shapes.len());
+        }
+        notes.insert(size);
         notes.extend(fixtures.iter().map(|route| format!("skipped as a fixture: {route}")));
+        notes.extend(recording.omissions.iter().map(|what| format!("skipped: {what}")));
         if recording.has_unreadable {
             notes.insert("skipped: the requests over HTTPS or HTTP/2".to_owned());
         }
-        Self { cases, names, notes, caveat: None }
+        let routes = successful.map(|writer| writer.route.clone()).collect();
+        let tests = writers.iter().map(|writer| (writer.index, writer.test)).collect();
+        Self { cases, names, tests, routes, notes, caveat: None }
     }
+}
+
+/// How many cases `protosim test` runs by default: about two for each route.
+pub(crate) fn first_cases(cases: &[Case]) -> usize {
+    let mut routes = BTreeSet::new();
+    let mut needed = 0;
+    for (index, case) in cases.iter().enumerate() {
+        let Case::Race(names) = case else { continue };
+        for name in names {
+            if routes.insert(name.rsplit_once(" #").map(|(route, _)| route)) {
+                needed = index + 1;
+            }
+        }
+    }
+    (2 * needed).max(FIRST_CASES_MIN).min(cases.len())
 }
 
 fn names(exchanges: &[Exchange]) -> Vec<String> {
@@ -104,12 +136,23 @@ fn writers<'a>(
     let mut resets: Vec<_> = direct.map(|(time, _)| *time).collect();
     let mut fixtures = BTreeSet::new();
     let mut writers = Vec::new();
-    for (exchange, name) in recording.exchanges.iter().zip(names) {
+    let is_in_process = recording.is_in_process();
+    let mut test = None;
+    for (index, (exchange, name)) in recording.exchanges.iter().zip(names).enumerate() {
+        // An application in the suite's process makes the other servers its dependencies.
+        if is_in_process && exchange.server != Server::InProcess {
+            continue;
+        }
+        if std::mem::replace(&mut test, exchange.test.as_ref()) != exchange.test.as_ref() {
+            resets.push(Time::ZERO);
+        }
         let has_writes = exchange.statements.iter().any(is_sql_write);
-        // After 307 or 308, the client sends the same request elsewhere.
-        let has_succeeded = exchange.status.is_some_and(|status| status < 307);
+        let has_succeeded = exchange.has_succeeded();
         let was_refused = matches!(exchange.status, Some(400 | 402 | 403 | 409 | 412 | 422));
         if !(has_succeeded || was_refused) || exchange.request.is_safe() && !has_writes {
+            continue;
+        }
+        if has_succeeded && exchange.has_only_read() {
             continue;
         }
         if is_fixture(exchange, recording) {
@@ -118,49 +161,24 @@ fn writers<'a>(
             continue;
         }
         writers.push(Writer {
+            index,
+            position: writers.len(),
             name,
             exchange,
+            route: exchange.request.route(),
             test: resets.iter().filter(|time| **time < exchange.began).count(),
             was_refused,
-            shape: shape(exchange, has_writes),
+            shape: shape(exchange),
             footprint: (has_writes && has_succeeded).then(|| Footprint::of(&exchange.statements)),
         });
     }
     (writers, fixtures)
 }
 
-fn pairs(writers: &[Writer<'_>]) -> Vec<Case> {
-    let mut seen = BTreeSet::new();
-    let mut cases = Vec::new();
-    for (index, first) in writers.iter().enumerate() {
-        if first.was_refused {
-            continue;
-        }
-        let later = writers[index..].iter().take_while(|second| second.test == first.test);
-        let refused = later.clone().skip(1).take_while(|second| second.was_refused).take(WINDOW);
-        for second in later.filter(|second| !second.was_refused).take(WINDOW + 1).chain(refused) {
-            if let (Some(one), Some(other)) = (&first.footprint, &second.footprint)
-                && !one.conflicts_with(other)
-            {
-                continue;
-            }
-            // Two updates of one object are another case than updates of two objects.
-            let [one, other] = [first, second].map(|writer| &writer.exchange.request);
-            let likeness = (one.bytes == other.bytes, one.target == other.target);
-            if second.was_refused && one.bytes == other.bytes {
-                continue;
-            }
-            if seen.insert((&first.shape, &second.shape, likeness)) {
-                cases.push(Case::Race([first.name.clone(), second.name.clone()]));
-            }
-        }
-    }
-    cases
-}
-
-fn shape(Exchange { request, statements, .. }: &Exchange, has_writes: bool) -> String {
+/// Equal for requests that run the same code.
+pub(super) fn shape(Exchange { request, server, statements, .. }: &Exchange) -> String {
     let mut parts = BTreeSet::new();
-    if has_writes {
+    if statements.iter().any(is_sql_write) {
         // A new connection adds statements of its own, which use no table.
         let on_tables = statements.iter().filter(|statement| !statement.tables().is_empty());
         parts.extend(on_tables.map(Statement::shape));
@@ -182,6 +200,10 @@ fn shape(Exchange { request, statements, .. }: &Exchange, has_writes: bool) -> S
         // GraphQL and JSON-RPC have one route for everything.
         let operations = ["query", "method"].iter().filter_map(|key| fields.get(*key));
         parts.extend(operations.map(ToString::to_string));
+    }
+    if *server == Server::InProcess {
+        // Its routes are exact, and two of them may send the same statements.
+        parts.insert(request.route());
     }
     format!("{} {} {parts:?}", request.method, request.is_conditional())
 }

@@ -3,11 +3,14 @@
 //! A transaction has two. Before its first write, it has read what it relies on, and has locked
 //! nothing. Before its commit, its writes are not yet visible to others. Holding it at its other
 //! statements costs ten times as many runs, and hardly ever leaves another state.
+//!
+//! The exception is a pair whose conflict the application notices, as with a unique revision number.
+//! That check may be fooled if the other request comes between two reads.
 
 use std::collections::BTreeSet;
 
-use protosim_kernel::LockHold;
-use protosim_traffic::wire::{Kind, Statement};
+use protosim_kernel::{LockHold, LockKind};
+use protosim_traffic::wire::{Engine, Kind, Statement};
 
 use super::bookkeeping::Bookkeeping;
 use super::proxy::{Activity, Point, Query};
@@ -49,11 +52,31 @@ pub(crate) fn before(queries: &[Query], index: usize) -> Point {
     Point::Statement { shape, earlier }
 }
 
-/// The points before each write transaction of SQLite.
-pub(crate) fn locks(activity: &Activity, hold: LockHold) -> impl Iterator<Item = Point> {
-    activity.locks.iter().flat_map(move |(&node, &count)| {
-        (0..count).map(move |earlier| Point::Lock { node, earlier, hold })
-    })
+/// The points before each transaction of SQLite, unless a plugin has reported its statements.
+pub(crate) fn locks(activity: &Activity, kind: LockKind, hold: LockHold) -> Vec<Point> {
+    let mut points = Vec::new();
+    if activity.queries.iter().any(|query| query.statement.engine == Engine::Sqlite) {
+        return points;
+    }
+    for (&(_, node), &count) in activity.locks.iter().filter(|((own, _), _)| *own == kind) {
+        points.extend((0..count).map(|earlier| Point::Lock { node, kind, earlier, hold }));
+    }
+    points
+}
+
+/// The points between the reads of the `own` request that the `other` one could make stale.
+pub(crate) fn between_reads(own: &Activity, other: &Activity) -> Vec<Point> {
+    let footprint = Footprint::of(other.queries.iter().map(|query| &query.statement));
+    let last_write = own.queries.iter().rposition(|query| is_sql_write(&query.statement));
+    let conflicts = |index: &usize| {
+        let statement = &own.queries[*index].statement;
+        statement.kind == Kind::Read && Footprint::of([statement]).conflicts_with(&footprint)
+    };
+    // Before the first of them, a hold would only give a serial order.
+    let reads = (0..last_write.unwrap_or(0)).filter(conflicts).skip(1);
+    let mut points = Vec::from_iter(reads.map(|index| before(&own.queries, index)));
+    points.extend(locks(own, LockKind::Read, LockHold::Refuse).into_iter().skip(1));
+    points
 }
 
 /// Where to hold the `own` request for the `other` one. Both activities come from running alone.
@@ -63,12 +86,12 @@ pub(crate) fn for_race(own: &Activity, other: &Activity, bookkeeping: &Bookkeepi
     // The connections whose transaction has a point already.
     let mut writing = BTreeSet::new();
     let mut has_conflicted = false;
-    for (index, Query { statement, connection, .. }) in own.queries.iter().enumerate() {
+    for (index, Query { statement, link, .. }) in own.queries.iter().enumerate() {
         let conflicts = Footprint::of([statement]).conflicts_with(&footprint);
         let is_point = if matches!(statement.kind, Kind::Commit | Kind::Rollback) {
-            writing.remove(connection) && statement.kind == Kind::Commit
+            writing.remove(link) && statement.kind == Kind::Commit
         } else if conflicts && takes_locks(statement) {
-            let is_first = !statement.in_transaction || writing.insert(*connection);
+            let is_first = !statement.in_transaction || writing.insert(*link);
             // Before its first conflict, a hold would only give a serial order.
             is_first && has_conflicted
         } else {
@@ -85,8 +108,9 @@ pub(crate) fn for_race(own: &Activity, other: &Activity, bookkeeping: &Bookkeepi
     if points.is_empty() {
         points.extend(first_write.map(|index| before(&own.queries, index)));
     }
-    points.extend(locks(own, LockHold::Refuse));
-    let is_opaque = first_write.is_none() && own.locks.is_empty();
+    let write_locks = locks(own, LockKind::Write, LockHold::Refuse);
+    let is_opaque = first_write.is_none() && write_locks.is_empty();
+    points.extend(write_locks);
     if is_opaque && (points.is_empty() || own.packets > own.queries.len()) {
         points.extend((0..own.packets).map(|earlier| Point::Packet { earlier }));
     }

@@ -7,11 +7,15 @@
 //! request alone, and variants that reveal the noise.
 
 use protosim_engine::engine::{Span, Time};
-use protosim_engine::run::Finding;
+use protosim_engine::run::{Finding, FindingKind, RouteProgress};
 use protosim_kernel::LockHold;
+use protosim_traffic::state::State;
+use protosim_traffic::wire::DatabaseError;
 
+use super::bookkeeping::unqualified;
+use super::compare::Difference;
 use super::points;
-use super::proxy::{Call, Command, Point, Release};
+use super::proxy::{Activity, Call, Command, Point, Release};
 use super::report::{self, WrongResult};
 use super::script::{Conclusion, Step};
 use super::trial::{Bench, Result, Trial};
@@ -34,7 +38,41 @@ struct Race<'a, 'b> {
     /// The longest trial whose noise is known.
     learned_for: Option<Span>,
     alone: [Option<Trial>; 2],
+    /// Whether a request has failed in some schedule, although a serial order lets both succeed.
+    has_conflicted: bool,
     conclusion: Conclusion,
+}
+
+/// What has become of a pair.
+#[derive(Clone, Copy)]
+enum Fate {
+    /// This side fails even if it comes first. B often needs something that does not exist yet.
+    Fails(usize),
+    ChangesNothing,
+    NeverOverlaps,
+    Races,
+}
+
+impl Fate {
+    const fn text(self) -> &'static str {
+        match self {
+            Self::Fails(0) => "failed when replayed",
+            Self::Fails(_) => "had only one order",
+            Self::ChangesNothing => "changed no data",
+            Self::NeverOverlaps => "never overlapped",
+            Self::Races => "raced",
+        }
+    }
+
+    const fn progress(self, side: usize) -> RouteProgress {
+        match self {
+            Self::Fails(failing) if failing == side => RouteProgress::Failed,
+            Self::Fails(_) => RouteProgress::Untried,
+            Self::ChangesNothing => RouteProgress::ChangedNothing,
+            Self::NeverOverlaps => RouteProgress::NeverOverlapped,
+            Self::Races => RouteProgress::Raced,
+        }
+    }
 }
 
 /// A pair that `is_repeated` has had its holds in an earlier seed, and gets random timing too.
@@ -46,10 +84,14 @@ pub(crate) fn run(bench: &mut Bench<'_>, is_repeated: bool) -> Result<Conclusion
         orders: if is_double_click { 1 } else { 2 },
         learned_for: None,
         alone: [None, None],
+        has_conflicted: false,
         conclusion: Conclusion::default(),
     };
     let result = race.explore(is_repeated)?;
-    race.conclusion.count("pairs", result);
+    race.conclusion.count("pairs", result.text());
+    for (side, target) in race.bench.targets.iter().enumerate() {
+        race.conclusion.counts.advance_route(target.request.route(), result.progress(side));
+    }
     race.conclusion.counts.race_runs = 1;
     Ok(race.conclusion)
 }
@@ -63,35 +105,63 @@ fn duration(call: &Call) -> Span {
 }
 
 impl Race<'_, '_> {
-    /// Returns what has become of the pair, for the summary.
-    fn explore(&mut self, is_repeated: bool) -> Result<&'static str> {
-        // B comes first, because it often needs something that does not exist yet.
+    fn explore(&mut self, is_repeated: bool) -> Result<Fate> {
+        // B comes first, because it fails more often.
         for first in (0..self.orders).rev() {
             let trial = self.bench.run(self.bench.serial(&[first, 1 - first], Span::ZERO))?;
             if !trial.call(first).has_succeeded() {
-                return Ok(if first == 0 { "failed when replayed" } else { "had only one order" });
+                return Ok(Fate::Fails(first));
             }
             self.serial.insert(0, trial);
         }
         if self.serial.iter().all(|trial| trial.state.changes_since(self.bench.before).is_empty()) {
-            return Ok("changed no data");
+            return Ok(Fate::ChangesNothing);
         }
 
-        for held in 0..self.orders {
-            let [own, other] = [held, 1 - held].map(|side| &self.undisturbed(side).activity);
-            let points = points::for_race(own, other, self.bench.bookkeeping);
-            for point in self.bench.sample(points, &mut self.conclusion) {
-                self.try_hold(held, point)?;
+        // A hold before a write blames the request that is at fault, and one before a commit may
+        // blame the other. So the latter come only if the former show nothing.
+        let bookkeeping = self.bench.bookkeeping;
+        for wants_commits in [false, true] {
+            if self.wrong_results() == 0 {
+                self.try_holds(|own, other| {
+                    let mut points = points::for_race(own, other, bookkeeping);
+                    points.retain(|point| point.is_commit() == wants_commits);
+                    points
+                })?;
             }
+        }
+        if self.has_conflicted && self.wrong_results() == 0 {
+            self.try_holds(points::between_reads)?;
         }
         if is_repeated || self.conclusion.counts.overlapping_runs == 0 {
             self.try_without_hold()?;
         }
         if self.conclusion.counts.overlapping_runs == 0 {
             self.conclusion.caveat = Some("a race: the server handled the requests one at a time");
-            return Ok("never overlapped");
+            return Ok(Fate::NeverOverlaps);
         }
-        Ok("raced")
+        Ok(Fate::Races)
+    }
+
+    fn wrong_results(&self) -> usize {
+        let findings = self.conclusion.findings.iter();
+        findings.filter(|finding| finding.kind == FindingKind::NotLinearizable).count()
+    }
+
+    /// Holds each request at the points that `choose` finds in its activity and the other's.
+    fn try_holds(&mut self, choose: impl Fn(&Activity, &Activity) -> Vec<Point>) -> Result<()> {
+        for held in 0..self.orders {
+            let [own, other] = [held, 1 - held].map(|side| &self.undisturbed(side).activity);
+            let known = self.wrong_results();
+            for point in self.bench.sample(choose(own, other), &mut self.conclusion) {
+                self.try_hold(held, point)?;
+                // Later holds of this request would show the same stale read.
+                if self.wrong_results() > known {
+                    break;
+                }
+            }
+        }
+        Ok(())
     }
 
     /// The call of a side in the serial order that begins with it.
@@ -110,11 +180,12 @@ impl Race<'_, '_> {
             Step::AwaitResponses,
         ])?;
         let hold = trial.log.hold.as_ref();
-        if let Point::Lock { node, earlier, hold: LockHold::Refuse } = point {
+        if let Point::Lock { node, kind, earlier, hold: LockHold::Refuse } = point {
             // If the request has given up, the lock that it saw was fake. That proves nothing.
             let released = hold.and_then(|hold| hold.ended).map_or(Time::MAX, |(time, _)| time);
             if trial.call(held).ended < Some(released) {
-                return self.try_hold(held, Point::Lock { node, earlier, hold: LockHold::Block });
+                let blocking = Point::Lock { node, kind, earlier, hold: LockHold::Block };
+                return self.try_hold(held, blocking);
             }
         }
         self.judge(&trial, hold.is_some_and(|hold| hold.is_overtaken))
@@ -147,6 +218,15 @@ impl Race<'_, '_> {
         if self.conclusion.steps.is_empty() {
             self.conclusion.steps.clone_from(&trial.steps);
         }
+        // The application's real database may have no such limit, or be set up to avoid it.
+        let mut errors = trial.log.calls.iter().filter_map(report::database_error);
+        if errors.any(DatabaseError::is_sqlite_busy) {
+            self.conclusion.count("schedules", "not judged, because SQLite refused a lock");
+            return Ok(());
+        }
+        let have_succeeded = |trial: &Trial| trial.log.calls.iter().all(Call::has_succeeded);
+        self.has_conflicted |= !have_succeeded(trial) && self.serial.iter().all(have_succeeded);
+
         let mut finding = self.check(trial)?;
         if finding.is_some() && self.learn_noise(trial.ended.since(Time::ZERO))? {
             finding = self.check(trial)?;
@@ -209,25 +289,57 @@ impl Race<'_, '_> {
                 &self.alone[side].as_ref().expect("it has just run").state
             }
         };
-        Ok(self.bench.comparer.difference(&trial.state, expected).is_empty())
+        Ok(self.difference(&trial.state, expected).is_empty())
+    }
+
+    /// How two states differ, apart from the tables that only keep track of the others.
+    fn difference(&self, found: &State, expected: &State) -> Difference {
+        let keeps_records = |table: &str| self.bench.bookkeeping.keeps_records(table);
+        let mut difference = self.bench.comparer.difference(found, expected);
+        if difference.tables().any(|table| keeps_records(table)) {
+            // Writing to such a table can also be the whole purpose of a request.
+            let work = self.serial[0].state.changes_since(self.bench.before);
+            if work.iter().any(|change| !keeps_records(&change.table)) {
+                difference.0.retain(|mismatch| !keeps_records(&mismatch.table));
+            }
+        }
+        difference
+    }
+
+    /// Mentions a trial that only [`Self::difference`] has excused.
+    fn note_records(&mut self, trial: &Trial) {
+        let comparer = &self.bench.comparer;
+        let all = self.serial.iter().map(|serial| comparer.difference(&trial.state, &serial.state));
+        for table in all.min_by_key(Difference::size).unwrap_or_default().tables() {
+            let note =
+                format!("tolerated: races in `{}`, which looks like a log", unqualified(table));
+            self.conclusion.counts.notes.insert(note);
+        }
     }
 
     fn check(&mut self, trial: &Trial) -> Result<Option<Finding>> {
-        let comparer = &self.bench.comparer;
         let differences = Vec::from_iter(
-            self.serial.iter().map(|serial| comparer.difference(&trial.state, &serial.state)),
+            self.serial.iter().map(|serial| self.difference(&trial.state, &serial.state)),
         );
         let mut equal = self.serial.iter().zip(&differences).filter(|(_, rows)| rows.is_empty());
         let is_serial = equal.any(|(serial, _)| self.explains_statuses(serial, trial));
+        if is_serial {
+            self.note_records(trial);
+        }
         if is_serial || self.has_failed_cleanly(trial)? {
             let error = trial.log.calls.iter().find(|call| self.is_error(call));
             return Ok(error.map(|call| report::race_error(trial, call)));
         }
 
         let is_skewed = self.orders == 2 && !differences[0].shares_row_with(&differences[1]);
-        let (nearest, difference) = (self.serial.iter().zip(differences))
-            .min_by_key(|(serial, rows)| (!self.has_same_winners(trial, serial), rows.size()))
+        // If a write has vanished, the order that keeps it shows what is missing.
+        let (nearest, mut difference) = (self.serial.iter().zip(differences))
+            .min_by_key(|(serial, rows)| {
+                let hides_loss = rows.is_empty() && self.is_late_gone(serial);
+                (!self.has_same_winners(trial, serial), hides_loss, rows.size())
+            })
             .expect("there is a serial order");
+        report::sort_rows(&mut difference, trial.log.culprit());
         let serial = &self.serial[..self.orders];
         Ok(Some(WrongResult { trial, serial, nearest, difference, is_skewed }.finding()))
     }
@@ -244,10 +356,21 @@ impl Race<'_, '_> {
     /// balance can leave the same data as one.
     fn accepts_more(&self, trial: &Trial, serial: &Trial) -> bool {
         let late = &serial.log.calls[1];
-        // It does no harm to delete twice, or to change something just as it disappears.
-        let is_gone = matches!(late.status(), Some(404 | 410))
-            || self.bench.targets[late.side].request.method == "DELETE";
-        let is_refused = late.is_refused() && !is_gone;
-        is_refused && trial.log.calls.iter().all(Call::has_succeeded)
+        if !late.is_refused() || !trial.log.calls.iter().all(Call::has_succeeded) {
+            return false;
+        }
+        // It does no harm to delete twice, or to change something just as it disappears. But an
+        // application that would have refused the deletion has promised to keep that change.
+        let opposite = &self.serial[late.side % self.orders];
+        let has_kept_promises = opposite.log.calls.iter().all(Call::has_succeeded)
+            || self.difference(&trial.state, &opposite.state).is_empty();
+        !(self.is_late_gone(serial) && has_kept_promises)
+    }
+
+    /// Whether the second request of a serial order finds its object gone, or is itself a deletion.
+    fn is_late_gone(&self, serial: &Trial) -> bool {
+        let late = &serial.log.calls[1];
+        matches!(late.status(), Some(404 | 410))
+            || self.bench.targets[late.side].request.method == "DELETE"
     }
 }

@@ -2,30 +2,83 @@
 //!
 //! A statement belongs to the request that began last. That can be wrong if tests run in parallel,
 //! but it only guides the choice of pairs, and never decides a verdict.
+//!
+//! Requests are packets to a server, or reports of a plugin in the suite's process.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::net::SocketAddrV4;
 use std::rc::Rc;
 
+use protosim_cluster::machine::Event as MachineEvent;
 use protosim_cluster::observer::{Alert, Observer, PacketStage, RunEvent, Transit};
 use protosim_engine::engine::{NodeIndex, Span, Time};
-use protosim_traffic::http::{Conversation, Request};
-use protosim_traffic::wire::{Engine, Event, Kind, Statement};
+use protosim_traffic::http::{Conversation, Request, Response};
+use protosim_traffic::in_process::{self, Report};
+use protosim_traffic::wire::{Engine, Event, Kind, SqliteSessions, Statement};
 use protosim_traffic::{ConnectionId, Segment, Side};
 
 /// Some frameworks commit just after they have responded.
 const AFTERMATH: Span = Span::from_ms(50);
 
+/// A test process is in the middle of its pause this long after it has reported a request.
+pub(crate) const IN_PROCESS_DELAY: Span = Span::from_ns(in_process::PAUSE.as_ns() / 2);
+
+/// Where the application runs.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(crate) enum Server {
+    At(SocketAddrV4),
+    InProcess,
+}
+
 /// A request of the suite, and what came of it.
 #[derive(Clone, Debug)]
 pub(crate) struct Exchange {
     pub(crate) request: Rc<Request>,
-    pub(crate) server: SocketAddrV4,
+    pub(crate) server: Server,
+    /// The name of its test, if a plugin knows it.
+    pub(crate) test: Option<String>,
     /// When its first byte arrived.
     pub(crate) began: Time,
     ended: Option<Time>,
     pub(crate) status: Option<u16>,
     pub(crate) statements: Vec<Statement>,
+    /// The SQLite databases of its statements.
+    pub(crate) files: BTreeSet<String>,
+}
+
+impl Exchange {
+    const fn new(request: Rc<Request>, server: Server, began: Time) -> Self {
+        Self {
+            request,
+            server,
+            test: None,
+            began,
+            ended: None,
+            status: None,
+            statements: Vec::new(),
+            files: BTreeSet::new(),
+        }
+    }
+
+    /// After 307 or 308, the client sends the same request elsewhere.
+    pub(crate) fn has_succeeded(&self) -> bool {
+        self.status.is_some_and(|status| status < 307)
+    }
+
+    /// Whether it is known to have written nothing, like a form that shows an error.
+    pub(crate) fn has_only_read(&self) -> bool {
+        self.server == Server::InProcess
+            && !self.statements.is_empty()
+            && self.statements.iter().all(|statement| statement.kind != Kind::Write)
+    }
+
+    /// The last moment at which the application has not seen the request yet.
+    pub(crate) fn eve(&self) -> Time {
+        match self.server {
+            Server::At(_) => Time::from_ns(self.began.as_ns() - 1),
+            Server::InProcess => self.began.plus(IN_PROCESS_DELAY),
+        }
+    }
 }
 
 #[derive(Clone, Debug, Default)]
@@ -38,6 +91,8 @@ pub(crate) struct Recording {
     /// The servers that other servers have called, and those of them that were called with HTTP.
     pub(crate) backends: BTreeSet<NodeIndex>,
     pub(crate) web_servers: BTreeSet<NodeIndex>,
+    /// What a plugin could not record.
+    pub(crate) omissions: BTreeSet<String>,
     /// The wall clock during the suite, in seconds.
     pub(crate) unix_time: u64,
 }
@@ -45,6 +100,7 @@ pub(crate) struct Recording {
 #[derive(Clone, Debug)]
 pub(crate) struct Recorder {
     pub(crate) recording: Recording,
+    sqlite: SqliteSessions,
     /// The number of servers. The clients follow them.
     servers: u8,
     /// The suite's connections, each with the time at which its latest request began to arrive.
@@ -53,7 +109,48 @@ pub(crate) struct Recorder {
 
 impl Recorder {
     pub(crate) fn new(servers: u8) -> Self {
-        Self { recording: Recording::default(), servers, conversations: BTreeMap::new() }
+        Self {
+            recording: Recording::default(),
+            sqlite: SqliteSessions::default(),
+            servers,
+            conversations: BTreeMap::new(),
+        }
+    }
+
+    /// The in-process request that the application is handling.
+    fn open_exchange(&mut self) -> Option<&mut Exchange> {
+        let last = self.recording.exchanges.last_mut()?;
+        (last.server == Server::InProcess && last.ended.is_none()).then_some(last)
+    }
+
+    fn on_report(&mut self, now: Time, report: &Report) {
+        match report {
+            Report::Request { message, test } => {
+                let Ok(Some(request)) = Request::parse(&in_process::decode(message)) else {
+                    self.recording.omissions.insert("requests that are not valid HTTP".to_owned());
+                    return;
+                };
+                let exchange = Exchange::new(Rc::new(request), Server::InProcess, now);
+                self.recording.exchanges.push(Exchange { test: test.clone(), ..exchange });
+            }
+            Report::Response { message, parameters, .. } => {
+                let Some(exchange) = self.open_exchange() else { return };
+                let response = Response::parse(message.as_bytes(), &exchange.request, true);
+                exchange.status = response.map(|response| response.status);
+                exchange.ended = Some(now);
+                Rc::make_mut(&mut exchange.request).parameters.clone_from(parameters);
+            }
+            Report::Statement { connection, file, sql } => {
+                let statement = self.sqlite.execute(*connection, sql);
+                let Some(exchange) = self.open_exchange() else { return };
+                exchange.statements.push(statement);
+                exchange.files.insert(file.clone());
+            }
+            Report::Problem { reason } => {
+                self.recording.omissions.insert(reason.clone());
+            }
+            Report::Error { .. } | Report::Origin(_) | Report::Serving => {}
+        }
     }
 
     fn on_request_bytes(&mut self, now: Time, server: SocketAddrV4, segment: &Segment<'_>) {
@@ -62,14 +159,7 @@ impl Recorder {
             *began = now;
         }
         for request in conversation.read_requests(segment) {
-            self.recording.exchanges.push(Exchange {
-                request,
-                server,
-                began: *began,
-                ended: None,
-                status: None,
-                statements: Vec::new(),
-            });
+            self.recording.exchanges.push(Exchange::new(request, Server::At(server), *began));
         }
         self.recording.has_unreadable |= conversation.is_unreadable();
     }
@@ -89,7 +179,8 @@ impl Recorder {
 
     fn on_delivery(&mut self, now: Time, transit: Transit<'_>) {
         let Transit { from, to, packet, annotation, .. } = transit;
-        let is_from_client = from.number() >= self.servers;
+        // While the suite's process handles a request, it is a server like any other.
+        let is_from_client = from.number() >= self.servers && self.open_exchange().is_none();
         for event in annotation.events() {
             let Event::Statement(statement) = event else { continue };
             if is_from_client {
@@ -121,6 +212,10 @@ impl Observer for Recorder {
     fn observe(&mut self, now: Time, event: &RunEvent<'_>) -> Option<Alert> {
         if let RunEvent::Packet(PacketStage::Delivered, transit) = *event {
             self.on_delivery(now, transit);
+        } else if let RunEvent::Machine { event: MachineEvent::Reported { data, .. }, .. } = event
+            && let Some(report) = data.downcast_ref()
+        {
+            self.on_report(now, report);
         } else if let RunEvent::Step(_, node) = event {
             self.recording.unix_time = node.kernel().clocks().realtime / 1_000_000_000;
         }
@@ -129,10 +224,12 @@ impl Observer for Recorder {
 }
 
 impl Recording {
+    pub(crate) fn is_in_process(&self) -> bool {
+        self.exchanges.iter().any(|exchange| exchange.server == Server::InProcess)
+    }
+
     /// Says why there is nothing to race, and what to do about it.
     pub(crate) fn why_useless(&self) -> String {
-        let remedy = "Send its requests to the running server: docs/guides/test-clients.md shows \
-                      how for Django, FastAPI, Rails and Express";
         if self.has_unreadable {
             "the suite uses HTTPS or HTTP/2, which cannot be recorded. Give it a plain http:// \
              address of the application"
@@ -143,16 +240,11 @@ impl Recording {
                  resets of the database. Run tests that change data",
                 self.exchanges.len()
             )
-        } else if self.direct.is_empty() {
-            format!(
-                "the suite sent no HTTP request to a server. It probably calls the application \
-                 in its own process. {remedy}"
-            )
         } else {
-            format!(
-                "the suite sent no HTTP request to a server, but used the database itself. So it \
-                 calls the application in its own process. {remedy}"
-            )
+            "the suite sent no HTTP request to a server, and none to a test client of Django, \
+             Flask, Starlette or SuperTest. For another framework, start it as a server, and \
+             write a script with a few `curl` commands"
+                .to_owned()
         }
     }
 }

@@ -32,6 +32,8 @@ const RESPONSE_TIMEOUT: Span = Span::from_secs(90);
 pub(crate) enum Step {
     Tell(Command),
     Pause(Span),
+    /// Waits until the suite's process has become a server.
+    AwaitServing,
     /// Waits until the request is held, or has ended without reaching its point.
     AwaitHold,
     /// Waits until the latest request has ended, or has stood still for this long.
@@ -86,7 +88,9 @@ impl Conclusion {
         if self.findings.is_empty() {
             self.steps = steps.to_vec();
         }
-        let covers = |old: &Finding| old.kind < finding.kind || old.place == finding.place;
+        // Holding either request of a pair shows the same conflict.
+        let subject = report::subject_of(&finding);
+        let covers = |old: &Finding| old.kind < finding.kind || report::subject_of(old) == subject;
         if !self.findings.iter().any(covers) {
             self.findings.push(finding);
         }
@@ -96,14 +100,17 @@ impl Conclusion {
 #[derive(Clone, Debug)]
 pub(crate) struct Player {
     remaining: VecDeque<Step>,
-    /// When the first of them began.
+    epilogue: Option<Step>,
+    /// When the first of the remaining steps began.
     since: Time,
     conclusion: Conclusion,
 }
 
 impl Player {
-    pub(crate) fn new(conclusion: Conclusion) -> Self {
-        Self { remaining: conclusion.steps.clone().into(), since: Time::ZERO, conclusion }
+    /// `epilogue` comes last, even if the steps of the conclusion end early.
+    pub(crate) fn new(conclusion: Conclusion, epilogue: Option<Step>) -> Self {
+        let remaining = conclusion.steps.iter().chain(&epilogue).cloned().collect();
+        Self { remaining, epilogue, since: Time::ZERO, conclusion }
     }
 
     pub(crate) fn is_done(&self) -> bool {
@@ -147,6 +154,7 @@ impl Player {
                     at: now,
                 }));
             }
+            Step::AwaitServing => !proxy.is_serving && waited < RESPONSE_TIMEOUT,
             Step::AwaitHold => proxy.hold.is_none() && is_working,
             Step::AwaitResponses => is_working,
             Step::AwaitOvertaking(patience) => {
@@ -179,7 +187,7 @@ impl Player {
             Step::RequireSuccess => {
                 let proxy = run.world.monitor().proxy::<TrialProxy>();
                 if proxy.calls.last().is_some_and(|call| !call.has_succeeded()) {
-                    self.remaining.clear();
+                    self.remaining = self.epilogue.iter().cloned().collect();
                 }
             }
             Step::Retry => {
@@ -198,6 +206,7 @@ impl Player {
                 run.world.command(node, NodeCommand::Intervene(Intervention::Start));
             }
             Step::Pause(_)
+            | Step::AwaitServing
             | Step::AwaitHold
             | Step::AwaitOvertaking(_)
             | Step::AwaitResponses

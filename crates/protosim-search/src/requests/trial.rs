@@ -31,6 +31,10 @@ pub(crate) struct Storage {
 }
 
 impl Storage {
+    pub(crate) const fn is_empty(&self) -> bool {
+        self.databases.is_empty() && self.command.is_none()
+    }
+
     pub(crate) fn read(&self, run: &mut Simulation) -> Result<State> {
         let unreadable = |reason: String| {
             Box::new(Conclusion::unknown(format!("cannot read the application's data: {reason}")))
@@ -111,7 +115,8 @@ pub(crate) struct Bench<'a> {
 
 pub(crate) fn script(config: &Config, targets: &[Target], conclusion: Conclusion) -> Script {
     let proxy = TrialProxy::new(NodeIndex::new(config.names.servers), targets.to_vec());
-    Script { proxy: Box::new(proxy), coordinator: Box::new(Player::new(conclusion)) }
+    let epilogue = proxy.is_in_process().then_some(Step::Tell(Command::StopServing));
+    Script { proxy: Box::new(proxy), coordinator: Box::new(Player::new(conclusion, epilogue)) }
 }
 
 impl Bench<'_> {
@@ -134,7 +139,12 @@ impl Bench<'_> {
         }
         let statuses = Vec::from_iter(log.calls.iter().map(Call::status));
         tracing::debug!(?steps, ?statuses, ended = %run.now(), "a trial");
-        Ok(Trial { steps, log, ended: run.now(), state: self.storage.read(&mut run)? })
+        // Reading the data costs as much as a request, and a serial order that fails needs none.
+        let is_abandoned = steps.iter().any(|step| matches!(step, Step::RequireSuccess))
+            && log.calls.first().is_some_and(|call| !call.has_succeeded());
+        let ended = run.now();
+        let state = if is_abandoned { State::default() } else { self.storage.read(&mut run)? };
+        Ok(Trial { steps, log, ended, state })
     }
 
     /// The committed data while the first request waits at a point, if it gets there.

@@ -18,6 +18,8 @@ pub struct Request {
     pub body: Vec<u8>,
     /// All of it as it was sent. A replay keeps cookies, tokens and signatures valid.
     pub bytes: Vec<u8>,
+    /// The segments of its path that the application's router has taken as parameters, if known.
+    pub parameters: Vec<String>,
 }
 
 /// A complete response.
@@ -54,7 +56,21 @@ impl Request {
             headers: head.headers.iter().map(owned).collect(),
             body,
             bytes: bytes[..start + length].to_vec(),
+            parameters: Vec::new(),
         }))
+    }
+
+    /// The same request with another target and other headers, which must keep its framing.
+    #[must_use]
+    pub fn readdressed(&self, target: String, headers: Vec<(String, String)>) -> Self {
+        let mut head = format!("{} {target} HTTP/1.1\r\n", self.method);
+        for (name, value) in &headers {
+            head += &format!("{name}: {value}\r\n");
+        }
+        let end = self.bytes.windows(4).position(|bytes| bytes == b"\r\n\r\n");
+        let framed_body = end.map_or(&[][..], |end| &self.bytes[end + 4..]);
+        let bytes = [head.as_bytes(), b"\r\n", framed_body].concat();
+        Self { target, headers, bytes, ..self.clone() }
     }
 
     /// The first value of a header, whose name may have any case.
@@ -68,13 +84,19 @@ impl Request {
         self.target.split_once('?').map_or(&self.target, |(path, _)| path)
     }
 
-    /// The method and the path, with `*` for each segment that looks like an ID.
+    /// The method and the path, with `*` for each parameter, and each segment that looks like an ID.
     pub fn route(&self) -> String {
         let is_id = |segment: &str| {
             let digits = segment.bytes().filter(u8::is_ascii_digit).count();
-            digits > 0 && (digits == segment.len() || segment.len() >= 8)
+            let is_parameter =
+                !segment.is_empty() && self.parameters.iter().any(|own| own == segment);
+            is_parameter || digits > 0 && (digits == segment.len() || segment.len() >= 8)
         };
-        let segments = self.path().split('/').map(|part| if is_id(part) { "*" } else { part });
+        // The last parameter may take all remaining segments.
+        let long = self.parameters.iter().filter(|parameter| parameter.contains('/'));
+        let start = long.filter_map(|parameter| self.path().strip_suffix(parameter)).next();
+        let path = start.map_or_else(|| self.path().to_owned(), |start| format!("{start}*"));
+        let segments = path.split('/').map(|part| if is_id(part) { "*" } else { part });
         format!("{} {}", self.method, segments.collect::<Vec<_>>().join("/"))
     }
 
@@ -182,6 +204,13 @@ mod tests {
         assert_eq!(request.body, b"abc");
         assert_eq!(request.bytes, CHUNKED);
         assert_eq!(request.route(), "PUT /v1/a/*");
+    }
+
+    #[test]
+    fn parameters_of_the_router_are_no_part_of_a_route() {
+        let mut request = Request::parse(b"GET /u/ann/f/a/b HTTP/1.1\r\n\r\n").unwrap().unwrap();
+        request.parameters = vec!["ann".to_owned(), "a/b".to_owned()];
+        assert_eq!(request.route(), "GET /u/*/f/*");
     }
 
     #[test]

@@ -3,10 +3,12 @@
 //! A full parser would reject each extension that it does not know. Keywords are enough here, but
 //! they do not reveal what a trigger or a function writes.
 
+mod brief;
 mod lexer;
 
 use std::collections::BTreeSet;
 
+pub(crate) use self::brief::brief;
 pub(crate) use self::lexer::{Class, Dialect, Token, tokens};
 use crate::wire::Kind;
 

@@ -79,6 +79,12 @@ impl Database {
         }
     }
 
+    /// The path of its file, if it is an SQLite database.
+    #[must_use]
+    pub fn file(&self) -> Option<&str> {
+        matches!(self.access, Access::SqliteFile).then_some(&self.name)
+    }
+
     /// Tells its tables from those of a similar database.
     #[must_use]
     pub fn qualifier(&self) -> String {
@@ -96,7 +102,9 @@ impl Database {
             Access::Client(Engine::MySql, login) => mysql::dump(&mut fork, login, &self.name),
             Access::Client(Engine::Redis, login) => redis::dump(&mut fork, login),
             Access::Failed(_, reason) => Err(reason.clone()),
-            Access::SqliteFile => sqlite::dump(&mut fork, &self.name),
+            Access::SqliteFile | Access::Client(Engine::Sqlite, _) => {
+                sqlite::dump(&mut fork, &self.name)
+            }
         };
         result.map_err(|reason| DumpError { database: self.to_string(), reason })
     }

@@ -15,6 +15,8 @@ pub enum Engine {
     MySql,
     /// Redis or Valkey.
     Redis,
+    /// SQLite, which has no server. Only a plugin can report its statements.
+    Sqlite,
 }
 
 /// A complete message of a client or a server.
@@ -127,6 +129,15 @@ impl Statement {
         bound.replace(char::is_control, " ")
     }
 
+    /// The bound statement for a report. Of a long list of columns, it keeps only these.
+    #[must_use]
+    pub fn brief(&self, columns: &BTreeSet<String>) -> String {
+        match self.dialect() {
+            Some(dialect) => sql::brief(&self.bound(), dialect, columns),
+            None => self.bound(),
+        }
+    }
+
     /// The statement without its values. It is equal for all executions of one line of code.
     #[must_use]
     pub fn shape(&self) -> String {
@@ -161,6 +172,7 @@ impl Statement {
         match self.engine {
             Engine::Postgres => Some(Dialect::Postgres),
             Engine::MySql => Some(Dialect::MySql),
+            Engine::Sqlite => Some(Dialect::Sqlite),
             Engine::Redis => None,
         }
     }
@@ -184,6 +196,7 @@ impl fmt::Display for Engine {
             Self::Postgres => "PostgreSQL",
             Self::MySql => "MySQL",
             Self::Redis => "Redis",
+            Self::Sqlite => "SQLite",
         })
     }
 }

@@ -27,7 +27,7 @@ use super::launch::{Launch, Reporting, Scope};
 use super::plugin::{PluginEvent, RESUME_FILE, Report};
 use super::results::{self, Test, TestStatus};
 use super::running::Running;
-use super::{junit, pytest};
+use super::{junit, pytest, web};
 
 /// The name of the suite among the commands of its machine.
 pub(super) const COMMAND: &str = "suite";
@@ -74,6 +74,8 @@ pub(super) struct SuiteRunner {
     pub(super) exposure: Exposure,
     pub(super) control: Control,
     pub(super) contacts: Contacts,
+    /// What a plugin for web applications has reported in this step.
+    web_events: Vec<Event>,
     /// How the [`COMMAND`] of the machine reports its tests.
     reporting: Reporting,
     mode: Mode,
@@ -204,6 +206,9 @@ fn write_resume_file(machine: &mut Machine, tests: &[String]) {
 
 impl Agent for SuiteRunner {
     fn poll(&mut self, machine: &mut Machine) -> bool {
+        for event in self.web_events.drain(..) {
+            machine.emit(event);
+        }
         if machine.now < START_NS || self.gate.is_some() || !machine.supervisor.is_ready() {
             return false;
         }
@@ -325,7 +330,10 @@ impl Agent for SuiteRunner {
 
     fn on_assertion(&mut self, line: &str) {
         let Some(running) = &mut self.running else { return };
-        let Some(report) = Report::parse(line) else { return };
+        let Some(report) = Report::parse(line) else {
+            self.web_events.extend(web::event(line));
+            return;
+        };
         running.has_collected |= report.event == PluginEvent::Collected;
         if let Some(status) = report.status() {
             self.contacts.on_status(&report.test, &status);

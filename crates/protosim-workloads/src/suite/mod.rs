@@ -14,6 +14,9 @@
 //! The calm run shows which tests reach which servers, from their `contacts`. `targeting` uses
 //! that to choose the tests of a seed, through the plugin for `pytest`, and to time its faults.
 //!
+//! For races between requests, `web` has the plugins that record those within a test's process, and
+//! `databases` the servers of `protosim test`.
+//!
 //! `control` is the HTTP server, and `injection` carries out each `fault_request`. `workload`
 //! connects these to the phases of a run, and `real_run` reads the results of one on Docker.
 
@@ -21,6 +24,7 @@ mod client;
 mod console;
 mod contacts;
 mod control;
+mod databases;
 mod failure;
 mod fault_request;
 mod harness;
@@ -39,8 +43,10 @@ mod standalone;
 mod summaries;
 mod table;
 mod targeting;
+mod web;
 mod workload;
 
+pub use self::databases::{DatabaseSource, DatabaseUrl};
 pub use self::fault_request::FaultRequest;
 pub use self::harness::Harness;
 pub use self::launch::{Launch, Reporting, Scope};

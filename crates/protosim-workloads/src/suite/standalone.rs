@@ -1,15 +1,20 @@
 //! The cluster of `protosim test`: one machine that looks like the host, and runs a suite.
 
+use std::path::Path;
 use std::sync::Arc;
 
 use protosim_cluster::Cluster;
-use protosim_cluster::config::{Config, FaultKind, Flags, MachineConfig, Remedies, Reordering};
+use protosim_cluster::config::{
+    Config, FaultKind, Flags, MachineConfig, RaceSettings, Remedies, Reordering,
+};
 use protosim_config::HostEnvironment;
 use protosim_diagnostic::Diagnostic;
-use protosim_engine::engine::Span;
+use protosim_engine::engine::{NodeIndex, Span};
 
+use super::databases::{self, DatabaseSource};
 use super::launch::{Launch, Reporting};
 use super::native::NativeRunner;
+use super::web;
 use super::workload::{NAME, Suite};
 
 /// Without servers, this only sets how often the simulation looks at the machine.
@@ -24,7 +29,7 @@ const REMEDIES: Remedies = Remedies {
     has_command_line: true,
 };
 
-/// A suite without servers, and without a configuration file.
+/// A suite without a configuration file.
 #[derive(Debug)]
 pub struct Standalone {
     /// The command as the user has typed it. Scenarios record it.
@@ -39,6 +44,8 @@ pub struct Standalone {
     pub within: Span,
     /// The longest time for which a seed starves a thread.
     pub max_delay: Span,
+    /// Set if seeds race the requests of a web application instead. It has these databases.
+    pub web_races: Option<Vec<DatabaseSource>>,
 }
 
 impl Standalone {
@@ -47,21 +54,33 @@ impl Standalone {
     /// # Errors
     ///
     /// If the flags are invalid, or this computer cannot run programs.
-    pub fn cluster(self, host: &HostEnvironment, flags: Flags) -> Result<Arc<Cluster>, Diagnostic> {
-        let machine = MachineConfig {
+    pub fn cluster(
+        mut self,
+        host: &HostEnvironment,
+        flags: Flags,
+    ) -> Result<Arc<Cluster>, Diagnostic> {
+        let mut machine = MachineConfig {
             mounts: host.mounts(),
             // An overlay hides the home that `/etc/passwd` names.
             directories: vec!["/home/user".to_owned()],
-            files: self.files,
+            files: std::mem::take(&mut self.files),
             children_may_crash: true,
             secrets: host.secrets(),
             ..MachineConfig::client(NAME, 0, 0)
         };
-        let mut config = Config::new(REMEDIES, vec![machine], TIMEOUT);
+        let mut config = if let Some(sources) = &self.web_races {
+            web::install(&mut machine);
+            for launch in &mut self.launches {
+                web::enable(Arc::make_mut(&mut launch.program));
+            }
+            for_web_races(machine, sources, host, &flags)?
+        } else {
+            Config::new(REMEDIES, vec![machine], TIMEOUT)
+        };
         config.command = Some(self.command);
         config.faults.kinds = vec![FaultKind::Delay];
         config.faults.max_delay = self.max_delay;
-        config.host.shared.clone_from(&host.overlays);
+        config.host.shared.extend(host.overlays.iter().cloned());
         config.load.warmup = Span::ZERO;
         config.load.time_of_day = TIME_OF_DAY;
         config.load.is_self_paced = true;
@@ -95,4 +114,28 @@ impl Standalone {
         }));
         Ok(Arc::new(cluster))
     }
+}
+
+/// The configuration with the `client`, and with the database servers that it waits for.
+fn for_web_races(
+    mut client: MachineConfig,
+    sources: &[DatabaseSource],
+    host: &HostEnvironment,
+    flags: &Flags,
+) -> Result<Config, Diagnostic> {
+    let mut config = if sources.is_empty() {
+        Config::new(REMEDIES, vec![client], TIMEOUT)
+    } else {
+        let Config { machines, names, recovery, host: options, sources, .. } =
+            databases::servers(sources, host.directory.as_ref(), flags)?;
+        client.after = NodeIndex::first(names.servers).collect();
+        let all = machines.into_iter().map(Arc::unwrap_or_clone).chain([client]).collect();
+        let mut config = Config { recovery, sources, ..Config::new(REMEDIES, all, TIMEOUT) };
+        let is_overlaid =
+            |path: &String| host.overlays.iter().any(|outer| Path::new(path).starts_with(outer));
+        config.host.shared.extend(options.shared.into_iter().filter(|path| !is_overlaid(path)));
+        config
+    };
+    config.load.races = Some(RaceSettings { dump: None, mixes_with_faults: false });
+    Ok(config)
 }

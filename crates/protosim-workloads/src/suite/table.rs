@@ -24,9 +24,9 @@ use serde::Deserialize;
 
 use super::client::COMMAND;
 use super::control::CONTROL_HOST;
-use super::pytest;
 use super::targeting::Targeting;
 use super::workload::{NAME, Suite};
+use super::{pytest, web};
 use crate::shared::DEFAULT_WITHIN;
 
 pub(crate) const REGISTRATION: Registration =
@@ -165,6 +165,10 @@ impl SuiteTable {
             environment.insert("PROTOSIM_TARGETED".to_owned(), "1".to_owned());
             program.command.environment = environment.into_iter().collect();
             client.files.extend(pytest::files());
+        }
+        if self.races.as_ref().is_some_and(|key| *key.get_ref()) {
+            web::install(client);
+            web::enable(&mut program);
         }
         client.starts_warm = self.warm_start;
         client.agent_host = Some(CONTROL_HOST);

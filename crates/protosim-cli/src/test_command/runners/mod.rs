@@ -49,8 +49,13 @@ pub(super) fn plan(words: &[String], host: &HostEnvironment) -> Result<Plan, Dia
     host.find(&words[0])?;
     match RUNNERS.iter().find(|runner| (runner.recognizes)(words)) {
         Some(runner) => (runner.plan)(words, host),
-        None => Ok(Plan::new(vec![Process::of(words, host)], Reporting::Unknown)),
+        None => Ok(plain(words, host)),
     }
+}
+
+/// The plan that runs a command without any knowledge of its tests.
+pub(super) fn plain(words: &[String], host: &HostEnvironment) -> Plan {
+    Plan::new(vec![Process::of(words, host)], Reporting::Unknown)
 }
 
 /// The plan for the command that a wrapper has tried to start.

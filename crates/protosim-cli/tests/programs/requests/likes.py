@@ -15,6 +15,8 @@ def connect():
 
 def like():
     db = connect()
+    if "counted" in variants and not db.execute("SELECT * FROM daily_stats").fetchall():
+        db.execute("INSERT INTO daily_stats VALUES ('today')")
     if "locked" in variants:
         db.execute("BEGIN IMMEDIATE")
     [(count,)] = db.execute("SELECT likes FROM posts").fetchall()
@@ -23,8 +25,8 @@ def like():
     # Only a variant can tell that this number is noise.
     noise = time.monotonic_ns() % 999_983
     db.execute("UPDATE posts SET likes = ?, noise = ?", [count + 1, noise])
-    if "audited" in variants:
-        db.execute("INSERT INTO audit VALUES ('like')")
+    if "receipts" in variants:
+        db.execute("INSERT INTO receipts VALUES ('like')")
     db.commit()
     db.close()
     return True
@@ -52,7 +54,8 @@ if "memory" not in variants:
     connect().executescript(f"""
         PRAGMA journal_mode = {"wal" if "wal" in variants else "delete"};
         CREATE TABLE IF NOT EXISTS posts (id INTEGER PRIMARY KEY, likes, noise);
-        CREATE TABLE IF NOT EXISTS audit (action);
+        CREATE TABLE IF NOT EXISTS receipts (purpose);
+        CREATE TABLE IF NOT EXISTS daily_stats (day);
         INSERT OR IGNORE INTO posts VALUES (1, 0, 0)""")
 listener = socket.create_server(("", 8000))
 while True:

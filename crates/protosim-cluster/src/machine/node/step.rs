@@ -10,7 +10,7 @@ use protosim_engine::engine::process::{Context, Input, MessageInfo, Process};
 use protosim_engine::engine::{
     Boot, Incarnation, Intervention, LocalTime, Mutation, NodeIndex, Span,
 };
-use protosim_kernel::{Clocks, Packet};
+use protosim_kernel::{self as kernel, Clocks, Packet, Stream};
 
 use super::{Blueprint, Message, Node, NodeCommand};
 use crate::dns::Queries;
@@ -197,6 +197,15 @@ impl Node {
         }
     }
 
+    /// Passes a plugin's report on in the run of an experiment. Returns whether it has an answer.
+    fn show_to_proxy(&mut self, node: NodeIndex, event: &kernel::Event) -> bool {
+        let kernel::Event::Line { stream: Stream::Assertions, text, .. } = event else {
+            return false;
+        };
+        let mut proxy = self.run_context.proxy.borrow_mut();
+        proxy.as_mut().is_some_and(|proxy| proxy.on_assertion(node, &mut self.machine, text))
+    }
+
     /// Delivers the packets that are due and bypass the network, including DNS answers.
     fn deliver_local_replies(&mut self) {
         let uptime = self.machine.uptime;
@@ -214,7 +223,9 @@ impl Node {
         loop {
             let events = self.machine.kernel.run();
             self.machine.supervisor.on_disk_errors(self.machine.kernel.disk_errors());
+            let mut has_work = false;
             for event in events {
+                has_work |= self.show_to_proxy(context.node(), &event);
                 let packet = self.on_event(event).filter(|packet| !self.drops_outgoing(packet));
                 let unsynced = packet.as_ref().and_then(|packet| self.unsynced(packet));
                 self.flush(packet, context);
@@ -224,7 +235,7 @@ impl Node {
                 }
             }
 
-            let has_work = self.feed(context.node());
+            has_work |= self.feed(context.node());
             let packets = std::mem::take(&mut self.machine.outbox);
             self.flush(packets, context);
             // A fault that waits for a crash point must find the machine there.

@@ -12,7 +12,7 @@ use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
 
 pub use self::part::{
-    CellChange, DifferingRow, Labeled, ListItem, Part, RowChange, SideStep, TimedLine,
+    CellChange, DifferingRow, Labeled, ListItem, Part, RowChange, SideStep, StepRole, TimedLine,
     TimedOperation,
 };
 

@@ -136,6 +136,24 @@ pub struct SideStep {
     pub side: usize,
     /// What it does.
     pub text: String,
+    /// How to draw it.
+    #[serde(default)]
+    pub role: StepRole,
+}
+
+/// The kinds of steps.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
+#[serde(rename_all = "kebab-case")]
+pub enum StepRole {
+    /// The activity does something, such as a statement.
+    #[default]
+    Action,
+    /// It stands still until its next step.
+    Wait,
+    /// It gets an error.
+    Error,
+    /// It ends.
+    End,
 }
 
 /// A row of a database that is not as expected.
@@ -245,7 +263,7 @@ impl Part {
             }
             Self::Steps { sides, steps } => {
                 strings.extend(sides);
-                strings.extend(steps.iter_mut().map(|SideStep { side: _, text }| text));
+                strings.extend(steps.iter_mut().map(|SideStep { side: _, text, role: _ }| text));
             }
             Self::Rows { title, rows, omitted: _ } => {
                 strings.push(title);

@@ -48,12 +48,14 @@ Events
   A                                             | B
   SELECT number FROM seats WHERE owner IS       |
     NULL LIMIT 1                                |
-                                                | COMMIT
+  -- pauses                                     |
+                                                | => 200
 
 The data
-  orders has an extra row: id=2
-  mails lacks a row: id=3
-  shows (id=1): sold is 1 instead of 2
+  table   column  found    expected  row
+  orders          present  absent    id=2
+  mails           absent   present   id=3
+  shows   sold    1        2         id=1
   and 2 more
 
 seats/1
@@ -79,7 +81,9 @@ fn edit_reaches_every_string() {
             Value::String(text) => assert_eq!(text, "hidden"),
             Value::Array(items) => items.iter().for_each(check),
             Value::Object(fields) => {
-                for (_, field) in fields.iter().filter(|(name, _)| *name != "kind") {
+                for (_, field) in
+                    fields.iter().filter(|(name, _)| !["kind", "role"].contains(&name.as_str()))
+                {
                     check(field);
                 }
             }
@@ -109,7 +113,11 @@ fn parts_without_content_are_left_out() {
 
 #[test]
 fn long_word_stays_on_its_side() {
-    let steps = vec![SideStep { side: 0, text: format!("SET {}", "é".repeat(200)) }];
+    let steps = vec![SideStep {
+        side: 0,
+        text: format!("SET {}", "é".repeat(200)),
+        role: StepRole::Action,
+    }];
     let text = Part::Steps { sides: ["A", "B"].map(str::to_owned), steps }.to_string();
     let borders = text.lines().map(|line| line.chars().position(|letter| letter == '|'));
     assert_eq!(Vec::from_iter(borders), [Some(48); 3], "{text}");

@@ -3,8 +3,8 @@
 use std::fmt;
 
 use super::{
-    CellChange, Description, DifferingRow, Labeled, ListItem, Part, RowChange, SideStep, TimedLine,
-    TimedOperation,
+    CellChange, Description, DifferingRow, Labeled, ListItem, Part, RowChange, SideStep, StepRole,
+    TimedLine, TimedOperation,
 };
 use crate::engine::Time;
 use crate::format;
@@ -13,6 +13,9 @@ const COLUMNS: usize = Description::COLUMNS;
 
 /// The width of each side of [`Part::Steps`].
 const SIDE_COLUMNS: usize = (COLUMNS - 4) / 2;
+
+/// The room for the cells that identify a row, however long its values are.
+const ROW_COLUMNS_MIN: usize = 20;
 
 impl fmt::Display for Description {
     fn fmt(&self, formatter: &mut fmt::Formatter<'_>) -> fmt::Result {
@@ -53,9 +56,7 @@ impl fmt::Display for Part {
             Self::Steps { sides, steps } => text.add(2, side_by_side(sides, steps)),
             Self::Rows { title, rows, omitted } => {
                 text.add(0, [title]);
-                for row in rows {
-                    text.add(2, wrap(&differing_row(row), COLUMNS - 6, 4));
-                }
+                text.add(2, row_table(rows));
                 if *omitted > 0 {
                     text.add(2, [format!("and {omitted} more")]);
                 }
@@ -116,27 +117,49 @@ fn operation(TimedOperation { call_ns, return_ns, client, text }: &TimedOperatio
 fn side_by_side([left, right]: &[String; 2], steps: &[SideStep]) -> Vec<String> {
     let row = |left: &str, right: &str| format!("{left:<SIDE_COLUMNS$}| {right}");
     let mut rows = vec![row(left, right)];
-    for SideStep { side, text } in steps {
-        for line in wrap(text, SIDE_COLUMNS - 3, 2) {
+    for SideStep { side, text, role } in steps {
+        let marker = match role {
+            StepRole::Action => "",
+            StepRole::Wait | StepRole::Error => "-- ",
+            StepRole::End => "=> ",
+        };
+        for line in wrap(&format!("{marker}{text}"), SIDE_COLUMNS - 3, 2) {
             rows.push(if *side == 0 { row(&line, "") } else { row("", &line) });
         }
     }
     rows
 }
 
-fn differing_row(DifferingRow { table, cells, change }: &DifferingRow) -> String {
-    let cells = cells.iter().map(|Labeled { label, value }| format!("{label}={value}"));
-    let row = Vec::from_iter(cells).join(" ");
-    match change {
-        RowChange::Extra => format!("{table} has an extra row: {row}"),
-        RowChange::Missing => format!("{table} lacks a row: {row}"),
-        RowChange::Changed { cells } => {
-            let changes = cells.iter().map(|CellChange { column, found, expected }| {
-                format!("{column} is {found} instead of {expected}")
-            });
-            format!("{table} ({row}): {}", Vec::from_iter(changes).join("; "))
+/// One line for each wrong value, and for each row that is extra or missing.
+fn row_table(rows: &[DifferingRow]) -> Vec<String> {
+    let mut lines = vec![["table", "column", "found", "expected", "row"].map(str::to_owned)];
+    for DifferingRow { table, cells, change } in rows {
+        let cells = cells.iter().map(|Labeled { label, value }| format!("{label}={value}"));
+        let row = Vec::from_iter(cells).join(" ");
+        let mut add = |column: &str, found: &str, expected: &str| {
+            lines.push([table, column, found, expected, &row].map(str::to_owned));
+        };
+        match change {
+            RowChange::Extra => add("", "present", "absent"),
+            RowChange::Missing => add("", "absent", "present"),
+            RowChange::Changed { cells } => {
+                for CellChange { column, found, expected } in cells {
+                    add(column, found, expected);
+                }
+            }
         }
     }
+
+    let width = |index: usize| lines.iter().map(|line| line[index].chars().count()).max();
+    let widths = [0, 1, 2, 3].map(|index| width(index).unwrap_or(0));
+    let mut table = Vec::new();
+    for [aligned @ .., row] in &lines {
+        let padded = aligned.iter().zip(widths).map(|(cell, width)| format!("{cell:width$}  "));
+        let start = String::from_iter(padded);
+        let room = (COLUMNS - 3).saturating_sub(start.chars().count()).max(ROW_COLUMNS_MIN);
+        table.push(start + &format::abridged(row, room));
+    }
+    table
 }
 
 /// Breaks a string into lines of at most `width` characters, and then indents all but the first.

@@ -62,6 +62,18 @@ impl Difference {
         self.0.iter().map(|mismatch| &mismatch.table)
     }
 
+    /// The columns that have wrong values. The fields within a JSON column count as that column.
+    pub(crate) fn columns(&self) -> BTreeSet<String> {
+        let mut columns = BTreeSet::new();
+        for mismatch in &self.0 {
+            if let MismatchKind::Changed { expected } = &mismatch.kind {
+                let names = expected.keys().filter_map(|cell| cell.split('.').next());
+                columns.extend(names.map(str::to_owned));
+            }
+        }
+        columns
+    }
+
     pub(crate) fn has_duplicate(&self) -> bool {
         self.0.iter().any(|row| matches!(row.kind, MismatchKind::Extra { is_duplicate: true }))
     }

@@ -1,7 +1,9 @@
 //! The usual name and remedy of what went wrong. The evidence only suggests them, so they never
 //! decide a verdict.
 
-use protosim_traffic::wire::DatabaseError;
+use std::collections::BTreeSet;
+
+use protosim_traffic::wire::{DatabaseError, Statement};
 use serde_json::Value;
 
 use super::WrongResult;
@@ -16,8 +18,8 @@ pub(super) struct Anomaly {
 
 const LOST_UPDATE: Anomaly = Anomaly {
     name: "Lost update",
-    remedy: "A request writes a value that it has computed from a stale read. Let the UPDATE \
-             compute it (SET n = n + 1), or lock the row first with SELECT ... FOR UPDATE.",
+    remedy: "A request writes back what it has read earlier. Save only the columns that it changes, \
+             or lock the row first with SELECT ... FOR UPDATE.",
 };
 const WRONG_COUNT: Anomaly = Anomaly {
     name: "Wrong count",
@@ -42,6 +44,11 @@ const WRITE_SKEW: Anomaly = Anomaly {
     remedy: "Each request relies on rows that the other one changes, adds or deletes. Let both lock \
              a common parent row with SELECT ... FOR UPDATE, state the rule as a constraint or a \
              foreign key, or use SERIALIZABLE transactions and retry them.",
+};
+const RESURRECTION: Anomaly = Anomaly {
+    name: "Deleted row returns",
+    remedy: "A request saves an object that the other one has deleted, and its ORM inserts it again. \
+             Save only the columns that it changes, or lock the row with SELECT ... FOR UPDATE.",
 };
 const LOST_WRITE: Anomaly = Anomaly {
     name: "Lost write",
@@ -81,15 +88,28 @@ const ROLLBACK: Anomaly = Anomaly {
 const UNHANDLED_CONFLICT: Anomaly = Anomaly {
     name: "Unhandled conflict",
     remedy: "The data has changed between two steps of the request. Lock what it reads, or catch the \
-             error and answer with 404 or 409. The server's log names the exception.",
+             error and answer with 404 or 409.",
 };
 
-/// SQLite has no row locks.
+/// SQLite has no row locks. But tests often use it in place of the real database.
 pub(super) fn adapt(remedy: &str, trial: &Trial) -> String {
-    if trial.log.calls.iter().all(|call| call.activity.locks.is_empty()) {
+    let has_locks = trial.log.calls.iter().any(|call| !call.activity.locks.is_empty());
+    if !has_locks || trial.log.is_in_process() {
         return remedy.to_owned();
     }
     remedy.replace("SELECT ... FOR UPDATE", "BEGIN IMMEDIATE")
+}
+
+/// Whether a request has followed an update by an insertion, in a table from which the other deletes.
+fn saves_deleted_row(trial: &Trial) -> bool {
+    let tables = |call: &Call, verb: &str| {
+        let statements = call.activity.queries.iter().map(|query| &query.statement);
+        let matching = statements.filter(|statement| statement.text.starts_with(verb));
+        BTreeSet::from_iter(matching.flat_map(Statement::tables))
+    };
+    let culprit = trial.log.culprit();
+    let saved = &tables(culprit, "UPDATE") & &tables(culprit, "INSERT");
+    !saved.is_disjoint(&tables(trial.call(1 - culprit.side), "DELETE"))
 }
 
 impl Anomaly {
@@ -103,14 +123,14 @@ impl Anomaly {
             let was_found = |cell| row.get(cell).is_some_and(Value::is_number);
             expected.iter().all(|(cell, value)| value.is_number() && was_found(cell))
         };
-        if difference.has_duplicate() {
-            DUPLICATE
-        } else if !all_succeed(trial) {
+        if !all_succeed(trial) {
             PARTIAL_WRITE
+        } else if difference.has_duplicate() {
+            DUPLICATE
         } else if difference.is_empty() || !serial.iter().any(all_succeed) {
             CHECK_THEN_ACT
         } else if kinds().any(|kind| matches!(kind, MismatchKind::Extra { .. })) {
-            WRITE_SKEW
+            if saves_deleted_row(trial) { RESURRECTION } else { WRITE_SKEW }
         } else if kinds().any(|kind| matches!(kind, MismatchKind::Missing)) {
             LOST_WRITE
         } else if difference.0.iter().all(is_count) {

@@ -1,8 +1,9 @@
 //! A recorded request as a `curl` command.
 
-use protosim_engine::run::Description;
+use std::net::SocketAddrV4;
 
-use crate::requests::proxy::Target;
+use protosim_engine::run::Description;
+use protosim_traffic::http::Request;
 
 /// `curl` sets these itself.
 const IMPLIED_HEADERS: [&str; 6] =
@@ -10,7 +11,7 @@ const IMPLIED_HEADERS: [&str; 6] =
 
 const BODY_MAX: usize = 2_000;
 
-pub(super) fn command(Target { request, server, .. }: &Target) -> String {
+pub(super) fn command(request: &Request, server: SocketAddrV4) -> String {
     let host = request.header("Host").map_or_else(|| server.to_string(), str::to_owned);
     let mut options = Vec::new();
     for (name, value) in &request.headers {
@@ -35,6 +36,21 @@ pub(super) fn command(Target { request, server, .. }: &Target) -> String {
         text += &option;
     }
     text
+}
+
+/// The body in one line. The fields of a multipart form look like those of a query.
+pub(super) fn readable_body(request: &Request) -> String {
+    let body = String::from_utf8_lossy(&request.body);
+    let is_form = request.header("Content-Type").is_some_and(|kind| kind.starts_with("multipart/"));
+    if !is_form {
+        return Vec::from_iter(body.split_whitespace()).join(" ").replace(char::is_control, "?");
+    }
+    let field = |part: &str| {
+        let (name, rest) = part.split_once('"')?;
+        let (_, value) = rest.split_once("\r\n\r\n")?;
+        Some(format!("{name}={}", value.lines().next()?.replace(char::is_control, "?")))
+    };
+    Vec::from_iter(body.split("form-data; name=\"").skip(1).filter_map(field)).join("&")
 }
 
 /// One word for Bash, in one line, so that the indentation of a report cannot change it.

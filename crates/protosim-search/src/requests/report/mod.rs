@@ -1,8 +1,8 @@
-//! The findings, written for a web developer: what went wrong, the requests as `curl` commands,
-//! their statements side by side, the rows that differ, and the usual remedy.
+//! The findings, written for a web developer: what went wrong, the requests, their statements side by
+//! side, the line at which one was held, the rows that differ, and the usual remedy.
 //!
-//! A signature has the name of the anomaly and the tables and columns that differ. It has no route,
-//! because many routes often share one faulty function.
+//! A signature has one table and one route: that of the request whose read has become stale. A
+//! defect damages other columns and looks like another anomaly with each request that overtakes it.
 
 mod anomaly;
 mod curl;
@@ -14,8 +14,10 @@ use protosim_engine::run::{Description, Finding, FindingKind, Labeled, Part};
 use protosim_traffic::wire::DatabaseError;
 
 use self::anomaly::Anomaly;
+pub(crate) use self::rows::sort as sort_rows;
 use crate::requests::compare::Difference;
-use crate::requests::proxy::{Call, TrialProxy};
+use crate::requests::proxy::{Call, Target, TrialProxy};
+use crate::requests::recording::Server;
 use crate::requests::trial::Trial;
 
 /// Violated when two concurrent requests have a result that neither serial order produces.
@@ -25,6 +27,9 @@ const NO_ERROR: &str = "no-race-error";
 /// Violated when an interrupted request reports success with wrong data, or a retry does not repair
 /// the data.
 const ATOMIC: &str = "requests-atomic";
+
+/// Joins the table and the route of a signature.
+const IN: &str = " in ";
 
 /// The names of the two requests.
 const SIDES: [&str; 2] = ["A", "B"];
@@ -64,22 +69,30 @@ impl WrongResult<'_> {
             results.push(Labeled::new(order(serial), statuses(serial)));
         }
         let subject = subject(log);
+        let culprit = log.targets[log.culprit().side].request.route();
         let refusal = log.calls.iter().find(|call| call.is_refused());
-        let (place, title, data) = if self.difference.is_empty()
-            && let Some(call) = refusal
-        {
+        let (place, title, data) = if let Some(table) = rows::main_table(&self.difference) {
+            let title = format!("{subject} at the same time {}", rows::effect(&self.difference));
+            (
+                format!("{table}{IN}{culprit}"),
+                title,
+                rows::part(&self.difference, order(self.nearest)),
+            )
+        } else if let Some(call) = refusal {
             let route = log.targets[call.side].request.route();
             let title = format!("{route} is refused in a race, but takes effect");
             (route, title, Part::prose(format!("The data matches {}.", order(self.nearest))))
-        } else if self.difference.is_empty() {
-            let refused = &log.targets[self.nearest.log.calls[1].side].request;
-            let data = Part::prose("The data is as if one of them had been refused.");
-            (refused.route(), format!("{subject} both succeed, but only one may"), data)
         } else {
-            let data = rows::part(&self.difference, order(self.nearest));
-            let title = format!("{subject} leave data that no serial order could produce");
-            (rows::signature(&self.difference), title, data)
+            let data = Part::prose("The data is as if one of them had been refused.");
+            (
+                format!("both succeed{IN}{culprit}"),
+                format!("{subject} both succeed, but only one may"),
+                data,
+            )
         };
+        if results.iter().all(|result| result.value == results[0].value) {
+            results.clear();
+        }
         let message = describe(&format!("{name}: {title}."), log, &self.difference)
             .with(Part::Table { title: Some("Statuses".to_owned()), rows: results })
             .with(data)
@@ -87,11 +100,16 @@ impl WrongResult<'_> {
         Finding {
             kind: FindingKind::NotLinearizable,
             property: SERIALIZABLE,
-            place: format!("{}: {place}", name.to_lowercase()),
+            place,
             message,
             at: self.trial.ended,
         }
     }
+}
+
+/// What a finding is about, without its route.
+pub(crate) fn subject_of(finding: &Finding) -> &str {
+    finding.place.split(IN).next().unwrap_or_default()
 }
 
 /// A race that leaves the right data, but in which a `call` fails with an internal error.
@@ -100,7 +118,9 @@ pub(crate) fn race_error(trial: &Trial, call: &Call) -> Finding {
     let Anomaly { name, remedy } = Anomaly::of_error(error);
     let route = trial.log.targets[call.side].request.route();
     let cause = error.and_then(|error| error.constraint.as_ref()).unwrap_or(&route);
-    let title = format!("{name}: {route} gets {} in a race. The data is intact.", status(call));
+    let other = trial.log.targets[1 - call.side].request.route();
+    let other = if other == route { "another one".to_owned() } else { other };
+    let title = format!("{name}: {route} gets {} when it overlaps with {other}.", status(call));
     Finding {
         kind: FindingKind::Panic,
         property: NO_ERROR,
@@ -123,7 +143,7 @@ pub(crate) fn interruption(trial: &Trial, reference: &str, difference: &Differen
     Finding {
         kind: FindingKind::NotLinearizable,
         property: ATOMIC,
-        place: format!("{}: {}", name.to_lowercase(), rows::signature(difference)),
+        place: format!("{}{IN}{route}", rows::main_table(difference).unwrap_or_default()),
         message: describe(&title, &trial.log, difference)
             .with(rows::part(difference, reference))
             .with(Part::Fix { text: remedy.to_owned() }),
@@ -133,23 +153,36 @@ pub(crate) fn interruption(trial: &Trial, reference: &str, difference: &Differen
 
 /// The requests of a trial, and what the servers did for them, above all in the tables that differ.
 pub(crate) fn describe(headline: &str, log: &TrialProxy, difference: &Difference) -> Description {
-    let mut text = format!("A: {}", curl::command(&log.targets[0]));
+    let mut text = format!("A: {}", request(&log.targets[0]));
     match log.targets.get(1) {
         Some(other) if other.request.bytes == log.targets[0].request.bytes => {
             text += "\nB: the same request, as after a double click";
         }
-        Some(other) => text += &format!("\nB: {}", curl::command(other)),
+        Some(other) => text += &format!("\nB: {}", request(other)),
         None => {}
+    }
+    if let Some(test) = &log.targets[0].test {
+        text += &format!("\nAs in {}", abridge(test, Description::COLUMNS - "As in ".len()));
     }
     Description::new(headline)
         .with(Part::preformatted(text))
-        .with(timeline::steps(log, &Vec::from_iter(difference.tables())))
+        .with(timeline::steps(log, difference))
+        .with(timeline::source_line(log, difference))
+}
+
+/// A command that sends the request. One for a test client would not work, so it gets only a line.
+fn request(target: &Target) -> String {
+    if let Server::At(server) = target.server {
+        return curl::command(&target.request, server);
+    }
+    let request = &target.request;
+    let line = format!("{} {} {}", request.method, request.target, curl::readable_body(request));
+    abridge(line.trim_end(), Description::COLUMNS - "A: ".len())
 }
 
 /// The first error that a database has sent for a call.
 pub(crate) fn database_error(call: &Call) -> Option<&DatabaseError> {
-    let mut replies = call.activity.queries.iter().flat_map(|query| &query.reply);
-    replies.find_map(|(_, reply)| reply.result.as_ref().err())
+    call.activity.queries.iter().find_map(|query| Some(query.error()?.1))
 }
 
 fn subject(log: &TrialProxy) -> String {

@@ -1,32 +1,58 @@
-//! The rows in which two trials differ, as a signature and as evidence.
-
-use std::collections::BTreeSet;
+//! The rows in which two trials differ, as a headline and as evidence.
 
 use protosim_engine::run::{CellChange, DifferingRow, Labeled, Part, RowChange};
+use protosim_traffic::wire::{Kind, Statement};
 use serde_json::Value;
 
 use super::abridge;
+use crate::requests::bookkeeping::unqualified;
 use crate::requests::compare::{Difference, Mismatch, MismatchKind};
+use crate::requests::proxy::Call;
 
-const ROWS_SHOWN: usize = 8;
-const CELLS_SHOWN: usize = 10;
-const VALUE_MAX: usize = 60;
+const ROWS_SHOWN: usize = 4;
+const CELLS_SHOWN: usize = 4;
+const CHANGES_SHOWN: usize = 3;
+const VALUE_MAX: usize = 22;
 
-/// `+table` for extra rows, `-table` for missing ones, and `table.column` for changed ones.
-pub(super) fn signature(difference: &Difference) -> String {
-    let mut parts = BTreeSet::new();
-    for Mismatch { table, kind, .. } in &difference.0 {
-        match kind {
-            MismatchKind::Extra { .. } => parts.extend([format!("+{table}")]),
-            MismatchKind::Missing => parts.extend([format!("-{table}")]),
-            MismatchKind::Changed { expected } => {
-                // The fields within a JSON column depend on the test.
-                let columns = expected.keys().filter_map(|cell| cell.split('.').next());
-                parts.extend(columns.map(|column| format!("{table}.{column}")));
-            }
+/// Puts the row first that says most: in the table that the call writes first, and a whole row before
+/// a wrong value. Other tables usually only follow from that one, and have longer names.
+pub(crate) fn sort(difference: &mut Difference, call: &Call) {
+    let statements = call.activity.queries.iter().map(|query| &query.statement);
+    let writes = statements.filter(|statement| statement.kind == Kind::Write);
+    let written = Vec::from_iter(writes.flat_map(Statement::tables));
+    difference.0.sort_by_cached_key(|Mismatch { table, kind, .. }| {
+        let name = unqualified(table);
+        let position = written.iter().position(|other| other == name).unwrap_or(usize::MAX);
+        (position, name.len(), matches!(kind, MismatchKind::Changed { .. }))
+    });
+}
+
+pub(super) fn main_table(difference: &Difference) -> Option<&str> {
+    difference.0.first().map(|mismatch| unqualified(&mismatch.table))
+}
+
+/// What two requests have done, as a predicate.
+pub(super) fn effect(difference: &Difference) -> String {
+    let Some(Mismatch { table, row, kind, .. }) = difference.0.first() else {
+        return String::new();
+    };
+    let table = unqualified(table);
+    match kind {
+        MismatchKind::Extra { is_duplicate: true } => {
+            format!("add the same row to `{table}` twice")
+        }
+        MismatchKind::Extra { .. } => format!("leave a row in `{table}` that should not exist"),
+        MismatchKind::Missing => format!("lose a row of `{table}`"),
+        MismatchKind::Changed { expected } => {
+            let Some((column, value)) = expected.first_key_value() else { return String::new() };
+            let found = show(row.get(column).unwrap_or(&Value::Null));
+            format!("leave `{table}.{column}` at {found} instead of {}", show(value))
         }
     }
-    Vec::from_iter(parts).join(" ")
+}
+
+fn show(value: &Value) -> String {
+    abridge(&value.to_string(), VALUE_MAX)
 }
 
 pub(super) fn part(difference: &Difference, reference: &str) -> Part {
@@ -38,13 +64,15 @@ pub(super) fn part(difference: &Difference, reference: &str) -> Part {
 }
 
 fn describe(Mismatch { table, key, row, kind }: &Mismatch) -> DifferingRow {
-    let show = |value: &Value| abridge(&value.to_string(), VALUE_MAX);
     let found = |column: &String| show(row.get(column).unwrap_or(&Value::Null));
     let cell = |column: &String| Labeled::new(column, found(column));
+    // Times and random IDs are too long to be shown in full, and say nothing to a reader.
     let is_telling = |column: &&String| {
-        !key.contains(column) && !["null", "0", "false", "\"\""].contains(&&*found(column))
+        let value = found(column);
+        !["null", "0", "false", "\"\""].contains(&&*value) && !value.contains('…')
     };
-    let cells = key.iter().chain(row.keys().filter(is_telling)).take(CELLS_SHOWN);
+    let others = row.keys().filter(|column| !key.contains(column));
+    let cells = key.iter().chain(others).filter(is_telling).take(CELLS_SHOWN);
     let mut cells = Vec::from_iter(cells.map(cell));
     let change = match kind {
         MismatchKind::Extra { .. } => RowChange::Extra,
@@ -53,7 +81,7 @@ fn describe(Mismatch { table, key, row, kind }: &Mismatch) -> DifferingRow {
             if !key.is_empty() {
                 cells = key.iter().map(cell).collect();
             }
-            let changes = expected.iter().take(CELLS_SHOWN).map(|(column, value)| CellChange {
+            let changes = expected.iter().take(CHANGES_SHOWN).map(|(column, value)| CellChange {
                 column: column.clone(),
                 found: found(column),
                 expected: show(value),
@@ -61,5 +89,5 @@ fn describe(Mismatch { table, key, row, kind }: &Mismatch) -> DifferingRow {
             RowChange::Changed { cells: changes.collect() }
         }
     };
-    DifferingRow { table: table.clone(), cells, change }
+    DifferingRow { table: unqualified(table).to_owned(), cells, change }
 }

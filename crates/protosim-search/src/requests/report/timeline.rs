@@ -1,113 +1,178 @@
 //! The statements of two requests side by side, in the order in which the database got them.
 
+use std::collections::BTreeSet;
+
 use protosim_engine::engine::Time;
-use protosim_engine::run::{Description, Part, SideStep};
+use protosim_engine::run::{Description, Part, SideStep, StepRole};
+use protosim_kernel::LockKind;
+use protosim_traffic::in_process::Origin;
 use protosim_traffic::wire::Kind;
 
 use super::{SIDES, abridge, status};
+use crate::requests::bookkeeping::unqualified;
+use crate::requests::compare::Difference;
 use crate::requests::points::Footprint;
 use crate::requests::proxy::{Call, Hold, Point, Query, Release, TrialProxy};
 
 /// About one line of a side in a terminal.
 const WIDTH: usize = (Description::COLUMNS - 4) / 2;
-const STATEMENT_MAX: usize = 3 * WIDTH;
+const STATEMENT_MAX: usize = 2 * WIDTH - 12;
 
 /// Of a longer request, only the most relevant statements are shown.
-const STATEMENTS_SHOWN: usize = 8;
+const STATEMENTS_SHOWN: usize = 3;
 
-pub(super) fn steps(log: &TrialProxy, tables: &[&String]) -> Part {
+type Entry = (Time, StepRole, String);
+
+pub(super) fn steps(log: &TrialProxy, difference: &Difference) -> Part {
     let is_race = log.targets.len() > 1;
     let mut entries = Vec::new();
-    if let Some(hold) = &log.hold {
-        entries.push((hold.began, log.calls[0].side, remark(hold)));
-    }
     for (index, call) in log.calls.iter().enumerate() {
-        let column = if is_race { call.side } else { index.min(1) };
-        let own = entries_of(call, log, tables);
-        entries.extend(own.into_iter().map(|(time, text)| (time, column, text)));
+        let side = if is_race { call.side } else { index.min(1) };
+        let mut own = entries_of(call, log, difference);
+        if index == 0 {
+            own.extend(log.hold.as_ref().map(|hold| (hold.began, StepRole::Wait, remark(hold))));
+        }
+        entries.extend(own.into_iter().map(|(at, role, text)| (at, SideStep { side, text, role })));
     }
-    entries.sort_by_key(|(time, ..)| *time);
+    entries.sort_by_key(|(time, _)| *time);
 
-    let sides = match log.calls.len() {
-        _ if is_race => SIDES,
-        1 => ["A", ""],
-        _ => ["A", "A again"],
+    let name = |side: usize| {
+        abridge(&format!("{}: {}", SIDES[side], log.targets[side].request.route()), WIDTH - 1)
     };
-    let steps = entries.into_iter().map(|(_, side, text)| SideStep { side, text });
-    Part::Steps { sides: sides.map(str::to_owned), steps: steps.collect() }
+    let second = match log.calls.len() {
+        _ if is_race => name(1),
+        1 => String::new(),
+        _ => "A again".to_owned(),
+    };
+    Part::Steps {
+        sides: [name(0), second],
+        steps: entries.into_iter().map(|(_, step)| step).collect(),
+    }
+}
+
+/// The line of the application that acts on a stale read, or else that fails.
+pub(super) fn source_line<'a>(log: &'a TrialProxy, difference: &Difference) -> Part {
+    let Some(held) = log.calls.first() else { return Part::preformatted("") };
+    let culprit = log.culprit();
+    let subject = super::rows::main_table(difference).unwrap_or_default();
+    let writes_subject = |query: &Query| {
+        query.statement.kind == Kind::Write && query.statement.tables().contains(subject)
+    };
+    let line = |call: &'a Call, verb: &'static str, wanted: &dyn Fn(&Query) -> bool| {
+        let query = call.activity.queries.iter().find(|query| wanted(query))?;
+        Some((call, verb, query.origin.as_ref()?))
+    };
+    let of_error =
+        log.calls.iter().find_map(|call| line(call, "fails", &|query| query.error().is_some()));
+    let of_write = line(culprit, "writes", &|query| !query.is_held && writes_subject(query));
+    let of_hold = line(held, "pauses", &|query| query.is_held);
+    let is_held_at_fault = std::ptr::eq(held, culprit);
+    let best =
+        if is_held_at_fault { of_hold.or(of_error) } else { of_error.or(of_write).or(of_hold) };
+    let Some((call, verb, Origin { location, code })) = best else {
+        return Part::preformatted("");
+    };
+    let code = abridge(code, Description::COLUMNS - 4);
+    Part::preformatted(format!("{} {verb} at {location}\n    {code}", SIDES[call.side]).trim_end())
 }
 
 fn remark(hold: &Hold) -> String {
     let next = match hold.point {
         Point::Statement { .. } => "its next statement".to_owned(),
-        Point::Lock { earlier, .. } => format!("its SQLite write transaction {}", earlier + 1),
+        Point::Lock { kind: LockKind::Read, earlier, .. } => format!("SQLite read {}", earlier + 1),
+        Point::Lock { earlier, .. } => format!("SQLite write {}", earlier + 1),
         Point::Packet { earlier } => format!("its message {} to another server", earlier + 1),
     };
     match hold.ended {
-        None | Some((_, Release::Continue)) => format!("-- is delayed before {next}"),
-        Some((_, Release::Cut)) => format!("-- loses the connection before {next} arrives"),
-        Some((_, Release::LoseReply)) => format!("-- loses the connection and the reply to {next}"),
-        Some((_, Release::Kill)) => format!("-- the server is killed before {next}"),
+        None | Some((_, Release::Continue)) => format!("pauses before {next}"),
+        Some((_, Release::Cut)) => format!("loses the connection before {next} arrives"),
+        Some((_, Release::LoseReply)) => format!("loses the connection and the reply to {next}"),
+        Some((_, Release::Kill)) => format!("the server is killed before {next}"),
     }
 }
 
-fn entries_of(call: &Call, log: &TrialProxy, tables: &[&String]) -> Vec<(Time, String)> {
+fn entries_of(call: &Call, log: &TrialProxy, difference: &Difference) -> Vec<Entry> {
     let released = log.hold.as_ref().and_then(|hold| hold.ended).map(|(time, _)| time);
-    let all = log.calls.iter().flat_map(|call| &call.activity.queries);
-    let footprint = Footprint::of(all.map(|query| &query.statement));
     let waits = |query: &Query| {
-        Some(query.at) < released && query.reply.as_ref().is_none_or(|(at, _)| Some(*at) > released)
+        let is_unanswered = query.reply.as_ref().is_some_and(|(at, _)| Some(*at) > released);
+        Some(query.at) < released && is_unanswered
     };
-    let rank = |query: &Query| {
-        let has_failed = query.reply.as_ref().is_some_and(|(_, reply)| reply.result.is_err());
-        let statement = &query.statement;
-        let is_on_subject = statement.tables().iter().any(|table| tables.contains(&table));
-        match statement.kind {
-            _ if has_failed || waits(query) || Some(query.at) == released => 0,
-            Kind::Write if is_on_subject => 1,
-            Kind::Commit | Kind::Rollback if statement.follows_write => 2,
-            _ if is_on_subject => 3,
-            Kind::Write | Kind::LockingRead | Kind::Begin => 4,
-            Kind::Read if Footprint::of([statement]).conflicts_with(&footprint) => 5,
-            Kind::Read | Kind::Commit | Kind::Rollback | Kind::Other => 6,
-        }
-    };
-    let queries = &call.activity.queries;
-    let mut shown = Vec::from_iter(0..queries.len());
-    shown.sort_by_cached_key(|index| rank(&queries[*index]));
-    shown.truncate(STATEMENTS_SHOWN);
-
+    let columns = difference.columns();
     let mut entries = Vec::new();
-    for (index, query) in queries.iter().enumerate() {
-        if !shown.contains(&index) {
-            if index == 0 || shown.contains(&(index - 1)) {
-                entries.push((query.at, "…".to_owned()));
-            }
-            continue;
-        }
-        entries.push((query.at, statement(query)));
+    for query in most_relevant(call, log, difference, &waits) {
+        entries.push((query.at, StepRole::Action, statement(query, &columns)));
         if waits(query) {
-            entries.push((query.at, "-- waits for a lock".to_owned()));
+            entries.push((query.at, StepRole::Wait, "waits for a lock".to_owned()));
         }
-        if let Some((at, reply)) = &query.reply
-            && let Err(error) = &reply.result
-        {
-            entries.push((*at, format!("-- ERROR: {}", abridge(&error.message, STATEMENT_MAX))));
+        if let Some((at, error)) = query.error() {
+            entries.push((at, StepRole::Error, start_of(&error.message)));
         }
     }
-    entries.extend(call.ended.map(|ended| (ended, response(call))));
+    entries.extend(call.ended.map(|ended| (ended, StepRole::End, response(call))));
     entries
 }
 
-fn statement(query: &Query) -> String {
-    let mut text = query.statement.bound();
-    // An ORM lists all columns, which would leave no room for the conditions.
-    if text.starts_with("SELECT ")
-        && let Some(from @ WIDTH..) = text.find(" FROM ")
-    {
-        text.replace_range("SELECT ".len()..from, "…");
+/// The few statements that explain the difference, in their order.
+fn most_relevant<'a>(
+    call: &'a Call,
+    log: &TrialProxy,
+    difference: &Difference,
+    waits: &dyn Fn(&Query) -> bool,
+) -> Vec<&'a Query> {
+    let others = log.calls.iter().filter(|other| !std::ptr::eq(*other, call));
+    let footprint = Footprint::of(
+        others.flat_map(|other| &other.activity.queries).map(|query| &query.statement),
+    );
+    let mut subjects =
+        BTreeSet::from_iter(difference.tables().map(|table| unqualified(table).to_owned()));
+    let failed = log
+        .calls
+        .iter()
+        .flat_map(|call| &call.activity.queries)
+        .filter(|query| query.error().is_some());
+    subjects.extend(failed.flat_map(|query| query.statement.tables()));
+
+    let rank = |query: &Query| {
+        let statement = &query.statement;
+        let is_on_subject = !statement.tables().is_disjoint(&subjects);
+        match statement.kind {
+            _ if query.error().is_some() || query.is_held || waits(query) => Some(0),
+            Kind::Write if is_on_subject => Some(1),
+            _ if is_on_subject => Some(2),
+            Kind::Read | Kind::LockingRead
+                if Footprint::of([statement]).conflicts_with(&footprint) =>
+            {
+                Some(3)
+            }
+            Kind::Write => Some(4),
+            Kind::Read
+            | Kind::LockingRead
+            | Kind::Begin
+            | Kind::Commit
+            | Kind::Rollback
+            | Kind::Other => None,
+        }
+    };
+    let mut ranked = Vec::new();
+    let mut counts = [0; 5];
+    let mut shapes = BTreeSet::new();
+    for (index, query) in call.activity.queries.iter().enumerate() {
+        let Some(rank) = rank(query) else { continue };
+        if shapes.insert(query.statement.shape()) || rank == 0 {
+            // A write and the read that it relies on say more than two writes.
+            let turn = if rank == 0 { 0 } else { counts[rank] + usize::from(rank == 4) };
+            counts[rank] += 1;
+            ranked.push((turn, rank, index));
+        }
     }
-    let text = abridge(&text, STATEMENT_MAX);
+    ranked.sort_unstable();
+    ranked.truncate(STATEMENTS_SHOWN);
+    let indexes = BTreeSet::from_iter(ranked.into_iter().map(|(.., index)| index));
+    indexes.into_iter().map(|index| &call.activity.queries[index]).collect()
+}
+
+fn statement(query: &Query, columns: &BTreeSet<String>) -> String {
+    let text = start_of(&query.statement.brief(columns));
     let done = query.reply.as_ref().and_then(|(_, reply)| reply.result.as_ref().ok());
     let is_read = matches!(query.statement.kind, Kind::Read | Kind::LockingRead);
     match done {
@@ -119,9 +184,22 @@ fn statement(query: &Query) -> String {
     }
 }
 
+/// The status, and for a failure the start of the body.
 fn response(call: &Call) -> String {
+    let has_database_error = call.activity.queries.iter().any(|query| query.error().is_some());
+    if call.has_succeeded() || has_database_error {
+        return status(call);
+    }
     let body = call.response.as_ref().and_then(|response| str::from_utf8(&response.body).ok());
     let body = body.unwrap_or_default().replace(char::is_control, " ");
-    let length = if call.has_succeeded() { WIDTH - 10 } else { STATEMENT_MAX };
-    format!("=> {} {}", status(call), abridge(&body, length))
+    format!("{} {}", status(call), start_of(&body))
+}
+
+/// The whole words that fit into two lines of a side.
+fn start_of(text: &str) -> String {
+    if text.len() <= STATEMENT_MAX {
+        return text.to_owned();
+    }
+    let start = &text[..text.floor_char_boundary(STATEMENT_MAX)];
+    format!("{} …", start.rsplit_once(' ').map_or(start, |(words, _)| words))
 }

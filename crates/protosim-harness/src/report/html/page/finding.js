@@ -33,10 +33,7 @@ const PARTS = {
       moment(call_ns), return_ns === null ? "never" : moment(return_ns), `c${client}`, text,
     ]),
   ),
-  steps({ sides, steps }) {
-    const names = sides.filter(Boolean);
-    return partTable(names, steps.map(({ side, text }) => names.map((_, column) => column === side && text)));
-  },
+  steps: interleaving,
   rows: ({ rows, omitted }) => [
     partTable(["Table", "Row", "Found", "Expected"], rows.flatMap(rowDifferences)),
     omitted > 0 && make("p", {}, `and ${count(omitted)} more`),
@@ -44,6 +41,24 @@ const PARTS = {
   values: ({ path, values }) => [make("h2", {}, make("code", {}, path)), PARTS.table({ rows: values })],
   fix: ({ text }) => [make("h2", {}, "How to fix it"), PARTS.prose({ text })],
 };
+
+/** One lane for each side, with time going down. A wait lasts until the next step in its lane. */
+function interleaving({ sides, steps }) {
+  const names = sides.filter(Boolean);
+  const place = (side, firstRow, endRow) => `grid-column: ${side + 1}; grid-row: ${firstRow} / ${endRow}`;
+  // The headings have the first row of the grid, which counts from 1.
+  const rowOf = (index) => index + 2;
+  const lane = (name, side) => [
+    make("div", { class: "lifeline", style: place(side, 2, rowOf(steps.length)) }),
+    make("h2", { style: place(side, 1, 2) }, name),
+  ];
+  const box = ({ side, text, role }, index) => {
+    const next = steps.findIndex((other, later) => later > index && other.side === side);
+    const end = role === "wait" && next >= 0 ? next : index + 1;
+    return make("div", { "data-role": role, "data-side": side, style: place(side, rowOf(index), rowOf(end)) }, text);
+  };
+  return make("div", { class: "lanes", style: `--lanes: ${names.length}` }, names.map(lane), steps.map(box));
+}
 
 function partTable(headings, rows) {
   const row = (tag, cells) => make("tr", {}, cells.map((cell) => make(tag, {}, cell)));

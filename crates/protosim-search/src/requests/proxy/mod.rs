@@ -5,6 +5,8 @@
 //! to the one that has last used its connection. A wrong guess still gives a schedule that can
 //! really happen, because a hold is nothing but a slow network or a slow thread.
 
+mod in_process;
+
 use std::any::Any;
 use std::collections::BTreeMap;
 use std::net::SocketAddrV4;
@@ -14,10 +16,13 @@ use protosim_cluster::config::address;
 use protosim_cluster::experiment::Proxy;
 use protosim_cluster::machine::{Event as MachineEvent, Machine, Message, Purpose};
 use protosim_engine::engine::{NodeIndex, Time};
-use protosim_kernel::{Control, LockHold, TcpClient};
+use protosim_kernel::{Control, LockHold, LockKind, TcpClient};
 use protosim_traffic::http::{Request, Response};
-use protosim_traffic::wire::{Event, Reply, Statement};
+use protosim_traffic::in_process::{Command as PluginCommand, Origin, Report, encode};
+use protosim_traffic::wire::{DatabaseError, Event, Reply, SqliteSessions, Statement};
 use protosim_traffic::{ConnectionId, Side};
+
+use super::recording::Server;
 
 /// Below the ephemeral ports, so no connection of the suite has had it.
 const FIRST_PORT: u16 = 20_000;
@@ -26,9 +31,18 @@ const FIRST_PORT: u16 = 20_000;
 #[derive(Clone, Debug)]
 pub(crate) struct Target {
     pub(crate) request: Rc<Request>,
-    pub(crate) server: SocketAddrV4,
+    pub(crate) server: Server,
+    pub(crate) test: Option<String>,
     /// Whether the suite got a redirect. A form that answers with 200 instead shows an error.
     pub(crate) redirects: bool,
+}
+
+/// A connection to a database.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
+pub(crate) enum Link {
+    Tcp(ConnectionId),
+    /// By the number that a plugin has given it.
+    Sqlite(u32),
 }
 
 #[derive(Clone, Debug)]
@@ -36,9 +50,19 @@ pub(crate) struct Query {
     /// When the database got it, or would have.
     pub(crate) at: Time,
     pub(crate) sender: NodeIndex,
-    pub(crate) connection: ConnectionId,
+    pub(crate) link: Link,
     pub(crate) statement: Statement,
+    /// The line that has sent it, if a plugin knows that.
+    pub(crate) origin: Option<Origin>,
+    pub(crate) is_held: bool,
     pub(crate) reply: Option<(Time, Reply)>,
+}
+
+impl Query {
+    pub(crate) fn error(&self) -> Option<(Time, &DatabaseError)> {
+        let (at, reply) = self.reply.as_ref()?;
+        Some((*at, reply.result.as_ref().err()?))
+    }
 }
 
 /// What servers have done for a call.
@@ -47,8 +71,8 @@ pub(crate) struct Activity {
     pub(crate) queries: Vec<Query>,
     /// The packets with data that they have sent to a listening port of another server.
     pub(crate) packets: usize,
-    /// The write transactions of SQLite on each machine that had any.
-    pub(crate) locks: BTreeMap<NodeIndex, u32>,
+    /// The number of SQLite's transactions of each kind, on each machine that had any.
+    pub(crate) locks: BTreeMap<(LockKind, NodeIndex), u32>,
 }
 
 #[derive(Clone, Debug)]
@@ -60,7 +84,8 @@ pub(crate) struct Call {
     pub(crate) response: Option<Response>,
     pub(crate) activity: Activity,
     is_success: bool,
-    client: TcpClient,
+    /// `None` for an application in the suite's process.
+    client: Option<TcpClient>,
 }
 
 impl Call {
@@ -83,10 +108,16 @@ impl Call {
 pub(crate) enum Point {
     /// Before a statement. Counting only those of its shape ignores most background work.
     Statement { shape: String, earlier: usize },
-    /// Before a write transaction of SQLite.
-    Lock { node: NodeIndex, earlier: u32, hold: LockHold },
+    /// Before a transaction of SQLite, whose statements are invisible.
+    Lock { node: NodeIndex, kind: LockKind, earlier: u32, hold: LockHold },
     /// Before a packet to another server, in any protocol.
     Packet { earlier: usize },
+}
+
+impl Point {
+    pub(crate) fn is_commit(&self) -> bool {
+        matches!(self, Self::Statement { shape, .. } if shape.eq_ignore_ascii_case("COMMIT"))
+    }
 }
 
 /// The hold of a trial, from the moment at which the first call has reached its point.
@@ -100,7 +131,7 @@ pub(crate) struct Hold {
     /// Whether the other call has made progress meanwhile.
     pub(crate) is_overtaken: bool,
     receiver: NodeIndex,
-    connection: Option<ConnectionId>,
+    link: Option<Link>,
     packets: Vec<Message>,
     /// Whether the sender has got a FIN in place of its reply.
     is_closed: bool,
@@ -125,6 +156,10 @@ pub(crate) enum Command {
     StopSuite,
     /// Drop the connections that the suite has left.
     Disconnect,
+    /// Turn the suite's process into a server, before the request that it has under way.
+    Serve,
+    /// Kill that server, which would keep the run from ending.
+    StopServing,
     /// Give the servers other random numbers.
     Reseed(u64),
     HoldAt(Point),
@@ -141,27 +176,47 @@ pub(crate) struct TrialProxy {
     pub(crate) hold: Option<Hold>,
     /// The time of the last statement, reply, lock or response.
     pub(crate) active_at: Time,
+    /// Whether the suite's process has become a server in this run, and what went wrong then.
+    pub(crate) is_serving: bool,
+    pub(crate) problem: Option<String>,
     awaited: Option<Point>,
     is_suite_stopped: bool,
     /// The index of the call that has last used each connection.
-    owners: BTreeMap<ConnectionId, usize>,
-    /// The last reading of each machine's count of SQLite locks.
-    locks_seen: BTreeMap<NodeIndex, u32>,
+    owners: BTreeMap<Link, usize>,
+    /// The last reading of each machine's counts of SQLite locks.
+    locks_seen: BTreeMap<NodeIndex, [u32; 2]>,
+    /// The line that is about to send a statement.
+    origin: Option<Origin>,
+    sqlite: SqliteSessions,
 }
 
 impl TrialProxy {
-    pub(crate) const fn new(client: NodeIndex, targets: Vec<Target>) -> Self {
+    pub(crate) fn new(client: NodeIndex, targets: Vec<Target>) -> Self {
         Self {
             client,
             targets,
             calls: Vec::new(),
             hold: None,
             active_at: Time::ZERO,
+            is_serving: false,
+            problem: None,
             awaited: None,
             is_suite_stopped: false,
             owners: BTreeMap::new(),
             locks_seen: BTreeMap::new(),
+            origin: None,
+            sqlite: SqliteSessions::default(),
         }
+    }
+
+    pub(crate) fn is_in_process(&self) -> bool {
+        self.targets.first().is_some_and(|target| target.server == Server::InProcess)
+    }
+
+    /// The call that has acted on a stale read. That is the held one, unless it had done its writes.
+    pub(crate) fn culprit(&self) -> &Call {
+        let is_at_commit = self.hold.as_ref().is_some_and(|hold| hold.point.is_commit());
+        self.calls.get(usize::from(is_at_commit)).unwrap_or(&self.calls[0])
     }
 
     fn active_hold(&mut self) -> Option<&mut Hold> {
@@ -174,10 +229,18 @@ impl TrialProxy {
             self.awaited = None;
         }
         let Target { request, server, .. } = &self.targets[side];
-        let port = FIRST_PORT + u16::try_from(self.calls.len()).expect("a trial has few calls");
-        let local = SocketAddrV4::new(address(self.client.number()), port);
-        let (client, syn) = TcpClient::connect(local, *server, request.bytes.clone());
-        machine.outbox.push(syn);
+        let call = self.calls.len();
+        let client = if let Server::At(server) = server {
+            let port = FIRST_PORT + u16::try_from(call).expect("a trial has few calls");
+            let local = SocketAddrV4::new(address(self.client.number()), port);
+            let (client, syn) = TcpClient::connect(local, *server, request.bytes.clone());
+            machine.outbox.push(syn);
+            Some(client)
+        } else {
+            let message = encode(&request.bytes);
+            in_process::tell(machine, &PluginCommand::Request { call, message });
+            None
+        };
         machine.emit(MachineEvent::Noted(format!("sends {}", request.route())));
         let sent = Time::from_ns(machine.now);
         let activity = Activity::default();
@@ -195,23 +258,33 @@ impl TrialProxy {
 
     fn on_response_packet(&mut self, index: usize, machine: &mut Machine, message: &Message) {
         let call = &mut self.calls[index];
-        machine.outbox.extend(call.client.receive(&message.packet));
+        let Some(client) = &mut call.client else { return };
+        machine.outbox.extend(client.receive(&message.packet));
         if call.ended.is_some() {
             return;
         }
-        let has_ended = call.client.has_peer_ended();
+        let has_ended = client.has_peer_ended();
+        let response =
+            Response::parse(client.response(), &self.targets[call.side].request, has_ended);
+        if response.is_some() || has_ended {
+            machine.outbox.push(client.close());
+            self.end_call(index, machine, response);
+        }
+    }
+
+    fn end_call(&mut self, index: usize, machine: &mut Machine, response: Option<Response>) {
+        let call = &mut self.calls[index];
         let Target { request, redirects, .. } = &self.targets[call.side];
-        call.response = Response::parse(call.client.response(), request, has_ended);
-        if let Some(response) = &call.response {
+        if let Some(response) = &response {
             let successes = if *redirects { 300..400 } else { 200..400 };
             call.is_success = successes.contains(&response.status) && !response.has_errors();
+            let note = format!("gets {} for {}", response.status, request.route());
+            machine.emit(MachineEvent::Noted(note));
         }
-        if call.response.is_some() || has_ended {
-            machine.outbox.push(call.client.close());
-            let now = Time::from_ns(machine.now);
-            call.ended = Some(now);
-            self.note_progress(index, now);
-        }
+        let now = Time::from_ns(machine.now);
+        call.response = response;
+        call.ended = Some(now);
+        self.note_progress(index, now);
     }
 
     fn note_progress(&mut self, call: usize, now: Time) {
@@ -222,45 +295,44 @@ impl TrialProxy {
     }
 
     /// The index of the call for which a server works now, on this connection if there is one.
-    fn owner(&mut self, connection: Option<ConnectionId>) -> Option<usize> {
+    fn owner(&mut self, link: Option<Link>) -> Option<usize> {
         let last = self.calls.len().checked_sub(1)?;
         if let Some(hold) = self.active_hold() {
-            return Some(if connection.is_some() && hold.connection == connection {
-                0
-            } else {
-                last
-            });
+            return Some(if link.is_some() && hold.link == link { 0 } else { last });
         }
-        let previous = connection.and_then(|id| self.owners.get(&id)).copied();
+        let previous = link.and_then(|link| self.owners.get(&link)).copied();
         let mut candidates = previous.into_iter().chain(0..=last);
         let open = candidates.find(|index| self.calls[*index].ended.is_none());
         open.or_else(|| (0..=last).max_by_key(|index| self.calls[*index].ended))
     }
 
-    /// Logs a packet from the client of a connection. Returns whether it is at the awaited point.
-    fn log(
-        &mut self,
-        at: Time,
-        sender: NodeIndex,
-        connection: ConnectionId,
-        events: &[Event],
-    ) -> bool {
-        let Some(owner) = self.owner(Some(connection)) else { return false };
-        self.owners.insert(connection, owner);
+    /// Logs a message from the client of a connection. Returns whether it is at the awaited point.
+    fn log(&mut self, at: Time, sender: NodeIndex, link: Link, events: &[Event]) -> bool {
+        let Some(owner) = self.owner(Some(link)) else { return false };
+        self.owners.insert(link, owner);
         let activity = &mut self.calls[owner].activity;
         let mut is_at_point = self.awaited == Some(Point::Packet { earlier: activity.packets });
         activity.packets += 1;
         let known = activity.queries.len();
         for event in events {
             let Event::Statement(statement) = event else { continue };
+            let mut is_held = false;
             if let Some(Point::Statement { shape, earlier }) = &self.awaited
                 && statement.shape() == *shape
             {
                 let same = activity.queries.iter().filter(|old| old.statement.shape() == *shape);
-                is_at_point |= same.count() == *earlier;
+                is_held = same.count() == *earlier;
             }
-            let statement = statement.clone();
-            activity.queries.push(Query { at, sender, connection, statement, reply: None });
+            is_at_point |= is_held;
+            activity.queries.push(Query {
+                at,
+                sender,
+                link,
+                statement: statement.clone(),
+                origin: self.origin.clone(),
+                is_held,
+                reply: None,
+            });
         }
         // A reverse proxy passes a request on even if the application has no worker for it.
         if activity.queries.len() > known {
@@ -269,13 +341,13 @@ impl TrialProxy {
         is_at_point
     }
 
-    fn log_replies(&mut self, now: Time, connection: ConnectionId, events: &[Event]) {
+    fn log_replies(&mut self, now: Time, link: Link, events: &[Event]) {
         for event in events {
             let Event::Reply(reply) = event else { continue };
             let mut queries = self.calls.iter_mut().flat_map(|call| &mut call.activity.queries);
-            if let Some(query) = queries.rfind(|query| {
-                query.connection == connection && query.statement.number == reply.statement
-            }) {
+            if let Some(query) = queries
+                .rfind(|query| query.link == link && query.statement.number == reply.statement)
+            {
                 query.reply = Some((now, reply.clone()));
                 self.active_at = now;
             }
@@ -284,19 +356,21 @@ impl TrialProxy {
 
     fn begin_hold(
         &mut self,
-        began: Time,
+        machine: &mut Machine,
         [sender, receiver]: [NodeIndex; 2],
-        connection: Option<ConnectionId>,
+        link: Option<Link>,
     ) {
         let Some(point) = self.awaited.take() else { return };
+        let route = self.calls.first().map(|call| self.targets[call.side].request.route());
+        machine.emit(MachineEvent::Noted(format!("holds {}", route.unwrap_or_default())));
         self.hold = Some(Hold {
             point,
-            began,
+            began: Time::from_ns(machine.now),
             ended: None,
             sender,
             is_overtaken: false,
             receiver,
-            connection,
+            link,
             packets: Vec::new(),
             is_closed: false,
         });
@@ -306,7 +380,7 @@ impl TrialProxy {
     fn release(&mut self, node: NodeIndex, machine: &mut Machine, how: Release) -> Vec<Message> {
         self.awaited = None;
         machine.kernel.reset_lock_gate(None);
-        self.locks_seen.insert(node, 0);
+        self.locks_seen.insert(node, [0; 2]);
         let Some(hold) = self.hold.as_mut().filter(|hold| hold.receiver == node) else {
             return Vec::new();
         };
@@ -314,9 +388,14 @@ impl TrialProxy {
         self.active_at = now;
         hold.ended = Some((now, how));
         for query in &mut self.calls[0].activity.queries {
-            if Some(query.connection) == hold.connection && query.at >= hold.began {
+            let is_late = query.is_held || query.at > hold.began;
+            if Some(query.link) == hold.link && is_late {
                 query.at = now;
             }
+        }
+        machine.emit(MachineEvent::Noted("ends the hold".to_owned()));
+        if let Some(Link::Sqlite(connection)) = hold.link {
+            in_process::tell(machine, &PluginCommand::Resume { connection });
         }
         let packets = std::mem::take(&mut hold.packets);
         match how {
@@ -347,30 +426,30 @@ impl Proxy for TrialProxy {
         message: Message,
     ) -> Vec<Message> {
         let packet = &message.packet;
-        if let Some(index) = self.calls.iter().position(|call| call.client.owns(packet)) {
+        let owns = |call: &Call| call.client.as_ref().is_some_and(|client| client.owns(packet));
+        if let Some(index) = self.calls.iter().position(owns) {
             self.on_response_packet(index, machine, &message);
             return Vec::new();
         }
         let sender = message.sender;
-        if sender >= self.client {
+        if sender >= self.client && !self.is_in_process() {
             if self.is_suite_stopped && !packet.data().is_empty() {
                 return Vec::from_iter(replaced(&message, Control::Fin));
             }
             return vec![message];
         }
-        let Some(connection) = ConnectionId::of(packet) else { return vec![message] };
+        let Some(link) = ConnectionId::of(packet).map(Link::Tcp) else { return vec![message] };
         if packet.data().is_empty() {
             return vec![message];
         }
 
         let now = Time::from_ns(machine.now);
         if message.annotation.sender == Some(Side::Client)
-            && self.log(now, sender, connection, message.annotation.events())
+            && self.log(now, sender, link, message.annotation.events())
         {
-            machine.emit(MachineEvent::Noted("gets nothing more on one connection".to_owned()));
-            self.begin_hold(now, [sender, node], Some(connection));
+            self.begin_hold(machine, [sender, node], Some(link));
         }
-        if let Some(hold) = self.hold.as_mut().filter(|hold| hold.connection == Some(connection)) {
+        if let Some(hold) = self.hold.as_mut().filter(|hold| hold.link == Some(link)) {
             if node == hold.receiver && hold.ended.is_none() {
                 hold.packets.push(message);
                 return Vec::new();
@@ -383,7 +462,7 @@ impl Proxy for TrialProxy {
                 return break_connection(message);
             }
         }
-        self.log_replies(now, connection, message.annotation.events());
+        self.log_replies(now, link, message.annotation.events());
         vec![message]
     }
 
@@ -395,8 +474,8 @@ impl Proxy for TrialProxy {
     ) -> Vec<Message> {
         let Some(command) = message.downcast_ref::<Command>() else { return Vec::new() };
         match command {
-            Command::StopSuite => {
-                self.is_suite_stopped = true;
+            Command::StopSuite | Command::StopServing => {
+                self.is_suite_stopped = matches!(command, Command::StopSuite);
                 if let Some(job) = machine.supervisor.job(Purpose::Main) {
                     machine.kernel.kill(job);
                 }
@@ -406,35 +485,46 @@ impl Proxy for TrialProxy {
                 // Nothing of the suite is left, and the user's dump command must get through.
                 self.is_suite_stopped = false;
             }
+            Command::Serve if node == self.client => Self::begin_serving(machine),
             Command::Reseed(seed) => machine.kernel.reseed(seed ^ u64::from(node.number())),
             Command::HoldAt(point) => {
                 self.awaited = Some(point.clone());
-                if let Point::Lock { node: owner, earlier, hold } = *point
+                if let Point::Lock { node: owner, kind, earlier, hold } = *point
                     && owner == node
                 {
-                    machine.kernel.reset_lock_gate(Some((earlier, hold)));
-                    self.locks_seen.insert(node, 0);
+                    machine.kernel.reset_lock_gate(Some((kind, earlier, hold)));
+                    self.locks_seen.insert(node, [0; 2]);
                 }
             }
             Command::Send(side) if node == self.client => self.send(*side, machine),
             Command::Release(how) => return self.release(node, machine, *how),
-            Command::Disconnect | Command::Send(_) => {}
+            Command::Disconnect | Command::Serve | Command::Send(_) => {}
         }
         Vec::new()
+    }
+
+    fn on_assertion(&mut self, node: NodeIndex, machine: &mut Machine, line: &str) -> bool {
+        Report::parse(line).is_some_and(|report| self.on_report(node, machine, report))
     }
 
     fn after_step(&mut self, node: NodeIndex, machine: &mut Machine) {
         let now = Time::from_ns(machine.now);
         let gate = machine.kernel.lock_gate();
-        if let Some(seen) = self.locks_seen.insert(node, gate.passed)
-            && gate.passed > seen
-            && let Some(owner) = self.owner(None)
-        {
-            *self.calls[owner].activity.locks.entry(node).or_default() += gate.passed - seen;
-            self.note_progress(owner, now);
+        let seen = self.locks_seen.insert(node, gate.passed).unwrap_or(gate.passed);
+        for kind in [LockKind::Read, LockKind::Write] {
+            let new = gate.passed[kind as usize].saturating_sub(seen[kind as usize]);
+            if new > 0
+                && let Some(owner) = self.owner(None)
+            {
+                *self.calls[owner].activity.locks.entry((kind, node)).or_default() += new;
+                // A held thread takes a read lock with each of its attempts to write.
+                if kind == LockKind::Write {
+                    self.note_progress(owner, now);
+                }
+            }
         }
         if gate.is_holding() {
-            self.begin_hold(now, [node, node], None);
+            self.begin_hold(machine, [node, node], None);
         }
     }
 }

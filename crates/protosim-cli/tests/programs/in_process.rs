@@ -1,0 +1,60 @@
+//! `protosim test --web-races`: races between the requests that tests make without a network.
+
+use insta::assert_snapshot;
+
+use crate::support::{Project, exit};
+
+const DJANGO: &str = "/usr/bin/python3 -m django test --settings django_site django_views";
+
+fn django() -> Project {
+    let project = Project::empty("django");
+    project.write("django_site.py", include_str!("in_process/django_site.py"));
+    project.write("django_views.py", include_str!("in_process/django_views.py"));
+    project
+}
+
+/// The two requests come from different tests, each with a mock and a transaction of its own.
+#[test_kind::needs(django)]
+fn unchanged_django_tests_show_a_lost_update_until_it_is_fixed() {
+    let project = django();
+    let sweep = project.run(&format!("test --web-races -- {DJANGO}"));
+    sweep.has(exit::BAD_HISTORY, &["2 of 2 writing routes", "(auth_user in POST /users/*/first)"]);
+    let replay = project.run("replay latest --web-races");
+    assert_snapshot!(replay.exits(exit::BAD_HISTORY).redacted());
+
+    project.shell(&format!("FIXED=1 $PROTOSIM test --web-races -- {DJANGO}")).exits(exit::OK);
+    project.shell("test ! -e real.db").exits(exit::OK);
+}
+
+#[test_kind::needs(django, postgres, psycopg2)]
+fn one_url_gives_the_tests_their_database_server() {
+    let options = "--web-races --database postgres://shop:secret@localhost:5544/shop";
+    let output = django().shell(&format!("PGPORT=5544 $PROTOSIM test {options} -- {DJANGO}"));
+    output.has(exit::BAD_HISTORY, &["PostgreSQL (test_shop)", "pauses at django_views.py:19"]);
+    output.lacks("secret");
+}
+
+#[test_kind::needs(fastapi, flask, sqlalchemy, pytest)]
+fn requests_get_their_own_sessions_in_place_of_the_one_of_their_test() {
+    let project = Project::empty("sessions");
+    project.write("test_likes.py", include_str!("in_process/test_likes.py"));
+    let findings = ["(posts in POST /flask/*)", "(posts in POST /fastapi/*)", "at 1 instead of 2"];
+    project.run("test --web-races -- /usr/bin/python3 -m pytest").has(exit::BAD_HISTORY, &findings);
+}
+
+#[test_kind::needs(node, redis)]
+fn node_test_that_starts_its_own_server_is_raced() {
+    let project = Project::empty("node");
+    project.write("likes.test.cjs", include_str!("in_process/likes.test.cjs"));
+    let output =
+        project.run("test --web-races --database redis://localhost -- node likes.test.cjs");
+    output.has(exit::BAD_HISTORY, &["two calls of POST /like", "pauses at likes.test.cjs:"]);
+}
+
+#[test]
+fn command_without_requests_has_no_verdict() {
+    let project = Project::empty("silent");
+    project.run("test --web-races -- true").has(exit::UNKNOWN, &["no HTTP request", "SuperTest"]);
+    let output = project.run("test --web-races --database mongodb://localhost -- true");
+    output.has(exit::BAD_INPUT, &["only postgres://, mysql:// and redis://"]);
+}

@@ -1,0 +1,123 @@
+//! The protocol of the plugins for tests that call their web application without a network.
+//!
+//! A plugin writes each [`Report`] to `/dev/assertions`, as a line of JSON. After a request, it sleeps
+//! for [`PAUSE`], and then looks for [`SERVE_FILE`]. Usually that does not exist, and the test goes on
+//! as if nothing had happened.
+//!
+//! If it exists, the process is a fork that will never return to its test. The plugin commits the
+//! test's transaction, and becomes a server: it reads each [`Command`] from the same device, and
+//! handles the requests concurrently.
+//!
+//! Requests and responses are whole HTTP messages, with one character for each byte.
+
+use protosim_engine::engine::Span;
+use serde::{Deserialize, Serialize};
+
+/// Turns the test process into a server, if it exists at the end of a pause.
+pub const SERVE_FILE: &str = "/run/protosim/serve";
+
+/// How long a plugin sleeps before each request of a test.
+pub const PAUSE: Span = Span::from_ms(5);
+
+/// A line of a plugin.
+#[derive(Clone, Debug, PartialEq, Eq, Deserialize)]
+#[serde(tag = "web", rename_all = "kebab-case")]
+pub enum Report {
+    /// A test is about to call the application.
+    Request {
+        /// The request.
+        message: String,
+        /// The name of the test, if the plugin knows it.
+        test: Option<String>,
+    },
+    /// The application has answered.
+    Response {
+        /// The number in its [`Command::Request`], unless a test has called it.
+        call: Option<usize>,
+        /// The response. It ends where the text does.
+        message: String,
+        /// The values of the parameters in the request's path.
+        #[serde(default)]
+        parameters: Vec<String>,
+    },
+    /// SQLite is about to execute a statement. A server waits for [`Command::Resume`].
+    Statement {
+        /// The number of the connection.
+        connection: u32,
+        /// The database file. For one in memory, the path to which a server copies it.
+        file: String,
+        /// The statement with its values.
+        sql: String,
+    },
+    /// The latest statement of an SQLite connection has failed.
+    Error {
+        /// The number of the connection.
+        connection: u32,
+        /// The message of SQLite.
+        message: String,
+    },
+    /// A server's next statement, for any database, comes from this line of the application.
+    Origin(Origin),
+    /// The process has become a server.
+    Serving,
+    /// The plugin cannot record a request, or cannot become a server.
+    Problem {
+        /// A phrase for the user.
+        reason: String,
+    },
+}
+
+/// A line of source code.
+#[derive(Clone, Debug, PartialEq, Eq, Deserialize)]
+pub struct Origin {
+    /// Such as `shop/views.py:17`.
+    pub location: String,
+    /// Its text, which may be empty.
+    pub code: String,
+}
+
+/// A line for a plugin that has become a server.
+#[derive(Debug, Serialize)]
+#[serde(tag = "command", rename_all = "kebab-case")]
+pub enum Command {
+    /// Handle this request.
+    Request {
+        /// Identifies it in the response.
+        call: usize,
+        /// The request.
+        message: String,
+    },
+    /// Execute the statement that this SQLite connection has reported.
+    Resume {
+        /// The number of the connection.
+        connection: u32,
+    },
+}
+
+impl Report {
+    /// `None` for the lines of other plugins, and of assertion SDKs.
+    #[must_use]
+    pub fn parse(line: &str) -> Option<Self> {
+        serde_json::from_str(line).ok()
+    }
+}
+
+impl Command {
+    /// The line, with its end.
+    #[must_use]
+    pub fn line(&self) -> String {
+        format!("{}\n", serde_json::json!(self))
+    }
+}
+
+/// The bytes of a message.
+#[must_use]
+pub fn decode(message: &str) -> Vec<u8> {
+    message.chars().map(|letter| u8::try_from(letter).unwrap_or(b'?')).collect()
+}
+
+/// The message with these bytes.
+#[must_use]
+pub fn encode(bytes: &[u8]) -> String {
+    bytes.iter().copied().map(char::from).collect()
+}
