@@ -74,6 +74,8 @@ pub struct Origin {
     pub location: String,
     /// Its text, which may be empty.
     pub code: String,
+    /// If no line of the project is involved: the function of a library, such as a generic view.
+    pub library: Option<String>,
 }
 
 /// A line for a plugin that has become a server.

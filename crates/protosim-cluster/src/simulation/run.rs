@@ -240,6 +240,11 @@ impl Simulation {
     /// Runs until `time`, unless the run ends before that.
     pub fn run_until(&mut self, time: Time) {
         self.world.monitor_mut().restart_run_limit();
+        self.continue_until(time);
+    }
+
+    /// Like [`Self::run_until`], but within the same limit of real time as the previous call.
+    pub fn continue_until(&mut self, time: Time) {
         self.world.monitor_mut().seed = Some(self.scenario.reported_seed());
         while let Some(&due) = self.origins_due.first()
             && due <= time

@@ -90,6 +90,8 @@ pub enum RouteProgress {
     ChangedNothing,
     /// No other request could run in the middle of it.
     NeverOverlapped,
+    /// The way in which tests use their database has kept a race from being judged.
+    NotJudged,
     /// It has overlapped with another request.
     Raced,
 }

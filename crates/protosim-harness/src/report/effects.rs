@@ -52,6 +52,7 @@ fn route_rows(routes: &BTreeMap<String, RouteProgress>, is_verbose: bool) -> Vec
         (RouteProgress::Failed, " (failed when replayed)"),
         (RouteProgress::ChangedNothing, " (changed no data)"),
         (RouteProgress::NeverOverlapped, " (never overlapped)"),
+        (RouteProgress::NotJudged, " (not judged)"),
     ];
     let others = reasons.into_iter().flat_map(|(progress, remark)| list(&with(progress), remark));
     rows.extend(labeled("not raced", others));

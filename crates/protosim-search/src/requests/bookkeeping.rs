@@ -13,7 +13,7 @@ use super::recording::{Exchange, is_sql_write};
 /// A write of fewer routes may be just what the suite tests.
 const ROUTES_MIN: usize = 4;
 
-/// Words, and parts of words, in the names of tables for audits, revisions and statistics.
+/// Last words, and parts of them, in the names of tables for audits, revisions and statistics.
 const RECORD_WORDS: [&str; 7] =
     ["action", "activities", "activity", "log", "logs", "stat", "stats"];
 const RECORD_STEMS: [&str; 7] =
@@ -27,7 +27,7 @@ pub(crate) struct Bookkeeping {
     pub(crate) routine_tables: BTreeSet<String>,
     /// The tables to which requests add rows, but which they never read or update.
     logs: BTreeSet<String>,
-    /// The tables to which most writing routes add rows, but which none of them reads.
+    /// The tables to which most writing routes add rows, but which no request reads.
     journals: BTreeSet<String>,
     /// All tables that requests use.
     tables: BTreeSet<String>,
@@ -99,19 +99,18 @@ impl Bookkeeping {
     }
 }
 
-/// The tables into which at least this many routes insert, and with which no writer does more.
+/// The tables into which at least this many routes insert, and with which no request does more.
 fn journals(exchanges: &[Exchange], routes_min: usize) -> BTreeSet<String> {
     let mut routes = BTreeMap::<String, BTreeSet<String>>::new();
     let mut used = BTreeSet::new();
-    for Exchange { request, statements, .. } in
-        exchanges.iter().filter(|each| !each.request.is_safe())
-    {
+    for Exchange { request, statements, .. } in exchanges {
         for statement in statements {
             if begins_with(statement, "INSERT") {
                 for table in statement.tables() {
                     routes.entry(table).or_default().insert(request.route());
                 }
-            } else {
+            } else if !statement.tables().iter().any(|table| table.ends_with("_version")) {
+                // A page with the history of an object may join its versions with a journal.
                 used.extend(statement.tables());
             }
         }
@@ -120,12 +119,11 @@ fn journals(exchanges: &[Exchange], routes_min: usize) -> BTreeSet<String> {
     routes.into_keys().collect()
 }
 
+/// Only the last word counts. Django begins the name of each table with that of its application.
 fn has_name_of_records(table: &str) -> bool {
     let name = table.to_lowercase();
-    let is_telling = |word: &str| {
-        RECORD_WORDS.contains(&word) || RECORD_STEMS.iter().any(|stem| word.contains(stem))
-    };
-    name.split(['_', '-', ':']).any(is_telling)
+    let word = name.rsplit(['_', '-', ':']).next().unwrap_or_default();
+    RECORD_WORDS.contains(&word) || RECORD_STEMS.iter().any(|stem| word.contains(stem))
 }
 
 /// The name of a table in statements. In a dump, it may follow a database and a schema.
@@ -146,7 +144,9 @@ mod tests {
         for table in ["django_admin_log", "db:app.public.shop_historicalorder", "repo_stats"] {
             assert!(Bookkeeping::default().keeps_records(table), "{table}");
         }
-        for table in ["catalog", "blog_post", "order_status", "transaction", "log.users"] {
+        for table in
+            ["catalog", "blog_post", "order_status", "transaction", "log.users", "stats_team"]
+        {
             assert!(!Bookkeeping::default().keeps_records(table), "{table}");
         }
     }

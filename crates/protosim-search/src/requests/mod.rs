@@ -114,7 +114,9 @@ fn whole_plan(draw: &Draw<'_>) -> Option<SeedPlan> {
 fn entries<'a>(draw: &Draw<'a>) -> Option<Vec<Option<&'a Value>>> {
     let calm = draw.study.calm_run()?;
     // The user of `protosim test` has asked only for races. The lab mentions a suite that fails.
-    let is_excused = draw.config.command.is_some() && calm.experiments.len() > 1;
+    let is_excused = draw.config.command.is_some()
+        && matches!(calm.verdict, Verdict::Fail(_))
+        && calm.experiments.len() > 1;
     let mut entries =
         if calm.verdict == Verdict::Pass || is_excused { Vec::new() } else { vec![None] };
     entries.extend(calm.experiments.iter().map(Some));

@@ -130,7 +130,7 @@ fn across_tests<'a>(writers: &'a [Writer<'a>]) -> Vec<Pair<'a>> {
 
 fn may_conflict(first: &Writer<'_>, second: &Writer<'_>) -> bool {
     match (&first.footprint, &second.footprint) {
-        (Some(one), Some(other)) => one.conflicts_with(other),
+        (Some(one), Some(other)) => one.conflicts_with(other) || first.position == second.position,
         _ => true,
     }
 }

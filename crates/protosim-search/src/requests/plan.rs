@@ -80,7 +80,8 @@ impl Plan {
 
         let mut notes = BTreeSet::new();
         let successful = writers.iter().filter(|writer| !writer.was_refused);
-        if recording.is_in_process() {
+        let is_in_process = recording.is_in_process();
+        if is_in_process {
             notes.insert("skipped: interruptions, which need a separate server".to_owned());
         } else {
             let mut shapes = BTreeSet::new();
@@ -89,6 +90,12 @@ impl Plan {
             size += &format!(" and {} to interrupt", shapes.len());
         }
         notes.insert(size);
+        let is_other_kind = |each: &&Exchange| (each.server == Server::InProcess) != is_in_process;
+        let ignored = recording.exchanges.iter().filter(is_other_kind);
+        for exchange in ignored.filter(|each| !each.request.is_safe()) {
+            let kind = if is_in_process { "for a separate server" } else { "in-process" };
+            notes.insert(format!("skipped, because it is {kind}: {}", exchange.request.route()));
+        }
         notes.extend(fixtures.iter().map(|route| format!("skipped as a fixture: {route}")));
         notes.extend(recording.omissions.iter().map(|what| format!("skipped: {what}")));
         if recording.has_unreadable {
@@ -138,9 +145,11 @@ fn writers<'a>(
     let mut writers = Vec::new();
     let is_in_process = recording.is_in_process();
     let mut test = None;
+    let writing =
+        recording.exchanges.iter().filter(|each| each.statements.iter().any(is_sql_write));
+    let mut tried = BTreeSet::from_iter(writing.map(|exchange| exchange.request.route()));
     for (index, (exchange, name)) in recording.exchanges.iter().zip(names).enumerate() {
-        // An application in the suite's process makes the other servers its dependencies.
-        if is_in_process && exchange.server != Server::InProcess {
+        if is_in_process != (exchange.server == Server::InProcess) {
             continue;
         }
         if std::mem::replace(&mut test, exchange.test.as_ref()) != exchange.test.as_ref() {
@@ -152,7 +161,9 @@ fn writers<'a>(
         if !(has_succeeded || was_refused) || exchange.request.is_safe() && !has_writes {
             continue;
         }
-        if has_succeeded && exchange.has_only_read() {
+        // A function of the database may write, and so may a commit that the test has replaced. So
+        // each route gets one chance.
+        if has_succeeded && exchange.has_only_read() && !tried.insert(exchange.request.route()) {
             continue;
         }
         if is_fixture(exchange, recording) {
@@ -169,7 +180,8 @@ fn writers<'a>(
             test: resets.iter().filter(|time| **time < exchange.began).count(),
             was_refused,
             shape: shape(exchange),
-            footprint: (has_writes && has_succeeded).then(|| Footprint::of(&exchange.statements)),
+            footprint: (has_succeeded && (has_writes || exchange.has_only_read()))
+                .then(|| Footprint::of(&exchange.statements)),
         });
     }
     (writers, fixtures)

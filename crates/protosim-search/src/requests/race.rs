@@ -6,16 +6,20 @@
 //! Most schedules match a serial order at once. Only the others need further *references*: each
 //! request alone, and variants that reveal the noise.
 
+use std::cell::RefCell;
+use std::collections::BTreeSet;
+
 use protosim_engine::engine::{Span, Time};
 use protosim_engine::run::{Finding, FindingKind, RouteProgress};
 use protosim_kernel::LockHold;
 use protosim_traffic::state::State;
-use protosim_traffic::wire::DatabaseError;
+use protosim_traffic::wire::{DatabaseError, Statement};
 
 use super::bookkeeping::unqualified;
 use super::compare::Difference;
 use super::points;
 use super::proxy::{Activity, Call, Command, Point, Release};
+use super::recording::is_sql_write;
 use super::report::{self, WrongResult};
 use super::script::{Conclusion, Step};
 use super::trial::{Bench, Result, Trial};
@@ -40,6 +44,10 @@ struct Race<'a, 'b> {
     alone: [Option<Trial>; 2],
     /// Whether a request has failed in some schedule, although a serial order lets both succeed.
     has_conflicted: bool,
+    /// The tables of records whose differences it has ignored.
+    tolerated: RefCell<BTreeSet<String>>,
+    /// Whether a schedule could not be judged.
+    has_skipped: bool,
     conclusion: Conclusion,
 }
 
@@ -50,6 +58,7 @@ enum Fate {
     Fails(usize),
     ChangesNothing,
     NeverOverlaps,
+    NotJudged,
     Races,
 }
 
@@ -60,6 +69,7 @@ impl Fate {
             Self::Fails(_) => "had only one order",
             Self::ChangesNothing => "changed no data",
             Self::NeverOverlaps => "never overlapped",
+            Self::NotJudged => "could not be judged",
             Self::Races => "raced",
         }
     }
@@ -70,6 +80,7 @@ impl Fate {
             Self::Fails(_) => RouteProgress::Untried,
             Self::ChangesNothing => RouteProgress::ChangedNothing,
             Self::NeverOverlaps => RouteProgress::NeverOverlapped,
+            Self::NotJudged => RouteProgress::NotJudged,
             Self::Races => RouteProgress::Raced,
         }
     }
@@ -85,12 +96,18 @@ pub(crate) fn run(bench: &mut Bench<'_>, is_repeated: bool) -> Result<Conclusion
         learned_for: None,
         alone: [None, None],
         has_conflicted: false,
+        tolerated: RefCell::default(),
+        has_skipped: false,
         conclusion: Conclusion::default(),
     };
     let result = race.explore(is_repeated)?;
     race.conclusion.count("pairs", result.text());
     for (side, target) in race.bench.targets.iter().enumerate() {
         race.conclusion.counts.advance_route(target.request.route(), result.progress(side));
+    }
+    for table in race.tolerated.take() {
+        let note = format!("tolerated: races in `{table}`, which looks like a log");
+        race.conclusion.counts.notes.insert(note);
     }
     race.conclusion.counts.race_runs = 1;
     Ok(race.conclusion)
@@ -109,6 +126,12 @@ impl Race<'_, '_> {
         // B comes first, because it fails more often.
         for first in (0..self.orders).rev() {
             let trial = self.bench.run(self.bench.serial(&[first, 1 - first], Span::ZERO))?;
+            if let Some(problem) = &trial.log.problem {
+                self.conclusion.counts.notes.insert(format!("not judged: {problem}"));
+                self.conclusion.caveat =
+                    Some("a race: its requests would share objects of the test");
+                return Ok(Fate::NotJudged);
+            }
             if !trial.call(first).has_succeeded() {
                 return Ok(Fate::Fails(first));
             }
@@ -135,6 +158,11 @@ impl Race<'_, '_> {
         }
         if is_repeated || self.conclusion.counts.overlapping_runs == 0 {
             self.try_without_hold()?;
+        }
+        if self.has_skipped && self.conclusion.findings.is_empty() {
+            self.conclusion.caveat =
+                Some("a schedule in which SQLite refused a lock: use the database that you deploy");
+            return Ok(Fate::NotJudged);
         }
         if self.conclusion.counts.overlapping_runs == 0 {
             self.conclusion.caveat = Some("a race: the server handled the requests one at a time");
@@ -221,7 +249,7 @@ impl Race<'_, '_> {
         // The application's real database may have no such limit, or be set up to avoid it.
         let mut errors = trial.log.calls.iter().filter_map(report::database_error);
         if errors.any(DatabaseError::is_sqlite_busy) {
-            self.conclusion.count("schedules", "not judged, because SQLite refused a lock");
+            self.has_skipped = true;
             return Ok(());
         }
         let have_succeeded = |trial: &Trial| trial.log.calls.iter().all(Call::has_succeeded);
@@ -294,27 +322,32 @@ impl Race<'_, '_> {
 
     /// How two states differ, apart from the tables that only keep track of the others.
     fn difference(&self, found: &State, expected: &State) -> Difference {
-        let keeps_records = |table: &str| self.bench.bookkeeping.keeps_records(table);
+        let keeps_records = |table: &String| self.bench.bookkeeping.keeps_records(table);
         let mut difference = self.bench.comparer.difference(found, expected);
-        if difference.tables().any(|table| keeps_records(table)) {
-            // Writing to such a table can also be the whole purpose of a request.
-            let work = self.serial[0].state.changes_since(self.bench.before);
-            if work.iter().any(|change| !keeps_records(&change.table)) {
-                difference.0.retain(|mismatch| !keeps_records(&mismatch.table));
+        if difference.tables().any(keeps_records) && !self.has_records_as_purpose() {
+            if difference.tables().all(keeps_records) {
+                let tables = difference.tables().map(|table| unqualified(table).to_owned());
+                self.tolerated.borrow_mut().extend(tables);
             }
+            difference.0.retain(|mismatch| !keeps_records(&mismatch.table));
         }
         difference
     }
 
-    /// Mentions a trial that only [`Self::difference`] has excused.
-    fn note_records(&mut self, trial: &Trial) {
-        let comparer = &self.bench.comparer;
-        let all = self.serial.iter().map(|serial| comparer.difference(&trial.state, &serial.state));
-        for table in all.min_by_key(Difference::size).unwrap_or_default().tables() {
-            let note =
-                format!("tolerated: races in `{}`, which looks like a log", unqualified(table));
-            self.conclusion.counts.notes.insert(note);
-        }
+    /// Whether a request writes nothing but records, which are then the real data.
+    fn has_records_as_purpose(&self) -> bool {
+        let keeps_records = |table: &String| self.bench.bookkeeping.keeps_records(table);
+        let writes_only_records = |side: usize| {
+            let statements =
+                self.undisturbed(side).activity.queries.iter().map(|query| &query.statement);
+            let tables = Vec::from_iter(
+                statements.filter(|each| is_sql_write(each)).flat_map(Statement::tables),
+            );
+            !tables.is_empty() && tables.iter().all(keeps_records)
+        };
+        // The statements of SQLite may be invisible.
+        let work = self.bench.comparer.difference(&self.serial[0].state, self.bench.before);
+        work.tables().all(keeps_records) || (0..self.orders).any(writes_only_records)
     }
 
     fn check(&mut self, trial: &Trial) -> Result<Option<Finding>> {
@@ -323,9 +356,6 @@ impl Race<'_, '_> {
         );
         let mut equal = self.serial.iter().zip(&differences).filter(|(_, rows)| rows.is_empty());
         let is_serial = equal.any(|(serial, _)| self.explains_statuses(serial, trial));
-        if is_serial {
-            self.note_records(trial);
-        }
         if is_serial || self.has_failed_cleanly(trial)? {
             let error = trial.log.calls.iter().find(|call| self.is_error(call));
             return Ok(error.map(|call| report::race_error(trial, call)));

@@ -65,10 +65,10 @@ impl Exchange {
         self.status.is_some_and(|status| status < 307)
     }
 
-    /// Whether it is known to have written nothing, like a form that shows an error.
+    /// Whether it seems to have written nothing, like a form that shows an error.
     pub(crate) fn has_only_read(&self) -> bool {
         self.server == Server::InProcess
-            && !self.statements.is_empty()
+            && self.statements.iter().any(|statement| statement.engine != Engine::Redis)
             && self.statements.iter().all(|statement| statement.kind != Kind::Write)
     }
 
@@ -224,8 +224,15 @@ impl Observer for Recorder {
 }
 
 impl Recording {
+    /// Whether most writes go to an application in the suite's process. A suite may have both kinds,
+    /// if only because one of them sets up a mock.
     pub(crate) fn is_in_process(&self) -> bool {
-        self.exchanges.iter().any(|exchange| exchange.server == Server::InProcess)
+        let score = |is_in_process: bool| {
+            let kind = |each: &&Exchange| (each.server == Server::InProcess) == is_in_process;
+            let all = self.exchanges.iter().filter(kind);
+            (all.clone().filter(|each| !each.request.is_safe()).count(), all.count())
+        };
+        score(true) > score(false)
     }
 
     /// Says why there is nothing to race, and what to do about it.
@@ -242,7 +249,8 @@ impl Recording {
             )
         } else {
             "the suite sent no HTTP request to a server, and none to a test client of Django, \
-             Flask, Starlette or SuperTest. For another framework, start it as a server, and \
+             Flask, Starlette or SuperTest. The command must not replace `PYTHONPATH` or \
+             `NODE_OPTIONS`, which load protosim's plugins. For another framework, start it as a server, and \
              write a script with a few `curl` commands"
                 .to_owned()
         }

@@ -34,10 +34,11 @@ impl Repetition {
         run.add_observer(Recorder::new(boot.config().names.servers));
         let mut keeper = ForkKeeper::default();
         let mut time = Time::ZERO;
+        run.run_until(time);
         while !run.has_ended() {
             // A fork after such a short slice still comes before the base of its own request.
             time = time.plus(IN_PROCESS_DELAY.percent(90));
-            run.run_until(time);
+            run.continue_until(time);
             keeper.follow(run);
         }
         let forks = keeper.kept;

@@ -3,6 +3,7 @@
 //! Each is a new, empty server in the simulation, which the tests reach at their usual address. So the
 //! real one is never touched. It runs the programs that are installed on the host, and trusts everyone.
 
+use std::collections::BTreeSet;
 use std::path::Path;
 
 use protosim_cluster::config::{Config, Flags};
@@ -148,7 +149,16 @@ pub(super) fn servers(
     if Path::new(DEBIAN_POSTGRES).is_dir() {
         keys += &format!("path = ['{DEBIAN_POSTGRES}/*/bin']\n");
     }
+    let mut seen = BTreeSet::new();
     for source in sources {
+        let port = if let DatabaseSource::Url(url) = source { Some(url.port) } else { None };
+        if !seen.insert(port) {
+            let error =
+                Diagnostic::new(format!("--database {source} repeats a port or a Compose file"));
+            return Err(
+                error.hint("name each server once. Your tests can create further databases on it")
+            );
+        }
         match source {
             DatabaseSource::Compose(path) => keys += &compose_keys(path, directory)?,
             DatabaseSource::Url(url) => {

@@ -3,6 +3,7 @@
 //!
 //! A signature has one table and one route: that of the request whose read has become stale. A
 //! defect damages other columns and looks like another anomaly with each request that overtakes it.
+//! Only a generic view of a library is one defect for all its tables and routes.
 
 mod anomaly;
 mod curl;
@@ -11,6 +12,7 @@ mod timeline;
 
 use protosim_cluster::oracle::{Checked, Property};
 use protosim_engine::run::{Description, Finding, FindingKind, Labeled, Part};
+use protosim_traffic::in_process::Origin;
 use protosim_traffic::wire::DatabaseError;
 
 use self::anomaly::Anomaly;
@@ -71,7 +73,7 @@ impl WrongResult<'_> {
         let subject = subject(log);
         let culprit = log.targets[log.culprit().side].request.route();
         let refusal = log.calls.iter().find(|call| call.is_refused());
-        let (place, title, data) = if let Some(table) = rows::main_table(&self.difference) {
+        let (mut place, title, data) = if let Some(table) = rows::main_table(&self.difference) {
             let title = format!("{subject} at the same time {}", rows::effect(&self.difference));
             (
                 format!("{table}{IN}{culprit}"),
@@ -90,6 +92,11 @@ impl WrongResult<'_> {
                 data,
             )
         };
+        if let Some((.., Origin { library: Some(function), .. })) =
+            timeline::origin(log, &self.difference)
+        {
+            place = format!("{}{IN}{function}", name.to_lowercase());
+        }
         if results.iter().all(|result| result.value == results[0].value) {
             results.clear();
         }

@@ -51,8 +51,20 @@ pub(super) fn steps(log: &TrialProxy, difference: &Difference) -> Part {
 }
 
 /// The line of the application that acts on a stale read, or else that fails.
-pub(super) fn source_line<'a>(log: &'a TrialProxy, difference: &Difference) -> Part {
-    let Some(held) = log.calls.first() else { return Part::preformatted("") };
+pub(super) fn source_line(log: &TrialProxy, difference: &Difference) -> Part {
+    let Some((call, verb, Origin { location, code, .. })) = origin(log, difference) else {
+        return Part::preformatted("");
+    };
+    let code = abridge(code, Description::COLUMNS - 4);
+    Part::preformatted(format!("{} {verb} at {location}\n    {code}", SIDES[call.side]).trim_end())
+}
+
+/// That line, with its call and what that does there.
+pub(super) fn origin<'a>(
+    log: &'a TrialProxy,
+    difference: &Difference,
+) -> Option<(&'a Call, &'static str, &'a Origin)> {
+    let held = log.calls.first()?;
     let culprit = log.culprit();
     let subject = super::rows::main_table(difference).unwrap_or_default();
     let writes_subject = |query: &Query| {
@@ -67,13 +79,7 @@ pub(super) fn source_line<'a>(log: &'a TrialProxy, difference: &Difference) -> P
     let of_write = line(culprit, "writes", &|query| !query.is_held && writes_subject(query));
     let of_hold = line(held, "pauses", &|query| query.is_held);
     let is_held_at_fault = std::ptr::eq(held, culprit);
-    let best =
-        if is_held_at_fault { of_hold.or(of_error) } else { of_error.or(of_write).or(of_hold) };
-    let Some((call, verb, Origin { location, code })) = best else {
-        return Part::preformatted("");
-    };
-    let code = abridge(code, Description::COLUMNS - 4);
-    Part::preformatted(format!("{} {verb} at {location}\n    {code}", SIDES[call.side]).trim_end())
+    if is_held_at_fault { of_hold.or(of_error) } else { of_error.or(of_write).or(of_hold) }
 }
 
 fn remark(hold: &Hold) -> String {

@@ -13,7 +13,7 @@ use protosim_traffic::in_process::Report;
 const DIRECTORY: &str = "/run/protosim/web";
 const NODE_PLUGIN: &str = "supertest.cjs";
 
-const FILES: [(&str, &str); 12] = [
+const FILES: [(&str, &str); 13] = [
     (NODE_PLUGIN, include_str!("supertest.cjs")),
     ("sitecustomize.py", include_str!("sitecustomize.py")),
     ("protosim_web/__init__.py", include_str!("protosim_web/__init__.py")),
@@ -22,6 +22,7 @@ const FILES: [(&str, &str); 12] = [
     ("protosim_web/django.py", include_str!("protosim_web/django.py")),
     ("protosim_web/flask.py", include_str!("protosim_web/flask.py")),
     ("protosim_web/origin.py", include_str!("protosim_web/origin.py")),
+    ("protosim_web/pytest.py", include_str!("protosim_web/pytest.py")),
     ("protosim_web/runners.py", include_str!("protosim_web/runners.py")),
     ("protosim_web/sqlalchemy.py", include_str!("protosim_web/sqlalchemy.py")),
     ("protosim_web/sqlite.py", include_str!("protosim_web/sqlite.py")),

@@ -8,6 +8,7 @@ HOOKS = {
     "_pytest.config": ("runners", "patch_pytest"),
     "unittest.case": ("runners", "patch_unittest"),
     "django.core.handlers.wsgi": ("django", "patch_handler"),
+    "django.db.backends.base.base": ("django", "patch_connection"),
     "django.db.backends.utils": ("django", "patch_cursor"),
     "django.test.client": ("django", "patch_client"),
     "flask.app": ("flask", "patch"),

@@ -1,5 +1,7 @@
 // Races the requests of tests that start their application in their own Node.js process, as SuperTest
 // does. It speaks the protocol of `in_process.rs` in protosim-traffic.
+//
+// Every Node.js process of a suite loads this file, so its syntax must suit old versions.
 
 "use strict";
 
@@ -14,7 +16,7 @@ const PAUSE_MS = 5;
 
 // The simulator splits longer lines than these, and JSON may need six bytes for one.
 const MAX_LINE = 1 << 20;
-const MAX_MESSAGE = 150_000;
+const MAX_MESSAGE = 150000;
 
 const FRAMING_HEADERS = ["connection", "content-length", "transfer-encoding"];
 
@@ -28,7 +30,7 @@ let isServing = false;
 
 function send(kind, fields) {
   try {
-    device ??= fs.openSync("/dev/assertions", "r+");
+    if (device === null) device = fs.openSync("/dev/assertions", "r+");
     fs.writeSync(device, `${JSON.stringify({ web: kind, ...fields })}\n`);
   } catch {
     // On Docker, the device does not exist.
@@ -74,7 +76,7 @@ function beginRequest(request, body, response) {
   isInRequest = true;
   response.once("close", () => {
     isInRequest = false;
-    const parameters = Object.values(request.params ?? {}).map(String);
+    const parameters = Object.values(request.params || {}).map(String);
     send("response", { message: `HTTP/1.1 ${response.statusCode} \r\n\r\n`, parameters });
   });
   return fs.existsSync(SERVE_FILE);
@@ -115,7 +117,7 @@ function reportOrigins() {
     Error.stackTraceLimit = limit;
     for (const [, file, line] of frames) {
       if (file.startsWith(`${process.cwd()}/`) && !file.includes("/node_modules/")) {
-        const code = fs.readFileSync(file, "utf8").split("\n")[line - 1] ?? "";
+        const code = fs.readFileSync(file, "utf8").split("\n")[line - 1] || "";
         send("origin", { location: `${path.relative("", file)}:${line}`, code: code.trim() });
         break;
       }

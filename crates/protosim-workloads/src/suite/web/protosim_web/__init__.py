@@ -3,5 +3,5 @@
 `channel` speaks the protocol of `in_process.rs` in protosim-traffic. `wsgi` and `asgi` intercept
 requests, `django` and `flask` adapt the former to their frameworks. `sqlite` and `sqlalchemy` turn a
 test's private data into a database that concurrent requests can share. `origin` finds the source
-line of a statement, and `runners` the name of a test.
+line of a statement, and `runners` the name of a test. `pytest` turns off parallel tests.
 """

@@ -17,13 +17,14 @@ def patch_handler(module):
     wsgi.patch_application(module.WSGIHandler, parameters)
 
 
-def patch_cursor(module):
-    from django.db.backends.base.base import BaseDatabaseWrapper
+def patch_connection(module):
+    origin.note_before(module.BaseDatabaseWrapper, "_commit")
+    channel.preparations.insert(0, commit)
 
+
+def patch_cursor(module):
     origin.note_before(module.CursorWrapper, "_execute")
     origin.note_before(module.CursorWrapper, "_executemany")
-    origin.note_before(BaseDatabaseWrapper, "_commit")
-    channel.preparations.insert(0, commit)
 
 
 def patch_client(module):

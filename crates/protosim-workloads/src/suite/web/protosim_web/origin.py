@@ -36,7 +36,10 @@ def note():
     caller = next((each for each in outer if each.f_globals is not frame.f_globals), None)
     if caller is not None:
         location += f", called from {location_of(caller)}"
-    channel.send("origin", location=location, code=code_of(frame))
+    library = None
+    if "-packages/" in frame.f_code.co_filename:
+        library = f"{location.partition(':')[0]}:{frame.f_code.co_name}"
+    channel.send("origin", location=location, code=code_of(frame), library=library)
 
 
 def location_of(frame):

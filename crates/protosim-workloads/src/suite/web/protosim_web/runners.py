@@ -1,17 +1,10 @@
-"""Names the running test, and keeps tests from running in parallel."""
-
-from importlib.util import find_spec
-from os import environ
+"""Hooks into the test runners."""
 
 from . import channel
 
-# For each plugin of pytest, the option that turns it off.
-OFF = {"xdist": "-n0", "pytest_cov": "--no-cov"}
 
-
-def patch_pytest(_):
-    options = [option for plugin, option in OFF.items() if find_spec(plugin)]
-    environ["PYTEST_ADDOPTS"] = " ".join([environ.get("PYTEST_ADDOPTS", ""), *options])
+def patch_pytest(module):
+    module.default_plugins += ("protosim_web.pytest",)
 
 
 def patch_unittest(module):

@@ -4,7 +4,7 @@ A real server gives each request a session and a connection of its own, and so m
 """
 
 import gc
-from contextvars import ContextVar
+from contextvars import Context, ContextVar
 
 from . import channel, origin
 
@@ -17,6 +17,7 @@ SETTINGS = ("_Session__binds", "_query_cls", "autocommit", "future")
 # A pool that is freed closes its connections, and the only one to a database in memory is among them.
 retired_pools = []
 
+shared_sessions = []
 uses_asynchronous_driver = False
 
 
@@ -47,6 +48,8 @@ def prepare():
     for session in (each for each in found if isinstance(each, Session)):
         if session.is_active and session.in_transaction():
             session.flush()
+        if not session.dirty:
+            shared_sessions.append(session)
         session.__class__ = replaceable(type(session))
 
     connections = [each for each in found if isinstance(each, Connection) and not each.closed]
@@ -56,10 +59,24 @@ def prepare():
 
     for engine in (each for each in found if isinstance(each, Engine)):
         pool = vars(engine).get("pool")
-        # A proxy of an engine has no pool of its own. Queues of real servers can stay.
-        if pool is not None and (engine.name == "sqlite" or not hasattr(pool, "checkedout")):
-            retired_pools.append(pool)
+        # A proxy of an engine has no pool of its own.
+        if pool is None:
+            continue
+        retired_pools.append(pool)
+        if not hasattr(pool, "checkedout"):
             engine.pool = NullPool(pool._creator, dialect=pool._dialect, _dispatch=pool.dispatch)
+        elif engine.name == "sqlite":
+            # Its size may be what keeps writers apart. Only new connections can be held.
+            engine.pool = pool.recreate()
+
+    execute = Connection._execute_context
+
+    def execute_unless_shared(connection, *arguments, **options):
+        if any(connection is other for other in connections):
+            channel.send("problem", reason="requests that use the connection of their test")
+        return execute(connection, *arguments, **options)
+
+    Connection._execute_context = execute_unless_shared
 
     connect = SessionTransaction._connection_for_bind
 
@@ -111,6 +128,9 @@ def begin_request():
 
 def end_request(has_succeeded):
     """The test has replaced the code that would end the session of a request."""
+    # Outside of any request, these are the sessions of the test again.
+    if Context().run(lambda: any(session.dirty for session in shared_sessions)):
+        channel.send("problem", reason="requests that change an object of their test, such as its user")
     for session in own_sessions.get().values():
         try:
             if has_succeeded:

@@ -21,6 +21,10 @@ in_memory = weakref.WeakSet()
 # For each name of a database in memory, the file that has taken its place.
 copies = {}
 
+# The settings that a test may have made only once, on its only connection, and their statements by name.
+PRAGMAS = ("foreign_keys", "recursive_triggers")
+settings = {}
+
 
 def patch(module):
     connect = module.connect
@@ -33,6 +37,8 @@ def patch(module):
         # A server commits the connections of the test, whichever thread has opened them.
         options.update(check_same_thread=False, factory=watched(factory, channel.is_serving))
         connection = connect(copies.get(str(database), database), **options)
+        for statement in settings.get(str(database), []):
+            plain_cursor(connection).execute(statement)
         watch(connection, str(database))
         return connection
 
@@ -66,13 +72,16 @@ class State:
             channel.send("statement", connection=self.number, file=self.file, sql=sql[:MAX_SQL])
 
 
-def watch(connection, name):
+def plain_cursor(connection):
     import sqlite3
 
     cursor = sqlite3.Cursor(connection)
     cursor.row_factory = None
-    _, _, file = cursor.execute("PRAGMA database_list").fetchone()
-    cursor.close()
+    return cursor
+
+
+def watch(connection, name):
+    [(_, _, file), *_] = plain_cursor(connection).execute("PRAGMA database_list").fetchall()
     connection.protosim = State(name, file)
     connection.set_trace_callback(connection.protosim.on_statement)
     if not file:
@@ -132,3 +141,6 @@ def copy_to_files(connect):
         copy.execute("PRAGMA journal_mode = WAL")
         copy.close()
         copies[name] = file
+        for pragma in PRAGMAS:
+            [(value,)] = plain_cursor(connection).execute(f"PRAGMA {pragma}").fetchall()
+            settings.setdefault(name, []).append(f"PRAGMA {pragma} = {value}")
