@@ -19,6 +19,9 @@ const RECORD_WORDS: [&str; 7] =
 const RECORD_STEMS: [&str; 7] =
     ["audit", "changelog", "eventlog", "histor", "logentry", "revision", "statistic"];
 
+/// These make the name of a table into that of its history.
+const HISTORY_SUFFIXES: [&str; 2] = ["_events", "_version"];
+
 #[derive(Debug, Default)]
 pub(crate) struct Bookkeeping {
     /// The shapes of the routine writes.
@@ -78,10 +81,10 @@ impl Bookkeeping {
     /// Whether a table only keeps track of the real data: audits, revisions or statistics.
     pub(crate) fn keeps_records(&self, table: &str) -> bool {
         let name = unqualified(table);
-        let versioned = name.strip_suffix("_version").or_else(|| name.strip_suffix("_versions"));
-        has_name_of_records(name)
-            || self.journals.contains(name)
-            || versioned.is_some_and(|original| self.tables.contains(original))
+        let original = HISTORY_SUFFIXES.iter().find_map(|suffix| name.strip_suffix(suffix));
+        let exists =
+            |stem: &str| self.tables.contains(stem) || self.tables.contains(&format!("{stem}s"));
+        has_name_of_records(name) || self.journals.contains(name) || original.is_some_and(exists)
     }
 
     /// Whether a statement only adds to a log, in a transaction of its own.

@@ -12,7 +12,6 @@ pub struct SqliteSessions(BTreeMap<u32, Session>);
 
 impl SqliteSessions {
     /// Takes the next statement of a connection, with its values in place.
-    #[expect(clippy::missing_panics_doc, reason = "a session reports each statement")]
     pub fn execute(&mut self, connection: u32, sql: &str) -> Statement {
         let session = self.0.entry(connection).or_insert_with(|| Session::new(Engine::Sqlite));
         session.execute(Parsed::new(&sql::tokens(sql, Dialect::Sqlite)), Vec::new());

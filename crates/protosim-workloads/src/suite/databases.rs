@@ -189,7 +189,7 @@ fn compose_keys(path: &str, directory: &Path) -> Result<String, Diagnostic> {
     };
     let project = Project::load(&options)?;
     let mut names = Vec::new();
-    for (name, service) in project.services.iter() {
+    for (name, service) in &project.services {
         let image = service.image.rsplit('/').next().unwrap_or_default();
         let is_database = |product: &&str| image.split([':', '@', '.']).next() == Some(product);
         if IMAGES.iter().any(is_database) {

@@ -11,10 +11,12 @@ use protosim_config::Environment;
 use protosim_traffic::in_process::Report;
 
 const DIRECTORY: &str = "/run/protosim/web";
-const NODE_PLUGIN: &str = "supertest.cjs";
+const NODE_PLUGIN: &str = "node/register.cjs";
 
-const FILES: [(&str, &str); 13] = [
-    (NODE_PLUGIN, include_str!("supertest.cjs")),
+const FILES: [(&str, &str); 15] = [
+    (NODE_PLUGIN, include_str!("node/register.cjs")),
+    ("node/channel.cjs", include_str!("node/channel.cjs")),
+    ("node/sqlite.cjs", include_str!("node/sqlite.cjs")),
     ("sitecustomize.py", include_str!("sitecustomize.py")),
     ("protosim_web/__init__.py", include_str!("protosim_web/__init__.py")),
     ("protosim_web/asgi.py", include_str!("protosim_web/asgi.py")),

@@ -1,21 +1,21 @@
 // Races the requests of tests that start their application in their own Node.js process, as SuperTest
-// does. It speaks the protocol of `in_process.rs` in protosim-traffic.
+// does.
 //
-// Every Node.js process of a suite loads this file, so its syntax must suit old versions.
+// Every Node.js process of a suite loads these files, so their syntax must suit old versions.
 
 "use strict";
 
 const fs = require("fs");
 const http = require("http");
 const net = require("net");
-const path = require("path");
 const timers = require("timers");
+const { listen, send, sendOrigin, state } = require("./channel.cjs");
+const sqlite = require("./sqlite.cjs");
 
 const SERVE_FILE = "/run/protosim/serve";
 const PAUSE_MS = 5;
 
-// The simulator splits longer lines than these, and JSON may need six bytes for one.
-const MAX_LINE = 1 << 20;
+// A longer one might not fit into a line, because JSON may need six bytes for one.
 const MAX_MESSAGE = 150000;
 
 const FRAMING_HEADERS = ["connection", "content-length", "transfer-encoding"];
@@ -24,26 +24,13 @@ const FRAMING_HEADERS = ["connection", "content-length", "transfer-encoding"];
 const RUNNER_TIMEOUT_MS = 1000;
 const longTimers = new Set();
 
-let device = null;
-let isInRequest = false;
-let isServing = false;
-
-function send(kind, fields) {
-  try {
-    if (device === null) device = fs.openSync("/dev/assertions", "r+");
-    fs.writeSync(device, `${JSON.stringify({ web: kind, ...fields })}\n`);
-  } catch {
-    // On Docker, the device does not exist.
-  }
-}
-
 /** Holds a request back from the application until its body has arrived, without consuming that. */
 function interceptRequests() {
   const { emit } = http.Server.prototype;
   http.Server.prototype.emit = function (...event) {
     const [name, request, response] = event;
     const isOwn = name === "request" && /^(::1|(::ffff:)?127\..*)$/.test(request.socket.remoteAddress);
-    if (!isOwn || isInRequest || isServing) return emit.apply(this, event);
+    if (!isOwn || state.isInRequest || state.isServing) return emit.apply(this, event);
 
     const chunks = [];
     const { push } = request;
@@ -73,9 +60,9 @@ function beginRequest(request, body, response) {
   }
   send("request", { message });
   Atomics.wait(new Int32Array(new SharedArrayBuffer(4)), 0, 0, PAUSE_MS);
-  isInRequest = true;
+  state.isInRequest = true;
   response.once("close", () => {
-    isInRequest = false;
+    state.isInRequest = false;
     const parameters = Object.values(request.params || {}).map(String);
     send("response", { message: `HTTP/1.1 ${response.statusCode} \r\n\r\n`, parameters });
   });
@@ -84,17 +71,15 @@ function beginRequest(request, body, response) {
 
 /** The test's own request never gets an answer, so the test waits, and its server keeps listening. */
 function serve(host, port) {
-  isServing = true;
+  state.isServing = true;
   // The runner would give the test up, and clean the database in the middle of a race.
   longTimers.forEach((timer) => timers.clearTimeout(timer));
   reportOrigins();
 
-  const buffer = Buffer.alloc(MAX_LINE);
-  const readCommand = () => fs.read(device, buffer, 0, MAX_LINE, null, (_, length) => {
-    forward(JSON.parse(buffer.toString("utf8", 0, length)), host, port);
-    readCommand();
+  listen((command) => {
+    if (command.command === "resume") sqlite.resume(command.connection);
+    else forward(command, host, port);
   });
-  readCommand();
   send("serving");
 }
 
@@ -107,21 +92,11 @@ function forward({ call, message }, host, port) {
   socket.on("close", () => send("response", { call, message: Buffer.concat(chunks).toString("latin1") }));
 }
 
-/** Before each write to a database, reports the application's innermost frame, if the stack has one. */
+/** Any write to a socket may be a statement for a database server. */
 function reportOrigins() {
   const { write } = net.Socket.prototype;
   net.Socket.prototype.write = function (...args) {
-    const limit = Error.stackTraceLimit;
-    Error.stackTraceLimit = 50;
-    const frames = new Error().stack.matchAll(/(\/[^\s():]+):(\d+):\d+\)?$/gm);
-    Error.stackTraceLimit = limit;
-    for (const [, file, line] of frames) {
-      if (file.startsWith(`${process.cwd()}/`) && !file.includes("/node_modules/")) {
-        const code = fs.readFileSync(file, "utf8").split("\n")[line - 1] || "";
-        send("origin", { location: `${path.relative("", file)}:${line}`, code: code.trim() });
-        break;
-      }
-    }
+    sendOrigin();
     return write.apply(this, args);
   };
 }
@@ -130,7 +105,7 @@ function trackLongTimers() {
   globalThis.setTimeout = new Proxy(setTimeout, {
     apply(original, _, args) {
       const timer = original(...args);
-      if (args[1] >= RUNNER_TIMEOUT_MS && !isServing) {
+      if (args[1] >= RUNNER_TIMEOUT_MS && !state.isServing) {
         longTimers.forEach((old) => old._destroyed && longTimers.delete(old));
         longTimers.add(timer);
       }
@@ -141,3 +116,4 @@ function trackLongTimers() {
 
 interceptRequests();
 trackLongTimers();
+sqlite.install();
