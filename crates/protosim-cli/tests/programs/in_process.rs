@@ -51,6 +51,19 @@ fn node_test_that_starts_its_own_server_is_raced() {
     output.has(exit::BAD_HISTORY, &["two calls of POST /like", "pauses at likes.test.cjs:"]);
 }
 
+#[test_kind::needs(node, redis)]
+fn compose_file_contributes_only_its_databases() {
+    let project = Project::empty("compose");
+    project.write("likes.test.cjs", include_str!("in_process/likes.test.cjs"));
+    project.build_image("programs sh redis-server redis-cli; layer; commit; mv image redis");
+    let services = "services:
+      app: {image: 'oci:missing'}
+      cache: {image: 'oci:redis', command: redis-server --protected-mode no, ports: ['6379:6379']}";
+    project.write("compose.yaml", services);
+    let output = project.run("test --web-races --database compose.yaml -- node likes.test.cjs");
+    output.has(exit::BAD_HISTORY, &["two calls of POST /like", " on cache"]);
+}
+
 #[test]
 fn command_without_requests_has_no_verdict() {
     let project = Project::empty("silent");

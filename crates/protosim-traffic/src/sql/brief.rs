@@ -32,6 +32,14 @@ pub(crate) fn brief(sql: &str, dialect: Dialect, columns: &BTreeSet<String>) -> 
     }
 
     let mut parts = Vec::new();
+    // A long preamble would leave no room for the write itself.
+    if rest.first().is_some_and(|first| first.is("WITH"))
+        && let Some(write) = position(&["DELETE", "UPDATE"]).filter(|write| *write < end)
+        && position(&["FOR", "INSERT"]).is_none()
+    {
+        parts.push("WITH …".to_owned());
+        rest = &rest[write..];
+    }
     while let Some(keyword) = rest.iter().position(|token| token.is_any(&["SELECT", "SET"])) {
         let (head, tail) = rest.split_at(keyword + 1);
         let depth = head[keyword].depth;
@@ -156,6 +164,7 @@ mod tests {
         assert_eq!(short(update), "UPDATE u SET credit = max(1, 2), … WHERE id = 1");
         let insert = "INSERT INTO u (first_name, credit, age) VALUES ('Ann', 7, 3) RETURNING id";
         assert_eq!(short(insert), "INSERT INTO u (credit = 7, …)");
+        assert_eq!(short("WITH a AS (SELECT 1) DELETE FROM u"), "WITH … DELETE FROM u");
         let nested = "SELECT count(*) FROM (SELECT id, first_name, credit, last_name, age FROM u)";
         assert_eq!(short(nested), "SELECT count(*) FROM (SELECT credit, … FROM u)");
         assert_eq!(

@@ -22,8 +22,8 @@ const URL: &str = r"(?x)
 const DEBIAN_POSTGRES: &str = "/usr/lib/postgresql";
 
 /// Parts of the names of the images whose data a race compares.
-const IMAGES: [&str; 7] =
-    ["postgres", "postgis", "pgvector", "mysql", "mariadb", "redis", "valkey"];
+const IMAGES: [&str; 8] =
+    ["postgres", "postgresql", "postgis", "pgvector", "mysql", "mariadb", "redis", "valkey"];
 
 /// One value of `--database`.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -190,7 +190,8 @@ fn compose_keys(path: &str, directory: &Path) -> Result<String, Diagnostic> {
     let project = Project::load(&options)?;
     let mut names = Vec::new();
     for (name, service) in &project.services {
-        let image = service.image.rsplit('/').next().unwrap_or_default();
+        let reference = service.image.strip_prefix("oci:").unwrap_or(&service.image);
+        let image = reference.rsplit('/').next().unwrap_or_default();
         let is_database = |product: &&str| image.split([':', '@', '.']).next() == Some(product);
         if IMAGES.iter().any(is_database) {
             names.push(name);

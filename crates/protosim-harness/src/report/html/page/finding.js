@@ -57,7 +57,7 @@ function interleaving({ sides, steps }) {
     const end = role === "wait" && next >= 0 ? next : index + 1;
     return make("div", { "data-role": role, "data-side": side, style: place(side, rowOf(index), rowOf(end)) }, text);
   };
-  return make("div", { class: "lanes", style: `--lanes: ${names.length}` }, names.map(lane), steps.map(box));
+  return make("div", { class: "interleaving", style: `--lanes: ${names.length}` }, names.map(lane), steps.map(box));
 }
 
 function partTable(headings, rows) {

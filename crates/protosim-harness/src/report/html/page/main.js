@@ -2,12 +2,8 @@
 async function readData() {
   const text = document.getElementById("data").textContent;
   const { body } = await fetch(`data:application/gzip;base64,${text}`);
-  const json = await new Response(body.pipeThrough(new DecompressionStream("gzip"))).text();
-  return JSON.parse(json.replace(TERMINAL_CODE, (match, backslash) => backslash ?? ""));
+  return new Response(body.pipeThrough(new DecompressionStream("gzip"))).json();
 }
-
-/** The colors in a program's log, as JSON spells them, or else a literal backslash that must stay. */
-const TERMINAL_CODE = /(\\\\)|\\u001b\[[0-9;?]*[A-Za-z]/g;
 
 /** Builds the page for the data that it contains. */
 async function main() {

@@ -53,7 +53,7 @@ function contradiction(run) {
     );
   }
   const { headline, property, parts } = run.finding;
-  const title = make("h1", {}, withNodes(headline || property));
+  const title = make("h1", {}, withCode(headline || property));
   return make("div", { class: "contradiction" }, title, evidence(parts, run));
 }
 
