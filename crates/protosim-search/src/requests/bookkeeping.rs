@@ -19,9 +19,6 @@ const RECORD_WORDS: [&str; 7] =
 const RECORD_STEMS: [&str; 7] =
     ["audit", "changelog", "eventlog", "histor", "logentry", "revision", "statistic"];
 
-/// These make the name of a table into that of its history.
-const HISTORY_SUFFIXES: [&str; 2] = ["_events", "_version"];
-
 #[derive(Debug, Default)]
 pub(crate) struct Bookkeeping {
     /// The shapes of the routine writes.
@@ -30,10 +27,8 @@ pub(crate) struct Bookkeeping {
     pub(crate) routine_tables: BTreeSet<String>,
     /// The tables to which requests add rows, but which they never read or update.
     logs: BTreeSet<String>,
-    /// The tables to which most writing routes add rows, but which no request reads.
-    journals: BTreeSet<String>,
-    /// All tables that requests use.
-    tables: BTreeSet<String>,
+    /// The tables whose columns show that they record the changes of others.
+    histories: BTreeSet<String>,
 }
 
 impl Bookkeeping {
@@ -69,8 +64,7 @@ impl Bookkeeping {
             routine_tables: inserts.flat_map(|insert| insert.tables()).collect(),
             routine: of_safe_requests.into_keys().collect(),
             logs: &written - &read,
-            journals: journals(exchanges, ROUTES_MIN.max(writing_routes / 2)),
-            tables: &written | &read,
+            histories: histories(exchanges),
         }
     }
 
@@ -81,10 +75,7 @@ impl Bookkeeping {
     /// Whether a table only keeps track of the real data: audits, revisions or statistics.
     pub(crate) fn keeps_records(&self, table: &str) -> bool {
         let name = unqualified(table);
-        let original = HISTORY_SUFFIXES.iter().find_map(|suffix| name.strip_suffix(suffix));
-        let exists =
-            |stem: &str| self.tables.contains(stem) || self.tables.contains(&format!("{stem}s"));
-        has_name_of_records(name) || self.journals.contains(name) || original.is_some_and(exists)
+        has_name_of_records(name) || self.histories.contains(name)
     }
 
     /// Whether a statement only adds to a log, in a transaction of its own.
@@ -102,24 +93,23 @@ impl Bookkeeping {
     }
 }
 
-/// The tables into which at least this many routes insert, and with which no request does more.
-fn journals(exchanges: &[Exchange], routes_min: usize) -> BTreeSet<String> {
-    let mut routes = BTreeMap::<String, BTreeSet<String>>::new();
-    let mut used = BTreeSet::new();
-    for Exchange { request, statements, .. } in exchanges {
-        for statement in statements {
-            if begins_with(statement, "INSERT") {
-                for table in statement.tables() {
-                    routes.entry(table).or_default().insert(request.route());
-                }
-            } else if !statement.tables().iter().any(|table| table.ends_with("_version")) {
-                // A page with the history of an object may join its versions with a journal.
-                used.extend(statement.tables());
-            }
+/// A name such as `package_version` says nothing: that may well be the real data.
+fn histories(exchanges: &[Exchange]) -> BTreeSet<String> {
+    let statements = exchanges.iter().flat_map(|exchange| &exchange.statements);
+    let mut tables = BTreeSet::new();
+    for insert in statements.filter(|statement| begins_with(statement, "INSERT")) {
+        let shape = insert.shape();
+        let has = |columns: [&str; 2]| columns.iter().all(|column| shape.contains(column));
+        if has(["old_value", "new_value"]) {
+            tables.extend(insert.tables());
+        }
+        // SQLAlchemy-Continuum numbers its versions in one more table.
+        if has(["end_transaction_id", "operation_type"]) {
+            tables.extend(insert.tables());
+            tables.insert("transaction".to_owned());
         }
     }
-    routes.retain(|table, routes| routes.len() >= routes_min && !used.contains(table));
-    routes.into_keys().collect()
+    tables
 }
 
 /// Only the last word counts. Django begins the name of each table with that of its application.
@@ -147,9 +137,15 @@ mod tests {
         for table in ["django_admin_log", "db:app.public.shop_historicalorder", "repo_stats"] {
             assert!(Bookkeeping::default().keeps_records(table), "{table}");
         }
-        for table in
-            ["catalog", "blog_post", "order_status", "transaction", "log.users", "stats_team"]
-        {
+        for table in [
+            "catalog",
+            "blog_post",
+            "order_status",
+            "transaction",
+            "log.users",
+            "stats_team",
+            "package_version",
+        ] {
             assert!(!Bookkeeping::default().keeps_records(table), "{table}");
         }
     }

@@ -52,22 +52,17 @@ pub(super) fn choose<'a>(writers: &'a [Writer<'a>]) -> Vec<[&'a Writer<'a>; 2]> 
     }
     pairs.sort_by_key(|pair| pair.promise);
 
-    // A pair counts for both of its routes, and comes in the round of the one that has had fewer.
+    // A pair counts only for its first route, because the second request may fail without the others.
     let mut turns = BTreeMap::<&String, usize>::new();
     let mut rounds = Vec::new();
     for Pair { writers, promise } in pairs {
         if promise == Promise::Dependent {
             rounds.push((usize::MAX, writers));
-            continue;
+        } else {
+            let turn = turns.entry(&writers[0].route).or_default();
+            rounds.push((*turn, writers));
+            *turn += 1;
         }
-        let routes = writers.map(|writer| &writer.route);
-        let round = routes.iter().map(|route| turns.get(route).copied().unwrap_or(0)).min();
-        let round = round.unwrap_or(0);
-        for route in routes {
-            let turn = turns.entry(route).or_default();
-            *turn = (*turn).max(round + 1);
-        }
-        rounds.push((round, writers));
     }
     // Within a round, the order of the suite saves repetitions of it.
     rounds.sort_by_key(|(round, writers)| (*round, writers.map(|writer| writer.exchange.began)));

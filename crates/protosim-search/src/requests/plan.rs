@@ -112,11 +112,9 @@ pub(crate) fn first_cases(cases: &[Case]) -> usize {
     let mut routes = BTreeSet::new();
     let mut needed = 0;
     for (index, case) in cases.iter().enumerate() {
-        let Case::Race(names) = case else { continue };
-        for name in names {
-            if routes.insert(name.rsplit_once(" #").map(|(route, _)| route)) {
-                needed = index + 1;
-            }
+        let Case::Race([first, _]) = case else { continue };
+        if routes.insert(first.rsplit_once(" #").map(|(route, _)| route)) {
+            needed = index + 1;
         }
     }
     (2 * needed).max(FIRST_CASES_MIN).min(cases.len())

@@ -76,7 +76,7 @@ impl Fate {
 
     const fn progress(self, side: usize) -> RouteProgress {
         match self {
-            Self::Fails(failing) if failing == side => RouteProgress::Failed,
+            Self::Fails(0) if side == 0 => RouteProgress::Failed,
             Self::Fails(_) => RouteProgress::Untried,
             Self::ChangesNothing => RouteProgress::ChangedNothing,
             Self::NeverOverlaps => RouteProgress::NeverOverlapped,
