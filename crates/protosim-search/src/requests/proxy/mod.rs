@@ -213,10 +213,17 @@ impl TrialProxy {
         self.targets.first().is_some_and(|target| target.server == Server::InProcess)
     }
 
-    /// The call that has acted on a stale read. That is the held one, unless it had done its writes.
+    /// The call that has acted on a stale read. That is the held one, unless it had done its writes,
+    /// or has made the other one wait for a lock.
     pub(crate) fn culprit(&self) -> &Call {
-        let is_at_commit = self.hold.as_ref().is_some_and(|hold| hold.point.is_commit());
-        self.calls.get(usize::from(is_at_commit)).unwrap_or(&self.calls[0])
+        if let (Some(hold), [_, other], 2) = (&self.hold, &self.calls[..], self.targets.len()) {
+            let released = hold.ended.map(|(time, _)| time);
+            let has_waited = hold.is_overtaken && other.ended > released;
+            if hold.point.is_commit() || has_waited {
+                return other;
+            }
+        }
+        &self.calls[0]
     }
 
     fn active_hold(&mut self) -> Option<&mut Hold> {
