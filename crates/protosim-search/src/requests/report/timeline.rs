@@ -18,7 +18,7 @@ use crate::requests::proxy::{Call, Hold, Point, Query, Release, TrialProxy};
 const WIDTH: usize = (Description::COLUMNS - 4) / 2;
 const STATEMENT_MAX: usize = 2 * WIDTH - 12;
 
-/// Of a longer request, only the most relevant statements are shown.
+/// Of a longer request, only the most relevant statements are shown. An innocent one gets fewer.
 const STATEMENTS_SHOWN: usize = 3;
 
 type Entry = (Time, StepRole, String);
@@ -172,7 +172,8 @@ fn most_relevant<'a>(
         }
     }
     ranked.sort_unstable();
-    ranked.truncate(STATEMENTS_SHOWN);
+    let is_culprit = std::ptr::eq(call, log.culprit());
+    ranked.truncate(if is_culprit { STATEMENTS_SHOWN } else { STATEMENTS_SHOWN - 1 });
     let indexes = BTreeSet::from_iter(ranked.into_iter().map(|(.., index)| index));
     indexes.into_iter().map(|index| &call.activity.queries[index]).collect()
 }
