@@ -208,7 +208,7 @@ fn race_is_found_although_the_suite_drops_its_tables() {
     let handler = format!("{sql} \"UPDATE t SET n = $({sql} 'SELECT n + 1 FROM t')\"");
     let create = format!("{sql} 'CREATE TABLE t (n int); INSERT INTO t VALUES (0)'");
     let project = application(POSTGRES, &handler, &create, &format!("{sql} 'DROP TABLE t'"));
-    project.run("run --seed 0").has(exit::BAD_HISTORY, &["n is 1 instead of 2"]);
+    project.run("run --seed 0").has(exit::BAD_HISTORY, &["`t.n` at 1 instead of 2"]);
 }
 
 #[test_kind::needs(postgres)]
