@@ -8,7 +8,15 @@ from os import getpid
 from . import channel, origin
 
 # The parameters of `sqlite3.connect` after the first.
-OPTIONS = ("timeout", "detect_types", "isolation_level", "check_same_thread", "factory")
+OPTIONS = (
+    "timeout",
+    "detect_types",
+    "isolation_level",
+    "check_same_thread",
+    "factory",
+    "cached_statements",
+    "uri",
+)
 
 MAX_SQL = 20_000
 
@@ -21,8 +29,10 @@ in_memory = weakref.WeakSet()
 # For each name of a database in memory, the file that has taken its place.
 copies = {}
 
-# The settings that a test may have made only once, on its only connection, and their statements by name.
+# A test may have set these only once, on its only connection.
 PRAGMAS = ("foreign_keys", "recursive_triggers")
+
+# For each name of a database in memory, the statements that set them on a new connection.
 settings = {}
 
 
@@ -32,7 +42,7 @@ def patch(module):
     def connect_and_watch(database, *arguments, **options):
         options.update(zip(OPTIONS, arguments))
         factory = options.get("factory", module.Connection)
-        if not isinstance(factory, type) or len(arguments) > len(OPTIONS):
+        if not isinstance(factory, type):
             return connect(database, **options)
         # A server commits the connections of the test, whichever thread has opened them.
         options.update(check_same_thread=False, factory=watched(factory, channel.is_serving))
