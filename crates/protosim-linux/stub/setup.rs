@@ -164,6 +164,8 @@ fn install_filter() {
         allow(sys::EXIT_GROUP),
         argument(sys::OPENAT, 2),
         must_be(O_RDONLY),
+        argument(sys::PWRITE, 0),
+        must_be(CODE_FD),
         argument(sys::CLONE, 0),
         must_be(CLONE_PARENT_SIGCHLD),
         argument(sys::PRCTL, 0),

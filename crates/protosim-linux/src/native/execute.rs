@@ -18,16 +18,16 @@ mod probe;
 
 use std::time::Duration;
 
-use nix::libc::{SIGALRM, SIGBUS, SIGFPE, SIGILL, SIGSEGV, SIGSYS, SIGTRAP, TRAP_TRACE};
+use nix::libc::{SIGALRM, SIGBUS, SIGFPE, SIGILL, SIGSEGV, SIGSYS, SIGTRAP, SYS_pwrite64, TRAP_TRACE};
 use protosim_kernel::platform::{Failure, Probe, Registers, Trap, Turn};
 use tracing::debug;
 
 use super::arch::{self, can_step, sensitive};
 use super::code::Code;
 use super::code_map::CodeMap;
-use super::mailbox::{self, CLOCK_READ, CODE_SIZE, DIRECT_CALL, operation};
+use super::mailbox::{self, CLOCK_READ, CODE_FD, CODE_SIZE, DIRECT_CALL, Mailbox, operation};
 use super::mapping::mprotect;
-use super::module::Purpose;
+use super::module::{Modules, Purpose};
 use super::spin::{BreakpointHits, Cycle, CycleFinder, Repetition, Verdict};
 use super::stub::Stub;
 use super::write_tracker;
@@ -57,15 +57,30 @@ impl Stop {
 /// Reads an instruction without its breakpoints.
 pub(super) fn fetch(
     stub: &mut Stub,
-    code: &Code,
+    code: &mut Code,
     address: u64,
 ) -> Result<[u8; CODE_SIZE], Failure> {
     let Some(position) = stub.code_map.position(address) else { return stub.fetch(address) };
-    let (module, offset) = code.modules.at(position);
-    let mut instruction = [0; CODE_SIZE];
-    module.read(offset, &mut instruction);
-    Ok(instruction)
+    let (module, byte) = code.modules.at_mut(position);
+    Ok(module.instruction(byte.start))
 }
+
+/// Makes sure that the guest will find all breakpoints as they should be.
+fn update_breakpoints(stub: &mut Stub, modules: &mut Modules) -> Result<(), Failure> {
+    let can_host_worker = stub.reserved_range.is_some();
+    if !can_host_worker || modules.pending_count() > STUB_WRITES_MAX {
+        modules.write_pending();
+        return Ok(());
+    }
+    for (position, bytes) in modules.pending_writes() {
+        let args = |at| [CODE_FD, Mailbox::DATA + at, bytes.len() as u64, position];
+        stub.push_with(SYS_pwrite64 as u64, &bytes, args)?;
+    }
+    Ok(())
+}
+
+/// More writes than this take longer than leaving the stub.
+const STUB_WRITES_MAX: usize = 16;
 
 /// Reading the size of a process costs as much as several calls, so it happens only now and then.
 const TURNS_PER_MEMORY_CHECK: u64 = 256;
@@ -204,6 +219,13 @@ impl<'a> Thread<'a> {
             let is_generated = self.locate(self.registers.0[Registers::PC]).is_none();
             let repetition = if is_generated { Repetition::Any } else { Repetition::All };
             stepping = Stepping::Searching(CycleFinder::new(QUICK_SEARCH_STEPS, repetition));
+        } else if self.turn.is_resuming
+            && let Some(position) = self.position()
+            && self.code.modules.has_only(position, Purpose::Tripwire)
+        {
+            // Hitting the same breakpoint again would only cost a trap.
+            self.turn.is_resuming = false;
+            breakpoint = Some(position);
         }
 
         loop {
@@ -338,10 +360,9 @@ impl<'a> Thread<'a> {
 
     /// Executes the instruction under a breakpoint.
     fn step_over(&mut self, position: u64) -> Result<Stop, Failure> {
-        let (module, byte) = self.code.modules.at_mut(position);
-        module.lift(&byte);
+        self.code.modules.lift(position);
         let stop = self.step();
-        self.code.modules.module_mut(position).refresh(&byte);
+        self.code.modules.restore();
         stop
     }
 
@@ -428,7 +449,6 @@ impl<'a> Thread<'a> {
                     continue;
                 }
             }
-            // Patched instructions are frequent, and the original file is not at hand in a stub.
             let is_plain = stop.signal == SIGSYS
                 || arch::is_protection_fault(&stop)
                     && !stop.instruction.contains(&arch::BREAKPOINT[0]);
@@ -462,7 +482,8 @@ impl<'a> Thread<'a> {
     /// Lets the guest run until its next stop. It can write to the mailbox meanwhile, so this
     /// checks all that it takes from there, except for the guest's own registers.
     fn exchange(&mut self) -> Result<Stop, Failure> {
-        let Self { stub, registers, turn, watchdog, .. } = self;
+        let Self { stub, registers, turn, watchdog, code, .. } = self;
+        update_breakpoints(stub, &mut code.modules)?;
         stub.push(operation::RESUME, [])?;
         // The guest computes the time from the final readings and the number of reads that are
         // left.
@@ -474,6 +495,7 @@ impl<'a> Thread<'a> {
         mailbox.clock.last_realtime.set(last.realtime);
         mailbox.clock.reads_left.set(turn.clock_reads.into());
         stub.exchange(&mut |stub| watchdog.tick(stub))?;
+        code.modules.clear_pending();
 
         let mailbox = stub.mailbox();
         let [signal, code, address, exception @ ..] = mailbox::load(&mailbox.stop);

@@ -7,7 +7,14 @@
 //! - *Breakpoints* come and go. A table with one byte for each offset records their purposes.
 //!
 //! [`Module::refresh`] rebuilds any part of the copy from the file and these three.
+//!
+//! A worker must leave its stub to touch the copy or the file, which costs as much as several system
+//! calls. So the change of a single breakpoint stays *pending* until a guest is about to run, whose
+//! stub can then write it.
 
+mod purposes;
+
+use std::collections::BTreeMap;
 use std::fs::File;
 use std::io;
 use std::ops::Range;
@@ -18,29 +25,16 @@ use memmap2::{MmapMut, MmapOptions};
 use rangemap::RangeSet;
 use tracing::debug;
 
+pub(super) use self::purposes::Purpose;
+use self::purposes::Purposes;
 use super::arch::{self, BREAKPOINT, sensitive};
 use super::huge_pages::{self, HUGE_PAGE};
+use super::mailbox::CODE_SIZE;
 use super::program::{Origin, Program};
 
 /// The FIPS builds of BoringSSL and AWS-LC have this message. They hash their code in memory, and
 /// abort after a patch. It is split so that it is not in executables that contain this crate.
 const CHECKS_ITSELF: [&str; 3] = ["FIPS", "integrity", "test"];
-
-/// What a breakpoint is for. One instruction can have several.
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
-#[repr(u8)]
-pub(super) enum Purpose {
-    /// The head of a loop that waits for another thread without a system call.
-    SpinLoop = 1,
-    Debugger = 2,
-    /// A stall or a failpoint.
-    Tripwire = 4,
-    Coverage = 8,
-    /// Each byte of a function has one until a survey sees that function run.
-    Discovery = 16,
-    /// A survey records which memory this instruction uses.
-    Sample = 32,
-}
 
 /// The instruction that replaces the start of a call site.
 #[derive(Debug)]
@@ -105,8 +99,9 @@ pub(super) struct Module {
     copy: MmapMut,
     /// The parts of the copy that have been filled. Only those that a process maps are.
     copied: RangeSet<u64>,
-    /// The bits of the purposes at each offset. Pages without any take no memory.
-    purposes: MmapMut,
+    purposes: Purposes,
+    /// The instructions at which threads have stopped, by their offsets.
+    instructions: BTreeMap<u64, [u8; CODE_SIZE]>,
 }
 
 impl Module {
@@ -130,7 +125,6 @@ impl Module {
 
         // SAFETY: no other mapping writes to this part of the file. Those of guests are private.
         let copy = unsafe { MmapOptions::new().offset(start).len(bytes.len()).map_mut(file)? };
-        let purposes = MmapMut::map_anon(bytes.len())?;
         Ok(Self {
             program,
             checks_itself,
@@ -138,7 +132,8 @@ impl Module {
             detours,
             copy,
             copied: RangeSet::new(),
-            purposes,
+            purposes: Purposes::default(),
+            instructions: BTreeMap::new(),
         })
     }
 
@@ -183,6 +178,17 @@ impl Module {
         self.detours.add_trampolines(range.start, bytes);
     }
 
+    /// As [`Self::read`], but needs the file only the first time.
+    pub(super) fn instruction(&mut self, offset: u64) -> [u8; CODE_SIZE] {
+        if let Some(known) = self.instructions.get(&offset) {
+            return *known;
+        }
+        let mut instruction = [0; CODE_SIZE];
+        self.read(offset, &mut instruction);
+        self.instructions.insert(offset, instruction);
+        instruction
+    }
+
     pub(super) fn has_jump(&self, offset: u64) -> bool {
         let mut near = self.detours.within(&self.clip(&(offset..offset + 1))).iter();
         near.any(|jump| jump.offset == offset && self.copy[jump.range()] == jump.code)
@@ -212,22 +218,15 @@ impl Module {
 
         // A jump would hide or skip a breakpoint within its call site.
         for jump in self.detours.within(&range) {
-            if is_zero(&self.purposes[jump.offset as usize..][..Detours::SITE_SIZE as usize]) {
+            let site = jump.offset as usize..(jump.offset + Detours::SITE_SIZE) as usize;
+            if self.purposes.within(site).next().is_none() {
                 self.copy[jump.range()].copy_from_slice(&jump.code);
             }
         }
 
-        // Breakpoints are rare, so most chunks can be skipped as a whole.
-        let chunks = self.copy[range.clone()].chunks_mut(CHUNK);
-        for (bytes, purposes) in chunks.zip(self.purposes[range].chunks(CHUNK)) {
-            if is_zero(purposes) {
-                continue;
-            }
-            for (index, byte) in bytes.iter_mut().enumerate() {
-                if purposes[index] != 0 {
-                    *byte = BREAKPOINT[index % BREAKPOINT.len()];
-                }
-            }
+        for offset in self.purposes.within(range).step_by(BREAKPOINT.len()) {
+            let bytes = &mut self.copy[offset..][..BREAKPOINT.len()];
+            bytes.copy_from_slice(&BREAKPOINT);
             arch::publish(bytes);
         }
     }
@@ -236,9 +235,7 @@ impl Module {
     pub(super) fn set(&mut self, range: &Range<u64>, purpose: Purpose) {
         let range = self.align(range);
         self.remove_jumps(&range);
-        for bits in &mut self.purposes[range.clone()] {
-            *bits |= purpose as u8;
-        }
+        self.purposes.add(range.clone(), purpose);
         let bytes = &mut self.copy[range];
         bytes.as_chunks_mut().0.fill(BREAKPOINT);
         arch::publish(bytes);
@@ -246,24 +243,13 @@ impl Module {
 
     /// Removes one purpose from a range. Breakpoints that have another one stay.
     pub(super) fn clear(&mut self, range: &Range<u64>, purpose: Purpose) {
-        let clipped = self.align(range);
-        for bits in &mut self.purposes[clipped] {
-            *bits &= !(purpose as u8);
-        }
+        self.purposes.remove(self.align(range), purpose);
         self.refresh(range);
     }
 
     pub(super) fn has(&self, offset: u64, purpose: Purpose) -> bool {
-        self.purposes.get(offset as usize).is_some_and(|bits| bits & purpose as u8 != 0)
+        self.purposes.at(offset as usize) & purpose as u8 != 0
     }
-}
-
-const CHUNK: usize = 1024;
-
-/// Tests up to [`CHUNK`] bytes with one `memcmp`.
-fn is_zero(bytes: &[u8]) -> bool {
-    const ZEROS: &[u8] = &[0; CHUNK];
-    ZEROS.starts_with(bytes)
 }
 
 /// Fills `bytes` with a range of the file, and applies the patches within it.
@@ -282,6 +268,10 @@ pub(super) const STRIDE: u64 = 1 << 40;
 #[derive(Debug, Default)]
 pub(super) struct Modules {
     pub(super) all: Vec<Module>,
+    /// The positions at which a copy may be out of date.
+    pending: Vec<u64>,
+    /// The breakpoint over which a thread is stepping.
+    lifted: Option<u64>,
 }
 
 impl Modules {
@@ -313,9 +303,15 @@ impl Modules {
         module.has(offset, purpose)
     }
 
+    pub(super) fn has_only(&self, position: u64, purpose: Purpose) -> bool {
+        let (module, offset) = self.at(position);
+        module.purposes.at(offset as usize) == purpose as u8
+    }
+
     pub(super) fn set(&mut self, position: u64, purpose: Purpose) {
         let (module, byte) = self.at_mut(position);
-        module.set(&byte, purpose);
+        module.purposes.add(module.align(&byte), purpose);
+        self.note_change(position);
     }
 
     /// Clears a breakpoint. Returns whether it was set.
@@ -323,8 +319,71 @@ impl Modules {
         let (module, byte) = self.at_mut(position);
         let was_set = module.has(byte.start, purpose);
         if was_set {
-            module.clear(&byte, purpose);
+            module.purposes.remove(module.align(&byte), purpose);
+            self.note_change(position);
         }
         was_set
+    }
+
+    /// Takes out a breakpoint until [`Self::restore`], so that a thread can step over it.
+    pub(super) fn lift(&mut self, position: u64) {
+        self.lifted = Some(position);
+        self.note_change(position);
+    }
+
+    pub(super) fn restore(&mut self) {
+        if let Some(position) = self.lifted.take() {
+            self.note_change(position);
+        }
+    }
+
+    fn note_change(&mut self, position: u64) {
+        let (module, byte) = self.at_mut(position);
+        let range = module.align(&byte);
+        // A breakpoint in a call site also decides whether its jump is there.
+        if range.is_empty() || !module.detours.within(&range).is_empty() {
+            self.write(position);
+        } else if self.pending.last() != Some(&position) {
+            self.pending.push(position);
+        }
+    }
+
+    fn write(&mut self, position: u64) {
+        let is_lifted = self.lifted == Some(position);
+        let (module, byte) = self.at_mut(position);
+        if is_lifted {
+            module.lift(&byte);
+        } else {
+            module.refresh(&byte);
+        }
+    }
+
+    pub(super) const fn pending_count(&self) -> usize {
+        self.pending.len()
+    }
+
+    /// Brings all copies up to date.
+    pub(super) fn write_pending(&mut self) {
+        while let Some(position) = self.pending.pop() {
+            self.write(position);
+        }
+    }
+
+    /// The positions and the bytes that would bring the file up to date. They stay pending until
+    /// [`Self::clear_pending`], because the process that is to write them may die first.
+    pub(super) fn pending_writes(&mut self) -> impl Iterator<Item = (u64, [u8; BREAKPOINT.len()])> {
+        self.pending.iter().map(|&position| {
+            let module = &mut self.all[(position / STRIDE) as usize];
+            let offset = position % STRIDE;
+            if module.purposes.at(offset as usize) != 0 && self.lifted != Some(position) {
+                return (position, BREAKPOINT);
+            }
+            let instruction = module.instruction(offset);
+            (position, std::array::from_fn(|index| instruction[index]))
+        })
+    }
+
+    pub(super) fn clear_pending(&mut self) {
+        self.pending.clear();
     }
 }

@@ -27,6 +27,7 @@ pub(crate) mod sys {
     pub(crate) const SIGACTION: u64 = 13;
     pub(crate) const SIGPROCMASK: u64 = 14;
     pub(crate) const SIGRETURN: u64 = 15;
+    pub(crate) const PWRITE: u64 = 18;
     pub(crate) const MREMAP: u64 = 25;
     pub(crate) const MADVISE: u64 = 28;
     pub(crate) const CLONE: u64 = 56;

@@ -23,6 +23,7 @@ pub(crate) mod sys {
     pub(crate) const OPENAT: u64 = 56;
     pub(crate) const CLOSE: u64 = 57;
     pub(crate) const LSEEK: u64 = 62;
+    pub(crate) const PWRITE: u64 = 68;
     pub(crate) const EXIT_GROUP: u64 = 94;
     pub(crate) const FUTEX: u64 = 98;
     pub(crate) const CLOCK_GETTIME: u64 = 113;

@@ -61,6 +61,14 @@ fn real(leaf: u32, subleaf: u32) -> [u32; 4] {
     [eax, ebx, ecx, edx]
 }
 
+/// The bits of those features that the host has. Never inlined: a worker must leave its stub to read
+/// a static variable, and most leaves need none.
+#[inline(never)]
+fn offered(features: Features) -> u32 {
+    let (_, bits) = REAL.iter().find(|(known, _)| *known == features).expect("all are listed");
+    features.iter().map(|(_, bit)| bits & 1 << bit).sum()
+}
+
 /// Four registers with the bytes of `text` from `start` on.
 fn text(text: &[u8], start: usize) -> [u32; 4] {
     let byte = |index| text.get(start + index).copied().unwrap_or(0);
@@ -69,8 +77,6 @@ fn text(text: &[u8], start: usize) -> [u32; 4] {
 
 /// `eax`, `ebx`, `ecx` and `edx`, as volume 2A of Intel's manual describes them.
 pub(super) fn answer(leaf: u32, subleaf: u32) -> [u32; 4] {
-    let [leaf_1, leaf_7, extended, xsave] =
-        REAL.map(|(known, bits)| known.iter().map(|(_, bit)| bits & 1 << bit).sum());
     let cache =
         |kind_and_level, ways: u32, sets: u32| [kind_and_level, (ways - 1) << 22 | 63, sets - 1, 0];
     match (leaf, subleaf) {
@@ -80,7 +86,7 @@ pub(super) fn answer(leaf: u32, subleaf: u32) -> [u32; 4] {
             [0xd, ebx, ecx, edx]
         }
         // The model, one core with cache lines of 64 bytes, and the basic features.
-        (1, _) => [0x306c3, 0x0001_0800, leaf_1, 0x078b_fbff],
+        (1, _) => [0x306c3, 0x0001_0800, offered(LEAF_1_ECX), 0x078b_fbff],
         // The caches are described in leaf 4.
         (2, _) => [0x00ff_0001, 0, 0, 0],
         // 32 KiB each for data and instructions, 256 KiB of L2, and 8 MiB of L3.
@@ -88,13 +94,13 @@ pub(super) fn answer(leaf: u32, subleaf: u32) -> [u32; 4] {
         (4, 1) => cache(0x122, 8, 64),
         (4, 2) => cache(0x143, 8, 512),
         (4, 3) => cache(0x163, 16, 8192),
-        (7, 0) => [0, leaf_7 | ERMS, 0, 0],
+        (7, 0) => [0, offered(LEAF_7_EBX) | ERMS, 0, 0],
         // The topology: one thread in one core.
         (0xb, 0 | 1) => [0, 1, (subleaf + 1) << 8 | subleaf, 0],
         (0xb, _) => [0, 0, subleaf & 0xff, 0],
         // The XSAVE area.
         (0xd, 0) => [XCR0, XSAVE_SIZE, XSAVE_SIZE, 0],
-        (0xd, 1) => [xsave, XSAVE_SIZE, 0, 0],
+        (0xd, 1) => [offered(XSAVE_EAX), XSAVE_SIZE, 0, 0],
         // The sizes and offsets of the parts.
         (0xd, 2) => [256, 576, 0, 0],
         (0xd, 3) => [64, 960, 0, 0],
@@ -103,7 +109,7 @@ pub(super) fn answer(leaf: u32, subleaf: u32) -> [u32; 4] {
         (0xd, 7) => [1024, 1664, 0, 0],
         // The highest extended leaf, the extended features, and the brand string.
         (0x8000_0000, _) => [0x8000_0008, 0, 0, 0],
-        (0x8000_0001, _) => [0, 0, extended, 0x2810_0800],
+        (0x8000_0001, _) => [0, 0, offered(EXTENDED_ECX), 0x2810_0800],
         (0x8000_0002..=0x8000_0004, _) => {
             text(b"Simulated processor @ 2.00GHz", 16 * (leaf - 0x8000_0002) as usize)
         }

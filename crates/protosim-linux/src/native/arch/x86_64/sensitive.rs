@@ -20,6 +20,7 @@ use crate::native::elf::Elf;
 use crate::native::mailbox::CODE_SIZE;
 
 const ESCAPE: u8 = 0x0f;
+const CPUID: [u8; 2] = [ESCAPE, 0xa2];
 pub(crate) const PATCH: u8 = 0xf4;
 
 /// Linux keeps the number of the core in the limit of this segment.
@@ -171,7 +172,18 @@ pub(crate) fn emulate(
         *first = ESCAPE;
     }
 
+    // A process executes dozens of these at its start. The decoder has static tables, for which a
+    // worker would have to leave its stub.
+    if code.starts_with(&CPUID) {
+        emulate_cpuid(registers, CPUID.len());
+        return true;
+    }
+
     let Some(instruction) = decode(&code, 0, 0).find(is_emulated) else { return false };
+    if instruction.mnemonic() == Mnemonic::Cpuid {
+        emulate_cpuid(registers, instruction.len());
+        return true;
+    }
     let old = registers.0;
     let target = instruction.op0_register();
     let mut set = |register: Register, value: u64| {
@@ -182,13 +194,6 @@ pub(crate) fn emulate(
 
     let mut flags = old[Registers::FLAGS];
     match instruction.mnemonic() {
-        Mnemonic::Cpuid => {
-            let values = cpuid::answer(old[Registers::RAX] as u32, old[Registers::RCX] as u32);
-            let targets = [Register::EAX, Register::EBX, Register::ECX, Register::EDX];
-            for (target, value) in targets.into_iter().zip(values) {
-                set(target, value.into());
-            }
-        }
         Mnemonic::Xgetbv => {
             set(Register::EAX, cpuid::XCR0.into());
             set(Register::EDX, 0);
@@ -209,6 +214,16 @@ pub(crate) fn emulate(
     registers.0[Registers::FLAGS] = flags;
     registers.0[Registers::PC] += instruction.len() as u64;
     true
+}
+
+/// `size` includes the prefixes of the instruction.
+fn emulate_cpuid(Registers(registers): &mut Registers, size: usize) {
+    let values = cpuid::answer(registers[Registers::RAX] as u32, registers[Registers::RCX] as u32);
+    let targets = [Registers::RAX, Registers::RBX, Registers::RCX, Registers::RDX];
+    for (target, value) in targets.into_iter().zip(values) {
+        registers[target] = value.into();
+    }
+    registers[Registers::PC] += size as u64;
 }
 
 #[cfg(test)]
