@@ -146,6 +146,10 @@ pub struct Section {
     /// Whether two in five drawn requests are `admin` commands. Otherwise the seed decides.
     #[serde(skip_serializing_if = "std::ops::Not::not")]
     pub maintenance: bool,
+    /// Whether the run waits for all of `within`, in case a finished job is done again. Otherwise the
+    /// seed decides. The shrinker keeps it, so that a regression also catches a later duplicate.
+    #[serde(skip_serializing_if = "std::ops::Not::not")]
+    pub linger: bool,
     /// Whether the run ends by comparing its idle traffic with that of a twin without faults.
     #[serde(skip_serializing_if = "std::ops::Not::not")]
     pub idle_traffic: bool,
@@ -401,10 +405,14 @@ impl sut::Cluster for Section {
 
     /// Replaces a random power loss by fixed ones. Those that are easiest to explain come first.
     fn plainer(&self) -> Vec<Self> {
-        if !matches!(self.keeps, Keeps::Drawn(_) | Keeps::Listed(_)) {
-            return Vec::new();
-        }
-        let plain = [Keeps::Everything, Keeps::Names, Keeps::Nothing];
+        let plain = match self.keeps {
+            Keeps::Drawn(_) | Keeps::Listed(_) => {
+                vec![Keeps::Everything, Keeps::Names, Keeps::Nothing]
+            }
+            // The shrinker may only have assumed that data must be lost.
+            Keeps::Names => vec![Keeps::Everything],
+            Keeps::Nothing | Keeps::Sizes | Keeps::Contents | Keeps::Everything => Vec::new(),
+        };
         plain.into_iter().map(|keeps| Self { keeps, ..self.clone() }).collect()
     }
 

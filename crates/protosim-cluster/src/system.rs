@@ -39,7 +39,7 @@ use crate::packet_text;
 use crate::pool::lock;
 use crate::round_trips;
 use crate::runner::Runner;
-use crate::scenario::{Programs, Scenario, Section};
+use crate::scenario::{Keeps, Programs, Scenario, Section};
 use crate::simulation::{Monitor, Roles};
 
 impl SystemUnderTest for Programs {
@@ -150,6 +150,21 @@ impl Search for Programs {
         crate::diagnosis::diagnose(cluster, scenario, finding, test)
     }
 
+    fn assume_worst(
+        cluster: &Arc<Cluster>,
+        property: &str,
+        scenario: &Scenario,
+        section: &mut Section,
+    ) {
+        section.linger |= cluster.workloads.iter().any(|own| own.late_property() == Some(property));
+        let mut faults = scenario.steps.iter().filter_map(|step| step.action.fault());
+        let loses_power =
+            faults.any(|fault| matches!(fault, Fault::Crash { .. } | Fault::PowerLoss { .. }));
+        if loses_power && matches!(section.keeps, Keeps::Drawn(_)) {
+            section.keeps = Keeps::Names;
+        }
+    }
+
     fn instrument(cluster: &Arc<Cluster>, scenario: &Scenario, section: &mut Section) {
         section.traced = crate::simulation::interleaving::locations_to_trace(cluster, scenario);
     }
@@ -189,6 +204,12 @@ impl ScenarioRules for Programs {
             validation.refuse(&whole.field("workload"), message);
         }
         let section = whole.field("cluster");
+        if scenario.cluster.linger
+            && cluster.workloads.iter().all(|own| own.late_property().is_none())
+        {
+            validation
+                .refuse(&section.field("linger"), "`linger` has no effect: the test has no jobs");
+        }
         if scenario.cluster.maintenance && !config.load.has_admin {
             let message = "`maintenance` has no effect: the workload has no `admin` commands";
             validation.refuse(&section.field("maintenance"), message);

@@ -150,6 +150,12 @@ pub trait Workload: Debug + Send + Sync {
         false
     }
 
+    /// The property that can still be violated after all work is done, so that a run must
+    /// [linger](crate::scenario::Section::linger) to be sure of it.
+    fn late_property(&self) -> Option<&'static str> {
+        None
+    }
+
     /// Describes a packet between its agents, for traces.
     fn describe(&self, packet: &Packet) -> Option<String> {
         None

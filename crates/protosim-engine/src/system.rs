@@ -268,6 +268,9 @@ pub trait Interface: Debug + Send + Sync {
     /// Adds what another process needs to repeat the runs so far.
     fn record(&self, scenario: &mut Scenario);
 
+    /// Replaces what the seed decides by the choices that are most likely to violate `property`.
+    fn assume_worst(&self, property: &str, scenario: &mut Scenario);
+
     /// Adds observers that explain the failure of a shrunk scenario, but are too slow for a search.
     fn instrument(&self, scenario: &mut Scenario);
 
@@ -421,6 +424,11 @@ impl<G: Search + ScenarioRules + Reporting> Interface for Typed<G> {
 
     fn complete(&self, scenario: &mut Scenario) {
         scenario.cluster.edit(|cluster| G::complete(&self.service, cluster));
+    }
+
+    fn assume_worst(&self, property: &str, scenario: &mut Scenario) {
+        let typed = scenario.typed();
+        scenario.cluster.edit(|cluster| G::assume_worst(&self.service, property, &typed, cluster));
     }
 
     fn instrument(&self, scenario: &mut Scenario) {

@@ -141,6 +141,8 @@ pub struct ClientSettings {
     pub size: u32,
     /// Whether many requests are administrative commands, whatever the seed says.
     pub maintenance: bool,
+    /// Whether it waits for finished jobs to come back, whatever the seed says.
+    pub linger: bool,
     /// The bug that `mutate` plants, to find out whether the test notices it.
     pub mutation: Option<Mutation>,
     /// While a failure shrinks: its property. Requests that only test others may be left out.

@@ -257,6 +257,7 @@ fn world(
                 round: Span::ZERO,
                 size: 0,
                 maintenance: false,
+                linger: false,
                 mutation: None,
                 sole_property: None,
                 wait_max: None,

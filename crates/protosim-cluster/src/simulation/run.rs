@@ -441,12 +441,13 @@ fn prepare(
 
     if !cluster.config.load.boots_clients {
         let round = scenario.workload.map_or(Span::ZERO, |workload| workload.think_max);
-        let Section { size, maintenance, .. } = *section;
+        let Section { size, maintenance, linger, .. } = *section;
         let settings = ClientSettings {
             seed: scenario.seed,
             round,
             size,
             maintenance,
+            linger,
             mutation,
             sole_property,
             wait_max,

@@ -86,6 +86,16 @@ pub trait Search: Operations {
         None
     }
 
+    /// Replaces what the seed decides in a `cluster` by the choices that are most likely to violate
+    /// `property`. A much smaller scenario then does not need the luck of the original one.
+    fn assume_worst(
+        service: &Self::Service,
+        property: &str,
+        scenario: &Scenario<Self>,
+        cluster: &mut Self::Cluster,
+    ) {
+    }
+
     /// Adds observers to the `cluster` of a shrunk scenario. They explain its failure, but are too
     /// slow for a search.
     fn instrument(service: &Self::Service, scenario: &Scenario<Self>, cluster: &mut Self::Cluster) {

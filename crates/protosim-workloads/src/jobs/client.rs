@@ -103,6 +103,10 @@ impl Workload for Jobs {
         matches!(property, NO_LOSS | NO_DUPLICATE | SAME_EFFECTS) && !draws_jobs && !lists_jobs
     }
 
+    fn late_property(&self) -> Option<&'static str> {
+        Some(NO_DUPLICATE)
+    }
+
     fn parse(&self, text: &str) -> Result<Operation, String> {
         let has_command = self.config.machines.iter().any(|own| own.commands.contains_key(text));
         if matches!(text, DONE | FAILED) && has_command {
@@ -281,7 +285,7 @@ impl Agent for Client {
 impl Client {
     /// An ending that begins `now`, and waits for the jobs in `ledger`.
     fn ending_at(&self, now: u64, ledger: Ledger) -> Ending {
-        let ClientSettings { seed, sole_property, wait_max, .. } = self.settings;
+        let ClientSettings { seed, linger, sole_property, wait_max, .. } = self.settings;
         let allowed = self.jobs.time_for(ledger.job_count());
         let within = match wait_max {
             // A job comes back when its lease ends, which a short wait would miss.
@@ -290,14 +294,14 @@ impl Client {
             }
             Some(_) | None => allowed,
         };
+        let draws_linger =
+            allowed == self.jobs.within && seed.stream("linger").chance_ppm(LINGER_PPM);
         Ending {
             ledger,
             stage: Stage::Draining,
             within,
             sole_property,
-            lingers: self.jobs.delivery != Delivery::AtLeastOnce
-                && allowed == self.jobs.within
-                && seed.stream("linger").chance_ppm(LINGER_PPM),
+            lingers: self.jobs.delivery != Delivery::AtLeastOnce && (linger || draws_linger),
             queue: VecDeque::new(),
             began: now,
             failing: None,
@@ -439,7 +443,8 @@ impl Ending {
         let waited = Span::from_ns(now - self.began);
         let may_be_lost = jobs.delivery == Delivery::AtMostOnce
             && waited >= jobs.config.timeout.times(STABLE_TIMEOUTS);
-        !self.lingers && (self.ledger.is_drained() || may_be_lost)
+        let awaits_duplicate = self.lingers && !self.ledger.has_duplicates();
+        !awaits_duplicate && (self.ledger.is_drained() || may_be_lost)
     }
 
     /// A probe is done, but jobs that have had all their time are still missing. So the run has

@@ -9,7 +9,7 @@
 //! list.
 
 use protosim_engine::engine::{Span, Time};
-use protosim_engine::faults::{Gate, Step, StepDuration};
+use protosim_engine::faults::{Fault, Gate, Step, StepDuration};
 use protosim_engine::run::FindingKind;
 use protosim_engine::scenario::{Action, Scenario, UntypedStep};
 use protosim_engine::system::System;
@@ -46,6 +46,8 @@ pub(super) fn reduce(system: &System, search: &mut Search<'_, SameFailure>) {
         each_step(|_, step| vec![simplify::unconditional(system, step)]),
         once(without_jitter),
         simplify(simplify::calm),
+        // After the removals, this change would make all their candidates new again.
+        once(|scenario| Box::new(simplify::without_late_requests(scenario).take(1))),
         simplify(simplify::plain_workload),
         simplify(simplify::named_sides),
         simplify(simplify::smaller_cluster),
@@ -82,12 +84,25 @@ pub(super) fn reduce(system: &System, search: &mut Search<'_, SameFailure>) {
     }
 
     simplify_triggers(system, search, &single_removals);
-    shorten_run(search);
+    // A test that ends before its delays do would gain nothing from shorter ones.
+    let fails_in_time = search.subject.finding.at.since(Time::ZERO) < search.best.duration;
+    if system.tested_command.is_none() || !fails_in_time {
+        shorten_run(search);
+    }
 }
 
 /// Ends the faults earlier. It assumes that if a duration is too short, all shorter ones are too.
 fn shorten_run(search: &mut Search<'_, SameFailure>) {
-    let mut too_short = Span::ZERO;
+    let shortest = simplify::round_up(simplify::last_time(&search.best).plus(Span::from_ms(1)));
+    if shortest >= search.best.duration {
+        return;
+    }
+    let candidate = Scenario { duration: shortest, ..search.best.clone() };
+    if search.reduce_once(&[each(|_| 1, |_, _| vec![candidate.clone()])]) {
+        return;
+    }
+
+    let mut too_short = shortest;
     loop {
         let mut candidates: Vec<_> = simplify::shorter_run(&search.best).collect();
         candidates.retain(|candidate| candidate.duration > too_short);
@@ -124,8 +139,11 @@ fn trigger_count(scenario: &Scenario) -> usize {
 
 /// Replaces chance by lists, and tries the shapes that most failures have.
 fn try_common_shapes(system: &System, search: &mut Search<'_, SameFailure>) {
+    let subject = search.subject;
     search.reduce_once(&[
-        once(|scenario| recorded::fired(system, scenario)),
+        once(|scenario| unless(begins_at_once(scenario), || recorded::fired(system, scenario))),
+        once(|scenario| shortcuts::miniatures(subject, scenario)),
+        once(|scenario| Box::new(std::iter::once(shortcuts::without_noise(scenario)))),
         simplify(simplify::calm),
     ]);
     // Fewer commands end earlier, so they go while the faults still wait for events.
@@ -159,8 +177,10 @@ fn try_common_shapes(system: &System, search: &mut Search<'_, SameFailure>) {
         Pass::Skip
     };
     search.reduce_once(&[
-        once(|scenario| recorded::packet_faults(system, scenario)),
-        simplify(|scenario| recorded::times(system, scenario)),
+        once(|scenario| {
+            unless(has_reliable_links(scenario), || recorded::packet_faults(system, scenario))
+        }),
+        simplify(|scenario| unless(is_listed(scenario), || recorded::times(system, scenario))),
         once(|scenario| recorded::requests(system, scenario)),
         // Most failures need one fault and the requests in their evidence.
         once(|scenario| Box::new(shortcuts::times_alone(scenario).take(1))),
@@ -168,6 +188,37 @@ fn try_common_shapes(system: &System, search: &mut Search<'_, SameFailure>) {
         simplify(shortcuts::plain_power_losses),
         once(shortcuts::one_fault),
     ]);
+}
+
+/// Saves the run of a pass that would have nothing to record.
+fn unless<'a>(
+    is_futile: bool,
+    candidates: impl FnOnce() -> Candidates<'a, Scenario>,
+) -> Candidates<'a, Scenario> {
+    if is_futile { Box::new(std::iter::empty()) } else { candidates() }
+}
+
+/// Whether all steps begin with the run, so that none can fail to happen.
+fn begins_at_once(scenario: &Scenario) -> bool {
+    scenario.steps.iter().all(|step| step.gate == Gate::At(Time::ZERO) && step.on.is_none())
+}
+
+/// Whether each step has a fixed time, and names its nodes.
+fn is_listed(scenario: &Scenario) -> bool {
+    let is_name = |node| node_number(node, 'r').or_else(|| node_number(node, 'c')).is_some();
+    scenario.steps.iter().all(|step| {
+        let waits_for_event = step.on.is_some() || step.lasts.trigger().is_some();
+        let mut nodes = step.action.fault().into_iter().flat_map(Fault::selectors);
+        matches!(step.gate, Gate::At(_)) && !waits_for_event && nodes.all(is_name)
+    })
+}
+
+/// Whether no packet has a fault by chance.
+fn has_reliable_links(scenario: &Scenario) -> bool {
+    let changes_rates =
+        |step: &UntypedStep| matches!(step.action.fault(), Some(Fault::Rates { .. }));
+    scenario.network == scenario.network.without_faults()
+        && !scenario.steps.iter().any(changes_rates)
 }
 
 /// A pass that visits each item of a list once. `change` proposes the candidates for an index.

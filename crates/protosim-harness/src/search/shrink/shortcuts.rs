@@ -4,10 +4,11 @@
 //! So these passes change several things at once. Each returns candidates for the shrinker of real
 //! programs.
 
-use protosim_engine::engine::Time;
-use protosim_engine::faults::{Fault, Gate, Selector, StepDuration};
-use protosim_engine::scenario::{Action, Scenario, UntypedStep};
+use protosim_engine::engine::{LinkRates, Span, Time};
+use protosim_engine::faults::{Fault, Gate, Selector, Step, StepDuration, Trigger};
+use protosim_engine::scenario::{Action, Clocks, Scenario, UntypedStep};
 
+use super::SameFailure;
 use super::remove::{self, fault_indexes, node_number, reseeded, without};
 use super::search::Candidates;
 
@@ -19,6 +20,55 @@ const PAIRS_AMONG: usize = 8;
 
 /// How many other seeds to try for each step.
 const SEEDS: u64 = 12;
+
+/// The numbers of requests in a miniature.
+const MINIATURE_REQUESTS: [u32; 2] = [1, 6];
+
+/// The scenario with a perfect network and exact clocks, and without a workload that has no requests.
+/// Few failures need any of that, and removing it piece by piece takes a run for each.
+pub(super) fn without_noise(scenario: &Scenario) -> Scenario {
+    let mut quiet = scenario.clone();
+    quiet.network =
+        LinkRates { jitter: Span::ZERO, tail: Span::ZERO, ..scenario.network.without_faults() };
+    quiet.clock = Clocks::default();
+    quiet.workload.take_if(|workload| workload.requests() == 0);
+    quiet
+}
+
+/// *Miniatures*: a few requests, and one of the faults that wait for an event.
+///
+/// Such a fault usually does the same harm to any request. Once it has a fixed time, it needs all
+/// the steps that have led to that time. So these come first, and they are cheap if they pass.
+pub(super) fn miniatures<'a>(
+    subject: &SameFailure,
+    scenario: &'a Scenario,
+) -> Candidates<'a, Scenario> {
+    let Some(workload) = &scenario.workload else { return Box::new(std::iter::empty()) };
+    let total = workload.requests();
+    let mut candidates = Vec::new();
+    for count in MINIATURE_REQUESTS.into_iter().filter(|count| *count < total) {
+        let faults = scenario.steps.iter().rev().filter_map(|step| scaled(step, total / count));
+        for step in faults.take(LAST_FAULTS) {
+            let mut miniature = Scenario {
+                steps: vec![step],
+                packet_faults: Vec::new(),
+                workload: Some(workload.with_requests(count)),
+                ..without_noise(scenario)
+            };
+            subject.system.assume_worst(subject.finding.property, &mut miniature);
+            candidates.push(miniature);
+        }
+    }
+    Box::new(candidates.into_iter())
+}
+
+/// A fault that waits for an event, in a run with `divisor` times fewer events. `None` for other steps.
+fn scaled(step: &UntypedStep, divisor: u32) -> Option<UntypedStep> {
+    step.action.fault()?;
+    let on = step.on.clone()?;
+    let on = Trigger { nth: on.nth.div_ceil(divisor), ..on };
+    Some(Step { gate: Gate::Start, on: Some(on), ..step.clone() })
+}
 
 /// The scenario whose steps wait for times instead of events: all at once, or one of them. An event
 /// may no longer happen when other steps are gone.
