@@ -90,7 +90,7 @@ impl Code {
     fn add(&mut self, program: Program) -> io::Result<()> {
         let name = program.name.clone();
         let start = self.modules.next_start();
-        let mut module = Module::new(Arc::new(program), &self.file, start)?;
+        let mut module = Module::new(program.shared(), &self.file, start)?;
         if module.checks_itself {
             self.warn(DeterminismWarning::ChecksItself(name.clone()));
         }

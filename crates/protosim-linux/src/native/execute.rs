@@ -18,7 +18,9 @@ mod probe;
 
 use std::time::Duration;
 
-use nix::libc::{SIGALRM, SIGBUS, SIGFPE, SIGILL, SIGSEGV, SIGSYS, SIGTRAP, SYS_pwrite64, TRAP_TRACE};
+use nix::libc::{
+    SIGALRM, SIGBUS, SIGFPE, SIGILL, SIGSEGV, SIGSYS, SIGTRAP, SYS_pwrite64, TRAP_TRACE,
+};
 use protosim_kernel::platform::{Failure, Probe, Registers, Trap, Turn};
 use tracing::debug;
 

@@ -225,7 +225,7 @@ impl Module {
         }
 
         for offset in self.purposes.within(range).step_by(BREAKPOINT.len()) {
-            let bytes = &mut self.copy[offset..][..BREAKPOINT.len()];
+            let Some(bytes) = self.copy.get_mut(offset..offset + BREAKPOINT.len()) else { break };
             bytes.copy_from_slice(&BREAKPOINT);
             arch::publish(bytes);
         }

@@ -14,7 +14,7 @@ mod origin;
 mod runtime;
 
 use std::fmt;
-use std::sync::OnceLock;
+use std::sync::{Arc, OnceLock, PoisonError, Weak};
 
 use memchr::memmem::Finder;
 use protosim_kernel::platform::{Dispatches, Frame, Runtime};
@@ -59,6 +59,27 @@ impl Program {
             runtime: OnceLock::new(),
             dispatches: OnceLock::new(),
         }
+    }
+
+    /// The equal program of another host, if there is one. The tables of a large file take seconds and
+    /// hundreds of megabytes, which each worker would otherwise spend again.
+    #[expect(
+        clippy::disallowed_types,
+        reason = "equal files have equal tables, whoever reads them"
+    )]
+    pub(super) fn shared(self) -> Arc<Self> {
+        static LOADED: std::sync::Mutex<Vec<Weak<Program>>> = std::sync::Mutex::new(Vec::new());
+
+        let mut loaded = LOADED.lock().unwrap_or_else(PoisonError::into_inner);
+        loaded.retain(|other| other.strong_count() > 0);
+        let mut others = loaded.iter().filter_map(Weak::upgrade);
+        if let Some(equal) = others.find(|other| other.hash == self.hash && other.name == self.name)
+        {
+            return equal;
+        }
+        let program = Arc::new(self);
+        loaded.push(Arc::downgrade(&program));
+        program
     }
 
     pub(super) fn bytes(&self) -> &[u8] {
