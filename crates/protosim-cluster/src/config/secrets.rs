@@ -23,6 +23,9 @@ struct Pattern {
 pub struct Secrets {
     /// The patterns by their first two bytes.
     patterns: BTreeMap<u16, Vec<Pattern>>,
+    /// For each pair of bytes, whether it has patterns. Every byte of output is looked up here.
+    /// Empty if there are none.
+    has_patterns: Vec<bool>,
 }
 
 impl Secrets {
@@ -42,7 +45,10 @@ impl Secrets {
         for text in texts {
             if text.len() >= MIN_VALUE && !public.contains(text) {
                 let pattern = Pattern { text: text.to_owned(), variable: variable.to_owned() };
-                self.patterns.entry(key(text.as_bytes())).or_default().push(pattern);
+                let key = key(text.as_bytes());
+                self.patterns.entry(key).or_default().push(pattern);
+                self.has_patterns.resize(1 << u16::BITS, false);
+                self.has_patterns[usize::from(key)] = true;
             }
         }
     }
@@ -63,8 +69,10 @@ impl Secrets {
         let mut done = 0;
         for start in 0..text.len().saturating_sub(MIN_VALUE - 1) {
             let rest = &text.as_bytes()[start..];
-            let Some(candidates) = self.patterns.get(&key(rest)) else { continue };
-            for pattern in candidates {
+            if !self.has_patterns[usize::from(key(rest))] {
+                continue;
+            }
+            for pattern in &self.patterns[&key(rest)] {
                 if !rest.starts_with(pattern.text.as_bytes()) {
                     continue;
                 }

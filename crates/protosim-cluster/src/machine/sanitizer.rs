@@ -108,6 +108,11 @@ impl Heading {
             return Some(Self { tool, error: DATA_RACE.to_owned(), location: None });
         }
 
+        // Every line of output comes here, and this is much faster than splitting it.
+        if !line.contains(": ") {
+            return None;
+        }
+
         // `main.c:7:12: runtime error: ...`. Go's panics have the same words, but no column.
         if let Some((before, _)) = line.split_once(": runtime error: ") {
             let (file_and_line, column) = before.rsplit_once(':')?;
