@@ -1,4 +1,4 @@
-//! Keeps the survey and the spin loops of a test for later commands, in the user's cache directory.
+//! Keeps the survey, the calm run and the spin loops of a test in the user's cache directory.
 //!
 //! Each test has one file for each. An entry names the hashes of the files on which it depends, so
 //! one that is outdated or damaged only costs time.
@@ -8,6 +8,7 @@ use std::fs;
 use std::path::{Path, PathBuf};
 
 use protosim_containers::cache;
+use protosim_engine::run::Verdict;
 use protosim_harness::scenario::file::write_atomically;
 use protosim_linux::{CodeLocation, Sharing, Site, Survey};
 use serde::de::DeserializeOwned;
@@ -15,20 +16,29 @@ use serde::{Deserialize, Deserializer, Serialize, Serializer};
 use tracing::debug;
 use xxhash_rust::xxh3::xxh3_128;
 
+use crate::calm_run::CalmRun;
 use crate::cluster::Cluster;
 use crate::config::Config;
 use crate::scenario::SpinLoop;
 
+const CALM_RUNS: &str = "calm-runs";
 const SPIN_LOOPS: &str = "spin-loops";
 const SURVEYS: &str = "surveys";
 
+/// The result of a survey or a calm run, with all that it depends on.
 #[derive(Serialize, Deserialize)]
-struct StoredSurvey {
+struct StoredStudy<T> {
     /// The hash of all its inputs other than `files`.
     inputs: String,
     /// The manifest of the host's files.
     files: BTreeMap<String, String>,
+    result: T,
+}
+
+#[derive(Serialize, Deserialize)]
+struct StoredSurvey {
     sites: Vec<StoredSite>,
+    has_python: bool,
 }
 
 #[derive(Serialize, Deserialize)]
@@ -78,28 +88,60 @@ pub(crate) fn save_spin_loops(config: &Config, loops: &[SpinLoop]) {
 
 /// The result that a survey would have, if an earlier command has made it with the same inputs.
 pub(crate) fn survey(cluster: &Cluster) -> Option<Survey> {
-    let stored: StoredSurvey = read(&cluster.config, SURVEYS)?;
-    if stored.inputs != survey_inputs(cluster)? {
-        debug!("the cached survey belongs to other settings");
-        return None;
-    }
-    if !cluster.host_view.matches(&stored.files) {
-        debug!("a file has changed since the cached survey");
-        return None;
-    }
-    let sites = stored.sites.into_iter().map(|StoredSite(site)| site).collect();
-    Some(Survey { sites, unmatched: Vec::new() })
+    let StoredSurvey { sites, has_python } = read_study(cluster, SURVEYS)?;
+    let sites = sites.into_iter().map(|StoredSite(site)| site).collect();
+    Some(Survey { sites, unmatched: Vec::new(), has_python })
 }
 
 pub(crate) fn save_survey(cluster: &Cluster, survey: &Survey) {
-    let Some(inputs) = survey_inputs(cluster) else { return };
+    if survey.unmatched.is_empty() {
+        let sites = survey.sites.iter().cloned().map(StoredSite).collect();
+        write_study(cluster, SURVEYS, StoredSurvey { sites, has_python: survey.has_python });
+    }
+}
+
+/// The same for the calm run.
+pub(crate) fn calm_run(cluster: &Cluster) -> Option<CalmRun> {
+    let (mut calm, has_passed): (CalmRun, bool) = read_study(cluster, CALM_RUNS)?;
+    if has_passed {
+        calm.verdict = Verdict::Pass;
+    }
+    Some(calm)
+}
+
+pub(crate) fn save_calm_run(cluster: &Cluster, calm: &CalmRun) {
+    // Experiments need the processes of their run, and a test command inherits secrets.
+    if cluster.experiments().is_some() || cluster.config.command.is_some() {
+        return;
+    }
+    let has_passed = calm.verdict == Verdict::Pass;
+    let has_stopped_as_planned = calm.verdict == CalmRun::default().verdict;
+    if has_passed || has_stopped_as_planned {
+        write_study(cluster, CALM_RUNS, (calm, has_passed));
+    }
+}
+
+fn read_study<T: DeserializeOwned>(cluster: &Cluster, section: &str) -> Option<T> {
+    let stored: StoredStudy<T> = read(&cluster.config, section)?;
+    if stored.inputs != study_inputs(cluster)? {
+        debug!(section, "the cached entry belongs to other settings");
+        return None;
+    }
+    if !cluster.host_view.matches(&stored.files) {
+        debug!(section, "a file has changed since the cached entry");
+        return None;
+    }
+    Some(stored.result)
+}
+
+fn write_study(cluster: &Cluster, section: &str, result: impl Serialize) {
+    let Some(inputs) = study_inputs(cluster) else { return };
     let files = cluster.host_view.manifest();
     cluster.host_view.check();
     if files.keys().any(|path| reveals_secret(&cluster.config, Path::new(path))) {
-        debug!("the survey is not cached: a program has used the value of a variable as a path");
-    } else if survey.unmatched.is_empty() && cluster.host_changes().exposed.is_empty() {
-        let sites = survey.sites.iter().cloned().map(StoredSite).collect();
-        write(&cluster.config, SURVEYS, &StoredSurvey { inputs, files, sites });
+        debug!(section, "nothing is cached: a program has used the value of a variable as a path");
+    } else if cluster.host_changes().exposed.is_empty() {
+        write(&cluster.config, section, &StoredStudy { inputs, files, result });
     }
 }
 
@@ -111,10 +153,10 @@ fn reveals_secret(config: &Config, path: &Path) -> bool {
     redacted != name && !path.exists()
 }
 
-/// `None` if the survey must not be cached.
-fn survey_inputs(cluster: &Cluster) -> Option<String> {
+/// `None` if a study must not be cached.
+fn study_inputs(cluster: &Cluster) -> Option<String> {
     let Cluster { config, workloads, .. } = cluster;
-    // The runs of a survey count towards the coverage.
+    // The runs of a study count towards the coverage.
     if !config.flags.caches_surveys || config.flags.coverage.is_some() {
         return None;
     }

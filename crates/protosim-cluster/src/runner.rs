@@ -435,11 +435,21 @@ impl Cluster {
             .hint("a function needs a symbol, and a file needs debug information"))
     }
 
-    /// The run without faults that all searches share. The first call simulates it.
+    /// The run without faults that all searches share. The first call simulates it, unless an
+    /// earlier command has.
     pub fn shared_calm_run(self: &Arc<Self>) -> &CalmRun {
         self.calm_run.get_or_init(|| {
             self.after_boot(None, |worker, cluster, booted| {
-                worker.calm_run(cluster, booted, &Section::of(&cluster.config))
+                if let Some(calm) = cache::calm_run(cluster) {
+                    return calm;
+                }
+                let calm = worker.calm_run(cluster, booted, &Section::of(&cluster.config));
+                let would_repeat =
+                    worker.new_spin_loop().is_none() && worker.host.warnings().is_empty();
+                if would_repeat && !worker.cancellation.has_struck() {
+                    cache::save_calm_run(cluster, &calm);
+                }
+                calm
             })
         })
     }
@@ -550,6 +560,10 @@ impl Study for Arc<Cluster> {
 
     fn sites(&self) -> &[Site] {
         &self.survey().sites
+    }
+
+    fn has_python(&self) -> bool {
+        self.survey().has_python
     }
 
     fn tests(&self) -> Vec<(String, TestProfile)> {

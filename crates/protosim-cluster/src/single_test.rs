@@ -92,6 +92,10 @@ impl<'a> TestStudy<'a> {
     pub(crate) const fn new(cluster: &'a Arc<Cluster>, test: String) -> Self {
         Self { cluster, test, survey: OnceCell::new() }
     }
+
+    fn survey(&self) -> &Survey {
+        self.survey.get_or_init(|| self.cluster.survey_of_test(&self.test))
+    }
 }
 
 impl Study for TestStudy<'_> {
@@ -101,7 +105,11 @@ impl Study for TestStudy<'_> {
     }
 
     fn sites(&self) -> &[Site] {
-        &self.survey.get_or_init(|| self.cluster.survey_of_test(&self.test)).sites
+        &self.survey().sites
+    }
+
+    fn has_python(&self) -> bool {
+        self.survey().has_python
     }
 
     fn is_single_test(&self) -> bool {

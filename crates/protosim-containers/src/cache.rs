@@ -15,8 +15,8 @@ use std::time::Duration;
 use crate::{Diagnostic, Result};
 
 /// The directories whose entries can be removed one by one. An image does not need its layers.
-const SECTIONS: [&str; 7] =
-    ["boots", "builds", "images", "layers", "partial", "spin-loops", "surveys"];
+const SECTIONS: [&str; 8] =
+    ["boots", "builds", "calm-runs", "images", "layers", "partial", "spin-loops", "surveys"];
 
 const LOCK_FILE: &str = "in-use";
 

@@ -400,6 +400,13 @@ impl Host {
         self.native.begin_survey(focus);
     }
 
+    /// Whether the survey has seen threads so far, but only in an interpreter, and without any
+    /// compiled code of the user.
+    #[must_use]
+    pub fn survey_is_interpreted(&self) -> bool {
+        self.native.survey_is_interpreted()
+    }
+
     /// Ends the survey. The result depends only on the runs since its start.
     #[must_use]
     pub fn end_survey(&self) -> Survey {

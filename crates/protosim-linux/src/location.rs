@@ -72,6 +72,8 @@ pub struct Survey {
     pub sites: Vec<Site>,
     /// The patterns of the focus that match nothing in any program.
     pub unmatched: Vec<Pattern>,
+    /// Whether Python has run. The caller takes this from the census of its machines.
+    pub has_python: bool,
 }
 
 /// An instruction that a thread has executed during a survey.

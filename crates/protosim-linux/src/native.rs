@@ -243,6 +243,11 @@ impl Host {
         self.code.borrow_mut().surveyor = Some(Surveyor::new(focus));
     }
 
+    pub(crate) fn survey_is_interpreted(&self) -> bool {
+        let Code { surveyor, modules, .. } = &*self.code.borrow();
+        surveyor.as_ref().is_some_and(|surveyor| surveyor.is_interpreted(modules))
+    }
+
     pub(crate) fn end_survey(&self) -> Survey {
         let Code { surveyor, modules, .. } = &mut *self.code.borrow_mut();
         surveyor.take().map(|surveyor| surveyor.finish(modules)).unwrap_or_default()

@@ -93,6 +93,10 @@ impl Host {
         match *self {}
     }
 
+    pub(crate) fn survey_is_interpreted(&self) -> bool {
+        match *self {}
+    }
+
     pub(crate) fn end_survey(&self) -> Survey {
         match *self {}
     }

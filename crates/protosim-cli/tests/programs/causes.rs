@@ -36,12 +36,14 @@ fn each_circumstance_is_found_and_named() {
         r#"check() { if eval "$2"; then echo "ok 1 - $1"; else echo "not ok 1 - $1"; code=1; fi; }
         check leap '[ $(date -u +%m%d) != 0229 ]'
         check zone '[ "$TZ" != Pacific/Auckland ]'
-        check hash '[ $((${PYTHONHASHSEED:-0} % 2)) = 0 ]'
+        check hash './python && [ $((${PYTHONHASHSEED:-0} % 2)) = 0 ]'
         check cpus '[ $(nproc) != 1 ]'
         check stamps 'echo >a; echo >b; [ b -nt a ]'
         check coin '[ $(od -An -N1 -tu1 /dev/urandom) -ge 64 ]'
         exit $code"#,
     );
+    // Only Python gets a hash seed, and the real one would make each run much slower.
+    project.shell("cp /bin/true python").exits(exit::OK);
     let output = test(&project, "--seeds 0..40", "sh suite");
     output.has(
         exit::OK,

@@ -86,6 +86,37 @@ fn survey_is_cached_until_the_program_changes() {
 }
 
 #[test]
+fn calm_run_is_cached_until_a_file_changes() {
+    let project =
+        Project::new("calm", "faults.mix = 'application'\nmachines.db.run = 'sh {dir}/db'");
+    let save = |name| project.write("db", format!("while sleep 2; do : >new; mv new {name}; done"));
+    let sweep = || project.run("sweep --jobs 1 --format json --seeds 0..3");
+    save("one");
+    let [first, second] = [sweep(), sweep()];
+    assert!(runs(&first).contains("survey") && !runs(&second).contains("survey"));
+    assert_eq!(first.trace_hash(), second.trace_hash());
+    save("two");
+    assert!(runs(&sweep()).contains("survey"));
+}
+
+#[test]
+fn hash_seed_is_not_varied_without_python() {
+    let output = Project::empty("hash-seed").run("test --jobs 1 --seeds 0..3 -- true");
+    output.has(exit::OK, &["date 1"]).lacks("hash seed");
+}
+
+/// Without `linger`, other faults would stay only to keep the run going until the lease ends.
+#[test_kind::slow]
+fn job_that_comes_back_late_shrinks_to_one_job_and_one_fault() {
+    let project = Project::empty("miniature");
+    project.run("init jobs").exits(exit::OK);
+    project.run("sweep --jobs 1").has(exit::SAFETY, &["no-duplicate-jobs"]);
+    let shrunk = project.shell("cat target/protosim/latest/failures/*/shrunk.json").text;
+    assert!(shrunk.contains("\"linger\": true"), "{shrunk}");
+    assert_eq!(shrunk.matches("\"do\":").count(), 2, "{shrunk}");
+}
+
+#[test]
 fn duration_ends_a_run_that_would_never_end() {
     let project = Project::empty("endless");
     project.write("computes.c", "int main(void) { for (volatile long n = 0;; n++); }");

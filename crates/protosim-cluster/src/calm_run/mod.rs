@@ -12,18 +12,22 @@ use protosim_engine::engine::{NodeIndex, NodeSet, Span, Time};
 use protosim_engine::run::{Finding, Verdict};
 use protosim_traffic::http::Head;
 use protosim_traffic::is_traffic;
+use serde::{Deserialize, Serialize};
 use serde_json::Value;
 
 pub use self::servers::{FileChange, Process, ServerLog};
 use crate::observer::{Alert, Observer, PacketStage, RunEvent, Transit};
 use crate::round_trips::RoundTrips;
 
-/// What a cluster does without faults.
-#[derive(Debug)]
+/// What a cluster does without faults. Its serialized form is only for the cache, and has no findings.
+#[derive(Debug, Serialize, Deserialize)]
+#[serde(default)]
 pub struct CalmRun {
     /// It is unknown for a drawn load, whose run stops before the verification.
+    #[serde(skip)]
     pub verdict: Verdict,
     /// The findings after that of the verdict.
+    #[serde(skip)]
     pub further: Vec<Finding>,
     /// The virtual time up to the verdict.
     pub length: Span,
@@ -55,7 +59,7 @@ impl Default for CalmRun {
 }
 
 /// The tests of one run.
-#[derive(Debug, Default)]
+#[derive(Debug, Default, Serialize, Deserialize)]
 pub struct Tests {
     /// How many have passed.
     pub passed: usize,
@@ -68,7 +72,7 @@ pub struct Tests {
 }
 
 /// A test that has used the network.
-#[derive(Clone, Debug)]
+#[derive(Clone, Debug, Serialize, Deserialize)]
 pub struct Contact {
     /// Its name.
     pub test: String,
@@ -88,7 +92,7 @@ pub struct Reach {
 }
 
 /// One packet of [traffic](is_traffic).
-#[derive(Clone, Copy, Debug)]
+#[derive(Clone, Copy, Debug, Serialize, Deserialize)]
 pub struct Sent {
     /// When it has left.
     pub at: Time,
@@ -101,7 +105,7 @@ pub struct Sent {
 }
 
 /// Records the [traffic](is_traffic) of a run.
-#[derive(Clone, Debug, Default)]
+#[derive(Clone, Debug, Default, Serialize, Deserialize)]
 pub struct PacketLog {
     clients: NodeSet,
     traffic: Vec<Sent>,

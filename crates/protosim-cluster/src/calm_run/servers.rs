@@ -1,12 +1,13 @@
 //! What the servers do inside their machines: which files they change, and which processes they have.
 
 use protosim_engine::engine::{NodeIndex, NodeSet, Time};
+use serde::{Deserialize, Serialize};
 
 use crate::machine::{Event, Node};
 use crate::observer::{Alert, Observer, PacketStage, RunEvent, Transit};
 
 /// Records the distinct changes of files, and the processes that have company on their machine.
-#[derive(Clone, Debug, Default)]
+#[derive(Clone, Debug, Default, Serialize, Deserialize)]
 pub struct ServerLog {
     servers: NodeSet,
     /// By machine.
@@ -17,7 +18,7 @@ pub struct ServerLog {
     pub processes: Vec<Process>,
 }
 
-#[derive(Clone, Copy, Debug, Default)]
+#[derive(Clone, Copy, Debug, Default, Serialize, Deserialize)]
 struct Counts {
     changes: u64,
     renames: u64,
@@ -25,7 +26,7 @@ struct Counts {
 }
 
 /// The crash points of one machine whose texts differ at most in their numbers.
-#[derive(Clone, Debug)]
+#[derive(Clone, Debug, Serialize, Deserialize)]
 pub struct FileChange {
     /// The machine.
     pub node: NodeIndex,
@@ -38,7 +39,7 @@ pub struct FileChange {
 }
 
 /// A process that a machine can lose without losing all.
-#[derive(Clone, Copy, Debug)]
+#[derive(Clone, Copy, Debug, Serialize, Deserialize)]
 pub struct Process {
     /// The machine.
     pub node: NodeIndex,

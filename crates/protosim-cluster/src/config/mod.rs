@@ -199,7 +199,8 @@ impl Config {
         if flags.caches_boots {
             match protosim_containers::cache::open() {
                 Ok(cache) => {
-                    let slow = Duration::from_secs(1);
+                    // Recording adds about a quarter to a boot, and playing it back takes a third.
+                    let slow = Duration::from_millis(300);
                     self.host.boot_cache = Some(BootCache { directory: cache.join("boots"), slow });
                 }
                 Err(error) => tracing::debug!(%error, "boots are not cached"),

@@ -11,6 +11,7 @@ mod tracker;
 use protosim_engine::engine::{NodeIndex, NodeSet, Span, Time};
 use protosim_engine::faults::plan::{REPLY, REQUEST};
 use protosim_engine::faults::{Selector, Step, Trigger};
+use serde::{Deserialize, Serialize};
 
 pub(crate) use self::tracker::RoundTripTracker;
 use crate::config::{Config, FaultMix};
@@ -22,7 +23,7 @@ const ARROW: &str = " -> ";
 const EMPTY: &str = " (empty)";
 
 /// The round trips of a cluster without faults, in the order of their first occurrence.
-#[derive(Debug, Default)]
+#[derive(Debug, Default, Serialize, Deserialize)]
 pub struct RoundTrips {
     /// Those of the boot.
     pub at_startup: Vec<RoundTrip>,
@@ -31,7 +32,7 @@ pub struct RoundTrips {
 }
 
 /// What is known about all requests with one name.
-#[derive(Clone, Debug, Default)]
+#[derive(Clone, Debug, Default, Serialize, Deserialize)]
 pub struct RoundTrip {
     /// The text of its `Request` event.
     pub name: String,

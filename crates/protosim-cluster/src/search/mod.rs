@@ -117,6 +117,11 @@ pub trait Study: Debug {
     /// The code locations at which faults can aim. Finding them takes a few runs with breakpoints.
     fn sites(&self) -> &[Site];
 
+    /// Whether the runs that have found the sites have started Python.
+    fn has_python(&self) -> bool {
+        true
+    }
+
     /// Whether the seed runs only one test of a suite.
     fn is_single_test(&self) -> bool {
         false

@@ -86,6 +86,7 @@ fn run(
     }
 
     let mut activations = Vec::new();
+    let mut has_python = false;
     let before: u64 = booted.nodes.iter().map(|node| node.machine.kernel.turns()).sum();
     let factor = if has_focus { FOCUS_FACTOR } else { 1 };
     let mut turns = 0;
@@ -117,15 +118,22 @@ fn run(
         is_complete &= run.world.monitor().record.aborted.is_none() && run.is_reproducible();
         if seed == 0 {
             activations = activations_in(&run.world, config);
+            // A run that was cut short might have started it later.
+            has_python = !run.has_ended() || censuses(&run.world).any(|census| census.has_python);
             // Other requests could start threads.
             if !has_focus && !config.load.has_requests() && !may_race(&run.world) {
                 break;
             }
         }
+        // The sites of an interpreter are much the same, whatever its script does.
+        let is_all_python = censuses(&run.world).all(|census| census.has_python);
+        if !has_focus && is_all_python && host.survey_is_interpreted() {
+            break;
+        }
         turns += turns_of(&run.world).saturating_sub(before);
     }
 
-    let mut survey = host.end_survey();
+    let mut survey = Survey { has_python, ..host.end_survey() };
     survey.sites.extend(activations);
     for Site { location, sharing, is_own, visits, crowd, variables, .. } in &survey.sites {
         tracing::trace!(%location, ?sharing, is_own, visits, crowd, ?variables, "a preemption point");
@@ -155,10 +163,13 @@ fn census(world: &World, node: NodeIndex) -> Option<&Census> {
     world.view().latest(node).machine.kernel.census()
 }
 
+fn censuses(world: &World) -> impl Iterator<Item = &Census> {
+    world.nodes().filter_map(|node| census(world, node))
+}
+
 /// Whether two threads could use the same memory.
 fn may_race(world: &World) -> bool {
-    let mut all = world.nodes().filter_map(|node| census(world, node));
-    all.any(|census| !census.multithreaded.is_empty() || census.has_shared_memory)
+    censuses(world).any(|census| !census.multithreaded.is_empty() || census.has_shared_memory)
 }
 
 /// The activations of the machines that get schedules even without other sites.

@@ -5,10 +5,12 @@
 
 use core::fmt;
 
+use serde::{Deserialize, Serialize};
+
 /// The index of a node, counted from zero. The engine attaches no meaning to it.
 ///
 /// Invariant: it is less than the number of nodes, and so less than [`NodeIndex::COUNT_MAX`].
-#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Hash)]
+#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Hash, Serialize, Deserialize)]
 pub struct NodeIndex(u8);
 
 impl NodeIndex {
@@ -76,7 +78,9 @@ impl Incarnation {
 }
 
 /// A bit set of up to 128 nodes.
-#[derive(Clone, Copy, Debug, Default, PartialEq, Eq, PartialOrd, Ord, Hash)]
+#[derive(
+    Clone, Copy, Debug, Default, PartialEq, Eq, PartialOrd, Ord, Hash, Serialize, Deserialize,
+)]
 pub struct NodeSet(u128);
 
 impl NodeSet {

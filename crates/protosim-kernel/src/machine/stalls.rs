@@ -56,6 +56,8 @@ pub struct Census {
     pub syscall_exits: u32,
     /// Whether a JVM has run. It has preemption points that the platform cannot see.
     pub has_java: bool,
+    /// Whether Python has run, judging by the names of executables.
+    pub has_python: bool,
 }
 
 impl Machine {

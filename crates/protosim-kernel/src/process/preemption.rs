@@ -236,6 +236,8 @@ pub(super) fn surveyed(call: &mut Call<'_>) -> Option<SurveyedThread> {
     // A thread that has outlived its siblings in this run may meet them in another one.
     let has_siblings = census.multithreaded.contains(&call.pid);
     let machine = census.machine;
+    let program = &call.kernel.tasks.processes[&call.pid].program;
+    census.has_python |= program.contains("python") || program.contains("pypy");
 
     let areas = call.kernel.tasks.memory(call.space).areas();
     let writable = areas.filter(|area| area.protection & PROT_WRITE != 0);

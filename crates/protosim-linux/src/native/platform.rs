@@ -388,7 +388,8 @@ impl Platform for Processes {
     fn accesses(&mut self, space: Space, registers: &Registers) -> Vec<Access> {
         let code = Rc::clone(&self.code);
         let address = registers.0[Registers::PC];
-        let code = self.with_stub(space, |stub| execute::fetch(stub, &mut code.borrow_mut(), address));
+        let code =
+            self.with_stub(space, |stub| execute::fetch(stub, &mut code.borrow_mut(), address));
         code.map(|code| arch::accesses(&code, registers)).unwrap_or_default()
     }
 

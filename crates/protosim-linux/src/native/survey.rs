@@ -372,6 +372,18 @@ impl Surveyor {
         !is_local || candidate.visits < LOCAL_VISITS_MAX
     }
 
+    /// See [`crate::Host::survey_is_interpreted`].
+    pub(super) fn is_interpreted(&self, modules: &Modules) -> bool {
+        // Python itself links libraries such as Expat.
+        let is_extension = |(start, module): (&u64, &SurveyedModule)| {
+            let is_of_system = modules.module(*start).program.name.starts_with("/usr/lib/");
+            module.origin == Origin::Own && !is_of_system
+        };
+        self.uses.is_empty()
+            && !self.modules.iter().any(is_extension)
+            && self.candidates.values().any(|candidate| candidate.sharing == Sharing::Interpreter)
+    }
+
     /// Clears all breakpoints, and returns the sites that were visited.
     pub(super) fn finish(mut self, modules: &mut Modules) -> Survey {
         for (variable, uses) in self.uses.values().enumerate() {
@@ -400,7 +412,7 @@ impl Surveyor {
             }
             sites.extend(self.sites(start, &program));
         }
-        Survey { sites, unmatched: self.unmatched }
+        Survey { sites, unmatched: self.unmatched, has_python: false }
     }
 
     fn sites(&self, start: u64, program: &Program) -> Vec<Site> {
