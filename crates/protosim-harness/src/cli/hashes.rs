@@ -65,6 +65,7 @@ pub(super) fn run(
 ) -> Result<u8, CliError> {
     let settings = overrides.settings(ProfileName::Swarm);
     let mut runner = system.runner();
+    runner.controls().defers_evidence = true;
     let mut print_hash = |scenario: Scenario| {
         let outcome = runner.run(&scenario);
         print(&format!("{} {}\n", outcome.seed.number(), text_of(&outcome)))

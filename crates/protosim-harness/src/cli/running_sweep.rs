@@ -288,6 +288,11 @@ impl<'a> RunningSweep<'a> {
             shard.build = build_of_run(outcome);
         }
         shard.summary.add(outcome, wall_ns);
+        // No cause excuses a crash, so its announcement need not wait for the experiments.
+        let is_crash = outcome.findings().all(|finding| finding.kind == FindingKind::Panic);
+        if is_crash && let Some((_, news)) = &news {
+            bar.suspend(|| print_diagnostic(news));
+        }
         if self.setup.finds_causes {
             self.find_causes(outcome, wall_ns, bar);
         }
@@ -301,7 +306,9 @@ impl<'a> RunningSweep<'a> {
         let is_whole_suite = shard.tests.is_some() && !suite::is_single(outcome);
         news.take_if(|(signature, _)| !failing.contains(signature));
         if let Some((_, news)) = &news {
-            bar.suspend(|| print_diagnostic(news));
+            if !is_crash {
+                bar.suspend(|| print_diagnostic(news));
+            }
             if self.reported.is_empty() && !is_whole_suite {
                 self.unchecked.get_or_insert_with(|| outcome.clone());
             }

@@ -117,7 +117,13 @@ pub fn sweep(system: &System, plan: &SweepPlan<'_>, done: &mut dyn FnMut(Outcome
         done(outcome, wall_ns);
         ControlFlow::Break(guard)
     };
-    let _flow = in_order(seeds.map(Seed::new), plan.jobs, || system.runner(), run, consume);
+    let new_runner = || {
+        let mut runner = system.runner();
+        // Most runs of a test command hold threads, and unwinding their stacks is slow.
+        runner.controls().defers_evidence = system.tested_command.is_some();
+        runner
+    };
+    let _flow = in_order(seeds.map(Seed::new), plan.jobs, new_runner, run, consume);
     swept.unfinished = after_gap.first().map(|(outcome, wall_ns)| (outcome.seed, *wall_ns));
     swept
 }
