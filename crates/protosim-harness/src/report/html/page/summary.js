@@ -37,12 +37,12 @@ function summary(run, diagram) {
       : done;
     return make("section", { class: "summary" }, make("h1", {}, words));
   }
-  if (run.causes.length === 0) return make("section", { class: "summary single" }, contradiction(run), suspects(run, diagram), further(run));
-  const verdict = make("div", {}, contradiction(run), suspects(run, diagram), further(run), decision(run, diagram), passing(run));
+  if (run.causes.length === 0) return make("section", { class: "summary single" }, contradiction(run, diagram), further(run));
+  const verdict = make("div", {}, contradiction(run, diagram), further(run), decision(run, diagram), passing(run));
   return make("section", { class: "summary" }, verdict, causes(run, diagram));
 }
 
-function contradiction(run) {
+function contradiction(run, diagram) {
   if (isAboutHistory(run)) {
     const row = run.clients.unplaced;
     const text = run.texts[run.operations.text[row]];
@@ -50,11 +50,13 @@ function contradiction(run) {
       "div", { class: "contradiction" },
       make("h1", {}, `${run.clientOf(row)} got an impossible result: `, make("span", { class: "culprit" }, text, " ", answerOf(run, row))),
       intervals(run, run.conflict), make("p", { class: "note" }, withCode(run.clients.reason)),
+      suspects(run, diagram),
     );
   }
   const { headline, property, parts } = run.finding;
   const title = make("h1", {}, withCode(headline || property));
-  return make("div", { class: "contradiction" }, title, evidence(parts, run));
+  // The evidence can fill a screen, so the cause comes first, as in the terminal.
+  return make("div", { class: "contradiction" }, title, suspects(run, diagram), evidence(parts, run));
 }
 
 /** The likely cause of a failure of programs. */
