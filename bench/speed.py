@@ -22,6 +22,7 @@ import tempfile
 import time
 from functools import partial
 from pathlib import Path
+from typing import NamedTuple
 
 from common import NPM, PACKAGES, ROOT, install_once, log
 
@@ -45,6 +46,14 @@ SMALL_TESTS = {
     "pytest": "pytest -q",
     "compute": "./compute",
     "chatty": "./race 30000",
+}
+PASSES = {
+    "etcd": "--seeds 1..21",
+    "c": "--seeds 0..1000",
+    "rust": "--seeds 0..400",
+    # With `--seeds`, half of the runs would be of the whole suite, unlike in a default search.
+    "pytest": "--duration 15s",
+    "compute": "--seeds 0..1",
 }
 REPORTS = ["init-jobs", "celery"]
 FAILING = ["etcd reads=serializable", "sentinel", "orders"]
@@ -239,7 +248,7 @@ def new_directory(builds):
 def draw(builds, example, seed, directory):
     path = Path(directory) / f"{seed:03}.json"
     for build in builds:
-        build.run(example, "run", "--seed", seed, "--write-scenario", path, "--run-limit", "1ms")
+        build.run(example, "run", "--seed", seed, "--write-scenario", path, "--until", "1ns")
     return path
 
 
@@ -330,23 +339,40 @@ def small_tests():
     return directory
 
 
-def command_time(build, test, options=""):
-    """Runs a user's whole command. Returns the CPU time until `found:` and in all, and the record."""
+class Invocation(NamedTuple):
+    """Times are CPU seconds."""
+
+    until_found: float | None
+    total: float
+    record: dict
+    # The number of steps in its shrunk scenarios.
+    steps: int
+
+
+def start_command(build, test, options, output=subprocess.PIPE):
+    """Starts a user's whole command, without the output or the history of an earlier one."""
     if test in SMALL_TESTS:
         directory, words = small_tests(), f"test {options} --jobs 1 --format json -- {SMALL_TESTS[test]}"
     else:
         directory, words = build.examples / test, f"sweep {options} --jobs 1 --format json"
-    before, found = cpu_so_far(), None
+    shutil.rmtree(directory / "target", ignore_errors=True)
     process = subprocess.Popen([build.path, *words.split()], cwd=directory, text=True,
                                env=os.environ | {"XDG_CACHE_HOME": str(build.cache)},
-                               stdout=subprocess.PIPE, stderr=subprocess.STDOUT)
+                               stdout=output, stderr=subprocess.STDOUT)
+    return process, directory / "target/protosim/latest"
+
+
+def invoke(build, test, options=""):
+    before, found = cpu_so_far(), None
+    process, out = start_command(build, test, options)
     for line in process.stdout:
         if found is None and line.startswith("found:"):
             found = cpu_now(process) - before
     process.wait()
     if not line.startswith("{"):
         raise SystemExit(f"{test}: {line}")
-    return found, cpu_so_far() - before, json.loads(line)
+    steps = sum(len(json.loads(path.read_text())["steps"]) for path in out.glob("failures/*/shrunk.json"))
+    return Invocation(found, cpu_so_far() - before, json.loads(line), steps)
 
 
 def medians(measure, args):
@@ -356,54 +382,66 @@ def medians(measure, args):
 
 def first_invocation(build, test, options=""):
     build.clear_cache()
-    return command_time(build, test, options)[:2]
+    return invoke(build, test, options)
 
 
 def waits(old, new, args):
     """Failing commands up to their exit, and how soon an unchanged second one announces the failure."""
     def measure(test):
-        return [*first_invocation(old, test), *first_invocation(new, test),
-                command_time(new, test, "--shrink-limit 1ms")[0]]
+        before = first_invocation(old, test)
+        after = first_invocation(new, test)
+        again = invoke(new, test, "--shrink-limit 1ms")
+        return [before.total, after.total, before.total / after.total, before.steps, after.steps,
+                before.until_found, after.until_found, again.until_found]
 
-    table("failing command", "old, s", "new", "speedup", "`found:`, old", "new", "second invocation")
+    table("failing command", "old, s", "new", "speedup", "shrunk steps, old", "new", "`found:`, old",
+          "new", "second invocation")
     for test in ["init", "init-jobs", "chatty"]:
-        old_found, before, found, after, found_again = medians(partial(measure, test), args)
-        row(test, before, after, before / after, old_found, found, found_again)
+        row(test, *medians(partial(measure, test), args))
 
 
 def passes(old, new, args):
     """Passing commands, with all their fixed costs. Only the sweep of etcd has run before."""
-    def measure(test, seeds):
-        times, counts = [], []
-        for build in (old, new):
-            if test != "etcd":
-                build.clear_cache()
-            _, time, record = command_time(build, test, f"--seeds {seeds}")
-            times.append(time)
-            counts.append(record["seeds"])
-        # A build that splits a suite gives these seeds to each test, and to the whole suite.
-        return [times[0], times[1] * counts[0] / counts[1]]
+    def measure(test, options):
+        run = invoke if test == "etcd" else first_invocation
+        results = [run(build, test, options) for build in (old, new)]
+        before, after = (1000 * result.total / result.record["seeds"] for result in results)
+        return [before, after, before / after]
 
     def native():
         before = cpu_so_far()
         subprocess.run([small_tests() / "compute"], check=True)
-        return [cpu_so_far() - before]
+        return [1000 * (cpu_so_far() - before)]
 
-    table("passing command", "seeds", "old, s", "new", "speedup")
-    measure("etcd", "1..21")
-    for test, seeds in [("etcd", "1..21"), ("c", "0..1000"), ("rust", "0..400"), ("pytest", "0..60"),
-                        ("compute", "0..1")]:
-        before, after = medians(partial(measure, test, seeds), args)
-        row(test, seeds, before, after, before / after)
+    table("passing command", "options", "old, ms a seed", "new", "speedup")
+    measure("etcd", PASSES["etcd"])
+    for test, options in PASSES.items():
+        row(test, options, *medians(partial(measure, test, options), args))
     row("compute, without protosim", "", "", *medians(native, args), "")
+
+
+def peaks(old, new, _):
+    """The peak memory of whole commands. Sampling it would distort their times."""
+    def peak(build, test):
+        build.clear_cache()
+        process, _ = start_command(build, test, PASSES.get(test, ""), subprocess.DEVNULL)
+        highest = 0
+        while process.poll() is None:
+            highest = max(highest, resident())
+            time.sleep(0.05)
+        return highest
+
+    table("command", "old, MiB", "new", "ratio")
+    for test in ["init", "init-jobs", "chatty", "etcd", "c", "rust", "pytest"]:
+        before, after = (peak(build, test) for build in (old, new))
+        row(test, before, after, after / before)
 
 
 def shares(_, new, args):
     """How much of the CPU time after the boot goes to the seeds, and how long a limit is overstayed."""
     table(f"--duration {args.duration}", "seeds", "search ends after, s", "share of the seeds")
     for test in ["c", "rust", "pytest", "compute", "etcd"]:
-        new.clear_cache()
-        *_, record = command_time(new, test, f"--duration {args.duration}")
+        record = first_invocation(new, test, f"--duration {args.duration}").record
         times = {name: cost["cpu_ns"] for name, cost in record["costs"]["purposes"].items()}
         counted = sum(times.get(name, 0) for name in ("search", "twin", "audit"))
         row(test, record["seeds"], record["wall_ns"] / 1e9,
@@ -576,8 +614,8 @@ def executable(name):
 
 def main():
     parts = {part.__name__: part for part in (
-        sweeps, reports, waits, passes, shares, warm_starts, caches, shrinking, idle, jobs, memory,
-        growth, boot)}
+        sweeps, reports, waits, passes, peaks, shares, warm_starts, caches, shrinking, idle, jobs,
+        memory, growth, boot)}
     parser = argparse.ArgumentParser(description=__doc__)
     parser.add_argument("parts", nargs="*", help=f"some of: {' '.join(parts)}")
     parser.add_argument("--old", default="716df162", help="a commit or an executable")
