@@ -78,7 +78,28 @@ fn shared_command(subcommand: Subcommand) -> Command {
 
 fn protosim_commands() -> Command {
     let shared = root().subcommands(Subcommand::ALL.map(shared_command));
-    OwnCommand::augment_subcommands(shared.subcommand(test_command::definition()))
+    let all = OwnCommand::augment_subcommands(shared.subcommand(test_command::definition()));
+    all.mut_subcommands(|command| match common_options(command.get_name()) {
+        Some(common) => cli::shorten_help(command, common),
+        None => command,
+    })
+}
+
+/// The options that `-h` lists for a command. `None` if it has only a few.
+fn common_options(command: &str) -> Option<&'static [&'static str]> {
+    Some(match command {
+        "run" => &["seed", "at", "logs", "strace", "exec", "gdb"],
+        "test" => &["duration", "jobs", "known", "fail-on", "web-races"],
+        "sweep" => &["seeds", "duration", "jobs", "verbose", "known", "config", "set"],
+        "merge" => &["out", "known", "config"],
+        "explore" => &["faults", "durability", "duration", "jobs", "config"],
+        "mutate" => &["seeds", "jobs", "config"],
+        "shrink" => &["shrink-limit", "out", "jobs", "config"],
+        "scenario" => &["config"],
+        "check" => &["model", "level", "report", "format"],
+        "crash" => &["state", "setup", "recover", "durable", "ignore", "duration"],
+        _ => return None,
+    })
 }
 
 /// Runs `protosim` with the arguments of the process.

@@ -30,7 +30,6 @@ pub(crate) fn definition() -> Command {
     let words = Arg::new(WORDS)
         .value_name("COMMAND")
         .help("pytest, cargo test, go test, npm test, mvn test, ctest, or any executable")
-        .help_heading("Arguments")
         .num_args(1..)
         .required(true)
         .trailing_var_arg(true);

@@ -18,6 +18,20 @@ fn help_pages() {
 }
 
 #[test]
+fn short_help_of_each_command_fits_25_lines_of_100_columns() {
+    let project = Project::empty("short-help");
+    let overview = project.run("-h");
+    let listed = overview.text.lines().skip_while(|line| *line != "Commands:").skip(1);
+    let commands = Vec::from_iter(listed.map_while(|line| line.split_whitespace().next()));
+    assert!(commands.contains(&"sweep"));
+    for command in commands {
+        let page = project.run(&format!("{command} -h")).text;
+        let height: usize = page.lines().map(|line| line.len().div_ceil(100).max(1)).sum();
+        assert!(height <= 25, "{page}");
+    }
+}
+
+#[test]
 fn crash_fault_suggests_power_loss_or_kill() {
     let project = Project::new("names", IDLE);
     let remedy = ["use `power-loss` for a machine, or `kill` for its programs"];

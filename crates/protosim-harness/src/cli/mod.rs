@@ -45,6 +45,7 @@ mod running_sweep;
 mod scenario;
 pub mod schema;
 mod seeds;
+mod short_help;
 mod shown;
 mod shrink;
 mod shrinking;
@@ -72,6 +73,7 @@ pub use self::parse::parse;
 pub use self::replay::stored_run;
 pub use self::run::DIVERGED;
 pub use self::seeds::{Slice, parse_duration, parse_slice};
+pub use self::short_help::shorten_help;
 
 /// How an executable presents the shared subcommands.
 #[derive(Clone, Copy, Debug)]

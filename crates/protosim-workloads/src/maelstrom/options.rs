@@ -15,12 +15,17 @@ use protosim_cluster::config::address;
 use protosim_diagnostic::Diagnostic;
 use protosim_engine::engine::{NodeIndex, Span};
 use protosim_engine::names::MACHINE_COUNT_MAX;
+use protosim_harness::cli;
 
 use super::topology::Topology;
 
 /// The names of the services, and of the machine that has all of them.
 pub(super) const SERVICE_NAMES: [&str; 4] = ["lin-kv", "seq-kv", "lww-kv", "lin-tso"];
 pub(super) const SERVICES: &str = "services";
+
+/// The options that `-h` lists.
+const COMMON_OPTIONS: [&str; 6] =
+    ["bin", "workload", "node-count", "time-limit", "rate", "nemesis"];
 
 /// One machine has the services.
 const NODES_MAX: u8 = MACHINE_COUNT_MAX - 1;
@@ -191,7 +196,9 @@ impl Invocation {
     /// If the options do not fit together.
     pub fn parse(all: Vec<String>, commands: &clap::Command) -> Result<Self, Diagnostic> {
         let (words, mut command) = divide(all, commands);
-        let options = Options::parse_from(std::iter::once(String::new()).chain(words.clone()));
+        let definition =
+            cli::shorten_help(Options::command(), &COMMON_OPTIONS).no_binary_name(true);
+        let options: Options = cli::arguments(&definition.get_matches_from(&words));
         if options.log_stderr {
             let remedy = "`--seed N --logs - --trace full` shows the logs and messages of a run";
             writeln!(io::stderr(), "note: the options --log-* have no effect. {remedy}").ok();
@@ -407,7 +414,7 @@ mod tests {
 
     fn parse(line: &str) -> Invocation {
         let words = line.split(' ').map(str::to_owned).collect();
-        Invocation::parse(words, &protosim_harness::cli::command("protosim")).unwrap()
+        Invocation::parse(words, &cli::command("protosim")).unwrap()
     }
 
     #[test]
