@@ -3,7 +3,8 @@
 
 Keys and faults come from `protosim schema`, and commands from `--help`. Properties come from the
 string constants whose doc comment starts with "Violated when". The pages are committed so that they
-can be read on GitHub, and CI fails if they are out of date.
+can be read on GitHub, and CI fails if they are out of date. Whatever stability.md does not list is
+marked as experimental.
 """
 
 import argparse
@@ -32,6 +33,32 @@ PROPERTY_GROUPS = {
 PROPERTY = re.compile(r'/// Violated when (.*\n(?: *///.*\n)*).*const \w+: &str = "(.+)";')
 UNDECLARED_PROPERTY = re.compile(
     r'(?:\bproperty: |Property::\w+\(\s*|(?:violated|fail)\(\s*[\w:]+,\s*)"([a-z-]+)"')
+
+
+class Stability:
+    """The commands, options and keys that stability.md lists."""
+
+    def __init__(self):
+        _, *parts = re.split(r"^## (.*)\n", (ROOT / "docs/reference/stability.md").read_text(), flags=re.M)
+        sections = dict(zip(parts[::2], parts[1::2]))
+        code = re.compile(r"`([\w-]+)`")
+        self.stable = {f"protosim {name}" for name in code.findall(sections["Commands"])}
+        self.stable.update(code.findall(sections["Options"]))
+        for row in sections["Keys"].splitlines():
+            path = re.findall(r"`\[(.*)\]`", row)
+            self.stable.update(".".join([*path, key]) for key in code.findall(row))
+        self.seen = set()
+
+    def marked(self, name, text):
+        self.seen.add(name)
+        return text if name in self.stable else f"*Experimental.* {text}"
+
+    def check(self):
+        if missing := self.stable - self.seen:
+            sys.exit(f"stability.md promises what does not exist: {', '.join(sorted(missing))}")
+
+
+STABILITY = Stability()
 
 
 def output(*command):
@@ -102,7 +129,7 @@ def key_sections(path, schema, description):
         if key in required:
             text = f"**Required.** {text}"
         text += "".join(f"<br>{name}: {meaning}" for name, meaning in choices(value))
-        rows.append((f"`{key}`", type_name(value), text))
+        rows.append((f"`{key}`", type_name(value), STABILITY.marked(".".join([*path, key]), text)))
 
     if rows:
         yield f"## `[{'.'.join(path)}]`" if path else "## Top level"
@@ -116,7 +143,8 @@ def configuration(schema):
     yield """\
 Durations are strings such as `"250ms"` or `"15m"`, in [simulated time](../concepts/run.md).
 Regular expressions match anywhere in a line. Host paths are relative to the file, and most strings
-accept [placeholders](../guides/cluster.md#placeholders). Booleans default to false unless noted."""
+accept [placeholders](../guides/cluster.md#placeholders). Booleans default to false unless noted.
+An *experimental* key [may change](stability.md) in any release."""
     yield from key_sections([], schema, "These keys must come before the first table.")
 
 
@@ -182,7 +210,11 @@ def read_help(protosim, words):
 
 
 def option_table(options):
-    return table(("Option", "Description"), [(f"`{name}`", text) for name, text in options])
+    rows = []
+    for name, text in options:
+        long_name = re.search(r"--[\w-]+", name)
+        rows.append((f"`{name}`", STABILITY.marked(long_name[0], text) if long_name else text))
+    return table(("Option", "Description"), rows)
 
 
 def commands(protosim):
@@ -191,10 +223,13 @@ def commands(protosim):
     shared = [option for option, count in uses.items() if count >= 3]
 
     yield "# Commands"
-    yield "`--help` prints the same information. See also the [exit codes](exit-codes.md)."
+    yield """\
+`-h` lists the common options of a command, and `--help` all of them. An *experimental* command or option
+[may change](stability.md) in any release. See also the [exit codes](exit-codes.md)."""
     for page in pages:
         yield f"## `{page.command}`"
-        yield page.about.rstrip(".") + "."
+        about = page.about.rstrip(".") + "."
+        yield about if page is pages[0] else STABILITY.marked(page.command, about)
         yield f"```text\n{page.usage}\n```"
         if page.subcommands:
             anchor = page.command.replace(" ", "-")
@@ -229,6 +264,7 @@ def main():
             page.write_text(text)
         elif page.read_text() != text:
             sys.exit(f"{page} is out of date: run `docs/tools/reference.py {args.protosim}`")
+    STABILITY.check()
 
 
 main()
