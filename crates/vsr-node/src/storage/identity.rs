@@ -142,6 +142,8 @@ mod tests {
         if created(&moved).unwrap() == "unknown" {
             return;
         }
+        // Files that are created within one timer tick may get the same time.
+        std::thread::sleep(std::time::Duration::from_millis(20));
         fs::create_dir(&copy).unwrap();
         for file in ["log", "identity"] {
             fs::copy(moved.join(file), copy.join(file)).unwrap();
