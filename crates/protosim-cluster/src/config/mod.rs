@@ -200,7 +200,9 @@ impl Config {
             match protosim_containers::cache::open() {
                 Ok(cache) => {
                     // Recording adds about a quarter to a boot, and playing it back takes a third.
-                    let slow = Duration::from_millis(300);
+                    // No report waits for the second process, so a short boot is not worth a copy.
+                    let slow =
+                        Duration::from_millis(if flags.is_cross_check { 1_000 } else { 300 });
                     self.host.boot_cache = Some(BootCache { directory: cache.join("boots"), slow });
                 }
                 Err(error) => tracing::debug!(%error, "boots are not cached"),

@@ -216,6 +216,7 @@ impl Conclusion<'_> {
                 shrunk: None,
                 explained: None,
                 report: None,
+                run: None,
             };
 
             // A run with several findings is reported under the first one that is not known.
@@ -259,6 +260,7 @@ impl Conclusion<'_> {
                     None => report.text(0, Palette::Ansi),
                 };
                 self.args.output.print_text(&format!("{text}\n"))?;
+                record.run = Some((report.scenario, report.outcome));
             }
             record.shrunk = self.shrunk_scenario(*group);
             records.push(record);

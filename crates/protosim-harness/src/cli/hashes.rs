@@ -103,6 +103,8 @@ pub(super) struct OtherProcess<'a> {
     system: &'a System,
     settings: Settings,
     seeds: Range<u64>,
+    /// Replaces the scenario that the only seed would draw.
+    scenario: Option<&'a Scenario>,
     /// Its result, once the sweep has reached the first of these seeds.
     repetition: OnceLock<Repetition>,
     /// The result of a third process, if newer files could explain why the second one differs.
@@ -143,8 +145,28 @@ impl<'a> OtherProcess<'a> {
         Self::new(system, settings, seed.number()..seed.number() + 1)
     }
 
+    /// A process for one scenario of a system with costly runs.
+    pub(super) fn for_scenario(
+        system: &'a System,
+        settings: Settings,
+        scenario: &'a Scenario,
+    ) -> Self {
+        Self { scenario: Some(scenario), ..Self::for_seed(system, settings, scenario.seed) }
+    }
+
     const fn new(system: &'a System, settings: Settings, seeds: Range<u64>) -> Self {
-        Self { system, settings, seeds, repetition: OnceLock::new(), confirmation: OnceLock::new() }
+        Self {
+            system,
+            settings,
+            seeds,
+            scenario: None,
+            repetition: OnceLock::new(),
+            confirmation: OnceLock::new(),
+        }
+    }
+
+    fn scenario_of(&self, seed: Seed) -> Scenario {
+        self.scenario.cloned().unwrap_or_else(|| self.system.draw(seed, &self.settings.of(seed)))
     }
 
     /// Whether it has delivered a result.
@@ -186,8 +208,7 @@ impl<'a> OtherProcess<'a> {
         let mut input = String::new();
         if self.system.has_costly_runs() {
             // Drawing the scenario again could take a survey.
-            let seed = Seed::new(self.seeds.start);
-            let mut scenario = self.system.draw(seed, &self.settings.of(seed));
+            let mut scenario = self.scenario_of(Seed::new(self.seeds.start));
             self.system.record(&mut scenario);
             input = file::text_of(&scenario);
             command.arg("--stdin");
@@ -276,7 +297,7 @@ impl<'a> OtherProcess<'a> {
             variables, the real time or files.\n\n\
             To see the first event that differs, reproduce the failure with `--exact`."
             .to_owned();
-        let scenario = self.system.draw(outcome.seed, &self.settings.of(outcome.seed));
+        let scenario = self.scenario_of(outcome.seed);
         let mut runner = self.system.for_purpose(Purpose::Explain).runner();
         if let Some(call) = runner.explain_difference(&scenario) {
             message += &format!("\n\nThe first call that differs: {call}.");

@@ -369,9 +369,10 @@ impl<'a> RunningSweep<'a> {
 
     fn report_early(&mut self, summary: &Summary) -> Result<(), CliError> {
         self.save();
-        self.reported = self.conclusion().explain_all(summary, self.setup.context, Vec::new())?;
+        let reported = self.conclusion().explain_all(summary, self.setup.context, Vec::new())?;
         self.setup.paused_ns.fetch_add(self.since_save.ns(), Ordering::Relaxed);
-        self.check_first_failure();
+        self.check_first_failure(&reported);
+        self.reported = reported;
         // The times of a shard are those of its seeds.
         self.since_save = Stopwatch::start();
         self.saved_cpu_ns = cpu_ns().unwrap_or_default();
@@ -434,7 +435,7 @@ impl<'a> RunningSweep<'a> {
         let stopwatch = Stopwatch::start();
         let found = self.conclusion().report_failures(&context, reported)?;
         self.setup.paused_ns.fetch_add(stopwatch.ns(), Ordering::Relaxed);
-        self.check_first_failure();
+        self.check_first_failure(&found);
         self.write_results();
         context.is_interrupted = self.is_interrupted;
         context.nondeterministic = self.nondeterministic;
@@ -446,7 +447,7 @@ impl<'a> RunningSweep<'a> {
     }
 
     /// Checks that `replay` will reproduce it. That takes a boot, so the user reads the report first.
-    fn check_first_failure(&mut self) {
+    fn check_first_failure(&mut self, reports: &[FindingRecord]) {
         let setup = self.setup;
         let Setup { system, plan, .. } = setup;
         let Some(outcome) = self.unchecked.take() else { return };
@@ -456,13 +457,23 @@ impl<'a> RunningSweep<'a> {
             return;
         }
         let seed = outcome.seed;
-        let other = OtherProcess::for_seed(system, plan.settings, seed);
+        // `replay` prefers the shrunk run. But that has observers, so it saves time only if it is
+        // much shorter. The original one has already run twice in this process.
+        let shrunk = reports.iter().flat_map(|report| &report.run).find(|(scenario, run)| {
+            let is_same_seed = scenario.seed == seed && run.seed == seed;
+            let is_shorter = 2 * run.counters.events <= outcome.counters.events;
+            is_same_seed && is_shorter && !run.is_cut_short
+        });
+        let other = match shrunk {
+            Some((scenario, _)) => OtherProcess::for_scenario(system, plan.settings, scenario),
+            None => OtherProcess::for_seed(system, plan.settings, seed),
+        };
         let checked = deadline::enforce(&system.cancellation, Runs::Search, is_late, || {
             if self.nondeterministic == Some(seed) {
                 // It has differed within this process, which can say where.
                 run_again(system, &system.draw(seed, &plan.settings.of(seed)), outcome)
             } else {
-                other.compare(outcome)
+                other.compare(shrunk.map_or(outcome, |(_, run)| run.clone()))
             }
         });
         self.is_cross_checked |= other.has_run();

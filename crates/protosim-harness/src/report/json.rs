@@ -11,7 +11,7 @@ use protosim_engine::format::signature;
 use protosim_engine::run::{
     self, Costs, Description, Effects, Finding, Outcome, TestCounts, Verdict,
 };
-use protosim_engine::scenario::Overrides;
+use protosim_engine::scenario::{Overrides, Scenario};
 use protosim_engine::system::System;
 use schemars::JsonSchema;
 use serde::Serialize;
@@ -220,6 +220,9 @@ pub struct FindingRecord {
     /// The same as a report for people.
     #[serde(skip)]
     pub report: Option<String>,
+    /// The run that the report shows.
+    #[serde(skip)]
+    pub run: Option<(Scenario, Outcome)>,
 }
 
 impl FindingRecord {

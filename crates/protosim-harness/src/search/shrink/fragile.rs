@@ -17,7 +17,7 @@ use protosim_engine::system::System;
 use super::remove::{self, modified, node_number};
 use super::search::{Candidates, Search};
 use super::{Pass, SameFailure, client_count, packet_faults, requests, servers, steps, thin};
-use super::{crash_points, recorded, schedules, shortcuts, simplify, stalls};
+use super::{crash_points, recorded, renumber, schedules, shortcuts, simplify, stalls};
 
 const MICROSECOND: u64 = 1_000;
 const MILLISECOND: u64 = 1_000_000;
@@ -28,13 +28,24 @@ const GRAINS: [u64; 3] = [100 * MILLISECOND, MILLISECOND, MICROSECOND];
 /// With more steps, round times are not worth the runs that they cost.
 const READABLE_STEPS: usize = 8;
 
+/// This many requests are removed only one by one, once the rest of the scenario is final.
+const FEW_REQUESTS: usize = 2;
+
 /// Runs all passes. The result is `search.best`.
 pub(super) fn reduce(system: &System, search: &mut Search<'_, SameFailure>) {
+    let subject = search.subject;
+    search.reduce_once(&[once(|scenario| {
+        record_unless(begins_at_once(scenario), || recorded::fired(system, scenario))
+    })]);
+    // It has one fault, and `single_removals` will show whether that is needed.
+    let is_miniature =
+        search.reduce_once(&[once(|scenario| shortcuts::miniatures(subject, scenario))]);
     try_common_shapes(system, search);
     search.reduce_once(&[
+        once(shortcuts::one_fault).unless(is_miniature),
         simplify(shortcuts::times_alone),
-        once(shortcuts::without_end),
-        thin(|scenario| remove::fault_indexes(scenario).len(), remove::faults),
+        once(shortcuts::without_end).unless(is_miniature),
+        thin(|scenario| remove::fault_indexes(scenario).len(), remove::faults).unless(is_miniature),
         // Before requests go: faults that fill a log would have to stay instead.
         simplify(shortcuts::request_after_fault),
         simplify(stalls::fewer_holds),
@@ -42,7 +53,7 @@ pub(super) fn reduce(system: &System, search: &mut Search<'_, SameFailure>) {
         // Once a fault is short, all later runs are.
         each_step(shorter),
         once(|scenario| crash_points::loosened(system, scenario)),
-        requests(system),
+        requests(system).unless(renumber::request_count(&search.best) <= FEW_REQUESTS),
         each_step(|_, step| vec![simplify::unconditional(system, step)]),
         once(without_jitter),
         simplify(simplify::calm),
@@ -65,18 +76,22 @@ pub(super) fn reduce(system: &System, search: &mut Search<'_, SameFailure>) {
     let run_cost = system.run_cost;
     let costly = [
         simplify(shortcuts::request_after_fault),
-        simplify(shortcuts::other_servers),
+        simplify(shortcuts::other_servers).unless(is_miniature),
         simplify(stalls::fewer_holds),
         simplify(simplify::fewer_commands),
         servers(system),
         simplify(simplify::fewer_requests),
         simplify(simplify::without_late_requests),
-        simplify(shortcuts::without_pairs),
+        simplify(shortcuts::without_pairs).unless(is_miniature),
         simplify(simplify::slow_disk_by_name),
         simplify(simplify::single_nodes),
-        simplify(|scenario| shortcuts::other_seeds(scenario, run_cost)),
+        simplify(|scenario| shortcuts::other_seeds(scenario, run_cost)).unless(is_miniature),
     ];
     search.reduce_once(&[once(all_rounded), simplify(simplify::earlier)]);
+    if is_miniature {
+        // The explanation can then reuse the run without the fault.
+        shorten_run(search);
+    }
     search.reduce(&single_removals);
     // As soon as one costly pass succeeds, the cheap removals get another chance.
     while costly.chunks(1).any(|pass| search.reduce_once(pass)) {
@@ -139,10 +154,7 @@ fn trigger_count(scenario: &Scenario) -> usize {
 
 /// Replaces chance by lists, and tries the shapes that most failures have.
 fn try_common_shapes(system: &System, search: &mut Search<'_, SameFailure>) {
-    let subject = search.subject;
     search.reduce_once(&[
-        once(|scenario| unless(begins_at_once(scenario), || recorded::fired(system, scenario))),
-        once(|scenario| shortcuts::miniatures(subject, scenario)),
         once(|scenario| Box::new(std::iter::once(shortcuts::without_noise(scenario)))),
         simplify(simplify::calm),
     ]);
@@ -178,20 +190,23 @@ fn try_common_shapes(system: &System, search: &mut Search<'_, SameFailure>) {
     };
     search.reduce_once(&[
         once(|scenario| {
-            unless(has_reliable_links(scenario), || recorded::packet_faults(system, scenario))
+            record_unless(has_reliable_links(scenario), || {
+                recorded::packet_faults(system, scenario)
+            })
         }),
-        simplify(|scenario| unless(is_listed(scenario), || recorded::times(system, scenario))),
+        simplify(|scenario| {
+            record_unless(is_listed(scenario), || recorded::times(system, scenario))
+        }),
         once(|scenario| recorded::requests(system, scenario)),
-        // Most failures need one fault and the requests in their evidence.
+        // Most failures need only the requests in their evidence.
         once(|scenario| Box::new(shortcuts::times_alone(scenario).take(1))),
         evidence,
         simplify(shortcuts::plain_power_losses),
-        once(shortcuts::one_fault),
     ]);
 }
 
 /// Saves the run of a pass that would have nothing to record.
-fn unless<'a>(
+fn record_unless<'a>(
     is_futile: bool,
     candidates: impl FnOnce() -> Candidates<'a, Scenario>,
 ) -> Candidates<'a, Scenario> {

@@ -74,7 +74,11 @@ pub(super) enum Pass<'a, C> {
 impl<C> Pass<'_, C> {
     /// The same pass, unless the test fixes what it would change.
     pub(super) fn unless_fixed<T>(self, fixed: Option<T>) -> Self {
-        if fixed.is_some() { Self::Skip } else { self }
+        self.unless(fixed.is_some())
+    }
+
+    pub(super) fn unless(self, is_skipped: bool) -> Self {
+        if is_skipped { Self::Skip } else { self }
     }
 }
 
