@@ -240,12 +240,7 @@ impl Conclusion<'_> {
             {
                 reports += 1;
                 let _meter = ThreadMeter::start(self.system, Purpose::Explain);
-                let default_limit = match reports {
-                    _ if self.is_slice => Span::ZERO,
-                    _ if !is_hurried => DEFAULT_SHRINK_LIMIT,
-                    1 => FIRST_TEST_LIMIT,
-                    _ => FURTHER_TEST_LIMIT,
-                };
+                let default_limit = self.default_limit(reports, is_hurried);
                 if !is_hurried {
                     self.announce(failure);
                 }
@@ -266,6 +261,16 @@ impl Conclusion<'_> {
             records.push(record);
         }
         Ok(records)
+    }
+
+    /// The time for shrinking without `--shrink-limit`. Reports are numbered from 1.
+    const fn default_limit(&self, report_number: usize, is_hurried: bool) -> Span {
+        match report_number {
+            _ if self.is_slice => Span::ZERO,
+            _ if !is_hurried => DEFAULT_SHRINK_LIMIT,
+            1 => FIRST_TEST_LIMIT,
+            _ => FURTHER_TEST_LIMIT,
+        }
     }
 
     /// The path of the shrunk scenario with this signature, relative to the output directory.
