@@ -76,7 +76,7 @@ fn sentence(cause: &Cause) -> String {
 }
 
 /// The reason for a signature in a list of known failures.
-pub(crate) fn description(summary: &Summary, signature: u64) -> String {
+pub fn description(summary: &Summary, signature: u64) -> String {
     let Failure { finding, cause, .. } = &summary.failures[&signature][0];
     match cause {
         Some(cause) => format!("{}: {}", cause.class.name(), sentence(cause)),
@@ -85,7 +85,7 @@ pub(crate) fn description(summary: &Summary, signature: u64) -> String {
 }
 
 /// The lines about its cause in the report of a failure.
-pub(crate) fn note(failure: &Failure) -> String {
+pub fn note(failure: &Failure) -> String {
     let Some(cause) = &failure.cause else { return String::new() };
     let native = cause.native_command.as_ref().map(|command| row("natively", command));
     row("cause", &format!("{}: {}", cause.class.name(), cause.condition))

@@ -4,7 +4,7 @@
 //! [`json`] for tools, or as an [`html`] page. [`grid`], [`transcript`], [`moment`] and [`event_at`]
 //! listen to a replay, and show what happens in it. [`sentences`] describes a scenario.
 
-pub(crate) mod causes;
+pub mod causes;
 pub mod color;
 pub mod costs;
 pub mod effects;
