@@ -158,11 +158,11 @@ impl Watchdog {
         self.interrupted > stub.pool.options.compute_limit * percent / 100
     }
 
-    /// A single step costs about 15 µs, so all searches take at most a seventh of the time so far.
+    /// A single step costs about 15 µs, so all searches take about a seventh of the time so far.
     fn search(&self, stub: &Stub) -> CycleFinder {
         let steps = (self.interrupted.as_micros() / MICROS_PER_STEP) as usize;
         if self.has_used(COUNTING_PERCENT, stub) {
-            CycleFinder::new(steps, Repetition::Any)
+            CycleFinder::new(steps, Repetition::Any).with_hints(steps.min(QUICK_SEARCH_STEPS))
         } else {
             CycleFinder::new(steps.min(QUICK_SEARCH_STEPS), Repetition::All)
         }
@@ -270,12 +270,7 @@ impl<'a> Thread<'a> {
                     }
                     // A search ends here, or the count of visits would depend on the timer.
                     if !matches!(stepping, Stepping::Stopping(_)) {
-                        stepping = Stepping::No;
-                        if self.code.modules.has(position, Purpose::SpinLoop)
-                            && let Some(steps) = hits.add(self.registers, state, clocks)
-                        {
-                            stepping = Stepping::Stopping(steps);
-                        }
+                        stepping = self.pass_breakpoint(position, state, &mut hits)?;
                     }
                 }
                 _ if arch::is_protection_fault(&stop) && self.emulate(&stop) => {
@@ -284,6 +279,21 @@ impl<'a> Thread<'a> {
                 _ => return Ok(Some(arch::trap(&stop, self.registers))),
             }
         }
+    }
+
+    /// Decides how the thread goes on from a breakpoint, which may be that of a spin loop.
+    fn pass_breakpoint(
+        &mut self,
+        position: u64,
+        state: u64,
+        hits: &mut BreakpointHits,
+    ) -> Result<Stepping, Failure> {
+        if !self.code.modules.has(position, Purpose::SpinLoop) {
+            return Ok(Stepping::No);
+        }
+        let instruction = fetch(self.stub, self.code, self.registers.0[Registers::PC])?;
+        let steps = hits.add(self.registers, state, &instruction, self.turn.clocks);
+        Ok(steps.map_or(Stepping::No, Stepping::Stopping))
     }
 
     /// The file and the offset of an address, unless its code was generated.

@@ -7,7 +7,8 @@
 //! loop in a file gets a breakpoint, with which all later runs are exact.
 //!
 //! A loop in which only some states repeat may wait and count, or it may compute. It is taken for a
-//! spin loop only after a long time.
+//! spin loop only after a long time. So is a loop with a *spin hint*, such as x86's `pause`, even if
+//! none of its states repeats.
 //!
 //! No other thread runs during a turn. The code that runs it feeds single steps to a `CycleFinder`,
 //! and hits of known loops to `BreakpointHits`. When either reports spinning, it ends the turn.
@@ -33,7 +34,7 @@ pub(super) enum Verdict {
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(super) struct Cycle {
-    /// The first instruction of the loop in its outermost function.
+    /// The loop's spin hint, or its first instruction in its outermost function.
     pub(super) head: u64,
     /// Whether that function looks like an interpreter, in which all other code would meet a
     /// breakpoint too.
@@ -92,6 +93,10 @@ pub(super) struct CycleFinder {
     period: Option<Period>,
     /// Set once the cycle is known.
     stop: Option<PlannedStop>,
+    /// The steps that are left to look for spin hints, before the search for a cycle.
+    hint_steps: usize,
+    /// The lowest address of one, which does not depend on where the timer has struck.
+    hint: Option<u64>,
 }
 
 impl CycleFinder {
@@ -103,7 +108,14 @@ impl CycleFinder {
             seen: BTreeMap::new(),
             period: None,
             stop: None,
+            hint_steps: 0,
+            hint: None,
         }
+    }
+
+    /// Also accepts a loop that executes a spin hint within this many steps.
+    pub(super) fn with_hints(self, hint_steps: usize) -> Self {
+        Self { hint_steps, ..self }
     }
 
     /// Takes the state after an instruction. `rest` is a hash of what is not in `registers`, and
@@ -115,6 +127,9 @@ impl CycleFinder {
         code: &[u8],
         clocks: Clocks,
     ) -> Verdict {
+        if self.hint_steps > 0 {
+            return self.look_for_hint(registers.0[Registers::PC], code);
+        }
         if self.stop.is_none() {
             let hashes = hashes(registers, rest, clocks);
             if let Some(period) = self.period(hashes.state) {
@@ -136,6 +151,19 @@ impl CycleFinder {
             }
             None if self.steps.len() < self.steps_max => Verdict::Continue,
             None => Verdict::GiveUp,
+        }
+    }
+
+    fn look_for_hint(&mut self, address: u64, code: &[u8]) -> Verdict {
+        if arch::is_spin_hint(code) && self.hint.is_none_or(|lowest| address < lowest) {
+            self.hint = Some(address);
+        }
+        self.hint_steps -= 1;
+        match self.hint {
+            Some(head) if self.hint_steps == 0 => {
+                Verdict::Stop(Cycle { head, is_interpreted: false })
+            }
+            Some(_) | None => Verdict::Continue,
         }
     }
 
@@ -172,20 +200,36 @@ impl CycleFinder {
     }
 }
 
-/// The states in which a thread has passed breakpoints in one turn, each with its count.
+/// How a thread has passed the breakpoints of known loops in one turn.
 #[derive(Debug, Default)]
-pub(super) struct BreakpointHits(BTreeMap<u64, u8>);
+pub(super) struct BreakpointHits {
+    /// The number of hits in each state.
+    by_state: BTreeMap<u64, u8>,
+    /// The number of hits of spin hints.
+    hints: u32,
+}
 
 impl BreakpointHits {
     /// A thread spins if it hits a breakpoint this often in the same state.
     const SPINNING: u8 = 3;
 
-    /// Takes the state at a breakpoint. If the thread spins, returns the steps until it should
-    /// stop.
-    pub(super) fn add(&mut self, registers: &Registers, rest: u64, clocks: Clocks) -> Option<u64> {
-        let count = self.0.entry(hashes(registers, rest, clocks).state).or_default();
+    /// The same for spin hints in any state. A lock spins about a hundred times before it sleeps.
+    const SPINNING_HINTS: u32 = 512;
+
+    /// Takes the state at a breakpoint, and the instruction under it. If the thread spins, returns
+    /// the steps until it should stop.
+    pub(super) fn add(
+        &mut self,
+        registers: &Registers,
+        rest: u64,
+        code: &[u8],
+        clocks: Clocks,
+    ) -> Option<u64> {
+        self.hints += u32::from(arch::is_spin_hint(code));
+        let count = self.by_state.entry(hashes(registers, rest, clocks).state).or_default();
         *count += 1;
-        (*count == Self::SPINNING).then(|| shift(clocks))
+        let is_spinning = *count == Self::SPINNING || self.hints >= Self::SPINNING_HINTS;
+        is_spinning.then(|| shift(clocks))
     }
 }
 

@@ -24,6 +24,7 @@ pub(crate) const TESTS: &[Test] = named![
     run_from_a_snapshot_equals_a_cold_one,
     forks_go_on_independently,
     counting_spin_loop_repeats_once_it_is_known,
+    loop_with_a_spin_hint_needs_no_repeated_state,
     held_thread_is_overtaken,
     crash_has_a_backtrace,
 ];
@@ -35,6 +36,7 @@ pub(crate) const GUESTS: &[Guest] = named![
     serve,
     share,
     count_while_waiting,
+    count_spin_hints,
     race,
     crash
 ];
@@ -194,16 +196,38 @@ fn count_while_waiting(_: &[String]) {
 }
 
 fn counting_spin_loop_repeats_once_it_is_known() {
-    let host = Host::new(Options::default()).unwrap();
+    assert_exact_once_known("count_while_waiting");
+}
+
+/// Waits as the channels of the standard library do.
+fn count_spin_hints(_: &[String]) {
+    static IS_DONE: AtomicBool = AtomicBool::new(false);
+    std::thread::spawn(|| {
+        std::thread::sleep(Duration::from_millis(20));
+        IS_DONE.store(true, SeqCst);
+    });
+    let mut rounds = 0_u64;
+    while !IS_DONE.load(SeqCst) {
+        std::hint::spin_loop();
+        rounds += 1;
+    }
+    println!("{rounds}");
+}
+
+fn loop_with_a_spin_hint_needs_no_repeated_state() {
+    assert_exact_once_known("count_spin_hints");
+}
+
+/// The program must print the number of rounds of its spin loop.
+fn assert_exact_once_known(program: &str) {
+    let compute_limit = Duration::from_secs(3);
+    let host = Host::new(Options { compute_limit, ..Options::default() }).unwrap();
     let rounds = |host: &Host| {
         let config = Config {
             visible: vec![common::directory()],
             ..Config::new("one", [10, 0, 0, 1].into())
         };
-        run(&mut host.machine(config, 1).unwrap(), &["count_while_waiting"])
-            .trim()
-            .parse::<u64>()
-            .unwrap()
+        run(&mut host.machine(config, 1).unwrap(), &[program]).trim().parse::<u64>().unwrap()
     };
     let by_timer = rounds(&host);
     let [known] = host.spin_loops().try_into().expect("one loop is found");

@@ -148,6 +148,13 @@ pub(crate) fn is_dispatch(code: &[u8]) -> bool {
     !next.is_call() && matches!(next.flow(), Flow::JumpTo(0..16 | 18..Registers::LR))
 }
 
+/// Whether this tells the CPU that the thread waits in a loop. Rust uses `isb` for that.
+pub(crate) fn is_spin_hint(code: &[u8]) -> bool {
+    const YIELD: u32 = 0xd503_203f;
+    const ISB: u32 = 0xd503_3fdf;
+    matches!(Instruction::at(code, 0).0, YIELD | ISB)
+}
+
 /// Whether the guest has jumped to memory that is not executable.
 pub(crate) const fn is_fetch_fault(stop: &Stop) -> bool {
     const INSTRUCTION_ABORT: u64 = 0x20;

@@ -108,6 +108,11 @@ pub(crate) fn is_dispatch(code: &[u8]) -> bool {
     instruction.is_jmp_near_indirect() && !instruction.is_ip_rel_memory_operand()
 }
 
+/// Whether this is `pause`, which tells the CPU that the thread waits in a loop.
+pub(crate) fn is_spin_hint(code: &[u8]) -> bool {
+    code.starts_with(&[0xf3, 0x90])
+}
+
 /// Whether the guest has jumped to memory that is not executable.
 pub(crate) const fn is_fetch_fault(stop: &Stop) -> bool {
     const INSTRUCTION_FETCH: u64 = 0x10;
