@@ -4,6 +4,7 @@
 use std::fs;
 use std::path::{Path, PathBuf};
 
+use serde_json::Value;
 use tempfile::TempDir;
 use vsr_tests::command::{Done, isolated, protosim_in, run_in, vsr_sim};
 
@@ -130,7 +131,7 @@ fn a_directory_of_a_failure_holds_all_about_it() {
 
     let latest = directory.path().join("target/vsr-sim/latest");
     let summary = fs::read_to_string(latest.join("summary.json")).unwrap();
-    let summary: serde_json::Value = serde_json::from_str(&summary).unwrap();
+    let summary: Value = serde_json::from_str(&summary).unwrap();
     assert_eq!((&summary["kind"], &summary["exit_code"]), (&"replay".into(), &10.into()));
 }
 
@@ -291,7 +292,10 @@ fn a_replay_may_be_left_before_its_end() {
     assert!(whole.starts_with(trace.trim_end()) && whole.len() > trace.len());
     let last = trace.trim_end().lines().last().unwrap().trim_start();
     assert!(last < "0.040001s" && last > "0.010000s", "{last}");
+
     // Anything that has not happened by then is unknown, never a pass.
+    let record = replay(directory.path(), &["latest", "--until", "40ms", "--format", "json"]);
+    assert_eq!(record.printed.parse::<Value>().unwrap()["verdict"], "unknown");
 }
 
 #[test]

@@ -41,7 +41,11 @@ impl Output {
 
     /// Writes text that is only for people. With `--format json`, it is omitted.
     pub(super) fn print_text(self, text: &str) -> Result<(), CliError> {
-        if self.format == Format::Human { print(text) } else { Ok(()) }
+        if self.is_for_people() { print(text) } else { Ok(()) }
+    }
+
+    pub(super) fn is_for_people(self) -> bool {
+        self.format == Format::Human
     }
 }
 

@@ -216,7 +216,8 @@ impl RunArgs {
         let mut runner = system.runner();
         runner.controls().events_max = self.events_max;
         runner.controls().until = self.until.map(|until| Time::ZERO.plus(until));
-        let default_trace = self.until.is_some().then_some(TraceDetail::Grid);
+        let implies_trace = self.until.is_some() && self.output.is_for_people();
+        let default_trace = implies_trace.then_some(TraceDetail::Grid);
         let trace = self.trace.or(default_trace);
 
         if records_events {
