@@ -15,7 +15,7 @@ fn in_process_switch_is_logged_and_changes_no_run() {
     let arguments = format!("{CALM} --format json");
     let variables = [("PROTOSIM_LOG", Path::new("debug")), ("PROTOSIM_IN_PROCESS", Path::new("0"))];
 
-    let usual = project.run(&arguments);
+    let usual = project.run_with(&[("PROTOSIM_IN_PROCESS", Path::new("1"))], &arguments);
     let switched = project.run_with(&variables, &arguments);
 
     usual.exits(exit::OK).lacks("DEBUG");

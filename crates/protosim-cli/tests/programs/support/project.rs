@@ -6,6 +6,8 @@ use std::os::unix::fs::PermissionsExt as _;
 use std::path::{Path, PathBuf};
 use std::process::{Child, Command, Stdio};
 
+use test_effort::quick_or_full;
+
 use super::{CALM, Output, exit};
 
 const PROTOSIM: &str = env!("CARGO_BIN_EXE_protosim");
@@ -159,6 +161,8 @@ impl Project {
         command
             .current_dir(&self.directory)
             .env("XDG_CACHE_HOME", self.directory.join("target/cache"))
+            // Preparing in-process calls takes most of a short command of an unoptimized build.
+            .env("PROTOSIM_IN_PROCESS", quick_or_full("0", "1"))
             .env_remove("CARGO_TARGET_DIR")
             .env_remove("CLICOLOR_FORCE")
             .env_remove("GITHUB_ACTIONS");
