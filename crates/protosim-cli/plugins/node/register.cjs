@@ -5,9 +5,17 @@
 // Inherited: "vitest" below Vitest's main process, and "tests" below a process that runs tests.
 const PARENT = "PROTOSIM_NODE_PARENT";
 
+// The user has been told that these are not run.
+const LINTERS = process.env.PROTOSIM_NODE_LINTERS?.split(" ") ?? [];
+
 /** Keeps what the tests spawn from reporting, even if it is a test runner itself. */
 function silenceChildren() {
   process.env[PARENT] = "tests";
+}
+
+/** npm starts a link in `.bin`, and pnpm the script itself. */
+function packageOf(script) {
+  return /.*\/node_modules\/(?:\.bin\/)?([^/]+)/.exec(script)?.[1];
 }
 
 function register() {
@@ -31,6 +39,8 @@ function register() {
   } else if (/\/vitest(\.mjs|\/dist\/cli\.js)?$/.test(script)) {
     process.env[PARENT] = "vitest";
     require("./vitest.cjs").rewriteArguments();
+  } else if (LINTERS.includes(packageOf(script))) {
+    process.exit(0);
   }
 }
 

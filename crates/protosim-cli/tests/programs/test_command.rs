@@ -385,6 +385,15 @@ fn runner_node() {
     check_runner(&project, "node --test", NODE_TESTS, "--test-name-pattern=nothing");
 }
 
+#[test_kind::needs(npm)]
+fn linters_of_npm_scripts_are_skipped_with_a_note() {
+    let project = Project::empty("project");
+    project.write("package.json", r#"{"scripts": {"pretest": "eslint", "test": "node --test"}}"#);
+    project.write_executable("node_modules/.bin/eslint", "#!/usr/bin/env node\nprocess.exit(1)");
+    project.write("a.test.js", "require('node:test')('fine', () => {});");
+    test(&project, 1, "npm test").has(exit::OK, &["linters are not run: eslint", "1 test passed"]);
+}
+
 const NODE_TESTS: [&str; 2] = ["a.test.js > broken", "a.test.js > coin"];
 
 /// Installs a runner from npm, and starts it through `npm test`.
@@ -441,6 +450,31 @@ fn runner_junit_console() {
     project.shell(&format!("javac -cp {jar} -d classes src/test/java/*")).exits(exit::OK);
     let command = format!("java -ea -jar {jar} -cp classes -c ShopTest");
     check_runner(&project, &command, JAVA_TESTS, "-t nothing");
+}
+
+#[test_kind::needs(java, junit5)]
+fn junit_tests_may_spin_and_leave_an_idle_pool_behind() {
+    let project = Project::empty("project");
+    project.write(
+        "PoolTest.java",
+        "import java.util.concurrent.*; import org.junit.jupiter.api.*;
+        @TestMethodOrder(MethodOrderer.MethodName.class) class PoolTest {
+            static ExecutorService pool = Executors.newSingleThreadExecutor();
+            volatile boolean isDone;
+            @Test void aSpins() throws Exception {
+                Future<?> spinner = pool.submit(() -> { while (!isDone) {} });
+                Thread.sleep(5); isDone = true; spinner.get(); Thread.sleep(5);
+            }
+            @Test void bUsesThePool() throws Exception { pool.submit(() -> {}).get(); }
+            @Test void cDoesNot() {}
+        }",
+    );
+    let jar = "/usr/share/java/junit-platform-console-standalone.jar";
+    project.shell(&format!("javac -cp {jar} PoolTest.java")).exits(exit::OK);
+    let output = test(&project, 1, &format!("java -jar {jar} -cp . -c PoolTest"));
+    output
+        .has(exit::OK, &["3 tests passed", "1  nothing to vary  PoolTest#cDoesNot"])
+        .lacks("loop");
 }
 
 #[test_kind::needs(maven, junit4)]

@@ -18,6 +18,13 @@ pub(super) const RUNNER: Runner = Runner { recognizes: |words| starts(words, &["
 
 const CONSOLE_LAUNCHER: &str = "org.junit.platform.console.ConsoleLauncher";
 
+/// The options that precede the user's own, which may override them.
+///
+/// Every run of a test would repeat the work of the optimizing compiler. And the simulator
+/// recognizes a spin loop only in code without profiling counters, which a thread must wait for:
+/// no compiler can run while it spins.
+pub(super) const JVM_OPTIONS: [&str; 2] = ["-XX:TieredStopAtLevel=1", "-XX:-BackgroundCompilation"];
+
 /// The file through which the JUnit Platform finds its listeners.
 const SERVICE: &str = "org.junit.platform.launcher.TestExecutionListener";
 
@@ -74,6 +81,7 @@ fn plan(words: &[String], host: &HostEnvironment) -> Result<Plan, Diagnostic> {
     let class_path = with_plugin(&host.find(&words[0])?, class_path, PLATFORM)?;
     // The last class path wins.
     words.splice(main..main, ["-cp".to_owned(), class_path]);
+    words.splice(1..1, JVM_OPTIONS.map(str::to_owned));
     process.label = Some("junit".to_owned());
     Ok(Plan::new(vec![process], Reporting::Plugin))
 }

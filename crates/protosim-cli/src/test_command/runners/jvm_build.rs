@@ -140,6 +140,7 @@ fn add_fork(plan: &mut Plan, fork: Process) -> Result<(), Diagnostic> {
 
     let java = &fork.words[1];
     let mut words = vec![java.clone()];
+    words.extend(java::JVM_OPTIONS.map(str::to_owned));
     if !tests.contains("enableAssertions=false") {
         words.push("-ea".to_owned());
     }

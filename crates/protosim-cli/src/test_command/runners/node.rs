@@ -1,17 +1,18 @@
 //! Jest, Vitest, Mocha and `node --test`, also through `npx` or a script of `package.json`.
 //!
 //! Every Node.js process of the command loads the plugin, which recognizes the runner itself. All that
-//! precedes the first test, such as npm or a linter, is simulated only once.
+//! precedes the first test, such as npm or a compiler, is simulated only once.
 
 use protosim_config::HostEnvironment;
 use protosim_diagnostic::Diagnostic;
+use protosim_harness::cli::print_diagnostic;
 use protosim_workloads::suite::Reporting;
 use serde_json::Value;
 
 use super::{Runner, mentions};
 use crate::test_command::plan::{GUEST_DIRECTORY, Plan, Process};
 
-pub(super) const RUNNER: Runner = Runner { recognizes: |words| runs_tests(words, 0), plan };
+pub(super) const RUNNER: Runner = Runner { recognizes, plan };
 
 const PLUGIN: [(&str, &str); 8] = [
     ("jest.cjs", include_str!("../../../plugins/node/jest.cjs")),
@@ -24,28 +25,43 @@ const PLUGIN: [(&str, &str); 8] = [
     ("vitest.cjs", include_str!("../../../plugins/node/vitest.cjs")),
 ];
 
-const PROGRAMS: [&str; 7] =
-    ["_mocha", "jest", "jest.js", "mocha", "mocha.js", "vitest", "vitest.mjs"];
+const PROGRAMS: [&str; 8] =
+    ["_mocha", "borp", "jest", "jest.js", "mocha", "mocha.js", "vitest", "vitest.mjs"];
+
+/// Linters that scripts run beside the tests. They would often cost more than the whole search.
+const LINTERS: [&str; 5] = ["eslint", "jshint", "standard", "tsd", "xo"];
 
 /// Scripts may call each other, even in a circle.
 const MAX_DEPTH: usize = 4;
 
-fn runs_tests(words: &[String], depth: usize) -> bool {
+fn recognizes(words: &[String]) -> bool {
+    commands(words, 0).iter().any(|words| runs_tests(words))
+}
+
+fn runs_tests(words: &[String]) -> bool {
     let is_built_in = mentions(words, &["node", "nodejs", "tsx"]) && mentions(words, &["--test"]);
     // With its permission model, Node.js could not open the simulator's files.
-    if words.iter().any(|word| word.starts_with("--") && word.ends_with("-permission")) {
-        return false;
-    }
-    if is_built_in || mentions(words, &PROGRAMS) {
-        return true;
-    }
+    let is_confined =
+        words.iter().any(|word| word.starts_with("--") && word.ends_with("-permission"));
+    (is_built_in || mentions(words, &PROGRAMS)) && !is_confined
+}
+
+/// A command, and all scripts of `package.json` that it starts.
+fn commands(words: &[String], depth: usize) -> Vec<Vec<String>> {
+    let mut all = vec![words.to_vec()];
     if depth == MAX_DEPTH || !mentions(words, &["npm", "pnpm", "yarn"]) {
-        return false;
+        return all;
     }
     let package = std::fs::read("package.json").unwrap_or_default();
     let package: Value = serde_json::from_slice(&package).unwrap_or_default();
-    let scripts = words.iter().filter_map(|word| package["scripts"][word].as_str());
-    scripts.filter_map(shlex::split).any(|script| runs_tests(&script, depth + 1))
+    for word in words {
+        for name in [format!("pre{word}"), word.clone(), format!("post{word}")] {
+            if let Some(script) = package["scripts"][name].as_str().and_then(shlex::split) {
+                all.extend(commands(&script, depth + 1));
+            }
+        }
+    }
+    all
 }
 
 fn plan(words: &[String], host: &HostEnvironment) -> Result<Plan, Diagnostic> {
@@ -55,5 +71,12 @@ fn plan(words: &[String], host: &HostEnvironment) -> Result<Plan, Diagnostic> {
     process.variables.insert("NODE_OPTIONS".to_owned(), options.trim_end().to_owned());
     // Its timers would keep npm busy beside the tests, while it waits for the network.
     process.variables.insert("npm_config_update_notifier".to_owned(), "false".to_owned());
+    let commands = commands(words, 0);
+    let mut linters = LINTERS.to_vec();
+    linters.retain(|linter| commands.iter().any(|words| mentions(words, &[linter])));
+    if !linters.is_empty() {
+        print_diagnostic(&format!("note: linters are not run: {}", linters.join(", ")));
+        process.variables.insert("PROTOSIM_NODE_LINTERS".to_owned(), linters.join(" "));
+    }
     Ok(Plan::new(vec![process], Reporting::Plugin).with_plugin(&PLUGIN))
 }
