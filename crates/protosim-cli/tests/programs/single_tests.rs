@@ -9,6 +9,7 @@ const RUNNER: &str = r#"#!/bin/sh
 plain() { :; }
 waits() { sleep 0.001; }
 races() { cp pytest copy & sleep 0.005; test -s copy; }
+unlucky() { { sleep 0.002; : >late; } & sleep 0.001; test -e late; }
 broken() { false; }
 exits() { exit 3; }
 prepares() { is_prepared=yes; }
@@ -132,4 +133,10 @@ fn suite_that_fails_in_its_own_order_is_no_warning() {
 fn endless_test_does_not_block_the_others() {
     search(&project(), "--max-failures 1 --fail-on margin", "plain computes races")
         .has(exit::SAFETY, &["(stopped: too costly)", "margin         races fails"]);
+}
+
+#[test]
+fn test_that_passes_only_under_some_schedules_has_a_race() {
+    search(&project(), "--seeds 0..21", "unlucky plain")
+        .has(exit::SAFETY, &["1 failed", "unlucky fails under some thread schedules"]);
 }

@@ -21,9 +21,11 @@ use std::sync::Arc;
 
 use protosim_engine::engine::Span;
 use protosim_engine::run::{
-    CalmResult, Cause, CauseClass, Finding, FindingKind, Outcome, Purpose, TestProfile,
+    CalmResult, Cause, CauseClass, Finding, FindingKind, Outcome, Purpose, TestProfile, Verdict,
 };
+use protosim_engine::scenario::Overrides;
 use protosim_engine::sut::Runner as _;
+use protosim_harness::search::test_queue::BASIC_SCHEDULES;
 
 use crate::circumstance::Circumstance;
 use crate::cluster::Cluster;
@@ -125,6 +127,9 @@ impl Diagnosis<'_> {
         if !self.fails_with_any_seed()? {
             return self.chance();
         }
+        if is_alone && self.may_race() && self.passes_with_a_schedule()? {
+            return Some(self.race());
+        }
         if is_alone { self.prerequisites().or_else(|| self.usual_hash_seed()) } else { None }
     }
 
@@ -188,6 +193,25 @@ impl Diagnosis<'_> {
             }
         }
         Some(true)
+    }
+
+    /// Whether the simulator's usual order of threads is just the unlucky one for the test.
+    fn passes_with_a_schedule(&mut self) -> Option<bool> {
+        let Some((_, profile)) = self.test.clone() else { return Some(false) };
+        // One that needs other tests has passed in the first run.
+        if profile.result != CalmResult::Failed {
+            return Some(false);
+        }
+        for schedule in 1..=BASIC_SCHEDULES {
+            let mut scenario = self.cluster.draw(profile.seed(schedule), &Overrides::default());
+            scenario.cluster.circumstances.clear();
+            if self.run(&scenario)?.verdict == Verdict::Pass {
+                // The seed also decides its random numbers.
+                scenario.steps.clear();
+                return self.fails(&scenario);
+            }
+        }
+        Some(false)
     }
 
     /// Removes the schedule and the stalls, unless the failure needs them.

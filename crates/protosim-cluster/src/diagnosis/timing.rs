@@ -10,7 +10,7 @@ use protosim_engine::faults::Fault;
 use protosim_engine::run::{Cause, CauseClass, FindingKind};
 use protosim_linux::Sharing;
 
-use super::{Diagnosis, cause_of};
+use super::{Diagnosis, OTHER_SEEDS, cause_of};
 use crate::machine::sanitizer;
 use crate::scenario::Scenario;
 
@@ -48,7 +48,8 @@ impl Diagnosis<'_> {
         if self.pause > nap {
             self.shorten_pause();
         }
-        if self.pause <= nap {
+        let has_short_holds = longest_hold(&self.best) <= nap;
+        if self.pause <= nap || has_short_holds && self.fails_with_longer_holds() == Some(false) {
             return Some(self.race());
         }
         // Several short holds may add up to the pause, or one hold may also cover some work.
@@ -56,6 +57,24 @@ impl Diagnosis<'_> {
         let condition = format!("if a thread pauses for {length}");
         let cause = cause_of(CauseClass::Margin, Some(condition), &self.plain_circumstances());
         Some(Cause { pause: Some(self.pause), ..cause })
+    }
+
+    /// Short holds that add up to a pause may only have shifted the schedule. If their sum
+    /// matters, a larger one fails under most other schedules too.
+    fn fails_with_longer_holds(&mut self) -> Option<bool> {
+        let mut failures = 0;
+        for number in 0..OTHER_SEEDS {
+            let longer = self.changed(|scenario| {
+                scenario.seed = scenario.seed.derive("diagnosis", number);
+                change_holds(scenario, |span| span.times(number + 2));
+            });
+            // A longer pause may break an earlier assertion.
+            let outcome = self.run(&longer)?;
+            let has_failed_alone = longer.cluster.test.is_some() && outcome.finding().is_some();
+            failures += u64::from(has_failed_alone || self.has_finding(&outcome));
+        }
+        tracing::debug!(failures, "tried longer holds");
+        Some(2 * failures >= OTHER_SEEDS)
     }
 
     /// The longest pause that a mere reordering may need.
@@ -68,13 +87,7 @@ impl Diagnosis<'_> {
 
     /// Tries the best scenario with no hold longer than `limit`.
     fn try_holds(&mut self, limit: Span) -> Option<bool> {
-        self.try_change(|scenario| {
-            for step in &mut scenario.steps {
-                if let Some(Fault::Stall { span, .. }) = step.action.fault_mut() {
-                    *span = limit.min(*span);
-                }
-            }
-        })
+        self.try_change(|scenario| change_holds(scenario, |span| span.min(limit)))
     }
 
     /// Removes the stalls that the failure does not need, and shortens the others.
@@ -85,6 +98,14 @@ impl Diagnosis<'_> {
             }
         }
         bisect(SHORTEST_HOLD, longest_hold(&self.best), |limit| self.try_holds(limit))
+    }
+}
+
+fn change_holds(scenario: &mut Scenario, change: impl Fn(Span) -> Span) {
+    for step in &mut scenario.steps {
+        if let Some(Fault::Stall { span, .. }) = step.action.fault_mut() {
+            *span = change(*span);
+        }
     }
 }
 
