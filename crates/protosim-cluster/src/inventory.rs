@@ -17,9 +17,11 @@ use crate::scenario::{InventoryPlan, Scenario};
 /// The numbers of tests have six digits, like those of their schedules.
 const TEST_NUMBERS: std::ops::Range<u64> = 100_000..1_000_000;
 
-/// After this many times the limit of one test, the remaining ones get only a fraction of it.
-const PATIENCE: u64 = 3;
+/// The limit of a test halves with each one that has reached it, down to this share.
 const HURRIED_PERCENT: u64 = 25;
+
+/// It drops to that share at once when the inventory has taken this many times the limit.
+const PATIENCE: u64 = 3;
 
 /// If this many parts in a row end in their first test, the cost may be that of a cold start.
 const FRUITLESS_PARTS: u32 = 3;
@@ -41,16 +43,19 @@ pub(crate) fn in_parts(
     let mut tests = BTreeMap::<String, TestCounts>::new();
     let mut skipped = BTreeSet::new();
     let mut fruitless = 0;
+    let mut percent = 100;
     let mut outcome = loop {
-        let is_hurried = stopwatch.ns() > limit.times(PATIENCE).as_ns();
-        let limit = if is_hurried { limit.percent(HURRIED_PERCENT) } else { limit };
-        let limit = limit.times(1 << (fruitless / FRUITLESS_PARTS));
+        if stopwatch.ns() > limit.times(PATIENCE).as_ns() {
+            percent = HURRIED_PERCENT;
+        }
+        let limit = limit.percent(percent).times(1 << (fruitless / FRUITLESS_PARTS));
         let reached = tests.keys().chain(&skipped).cloned().collect();
         let mut part = run_without(reached, Some(limit));
         // Of the unfinished runs, only those that this limit has stopped have details.
         let Some(details) = part.programs.take_if(|_| part.verdict.is_unfinished()) else {
             break part;
         };
+        percent = HURRIED_PERCENT.max(percent / 2);
         fruitless = if details.tests.len() > 1 { 0 } else { fruitless + 1 };
         tests.extend(details.tests);
         skipped.extend(details.skipped_tests);

@@ -75,6 +75,12 @@ fn announce_restart(spin_loop: &SpinLoop, lost_ns: u64, is_observed: bool) {
     }
 }
 
+/// Whether later sweeps should know the spin loops of this run. A schedule can make any lock-free
+/// loop spin, and a breakpoint there would slow down the stress tests in every later inventory.
+fn has_lasting_spin_loops(cluster: &Cluster, scenario: &Scenario) -> bool {
+    !cluster.config.load.lists_tests || scenario.cluster.inventory.is_some()
+}
+
 fn withdraw_verdict(outcome: &mut Outcome, unknown: Verdict) {
     outcome.verdict = unknown;
     outcome.further.clear();
@@ -166,7 +172,7 @@ impl Worker {
             if scenario.cluster.inventory.is_some() && !self.cancellation.is_shared() {
                 outcome.programs = details;
             }
-        } else if !outcome.is_cut_short {
+        } else if !outcome.is_cut_short && has_lasting_spin_loops(cluster, scenario) {
             // A computation that was mistaken for a spin loop would hardly have got this far.
             cluster.save_new_spin_loops();
         }

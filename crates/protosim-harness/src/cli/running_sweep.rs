@@ -113,6 +113,8 @@ pub(super) struct RunningSweep<'a> {
     warnings: BTreeSet<u64>,
     /// How many more seeds may fail.
     failures_left: u64,
+    /// The tests that have failed the command.
+    failing_tests: BTreeSet<String>,
     /// The first new failure, until another process has replayed it.
     unchecked: Option<Outcome>,
     is_cross_checked: bool,
@@ -161,6 +163,7 @@ impl<'a> RunningSweep<'a> {
             deferred: Vec::new(),
             causes: Causes::default(),
             warnings: BTreeSet::new(),
+            failing_tests: BTreeSet::new(),
             unchecked: None,
             is_cross_checked: false,
             nondeterministic: None,
@@ -282,7 +285,11 @@ impl<'a> RunningSweep<'a> {
 
     /// Adds a seed to the results. Returns those of its signatures that fail the command.
     fn add(&mut self, outcome: &Outcome, wall_ns: u64, bar: &ProgressBar) -> BTreeSet<u64> {
-        let mut news = self.announcement(outcome, self.setup.plan.known);
+        let mut news = if self.shards.current.tests.is_some() {
+            self.announcements_in_suite(outcome)
+        } else {
+            Vec::from_iter(self.announcement(outcome, self.setup.plan.known))
+        };
         let shard = &mut self.shards.current;
         if shard.build.is_empty() && outcome.seed.number() == 0 {
             shard.build = build_of_run(outcome);
@@ -290,7 +297,7 @@ impl<'a> RunningSweep<'a> {
         shard.summary.add(outcome, wall_ns);
         // No cause excuses a crash, so its announcement need not wait for the experiments.
         let is_crash = outcome.findings().all(|finding| finding.kind == FindingKind::Panic);
-        if is_crash && let Some((_, news)) = &news {
+        if is_crash && let Some((_, news)) = news.first() {
             bar.suspend(|| print_diagnostic(news));
         }
         if self.setup.finds_causes {
@@ -300,12 +307,15 @@ impl<'a> RunningSweep<'a> {
         let shard = &self.shards.current;
         let mut failing = outcome.signatures();
         failing.retain(|signature| !self.is_excused(*signature));
+        for finding in outcome.findings().filter(|found| failing.contains(&found.signature())) {
+            self.failing_tests.extend(Summary::test_of(outcome, finding).cloned());
+        }
         if let Some(search) = self.setup.flaky_search {
             search.update(&shard.summary, &self.setup.context.excused(&shard.summary));
         }
         let is_whole_suite = shard.tests.is_some() && !suite::is_single(outcome);
-        news.take_if(|(signature, _)| !failing.contains(signature));
-        if let Some((_, news)) = &news {
+        news.retain(|(signature, _)| failing.contains(signature));
+        if let Some((_, news)) = news.first() {
             if !is_crash {
                 bar.suspend(|| print_diagnostic(news));
             }
@@ -318,7 +328,7 @@ impl<'a> RunningSweep<'a> {
         } else {
             self.save_failures(outcome);
         }
-        if news.is_some() || self.since_save.ns() >= SAVE_INTERVAL.as_ns() {
+        if !news.is_empty() || self.since_save.ns() >= SAVE_INTERVAL.as_ns() {
             self.save();
         }
         failing
@@ -416,9 +426,6 @@ impl<'a> RunningSweep<'a> {
         })?;
         let seed = outcome.seed;
         let finding = outcome.finding()?;
-        if self.shards.current.tests.is_some() {
-            return Some((finding.signature(), suite::announcement(&outcome, summary)?));
-        }
         let text = format!(
             "found: seed {} violates {}\n  {}\n  {}",
             seed.number(),

@@ -6,7 +6,6 @@
 #![expect(clippy::disallowed_types, reason = "the threads of a search share its queue")]
 
 use std::collections::BTreeSet;
-use std::ops::ControlFlow;
 use std::sync::{Mutex, MutexGuard, PoisonError};
 
 use protosim_engine::engine::Seed;
@@ -18,7 +17,7 @@ use super::hashes::OtherProcess;
 use crate::report::flakiness::MIN_FAILURES;
 use crate::report::summary::Summary;
 use crate::search::clock::Stopwatch;
-use crate::search::parallel::in_order;
+use crate::search::parallel::unordered;
 use crate::search::sweep::{CHECK_EVERY, SweepPlan, is_discarded, run_again};
 use crate::search::test_queue::{TestQueue, Turn, TurnResult, Visit};
 use crate::search::thread_meter::ThreadMeter;
@@ -97,19 +96,17 @@ impl<'a> TestSearch<'a> {
     /// those of its findings that fail the command.
     pub(super) fn run(&self, done: &mut dyn FnMut(&Timed) -> BTreeSet<u64>) {
         let _meter = ThreadMeter::start(self.system, Purpose::Search);
-        let turns = std::iter::repeat(()).take_while(|()| !self.is_over());
         let init = || (self.system.runner(), None);
-        let work = |(runner, visit): &mut _, ()| self.take_turn(runner, visit);
-        let consume = |taken: Option<(Turn, TurnResult, Vec<Timed>)>| {
-            if let Some((turn, result, runs)) = taken
-                && let Some(failing) = Vec::from_iter(runs.iter().map(&mut *done)).pop()
+        let work = |(runner, visit): &mut _| self.take_turn(runner, visit);
+        let consume = |(turn, result, runs): (Turn, TurnResult, Vec<Timed>)| {
+            if let Some(failing) = Vec::from_iter(runs.iter().map(&mut *done)).pop()
                 && let Some((outcome, _)) = runs.last()
             {
                 self.note_failures(&turn, result, outcome, failing);
             }
-            ControlFlow::<()>::Continue(())
         };
-        let _flow = in_order(turns, self.plan.jobs, init, work, consume);
+        // One run of the whole suite can take as long as thousands of a single test.
+        unordered(self.plan.jobs, init, work, consume);
     }
 
     fn take_turn(
@@ -117,6 +114,9 @@ impl<'a> TestSearch<'a> {
         runner: &mut Runner,
         visit: &mut Option<Visit>,
     ) -> Option<(Turn, TurnResult, Vec<Timed>)> {
+        if self.is_over() {
+            return None;
+        }
         let _meter = ThreadMeter::start(self.system, Purpose::Search);
         let turn = self.state().queue.take(visit);
         let (Some(turn), Some(visit)) = (turn, visit) else {

@@ -1,9 +1,10 @@
-//! The loop behind every search: threads run the items of a list, and one consumer gets the results
+//! The loop behind a search: threads run the items of a list, and one consumer gets the results
 //! in the order of the list. So no result depends on the number of threads, or on their speed.
 
 #![expect(clippy::disallowed_types, reason = "the threads take items from one list")]
 
 use std::ops::ControlFlow;
+use std::panic::{AssertUnwindSafe, catch_unwind, resume_unwind};
 use std::sync::Mutex;
 use std::sync::mpsc::sync_channel;
 use std::thread;
@@ -73,6 +74,44 @@ pub fn in_order<T, M, R: Send, B>(
     })
 }
 
+/// Calls `work` on `jobs` threads until it returns `None` on each, and passes the results to
+/// `consume` as they come. This is for a search whose order depends on measured times anyway.
+///
+/// # Panics
+///
+/// When `work` panics.
+pub fn unordered<M, R: Send>(
+    jobs: usize,
+    init: impl Fn() -> M + Sync,
+    work: impl Fn(&mut M) -> Option<R> + Sync,
+    mut consume: impl FnMut(R),
+) {
+    let results_of_thread = || {
+        let mut state = init();
+        let work = &work;
+        std::iter::from_fn(move || work(&mut state))
+    };
+    if jobs <= 1 {
+        return results_of_thread().for_each(consume);
+    }
+    let (sender, results) = sync_channel(jobs * BACKLOG);
+    thread::scope(|scope| {
+        for sender in vec![sender; jobs] {
+            scope.spawn(move || {
+                let send_all =
+                    || results_of_thread().try_for_each(|result| sender.send(Ok(result)));
+                if let Err(panic) = catch_unwind(AssertUnwindSafe(send_all)) {
+                    sender.send(Err(panic)).ok();
+                }
+            });
+        }
+        // A panic closes the channel, and that ends the other threads.
+        for result in results {
+            consume(result.unwrap_or_else(|panic| resume_unwind(panic)));
+        }
+    });
+}
+
 #[cfg(test)]
 mod tests {
     use std::sync::Barrier;
@@ -96,6 +135,29 @@ mod tests {
         };
         assert_eq!(in_order(0..u64::MAX, 2, || (), work, consume), ControlFlow::Break(4));
         assert_eq!(results, [0, 1, 2, 3, 4]);
+    }
+
+    #[test]
+    fn unordered_results_do_not_wait_for_a_slow_one() {
+        // The first item cannot end before the last one has been consumed.
+        let barrier = Barrier::new(2);
+        let items = Mutex::new(0..3);
+        let mut results = Vec::new();
+        let work = |(): &mut ()| {
+            let item = items.lock().unwrap().next()?;
+            if item == 0 {
+                barrier.wait();
+            }
+            Some(item)
+        };
+        let consume = |item| {
+            results.push(item);
+            if item == 2 {
+                barrier.wait();
+            }
+        };
+        unordered(2, || (), work, consume);
+        assert_eq!(results, [1, 2, 0]);
     }
 
     #[test]

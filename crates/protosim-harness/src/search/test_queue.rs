@@ -25,22 +25,25 @@ const MIN_VISIT: Span = Span::from_ms(400);
 const ALLOWED_SHARES: u64 = 3;
 const MIN_ALLOWANCE: Span = Span::from_secs(2);
 
-/// The time of a test that only uses random numbers counts this many times.
-const RANDOMNESS_WEIGHT: u64 = 8;
+/// The time of a test counts this many times if it has one thread, and so far fewer schedules.
+const SINGLE_THREAD_WEIGHT: u64 = 4;
+
+/// The same if it only uses random numbers.
+const RANDOMNESS_WEIGHT: u64 = 16;
 
 /// The whole suite gets one in this many seconds.
 const SUITE_PERIOD: u64 = 5;
 
-/// The same for each of its first runs, once all tests have their basic schedules. Those reverse
+/// The same for its first runs together, once all tests have their basic schedules. Those reverse
 /// the order of the tests, and change the circumstances.
 const FIRST_SUITE_PERIOD: u64 = 4;
 const FIRST_SUITE_RUNS: u64 = 2;
 
-/// A schedule makes a test about this much slower.
-const SLOWDOWN: u64 = 2;
-
 /// The same if none of its tests is left to search.
 const LONE_SUITE_PERIOD: u64 = 2;
+
+/// A schedule makes a test about this much slower.
+const SLOWDOWN: u64 = 2;
 
 /// How much a search may do.
 #[derive(Clone, Debug)]
@@ -143,6 +146,20 @@ impl Entry {
         !self.profile.is_concurrent()
             && self.profile.result == CalmResult::Passed
             && self.priority != Priority::Suspect
+    }
+
+    /// How many times its time counts, once it has had its basic schedules.
+    fn weight(&self) -> u64 {
+        let has_rivals = [Variation::Threads, Variation::Processes]
+            .iter()
+            .any(|rivals| self.profile.uses.contains(rivals));
+        if has_rivals || self.priority == Priority::Suspect {
+            1
+        } else if self.is_only_random() {
+            RANDOMNESS_WEIGHT
+        } else {
+            SINGLE_THREAD_WEIGHT
+        }
     }
 
     fn basic_schedules(&self) -> u64 {
@@ -317,7 +334,11 @@ impl TestQueue {
             if needed_ns * SUITE_PERIOD <= self.spent_ns && threads == 0 {
                 return Some(Rank::Suite);
             }
-            if entry.begun < FIRST_SUITE_RUNS && ahead_ns * FIRST_SUITE_PERIOD <= budget_ns {
+            // They take turns, because only the first one shows what they cost.
+            if entry.begun < FIRST_SUITE_RUNS
+                && needed_ns * FIRST_SUITE_PERIOD <= budget_ns
+                && threads == 0
+            {
                 return Some(Rank::FirstSuite);
             }
             let is_affordable =
@@ -328,8 +349,7 @@ impl TestQueue {
         if is_urgent || entry.begun < entry.basic_schedules() && self.can_afford(entry) {
             return Some(basic);
         }
-        let weight = if is_only_random { RANDOMNESS_WEIGHT } else { 1 };
-        Some(Rank::Fair { threads, weighted_ns: (spent_ns + ahead_ns) * weight })
+        Some(Rank::Fair { threads, weighted_ns: (spent_ns + ahead_ns) * entry.weight() })
     }
 
     fn can_afford(&self, entry: &Entry) -> bool {
@@ -471,6 +491,21 @@ mod tests {
         assert_eq!(entries[2].finished, 1);
         assert!((115..=120).contains(&entries[0].finished));
         assert_eq!((entries[1].finished, &entries[1].omission), (0, &None));
+    }
+
+    #[test]
+    fn suite_that_turns_out_to_be_slow_gets_no_second_run() {
+        let whole = Entry { name: None, ..test(1_000) };
+        let entries = search(vec![whole, test(100)], |index| [14_000, 100][index]);
+        assert_eq!(entries[0].finished, 1);
+    }
+
+    #[test]
+    fn threads_get_more_time_than_timers() {
+        let mut sleeper = test(100);
+        sleeper.profile.uses = [Variation::Timers].into();
+        let entries = search(vec![sleeper, test(100)], |_| 100);
+        assert!(entries[1].finished > 3 * entries[0].finished);
     }
 
     #[test]

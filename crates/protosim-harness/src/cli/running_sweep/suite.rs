@@ -41,17 +41,6 @@ pub(super) fn is_single(outcome: &Outcome) -> bool {
     outcome.programs.as_ref().is_some_and(|details| details.test.is_some())
 }
 
-/// One line about a new failure, unless the table or an earlier line has named its test.
-pub(super) fn announcement(outcome: &Outcome, summary: &Summary) -> Option<String> {
-    let finding = outcome.finding()?;
-    let seed = outcome.seed.number();
-    let Some(test) = Summary::test_of(outcome, finding) else {
-        return Some(format!("found: seed {seed}: {}", finding.message.headline));
-    };
-    let is_news = seed > 0 && summary.tests.get(test).is_none_or(|counts| counts.failed == 0);
-    is_news.then(|| format!("found: {test} fails with seed {seed}"))
-}
-
 fn take_inventory(setup: Setup<'_>, suite: SuiteSetup) -> Timed {
     let Setup { system, plan, flaky_search, .. } = setup;
     print_diagnostic("running each test once, to see what it uses");
@@ -121,6 +110,28 @@ impl RunningSweep<'_> {
         }
         self.end_suite(&search.state(), history);
         Ok(())
+    }
+
+    /// The signature of each failure with one line, unless the table or an earlier line has said
+    /// that its test fails. A warning has not: the same test, or error, may also have a race.
+    pub(super) fn announcements_in_suite(&self, outcome: &Outcome) -> Vec<(u64, String)> {
+        let seed = outcome.seed.number();
+        let failures = &self.shards.current.summary.failures;
+        let lines = outcome.findings().filter_map(|finding| {
+            let signature = finding.signature();
+            let line = match Summary::test_of(outcome, finding) {
+                _ if self.setup.plan.known.contains_key(&signature) => return None,
+                Some(test) if seed > 0 && !self.failing_tests.contains(test) => {
+                    format!("found: {test} fails with seed {seed}")
+                }
+                None if !failures.contains_key(&signature) => {
+                    format!("found: seed {seed}: {}", finding.message.headline)
+                }
+                Some(_) | None => return None,
+            };
+            Some((signature, line))
+        });
+        lines.collect()
     }
 
     fn end_suite(&mut self, state: &SearchState, mut history: Option<TestHistory>) {
@@ -214,7 +225,10 @@ impl RunningSweep<'_> {
         let all = self.shards.results().summary();
         let mut flaky = all.clone();
         flaky.failures.retain(|signature, failures| {
-            failures[0].seed.number() >= TestProfile::SEEDS && !all.is_persistent(*signature)
+            // Any other failure of the whole suite has no files yet.
+            let is_saved =
+                failures[0].seed.number() >= TestProfile::SEEDS || failures[0].cause.is_some();
+            is_saved && !all.is_persistent(*signature)
         });
         // The report will refer to these files.
         self.written.clear();
