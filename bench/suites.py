@@ -10,6 +10,7 @@ because a build would count.
 import argparse
 import json
 import os
+import re
 import shlex
 import shutil
 import signal
@@ -32,6 +33,13 @@ def cpu_seconds(session):
         if int(fields[3]) == session:
             ticks += sum(map(int, fields[11:15]))
     return ticks / os.sysconf("SC_CLK_TCK")
+
+
+def is_find(line, tests):
+    """Whether a line reports that one of these tests fails. A mere warning does not count."""
+    if line.startswith("warning:") or not re.search(" (fails|hangs)", line):
+        return False
+    return any(re.search(rf"\b{re.escape(test)}\b", line) for test in tests)
 
 
 def measure(suite, args):
@@ -58,8 +66,7 @@ def measure(suite, args):
             if "without delays, in" in line:
                 result["table_cpu_s"] = cpu_seconds(process.pid)
                 result["calm"] = line.partition(",")[0]
-            is_known = any(test in line for test in suite.get("tests", []))
-            if is_known and " fails" in line and "found_cpu_s" not in result:
+            if is_find(line, suite.get("tests", [])) and "found_cpu_s" not in result:
                 result["found_cpu_s"] = cpu_seconds(process.pid)
                 if args.until_found:
                     os.killpg(process.pid, signal.SIGKILL)
