@@ -90,7 +90,7 @@ pub(crate) fn save_spin_loops(config: &Config, loops: &[SpinLoop]) {
 pub(crate) fn survey(cluster: &Cluster) -> Option<Survey> {
     let StoredSurvey { sites, has_python } = read_study(cluster, SURVEYS)?;
     let sites = sites.into_iter().map(|StoredSite(site)| site).collect();
-    Some(Survey { sites, unmatched: Vec::new(), has_python })
+    Some(Survey { sites, has_python, ..Survey::default() })
 }
 
 pub(crate) fn save_survey(cluster: &Cluster, survey: &Survey) {

@@ -112,6 +112,10 @@ impl Study for TestStudy<'_> {
         self.survey().has_python
     }
 
+    fn has_long_sleeps(&self) -> bool {
+        self.survey().has_long_sleeps
+    }
+
     fn is_single_test(&self) -> bool {
         true
     }

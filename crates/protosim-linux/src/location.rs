@@ -74,6 +74,9 @@ pub struct Survey {
     pub unmatched: Vec<Pattern>,
     /// Whether Python has run. The caller takes this from the census of its machines.
     pub has_python: bool,
+    /// Whether the threads of a single test sleep for longer than an ordinary hold lasts. The
+    /// caller measures this too.
+    pub has_long_sleeps: bool,
 }
 
 /// An instruction that a thread has executed during a survey.

@@ -225,3 +225,31 @@ fn native_command_of_google_test_fails() {
     project.shell("c++ a.cc -lgtest -lgtest_main").exits(exit::OK);
     test(&project, "--seeds 0..10", "./a.out").has(exit::SAFETY, &["fails in its own order"]);
 }
+
+#[test_kind::needs(gtest)]
+fn wakeup_from_a_sleeping_thread_is_lost_and_announced_after_a_warning() {
+    let source = "#include <gtest/gtest.h>
+        #include <atomic>
+        #include <semaphore.h>
+        std::atomic<bool> is_closed, is_waiting, has_started;
+        sem_t wakeup;
+        void *receive(void *) {
+            has_started = true;
+            if (!is_closed) { is_waiting = true; sem_wait(&wakeup); }
+            return 0;
+        }
+        TEST(Channel, Close) {
+            pthread_t thread;
+            pthread_create(&thread, 0, receive, 0);
+            usleep(1000);
+            ASSERT_TRUE(has_started);
+            sleep(1);
+            is_closed = true;
+            if (is_waiting) sem_post(&wakeup);
+            pthread_join(thread, 0);
+        }";
+    let project = with_file("a.cc", source);
+    project.shell("c++ -O1 a.cc -lgtest -lgtest_main").exits(exit::OK);
+    test(&project, "--seeds 0..100", "./a.out")
+        .has(exit::NO_PROGRESS, &["warning: margin: Channel.Close", "found: Channel.Close fails"]);
+}

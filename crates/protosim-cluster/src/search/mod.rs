@@ -122,6 +122,11 @@ pub trait Study: Debug {
         true
     }
 
+    /// Whether the seed runs one test, whose threads sleep for longer than an ordinary hold lasts.
+    fn has_long_sleeps(&self) -> bool {
+        false
+    }
+
     /// Whether the seed runs only one test of a suite.
     fn is_single_test(&self) -> bool {
         false

@@ -22,7 +22,7 @@ use super::monitor::World;
 use super::run::{Observers, Simulation};
 use crate::cache;
 use crate::cluster::Cluster;
-use crate::config::{Config, FaultKind};
+use crate::config::{Config, FaultKind, Faults};
 
 /// Seeds differ in their operations, so one run misses some.
 const RUNS_MAX: u64 = 6;
@@ -71,22 +71,12 @@ fn run(
 ) -> (Survey, bool) {
     let config = &cluster.config;
     let has_focus = !config.faults.focus.is_empty();
-    for ((number, node), server) in (0..).zip(&mut booted.nodes).zip(config.servers()) {
-        if has_focus || server.faults.contains(&FaultKind::Stall) {
-            node.machine.kernel.join_survey(number);
-        }
-    }
-
-    for client in config.scheduled_clients() {
-        if let Some(node) = booted.nodes.get_mut(client.index()) {
-            node.machine.kernel.join_survey(client.number());
-            // Priorities vary the order of threads more than time slices, so more branches are taken.
-            node.machine.kernel.schedule(&[], Strategy::Priorities);
-        }
-    }
+    enroll(config, &mut booted);
 
     let mut activations = Vec::new();
     let mut has_python = false;
+    let mut has_long_sleeps = false;
+    let mut runs_made = 0;
     let before: u64 = booted.nodes.iter().map(|node| node.machine.kernel.turns()).sum();
     let factor = if has_focus { FOCUS_FACTOR } else { 1 };
     let mut turns = 0;
@@ -108,14 +98,14 @@ fn run(
         if config.load.lists_tests {
             // A stress test shows nothing new after its first rounds.
             let limit = if test.is_some() { TURNS } else { SUITE_TURNS };
-            run.run_until(Time::ZERO);
-            while !run.has_ended() && turns_of(&run.world) < before + limit {
-                run.run_until(run.now().plus(TEST_SLICE));
-            }
+            let length = run_for_turns(&mut run, before + limit);
+            // Computing takes next to no simulated time.
+            has_long_sleeps |= test.is_some() && run.has_ended() && length > Faults::ORDINARY_DELAY;
         } else {
             run.run_until(Time::MAX);
         }
         is_complete &= run.world.monitor().record.aborted.is_none() && run.is_reproducible();
+        runs_made += 1;
         if seed == 0 {
             activations = activations_in(&run.world, config);
             // A run that was cut short might have started it later.
@@ -133,7 +123,13 @@ fn run(
         turns += turns_of(&run.world).saturating_sub(before);
     }
 
-    let mut survey = Survey { has_python, ..host.end_survey() };
+    let mut survey = Survey { has_python, has_long_sleeps, ..host.end_survey() };
+    if test.is_some() {
+        // A hold waits for a visit that its one run must reach.
+        for site in &mut survey.sites {
+            site.visits = site.visits.div_ceil(runs_made.max(1));
+        }
+    }
     survey.sites.extend(activations);
     for Site { location, sharing, is_own, visits, crowd, variables, .. } in &survey.sites {
         tracing::trace!(%location, ?sharing, is_own, visits, crowd, ?variables, "a preemption point");
@@ -144,6 +140,36 @@ fn run(
         survey.unmatched.clear();
     }
     (survey, is_complete)
+}
+
+/// Runs until the machines have had about this many turns. Returns the time until the last one.
+fn run_for_turns(run: &mut Simulation, turns: u64) -> Span {
+    let mut length = Span::ZERO;
+    run.run_until(Time::ZERO);
+    while !run.has_ended() && turns_of(&run.world) < turns {
+        let before = turns_of(&run.world);
+        run.run_until(run.now().plus(TEST_SLICE));
+        if turns_of(&run.world) > before {
+            length = run.now().since(Time::ZERO);
+        }
+    }
+    length
+}
+
+/// Lets the machines whose code may get faults take part in the survey.
+fn enroll(config: &Config, booted: &mut Booted) {
+    for ((number, node), server) in (0..).zip(&mut booted.nodes).zip(config.servers()) {
+        if !config.faults.focus.is_empty() || server.faults.contains(&FaultKind::Stall) {
+            node.machine.kernel.join_survey(number);
+        }
+    }
+    for client in config.scheduled_clients() {
+        if let Some(node) = booted.nodes.get_mut(client.index()) {
+            node.machine.kernel.join_survey(client.number());
+            // Priorities vary the order of threads more than time slices, so more branches are taken.
+            node.machine.kernel.schedule(&[], Strategy::Priorities);
+        }
+    }
 }
 
 /// A run of a survey costs several schedules, and one of many tests may get only twenty of those.

@@ -412,7 +412,7 @@ impl Surveyor {
             }
             sites.extend(self.sites(start, &program));
         }
-        Survey { sites, unmatched: self.unmatched, has_python: false }
+        Survey { sites, unmatched: self.unmatched, ..Survey::default() }
     }
 
     fn sites(&self, start: u64, program: &Program) -> Vec<Site> {

@@ -34,9 +34,11 @@ enum Tactic {
     Late,
     /// One thread is held for longer than the test's own sleeps and timeouts.
     Starve,
+    /// The same at shared memory, which a sleeping thread may change when it wakes up.
+    AwaitSleeper,
 }
 
-/// Both lengths are primes, because seeds also take turns among the kinds of `--only-faults`.
+/// The lengths are primes, because seeds also take turns among the kinds of `--only-faults`.
 const SUITE_ROUND: [Tactic; 7] = [
     Tactic::Priorities,
     Tactic::HoldAll,
@@ -44,6 +46,16 @@ const SUITE_ROUND: [Tactic; 7] = [
     Tactic::HoldOne,
     Tactic::Late,
     Tactic::RandomWalk,
+    Tactic::Starve,
+];
+/// Threads that sleep are seldom ready together, so their order matters less.
+const SLEEPY_ROUND: [Tactic; 7] = [
+    Tactic::Priorities,
+    Tactic::HoldAll,
+    Tactic::RandomWalk,
+    Tactic::HoldOne,
+    Tactic::Late,
+    Tactic::AwaitSleeper,
     Tactic::Starve,
 ];
 const SERVER_ROUND: [Tactic; 5] =
@@ -81,6 +93,11 @@ fn shared<'a>(sites: &[&'a Site]) -> Vec<&'a Site> {
     if shared.is_empty() { sites.to_vec() } else { shared }
 }
 
+/// A thread that stops inside of an interpreter keeps its lock.
+fn is_compiled(site: &&Site) -> bool {
+    site.sharing != Sharing::Interpreter
+}
+
 /// The sites of one round of a tour through all of them.
 fn tour<'a>(sites: &[&'a Site], tactic: Tactic, round: u64) -> Vec<&'a Site> {
     let mut sites = shared(sites);
@@ -113,7 +130,9 @@ impl Plan<'_> {
                 continue;
             }
             let node = self.names.name(client);
-            if self.search_suite(scenario.seed, &node, &code, &activations) != Tactic::Late {
+            let round = if draw.study.has_long_sleeps() { &SLEEPY_ROUND } else { &SUITE_ROUND };
+            let turn = turn(scenario.seed, round);
+            if self.search_suite(turn, &node, &code, &activations) != Tactic::Late {
                 ordered.insert(client);
             }
         }
@@ -126,7 +145,7 @@ impl Plan<'_> {
 
     fn search_suite(
         &mut self,
-        seed: Seed,
+        turn: (Tactic, u64),
         node: &Selector,
         code: &[&Site],
         activations: &[&Site],
@@ -134,7 +153,10 @@ impl Plan<'_> {
         let code = self.candidates(code);
         // The suite must be able to finish in time.
         let starvation = self.config.faults.max_delay.min(self.config.drain_timeout().percent(25));
-        let (tactic, round) = match turn(seed, &SUITE_ROUND) {
+        let (tactic, round) = match turn {
+            (Tactic::AwaitSleeper, round) if !code.iter().any(is_compiled) => {
+                (Tactic::RandomWalk, round)
+            }
             (Tactic::HoldOne | Tactic::HoldAll, round) if code.is_empty() => (Tactic::Late, round),
             other => other,
         };
@@ -165,6 +187,11 @@ impl Plan<'_> {
                 // The longest hold outlasts the most timers, and the shrinker finds what is needed.
                 let span = starvation.percent(*self.stream.pick(&[10, 100, 100]));
                 self.hold(node, tactic, site, span, 1);
+            }
+            Tactic::AwaitSleeper => {
+                let compiled = Vec::from_iter(code.into_iter().filter(is_compiled));
+                let site = *self.stream.pick(&tour(&compiled, tactic, round));
+                self.hold(node, tactic, site, starvation, 1);
             }
         }
         tactic
@@ -200,7 +227,9 @@ impl Plan<'_> {
                 (self.points(sites), tactic == Tactic::RandomWalk)
             }
             Tactic::Late | Tactic::Starve => (self.points(sites), self.stream.chance_ppm(EVEN_PPM)),
-            Tactic::HoldOne | Tactic::HoldAll => (Vec::new(), self.stream.chance_ppm(EVEN_PPM)),
+            Tactic::HoldOne | Tactic::HoldAll | Tactic::AwaitSleeper => {
+                (Vec::new(), self.stream.chance_ppm(EVEN_PPM))
+            }
         };
         let fault = Fault::Schedule { node: node.clone(), points, random_walk };
         self.steps.push(Step::at(Time::ZERO, fault));
@@ -212,7 +241,7 @@ impl Plan<'_> {
         let mut sites =
             if self.stream.chance_ppm(SHARED_ONLY_PPM) { shared(sites) } else { sites.to_vec() };
         // No other thread could run there, and the kernel has better points for Python.
-        sites.retain(|site| site.sharing != Sharing::Interpreter);
+        sites.retain(is_compiled);
         sites.sort_by_cached_key(|site| self.stream.below(1 << 32) / u64::from(weight(site)));
         let Some(&first) = sites.first() else { return Vec::new() };
         sites.sort_by_cached_key(|site| Reverse(site.shares_memory_with(first)));
@@ -227,7 +256,7 @@ impl Plan<'_> {
         let first_visit_ppm = if all_threads { ALL_FROM_FIRST_PPM } else { EVEN_PPM };
         let after = if let CodeLocation::Activation(_) = site.location {
             self.stream.below(visits)
-        } else if self.stream.chance_ppm(first_visit_ppm) {
+        } else if self.stream.chance_ppm(first_visit_ppm) || visits == 1 {
             0
         } else {
             self.stream.magnitude(1, visits)
