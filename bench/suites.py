@@ -21,6 +21,9 @@ from pathlib import Path
 
 ENOUGH_SCHEDULES = 20
 
+# The announcement of a warning, or its row in the summary.
+WARNING = re.compile(r"warning:|  (margin|order|clock|randomness|environment) ")
+
 
 def cpu_seconds(session):
     """The CPU time of all processes in a session, with that of their reaped children."""
@@ -37,7 +40,7 @@ def cpu_seconds(session):
 
 def is_find(line, tests):
     """Whether a line reports that one of these tests fails. A mere warning does not count."""
-    if line.startswith("warning:") or not re.search(" (fails|hangs)", line):
+    if WARNING.match(line) or not re.search(" (fails|hangs)", line):
         return False
     return any(re.search(rf"\b{re.escape(test)}\b", line) for test in tests)
 
