@@ -165,8 +165,13 @@ impl<'a> Elf<'a> {
 
     /// The address of a symbol that the file exports.
     pub(super) fn export(&self, name: &str) -> Option<u64> {
-        let mut defined = self.file.dynamic_symbols().filter(|symbol| symbol.is_definition());
-        Some(defined.find(|symbol| symbol.name_bytes() == Ok(name.as_bytes()))?.address())
+        self.exports().find(|(other, _)| *other == name.as_bytes()).map(|(_, address)| address)
+    }
+
+    /// The names and addresses of all such symbols.
+    pub(super) fn exports(&self) -> impl Iterator<Item = (&[u8], u64)> {
+        let defined = self.file.dynamic_symbols().filter(|symbol| symbol.is_definition());
+        defined.filter_map(|symbol| Some((symbol.name_bytes().ok()?, symbol.address())))
     }
 
     /// The entries of the global offset table, each with the offset that it would have if the file

@@ -424,8 +424,8 @@ impl Platform for Processes {
         let code = self.code.borrow();
         copies.into_iter().find_map(|(address, positions)| {
             let (module, start) = code.modules.at(positions.start);
-            let elf = module.program.elf()?;
-            let distance = elf.export(name)?.wrapping_sub(elf.address_of_mapping(start)?);
+            let export = module.program.export(name)?;
+            let distance = export.wrapping_sub(module.program.elf()?.address_of_mapping(start)?);
             Some(address.wrapping_add(distance))
         })
     }

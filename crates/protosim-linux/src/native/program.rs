@@ -13,6 +13,7 @@ mod lines;
 mod origin;
 mod runtime;
 
+use std::collections::BTreeMap;
 use std::fmt;
 use std::sync::{Arc, OnceLock, PoisonError, Weak};
 
@@ -44,6 +45,8 @@ pub(super) struct Program {
     bytes: Box<dyn Contents>,
     functions: OnceLock<Vec<Function>>,
     lines: OnceLock<Lines>,
+    /// Addresses, by the hashes of their names.
+    exports: OnceLock<BTreeMap<u64, u64>>,
     runtime: OnceLock<Option<Runtime>>,
     dispatches: OnceLock<Vec<u64>>,
 }
@@ -56,6 +59,7 @@ impl Program {
             bytes: Box::new(bytes),
             functions: OnceLock::new(),
             lines: OnceLock::new(),
+            exports: OnceLock::new(),
             runtime: OnceLock::new(),
             dispatches: OnceLock::new(),
         }
@@ -105,6 +109,18 @@ impl Program {
             return Origin::Runtime;
         }
         self.elf().map_or(Origin::Runtime, |elf| Origin::of_program(self.file_name(), &elf))
+    }
+
+    /// As [`Elf::export`], for repeated questions: each step of an interleaving asks for an interpreter.
+    pub(super) fn export(&self, name: &str) -> Option<u64> {
+        let exports = self.exports.get_or_init(|| {
+            let mut exports = BTreeMap::new();
+            for (name, address) in self.elf().iter().flat_map(Elf::exports) {
+                exports.entry(xxh3_64(name)).or_insert(address);
+            }
+            exports
+        });
+        exports.get(&xxh3_64(name.as_bytes())).copied()
     }
 
     pub(super) fn runtime(&self) -> Option<Runtime> {
