@@ -2,9 +2,9 @@
 """Measures what `protosim test` achieves on whole test suites that are installed already.
 
 The list is a JSON array of objects with `name`, `directory` and `command`, and optionally with
-`path_prefix` (such as the `bin` of a virtual environment), `native_cpu_seconds`, and the `tests`
-that are known to be flaky. Each suite starts without a history. Run its command once beforehand,
-because a build would count.
+`path_prefix` (such as the `bin` of a virtual environment), `native_cpu_seconds`, the `tests` that
+are known to be flaky, and a pattern for their `condition`, which needs `--options=-v`. Each suite
+starts without a history. Run its command once beforehand, because a build would count.
 """
 
 import argparse
@@ -20,6 +20,7 @@ import time
 from pathlib import Path
 
 ENOUGH_SCHEDULES = 20
+SEQUENTIAL = {"clock", "randomness"}
 
 # The announcement of a warning, or its row in the summary.
 WARNING = re.compile(r"warning:|  (margin|order|clock|randomness|environment) ")
@@ -38,11 +39,21 @@ def cpu_seconds(session):
     return ticks / os.sysconf("SC_CLK_TCK")
 
 
-def is_find(line, tests):
-    """Whether a line reports that one of these tests fails. A mere warning does not count."""
-    if WARNING.match(line) or not re.search(" (fails|hangs)", line):
+def is_find(line, suite):
+    """Whether a line reports that one of the suite's flaky tests fails.
+
+    A mere warning does not count, unless it matches the `condition` that the suite expects.
+    """
+    subject, *rest = re.split(" (?:fails|hangs)", line, maxsplit=1)
+    if not rest:
         return False
-    return any(re.search(rf"\b{re.escape(test)}\b", line) for test in tests)
+    if "condition" in suite:
+        if not re.search(suite["condition"], rest[0]):
+            return False
+    elif WARNING.match(line):
+        return False
+    tests = suite.get("tests", [])
+    return any(re.search(rf"(?<!\w){re.escape(test)}(?!\w)", subject) for test in tests)
 
 
 def measure(suite, args):
@@ -69,10 +80,10 @@ def measure(suite, args):
             if "without delays, in" in line:
                 result["table_cpu_s"] = cpu_seconds(process.pid)
                 result["calm"] = line.partition(",")[0]
-            if is_find(line, suite.get("tests", [])) and "found_cpu_s" not in result:
+            if is_find(line, suite) and "found_cpu_s" not in result:
                 result["found_cpu_s"] = cpu_seconds(process.pid)
                 if args.until_found:
-                    os.killpg(process.pid, signal.SIGKILL)
+                    process.send_signal(signal.SIGINT)
     timeout.cancel()
     return {**result, "exit": process.wait(), "wall_s": round(time.monotonic() - start)}
 
@@ -81,7 +92,7 @@ def depth(summary):
     """How many of the concurrent tests have had enough schedules."""
     tests = json.loads(summary.read_text()).get("tests", {}).values()
     listed = [test for test in tests if "profile" in test]
-    concurrent = [test for test in listed if set(test["profile"]["uses"]) - {"randomness"}]
+    concurrent = [test for test in listed if set(test["profile"]["uses"]) - SEQUENTIAL]
     enough = sum(test["schedules"] >= ENOUGH_SCHEDULES for test in concurrent)
     flaky = sum(test["failed"] > 0 and test["passed"] > 0 for test in tests)
     return {"searched": f"{enough}/{len(concurrent)}", "flaky": flaky}
