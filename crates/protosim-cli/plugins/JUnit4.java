@@ -3,6 +3,7 @@ package protosim;
 import java.lang.reflect.Method;
 import java.util.ArrayList;
 import java.util.Arrays;
+import java.util.Comparator;
 import java.util.HashSet;
 import java.util.List;
 import java.util.Set;
@@ -17,6 +18,7 @@ import org.junit.runner.RunWith;
 import org.junit.runner.Runner;
 import org.junit.runner.manipulation.Filter;
 import org.junit.runner.manipulation.NoTestsRemainException;
+import org.junit.runner.manipulation.Sorter;
 import org.junit.runner.notification.Failure;
 import org.junit.runner.notification.RunListener;
 
@@ -35,8 +37,11 @@ public final class JUnit4 extends RunListener {
             Selected selected = new Selected(selection);
             selected.apply(runner);
             runner.getDescription().getChildren().forEach(listener::add);
-            selected.prefix.addAll(listener.progress.skipPrefix());
+            selected.unwanted.addAll(listener.progress.select());
             selected.apply(runner);
+            if (listener.progress.hasOrder()) {
+                new Sorter(Comparator.comparingInt(listener::rank)).apply(runner);
+            }
         } catch (NoTestsRemainException none) {
             System.exit(0);
         }
@@ -55,6 +60,10 @@ public final class JUnit4 extends RunListener {
         }
         return candidate.isAnnotationPresent(RunWith.class)
                 || junit.framework.Test.class.isAssignableFrom(candidate);
+    }
+
+    private int rank(Description test) {
+        return test.getChildren().stream().mapToInt(this::rank).min().orElse(progress.rank(test));
     }
 
     private void add(Description test) {
@@ -108,7 +117,7 @@ public final class JUnit4 extends RunListener {
     /** Applies the method patterns and the categories of a selection. */
     private static final class Selected extends Filter {
         /** The tests that the simulator has skipped. */
-        final Set<Description> prefix = new HashSet<>();
+        final Set<Description> unwanted = new HashSet<>();
 
         private final Selection selection;
 
@@ -121,7 +130,7 @@ public final class JUnit4 extends RunListener {
             if (test.isSuite()) {
                 return test.getChildren().stream().anyMatch(this::shouldRun);
             }
-            if (prefix.contains(test)) {
+            if (unwanted.contains(test)) {
                 return false;
             }
             return selection.includes(test.getClassName(), String.valueOf(test.getMethodName()))

@@ -3,6 +3,10 @@ package protosim;
 import java.io.StringReader;
 import java.lang.annotation.Annotation;
 import java.lang.reflect.AnnotatedElement;
+import java.util.ArrayList;
+import java.util.Arrays;
+import java.util.Comparator;
+import java.util.List;
 import java.util.Map;
 import java.util.Properties;
 import java.util.concurrent.ConcurrentHashMap;
@@ -13,6 +17,7 @@ import org.junit.platform.engine.TestDescriptor;
 import org.junit.platform.engine.TestExecutionResult;
 import org.junit.platform.engine.TestSource;
 import org.junit.platform.engine.discovery.DiscoverySelectors;
+import org.junit.platform.engine.support.descriptor.ClassSource;
 import org.junit.platform.engine.support.descriptor.MethodSource;
 import org.junit.platform.launcher.PostDiscoveryFilter;
 import org.junit.platform.launcher.TagFilter;
@@ -103,8 +108,13 @@ public final class Platform implements TestExecutionListener, PostDiscoveryFilte
         for (TestIdentifier engine : plan.getRoots()) {
             plan.getChildren(engine).forEach(this::add);
         }
-        for (TestIdentifier test : progress.skipPrefix()) {
+        for (TestIdentifier test : progress.select()) {
             remove(DESCRIPTORS.get(test.getUniqueId()));
+        }
+        if (progress.hasOrder()) {
+            for (TestIdentifier engine : plan.getRoots()) {
+                reorder(DESCRIPTORS.get(engine.getUniqueId()));
+            }
         }
     }
 
@@ -167,13 +177,42 @@ public final class Platform implements TestExecutionListener, PostDiscoveryFilte
     }
 
     private static boolean isDisabled(AnnotatedElement element) {
+        return isAnnotated(element, "org.junit.jupiter.api.Disabled", "org.junit.Ignore");
+    }
+
+    private static boolean isAnnotated(AnnotatedElement element, String... names) {
         for (Annotation annotation : element.getAnnotations()) {
-            String name = annotation.annotationType().getName();
-            if (name.equals("org.junit.jupiter.api.Disabled") || name.equals("org.junit.Ignore")) {
+            if (Arrays.asList(names).contains(annotation.annotationType().getName())) {
                 return true;
             }
         }
         return false;
+    }
+
+    private void reorder(TestDescriptor container) {
+        if (container == null || declaresOrder(container)) {
+            return;
+        }
+        List<TestDescriptor> children = new ArrayList<>(container.getChildren());
+        children.sort(Comparator.comparingInt(this::rank));
+        for (TestDescriptor child : children) {
+            container.removeChild(child);
+            container.addChild(child);
+            reorder(child);
+        }
+    }
+
+    private int rank(TestDescriptor test) {
+        int own = progress.rank(TestIdentifier.from(test));
+        return test.getChildren().stream().mapToInt(this::rank).min().orElse(own);
+    }
+
+    private static boolean declaresOrder(TestDescriptor container) {
+        TestSource source = container.getSource().orElse(null);
+        return source instanceof ClassSource && isAnnotated(
+                ((ClassSource) source).getJavaClass(),
+                "org.junit.jupiter.api.TestMethodOrder",
+                "org.junit.jupiter.api.TestClassOrder");
     }
 
     /** Removes a test, and the containers that this leaves empty. */

@@ -21,11 +21,13 @@ final class Progress<T> {
         String file;
         State state;
         Throwable failure;
+        int rank = Integer.MAX_VALUE;
     }
 
     private final Map<T, Test> tests = new LinkedHashMap<>();
     private final Set<String> names = new HashSet<>();
     private final Threads threads = new Threads();
+    private String order;
 
     /** Adds the next test in the order of execution, unless it is known. */
     synchronized void add(T id, String name, Class<?> owner, boolean isDisabled) {
@@ -42,8 +44,37 @@ final class Progress<T> {
         tests.put(id, test);
     }
 
+    /** Asks the simulator which tests it wants, and returns the others. */
+    synchronized List<T> select() {
+        order = Reporter.collected();
+        if (order == null) {
+            return skipPrefix();
+        }
+        List<T> unlisted = new ArrayList<>();
+        for (T id : tests.keySet()) {
+            Test test = tests.get(id);
+            int position = Reporter.find(order, test.name);
+            if (position < 0) {
+                test.state = State.DONE;
+                unlisted.add(id);
+            } else {
+                test.rank = position;
+            }
+        }
+        return unlisted;
+    }
+
+    synchronized boolean hasOrder() {
+        return order != null;
+    }
+
+    /** Lower ones come first in that order. A container has no rank of its own. */
+    synchronized int rank(T id) {
+        return tests.containsKey(id) ? tests.get(id).rank : Integer.MAX_VALUE;
+    }
+
     /** Finds the first test that the simulator wants, and returns those before it. */
-    synchronized List<T> skipPrefix() {
+    private List<T> skipPrefix() {
         List<T> prefix = new ArrayList<>();
         for (T id : tests.keySet()) {
             Test test = tests.get(id);

@@ -9,11 +9,14 @@ import java.io.StringWriter;
 import java.io.UncheckedIOException;
 import java.net.URISyntaxException;
 import java.nio.charset.StandardCharsets;
+import java.nio.file.Files;
+import java.nio.file.Paths;
 import java.security.CodeSource;
 
 /** Sends reports to protosim as lines of JSON, and waits for the answer to each. */
 final class Reporter {
     private static final String DEVICE = "/dev/assertions";
+    private static final String RESUME_FILE = "/run/protosim/resume";
 
     /** The simulator splits longer lines. */
     private static final int MAX_TEXT = 50_000;
@@ -25,6 +28,25 @@ final class Reporter {
     // Unlike the channels of `java.nio`, these streams ignore interrupts.
     private static FileOutputStream reports;
     private static FileInputStream answers;
+
+    /** Returns the JSON array of the tests to run, or null for all in their own order. */
+    static String collected() {
+        if (send(report("collected", ""))) {
+            return null;
+        }
+        try {
+            return new String(Files.readAllBytes(Paths.get(RESUME_FILE)), StandardCharsets.UTF_8);
+        } catch (IOException error) {
+            throw new UncheckedIOException(error);
+        }
+    }
+
+    /** Where that array has a test, or -1. The JDK has no parser for JSON. */
+    static int find(String array, String test) {
+        StringBuilder json = new StringBuilder();
+        quote(json, test);
+        return array.indexOf(json.toString());
+    }
 
     /** Returns whether the test should run. */
     static boolean started(String test, String file) {
@@ -86,7 +108,7 @@ final class Reporter {
         return report;
     }
 
-    /** Returns whether the answer is `run N`, as opposed to `skip`. */
+    /** Returns whether the answer is `run N`, as opposed to `skip` or `order`. */
     private static synchronized boolean send(StringBuilder report) {
         try {
             if (reports == null) {
@@ -116,7 +138,10 @@ final class Reporter {
     private static void quote(StringBuilder json, String text) {
         json.append('"');
         for (char letter : text.toCharArray()) {
-            if (letter < ' ') {
+            int shortEscape = "\b\t\n\f\r".indexOf(letter);
+            if (shortEscape >= 0) {
+                json.append('\\').append("btnfr".charAt(shortEscape));
+            } else if (letter < ' ') {
                 json.append(letter < 16 ? "\\u000" : "\\u001");
                 json.append(Integer.toHexString(letter % 16));
             } else if (letter == '"' || letter == '\\') {

@@ -51,7 +51,6 @@ def flatten(suite):
 
 def reorder(suite):
     """Returns a suite of the listed tests. One that runs twice gets a second instance."""
-    occurrences.clear()
     tests = {unique_name(test): test for test in flatten(suite)}
     ordered = unittest.TestSuite()
     seen = set()
@@ -133,10 +132,10 @@ class Runner(unittest.TextTestRunner):
         self.failfast = False
         # Otherwise each run would inherit a collection that is nearly due.
         gc.collect()
-        try:
-            skip_to_first_test(suite)
-        except reporter.NewOrder:
+        if reporter.collected():
             suite = reorder(suite)
+        else:
+            skip_to_first_test(suite)
         with reporter.watching_threads():
             return super().run(suite)
 

@@ -9,7 +9,8 @@ use serde::{Deserialize, Serialize};
 
 use crate::time_skip::parse;
 
-const SECOND: u64 = Span::from_secs(1).as_ns();
+/// The period of a [`Circumstance::Phase`], in nanoseconds.
+pub const SECOND: u64 = Span::from_secs(1).as_ns();
 
 /// One way in which the machine of a test command differs from the usual one.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]

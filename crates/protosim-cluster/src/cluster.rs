@@ -102,6 +102,8 @@ pub(crate) struct Learned {
     pub(crate) tests: Option<BTreeMap<u64, (String, TestProfile)>>,
     /// The tests on which the results of others have turned out to depend, the latest one last.
     pub(crate) culprits: Vec<String>,
+    /// The tests that the runner has skipped in the inventory.
+    pub(crate) skipped_tests: BTreeSet<String>,
     /// The tests that the inventory has had to stop.
     pub(crate) costly_tests: BTreeSet<String>,
     pub(crate) test_surveys: BTreeMap<String, Arc<Survey>>,

@@ -184,21 +184,24 @@ pub struct InventoryPlan {
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 #[serde(deny_unknown_fields, default)]
 pub struct Order {
-    /// The tests that run. The default is all. pytest and `unittest` keep the order of this list.
+    /// The tests that run. The default is all. Runners with a plugin follow this list.
     #[serde(skip_serializing_if = "Vec::is_empty")]
     pub tests: Vec<String>,
-    /// The seed with which Go or GoogleTest shuffles them.
+    /// The seed with which Go, Rust or GoogleTest shuffles them.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub shuffle: Option<u32>,
     /// Whether each runs twice in the same process.
     #[serde(skip_serializing_if = "std::ops::Not::not")]
     pub twice: bool,
+    /// Whether the run ends as soon as a plugin has reported a result for each of them.
+    #[serde(skip_serializing_if = "std::ops::Not::not")]
+    pub skip_exit: bool,
 }
 
 impl Order {
     /// Only these tests, once each.
     pub const fn of(tests: Vec<String>) -> Self {
-        Self { tests, shuffle: None, twice: false }
+        Self { tests, shuffle: None, twice: false, skip_exit: true }
     }
 }
 

@@ -23,7 +23,7 @@ impl Cluster {
     /// runs.
     #[must_use]
     pub fn draw(self: &Arc<Self>, seed: Seed, overrides: &Overrides) -> Scenario {
-        let single = self.test_of(seed).map(|test| TestStudy::new(self, test));
+        let single = self.test_of(seed).map(|(test, profile)| TestStudy::new(self, test, profile));
         let study: &dyn Study = match &single {
             Some(single) => single,
             None => self,

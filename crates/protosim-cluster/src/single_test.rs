@@ -29,15 +29,13 @@ impl Cluster {
     }
 
     /// `None` if the seed runs the whole suite. The first call may have to run seed 0.
-    pub(crate) fn test_of(self: &Arc<Self>, seed: Seed) -> Option<String> {
+    pub(crate) fn test_of(self: &Arc<Self>, seed: Seed) -> Option<(String, TestProfile)> {
         let first_seed = seed.number() - seed.number() % TestProfile::SEEDS;
         if !self.config.load.lists_tests || first_seed == 0 {
             return None;
         }
         self.list_tests(LOOKUP_LIMIT);
-        let learned = lock(&self.learned);
-        let (name, _) = learned.tests.as_ref()?.get(&first_seed)?;
-        Some(name.clone())
+        lock(&self.learned).tests.as_ref()?.get(&first_seed).cloned()
     }
 
     /// All tests in the suite's own order. The first call may have to run seed 0.
@@ -69,6 +67,7 @@ impl Cluster {
     pub(crate) fn learn_tests(&self, inventory: &mut Outcome) {
         let Some(details) = &mut inventory.programs else { return };
         crate::inventory::assign_seeds(&mut details.tests);
+        lock(&self.learned).skipped_tests.extend(details.skipped_tests.iter().cloned());
         for (name, test) in &details.tests {
             if let Some(profile) = &test.profile {
                 let tests = &mut lock(&self.learned).tests;
@@ -85,12 +84,13 @@ impl Cluster {
 pub(crate) struct TestStudy<'a> {
     cluster: &'a Arc<Cluster>,
     pub(crate) test: String,
+    profile: TestProfile,
     survey: OnceCell<Arc<Survey>>,
 }
 
 impl<'a> TestStudy<'a> {
-    pub(crate) const fn new(cluster: &'a Arc<Cluster>, test: String) -> Self {
-        Self { cluster, test, survey: OnceCell::new() }
+    pub(crate) const fn new(cluster: &'a Arc<Cluster>, test: String, profile: TestProfile) -> Self {
+        Self { cluster, test, profile, survey: OnceCell::new() }
     }
 
     fn survey(&self) -> &Survey {
@@ -114,6 +114,14 @@ impl Study for TestStudy<'_> {
 
     fn has_long_sleeps(&self) -> bool {
         self.survey().has_long_sleeps
+    }
+
+    fn clock_readings(&self) -> &[u64] {
+        &self.survey().clock_readings
+    }
+
+    fn tests(&self) -> Vec<(String, TestProfile)> {
+        vec![(self.test.clone(), self.profile.clone())]
     }
 
     fn is_single_test(&self) -> bool {

@@ -307,16 +307,20 @@ fn check_requests(cluster: &Cluster, requests: u32) -> Result<(), String> {
 
 fn invalid_order(config: &Config, section: &Section) -> Option<&'static str> {
     let order = section.order.as_ref()?;
-    match config.load.reordering {
-        _ if section.test.is_some() || section.inventory.is_some() => {
-            Some("`order` excludes `test` and `inventory`")
-        }
-        Reordering::Fixed => Some("`order` needs pytest, unittest, `go test` or GoogleTest"),
-        Reordering::Listed if order.shuffle.is_some() || order.tests.is_empty() => {
-            Some("this runner needs a list in `tests`, and no `shuffle`")
-        }
-        Reordering::Listed | Reordering::Shuffled => None,
+    let reordering = config.load.reordering;
+    if section.test.is_some() || section.inventory.is_some() {
+        return Some("`order` excludes `test` and `inventory`");
     }
+    if reordering == Reordering::Fixed {
+        return Some("this runner cannot change the order of its tests");
+    }
+    if !reordering.is_seeded() && (order.shuffle.is_some() || order.tests.is_empty()) {
+        return Some("this runner needs a list in `tests`, and no `shuffle`");
+    }
+    if order.twice && !reordering.can_repeat() {
+        return Some("this runner cannot run a test `twice`");
+    }
+    None
 }
 
 fn invalid_circumstance(

@@ -168,7 +168,7 @@ pub trait Workload: Debug + Send + Sync {
 /// A point at which a suite waits while a boot looks for one of its tests.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub enum Gate {
-    /// No program has started.
+    /// The order of the next tests is still open.
     Start,
     /// The test with this name is next.
     Before(String),

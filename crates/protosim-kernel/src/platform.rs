@@ -60,6 +60,8 @@ pub struct Turn {
     pub clocks: Clocks,
     /// The number of clock reads after which the thread returns with [`Trap::Preempted`].
     pub clock_reads: u32,
+    /// How many reads so far were of the wall clock.
+    pub wall_clock_reads: u8,
     /// Whether the platform wants to look for a spin loop at once. The kernel keeps this from one
     /// turn of a thread to the next.
     pub may_spin: bool,
@@ -87,6 +89,7 @@ impl Turn {
         Self {
             clocks,
             clock_reads: Self::CLOCK_READS,
+            wall_clock_reads: 0,
             may_spin: false,
             tripwires: Vec::new(),
             is_resuming: false,

@@ -77,6 +77,8 @@ pub struct Survey {
     /// Whether the threads of a single test sleep for longer than an ordinary hold lasts. The
     /// caller measures this too.
     pub has_long_sleeps: bool,
+    /// When such a test reads the wall clock, in nanoseconds from its start. Also from the caller.
+    pub clock_readings: Vec<u64>,
 }
 
 /// An instruction that a thread has executed during a survey.

@@ -136,7 +136,7 @@ pub(crate) fn store(words: &[Word], values: &[u64]) {
     }
 }
 
-/// The clocks of a turn. A read changes only `reads_left`, so no signal can interrupt it halfway.
+/// The clocks of a turn. Only `reads_left` moves them, so no signal can interrupt that halfway.
 #[derive(Debug)]
 #[repr(C)]
 pub(crate) struct Clock {
@@ -145,6 +145,8 @@ pub(crate) struct Clock {
     pub(crate) last_realtime: Word,
     /// How often the guest may still read a clock before it must enter the simulated kernel.
     pub(crate) reads_left: Word,
+    /// How many reads were of the wall clock.
+    pub(crate) wall_reads: Word,
 }
 
 #[derive(Debug)]

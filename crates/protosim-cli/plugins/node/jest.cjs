@@ -39,6 +39,7 @@ function wrapFramework(module, hook) {
   module.exports = async (globalConfig, config, environment, runtime, file, ...rest) => {
     replaceRandom(environment.global.Math);
     hook(file, environment, runtime);
+    if (reporter.omits(file)) skipLoading(file, environment, runtime);
     try {
       return await runFile(globalConfig, config, environment, runtime, file, ...rest);
     } catch (error) {
@@ -47,6 +48,14 @@ function wrapFramework(module, hook) {
       throw error;
     }
   };
+}
+
+/** Jest fails a file without any test, so it gets a skipped one instead of its own. */
+function skipLoading(file, { global }, runtime) {
+  wrap(runtime, "requireModule", (requireModule, from, name, ...rest) => {
+    if (from !== file || name || !global.it) return requireModule(from, name, ...rest);
+    global.it.skip("omitted", () => {});
+  });
 }
 
 function hookCircus(file, environment) {
@@ -60,8 +69,12 @@ function hookCircus(file, environment) {
     if (name === "setup") {
       const globals = event.runtimeGlobals ?? environment.global;
       globals.test.concurrent = globals.test;
+    } else if (name === "run_start") {
+      reorderCircus(file, state.rootDescribeBlock);
+    } else if (name === "run_describe_start") {
+      if (!hasWantedTest(file, event.describeBlock, state)) event.describeBlock.mode = "skip";
     } else if (name === "test_start" && isSelected(test, state)) {
-      if (!reporter.start(file, titlesOf(test))) test.mode = "skip";
+      if (!reporter.start(test, file, titlesOf(test))) test.mode = "skip";
     } else if (name === "test_skip") {
       reporter.finish({ skipped: true });
     } else if (name === "test_done") {
@@ -73,6 +86,18 @@ function hookCircus(file, environment) {
       reporter.fail(file, [], state.unhandledErrors.map(circusError));
     }
   });
+}
+
+function reorderCircus(file, { children = [] }) {
+  reporter.collected()?.sort(children, (node) => reporter.nameOf(file, titlesOf(node)));
+  for (const child of children) reorderCircus(file, child);
+}
+
+function hasWantedTest(file, node, state) {
+  if (!node.children) return isSelected(node, state) && reporter.wants(node, file, titlesOf(node));
+  // Before version 26, a group has a separate list for its tests.
+  const children = node.type ? node.children : [...node.tests, ...node.children];
+  return children.some((child) => hasWantedTest(file, child, state));
 }
 
 function titlesOf(node) {
@@ -103,7 +128,7 @@ function hookJasmine(file, { global }, runtime) {
       isHooked = true;
       global.it.concurrent = global.it;
       wrap(global.jasmine.getEnv(), "execute", function (execute, ...args) {
-        for (const child of this.topSuite().children) hookJasmineNode(file, [], child);
+        hookJasmineSuite(file, [], this.topSuite());
         return execute(...args);
       });
     }
@@ -111,12 +136,16 @@ function hookJasmine(file, { global }, runtime) {
   });
 }
 
-function hookJasmineNode(file, parentTitles, node) {
-  const titles = [...parentTitles, node.description];
-  if (node.children) {
-    for (const child of node.children) hookJasmineNode(file, titles, child);
-    return;
+function hookJasmineSuite(file, titles, { children }) {
+  const titlesOfChild = (child) => [...titles, child.description];
+  reporter.collected()?.sort(children, (child) => reporter.nameOf(file, titlesOfChild(child)));
+  for (const child of children) {
+    const hook = child.children ? hookJasmineSuite : hookJasmineTest;
+    hook(file, titlesOfChild(child), child);
   }
+}
+
+function hookJasmineTest(file, titles, node) {
   // Otherwise an unhandled rejection would fail some later test.
   wrap(node, "beforeAndAfterFns", (beforeAndAfterFns) => {
     const hooks = beforeAndAfterFns();
@@ -127,7 +156,7 @@ function hookJasmineNode(file, parentTitles, node) {
     if (enabled === false || node.disabled || node.markedPending || node.markedTodo) {
       return execute(onComplete, enabled);
     }
-    if (!reporter.start(file, titles)) node.pend();
+    if (!reporter.start(node, file, titles)) node.pend();
     return execute(() => {
       const errors = node.result.failedExpectations.map(jasmineError);
       reporter.finish({ errors, skipped: node.markedPending });

@@ -6,7 +6,14 @@ const { createHook } = require("async_hooks");
 const { wrap } = require("./patch.cjs");
 const reporter = require("./reporter.cjs");
 
+const { setImmediate } = globalThis;
 const file = process.argv[1];
+const hasOneFile = Boolean(process.env.NODE_TEST_CONTEXT);
+
+// The tests and suites that wait to be sorted.
+const declared = [];
+// Those that have run any hook, and so must run the later ones.
+const active = new WeakSet();
 
 function install() {
   // The class is not exported, but its instances are asynchronous resources. The root is first.
@@ -25,10 +32,24 @@ function hookTests(Test) {
   wrap(Test.prototype, "hasConcurrency", function (hasConcurrency) {
     return isGroup(this) ? this.activeSubtests < 1 : hasConcurrency();
   });
+  wrap(Test.prototype, "start", function (start) {
+    if (!hasOneFile || !isGroup(this.parent) || !reporter.collected()) return start();
+    // A `before` hook starts at once, and its `after` hook must clean up.
+    if (reporter.omits(file) && this.root?.hooks.before.length === 0) process.exit(0);
+    // A test starts when it is declared, and so before its siblings are known.
+    if (declared.length === 0) setImmediate(startInOrder);
+    return new Promise((resolve) => declared.push({ test: this, start: () => resolve(start()) }));
+  });
   wrap(Test.prototype, "run", function (run, ...args) {
     // Hooks, suites and files are subclasses.
     const isUnit = this.constructor === Test && this.parent && isGroup(this.parent);
     return isUnit && !this.skipped ? runUnit(this, run) : run(...args);
+  });
+  wrap(Test.prototype, "runHook", function (runHook, ...args) {
+    const isIdle = this.parent && isGroup(this) && !hasWantedTest(this) && !reporter.runsAll();
+    if (isIdle && !active.has(this)) return Promise.resolve();
+    active.add(this);
+    return runHook(...args);
   });
   wrap(Test.prototype, "postRun", function (postRun, ...args) {
     if (this.parent && isGroup(this) && this.error && this.error.failureType !== "subtestsFailed") {
@@ -36,6 +57,18 @@ function hookTests(Test) {
     }
     return postRun(...args);
   });
+}
+
+function hasWantedTest(test) {
+  if (test.skipped) return false;
+  if (!isGroup(test)) return reporter.wants(test, file, titlesOf(test));
+  // An asynchronous suite may have yet to declare its tests.
+  return test.subtests.length === 0 || test.subtests.some(hasWantedTest);
+}
+
+function startInOrder() {
+  reporter.collected().sort(declared, ({ test }) => reporter.nameOf(file, titlesOf(test)));
+  for (const { start } of declared.splice(0)) start();
 }
 
 /** Whether this is the root, or a suite that is not inside a test. */
@@ -50,7 +83,7 @@ async function runUnit(test, run) {
   await parent.runHook("before", parent.getRunArgs()).catch(() => {});
   parent.activeSubtests--;
 
-  if (!reporter.start(file, titlesOf(test))) {
+  if (!reporter.start(test, file, titlesOf(test))) {
     test.skip();
     test.fn = () => {};
     test.expectedAssertions = undefined;

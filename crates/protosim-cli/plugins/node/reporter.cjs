@@ -1,18 +1,20 @@
-// The protocol with the simulator: each report is one JSON line, answered by `skip` or `run N`.
+// The protocol with the simulator: see `plugin.rs`.
 
 "use strict";
 
 // Tests may mock any of these, or change the directory.
-const { openSync, readSync, writeSync } = require("fs");
+const { openSync, readFileSync, readSync, writeSync } = require("fs");
 const { relative } = require("path");
 const { inspect } = require("util");
-const { stringify } = JSON;
+const { parse, stringify } = JSON;
 const { Promise, setImmediate } = globalThis;
 const root = process.cwd();
 
+const { Order, SEPARATOR } = require("./order.cjs");
 const { wrap } = require("./patch.cjs");
 const uses = require("./uses.cjs");
 
+const RESUME_FILE = "/run/protosim/resume";
 const MAX_TEXT_LENGTH = 50000;
 const COLOUR = /\x1b\[[0-9;]*m/g;
 const FRAME = /^\s+at /;
@@ -20,8 +22,15 @@ const INTERNAL_FRAME = /[ (]node:|\((<anonymous>|index \d+)\)$/;
 
 const answer = Buffer.alloc(64);
 const names = new Set();
+const decisions = new WeakMap();
+let testsBegun = 1;
 let channel = null;
 let running = null;
+let order;
+// The test that the simulator expects next, until it is running.
+let announced = null;
+let hasRunAny = false;
+let hasSkipped = false;
 
 function send(report) {
   channel ??= openSync("/dev/assertions", "r+");
@@ -35,8 +44,31 @@ function replaceLoneSurrogates(_key, value) {
   return typeof value === "string" ? value.replace(/[\ud800-\udfff]/gu, "\ufffd") : value;
 }
 
+/** Returns the `Order` of this run, or null. Runs of several tests are forked in the first call. */
+function collected() {
+  if (order === undefined) {
+    const hasOrder = send({ event: "collected" }) === "order";
+    order = hasOrder ? new Order(parse(readFileSync(RESUME_FILE, "utf8"))) : null;
+  }
+  return order;
+}
+
+/** Whether it is already known that no test of this file will run. */
+function omits(file) {
+  return Boolean(order) && !order.reaches(nameOf(file, []));
+}
+
+/** Whether the simulator has left the suite as it is, so far. */
+function runsAll() {
+  return !collected() && !hasSkipped;
+}
+
+function nameOf(file, titles) {
+  return [relative(root, file) || ".", ...titles].join(SEPARATOR);
+}
+
 function uniqueName(file, titles) {
-  const plain = [relative(root, file), ...titles].join(" > ");
+  const plain = nameOf(file, titles);
   let name = plain;
   for (let count = 2; names.has(name); count++) name = `${plain} #${count}`;
   names.add(name);
@@ -63,17 +95,51 @@ function formatErrors(errors) {
   return [...texts].join("\n\n").replace(COLOUR, "").slice(0, MAX_TEXT_LENGTH);
 }
 
+/**
+ * Whether a test is to run. Plugins may ask ahead, in the order of execution, to save the hooks of
+ * groups without such a test. `key` is the runner's object for it.
+ */
+function wants(key, file, titles) {
+  if (!decisions.has(key)) {
+    const test = uniqueName(file, titles);
+    const isWanted = collected() ? order.tests.has(test) : hasRunAny || announce(test, file);
+    decisions.set(key, { test, isWanted });
+  }
+  return decisions.get(key).isWanted;
+}
+
+/** Returns false if the simulator skips this test. It does so only before the first that runs. */
+function announce(test, file) {
+  if (announced === test) return true;
+  abandonAnnounced();
+  if (send({ event: "started", test, file }) === "skip") {
+    hasSkipped = true;
+    return false;
+  }
+  announced = test;
+  hasRunAny = true;
+  return true;
+}
+
+/** A hook of its group has failed, or has skipped it. */
+function abandonAnnounced() {
+  if (announced !== null) send({ event: "skipped", test: announced });
+  announced = null;
+}
+
 /** Returns whether the test is to run. If so, `finish` must follow. */
-function start(file, titles) {
-  const test = uniqueName(file, titles);
-  if (send({ event: "started", test, file }) === "skip") return false;
+function start(key, file, titles) {
+  if (!wants(key, file, titles)) return false;
+  const { test } = decisions.get(key);
+  announce(test, file);
+  announced = null;
 
   running = { test, errors: [], handlers: uncaughtErrorHandlers() };
   uses.prepare();
   // The machine is forked during this call.
   const seed = Number(send({ event: "ready", test }).slice("run ".length));
   // Two tests must not share a sequence even if they share a seed: random ids would collide.
-  uses.start(seed + names.size);
+  uses.start(seed + testsBegun++);
   return true;
 }
 
@@ -94,7 +160,7 @@ function fail(file, titles, errors) {
     running.errors.push(...errors);
     return;
   }
-  const test = [relative(root, file) || ".", ...titles].join(" > ");
+  const test = nameOf(file, titles);
   send({ event: "failed", test, file, text: formatErrors(errors) });
 }
 
@@ -122,6 +188,19 @@ function awaitRejections() {
 
 process.on("exit", (code) => {
   finish({ errors: [`the process exited with code ${code} during the test`] });
+  abandonAnnounced();
 });
 
-module.exports = { awaitRejections, blameUncaughtErrors, fail, finish, start };
+module.exports = {
+  abandonAnnounced,
+  awaitRejections,
+  blameUncaughtErrors,
+  collected,
+  fail,
+  finish,
+  nameOf,
+  omits,
+  runsAll,
+  start,
+  wants,
+};

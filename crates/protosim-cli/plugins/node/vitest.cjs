@@ -60,15 +60,32 @@ function hookRunner(runner, reporter) {
     reporter.fail(fileOf(suite), titlesOf(suite), suite.result?.errors ?? []);
   }
 
+  function reorder({ tasks = [] }) {
+    reporter.collected()?.sort(tasks, (task) => reporter.nameOf(fileOf(task), titlesOf(task)));
+    tasks.forEach(reorder);
+  }
+
+  function hasWantedTest(task) {
+    if (task.mode !== "run" && task.mode !== "queued") return false;
+    // Such a task has an error to report, or has yet to choose its order.
+    if (task.result?.state === "fail" || task.tasks?.length === 0) return true;
+    if (task.shuffle || runner.config.sequence?.shuffle) return true;
+    return task.tasks?.some(hasWantedTest) ?? reporter.wants(task, fileOf(task), titlesOf(task));
+  }
+
   wrap(runner, "onBeforeRunSuite", (onBeforeRunSuite, suite) => {
     // A file that failed to load gets no `onAfterRunSuite`.
     reportSuiteErrors(suite);
     runner.config.bail = 0;
     for (const task of suite.tasks) Object.assign(task, { concurrent: false, retry: 0 });
+    if (suite.filepath) reorder(suite);
+    if (suite.mode !== "todo" && !hasWantedTest(suite)) suite.mode = "skip";
     return onBeforeRunSuite(suite);
   });
   wrap(runner, "onAfterRunSuite", (onAfterRunSuite, suite) => {
     reportSuiteErrors(suite);
+    // A worker may be killed, rather than exit.
+    if (suite.filepath) reporter.abandonAnnounced();
     return onAfterRunSuite(suite);
   });
   wrap(runner, "onBeforeRunTask", async (onBeforeRunTask, test) => {
@@ -78,7 +95,7 @@ function hookRunner(runner, reporter) {
     if (test.result?.state === "fail") {
       // It will not run, like a forbidden `test.only`.
       reporter.fail(fileOf(test), titlesOf(test), test.result.errors ?? []);
-    } else if (!reporter.start(fileOf(test), titlesOf(test))) {
+    } else if (!reporter.start(test, fileOf(test), titlesOf(test))) {
       test.mode = "skip";
     }
   });

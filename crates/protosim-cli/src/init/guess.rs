@@ -55,7 +55,7 @@ const DEPENDENCIES: &str = "activemq adminer azurite cassandra clickhouse-server
     rabbitmq valkey vault zookeeper";
 
 /// These have the files of other projects, even if they are committed.
-const FOREIGN_DIRECTORIES: [&str; 6] =
+pub(crate) const FOREIGN_DIRECTORIES: [&str; 6] =
     ["deps", "node_modules", "site-packages", "target", "vendor", "venv"];
 
 const ASK_FOR_COMMAND: &str =

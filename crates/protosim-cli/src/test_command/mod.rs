@@ -10,6 +10,7 @@
 
 mod args;
 mod build;
+mod certificates;
 mod mirror;
 mod plan;
 mod recorder;
@@ -51,6 +52,7 @@ pub(crate) fn run(
         launches: plan.launches(&host).map_err(CliError::usage)?,
         native: plan.native,
         files: plan.files,
+        valid_days: certificates::valid_days(host.directory.as_ref()),
         within: args.within(),
         max_delay,
         web_races: args.web_races.then(|| args.database.clone()),

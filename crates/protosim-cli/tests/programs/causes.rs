@@ -25,7 +25,7 @@ fn check_native_commands(project: &Project, output: &Output, count: usize) {
     let commands = Vec::from_iter(commands);
     assert_eq!(commands.len(), count, "{}", output.text);
     for command in commands {
-        project.shell(command).exits(1);
+        project.shell(command).exits(if command.contains("cargo") { 101 } else { 1 });
     }
 }
 
@@ -57,6 +57,7 @@ fn each_circumstance_is_found_and_named() {
             "environment    stamps fails if file times are as coarse",
             "$ taskset -c 0 sh suite",
             "$ TZ=Pacific/Auckland sh suite",
+            "$ faketime 2028-02-29T12:00:00Z sh suite",
         ],
     );
 }
@@ -252,4 +253,113 @@ fn wakeup_from_a_sleeping_thread_is_lost_and_announced_after_a_warning() {
     project.shell("c++ -O1 a.cc -lgtest -lgtest_main").exits(exit::OK);
     test(&project, "--seeds 0..100", "./a.out")
         .has(exit::NO_PROGRESS, &["warning: margin: Channel.Close", "found: Channel.Close fails"]);
+}
+
+#[test_kind::slow]
+fn native_command_of_cargo_fails() {
+    let project =
+        with_file("Cargo.toml", "package = { name = 'a', edition = '2021' }\n[workspace]");
+    project.write(
+        "src/lib.rs",
+        "pub static DIRT: std::sync::OnceLock<()> = std::sync::OnceLock::new();
+        #[test] fn a_victim() { assert!(DIRT.get().is_none()); }
+        #[test] fn b() {} #[test] fn c() {} #[test] fn d() {}
+        #[test] fn polluter() { DIRT.set(()).unwrap(); }",
+    );
+    let output = test(&project, "--seeds 0..9", "cargo test --offline");
+    output.has(exit::OK, &["order          a_victim fails after polluter ("]);
+    check_native_commands(&project, &output, 1);
+}
+
+const NODE_TESTS: &str = "const state = new Set();
+    const check = (isFine) => { if (!isFine) throw Error('wrong state'); };
+    describe('a', () => {
+        it('victim', () => check(!state.has('dirty')));
+        it('setter', () => { state.add('ready'); });
+    });
+    describe('b', () => {
+        it('polluter', () => { state.add('dirty'); });
+        it('brittle (1 > 0)', () => check(state.has('ready')));
+    });";
+
+const NODE_CAUSES: [&str; 2] = [
+    "a > victim fails after c.test.js > b > polluter (",
+    "b > brittle (1 > 0) fails unless it runs after c.test.js > a > setter (",
+];
+
+#[test_kind::needs(npm)]
+fn runners_from_npm_reorder_their_tests() {
+    let runners = [
+        ("jest@29.7.0", "jest"),
+        ("mocha@9.2.2", "mocha *.test.js"),
+        ("vitest@3.2.4", "vitest run --globals"),
+    ];
+    for (package, script) in runners {
+        let project =
+            with_file("package.json", &format!(r#"{{"scripts": {{"test": "{script}"}}}}"#));
+        project.write("b.test.js", "it('unrelated', () => {});");
+        project.write("c.test.js", NODE_TESTS);
+        project.shell(&format!("npm install --no-audit --no-fund {package}")).exits(exit::OK);
+        let output = test(&project, "--seeds 0..2", "npm test");
+        output.has(exit::OK, &NODE_CAUSES);
+        check_native_commands(&project, &output, 1);
+    }
+}
+
+#[test_kind::needs(node)]
+fn node_reorders_its_tests_and_a_hook_that_minds_is_a_warning() {
+    let header = "const { before, describe, it } = require('node:test');";
+    let hook = "describe('c', () => { before(() => check(state.size)); it('fine', () => {}); });";
+    let project = with_file("c.test.js", &[header, NODE_TESTS, hook].concat());
+    test(&project, "--seeds 0..2", "node --test")
+        .has(exit::OK, &NODE_CAUSES)
+        .has(exit::OK, &["c.test.js > c fails if other tests are reordered or left out"]);
+}
+
+#[test_kind::needs(java, junit5)]
+fn junit_reorders_its_tests_unless_they_declare_an_order() {
+    let tests = "{ static boolean dirty;
+        @Test void a() { assert !dirty; } @Test void b() {} @Test void c() { dirty = true; } }";
+    let source = format!(
+        "import org.junit.jupiter.api.*; class Free {tests}
+        @TestMethodOrder(MethodOrderer.MethodName.class) class Fixed {tests}"
+    );
+    let project = with_file("A.java", &source);
+    let jar = "/usr/share/java/junit-platform-console-standalone.jar";
+    project.shell(&format!("javac -cp {jar} A.java")).exits(exit::OK);
+    test(&project, "--seeds 0..2", &format!("java -ea -jar {jar} -cp . -c Free -c Fixed"))
+        .has(exit::OK, &["with 1 warning", "Free#a fails after Free#c ("]);
+}
+
+#[test_kind::needs(pytest)]
+fn sequential_tests_get_the_ticks_and_numbers_that_they_observe() {
+    let project = with_file(
+        "test_a.py",
+        "import copy, random, time\n\
+         own = random.Random(); seeded = copy.deepcopy(random.Random(42))\n\
+         def test_tick(): assert int(time.time()) == int(time.time())\n\
+         def test_coin(): assert own.random() < 0.7\n\
+         def test_seeded(): assert seeded.getstate() == random.Random(42).getstate()",
+    );
+    test(&project, "--seeds 0..16", "/usr/bin/python3 -m pytest").has(
+        exit::OK,
+        &[
+            "with 2 warnings",
+            "test_tick fails if the wall clock ticks",
+            "test_coin fails with some random numbers",
+            "1 test with nothing to vary",
+        ],
+    );
+}
+
+#[test_kind::slow]
+fn new_certificate_is_valid_in_all_runs() {
+    let project = Project::empty("project");
+    project
+        .shell(
+            "openssl req -x509 -nodes -newkey ed25519 -subj /CN=a -days 200 -keyout k -out a.pem",
+        )
+        .exits(exit::OK);
+    test(&project, "--seeds 0..37", "openssl verify -CAfile a.pem a.pem")
+        .has(exit::OK, &["certificates limit the dates", "37 passed", "· date "]);
 }

@@ -25,12 +25,13 @@ run() {
   for test; do
     report started
     [ "$answer" = skip ] && continue
-    [ "$answer" = order ] && run $(tr -c a-z ' ' </run/protosim/resume) && return
     report ready
     echo "running $test"
     if $test; then report passed; else report failed; fi
   done
 }
+report collected
+[ "$answer" = order ] && set -- $(tr -c a-z ' ' </run/protosim/resume)
 run ${*:-waits plain}
 "#;
 

@@ -402,7 +402,9 @@ fn check_npm_runner(package: &str, script: &str) {
     project.write("package.json", format!(r#"{{"scripts": {{"test": "{script}"}}}}"#));
     project.write(
         "a.test.js",
-        "it('fine', () => {}); it('broken', () => { throw Error('always'); });
+        // Vitest itself reads the clock during its first test.
+        "it('first', () => { Date.now(); Date.now(); });
+        it('fine', () => {}); it('broken', () => { throw Error('always'); });
         it('coin', () => { if (Math.random() < 0.5) throw Error('tails'); });",
     );
     project.shell(&format!("npm install --no-audit --no-fund {package}")).exits(exit::OK);

@@ -12,6 +12,9 @@ use time::{UtcDateTime, Weekday};
 /// In seconds.
 const DAY: u64 = 24 * 60 * 60;
 
+/// The days from 2000 to 2099, counted from 1970.
+const DAYS: std::ops::RangeInclusive<u64> = 10_957..=47_481;
+
 /// What TLS libraries say about a certificate from the future.
 const NOT_YET_VALID: [&str; 4] = ["not yet valid", "not valid yet", "NotYetValid", "NotValidYet"];
 
@@ -20,7 +23,9 @@ const EXPIRED: [&str; 4] =
     ["certificate has expired", "certificate expired", "CertificateExpired", "CERT_HAS_EXPIRED"];
 
 /// A day from 2000 to 2099, as `YYYY-MM-DD`. It begins at midnight UTC.
-#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
+#[derive(
+    Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize, JsonSchema,
+)]
 #[serde(try_from = "String", into = "String")]
 pub struct Date {
     since_1970: Span,
@@ -33,6 +38,12 @@ impl Default for Date {
 }
 
 impl Date {
+    /// The day of a Unix time in seconds, or else the nearest one that is in range.
+    pub fn of(seconds: u64) -> Self {
+        let day = (seconds / DAY).clamp(*DAYS.start(), *DAYS.end());
+        Self { since_1970: Span::from_secs(day * DAY) }
+    }
+
     /// The day after this one.
     #[must_use]
     pub const fn next_day(self) -> Self {
@@ -118,8 +129,7 @@ impl From<Date> for String {
 /// The first day on which all certificates that exist now are valid, for a new `protosim.toml`.
 #[must_use]
 pub fn tomorrow() -> String {
-    let today = UNIX_EPOCH.elapsed().unwrap_or_default().as_secs() / DAY;
-    Date { since_1970: Span::from_secs((today + 1) * DAY) }.to_string()
+    Date::of(UNIX_EPOCH.elapsed().unwrap_or_default().as_secs()).next_day().to_string()
 }
 
 #[cfg(test)]

@@ -40,6 +40,10 @@ pub struct Load {
     pub boots_runner: bool,
     /// The names of the variables that its command inherits from the user.
     pub inherited_variables: BTreeSet<String>,
+    /// Whether its tests read the clock without the C library, and so out of libfaketime's reach.
+    pub bypasses_libc: bool,
+    /// The last day on which its certificates are valid, if it has any.
+    pub last_day: Option<super::Date>,
     /// How long after midnight the machines boot.
     pub time_of_day: Span,
     /// How a run can choose the order of its tests.
@@ -68,8 +72,24 @@ pub enum Reordering {
     Fixed,
     /// That of any list.
     Listed,
+    /// Nearly that of a list. Groups stay together, and files may keep their own order.
+    Grouped,
     /// Those that it draws from a seed. Leaving out tests does not change the order of the others.
     Shuffled,
+    /// The same, but it draws anew for each selection of tests.
+    Reshuffled,
+}
+
+impl Reordering {
+    /// Whether an order has a seed, rather than following its list.
+    pub const fn is_seeded(self) -> bool {
+        matches!(self, Self::Shuffled | Self::Reshuffled)
+    }
+
+    /// Whether a test can run twice in one process.
+    pub const fn can_repeat(self) -> bool {
+        matches!(self, Self::Listed | Self::Shuffled)
+    }
 }
 
 /// Work that servers do after they have replied. They report its arrival as an event.

@@ -13,6 +13,7 @@
 //! The caller ends the experiments by cancelling their runs. A function returns `None` if that
 //! leaves its question open.
 
+mod native;
 mod order;
 mod timing;
 
@@ -21,13 +22,14 @@ use std::sync::Arc;
 
 use protosim_engine::engine::Span;
 use protosim_engine::run::{
-    CalmResult, Cause, CauseClass, Finding, FindingKind, Outcome, Purpose, TestProfile, Verdict,
+    CalmResult, Cause, CauseClass, Finding, FindingKind, Outcome, Purpose, TestProfile, Variation,
+    Verdict,
 };
 use protosim_engine::scenario::Overrides;
 use protosim_engine::sut::Runner as _;
 use protosim_harness::search::test_queue::BASIC_SCHEDULES;
 
-use crate::circumstance::Circumstance;
+use crate::circumstance::{Circumstance, SECOND};
 use crate::cluster::Cluster;
 use crate::config::Reordering;
 use crate::machine::sanitizer;
@@ -75,8 +77,10 @@ pub(crate) fn diagnose(
         best: scenario.clone(),
         pause: Span::ZERO,
         fails_alone: false,
+        seed_matters: false,
     };
-    let mut cause = Cause { test: test.map(str::to_owned), ..diagnosis.find_cause()? };
+    let cause = diagnosis.find_cause().or_else(|| diagnosis.evident_order())?;
+    let mut cause = Cause { test: test.map(str::to_owned), ..cause };
     if diagnosis.is_hang() {
         cause.class = CauseClass::Hang;
     }
@@ -103,6 +107,8 @@ struct Diagnosis<'a> {
     pause: Span,
     /// Whether the test has failed whenever it ran alone, although with another error.
     fails_alone: bool,
+    /// Whether another seed has made it pass.
+    seed_matters: bool,
 }
 
 impl Diagnosis<'_> {
@@ -117,9 +123,16 @@ impl Diagnosis<'_> {
         let is_alone = self.isolate()?;
         self.remove_circumstances()?;
 
-        let mut cause = if is_alone { None } else { self.polluters(is_usual_order) };
+        // Other tests then only decide at which moment this one runs.
+        let needs_phase = self
+            .best
+            .cluster
+            .circumstances
+            .iter()
+            .any(|each| matches!(each, Circumstance::Phase(_)));
+        let mut cause = if is_alone || needs_phase { None } else { self.polluters(is_usual_order) };
         if cause.is_none() {
-            cause = self.circumstances();
+            cause = self.circumstances().or_else(|| self.order_of_hook());
         }
         if cause.is_some() {
             return cause;
@@ -167,7 +180,14 @@ impl Diagnosis<'_> {
 
     fn other_seeds(&self) -> u64 {
         let is_alone = self.selection().is_some_and(|order| order.tests.len() == 1);
-        if is_alone { ALONE_SEEDS } else { OTHER_SEEDS }
+        // A whole suite with delays is so slow that the time must go to the length of its holds.
+        if !is_alone && !self.best.steps.is_empty() && self.test.is_some() && !self.may_be_random()
+        {
+            return 1;
+        }
+        let is_plain =
+            self.test.as_ref().is_some_and(|(_, profile)| self.is_deterministic(profile));
+        if is_alone && !is_plain && !self.best.cluster.boot { ALONE_SEEDS } else { OTHER_SEEDS }
     }
 
     /// Keeps a change if the test still fails with any other seed. The change may only have altered
@@ -189,6 +209,7 @@ impl Diagnosis<'_> {
         for number in 0..self.other_seeds() {
             let seed = self.best.seed.derive("diagnosis", number);
             if !self.fails(&Scenario { seed, ..self.best.clone() })? {
+                self.seed_matters = true;
                 return Some(false);
             }
         }
@@ -238,6 +259,11 @@ impl Diagnosis<'_> {
                 scenario.cluster.circumstances.retain(|other| !other.is_read_at_start());
             })?;
         }
+        if self.best.cluster.boot {
+            self.try_change(|scenario| {
+                scenario.cluster.circumstances.retain(Circumstance::is_read_at_start);
+            })?;
+        }
         for circumstance in self.best.cluster.circumstances.clone() {
             if !matches!(circumstance, Circumstance::HashSeed(_)) {
                 self.try_change(|scenario| {
@@ -247,7 +273,9 @@ impl Diagnosis<'_> {
         }
         // A runtime may seed its random numbers from the clock, for example.
         let needed = self.plain_circumstances();
-        if !needed.is_empty() {
+        if !needed.is_empty()
+            && (!self.best.cluster.boot || self.may_race() || self.may_be_random())
+        {
             self.try_with_other_seeds(|scenario| {
                 scenario.cluster.circumstances.retain(|other| !needed.contains(other));
             })?;
@@ -332,6 +360,12 @@ impl Diagnosis<'_> {
         Some(self.randomness())
     }
 
+    /// Whether the inventory suggests that the test uses random numbers.
+    fn may_be_random(&self) -> bool {
+        let is_random = |(_, test): &(_, TestProfile)| test.uses.contains(&Variation::Randomness);
+        self.test.as_ref().is_none_or(is_random)
+    }
+
     /// Whether timing can matter to the test.
     fn may_race(&self) -> bool {
         let section = &self.best.cluster;
@@ -340,16 +374,49 @@ impl Diagnosis<'_> {
             || self.test.as_ref().is_none_or(|(_, profile)| profile.is_concurrent())
     }
 
+    /// Whether the finding is neither a hang, nor a crash, nor the report of a sanitizer.
+    fn is_assertion(&self) -> bool {
+        self.finding.kind == FindingKind::Safety
+            && self.finding.property != sanitizer::PROPERTY
+            && !self.is_hang()
+    }
+
     fn is_hang(&self) -> bool {
         self.finding.kind == FindingKind::NoProgress
             || self.finding.message.to_string().contains(GO_DEADLOCK)
     }
 
-    fn race(&self) -> Cause {
+    /// Whether the failure needs the wall clock to tick at about this moment.
+    fn needs_tick(&mut self) -> bool {
+        let earlier_by = |shift: Span| {
+            self.changed(|scenario| {
+                for circumstance in &mut scenario.cluster.circumstances {
+                    if let Circumstance::Phase(span) = circumstance {
+                        *span = Span::from_ns((span.as_ns() + SECOND - shift.as_ns()) % SECOND);
+                    }
+                }
+            })
+        };
+        // A phase that has merely shifted the schedule still does so in the first of these. One that
+        // has seeded some random numbers no longer does in the second.
+        let far = earlier_by(Span::from_ms(500));
+        let near = earlier_by(Span::from_us(1));
+        if far.cluster.circumstances == self.best.cluster.circumstances {
+            return false;
+        }
+        // Without a rival, a schedule only moves the test's timers towards a tick.
+        if self.test.as_ref().is_some_and(|(_, test)| test.uses == [Variation::Timers].into()) {
+            return true;
+        }
+        self.fails(&far) == Some(false) && self.fails(&near) == Some(true)
+    }
+
+    fn race(&mut self) -> Cause {
         let needed = self.plain_circumstances();
-        // It is no race on any other day.
+        // A race needs only a reordering, and no special moment.
         let has_date = needed.iter().any(|other| matches!(other, Circumstance::Date(_)));
-        let class = if has_date { CauseClass::Clock } else { CauseClass::Race };
+        let needs_tick = self.is_assertion() && self.needs_tick();
+        let class = if has_date || needs_tick { CauseClass::Clock } else { CauseClass::Race };
         cause_of(class, Some("under some thread schedules".to_owned()), &needed)
     }
 
@@ -362,31 +429,6 @@ impl Diagnosis<'_> {
     fn selection(&self) -> Option<Order> {
         let section = &self.best.cluster;
         section.order.clone().or_else(|| Some(Order::of(vec![section.test.clone()?])))
-    }
-
-    /// The command that runs these tests on the host, under these circumstances.
-    fn native_command(
-        &self,
-        tests: Option<Order>,
-        circumstances: &[Circumstance],
-    ) -> Option<String> {
-        let mut variables = String::new();
-        let mut wrapper = "";
-        for circumstance in circumstances {
-            if *circumstance == Circumstance::Processors(1) {
-                wrapper = "taskset -c 0 ";
-            } else {
-                let (name, value) = circumstance.variable()?;
-                variables += &format!("{name}={value} ");
-            }
-        }
-        let suite = &self.cluster.workloads[0];
-        let command = match tests.and_then(|order| suite.native_command(&order)) {
-            Some(command) => command,
-            None if circumstances.is_empty() || self.best.cluster.order.is_some() => return None,
-            None => self.cluster.config.command.clone()?,
-        };
-        Some(format!("{variables}{wrapper}{command}"))
     }
 }
 

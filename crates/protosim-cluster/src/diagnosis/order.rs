@@ -3,11 +3,14 @@
 //! A *polluter* leaves state behind that makes a later test fail. A *prerequisite* leaves state
 //! behind without which it fails. Either is found by running the test after ever fewer others.
 
-use protosim_engine::run::{CalmResult, Cause, CauseClass, Outcome, TEST_ORDER, TestProfile};
+use protosim_engine::run::{
+    CalmResult, Cause, CauseClass, Outcome, TEST_ORDER, TestProfile, Variation,
+};
 
 use super::{ALONE_SEEDS, Diagnosis, cause_of};
 use crate::config::Reordering;
 use crate::pool::lock;
+use crate::property_names::TEST;
 use crate::scenario::{Order, Scenario};
 
 /// A longer list of tests is only counted.
@@ -16,9 +19,16 @@ const NAMES_SHOWN: usize = 3;
 /// One test often disturbs many, so this many earlier culprits are tried first.
 const CULPRITS_TRIED: usize = 3;
 
+/// Each shuffle puts the polluter first with even odds.
+const RESHUFFLES: u32 = 6;
+
 impl Diagnosis<'_> {
+    fn reordering(&self) -> Reordering {
+        self.cluster.config.load.reordering
+    }
+
     fn can_reorder(&self) -> bool {
-        self.cluster.config.load.reordering != Reordering::Fixed
+        self.reordering() != Reordering::Fixed
     }
 
     /// The best scenario with only the failing test, if that is possible.
@@ -79,26 +89,11 @@ impl Diagnosis<'_> {
             return self.prerequisites();
         }
 
-        let mut condition = "only after other tests".to_owned();
-        if self.can_reorder() {
-            let mut order = self.best.cluster.order.clone().unwrap_or_default();
-            let twice = Order { twice: true, ..Order::of(vec![name.clone()]) };
-            if order.twice && self.try_order(twice)? {
-                "when it runs twice".clone_into(&mut condition);
-            } else {
-                if order.tests.is_empty() {
-                    order.tests.clone_from(&self.suite);
-                }
-                let others = self.culprits(self.before(&order, &name), |diagnosis, others| {
-                    let tests = [others, std::slice::from_ref(&name)].concat();
-                    diagnosis.try_order(Order { tests, ..order.clone() })
-                });
-                condition = format!("after {}", list(&others));
-                // There may have been nothing to remove.
-                let tests = [others, vec![name]].concat();
-                self.best.cluster.order = Some(Order { tests, ..order });
-            }
-        }
+        let condition = if self.can_reorder() {
+            self.shorten_order(&name)?
+        } else {
+            "only after other tests".to_owned()
+        };
 
         // Any other test may change which random numbers this one gets.
         if !self.is_deterministic(&profile) && self.fails_with_any_seed() == Some(false) {
@@ -107,6 +102,92 @@ impl Diagnosis<'_> {
         let mut cause = self.order_cause(condition, self.selection());
         cause.needs.insert(TEST_ORDER.to_owned());
         cause.usually_passes = !is_usual_order || !self.plain_circumstances().is_empty();
+        Some(cause)
+    }
+
+    /// Removes the tests that the failure does not need, and describes the rest. `None` if they must
+    /// run in parallel.
+    fn shorten_order(&mut self, test: &str) -> Option<String> {
+        let mut order = self.best.cluster.order.clone().unwrap_or_default();
+        if order.twice && self.try_order(&Order { tests: vec![test.to_owned()], ..order })? {
+            return Some("when it runs twice".to_owned());
+        }
+        if order.tests.is_empty() {
+            order.tests.clone_from(&self.suite);
+        }
+        order.skip_exit = !order.twice;
+        let was_parallel =
+            self.best.cluster.order.is_none() && self.reordering() == Reordering::Reshuffled;
+        if was_parallel && !self.try_order(&order)? {
+            return None;
+        }
+
+        let with = |others: &[String]| {
+            let mut fewer = order.clone();
+            fewer.tests.retain(|name| name == test || others.contains(name));
+            fewer
+        };
+        let fails_after =
+            |diagnosis: &mut Self, others: &[String]| diagnosis.try_order(&with(others));
+        let others = self.before(&order, test);
+        let others = match self.likely_culprit(&others, fails_after) {
+            Some(culprit) => vec![culprit],
+            None => self.bisect(others, fails_after),
+        };
+        // There may have been nothing to remove.
+        if self.reordering() != Reordering::Reshuffled {
+            self.best.cluster.order = Some(with(&others));
+        }
+        Some(format!("after {}", list(&others)))
+    }
+
+    /// The cause of a failure in the hook of a group, which cannot run on its own.
+    pub(super) fn order_of_hook(&mut self) -> Option<Cause> {
+        if self.test.is_some()
+            || self.finding.property != TEST
+            || self.selection().is_none()
+            || self.reordering() != Reordering::Grouped
+        {
+            return None;
+        }
+        let usual = self.changed(|scenario| {
+            scenario.cluster.test = None;
+            scenario.cluster.order = Some(Order { tests: self.suite.clone(), ..Order::default() });
+        });
+        if self.fails(&usual)? || !self.fails_with_any_seed()? {
+            return None;
+        }
+        let mut cause =
+            self.order_cause("if other tests are reordered or left out".to_owned(), None);
+        if self.best.cluster.order.is_some() {
+            cause.needs.insert(TEST_ORDER.to_owned());
+        }
+        Some(cause)
+    }
+
+    /// The cause that needs no experiment: a run has varied nothing but the order, and the test has
+    /// nothing else to vary.
+    pub(super) fn evident_order(&mut self) -> Option<Cause> {
+        let (_, profile) = self.test.as_ref()?;
+        if profile.result != CalmResult::Passed
+            || profile.is_concurrent()
+            || profile.uses.contains(&Variation::Randomness)
+        {
+            return None;
+        }
+        // The inventory of a compiled suite says nothing about its own order.
+        if self.seed_matters || !self.cluster.config.load.boots_runner {
+            return None;
+        }
+        if !self.best.steps.is_empty() || !self.best.cluster.circumstances.is_empty() {
+            return None;
+        }
+        let order = self.selection()?;
+        if order.tests.len() == 1 {
+            return Some(self.order_cause("when it runs alone".to_owned(), Some(order)));
+        }
+        let mut cause = self.order_cause("in another order".to_owned(), None);
+        cause.needs.insert(TEST_ORDER.to_owned());
         Some(cause)
     }
 
@@ -133,21 +214,27 @@ impl Diagnosis<'_> {
             others = self.before(&Order::of(others), &name);
         } else {
             others.retain(|other| *other != name);
-            if !passes_after(self, &others)? {
-                return None;
-            }
         }
-        let others = self.culprits(others, passes_after);
+        // A test may have set up its fixtures before it was skipped.
+        let skipped = Vec::from_iter(lock(&self.cluster.learned).skipped_tests.iter().cloned());
+        let others = match self.likely_culprit(&[&skipped[..], &others].concat(), passes_after) {
+            Some(culprit) => vec![culprit],
+            None if passes_after(self, &others)? => self.bisect(others, passes_after),
+            None if passes_after(self, &skipped)? => self.bisect(skipped, passes_after),
+            None => Vec::new(),
+        };
         if others.is_empty() {
-            return None;
+            return usually_passes
+                .then(|| self.order_cause("when it runs alone".to_owned(), alone));
         }
         let cause = self.order_cause(format!("unless it runs after {}", list(&others)), alone);
         Some(Cause { usually_passes, ..cause })
     }
 
     /// Only the plugins for Python see each use of random numbers.
-    fn is_deterministic(&self, profile: &TestProfile) -> bool {
-        profile.uses.is_empty() && self.cluster.config.load.reordering == Reordering::Listed
+    pub(super) fn is_deterministic(&self, profile: &TestProfile) -> bool {
+        profile.uses.iter().all(|used| *used == Variation::Clock)
+            && self.reordering() == Reordering::Listed
     }
 
     fn has_passed(&self, outcome: &Outcome) -> bool {
@@ -158,46 +245,82 @@ impl Diagnosis<'_> {
     }
 
     /// `failing` has the tests of its native command.
-    fn order_cause(&self, condition: String, failing: Option<Order>) -> Cause {
+    fn order_cause(&mut self, condition: String, failing: Option<Order>) -> Cause {
         let circumstances = self.plain_circumstances();
         let mut cause = cause_of(CauseClass::Order, Some(condition), &circumstances);
-        cause.native_command = self.native_command(failing, &circumstances);
+        // A list that the experiments had no time to shorten would fill the screen.
+        if failing.as_ref().is_some_and(|order| order.tests.len() <= NAMES_SHOWN + 1) {
+            cause.native_command = self.native_command(failing, &circumstances);
+        }
         cause
     }
 
-    fn try_order(&mut self, order: Order) -> Option<bool> {
-        self.try_change(|scenario| scenario.cluster.order = Some(order))
+    fn try_order(&mut self, order: &Order) -> Option<bool> {
+        let mut shuffles = vec![order.shuffle];
+        if self.reordering() == Reordering::Reshuffled && order.shuffle.is_some() {
+            shuffles = (1..=RESHUFFLES).map(Some).collect();
+        }
+        for shuffle in shuffles {
+            let order = Order { shuffle, ..order.clone() };
+            if self.try_change(|scenario| scenario.cluster.order = Some(order))? {
+                return Some(true);
+            }
+        }
+        Some(false)
     }
 
-    /// The tests that may run before `test`.
+    /// The tests that may run before `test`, the likeliest last.
     fn before(&self, order: &Order, test: &str) -> Vec<String> {
-        let others = order.tests.iter().cloned();
-        let is_shuffled = self.cluster.config.load.reordering == Reordering::Shuffled;
-        if is_shuffled && (order.shuffle.is_some() || order.twice) {
-            others.filter(|other| other != test).collect()
-        } else {
-            others.take_while(|other| other != test).collect()
+        let mut halves = order.tests.split(|other| other == test);
+        let earlier = halves.next().unwrap_or_default();
+        let follows_list = match self.reordering() {
+            Reordering::Fixed | Reordering::Listed => true,
+            Reordering::Grouped => order.tests == self.suite,
+            Reordering::Shuffled | Reordering::Reshuffled => {
+                order.shuffle.is_none() && !order.twice
+            }
+        };
+        if follows_list {
+            return earlier.to_vec();
         }
+        [halves.next().unwrap_or_default(), earlier].concat()
+    }
+
+    /// Tries the earlier culprits among the `others`, and the last of those.
+    fn likely_culprit(
+        &mut self,
+        others: &[String],
+        have_effect: impl Fn(&mut Self, &[String]) -> Option<bool>,
+    ) -> Option<String> {
+        let mut likely = lock(&self.cluster.learned).culprits.clone();
+        likely.retain(|culprit| others.contains(culprit));
+        let neighbor = others.last().filter(|last| !likely.contains(last)).cloned();
+        for culprit in likely.into_iter().rev().take(CULPRITS_TRIED).chain(neighbor) {
+            if have_effect(self, std::slice::from_ref(&culprit)) == Some(true) {
+                self.remember(&culprit);
+                return Some(culprit);
+            }
+        }
+        None
     }
 
     /// As few of the `others` as still `have_effect`.
-    fn culprits(
+    fn bisect(
         &mut self,
         others: Vec<String>,
-        mut have_effect: impl FnMut(&mut Self, &[String]) -> Option<bool>,
+        have_effect: impl Fn(&mut Self, &[String]) -> Option<bool>,
     ) -> Vec<String> {
-        let mut likely = lock(&self.cluster.learned).culprits.clone();
-        likely.retain(|culprit| others.contains(culprit));
-        for culprit in likely.into_iter().rev().take(CULPRITS_TRIED) {
-            if have_effect(self, std::slice::from_ref(&culprit)) == Some(true) {
-                return vec![culprit];
-            }
-        }
         let culprits = minimize(others, |fewer| have_effect(self, fewer));
         if let [culprit] = &culprits[..] {
-            lock(&self.cluster.learned).culprits.push(culprit.clone());
+            self.remember(culprit);
         }
         culprits
+    }
+
+    fn remember(&self, culprit: &str) {
+        let culprits = &mut lock(&self.cluster.learned).culprits;
+        culprits.retain(|other| other != culprit);
+        culprits.push(culprit.to_owned());
     }
 }
 
@@ -205,7 +328,8 @@ impl Diagnosis<'_> {
 /// go first, because a test mostly depends on its neighbors.
 fn minimize<T: Clone>(mut items: Vec<T>, mut suffices: impl FnMut(&[T]) -> Option<bool>) -> Vec<T> {
     let mut size = items.len();
-    while size > 1 && items.len() > 1 {
+    // A list that needs more of its parts would be too long to show.
+    while size > 1 && items.len() > 1 && items.len().div_ceil(size) <= NAMES_SHOWN {
         size = size.min(items.len()).div_ceil(2);
         let mut start = 0;
         while start < items.len() && size < items.len() {

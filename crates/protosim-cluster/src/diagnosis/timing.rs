@@ -7,11 +7,10 @@
 
 use protosim_engine::engine::Span;
 use protosim_engine::faults::Fault;
-use protosim_engine::run::{Cause, CauseClass, FindingKind};
+use protosim_engine::run::{Cause, CauseClass};
 use protosim_linux::Sharing;
 
 use super::{Diagnosis, OTHER_SEEDS, cause_of};
-use crate::machine::sanitizer;
 use crate::scenario::Scenario;
 
 /// Linux may wake any thread this late, so holds of this length never count as a pause.
@@ -29,10 +28,8 @@ const PRECISION_PERCENT: u64 = 102;
 impl Diagnosis<'_> {
     pub(super) fn timing(&mut self) -> Option<Cause> {
         self.remove_circumstances()?;
-        // No timeout excuses a hang, a crash, or the report of a sanitizer.
-        let is_assertion = self.finding.kind == FindingKind::Safety
-            && self.finding.property != sanitizer::PROPERTY;
-        if !is_assertion || self.is_hang() {
+        // No timeout excuses the other kinds of failures.
+        if !self.is_assertion() {
             return Some(self.race());
         }
         let longest = longest_hold(&self.best);

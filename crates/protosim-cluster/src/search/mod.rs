@@ -132,7 +132,12 @@ pub trait Study: Debug {
         false
     }
 
-    /// The tests of a whole suite in their own order, if its runner lists them.
+    /// When that test reads the wall clock without delays, in nanoseconds from the start of its run.
+    fn clock_readings(&self) -> &[u64] {
+        &[]
+    }
+
+    /// The tests of the seed in their own order, if their runner lists them.
     fn tests(&self) -> Vec<(String, TestProfile)> {
         Vec::new()
     }

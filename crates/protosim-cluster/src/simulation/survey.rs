@@ -9,6 +9,7 @@
 use std::rc::Rc;
 use std::sync::Arc;
 
+use protosim_engine::engine::clock::EPOCH;
 use protosim_engine::engine::{NodeIndex, Seed, Span, Time};
 use protosim_engine::run::Controls;
 use protosim_engine::scenario::Profile;
@@ -76,6 +77,7 @@ fn run(
     let mut activations = Vec::new();
     let mut has_python = false;
     let mut has_long_sleeps = false;
+    let mut clock_readings = Vec::new();
     let mut runs_made = 0;
     let before: u64 = booted.nodes.iter().map(|node| node.machine.kernel.turns()).sum();
     let factor = if has_focus { FOCUS_FACTOR } else { 1 };
@@ -108,6 +110,7 @@ fn run(
         runs_made += 1;
         if seed == 0 {
             activations = activations_in(&run.world, config);
+            clock_readings = clock_readings_in(&run.world);
             // A run that was cut short might have started it later.
             has_python = !run.has_ended() || censuses(&run.world).any(|census| census.has_python);
             // Other requests could start threads.
@@ -123,7 +126,7 @@ fn run(
         turns += turns_of(&run.world).saturating_sub(before);
     }
 
-    let mut survey = Survey { has_python, has_long_sleeps, ..host.end_survey() };
+    let mut survey = Survey { has_python, has_long_sleeps, clock_readings, ..host.end_survey() };
     if test.is_some() {
         // A hold waits for a visit that its one run must reach.
         for site in &mut survey.sites {
@@ -191,6 +194,12 @@ fn census(world: &World, node: NodeIndex) -> Option<&Census> {
 
 fn censuses(world: &World) -> impl Iterator<Item = &Census> {
     world.nodes().filter_map(|node| census(world, node))
+}
+
+fn clock_readings_in(world: &World) -> Vec<u64> {
+    let start = world.monitor().run_context.wall_clock(EPOCH).as_ns();
+    let readings = censuses(world).flat_map(|census| &census.clock_readings);
+    readings.map(|reading| reading.saturating_sub(start)).collect()
 }
 
 /// Whether two threads could use the same memory.

@@ -67,7 +67,9 @@ impl CauseClass {
     pub const fn remedy(self) -> &'static str {
         match self {
             Self::Race => "Guard the shared state with a lock, or wait for the other thread.",
-            Self::Hang => "Take locks in one order, and check a condition before waiting for it.",
+            Self::Hang => {
+                "Take locks in one order, and check and change a condition under its lock."
+            }
             Self::Margin => "Wait for the event instead of sleeping, or use a generous timeout.",
             Self::Order => {
                 "Let each test set up the state that it needs, and restore it afterwards."

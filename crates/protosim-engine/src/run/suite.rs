@@ -75,6 +75,10 @@ impl TestProfile {
     /// One in this many seeds has no delays, beginning with the first.
     pub const CALM_PERIOD: u64 = 1_000;
 
+    /// Neither have the first seeds of a sequential test. They let the wall clock tick before each of
+    /// its readings.
+    pub const UNDELAYED_SEEDS: u64 = 63;
+
     /// The seed of the schedule with this number.
     #[must_use]
     pub const fn seed(&self, schedule: u64) -> Seed {
@@ -90,7 +94,7 @@ impl TestProfile {
     /// Whether its result may depend on timing.
     #[must_use]
     pub fn is_concurrent(&self) -> bool {
-        self.uses.iter().any(|used| *used != Variation::Randomness)
+        self.uses.iter().any(|used| !matches!(used, Variation::Clock | Variation::Randomness))
     }
 }
 
@@ -123,6 +127,8 @@ pub enum Variation {
     Timers,
     /// Sockets that have an address.
     Sockets,
+    /// Several readings of the wall clock, between which it may tick.
+    Clock,
     /// Random numbers, including the keys of hash tables.
     Randomness,
 }
@@ -136,6 +142,7 @@ impl Variation {
             Self::Processes => "processes",
             Self::Timers => "timers",
             Self::Sockets => "sockets",
+            Self::Clock => "clock",
             Self::Randomness => "randomness",
         }
     }

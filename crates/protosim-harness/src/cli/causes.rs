@@ -5,15 +5,16 @@
 //! has lacked something that each known cause needs. Until these have found a cause for it, its
 //! signature is no warning.
 
-use std::collections::{BTreeMap, BTreeSet};
+use std::collections::{BTreeMap, BTreeSet, VecDeque};
+use std::sync::OnceLock;
 
 use protosim_engine::engine::Span;
-use protosim_engine::run::{CauseClass, Exposure, Outcome};
+use protosim_engine::run::{CauseClass, Exposure, Outcome, Runs};
 use protosim_engine::scenario::Scenario;
 use protosim_engine::system::System;
 
+use super::deadline;
 use super::interrupt::is_interrupted;
-use super::shrinking::limit_trials;
 use crate::report::summary::{Failure, Summary};
 use crate::search::clock::Stopwatch;
 use crate::search::sweep::SweepPlan;
@@ -21,11 +22,11 @@ use crate::search::sweep::SweepPlan;
 /// The time for the experiments on one failure, or as long as this many of its runs if that is
 /// more.
 const LIMIT: Span = Span::from_secs(15);
-const LIMIT_RUNS: u64 = 8;
+const LIMIT_RUNS: u64 = 12;
 
-/// No experiments begin once they have delayed the end of the search by this much. A failure
-/// without a cause fails the command, so stopping on time would turn the last warnings into errors.
-const OVERTIME: Span = Span::from_secs(30);
+/// Without `--shrink-limit`, all experiments end this long after the search. A failure without a
+/// cause fails the command, so stopping on time would turn the last warnings into errors.
+const OVERTIME: Span = Span::from_secs(15);
 
 /// How many failures of a signature wait for its test to pass once.
 const WAITING: usize = 32;
@@ -45,26 +46,36 @@ struct Doubts {
     unexplained: BTreeSet<Exposure>,
     /// The number of failures that might have had a new cause.
     count: u64,
+    /// Whether experiments have used up their time in vain, as the next ones probably would.
+    has_timed_out: bool,
 }
 
 #[derive(Default)]
 pub(super) struct Causes {
     /// By signature. Until a test has passed once, it may simply be broken.
     waiting: BTreeMap<u64, Vec<Candidate>>,
+    ready: VecDeque<Candidate>,
     doubts: BTreeMap<u64, Doubts>,
-    overtime_ns: u64,
+    overtime: Span,
+    /// It starts when an experiment first notices that the search is over.
+    since_end: OnceLock<Stopwatch>,
 }
 
 impl Causes {
-    /// Takes a run that `summary` has counted, and adds the causes that can now be found. Returns
-    /// each failure whose cause is now the most serious of its signature, and a smaller scenario.
-    pub(super) fn find(
+    pub(super) fn new(shrink_limit: Option<Span>) -> Self {
+        // Zero turns off shrinking, but the exit code still depends on the causes.
+        let overtime = shrink_limit.filter(|limit| !limit.is_zero()).unwrap_or(OVERTIME);
+        Self { overtime, ..Self::default() }
+    }
+
+    /// Takes a run that `summary` has counted.
+    pub(super) fn add(
         &mut self,
-        system: &System,
         plan: &SweepPlan<'_>,
-        summary: &mut Summary,
-        (outcome, wall_ns): (&Outcome, u64),
-    ) -> Vec<(Failure, Scenario)> {
+        summary: &Summary,
+        outcome: &Outcome,
+        wall_ns: u64,
+    ) {
         for finding in outcome.findings() {
             if plan.known.contains_key(&finding.signature()) {
                 continue;
@@ -81,9 +92,20 @@ impl Causes {
         }
 
         let is_ready = |signature: &u64, _: &mut Vec<_>| !summary.is_persistent(*signature);
-        let ready = Vec::from_iter(self.waiting.extract_if(.., is_ready));
-        let mut found = Vec::new();
-        for candidate in ready.into_iter().flat_map(|(_, candidates)| candidates) {
+        self.ready.extend(self.waiting.extract_if(.., is_ready).flat_map(|(_, ready)| ready));
+    }
+
+    /// Adds causes to the `summary` until one is the most serious of its signature. Returns its
+    /// failure, and a smaller scenario.
+    pub(super) fn find_next(
+        &mut self,
+        system: &System,
+        plan: &SweepPlan<'_>,
+        summary: &mut Summary,
+    ) -> Option<(Failure, Scenario)> {
+        let mut found = None;
+        while found.is_none() {
+            let candidate = self.ready.pop_front()?;
             let signature = candidate.failure.finding.signature();
             let doubts = self.doubts.entry(signature).or_default();
             let exposure = candidate.exposure.clone();
@@ -98,7 +120,7 @@ impl Causes {
             match diagnosis {
                 Some((failure, scenario)) => {
                     if summary.add_cause(failure.clone()) {
-                        found.push((failure, scenario));
+                        found = Some((failure, scenario));
                     }
                 }
                 None => drop(unexplained.insert(exposure)),
@@ -113,24 +135,30 @@ impl Causes {
         found
     }
 
+    /// Whether the time for all experiments is up.
+    pub(super) fn is_late(&self, plan: &SweepPlan<'_>) -> bool {
+        (plan.is_over)()
+            && self.since_end.get_or_init(Stopwatch::start).ns() >= self.overtime.as_ns()
+    }
+
     fn diagnose(
         &mut self,
         system: &System,
         plan: &SweepPlan<'_>,
         Candidate { failure, test, wall_ns, .. }: Candidate,
     ) -> Option<(Failure, Scenario)> {
-        if is_interrupted() || self.overtime_ns > OVERTIME.as_ns() {
+        if is_interrupted() {
             return None;
         }
         let stopwatch = Stopwatch::start();
-        let is_overtime = (plan.is_over)();
         let scenario = system.draw(failure.seed, &plan.settings.of(failure.seed));
         let limit = LIMIT.max(Span::from_ns(wall_ns).times(LIMIT_RUNS));
-        let result = limit_trials(system, limit, || {
+        let is_over = || stopwatch.ns() >= limit.as_ns() || self.is_late(plan);
+        let result = deadline::enforce(&system.cancellation, Runs::Trials, &is_over, || {
             system.diagnose(&scenario, &failure.finding, test.as_deref())
         });
-        if is_overtime {
-            self.overtime_ns += stopwatch.ns();
+        if result.is_none() && is_over() {
+            self.doubts.entry(failure.finding.signature()).or_default().has_timed_out = true;
         }
         let (cause, scenario) = result?;
         Some((Failure { cause: Some(cause), ..failure }, scenario))
@@ -166,7 +194,7 @@ impl Doubts {
         }
         self.count += 1;
         // Experiments that keep finding nothing new become rarer.
-        let is_due = self.count <= 4 || self.count.is_power_of_two();
+        let is_due = !self.has_timed_out && (self.count <= 4 || self.count.is_power_of_two());
         is_due || !is_explained && self.unexplained.is_empty()
     }
 }

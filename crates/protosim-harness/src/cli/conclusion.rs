@@ -56,8 +56,9 @@ pub(super) struct ConclusionArgs {
     update_known: bool,
     /// The time limit for shrinking and explaining each new failure; 0s turns shrinking off. Defaults
     /// to 300s, to a few seconds for a single test, or to 0s with `--partition`, where `merge` does the shrinking.
+    /// It also limits how long the search for causes may outlast the duration.
     #[arg(long, value_name = "TIME", help_heading = ADVANCED)]
-    shrink_limit: Option<Span>,
+    pub(super) shrink_limit: Option<Span>,
     #[command(flatten)]
     pub(super) output: Output,
     /// Show all counters.

@@ -161,7 +161,7 @@ impl<'a> RunningSweep<'a> {
             written: written.collect(),
             failures_left: setup.plan.failures_max,
             deferred: Vec::new(),
-            causes: Causes::default(),
+            causes: Causes::new(setup.conclusion.shrink_limit),
             warnings: BTreeSet::new(),
             failing_tests: BTreeSet::new(),
             unchecked: None,
@@ -344,17 +344,24 @@ impl<'a> RunningSweep<'a> {
     fn find_causes(&mut self, outcome: &Outcome, wall_ns: u64, bar: &ProgressBar) {
         let Setup { system, plan, .. } = self.setup;
         let _meter = ThreadMeter::start(system, Purpose::Explain);
-        let summary = &mut self.shards.current.summary;
-        for (failure, scenario) in self.causes.find(system, plan, summary, (outcome, wall_ns)) {
+        self.causes.add(plan, &self.shards.current.summary, outcome, wall_ns);
+        while let Some((failure, scenario)) =
+            self.causes.find_next(system, plan, &mut self.shards.current.summary)
+        {
             let signature = failure.finding.signature();
-            if self.is_excused(signature)
+            let is_warning = self.is_excused(signature);
+            let is_early = is_warning
                 && self.warnings.insert(signature)
-                && self.warnings.len() <= WARNINGS_ANNOUNCED
-            {
+                && self.warnings.len() <= WARNINGS_ANNOUNCED;
+            if is_early || self.setup.context.is_verbose {
+                let label = if is_warning { "warning" } else { "cause" };
                 let text = causes::description(&self.shards.current.summary, signature);
-                bar.suspend(|| print_diagnostic(&format!("warning: {text}")));
+                bar.suspend(|| print_diagnostic(&format!("{label}: {text}")));
             }
-            self.save_reduced(&failure, scenario);
+            // The files take two more runs, which may be of the whole suite.
+            if !is_warning || !self.causes.is_late(plan) {
+                self.save_reduced(&failure, scenario);
+            }
         }
     }
 

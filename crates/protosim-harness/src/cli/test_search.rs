@@ -152,6 +152,10 @@ impl<'a> TestSearch<'a> {
     ) {
         let state = &mut *self.state();
         let is_single = turn.entry.name.is_some();
+        // A suite with one flaky test often has more, which need rarer orders.
+        if run.signatures().iter().any(|signature| !state.explained.contains(signature)) {
+            state.queue.max_lone_runs = state.queue.max_lone_runs.max(FEW_SEEDS);
+        }
         let is_new = if is_single {
             !failing.is_empty()
         } else {
@@ -201,6 +205,12 @@ impl<'a> TestSearch<'a> {
 
         if !is_single || matches!(outcome.verdict, Verdict::Unknown(_)) {
             return (TurnResult::Failed { passes_alone: !is_single }, vec![(outcome, wall_ns)]);
+        }
+
+        // Such a run is as calm as a control run.
+        let is_calm = turn.seed.number().is_multiple_of(TestProfile::CALM_PERIOD);
+        if is_calm && !turn.entry.profile.needs_search() && turn.entry.passes_alone.is_none() {
+            return (TurnResult::NeedsOthers, vec![(outcome, wall_ns)]);
         }
 
         let mut runs = Vec::new();

@@ -12,6 +12,8 @@ use super::text::{SweepContext, row};
 /// How many warnings of each class are listed without `--verbose`.
 const WARNINGS_SHOWN: usize = 10;
 
+const VARIED_PER_LINE: usize = 4;
+
 /// One cause of one test. It has several signatures if the text of its error varies.
 struct Entry<'a> {
     cause: &'a Cause,
@@ -96,8 +98,8 @@ pub fn note(failure: &Failure) -> String {
 pub(super) fn varied(summary: &Summary) -> Vec<Row> {
     let each = summary.varied.iter().map(|(name, runs)| format!("{name} {}", count(*runs)));
     let mut rows = Vec::new();
-    if !summary.varied.is_empty() {
-        rows.push(("runs varied", Vec::from_iter(each).join(" · ")));
+    for line in Vec::from_iter(each).chunks(VARIED_PER_LINE) {
+        rows.push((if rows.is_empty() { "runs varied" } else { "" }, line.join(" · ")));
     }
     if summary.whole_suite_runs > 0
         && summary.lists_tests()

@@ -12,7 +12,7 @@ use std::num::Wrapping;
 use protosim_engine::engine::Seed;
 use protosim_engine::faults::Fault;
 use protosim_engine::run::{
-    Cause, CauseClass, Coverage, Effects, FaultCounts, Finding, FindingKind, Outcome,
+    CalmResult, Cause, CauseClass, Coverage, Effects, FaultCounts, Finding, FindingKind, Outcome,
     ProgramDetails, Purpose, RequestCounts, Symptoms, TestCounts, TestProfile, Verdict,
 };
 use protosim_engine::scenario::Overrides;
@@ -247,6 +247,7 @@ impl Summary {
             self.effects.merge(&details.effects);
             self.symptoms.merge(&details.symptoms);
             self.skipped_tests.extend(details.skipped_tests.iter().cloned());
+            self.add_silent_passes(&details.tests);
             self.add_tests(&details.tests);
             let is_whole_suite = !details.tests.is_empty() && details.test.is_none();
             self.whole_suite_runs += u64::from(is_whole_suite && outcome.seed.number() > 0);
@@ -321,6 +322,19 @@ impl Summary {
     fn add_faults(&mut self, more: &FaultCounts) {
         for (mine, more) in self.faults.0.iter_mut().zip(&more.0) {
             *mine += more;
+        }
+    }
+
+    /// A runner names a group only when its hook fails. Until then, it has passed with its tests.
+    fn add_silent_passes(&mut self, more: &BTreeMap<String, TestCounts>) {
+        for (name, test) in more {
+            let is_member = |(other, test): (&String, &TestCounts)| {
+                other.starts_with(name) && test.profile.is_some() && test.passed > 0
+            };
+            if test.failed > 0 && !self.tests.contains_key(name) && self.tests.iter().any(is_member)
+            {
+                self.tests.insert(name.clone(), TestCounts { passed: 1, ..TestCounts::default() });
+            }
         }
     }
 
@@ -461,8 +475,12 @@ impl Summary {
 
     /// Whether seeds have passed, but prove nothing because no fault had an effect.
     #[must_use]
-    pub const fn is_vacuous(&self) -> bool {
-        self.passed > 0 && self.effects.is_vacuous()
+    pub fn is_vacuous(&self) -> bool {
+        // The threads of a runner make even such a suite look concurrent.
+        let mut profiles = self.tests.values().filter_map(|test| test.profile.as_ref());
+        let is_sequential_suite = self.lists_tests()
+            && profiles.all(|test| !test.is_concurrent() && test.result != CalmResult::Stopped);
+        self.passed > 0 && !is_sequential_suite && self.effects.is_vacuous()
     }
 
     /// Whether it has no seed, or only the calm one with which a search for flaky tests begins.

@@ -18,6 +18,9 @@ const NOTHING_TO_VARY: &str = "nothing to vary";
 const NAMES_SHOWN: usize = 3;
 
 fn uses(profile: &TestProfile) -> String {
+    if profile.result == CalmResult::Stopped {
+        return "(stopped: too costly)".to_owned();
+    }
     let names: Vec<_> = profile.uses.iter().map(|used| used.name()).collect();
     if names.is_empty() { NOTHING_TO_VARY.to_owned() } else { names.join(", ") }
 }
@@ -32,9 +35,8 @@ pub fn inventory(summary: &Summary, wall_ns: u64) -> String {
     let mut groups = BTreeMap::<_, Vec<_>>::new();
     for (name, _, profile) in profiles(summary) {
         let label = match profile.result {
-            CalmResult::Passed => uses(profile),
+            CalmResult::Passed | CalmResult::Stopped => uses(profile),
             CalmResult::Failed => "(failed)".to_owned(),
-            CalmResult::Stopped => "(stopped: too costly)".to_owned(),
         };
         groups.entry((profile.result, !profile.needs_search(), label)).or_default().push(name);
     }

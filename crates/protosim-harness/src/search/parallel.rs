@@ -12,6 +12,9 @@ use std::thread;
 /// How many results of each thread may wait for an earlier one that is slow.
 const BACKLOG: usize = 1_024;
 
+/// The same if no result waits for an earlier one. They all need time after the end of the work.
+const UNORDERED_BACKLOG: usize = 64;
+
 /// The default number of threads.
 #[must_use]
 pub fn cores() -> usize {
@@ -94,7 +97,7 @@ pub fn unordered<M, R: Send>(
     if jobs <= 1 {
         return results_of_thread().for_each(consume);
     }
-    let (sender, results) = sync_channel(jobs * BACKLOG);
+    let (sender, results) = sync_channel(jobs * UNORDERED_BACKLOG);
     thread::scope(|scope| {
         for sender in vec![sender; jobs] {
             scope.spawn(move || {

@@ -28,19 +28,23 @@ const MIN_ALLOWANCE: Span = Span::from_secs(2);
 /// The time of a test counts this many times if it has one thread, and so far fewer schedules.
 const SINGLE_THREAD_WEIGHT: u64 = 4;
 
-/// The same if it only uses random numbers.
-const RANDOMNESS_WEIGHT: u64 = 16;
+/// The same if it only uses the clock or random numbers.
+const SEQUENTIAL_WEIGHT: u64 = 16;
 
 /// The whole suite gets one in this many seconds.
 const SUITE_PERIOD: u64 = 5;
 
-/// The same for its first runs together, once all tests have their basic schedules. Those reverse
-/// the order of the tests, and change the circumstances.
-const FIRST_SUITE_PERIOD: u64 = 4;
-const FIRST_SUITE_RUNS: u64 = 2;
+/// The same for its first runs, once the concurrent tests have their basic schedules.
+const FIRST_SUITE_PERIOD: u64 = 3;
 
-/// The same if none of its tests is left to search.
-const LONE_SUITE_PERIOD: u64 = 2;
+/// Those runs include each special date.
+pub const FIRST_SUITE_RUNS: u64 = 36;
+
+/// This many reverse the order and change the circumstances. They need not wait for their share.
+const URGENT_SUITE_RUNS: u64 = 2;
+
+/// They even precede all tests, if they fit into one in this many seconds of the whole search.
+const CHEAP_SUITE_PERIOD: u64 = 20;
 
 /// A schedule makes a test about this much slower.
 const SLOWDOWN: u64 = 2;
@@ -102,8 +106,18 @@ impl Entry {
     #[must_use]
     pub fn new(name: Option<String>, profile: TestProfile, priority: Priority, next: u64) -> Self {
         let is_wanted = name.is_none() || profile.needs_search() || priority == Priority::Suspect;
+        let limit = if !is_wanted {
+            profile.follows_others.into()
+        } else if profile.uses == [Variation::Clock].into() {
+            TestProfile::UNDELAYED_SEEDS
+        } else if profile.uses.is_empty() && profile.result == CalmResult::Failed {
+            // Its failure may have kept it from using anything.
+            ROUND
+        } else {
+            TestProfile::SEEDS
+        };
         Self {
-            limit: if is_wanted { TestProfile::SEEDS } else { profile.follows_others.into() },
+            limit,
             is_plain: !is_wanted,
             name,
             profile,
@@ -138,14 +152,22 @@ impl Entry {
     const fn run_ns(&self) -> u64 {
         match (self.spent_ns - self.overhead_ns).checked_div(self.finished) {
             Some(mean) => mean,
+            // The first run of the whole suite has another order, but no schedule.
+            None if self.name.is_none() => {
+                self.spent_ns + Span::from_ms(self.profile.wall_ms).as_ns()
+            }
             None => self.spent_ns + SLOWDOWN * Span::from_ms(self.profile.wall_ms).as_ns(),
         }
     }
 
-    fn is_only_random(&self) -> bool {
+    fn is_sequential(&self) -> bool {
         !self.profile.is_concurrent()
-            && self.profile.result == CalmResult::Passed
-            && self.priority != Priority::Suspect
+            && self.profile.result != CalmResult::Stopped
+            && (self.priority != Priority::Suspect || self.profile.result == CalmResult::Failed)
+    }
+
+    fn is_sequential_test(&self) -> bool {
+        self.name.is_some() && self.is_sequential()
     }
 
     /// How many times its time counts, once it has had its basic schedules.
@@ -155,15 +177,15 @@ impl Entry {
             .any(|rivals| self.profile.uses.contains(rivals));
         if has_rivals || self.priority == Priority::Suspect {
             1
-        } else if self.is_only_random() {
-            RANDOMNESS_WEIGHT
+        } else if self.is_sequential() {
+            SEQUENTIAL_WEIGHT
         } else {
             SINGLE_THREAD_WEIGHT
         }
     }
 
     fn basic_schedules(&self) -> u64 {
-        if self.is_only_random() { ROUND } else { BASIC_SCHEDULES }
+        if self.is_sequential() { ROUND } else { BASIC_SCHEDULES }
     }
 }
 
@@ -171,20 +193,12 @@ impl Entry {
 #[derive(PartialEq, Eq, PartialOrd, Ord)]
 enum Rank {
     Suite,
-    Basic {
-        threads: usize,
-        is_only_random: bool,
-        visits: u64,
-        priority: Priority,
-        next: u64,
-        is_single_threaded: bool,
-    },
-    FirstSuite,
+    Basic { threads: usize, visits: u64, priority: Priority, next: u64, is_single_threaded: bool },
+    UrgentSuite,
     Alone(Priority),
-    Fair {
-        threads: usize,
-        weighted_ns: u64,
-    },
+    FirstSuite,
+    Sequential { threads: usize, priority: Priority, next: u64 },
+    Fair { threads: usize, weighted_ns: u64 },
     LoneSuite,
 }
 
@@ -233,6 +247,7 @@ pub struct TestQueue {
     entries: Vec<Entry>,
     budget: Budget,
     allowance_ns: u64,
+    has_concurrent_tests: bool,
     spent_ns: u64,
     /// The most runs of any test.
     pub max_runs: u64,
@@ -244,7 +259,7 @@ impl TestQueue {
     /// Of tests that are equal otherwise, the earlier one is first.
     #[must_use]
     pub fn new(entries: Vec<Entry>, budget: Budget) -> Self {
-        let is_costly = |entry: &&Entry| entry.name.is_some() && !entry.is_only_random();
+        let is_costly = |entry: &&Entry| entry.name.is_some() && !entry.is_sequential();
         let mut costs: Vec<_> = entries.iter().filter(is_costly).map(Entry::run_ns).collect();
         costs.sort_unstable();
         let shares = costs.len().max(1) as u64;
@@ -256,6 +271,7 @@ impl TestQueue {
         let median_ns = costs.get(costs.len().saturating_sub(1) / 2).copied().unwrap_or_default();
         let allowance_ns = allowance_ns.max(MIN_ALLOWANCE.as_ns()).max(BASIC_SCHEDULES * median_ns);
         Self {
+            has_concurrent_tests: entries.iter().any(|entry| entry.profile.is_concurrent()),
             entries,
             budget,
             allowance_ns,
@@ -278,7 +294,8 @@ impl TestQueue {
         let entry = &mut self.entries[index];
         let limit_ns = match self.budget {
             Budget::Schedules(_) => None,
-            Budget::Time(ns) if entry.name.is_none() => Some(ns / FIRST_SUITE_PERIOD),
+            // A run of the whole suite that gets stuck leaves the other half to the tests.
+            Budget::Time(ns) if entry.name.is_none() => Some(ns / 2),
             // After an overrun the limit doubles, so a run that polls forever is reported in the end.
             Budget::Time(_) => Some(self.allowance_ns.max(entry.spent_ns + 2 * entry.run_ns())),
         };
@@ -300,6 +317,7 @@ impl TestQueue {
             visit.spent_ns >= MIN_VISIT.as_ns() || matches!(self.budget, Budget::Schedules(_));
         !self.has_runs_left(entry)
             || entry.name.is_none()
+            || entry.is_sequential() && entry.begun == 1
             || entry.begun == entry.basic_schedules()
             || visit.runs.is_multiple_of(ROUND) && is_long
             || visit.spent_ns >= self.allowance_ns / ALLOWED_SHARES
@@ -317,39 +335,57 @@ impl TestQueue {
         if !self.has_runs_left(entry) {
             return None;
         }
-        if entry.is_plain {
+        if entry.is_plain || entry.is_sequential_test() && !entry.has_begun() {
             return Some(Rank::Alone(entry.priority));
         }
         let Entry { threads, visits, priority, next, spent_ns, .. } = *entry;
         let ahead_ns = entry.run_ns();
-        let is_only_random = entry.is_only_random();
         let is_single_threaded = !entry.profile.uses.contains(&Variation::Threads);
-        let basic =
-            Rank::Basic { threads, is_only_random, visits, priority, next, is_single_threaded };
+        let basic = Rank::Basic { threads, visits, priority, next, is_single_threaded };
         let Budget::Time(budget_ns) = self.budget else {
             return Some(if entry.name.is_some() { basic } else { Rank::LoneSuite });
         };
         if entry.name.is_none() {
-            let needed_ns = spent_ns + ahead_ns;
-            if needed_ns * SUITE_PERIOD <= self.spent_ns && threads == 0 {
-                return Some(Rank::Suite);
-            }
-            // They take turns, because only the first one shows what they cost.
-            if entry.begun < FIRST_SUITE_RUNS
-                && needed_ns * FIRST_SUITE_PERIOD <= budget_ns
-                && threads == 0
-            {
-                return Some(Rank::FirstSuite);
-            }
-            let is_affordable =
-                needed_ns * LONE_SUITE_PERIOD <= budget_ns && entry.begun < self.max_lone_runs;
-            return is_affordable.then_some(Rank::LoneSuite);
+            return self.rank_of_suite(entry, budget_ns);
         }
         let is_urgent = priority == Priority::Suspect && visits == 0;
         if is_urgent || entry.begun < entry.basic_schedules() && self.can_afford(entry) {
-            return Some(basic);
+            return Some(if entry.is_sequential() {
+                Rank::Sequential { threads, priority, next }
+            } else {
+                basic
+            });
         }
         Some(Rank::Fair { threads, weighted_ns: (spent_ns + ahead_ns) * entry.weight() })
+    }
+
+    fn rank_of_suite(&self, suite: &Entry, budget_ns: u64) -> Option<Rank> {
+        let needed_ns = suite.spent_ns + suite.run_ns();
+        let is_urgent = suite.begun < URGENT_SUITE_RUNS;
+        let is_affordable = self.spent_ns + suite.run_ns() <= budget_ns;
+        // Its runs take turns, because only the first one shows what they cost.
+        if suite.threads == 0 {
+            // The basic schedules must not pay for an estimate that is too low.
+            let margin = if suite.finished == 0 { SLOWDOWN } else { 1 };
+            if needed_ns * margin * SUITE_PERIOD <= self.spent_ns
+                || is_urgent && needed_ns * CHEAP_SUITE_PERIOD <= budget_ns
+            {
+                return Some(Rank::Suite);
+            }
+            if is_urgent && needed_ns * FIRST_SUITE_PERIOD <= budget_ns {
+                return Some(Rank::UrgentSuite);
+            }
+            let is_due = if self.has_concurrent_tests {
+                needed_ns * FIRST_SUITE_PERIOD <= self.spent_ns
+            } else {
+                // Then it is the sequential tests that get that share.
+                (self.spent_ns - suite.spent_ns) * FIRST_SUITE_PERIOD >= self.spent_ns
+            };
+            if is_due && is_affordable && suite.begun < FIRST_SUITE_RUNS {
+                return Some(Rank::FirstSuite);
+            }
+        }
+        (is_affordable && suite.begun < self.max_lone_runs).then_some(Rank::LoneSuite)
     }
 
     fn can_afford(&self, entry: &Entry) -> bool {

@@ -289,6 +289,8 @@ pub(super) fn wait(call: &mut Call<'_>, scope: Scope, result: u64) -> Outcome {
     let earlier = earlier.map(|wait| wait.flush).filter(|flush| flush.scope == scope);
     let Some(mut flush) = earlier.or_else(|| Flush::begin(call, scope)) else { return Ok(result) };
     if let Some(outcome) = flush.advance(&mut Vfs::of(call)) {
+        call.kernel.scheduler.totals.sync_ns +=
+            call.kernel.now().saturating_sub(call.attempt.started);
         outcome?;
         return Ok(result);
     }

@@ -58,6 +58,8 @@ pub struct Census {
     pub has_java: bool,
     /// Whether Python has run, judging by the names of executables.
     pub has_python: bool,
+    /// The first wall times at which they may have read that clock.
+    pub clock_readings: Vec<u64>,
 }
 
 impl Machine {

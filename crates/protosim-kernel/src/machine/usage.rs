@@ -16,6 +16,10 @@ pub struct Totals {
     pub binds: u64,
     /// Their requests for random bytes.
     pub entropy_reads: u64,
+    /// Their readings of the wall clock.
+    pub clock_reads: u64,
+    /// The time for which they have waited in `fsync` and similar calls.
+    pub sync_ns: u64,
 }
 
 impl Machine {

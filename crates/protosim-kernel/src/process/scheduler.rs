@@ -412,6 +412,9 @@ fn execute(call: &mut Call<'_>, is_resuming: bool) {
     call.kernel.scheduler.last = activity.map(|activity| (call.tid, activity));
 
     let reads = Turn::CLOCK_READS.saturating_sub(turn.clock_reads);
+    if turn.wall_clock_reads > 0 {
+        note_wall_clock_reads(call.kernel, &turn, reads);
+    }
     charge(call, CALL_TIME + u64::from(reads) * Turn::CLOCK_READ);
     let now = call.kernel.now();
     match trap {
@@ -452,6 +455,18 @@ fn plain_turn(call: &mut Call<'_>) -> Turn {
         return Turn::new(Clocks::default(), Seed::default());
     }
     Turn::new(warm_start::clocks(call).unwrap_or(call.kernel.clocks), call.kernel.seed)
+}
+
+/// Takes a turn that has made this many `reads` of any clock.
+fn note_wall_clock_reads(kernel: &mut Kernel, turn: &Turn, reads: u32) {
+    const RECORDED_READINGS: usize = 60;
+
+    kernel.scheduler.totals.clock_reads += u64::from(turn.wall_clock_reads);
+    let Some(census) = &mut kernel.scheduler.survey else { return };
+    let readings =
+        (1..=reads.into()).map(|read: u64| kernel.clocks.realtime + read * Turn::CLOCK_READ);
+    census.clock_readings.extend(readings);
+    census.clock_readings.truncate(RECORDED_READINGS);
 }
 
 /// Makes the first attempt at the syscall that the thread has trapped with.

@@ -506,6 +506,7 @@ impl<'a> Thread<'a> {
         mailbox.clock.last_monotonic.set(last.monotonic);
         mailbox.clock.last_realtime.set(last.realtime);
         mailbox.clock.reads_left.set(turn.clock_reads.into());
+        mailbox.clock.wall_reads.set(turn.wall_clock_reads.into());
         stub.exchange(&mut |stub| watchdog.tick(stub))?;
         code.modules.clear_pending();
 
@@ -522,6 +523,7 @@ impl<'a> Thread<'a> {
 
         let reads = u64::from(turn.clock_reads) - reads_left;
         turn.clock_reads -= reads as u32;
+        turn.wall_clock_reads = mailbox.clock.wall_reads.get() as u8;
         turn.clocks.advance(reads * CLOCK_READ);
         registers.0 = mailbox::load(&mailbox.registers);
         arch::end_step(registers);

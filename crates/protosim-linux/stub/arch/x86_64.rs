@@ -239,6 +239,9 @@ global_asm!(
     "syscall",
     "jmp 2b",                               // try again in the next turn
     "3:",
+    ".if \\last == {realtime}",
+    "inc qword ptr [rdx + {wall_reads}]",
+    ".endif",
     "dec qword ptr [rdx + {left}]",
     "imul rcx, [rdx + {left}], -{tick}",
     "add rcx, [rdx + \\last]",              // now = the final reading - reads left * tick
@@ -375,6 +378,7 @@ global_asm!(
     on_direct_call = sym on_direct_call,
     clock = const MAILBOX + offset_of!(Mailbox, clock) as u64,
     left = const offset_of!(Clock, reads_left),
+    wall_reads = const offset_of!(Clock, wall_reads),
     monotonic = const offset_of!(Clock, last_monotonic),
     realtime = const offset_of!(Clock, last_realtime),
     tick = const CLOCK_READ,

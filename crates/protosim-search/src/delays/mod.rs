@@ -12,7 +12,9 @@ use protosim_engine::engine::{LinkRates, NodeIndex, Span, Stream, Time};
 use protosim_engine::faults::{Fault, Step};
 use protosim_engine::scenario::Action;
 
-use crate::nemesis::{BRIDGE_US, Conditions, schedule_suites, small, vary_circumstances};
+use crate::nemesis::{
+    BRIDGE_US, Conditions, is_undelayed, schedule_suites, small, vary_circumstances,
+};
 
 /// The longest delay of a packet or a thread.
 const DELAY_MAX_US: u64 = 50_000;
@@ -35,6 +37,9 @@ impl Search for Delays {
         scenario.cluster.set_drawn(Drawn::Delays);
         vary_circumstances(draw, &mut scenario);
         drop_unread_hash_seed(draw, &mut scenario);
+        if is_undelayed(draw) {
+            return Some(scenario);
+        }
         let ordered = schedule_suites(draw, &mut scenario);
 
         let names = scenario.names();
@@ -69,9 +74,9 @@ impl Search for Delays {
 
 /// Only Python reads that variable, and each new value keeps a program from using its saved start.
 fn drop_unread_hash_seed(draw: &Draw<'_>, scenario: &mut Scenario) {
+    let may_start_python = || !is_undelayed(draw) && draw.study.has_python();
     let circumstances = &mut scenario.cluster.circumstances;
-    circumstances
-        .retain(|each| !matches!(each, Circumstance::HashSeed(_)) || draw.study.has_python());
+    circumstances.retain(|each| !matches!(each, Circumstance::HashSeed(_)) || may_start_python());
 }
 
 fn is_drawn(draw: &Draw<'_>, stream: &mut Stream) -> bool {

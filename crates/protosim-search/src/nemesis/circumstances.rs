@@ -4,36 +4,14 @@
 //! test runner reads some of them only when it starts. Those need a run of the whole suite from
 //! scratch.
 
-use protosim_cluster::circumstance::Circumstance;
+use protosim_cluster::circumstance::{Circumstance, SECOND};
 use protosim_cluster::scenario::Scenario;
 use protosim_cluster::search::Draw;
-use protosim_engine::engine::{Seed, Span};
+use protosim_engine::engine::{Span, Stream};
+use protosim_engine::run::{CalmResult, TestProfile, Variation};
 
+use super::moments::MOMENTS;
 use super::plan::{EVEN_PPM, small};
-
-/// The times in UTC and the zones at which calendar code tends to break. All but the leap day are
-/// within a year of the usual date, so that few certificates expire.
-const MOMENTS: [(&str, Option<&str>); 12] = [
-    // The next month and the previous one have no such day.
-    ("2026-03-31T12:00:00Z", None),
-    // It is already tomorrow there, or still yesterday.
-    ("2026-05-31T22:30:00Z", Some("Pacific/Auckland")),
-    ("2026-12-31T23:59:59Z", None),
-    ("2028-02-29T12:00:00Z", None),
-    ("2026-08-01T02:00:00Z", Some("America/Los_Angeles")),
-    // Clocks go forward in the next second, and back later in the day.
-    ("2026-03-08T06:59:59Z", Some("America/New_York")),
-    ("2026-10-24T23:30:00Z", Some("Europe/Berlin")),
-    ("2026-01-31T23:59:59Z", None),
-    // Each number has a leading zero, and is not octal. It is a Sunday.
-    ("2026-08-09T08:09:08Z", None),
-    // The offset has half an hour, and the local day ends.
-    ("2026-02-28T18:29:59Z", Some("Asia/Kolkata")),
-    // This day belongs to week 53 of the previous year.
-    ("2027-01-01T12:00:00Z", None),
-    // The hour that has just ended begins again.
-    ("2026-11-01T05:59:59Z", Some("America/New_York")),
-];
 
 /// Each further CPU makes runtimes start more threads, which are slow to simulate.
 const PROCESSORS: [u32; 2] = [1, 4];
@@ -42,24 +20,76 @@ const PROCESSORS_PPM: u32 = 300_000;
 /// The soonest that the wall clock begins a new second.
 const PHASE_MIN: Span = Span::from_us(10);
 
+/// A sequential suite gets two moments in each of these rounds.
+const ROUNDS_FOR_MOMENTS: u64 = MOMENTS.len() as u64 / 2;
+
 /// What a seed of a test command is mainly for. Consecutive seeds take turns.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) enum SuiteTurn {
     Schedule,
     Order,
+    Shuffle,
     Circumstances,
 }
 
 impl SuiteTurn {
-    /// The turn of a seed, and the number of its round.
-    pub(crate) const fn of(seed: Seed) -> (Self, u64) {
-        let turn = match seed.number() % 3 {
-            0 => Self::Schedule,
-            1 => Self::Order,
-            _ => Self::Circumstances,
-        };
-        (turn, seed.number() / 3)
+    /// The turn of a seed, and a number that counts such turns.
+    pub(crate) fn of(draw: &Draw<'_>) -> (Self, u64) {
+        let round = draw.seed.number() / 3;
+        match (draw.seed.number() % 3, is_sequential_suite(draw)) {
+            (1, _) => (Self::Order, round),
+            (0, false) => (Self::Schedule, round),
+            (_, false) => (Self::Circumstances, round),
+            // After each moment has had a run, orders are cheaper: they need no boot.
+            (0, true) if round > ROUNDS_FOR_MOMENTS => (Self::Shuffle, round),
+            (_, true) if round > ROUNDS_FOR_MOMENTS => (Self::Circumstances, round),
+            // Seed 0 is the inventory.
+            (0, true) => (Self::Circumstances, (2 * round).saturating_sub(1)),
+            (_, true) => (Self::Circumstances, 2 * round),
+        }
     }
+}
+
+/// Whether the seed runs a whole suite that no schedule could change. A compiled one runs its tests
+/// in parallel.
+fn is_sequential_suite(draw: &Draw<'_>) -> bool {
+    draw.config.load.boots_runner
+        && !draw.study.is_single_test()
+        && !may_observe(draw, TestProfile::is_concurrent)
+}
+
+/// Whether any test of the seed `observes` something. The inventory knows nothing of a stopped one.
+fn may_observe(draw: &Draw<'_>, observes: impl Fn(&TestProfile) -> bool) -> bool {
+    let tests = draw.study.tests();
+    tests.is_empty()
+        || tests.iter().any(|(_, test)| test.result == CalmResult::Stopped || observes(test))
+}
+
+/// Whether the seed runs one sequential test, for the sake of its clock or its random numbers. Delays
+/// would cost a survey, and keep the phase from hitting its mark.
+pub(crate) fn is_undelayed(draw: &Draw<'_>) -> bool {
+    draw.study.is_single_test()
+        && draw.seed.number() % TestProfile::SEEDS < TestProfile::UNDELAYED_SEEDS
+        && !may_observe(draw, |test| {
+            test.is_concurrent() || test.uses.is_empty() || test.result == CalmResult::Failed
+        })
+}
+
+/// The time until the wall clock begins a new second. Two readings are often only microseconds apart,
+/// so seeds aim at one after the other.
+fn phase(draw: &Draw<'_>, stream: &mut Stream) -> Span {
+    let random = Span::from_ns(stream.magnitude(PHASE_MIN.as_ns(), SECOND));
+    let is_aimed = if is_undelayed(draw) {
+        may_observe(draw, |test| test.uses.contains(&Variation::Clock))
+    } else {
+        draw.study.is_single_test() && stream.chance_ppm(EVEN_PPM)
+    };
+    let readings = if is_aimed { draw.study.clock_readings() } else { &[] };
+    if readings.is_empty() {
+        return random;
+    }
+    let schedule = small(draw.seed.number() % TestProfile::SEEDS) as usize;
+    Span::from_ns(readings[schedule % readings.len()] % SECOND)
 }
 
 /// Adds the circumstances of a seed, if it belongs to a test command.
@@ -70,14 +100,16 @@ pub(crate) fn vary_circumstances(draw: &Draw<'_>, scenario: &mut Scenario) {
     let stream = &mut draw.seed.stream("circumstances");
     let section = &mut scenario.cluster;
     let all = &mut section.circumstances;
-    let phase = stream.magnitude(PHASE_MIN.as_ns(), Span::from_secs(1).as_ns());
-    all.push(Circumstance::Phase(Span::from_ns(phase)));
-    let (SuiteTurn::Circumstances, round) = SuiteTurn::of(draw.seed) else { return };
+    all.push(Circumstance::Phase(phase(draw, stream)));
+    let (SuiteTurn::Circumstances, round) = SuiteTurn::of(draw) else { return };
 
-    for circumstance in [Circumstance::CoarseFileTimes, Circumstance::ReusedPorts] {
-        if stream.chance_ppm(EVEN_PPM) {
-            all.push(circumstance);
-        }
+    if stream.chance_ppm(EVEN_PPM) {
+        all.push(Circumstance::CoarseFileTimes);
+    }
+    if stream.chance_ppm(EVEN_PPM)
+        && may_observe(draw, |test| test.uses.contains(&Variation::Sockets))
+    {
+        all.push(Circumstance::ReusedPorts);
     }
     if draw.config.load.boots_runner {
         if draw.study.is_single_test() {
@@ -85,9 +117,10 @@ pub(crate) fn vary_circumstances(draw: &Draw<'_>, scenario: &mut Scenario) {
         }
         section.boot = true;
     }
-    let (time, zone) = MOMENTS[small(round % MOMENTS.len() as u64) as usize];
-    all.push(Circumstance::Date(time.to_owned()));
-    all.extend(zone.map(|zone| Circumstance::TimeZone(zone.to_owned())));
+    let moment = MOMENTS[small(round % MOMENTS.len() as u64) as usize];
+    let time = moment.next(draw.config.date.unwrap_or_default(), draw.config.load.last_day);
+    all.extend(time.map(Circumstance::Date));
+    all.extend(moment.zone.map(|zone| Circumstance::TimeZone(zone.to_owned())));
     all.push(Circumstance::HashSeed(small(stream.within(1, 9_999))));
     if stream.chance_ppm(PROCESSORS_PPM) {
         all.push(Circumstance::Processors(*stream.pick(&PROCESSORS)));

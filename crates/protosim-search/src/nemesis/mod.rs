@@ -18,6 +18,7 @@ mod circumstances;
 pub mod code;
 mod conditions;
 pub(crate) mod disruption;
+mod moments;
 mod named;
 pub mod pacing;
 mod plan;
@@ -25,7 +26,7 @@ mod schedules;
 mod sites;
 mod wall_clocks;
 
-pub(crate) use self::circumstances::{SuiteTurn, vary_circumstances};
+pub(crate) use self::circumstances::{SuiteTurn, is_undelayed, vary_circumstances};
 pub(crate) use self::conditions::{
     BRIDGE_US, Conditions, Theme, can_check_idle_traffic, draw_idle_traffic,
 };

@@ -18,6 +18,9 @@ const ROUNDS: u64 = 10;
 /// GoogleTest accepts no higher seed, and takes the time for zero.
 const SHUFFLE_MAX: u64 = 99_999;
 
+/// What follows a group in the name of a test: for Node.js, pytest, JUnit and `unittest`.
+const SEPARATORS: [&str; 4] = [" > ", "::", "#", "."];
+
 #[derive(Debug)]
 pub(crate) struct Orders;
 
@@ -28,7 +31,7 @@ impl Search for Orders {
 
     fn draw(&self, draw: &Draw<'_>, _: u64) -> Option<Scenario> {
         let reordering = draw.config.load.reordering;
-        if reordering == Reordering::Fixed {
+        if reordering == Reordering::Fixed || draw.study.is_single_test() {
             return None;
         }
         let mut tests = draw.study.tests();
@@ -36,16 +39,21 @@ impl Search for Orders {
         tests.retain(|(_, profile)| profile.result != CalmResult::Stopped);
         // Only an order can leave out the tests that are too costly.
         let has_all = tests.len() == total;
-        let (turn, _) = SuiteTurn::of(draw.seed);
+        let (turn, round) = SuiteTurn::of(draw);
         if tests.is_empty() || has_all && turn == SuiteTurn::Schedule {
             return None;
         }
-        let mut order = order(draw.seed, reordering, tests);
+        let mut order = order(draw.seed, turn, round, reordering, tests);
         if has_all && reordering == Reordering::Shuffled {
             order.tests.clear();
         }
         let mut scenario = Conditions::of(draw).scenario;
-        scenario.cluster.order = Some(order);
+        // A list would miss the tests that have the date in their names.
+        let is_unchanged =
+            has_all && reordering == Reordering::Grouped && turn == SuiteTurn::Circumstances;
+        if !is_unchanged {
+            scenario.cluster.order = Some(order);
+        }
         // Ruling out a circumstance takes another run of the whole suite.
         if turn == SuiteTurn::Circumstances {
             vary_circumstances(draw, &mut scenario);
@@ -54,32 +62,46 @@ impl Search for Orders {
     }
 }
 
-fn order(seed: Seed, reordering: Reordering, mut tests: Vec<(String, TestProfile)>) -> Order {
-    let (turn, round) = SuiteTurn::of(seed);
+fn order(
+    seed: Seed,
+    turn: SuiteTurn,
+    round: u64,
+    reordering: Reordering,
+    mut tests: Vec<(String, TestProfile)>,
+) -> Order {
     let is_round = |number| turn == SuiteTurn::Order && round % ROUNDS == number;
-    let twice = is_round(1);
+    let twice = is_round(1) && reordering.can_repeat();
     let mut shuffle = None;
-    if reordering == Reordering::Shuffled {
+    if reordering.is_seeded() {
         // The suite's own order comes first, so that a failure in it is not blamed on a shuffle.
         let is_first = turn == SuiteTurn::Order && round == 0;
         let is_shuffled = !twice && !is_first;
         shuffle = is_shuffled.then(|| small(seed.stream("test order").within(1, SHUFFLE_MAX)));
     } else if is_round(0) {
         tests.reverse();
-    } else if !twice {
+    } else if !twice && (turn != SuiteTurn::Circumstances || reordering == Reordering::Listed) {
+        // Nested groups often build on each other, which would hide what the circumstances break.
         tests.sort_by_cached_key(|(name, profile)| rank(seed, name, profile));
     }
-    Order { tests: tests.into_iter().map(|(name, _)| name).collect(), shuffle, twice }
+    Order {
+        tests: tests.into_iter().map(|(name, _)| name).collect(),
+        shuffle,
+        twice,
+        skip_exit: false,
+    }
 }
 
-/// The tests of a file or a class stay together, so that their fixtures are set up only once.
-fn rank(seed: Seed, name: &str, profile: &TestProfile) -> [u64; 3] {
-    let function = name.split('[').next().unwrap_or(name);
-    let (class, _) =
-        function.rsplit_once("::").or_else(|| function.rsplit_once('.')).unwrap_or_default();
+/// The tests of a file, class or group stay together, so that their fixtures are set up only once.
+fn rank(seed: Seed, name: &str, profile: &TestProfile) -> Vec<u64> {
     // The path of a file differs between computers.
     let file = profile.file.as_deref().and_then(|path| path.rsplit('/').next()).unwrap_or_default();
-    [file, class, name].map(|text| seed.derive("test order", identity_of_text(text)).number())
+    let function = name.split('[').next().unwrap_or(name);
+    let mut levels = vec![file];
+    if let Some(separator) = SEPARATORS.iter().find(|separator| function.contains(*separator)) {
+        levels.extend(function.match_indices(separator).map(|(end, _)| &function[..end]));
+    }
+    levels.push(name);
+    levels.iter().map(|text| seed.derive("test order", identity_of_text(text)).number()).collect()
 }
 
 #[cfg(test)]
@@ -96,7 +118,13 @@ mod tests {
                 TestProfile { file: Some(name[..4].to_owned()), ..TestProfile::default() };
             (name.to_owned(), profile)
         };
-        order(Seed::new(seed), Reordering::Listed, NAMES.map(test).into())
+        order(
+            Seed::new(seed),
+            if seed % 3 == 1 { SuiteTurn::Order } else { SuiteTurn::Shuffle },
+            seed / 3,
+            Reordering::Listed,
+            NAMES.map(test).into(),
+        )
     }
 
     #[test]

@@ -13,6 +13,7 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use protosim_cluster::machine::{Agent, Event, Exited, Machine, Purpose};
+use protosim_cluster::scenario::Order;
 use protosim_cluster::workload::Gate;
 use protosim_engine::engine::{Seed, Time};
 use protosim_kernel::{Exit, Job, Packet, Stream};
@@ -197,6 +198,10 @@ impl SuiteRunner {
     }
 }
 
+fn rejects_options(exited: &Exited) -> bool {
+    exited.exit == Exit::Code(2) && exited.last_lines().contains("--shuffle-seed")
+}
+
 fn write_resume_file(machine: &mut Machine, tests: &[String]) {
     let list = serde_json::to_vec(tests).expect("strings are valid JSON");
     if let Err(error) = machine.kernel.install(RESUME_FILE, Some(&list), 0o644) {
@@ -349,6 +354,11 @@ impl Agent for SuiteRunner {
         match running.launch.scope {
             Scope::Listing => self.queue_listed(machine, &running, exited),
             Scope::Recheck => self.acquit(&running.tests()),
+            // Imitations of libtest list their tests as it does, but reject its unstable options.
+            Scope::Ordered(ref order) if order.shuffle.is_some() && rejects_options(exited) => {
+                let order = Order { shuffle: None, ..order.clone() };
+                self.waiting.push_front(running.launch.with_scope(Scope::Ordered(order)));
+            }
             // A runner may fail if it has had to skip all its tests.
             Scope::All if running.has_skipped && running.tests_begun == 0 => {
                 if self.inventory().is_some() {

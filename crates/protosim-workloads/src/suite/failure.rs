@@ -31,6 +31,7 @@ pub(super) fn violation(test: &Test, all: &[Test], exposure: Exposure) -> Option
     let mut lines: Vec<_> = text.lines().filter(|line| !line.trim().is_empty()).collect();
     let place = place(name, text, exposure);
 
+    drop_frames_of_rust(&mut lines);
     if lines.len() > 2 * LINES {
         lines.splice(LINES..lines.len() - LINES, ["..."]);
     }
@@ -43,6 +44,18 @@ pub(super) fn violation(test: &Test, all: &[Test], exposure: Exposure) -> Option
         message.push(Part::prose(counts));
     }
     Some(Event::violated(FindingKind::Safety, TEST, place, message))
+}
+
+/// With `RUST_BACKTRACE`, the standard library's frames would crowd out the user's.
+fn drop_frames_of_rust(lines: &mut Vec<&str>) {
+    for line in std::mem::take(lines) {
+        if line.trim_start().starts_with("at /rustc/") {
+            // The line above has the name of the function.
+            lines.pop();
+        } else {
+            lines.push(line);
+        }
+    }
 }
 
 /// The violation of a test that was killed, so that the others could run.

@@ -6,6 +6,9 @@ use serde::{Deserialize, Serialize};
 /// The options of libtest that still apply to a test that is named exactly.
 const LIBTEST_KEPT: [&str; 2] = ["--ignored", "--include-ignored"];
 
+/// Without this variable, only a nightly libtest can shuffle.
+pub(super) const UNSTABLE_OPTIONS: &str = "RUSTC_BOOTSTRAP";
+
 /// The `main` function of a test executable.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
 pub enum Harness {
@@ -71,10 +74,22 @@ impl Harness {
         }
     }
 
-    /// Makes a command run its tests in this order. Libtest shuffles only with an unstable option.
+    /// Makes a command run its tests in this order.
     pub(super) fn reorder(self, arguments: &mut Vec<String>, order: &Order) {
         match self {
-            Self::Libtest => unreachable!("scenarios are validated"),
+            Self::Libtest => {
+                if let [first, others @ ..] = &order.tests[..] {
+                    self.select(arguments, first);
+                    arguments.extend_from_slice(others);
+                }
+                if !arguments.iter().any(|option| option.starts_with("--test-threads")) {
+                    arguments.push("--test-threads=1".to_owned());
+                }
+                if let Some(seed) = order.shuffle {
+                    arguments.push(format!("--shuffle-seed={seed}"));
+                    arguments.push("-Zunstable-options".to_owned());
+                }
+            }
             Self::GoogleTest => {
                 if !order.tests.is_empty() {
                     self.select(arguments, &order.tests.join(":"));

@@ -16,6 +16,9 @@ use super::harness::Harness;
 /// Runtimes take shorter naps of their own.
 const MIN_SLEEP: Span = Span::from_us(500);
 
+/// A smaller suite may have only tests that read the clock equally often.
+const ENOUGH_TESTS: usize = 3;
+
 /// The function behind Go's `go` statement.
 const SPAWNS_GOROUTINE: &str = "runtime.newproc";
 
@@ -57,6 +60,8 @@ pub(super) struct Inventory {
     pub(super) within: Span,
     begun: BTreeMap<String, Begun>,
     profiles: BTreeMap<String, TestProfile>,
+    /// How often the wall clock was read during each test, also by its runner.
+    clock_reads: BTreeMap<String, u64>,
     /// The tests that must not run, or not again.
     excluded: BTreeSet<String>,
     /// The number of tests that earlier parts of the inventory have had.
@@ -76,6 +81,7 @@ impl Inventory {
             within,
             begun: BTreeMap::new(),
             profiles: BTreeMap::new(),
+            clock_reads: BTreeMap::new(),
             restarts_left: without.clone(),
             can_recheck: false,
             excluded_at_start: without.len() as u64,
@@ -159,10 +165,14 @@ impl Inventory {
                 entropy_reads > 0,
             ),
         };
+        self.clock_reads
+            .insert(test.to_owned(), after.totals.clock_reads - before.totals.clock_reads);
+        // A wait for the disk is no sleep.
+        let sync_ns = after.totals.sync_ns - before.totals.sync_ns;
         let evidence = [
             (Variation::Threads, has_threads),
             (Variation::Processes, has_processes),
-            (Variation::Timers, after.idle_ns > before.idle_ns + MIN_SLEEP.as_ns()),
+            (Variation::Timers, after.idle_ns > before.idle_ns + sync_ns + MIN_SLEEP.as_ns()),
             (Variation::Sockets, after.totals.binds > before.totals.binds),
             (Variation::Randomness, is_random),
         ];
@@ -186,9 +196,25 @@ impl Inventory {
         }
     }
 
+    /// A runner times each test. Among enough tests, some add no readings of their own.
+    fn clock_reads_of_runner(&self) -> u64 {
+        if self.profiles.len() < ENOUGH_TESTS {
+            return 0;
+        }
+        let passed = self.profiles.iter().filter(|(_, test)| test.result == CalmResult::Passed);
+        passed.map(|(name, _)| self.clock_reads[name]).min().unwrap_or_default()
+    }
+
     /// The profiles so far. If the run `has_failed`, a test that is still running is to blame.
     pub(super) fn profiles(&self, has_failed: bool) -> BTreeMap<String, TestProfile> {
         let mut profiles = self.profiles.clone();
+        let of_runner = self.clock_reads_of_runner();
+        for (test, profile) in &mut profiles {
+            // A tick matters between two readings. A concurrent test gets other phases anyway.
+            if self.clock_reads[test] >= of_runner + 2 && !profile.is_concurrent() {
+                profile.uses.insert(Variation::Clock);
+            }
+        }
         for (test, begun) in self.begun.iter().filter(|(test, _)| !test.is_empty()) {
             let profile = profiles.entry(test.clone()).or_default();
             profile.result = if has_failed { CalmResult::Failed } else { CalmResult::Stopped };

@@ -6,7 +6,7 @@ use protosim_cluster::config::{Program, Secrets};
 use protosim_cluster::scenario::Order;
 use serde::{Deserialize, Serialize};
 
-use super::harness::Harness;
+use super::harness::{Harness, UNSTABLE_OPTIONS};
 
 /// Where the results of single tests come from.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
@@ -69,6 +69,16 @@ impl Launch {
         (!tests.is_empty() || order.tests.is_empty()).then_some(Order { tests, ..*order })
     }
 
+    /// The launch of its share of an order.
+    pub(super) fn in_order(&self, order: &Order) -> Option<Self> {
+        let share = self.share_of(order)?;
+        // It has listed no tests, and may have a `main` function that rejects all options.
+        if share.tests == [self.program.name.as_str()] {
+            return Some(self.as_one_test());
+        }
+        Some(self.with_scope(Scope::Ordered(share)))
+    }
+
     /// The command for its scope.
     pub(super) fn scoped_program(&self) -> Arc<Program> {
         let mut program = Arc::clone(&self.program);
@@ -77,7 +87,11 @@ impl Launch {
             Scope::All | Scope::Recheck => {}
             Scope::Listing => harness.list(&mut Arc::make_mut(&mut program).command.arguments),
             Scope::Ordered(order) => {
-                harness.reorder(&mut Arc::make_mut(&mut program).command.arguments, order);
+                let command = &mut Arc::make_mut(&mut program).command;
+                harness.reorder(&mut command.arguments, order);
+                if harness == Harness::Libtest && order.shuffle.is_some() {
+                    command.environment.push((UNSTABLE_OPTIONS.to_owned(), "1".to_owned()));
+                }
             }
             Scope::Test(test) => {
                 harness.select(&mut Arc::make_mut(&mut program).command.arguments, test);

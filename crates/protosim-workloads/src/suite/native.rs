@@ -2,11 +2,12 @@
 
 use std::path::Path;
 
+use protosim_cluster::config::Reordering;
 use protosim_cluster::scenario::Order;
 use protosim_engine::command::argument;
 use serde::{Deserialize, Serialize};
 
-use super::harness::Harness;
+use super::harness::{Harness, UNSTABLE_OPTIONS};
 
 /// The options of pytest whose next word may be an existing path.
 const PYTEST_PATH_OPTIONS: &str = "-c -k -m -p --basetemp --confcutdir --config-file --cov \
@@ -23,9 +24,26 @@ pub enum NativeRunner {
     Go(Vec<String>),
     /// An executable with GoogleTest.
     GoogleTest(Vec<String>),
+    /// `cargo test`.
+    Cargo(Vec<String>),
+    /// A runner for Node.js. The last word is its option for a pattern of titles.
+    Node(Vec<String>),
+    /// Maven.
+    Maven(Vec<String>),
+    /// A runner for Node.js or Java whose command has no place for a filter.
+    Unfiltered,
 }
 
 impl NativeRunner {
+    pub(super) const fn reordering(&self) -> Reordering {
+        match self {
+            Self::Pytest(_) | Self::Unittest(_) => Reordering::Listed,
+            Self::Go(_) | Self::GoogleTest(_) => Reordering::Shuffled,
+            Self::Cargo(_) => Reordering::Reshuffled,
+            Self::Node(_) | Self::Maven(_) | Self::Unfiltered => Reordering::Grouped,
+        }
+    }
+
     /// The command for an order whose names have no prefix. `None` if the runner would not find
     /// them.
     pub(super) fn command(&self, order: &Order) -> Option<String> {
@@ -38,6 +56,14 @@ impl NativeRunner {
                 Harness::GoogleTest.reorder(&mut words, order);
                 words
             }
+            Self::Cargo(words) => cargo(words, order),
+            Self::Node(words) => [words, &[title_pattern(only_test(order)?)?][..]].concat(),
+            Self::Maven(words) => {
+                // The other modules lack this test.
+                let lenient = "-Dsurefire.failIfNoSpecifiedTests=false".to_owned();
+                [words, &[format!("-Dtest={}", only_test(order)?), lenient][..]].concat()
+            }
+            Self::Unfiltered => return None,
         };
         Some(Vec::from_iter(words.iter().map(|word| argument(word.as_ref()))).join(" "))
     }
@@ -91,6 +117,35 @@ fn go(words: &[String], order: &Order) -> Vec<String> {
     // The last value of an option wins.
     let end = words.iter().position(|word| word == "-args").unwrap_or(words.len());
     [&words[..end], &options, &words[end..]].concat()
+}
+
+fn cargo(words: &[String], order: &Order) -> Vec<String> {
+    let end = words.iter().position(|word| word == "--").unwrap_or(words.len());
+    let mut options = vec!["--".to_owned()];
+    options.extend(words.iter().skip(end + 1).cloned());
+    Harness::Libtest.reorder(&mut options, order);
+    let mut command = Vec::new();
+    if order.shuffle.is_some() {
+        command = vec!["env".to_owned(), format!("{UNSTABLE_OPTIONS}=1")];
+    }
+    [&command, &words[..end], &options].concat()
+}
+
+/// For runners whose command line cannot choose an order.
+fn only_test(order: &Order) -> Option<&str> {
+    let [test] = &order.tests[..] else { return None };
+    // Plugins number namesakes, which no filter tells apart.
+    if test.rsplit_once(['#', '~']).is_some_and(|(_, number)| number.parse::<u32>().is_ok()) {
+        return None;
+    }
+    Some(test)
+}
+
+/// Runners match the titles without their file, and join them with spaces. A title may also contain
+/// our separator.
+fn title_pattern(test: &str) -> Option<String> {
+    let (_file, titles) = test.split_once(" > ")?;
+    Some(format!("^ ?{}$", regex::escape(titles).replace(" > ", " (> )?")))
 }
 
 #[cfg(test)]

@@ -6,15 +6,16 @@
 //!
 //! | event | when | further keys |
 //! |---|---|---|
+//! | `collected` | once in each process, as late as it can still choose an order | |
 //! | `started` | before a test, which `skip` leaves out. No `skip` follows a `run` | `file` |
 //! | `ready` | after the fixtures that it shares with other tests, and before its own | |
 //! | `passed`, `failed`, `skipped` | after its teardown | `text`, `uses` |
 //!
-//! The plugins for Python may also get the answer `order` to their first `started`. They then begin
-//! again, with the tests that [`RESUME_FILE`] lists, in that order and as often as it names them.
+//! The answer to `collected` may also be `order`. The plugin then runs only the tests that
+//! [`RESUME_FILE`] lists, as nearly in that order as its runner allows.
 //!
-//! The suite of a `protosim.toml` also runs on Docker, where no one could answer. So its plugin
-//! reports `collected` instead, and waits until [`RESUME_FILE`] exists.
+//! The suite of a `protosim.toml` also runs on Docker, where no one could answer. So after
+//! `collected`, its plugin waits until [`RESUME_FILE`] exists.
 
 use std::collections::BTreeMap;
 

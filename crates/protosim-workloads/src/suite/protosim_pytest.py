@@ -5,6 +5,7 @@ PYTEST_DONT_REWRITE
 
 import atexit
 import gc
+import random
 import sys
 from contextlib import suppress
 from copy import copy
@@ -17,6 +18,9 @@ from time import sleep
 import protosim_reporter as reporter
 import pytest
 
+# Before version 5, pytest has no names for its exit codes.
+NO_TESTS_COLLECTED = 5
+
 # One run in this many frees all objects at its exit, where a destructor could hang or crash.
 TEARDOWN_PERIOD = 8
 skips_teardown = False
@@ -28,8 +32,28 @@ IS_MAIN_PROGRAM = ("/" + sys.argv[0]).endswith(("/pytest", "/py.test", "/pytest/
 # own are not frozen: a test may expect one to be collected, or look for it in `gc.get_objects()`.
 gc.freeze()
 
+# What the installed plugins have drawn since the reporter was loaded is no seed of the project.
+reporter.INITIAL_RANDOM_STATE = random.getstate()
+
 # Another pytest that a test starts must not report to the simulator.
 environ["PYTEST_PLUGINS"] = environ["PYTEST_PLUGINS"].rpartition(",")[0]
+environ["PYTEST_ADDOPTS"] = environ.get("PYTEST_ADDOPTS", "").replace("-pprotosim_reporter", "")
+
+
+def statement_range(line, source, assertion=False, astnode=None):
+    """Goes by indentation. Parsing each file of a traceback would take most of a failing run."""
+    if line >= len(source.lines):
+        raise SyntaxError("the source is shorter than its code")
+    end = line + 1
+    deeper = " " * (len(source.lines[line]) - len(source.lines[line].lstrip()) + 1)
+    if not source.lines[line].endswith(":"):
+        while end < len(source.lines) and source.lines[end].startswith(deeper):
+            end += 1
+    return astnode, line, end
+
+
+with suppress(KeyError):
+    sys.modules["_pytest._code.code"].getstatementrange_ast = statement_range
 
 
 @pytest.hookimpl(hookwrapper=True, tryfirst=True)
@@ -74,17 +98,14 @@ def pytest_runtestloop(session):
     if reporter.IS_TARGETED:
         await_selection(session)
     elif not session.testsfailed or session.config.option.continue_on_collection_errors:
-        try:
-            # The skipped tests always come first, and leaving them out here costs no hooks.
-            session.items[:] = list(dropwhile(lambda item: not start(item), session.items))
-        except reporter.NewOrder:
+        if reporter.collected():
             reorder(session)
+        # The skipped tests always come first, and leaving them out here costs no hooks.
+        session.items[:] = list(dropwhile(lambda item: not start(item), session.items))
     yield
 
 
 def reorder(session):
-    global starting
-    starting = None
     items = {item.nodeid: item for item in session.items}
     session.items.clear()
     for name in reporter.listed_tests():
@@ -188,5 +209,5 @@ def pytest_runtest_logfinish(nodeid):
 
 def pytest_sessionfinish(session, exitstatus):
     # The simulator gives such a run no verdict, which is more accurate than a failure.
-    if exitstatus == pytest.ExitCode.NO_TESTS_COLLECTED:
-        session.exitstatus = pytest.ExitCode.OK
+    if exitstatus == NO_TESTS_COLLECTED:
+        session.exitstatus = 0

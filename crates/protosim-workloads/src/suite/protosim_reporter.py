@@ -1,4 +1,7 @@
-"""Speaks the protocol of `plugin.rs`, for the plugins of pytest and unittest."""
+"""Speaks the protocol of `plugin.rs`, for the plugins of pytest and unittest.
+
+PYTEST_DONT_REWRITE
+"""
 
 import random
 import threading
@@ -9,6 +12,8 @@ from contextlib import contextmanager
 from json import dumps, loads
 from os import O_RDONLY, O_RDWR, close, environ, fstat, getpid, read, write
 from os import open as open_file
+from sys import _getframe
+from weakref import WeakValueDictionary
 
 CHANNEL = open_file("/dev/assertions", O_RDWR)
 PID = getpid()
@@ -24,9 +29,38 @@ INITIAL_RANDOM_STATE = random.getstate()
 random_state = None
 thread_errors = []
 
+# The instances of `random.Random` that the operating system has seeded, in the order of that.
+unseeded = WeakValueDictionary()
+original_seed = random.Random.seed
+original_setstate = random.Random.setstate
 
-class NewOrder(Exception):
-    """The runner must begin again, with the tests that `listed_tests` returns."""
+
+def note_seed(generator, a=None, version=2):
+    unseeded.pop(id(generator), None)
+    # The names of temporary files would make most tests look random.
+    is_for_files = "tempfile" in getattr(_getframe(1).f_back, "f_globals", {}).get("__name__", "")
+    if a is None and type(generator) is random.Random and not is_for_files:
+        unseeded[id(generator)] = generator
+    original_seed(generator, a, version)
+
+
+def note_state(generator, state):
+    unseeded.pop(id(generator), None)
+    original_setstate(generator, state)
+
+
+random.Random.seed = note_seed
+random.Random.setstate = note_state
+
+
+def unseeded_generators():
+    # Unlike an iteration, this copy is safe from other threads.
+    generators = [reference() for reference in unseeded.valuerefs()]
+    return [generator for generator in generators if generator is not None]
+
+
+def random_states():
+    return [generator.getstate() for generator in (random, *unseeded_generators())]
 
 
 def listed_tests():
@@ -37,7 +71,7 @@ def listed_tests():
 
 
 def send(event, test="", **details):
-    """Returns the random number in the answer, or None if the test must be skipped."""
+    """Returns the random number in the answer, or None if that is not `run`."""
     # A forked child that falls back into the runner would take its parent's answers.
     if getpid() != PID:
         return 0
@@ -46,9 +80,12 @@ def send(event, test="", **details):
     if IS_TARGETED:
         return 0
     answer = read(CHANNEL, 64).split()
-    if answer[0] == b"order":
-        raise NewOrder
     return int(answer[1]) if answer[0] == b"run" else None
+
+
+def collected():
+    """Returns whether the runner must follow `listed_tests`."""
+    return send("collected") is None
 
 
 def started(test, file):
@@ -60,8 +97,9 @@ def ready(test):
     """Returns a number that differs between runs."""
     global random_state
     number = send("ready", test)
-    reseed(number)
-    random_state = random.getstate()
+    if random_state is None:
+        reseed(number)
+    random_state = random_states()
     return number
 
 
@@ -69,11 +107,13 @@ def reseed(number):
     """Each run needs its own random numbers, unless the project has chosen a seed."""
     if random.getstate() == INITIAL_RANDOM_STATE:
         random.seed(number)
+    for index, generator in enumerate(unseeded_generators()):
+        original_seed(generator, None if number is None else f"{number} {index}")
 
 
 def finished(event, test, text=""):
     uses = {}
-    if random_state is not None and random.getstate() != random_state:
+    if random_state is not None and random_states() != random_state:
         uses["randomness"] = True
     text = "\n".join([text, *thread_errors[:1]])
     thread_errors.clear()

@@ -26,9 +26,14 @@ pub fn files() -> [(String, String); 2] {
 /// The variables that must change in `environment`.
 #[must_use]
 pub fn variables(environment: &Environment) -> Environment {
+    // The reporter precedes the installed plugins, whose imports may create random generators.
+    let lists = [
+        ("PYTHONPATH", ':', DIRECTORY),
+        ("PYTEST_PLUGINS", ',', MODULE),
+        ("PYTEST_ADDOPTS", ' ', "-pprotosim_reporter"),
+    ];
     let mut changed = Environment::new();
-    for (name, separator, item) in [("PYTHONPATH", ':', DIRECTORY), ("PYTEST_PLUGINS", ',', MODULE)]
-    {
+    for (name, separator, item) in lists {
         let value = match environment.get(name) {
             Some(list) if !list.is_empty() => format!("{list}{separator}{item}"),
             Some(_) | None => item.to_owned(),

@@ -1,11 +1,12 @@
 //! The cluster of `protosim test`: one machine that looks like the host, and runs a suite.
 
+use std::ops::RangeInclusive;
 use std::path::Path;
 use std::sync::Arc;
 
 use protosim_cluster::Cluster;
 use protosim_cluster::config::{
-    Config, FaultKind, Flags, MachineConfig, RaceSettings, Remedies, Reordering,
+    Config, Date, FaultKind, Flags, MachineConfig, RaceSettings, Remedies,
 };
 use protosim_config::HostEnvironment;
 use protosim_diagnostic::Diagnostic;
@@ -20,8 +21,9 @@ use super::workload::{NAME, Suite};
 /// Without servers, this only sets how often the simulation looks at the machine.
 const TIMEOUT: Span = Span::from_secs(1);
 
-/// The first second of a year is no ordinary moment. Seeds choose such moments on purpose.
-const TIME_OF_DAY: Span = Span::from_secs(20 * 60 + 10);
+/// An ordinary Wednesday, shortly after noon. Seeds choose the special moments on purpose.
+const USUAL_DAY: &str = "2026-01-14";
+const TIME_OF_DAY: Span = Span::from_secs(12 * 60 * 60 + 20 * 60 + 10);
 
 const REMEDIES: Remedies = Remedies {
     server_count: "`count` in a protosim.toml",
@@ -40,6 +42,8 @@ pub struct Standalone {
     pub native: Option<NativeRunner>,
     /// The paths and contents of the files that they need, such as a plugin.
     pub files: Vec<(String, String)>,
+    /// The days on which their certificates are valid, if they have any.
+    pub valid_days: Option<RangeInclusive<Date>>,
     /// The simulated time after which they count as stuck.
     pub within: Span,
     /// The longest time for which a seed starves a thread.
@@ -90,12 +94,15 @@ impl Standalone {
         config.load.boots_clients = config.load.lists_tests;
         config.load.boots_runner =
             self.launches.first().is_some_and(|first| first.reporting == Reporting::Plugin);
+        config.load.bypasses_libc = matches!(self.native, Some(NativeRunner::Go(_)));
+        config.date = Some(Date::try_from(USUAL_DAY.to_owned()).expect("a valid day"));
+        if let Some(days) = &self.valid_days {
+            config.date = config.date.max(Some(*days.start()));
+            config.load.last_day = Some(*days.end());
+        }
         config.load.inherited_variables = host.variables.keys().cloned().collect();
-        config.load.reordering = match &self.native {
-            None => Reordering::Fixed,
-            Some(NativeRunner::Pytest(_) | NativeRunner::Unittest(_)) => Reordering::Listed,
-            Some(NativeRunner::Go(_) | NativeRunner::GoogleTest(_)) => Reordering::Shuffled,
-        };
+        config.load.reordering =
+            self.native.as_ref().map(NativeRunner::reordering).unwrap_or_default();
 
         // Lengths decide the layout of a program's memory. A hash would give a weak password away.
         let lengths = host.variables.iter().map(|(name, value)| format!("{name}[{}]", value.len()));

@@ -9,7 +9,7 @@ use std::process::{Command, Stdio};
 use protosim_config::HostEnvironment;
 use protosim_diagnostic::Diagnostic;
 use protosim_harness::cli::print_diagnostic;
-use protosim_workloads::suite::{Harness, Reporting};
+use protosim_workloads::suite::{Harness, NativeRunner, Reporting};
 
 use super::{Runner, starts};
 use crate::test_command::build;
@@ -48,7 +48,7 @@ fn plan(words: &[String], _: &HostEnvironment) -> Result<Plan, Diagnostic> {
             Some(if *count == 1 { target.to_owned() } else { format!("{target}#{count}") });
         process.harness = Some(Harness::Libtest);
     }
-    Ok(Plan::new(processes, Reporting::Output))
+    Ok(Plan::new(processes, Reporting::Output).with_native(NativeRunner::Cargo(words.to_vec())))
 }
 
 /// A command of Cargo that starts its executables through the [`Recorder`].

@@ -5,6 +5,7 @@ use std::path::Path;
 
 use protosim_config::HostEnvironment;
 use protosim_diagnostic::Diagnostic;
+use protosim_workloads::suite::NativeRunner;
 
 use super::jvm_build::JvmBuild;
 use super::{Runner, starts};
@@ -44,7 +45,7 @@ fn plan(words: &[String], host: &HostEnvironment) -> Result<Plan, Diagnostic> {
     let mut gradle = build.command(words, &PROJECT_OPTIONS, host)?;
     gradle.args(OPTIONS).arg("--init-script").arg(script);
     let built = build.directory.record(gradle)?;
-    build.into_plan(built)
+    Ok(build.into_plan(built)?.with_native(NativeRunner::Unfiltered))
 }
 
 fn has_script(directory: &Path, stem: &str) -> bool {

@@ -8,7 +8,7 @@ use std::process::Command;
 
 use protosim_config::HostEnvironment;
 use protosim_diagnostic::Diagnostic;
-use protosim_workloads::suite::Reporting;
+use protosim_workloads::suite::{NativeRunner, Reporting};
 
 use super::{Runner, starts};
 use crate::test_command::build::{self, BuildDirectory, cache_error};
@@ -83,7 +83,7 @@ fn plan(words: &[String], host: &HostEnvironment) -> Result<Plan, Diagnostic> {
     words.splice(main..main, ["-cp".to_owned(), class_path]);
     words.splice(1..1, JVM_OPTIONS.map(str::to_owned));
     process.label = Some("junit".to_owned());
-    Ok(Plan::new(vec![process], Reporting::Plugin))
+    Ok(Plan::new(vec![process], Reporting::Plugin).with_native(NativeRunner::Unfiltered))
 }
 
 /// Compiles the plugin with this `main` class if necessary, and appends it to a class path.

@@ -7,6 +7,7 @@ use std::{fs, io};
 
 use protosim_config::HostEnvironment;
 use protosim_diagnostic::Diagnostic;
+use protosim_workloads::suite::NativeRunner;
 
 use super::jvm_build::JvmBuild;
 use super::{Runner, starts};
@@ -70,7 +71,7 @@ fn plan(words: &[String], host: &HostEnvironment) -> Result<Plan, Diagnostic> {
     {
         return Err(build_error(&built.output));
     }
-    build.into_plan(built)
+    Ok(build.into_plan(built)?.with_native(NativeRunner::Maven(words.to_vec())))
 }
 
 fn install_fake_java(build: &Path) -> io::Result<PathBuf> {

@@ -6,7 +6,7 @@
 use protosim_config::HostEnvironment;
 use protosim_diagnostic::Diagnostic;
 use protosim_harness::cli::print_diagnostic;
-use protosim_workloads::suite::Reporting;
+use protosim_workloads::suite::{NativeRunner, Reporting};
 use serde_json::Value;
 
 use super::{Runner, mentions};
@@ -14,10 +14,11 @@ use crate::test_command::plan::{GUEST_DIRECTORY, Plan, Process};
 
 pub(super) const RUNNER: Runner = Runner { recognizes, plan };
 
-const PLUGIN: [(&str, &str); 8] = [
+const PLUGIN: [(&str, &str); 9] = [
     ("jest.cjs", include_str!("../../../plugins/node/jest.cjs")),
     ("mocha.cjs", include_str!("../../../plugins/node/mocha.cjs")),
     ("node_test.cjs", include_str!("../../../plugins/node/node_test.cjs")),
+    ("order.cjs", include_str!("../../../plugins/node/order.cjs")),
     ("patch.cjs", include_str!("../../../plugins/node/patch.cjs")),
     ("register.cjs", include_str!("../../../plugins/node/register.cjs")),
     ("reporter.cjs", include_str!("../../../plugins/node/reporter.cjs")),
@@ -30,6 +31,9 @@ const PROGRAMS: [&str; 8] =
 
 /// Linters that scripts run beside the tests. They would often cost more than the whole search.
 const LINTERS: [&str; 5] = ["eslint", "jshint", "standard", "tsd", "xo"];
+
+/// The options that select tests by their titles. A command can have only one.
+const FILTERS: [&str; 6] = ["-f", "-g", "-t", "--fgrep", "--grep", "--testNamePattern"];
 
 /// Scripts may call each other, even in a circle.
 const MAX_DEPTH: usize = 4;
@@ -78,5 +82,31 @@ fn plan(words: &[String], host: &HostEnvironment) -> Result<Plan, Diagnostic> {
         print_diagnostic(&format!("note: linters are not run: {}", linters.join(", ")));
         process.variables.insert("PROTOSIM_NODE_LINTERS".to_owned(), linters.join(" "));
     }
-    Ok(Plan::new(vec![process], Reporting::Plugin).with_plugin(&PLUGIN))
+    let native = with_filter(&commands).map_or(NativeRunner::Unfiltered, NativeRunner::Node);
+    Ok(Plan::new(vec![process], Reporting::Plugin).with_plugin(&PLUGIN).with_native(native))
+}
+
+/// The first of the `commands` with the option that selects tests, if that would reach the runner.
+fn with_filter(commands: &[Vec<String>]) -> Option<Vec<String>> {
+    let mut words = commands[0].clone();
+    let runner = match commands {
+        [direct] => direct,
+        [_, script] if !mentions(script, &["&&", "||", ";", "|"]) => script,
+        _ => return None,
+    };
+    let is_filter = |word: &String| FILTERS.contains(&word.split('=').next().unwrap_or_default());
+    if commands.iter().flatten().any(is_filter) {
+        return None;
+    }
+    if mentions(&words, &["npm"]) && !mentions(&words, &["--"]) {
+        words.push("--".to_owned());
+    }
+    if mentions(runner, &["jest", "vitest"]) {
+        words.push("-t".to_owned());
+    } else if mentions(runner, &["mocha", "_mocha"]) {
+        words.push("--grep".to_owned());
+    } else {
+        return None;
+    }
+    Some(words)
 }

@@ -17,17 +17,13 @@ use crate::report::summary::Summary;
 use crate::report::test_table;
 use crate::search::clock::Stopwatch;
 use crate::search::shards::TestSlice;
-use crate::search::test_queue::{Budget, Entry, Priority, TestQueue};
+use crate::search::test_queue::{Budget, Entry, FIRST_SUITE_RUNS, Priority, TestQueue};
 
 /// However slow the inventory is, the default duration leaves this much for the search.
 const MIN_SEARCH: Span = Span::from_secs(20);
 
 /// The inventory stops a test that takes more than one in this many seconds of the whole search.
 const INVENTORY_SHARE: u64 = 12;
-
-/// Without `--duration`, the whole suite gets this many runs once no test is left to search. They
-/// include each special date once.
-const LONE_SUITE_RUNS: u64 = 36;
 
 /// What the command line has decided about a suite.
 #[derive(Clone, Copy, Debug)]
@@ -94,7 +90,7 @@ impl RunningSweep<'_> {
         let has_default_limits = flaky_search.is_some_and(|search| search.has_default_limits);
         if has_default_limits {
             queue.max_runs = DEFAULT_SEEDS;
-            queue.max_lone_runs = LONE_SUITE_RUNS;
+            queue.max_lone_runs = FIRST_SUITE_RUNS;
         }
         let search = TestSearch::new(system, plan, queue, &inventory, has_default_limits);
         search.state().failures_left = self.failures_left;

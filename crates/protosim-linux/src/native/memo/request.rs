@@ -98,6 +98,7 @@ pub(in crate::native) struct Effects {
     realtime: u64,
     /// How many more times the thread could have read a clock.
     clock_reads: u32,
+    wall_clock_reads: u8,
     may_spin: bool,
     is_resuming: bool,
     /// For each breakpoint that can end the turn, the visits that remain until it does.
@@ -135,6 +136,7 @@ impl Effects {
             monotonic: turn.clocks.monotonic,
             realtime: turn.clocks.realtime,
             clock_reads: turn.clock_reads,
+            wall_clock_reads: turn.wall_clock_reads,
             may_spin: turn.may_spin,
             is_resuming: turn.is_resuming,
             visits: turn.tripwires.iter().map(|tripwire| tripwire.visits).collect(),
@@ -148,6 +150,7 @@ impl Effects {
         }
         turn.clocks = Clocks { monotonic: self.monotonic, realtime: self.realtime };
         turn.clock_reads = self.clock_reads;
+        turn.wall_clock_reads = self.wall_clock_reads;
         turn.may_spin = self.may_spin;
         turn.is_resuming = self.is_resuming;
         for (tripwire, visits) in turn.tripwires.iter_mut().zip(self.visits) {

@@ -135,6 +135,10 @@ global_asm!(
     "svc 0",
     "b 2b",                                 // try again in the next turn
     "3:",
+    "ldr x3, [x4, {wall_reads}]",
+    "cmp x2, {realtime}",
+    "cinc x3, x3, eq",                      // count only the reads of the wall clock
+    "str x3, [x4, {wall_reads}]",
     "sub x5, x5, 1",
     "str x5, [x4, {left}]",
     "ldr x3, [x4, x2]",                     // the clock's final reading
@@ -192,6 +196,7 @@ global_asm!(
     ".popsection",
     clock = const MAILBOX + offset_of!(Mailbox, clock) as u64,
     left = const offset_of!(Clock, reads_left),
+    wall_reads = const offset_of!(Clock, wall_reads),
     monotonic = const offset_of!(Clock, last_monotonic),
     realtime = const offset_of!(Clock, last_realtime),
     tick = const CLOCK_READ,

@@ -3,7 +3,7 @@
 //! A runner with a plugin asks before each test. A compiled one first lists its tests, and then gets
 //! a launch for each. Either way, a boot can stop the suite at a [`Gate`].
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 
 use protosim_cluster::machine::{Exited, Machine, Purpose};
@@ -48,9 +48,11 @@ pub(super) enum Mode {
     Selected(String),
     /// The run ends with the result of this test.
     Single(String),
-    /// The plugin gets this order as soon as it asks about a test. The mode is `Whole` from then
-    /// on.
-    Reordering(Order),
+    /// Each plugin gets its share of this order.
+    Ordered {
+        order: Order,
+        unfinished: BTreeSet<String>,
+    },
     Whole,
     Inventory(Box<Inventory>),
 }
@@ -88,7 +90,8 @@ impl SuiteRunner {
 
     /// When a test has last begun or ended, if the run has several and they are not done.
     pub(in crate::suite) fn last_progress_ns(&self) -> Option<u64> {
-        let has_several = matches!(self.mode, Mode::Whole | Mode::Inventory(_));
+        let has_several =
+            matches!(self.mode, Mode::Whole | Mode::Ordered { .. } | Mode::Inventory(_));
         (has_several && self.running.is_some()).then_some(self.progress_ns)
     }
 
@@ -101,7 +104,9 @@ impl SuiteRunner {
     }
 
     pub(super) fn open_gate(&mut self, machine: &mut Machine, OpenGate { is_selected }: OpenGate) {
-        let Some(Gate::Before(test)) = self.gate.take() else { return };
+        let Some(Gate::Before(test)) = self.gate.take() else {
+            return self.answer(machine, Answer::Run);
+        };
         if is_selected {
             // What has gone wrong on the way belongs to other tests.
             self.finished.clear();
@@ -140,11 +145,10 @@ impl SuiteRunner {
     /// Passes an order to the compiled launches, or keeps it for the plugin.
     fn reorder(&mut self, order: &Order) -> Mode {
         if self.waiting.front().is_none_or(|launch| launch.harness.is_none()) {
-            return Mode::Reordering(order.clone());
+            let unfinished = order.tests.iter().cloned().collect();
+            return Mode::Ordered { order: order.clone(), unfinished };
         }
-        let ordered =
-            |launch: &Launch| Some(launch.with_scope(Scope::Ordered(launch.share_of(order)?)));
-        self.waiting = self.waiting.iter().filter_map(ordered).collect();
+        self.waiting = self.waiting.iter().filter_map(|launch| launch.in_order(order)).collect();
         self.names_tests = true;
         Mode::Whole
     }
@@ -159,21 +163,30 @@ impl SuiteRunner {
             let mut answer = Answer::Run;
             match (&mut self.mode, report.event) {
                 (Mode::Seeking, PluginEvent::Started) => self.gate = Some(Gate::Before(test)),
-                (Mode::Reordering(order), PluginEvent::Started) => {
-                    write_resume_file(machine, &native::sequence(order));
-                    self.mode = Mode::Whole;
+                (Mode::Seeking, PluginEvent::Collected) => self.gate = Some(Gate::Start),
+                (Mode::Ordered { order, .. }, PluginEvent::Collected) => {
+                    let share = running.launch.share_of(order).unwrap_or_default();
+                    write_resume_file(machine, &native::sequence(&share));
                     answer = Answer::Order;
+                }
+                (Mode::Ordered { order, unfinished }, _) if order.skip_exit && is_result => {
+                    unfinished.remove(&test);
+                    if unfinished.is_empty() {
+                        self.waiting.clear();
+                        self.skip_exit(machine);
+                        return;
+                    }
                 }
                 // If a fixture fails, a result comes instead of `ready`.
                 (Mode::Selected(selected), _) if *selected == test || is_result => {
                     self.gate = Some(Gate::Ready);
                 }
                 (Mode::Single(selected), _) if *selected == test && is_result => {
-                    self.end_single(machine);
+                    self.skip_exit(machine);
                     return;
                 }
                 (Mode::Single(_), PluginEvent::Failed) => {
-                    self.end_single(machine);
+                    self.skip_exit(machine);
                     return;
                 }
                 (Mode::Inventory(inventory), PluginEvent::Started) if inventory.excludes(&test) => {
@@ -212,16 +225,13 @@ impl SuiteRunner {
                 running.reported.forget(&report.test);
                 "skip\n".to_owned()
             }
-            Answer::Order => {
-                running.reported.forget(&report.test);
-                "order\n".to_owned()
-            }
+            Answer::Order => "order\n".to_owned(),
         };
         machine.kernel.answer(job, &line);
     }
 
     /// Saves the runner's own report and its exit. Runs of the whole suite include those.
-    fn end_single(&mut self, machine: &mut Machine) {
+    fn skip_exit(&mut self, machine: &mut Machine) {
         let Some(running) = self.running.take() else { return };
         self.keep_results(&running);
         // After a failure, a debugger can still look at the process.
