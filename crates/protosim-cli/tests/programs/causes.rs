@@ -271,6 +271,24 @@ fn native_command_of_cargo_fails() {
     check_native_commands(&project, &output, 1);
 }
 
+#[test_kind::slow]
+fn harness_that_only_imitates_libtest_passes() {
+    let project = with_file(
+        "Cargo.toml",
+        "package = { name = 'a', edition = '2021' }\nlib.harness = false\n\
+         dependencies.libtest-mimic = '=0.8.1'\n[workspace]",
+    );
+    project.write(
+        "src/lib.rs",
+        r#"use libtest_mimic::*;
+        pub fn main() {
+            let tests = ["x", "y"].map(|name| Trial::test(name, || Ok(())));
+            run(&Arguments::from_args(), tests.into()).exit()
+        }"#,
+    );
+    test(&project, "--seeds 0..6", "cargo test --lib").has(exit::OK, &["2 tests passed"]);
+}
+
 const NODE_TESTS: &str = "const state = new Set();
     const check = (isFine) => { if (!isFine) throw Error('wrong state'); };
     describe('a', () => {

@@ -13,7 +13,6 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use protosim_cluster::machine::{Agent, Event, Exited, Machine, Purpose};
-use protosim_cluster::scenario::Order;
 use protosim_cluster::workload::Gate;
 use protosim_engine::engine::{Seed, Time};
 use protosim_kernel::{Exit, Job, Packet, Stream};
@@ -198,8 +197,13 @@ impl SuiteRunner {
     }
 }
 
-fn rejects_options(exited: &Exited) -> bool {
-    exited.exit == Exit::Code(2) && exited.last_lines().contains("--shuffle-seed")
+/// libtest-mimic lists its tests as libtest does, but accepts only one name, and cannot shuffle.
+fn rejects_arguments(running: &Running, exited: &Exited) -> bool {
+    const USAGE_ERROR: Exit = Exit::Code(2);
+
+    exited.exit == USAGE_ERROR
+        && running.tests().is_empty()
+        && exited.last_lines().contains("Usage:")
 }
 
 fn write_resume_file(machine: &mut Machine, tests: &[String]) {
@@ -354,10 +358,8 @@ impl Agent for SuiteRunner {
         match running.launch.scope {
             Scope::Listing => self.queue_listed(machine, &running, exited),
             Scope::Recheck => self.acquit(&running.tests()),
-            // Imitations of libtest list their tests as it does, but reject its unstable options.
-            Scope::Ordered(ref order) if order.shuffle.is_some() && rejects_options(exited) => {
-                let order = Order { shuffle: None, ..order.clone() };
-                self.waiting.push_front(running.launch.with_scope(Scope::Ordered(order)));
+            Scope::Ordered(ref order) if rejects_arguments(&running, exited) => {
+                self.queue_tests(machine, &running.launch, &order.tests);
             }
             // A runner may fail if it has had to skip all its tests.
             Scope::All if running.has_skipped && running.tests_begun == 0 => {

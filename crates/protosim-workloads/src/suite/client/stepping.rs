@@ -342,7 +342,8 @@ impl SuiteRunner {
         self.queue_tests(machine, &running.launch, &tests);
     }
 
-    fn queue_tests(&mut self, machine: &mut Machine, launch: &Launch, tests: &[String]) {
+    /// Gives each of these tests a process of its own.
+    pub(super) fn queue_tests(&mut self, machine: &mut Machine, launch: &Launch, tests: &[String]) {
         if let Mode::Inventory(inventory) = &mut self.mode {
             inventory.end_listing(machine);
         }
