@@ -206,6 +206,19 @@ fn native_command_of_go_fails() {
     check_native_commands(&project, &output, 1);
 }
 
+#[test_kind::needs(go)]
+fn panic_is_blamed_on_its_test_although_another_has_failed() {
+    let project = with_file(
+        "a_test.go",
+        r#"package a; import ("testing"; "time")
+        var isDirty bool
+        func TestBroken(t *testing.T) { isDirty = true; t.Fatal("no") }
+        func TestPanics(t *testing.T) { if isDirty { go panic("dirty"); time.Sleep(time.Second) } }"#,
+    );
+    test(&project, "--seeds 0..2", "go test a_test.go")
+        .has(exit::SAFETY, &["TestPanics fails after TestBroken ("]);
+}
+
 #[test_kind::needs(gtest)]
 fn native_command_of_google_test_fails() {
     let project = with_file(

@@ -355,12 +355,18 @@ impl Summary {
     pub fn test_of<'a>(outcome: &'a Outcome, finding: &Finding) -> Option<&'a String> {
         let details = outcome.programs.as_ref()?;
         let failed = details.tests.iter().filter(|(_, test)| test.failed > 0);
-        let failed: Vec<_> = failed.map(|(name, _)| name).collect();
+        let mut failed: Vec<_> = failed.map(|(name, _)| name).collect();
         if let [only] = failed[..] {
             return Some(only);
         }
-        let is_named = |name: &&String| finding.place.starts_with(&format!("`{name}`"));
-        failed.into_iter().find(is_named)
+        let names = |finding: &Finding, test: &str| finding.place.starts_with(&format!("`{test}`"));
+        if let Some(named) = failed.iter().find(|test| names(finding, test)) {
+            return Some(named);
+        }
+        // A crash names no test, but the other failures of its run do.
+        failed.retain(|test| !outcome.findings().any(|other| names(other, test)));
+        let [only] = failed[..] else { return None };
+        Some(only)
     }
 
     /// The signatures with which a test has failed.
