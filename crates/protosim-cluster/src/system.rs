@@ -317,6 +317,9 @@ fn invalid_order(config: &Config, section: &Section) -> Option<&'static str> {
     if !reordering.is_seeded() && (order.shuffle.is_some() || order.tests.is_empty()) {
         return Some("this runner needs a list in `tests`, and no `shuffle`");
     }
+    if order.twice && order.skip_exit {
+        return Some("`skip_exit` would end the run before its last test has run `twice`");
+    }
     if order.twice && !reordering.can_repeat() {
         return Some("this runner cannot run a test `twice`");
     }

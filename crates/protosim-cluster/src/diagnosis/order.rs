@@ -183,7 +183,7 @@ impl Diagnosis<'_> {
             return None;
         }
         let order = self.selection()?;
-        if order.tests.len() == 1 {
+        if order.tests.len() == 1 && !order.twice {
             return Some(self.order_cause("when it runs alone".to_owned(), Some(order)));
         }
         let mut cause = self.order_cause("in another order".to_owned(), None);
@@ -220,7 +220,9 @@ impl Diagnosis<'_> {
         let others = match self.likely_culprit(&[&skipped[..], &others].concat(), passes_after) {
             Some(culprit) => vec![culprit],
             None if passes_after(self, &others)? => self.bisect(others, passes_after),
-            None if passes_after(self, &skipped)? => self.bisect(skipped, passes_after),
+            None if !skipped.is_empty() && passes_after(self, &skipped)? => {
+                self.bisect(skipped, passes_after)
+            }
             None => Vec::new(),
         };
         if others.is_empty() {
