@@ -64,9 +64,10 @@ impl Date {
         self.calendar().day()
     }
 
-    /// Whether it is a Sunday.
-    pub fn is_sunday(self) -> bool {
-        self.calendar().weekday() == Weekday::Sunday
+    /// Whether it is the first Sunday from this day on, as rules for daylight saving time put it.
+    pub fn is_first_sunday_from(self, month: u8, day: u8) -> bool {
+        let is_in_week = self.month() == month && (day..day + 7).contains(&self.day());
+        is_in_week && self.calendar().weekday() == Weekday::Sunday
     }
 
     /// The time at `offset` after the start of this day, in the format of RFC 3339.
@@ -140,7 +141,7 @@ mod tests {
     fn day_after_a_sunday_in_february_is_a_leap_day() {
         let sunday = Date::try_from("2044-02-28".to_owned()).unwrap();
         let leap_day = sunday.next_day();
-        assert!(sunday.is_sunday() && !leap_day.is_sunday());
+        assert!(sunday.is_first_sunday_from(2, 23) && !leap_day.is_first_sunday_from(2, 23));
         assert_eq!((leap_day.month(), leap_day.day()), (2, 29));
         assert_eq!(leap_day.next_day().to_string(), "2044-03-01");
     }

@@ -192,8 +192,7 @@ impl Skip {
 
 impl DstRule {
     fn applies_on(&self, date: Date) -> bool {
-        let week = self.earliest_day..self.earliest_day + 7;
-        date.is_sunday() && date.month() == self.month && week.contains(&date.day())
+        date.is_first_sunday_from(self.month, self.earliest_day)
     }
 }
 

@@ -61,9 +61,7 @@ impl Day {
     fn is(self, date: Date) -> bool {
         match self {
             Self::Fixed(month, day) => date.month() == month && date.day() == day,
-            Self::Sunday(month, day) => {
-                date.month() == month && (day..day + 7).contains(&date.day()) && date.is_sunday()
-            }
+            Self::Sunday(month, day) => date.is_first_sunday_from(month, day),
         }
     }
 }
