@@ -40,9 +40,12 @@ fn failure_replays_shrinks_and_becomes_a_regression_without_a_file() {
 #[test_kind::slow]
 fn thread_that_never_waits_can_miss_its_deadline() {
     let project = with_script(
-        "start=${EPOCHREALTIME/[.,]}
-        for _ in {1..100}; do : </dev/null; done
-        ((${EPOCHREALTIME/[.,]} - start < 1400000))",
+        // Each round has its own deadline, which many short holds cannot add up to.
+        "now=${EPOCHREALTIME/[.,]}
+        for _ in {1..100}; do
+            : </dev/null; before=$now; now=${EPOCHREALTIME/[.,]}
+            ((now - before < 1400000)) || exit 1
+        done",
     );
     project
         .run("test --jobs 1 --seeds 0..200 --max-failures 1 --fail-on margin -- bash suite")
