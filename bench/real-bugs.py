@@ -244,31 +244,45 @@ def shrink(number, flags, seed, known):
 Search = collections.namedtuple("Search", "seconds seed runs unknown others")
 
 
-def search(number, subject, first, budget, costs):
+def read_summary(text):
+    """Reads the same fields as in the JSON record, which has no places in earlier executables."""
+    verdicts = re.search(r"(\d+) passed . (\d+) failed . (\d+) unknown", text.replace(",", ""))
+    pattern = r"^ +(?:failure|also as) +(.*) ([0-9a-f]{16})(?: \((.*)\))?"
+    failures = [{"property": name, "signature": signature, "place": place}
+                for name, signature, place in re.findall(pattern, text, re.M)]
+    passed, failed, unknown = map(int, verdicts.groups()) if verdicts else (0, 0, 0)
+    return {"seeds": passed + failed + unknown, "unknown": unknown, "failures": failures}
+
+
+def search(number, subject, first, budget, costs=None):
     """Sweeps from the seed `first` on, until the failure of the row shows or the budget is spent.
     The time includes all boots and all other failures, but no shrinking. The sweeps are added to
     `costs`."""
     row, seconds, seed, unknown, others = ROWS[number], 0, first, 0, set()
     flags = flags_of(row, subject)
-    shutil.rmtree(options.out / "protosim/boots", ignore_errors=True)
+    shutil.rmtree(options.out / "protosim", ignore_errors=True)
     while seconds < budget:
         sweep = ["sweep", "--seeds", f"{seed}..{first + RANGE}", "--jobs", 1, "--count-failures"]
         began = cpu()
-        output = protosim([*flags, *sweep, "--max-failures", 1, "--format", "json"],
-                          budget - seconds)
+        output_format = ["--format", "json"] if costs else []
+        output = protosim([*flags, *sweep, "--max-failures", 1, *output_format], budget - seconds)
         seconds += cpu() - began
-        record = json.loads(re.search(r'^\{"format".*', output, re.M)[0])
-        costs.add(record)
+        if costs:
+            record = json.loads(re.search(r'^\{"format".*', output, re.M)[0])
+            costs.add(record)
+        else:
+            record = read_summary(output)
         seed, unknown = seed + record["seeds"], unknown + record["unknown"]
         for failure in record["failures"]:
             name, signature = failure["property"], failure["signature"]
-            place = f" ({failure['place']})" if "place" in failure else ""
+            place = f" ({failure['place']})" if failure.get("place") else ""
             log(f"{subject}: seed {seed - 1}, {name}{place}, after {seconds:.1f} s")
             if re.search(row.symptom, name + place) and has_cause(number, flags, seed - 1):
                 rest = [f"{other['signature']} another failure\n" for other in record["failures"]
                         if other["signature"] != signature]
                 (options.out / f"{number}-{seed - 1}.known").write_text("".join(rest))
-                costs.credit(f"row {number}", record, signature)
+                if costs:
+                    costs.credit(f"row {number}", record, signature)
                 return Search(seconds, seed - 1, seed - first, unknown, others)
             others.add(name)
     log(f"{subject}: {seed - first} runs in {seconds:.1f} s")
@@ -298,7 +312,7 @@ def write(number, column, cell):
     print(f"row {number}: {cell}", flush=True)
 
 
-def search_ranges(number, costs):
+def search_ranges(number, costs=None):
     firsts = [(place + 1) * RANGE for place in range(options.ranges)]
     return [search(number, ROWS[number].affected, first, options.budget, costs) for first in firsts]
 
@@ -327,20 +341,20 @@ def compare_executables():
             results = []
             for executable in executables:
                 options.protosim = executable
-                results.append(search(number, ROWS[number].affected, first, options.budget,
-                                      SearchCosts()))
+                results.append(search(number, ROWS[number].affected, first, options.budget))
             times = [f"> {it.seconds:.0f}" if it.seed is None else f"{it.seconds:.1f}"
                      for it in results]
             print(f"| {number} | {first} | {' | '.join(times)} |", flush=True)
             if any(it.seed is not None for it in results):
-                ratios.append(results[1].seconds / results[0].seconds)
+                before, after = (min(it.seconds, options.budget) for it in results)
+                ratios.append(after / before)
     print(f"\nGeometric mean of {len(ratios)} ratios: {statistics.geometric_mean(ratios):.2f}")
 
 
 def measure(number):
     row, kept = ROWS[number], options.out / f"{number}.seed"
     if options.ranges:
-        searches = search_ranges(number, SearchCosts())
+        searches = search_ranges(number)
         times = [f"{it.seconds:.1f}" if it.seed else f"> {it.seconds:.0f}" for it in searches]
         median = statistics.median_high(it.seconds if it.seed else math.inf for it in searches)
         found = f"**{median:.1f}**" if median < math.inf else "missed"
@@ -354,7 +368,7 @@ def measure(number):
     if not row.control:
         write(number, 5, "no fixed package")
     elif options.control:
-        result = search(number, row.control, RANGE, options.control, SearchCosts())
+        result = search(number, row.control, RANGE, options.control)
         verdict = "**fails too** within" if result.seed else f"not in {result.runs:,} runs,"
         verdict += f" {result.seconds:.0f} s{remarks([result])}"
         write(number, 5, f"{label(row.control)}: {verdict}")
