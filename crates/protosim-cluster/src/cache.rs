@@ -21,9 +21,20 @@ use crate::cluster::Cluster;
 use crate::config::Config;
 use crate::scenario::SpinLoop;
 
-const CALM_RUNS: &str = "calm-runs";
-const SPIN_LOOPS: &str = "spin-loops";
-const SURVEYS: &str = "surveys";
+#[derive(Clone, Copy, Debug)]
+enum Entry<'a> {
+    CalmRun,
+    SpinLoops,
+    Survey(Scope<'a>),
+}
+
+/// What a survey runs.
+#[derive(Clone, Copy, Debug)]
+pub(crate) struct Scope<'a> {
+    /// One test of a suite, or else the whole workload.
+    pub(crate) test: Option<&'a str>,
+    pub(crate) runs_max: u64,
+}
 
 /// The result of a survey or a calm run, with all that it depends on.
 #[derive(Serialize, Deserialize)]
@@ -39,6 +50,8 @@ struct StoredStudy<T> {
 struct StoredSurvey {
     sites: Vec<StoredSite>,
     has_python: bool,
+    has_long_sleeps: bool,
+    clock_readings: Vec<u64>,
 }
 
 #[derive(Serialize, Deserialize)]
@@ -79,30 +92,33 @@ fn read_location<'a, D: Deserializer<'a>>(from: D) -> Result<CodeLocation, D::Er
 
 /// The spin loops of earlier sweeps. The caller must compare their hashes.
 pub(crate) fn spin_loops(config: &Config) -> Vec<SpinLoop> {
-    read(config, SPIN_LOOPS).unwrap_or_default()
+    read(config, Entry::SpinLoops).unwrap_or_default()
 }
 
 pub(crate) fn save_spin_loops(config: &Config, loops: &[SpinLoop]) {
-    write(config, SPIN_LOOPS, &loops);
+    write(config, Entry::SpinLoops, &loops);
 }
 
 /// The result that a survey would have, if an earlier command has made it with the same inputs.
-pub(crate) fn survey(cluster: &Cluster) -> Option<Survey> {
-    let StoredSurvey { sites, has_python } = read_study(cluster, SURVEYS)?;
+pub(crate) fn survey(cluster: &Cluster, scope: Scope<'_>) -> Option<Survey> {
+    let StoredSurvey { sites, has_python, has_long_sleeps, clock_readings } =
+        read_study(cluster, Entry::Survey(scope))?;
     let sites = sites.into_iter().map(|StoredSite(site)| site).collect();
-    Some(Survey { sites, has_python, ..Survey::default() })
+    Some(Survey { sites, unmatched: Vec::new(), has_python, has_long_sleeps, clock_readings })
 }
 
-pub(crate) fn save_survey(cluster: &Cluster, survey: &Survey) {
-    if survey.unmatched.is_empty() {
-        let sites = survey.sites.iter().cloned().map(StoredSite).collect();
-        write_study(cluster, SURVEYS, StoredSurvey { sites, has_python: survey.has_python });
+pub(crate) fn save_survey(cluster: &Cluster, scope: Scope<'_>, survey: &Survey) {
+    let Survey { sites, unmatched, has_python, has_long_sleeps, clock_readings } = survey.clone();
+    if unmatched.is_empty() {
+        let sites = sites.into_iter().map(StoredSite).collect();
+        let stored = StoredSurvey { sites, has_python, has_long_sleeps, clock_readings };
+        write_study(cluster, Entry::Survey(scope), stored);
     }
 }
 
 /// The same for the calm run.
 pub(crate) fn calm_run(cluster: &Cluster) -> Option<CalmRun> {
-    let (mut calm, has_passed): (CalmRun, bool) = read_study(cluster, CALM_RUNS)?;
+    let (mut calm, has_passed): (CalmRun, bool) = read_study(cluster, Entry::CalmRun)?;
     if has_passed {
         calm.verdict = Verdict::Pass;
     }
@@ -117,31 +133,31 @@ pub(crate) fn save_calm_run(cluster: &Cluster, calm: &CalmRun) {
     let has_passed = calm.verdict == Verdict::Pass;
     let has_stopped_as_planned = calm.verdict == CalmRun::default().verdict;
     if has_passed || has_stopped_as_planned {
-        write_study(cluster, CALM_RUNS, (calm, has_passed));
+        write_study(cluster, Entry::CalmRun, (calm, has_passed));
     }
 }
 
-fn read_study<T: DeserializeOwned>(cluster: &Cluster, section: &str) -> Option<T> {
-    let stored: StoredStudy<T> = read(&cluster.config, section)?;
+fn read_study<T: DeserializeOwned>(cluster: &Cluster, entry: Entry<'_>) -> Option<T> {
+    let stored: StoredStudy<T> = read(&cluster.config, entry)?;
     if stored.inputs != study_inputs(cluster)? {
-        debug!(section, "the cached entry belongs to other settings");
+        debug!(?entry, "the cached entry belongs to other settings");
         return None;
     }
     if !cluster.host_view.matches(&stored.files) {
-        debug!(section, "a file has changed since the cached entry");
+        debug!(?entry, "a file has changed since the cached entry");
         return None;
     }
     Some(stored.result)
 }
 
-fn write_study(cluster: &Cluster, section: &str, result: impl Serialize) {
+fn write_study(cluster: &Cluster, entry: Entry<'_>, result: impl Serialize) {
     let Some(inputs) = study_inputs(cluster) else { return };
     let files = cluster.host_view.manifest();
     cluster.host_view.check();
     if files.keys().any(|path| reveals_secret(&cluster.config, Path::new(path))) {
-        debug!(section, "nothing is cached: a program has used the value of a variable as a path");
+        debug!(?entry, "nothing is cached: a program has used the value of a variable as a path");
     } else if cluster.host_changes().exposed.is_empty() {
-        write(&cluster.config, section, &StoredStudy { inputs, files, result });
+        write(&cluster.config, entry, &StoredStudy { inputs, files, result });
     }
 }
 
@@ -173,24 +189,29 @@ fn hash(text: &str) -> String {
 }
 
 /// `None` if this command uses no cache.
-fn path(config: &Config, section: &str) -> Option<PathBuf> {
+fn path(config: &Config, entry: Entry<'_>) -> Option<PathBuf> {
     if !config.flags.caches_surveys {
         return None;
     }
     let machines = Vec::from_iter(config.machines.iter().map(|machine| &machine.name));
     let test = (&config.host.shared, &config.command, &config.flags.parameters, machines);
-    Some(cache::open().ok()?.join(section).join(hash(&format!("{test:?}"))))
+    let (section, name) = match entry {
+        Entry::CalmRun => ("calm-runs", format!("{test:?}")),
+        Entry::SpinLoops => ("spin-loops", format!("{test:?}")),
+        Entry::Survey(scope) => ("surveys", format!("{test:?} {scope:?}")),
+    };
+    Some(cache::open().ok()?.join(section).join(hash(&name)))
 }
 
-fn read<T: DeserializeOwned>(config: &Config, section: &str) -> Option<T> {
-    let path = path(config, section)?;
+fn read<T: DeserializeOwned>(config: &Config, entry: Entry<'_>) -> Option<T> {
+    let path = path(config, entry)?;
     let value = serde_json::from_slice(&fs::read(&path).ok()?).ok()?;
     cache::mark_used(&path);
     Some(value)
 }
 
-fn write(config: &Config, section: &str, value: &impl Serialize) {
-    let Some(path) = path(config, section) else { return };
+fn write(config: &Config, entry: Entry<'_>, value: &impl Serialize) {
+    let Some(path) = path(config, entry) else { return };
     let bytes = serde_json::to_vec(value).expect("it is plain data");
     if let Err(error) = write_atomically(&path, &bytes) {
         debug!(?path, %error, "cannot write to the cache");

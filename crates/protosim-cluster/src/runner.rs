@@ -480,7 +480,7 @@ impl Cluster {
     pub(crate) fn survey(self: &Arc<Self>) -> &Survey {
         self.survey.get_or_init(|| {
             self.after_boot(None, |worker, cluster, booted| {
-                simulation::survey(cluster, &worker.host, booted)
+                simulation::survey(cluster, &worker.host, booted, None)
             })
         })
     }
@@ -491,7 +491,7 @@ impl Cluster {
         }
         let name = test.to_owned();
         self.after_boot(Some(name.clone()), move |worker, cluster, booted| {
-            let survey = Arc::new(simulation::survey_test(cluster, &worker.host, booted, &name));
+            let survey = Arc::new(simulation::survey(cluster, &worker.host, booted, Some(&name)));
             if !worker.cancellation.has_struck() && worker.new_spin_loop().is_none() {
                 lock(&cluster.learned).test_surveys.insert(name.clone(), Arc::clone(&survey));
             }

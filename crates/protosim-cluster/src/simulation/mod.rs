@@ -60,5 +60,5 @@ pub(crate) use self::run::Observers;
 pub use self::run::{Simulation, SimulationError};
 pub(crate) use self::seek::Checkpoints;
 pub use self::snapshot::Snapshot;
-pub(crate) use self::survey::{survey, survey_test};
+pub(crate) use self::survey::survey;
 pub use self::wait::{Wait, unfinished_clients};

@@ -14,6 +14,7 @@ use protosim_engine::engine::{NodeIndex, Seed, Span, Time};
 use protosim_engine::run::Controls;
 use protosim_engine::scenario::Profile;
 use protosim_engine::sut::Cluster as _;
+use protosim_harness::search::clock::Stopwatch;
 use protosim_kernel::platform::Activation;
 use protosim_kernel::{Census, Strategy};
 use protosim_linux::{CodeLocation, Host, Sharing, Site, Survey};
@@ -21,7 +22,7 @@ use protosim_linux::{CodeLocation, Host, Sharing, Site, Survey};
 use super::boot::Booted;
 use super::monitor::World;
 use super::run::{Observers, Simulation};
-use crate::cache;
+use crate::cache::{self, Scope};
 use crate::cluster::Cluster;
 use crate::config::{Config, FaultKind, Faults};
 
@@ -40,27 +41,34 @@ const SUITE_TURNS: u64 = 5 * TURNS;
 /// How often these surveys count their turns.
 const TEST_SLICE: Span = Span::from_ms(10);
 
-/// `booted` has all machines running, with the first settings.
-pub(crate) fn survey(cluster: &Arc<Cluster>, host: &Rc<Host>, booted: Booted) -> Survey {
-    if let Some(survey) = cache::survey(cluster) {
+/// Checking the files of a cached survey takes about as long as a quicker one of a single test.
+const CACHED_TEST_MIN: Span = Span::from_ms(200);
+
+/// `booted` has all machines running, with the first settings. With a `test`, it is just before that.
+pub(crate) fn survey(
+    cluster: &Arc<Cluster>,
+    host: &Rc<Host>,
+    booted: Booted,
+    test: Option<&str>,
+) -> Survey {
+    let runs_max = match test {
+        Some(_) => runs_per_test(cluster),
+        None => effort(&cluster.config) * RUNS_MAX,
+    };
+    let scope = Scope { test, runs_max };
+    if let Some(survey) = cache::survey(cluster, scope) {
         return survey;
     }
-    let (survey, is_complete) = run(cluster, host, booted, None);
-    if is_complete {
-        cache::save_survey(cluster, &survey);
+    let stopwatch = Stopwatch::start();
+    let (survey, is_complete) = run(cluster, host, booted, scope);
+    if is_complete && (test.is_none() || stopwatch.ns() >= CACHED_TEST_MIN.as_ns()) {
+        cache::save_survey(cluster, scope, &survey);
     }
     survey
 }
 
-/// `booted` is just before that test.
-pub(crate) fn survey_test(
-    cluster: &Arc<Cluster>,
-    host: &Rc<Host>,
-    booted: Booted,
-    test: &str,
-) -> Survey {
-    let (survey, _) = run(cluster, host, booted, Some(test));
-    survey
+const fn effort(config: &Config) -> u64 {
+    if config.faults.focus.is_empty() { 1 } else { FOCUS_FACTOR }
 }
 
 /// Also returns whether another attempt would have the same result.
@@ -68,7 +76,7 @@ fn run(
     cluster: &Arc<Cluster>,
     host: &Rc<Host>,
     mut booted: Booted,
-    test: Option<&str>,
+    Scope { test, runs_max }: Scope<'_>,
 ) -> (Survey, bool) {
     let config = &cluster.config;
     let has_focus = !config.faults.focus.is_empty();
@@ -80,13 +88,11 @@ fn run(
     let mut clock_readings = Vec::new();
     let mut runs_made = 0;
     let before: u64 = booted.nodes.iter().map(|node| node.machine.kernel.turns()).sum();
-    let factor = if has_focus { FOCUS_FACTOR } else { 1 };
     let mut turns = 0;
     let mut is_complete = booted.failure.is_none();
     host.begin_survey(&config.faults.focus);
-    let runs = if test.is_some() { runs_per_test(cluster) } else { factor * RUNS_MAX };
-    for seed in 0..runs {
-        if turns >= factor * TURNS || booted.failure.is_some() {
+    for seed in 0..runs_max {
+        if turns >= effort(config) * TURNS || booted.failure.is_some() {
             break;
         }
         let profile = if has_focus && seed > 0 { Profile::Swarm } else { Profile::Calm };
