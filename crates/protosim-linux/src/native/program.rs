@@ -15,6 +15,7 @@ mod runtime;
 
 use std::collections::BTreeMap;
 use std::fmt;
+use std::ops::Range;
 use std::sync::{Arc, OnceLock, PoisonError, Weak};
 
 use memchr::memmem::Finder;
@@ -138,14 +139,20 @@ impl Program {
         self.functions.get_or_init(|| {
             let Some(elf) = self.elf() else { return Vec::new() };
             let mut all = go::Table::find(&elf).map(|table| table.functions()).unwrap_or_default();
-            all.extend(elf.functions().into_iter().map(|(range, name)| Function::new(range, name)));
             let code = elf.code();
-            all.retain(|Function { range, .. }| {
+            let is_code = |range: &Range<u64>| {
                 code.iter().any(|code| code.start <= range.start && range.end <= code.end)
                     && !range.is_empty()
-            });
+            };
+            all.retain(|function| is_code(&function.range));
 
-            // The sort is stable, so Go's table wins over symbols, and those over unwind tables.
+            // Both sorts are stable, so Go's table wins over symbols, and those over unwind tables.
+            // Most functions occur twice, so the duplicates go before their names are copied.
+            let mut symbols = elf.functions();
+            symbols.retain(|(range, _)| is_code(range));
+            symbols.sort_by_key(|(range, _)| range.start);
+            symbols.dedup_by_key(|(range, _)| range.start);
+            all.extend(symbols.into_iter().map(|(range, name)| Function::new(range, name)));
             all.sort_by_key(|function| function.range.start);
             all.dedup_by(|next, last| next.range.start < last.range.end);
             if all.iter().all(|function| function.symbol.is_empty()) {
