@@ -17,6 +17,7 @@ use super::directory::Directory;
 use super::questions::Questions;
 use super::replay::{Replay, ScenarioFile};
 use super::shrink::add_decision;
+use super::shrinking::limit_trials;
 use super::{ADVANCED, CliError, Output, OverrideArgs, ProfileName, environment, print_diagnostic};
 use crate::explain::decision;
 use crate::report::color::Palette;
@@ -36,6 +37,12 @@ pub const DIVERGED: u8 = 30;
 
 /// The exit code that makes `git bisect run` skip a commit.
 const BISECT_SKIP: u8 = 125;
+
+/// A failure whose run has taken this long is announced before it is explained.
+const SLOW_RUN: Span = Span::from_secs(2);
+
+/// The real time for the variants of a failing run with which its explanation compares it.
+const TRIALS_LIMIT: Span = Span::from_secs(15);
 
 /// Run one seed, a scenario file or a saved failure (the default command).
 ///
@@ -182,7 +189,7 @@ fn run_and_report(
     let replay =
         source.map(|source| source.compare(system, &outcome, recorder, args.until.is_some()));
     let overrides = settings.of(scenario.seed);
-    let mut report = Report::new(system, system, scenario, outcome);
+    let mut report = explain(system, scenario, outcome, wall_ns);
     if let Some(replay) = &replay {
         report.note = replay.text();
     } else {
@@ -203,6 +210,23 @@ fn run_and_report(
         }
     }
     args.publish(report, replay.as_ref(), &overrides, system, wall_ns)
+}
+
+/// Makes the report of a run that has taken `wall_ns`.
+fn explain(system: &System, scenario: Scenario, outcome: Outcome, wall_ns: u64) -> Report<'_> {
+    if let Some(finding) = outcome.finding()
+        && wall_ns >= SLOW_RUN.as_ns()
+    {
+        let property = finding.property;
+        print_diagnostic(&format!("note: the run violates {property}; looking for the cause"));
+    }
+    let stopwatch = Stopwatch::start();
+    let report =
+        limit_trials(system, TRIALS_LIMIT, || Report::new(system, system, scenario, outcome));
+    if stopwatch.ns() >= TRIALS_LIMIT.as_ns() && system.has_costly_runs() {
+        print_diagnostic("note: this run is too slow to explain fully; shrink it first");
+    }
+    report
 }
 
 impl RunArgs {
