@@ -48,7 +48,7 @@ pub fn table() -> Searches {
         .with(recovery::Recovery, Share::Lap { turn: 2 })
         .with(http::Http, Share::Lap { turn: 1 })
         .with(files::Files, Share::Lap { turn: 2 })
-        .with(processes::Processes, Share::Lap { turn: 1 })
+        .with(processes::Processes, Share::Lap { turn: 4 })
         .with(outages::Outages, Share::Lap { turn: 1 })
         .with(leaks::Leaks, Share::Slots(&[34, 49, 64, 79, 94]))
         .with(idle::Idle, Share::Slots(&[35, 50, 65, 80, 95]))

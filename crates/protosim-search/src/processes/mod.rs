@@ -13,7 +13,7 @@ use protosim_engine::faults::{Fault, Step, Trigger, WorldEventName};
 use crate::nemesis::{Conditions, Plan, batch, index_beside_random, small};
 
 /// A lap has at most this many victims. The next lap goes on with the others.
-const LAP_MAX: usize = 3;
+const LAP_MAX: usize = 4;
 
 /// The range of the times in which a shell must replace its process, in milliseconds.
 const LENGTHS: (u64, u64) = (2_000, 10_000);
