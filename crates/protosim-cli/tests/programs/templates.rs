@@ -152,7 +152,8 @@ fn redis_driver_reads_a_field_with_any_bytes_and_hides_no_error() {
 fn parameters_change_every_few_seeds_and_the_first_deep_run_has_their_last_values() {
     let project = store("", "", "", "[parameters]\nlimit = [9, 8, 7, 6, 5, 4, 3, 2, 1]");
     let drawn = |seed| {
-        project.run(&format!("run --seed {seed} --events-max 1 --write-scenario drawn.json"));
+        let command = format!("run --seed {seed} --events-max 1 --write-scenario drawn.json");
+        project.run(&command).exits(exit::UNKNOWN);
         project.read("drawn.json").parse::<Value>().unwrap()["cluster"].take()
     };
     let deep = drawn(3);

@@ -131,6 +131,8 @@ impl Simulation {
     ) -> Self {
         let accounts = booted.accounts(host);
         let mut setup = run::setup(scenario, controls, controls.events_max.unwrap_or(EVENTS_MAX));
+        // The verdict looks at each machine, so each gets the event that creates it.
+        setup.events_max = setup.events_max.max(setup.nodes.into());
         // The machines implement all other mutations themselves.
         setup.mutation.take_if(|(mutation, _)| *mutation != Mutation::NoRecovery);
         let failpoints: BTreeSet<_> =
