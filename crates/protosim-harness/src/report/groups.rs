@@ -2,8 +2,9 @@
 //!
 //! One bug can violate several properties: a change that is never logged is missing on a replica,
 //! and also after a restart. So a signature joins a more frequent one if it has never occurred
-//! without damage at that one's place in the same object. One bug can also fail several tests.
-//! Their signatures are joined if they occur in exactly the same runs.
+//! without damage at that one's place in the same object, or never without the command that this
+//! place blames. One bug can also fail several tests. Their signatures are joined if they occur in
+//! exactly the same runs.
 //!
 //! Both are only evidence, so each signature keeps its own entry in a list of known failures.
 

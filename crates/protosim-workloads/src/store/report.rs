@@ -16,7 +16,7 @@ use regex::Regex;
 use serde_json::Value;
 
 use super::cause::{Cause, DURABLE};
-use super::dump::{Differ, Difference, Dump, Response, shortened};
+use super::dump::{Differ, Difference, Dump, Reply, Response, shortened};
 use super::journal::{self, Commands, Comparison, Journal};
 use super::script::Script;
 use super::settings::Store;
@@ -47,6 +47,21 @@ pub(super) struct Report<'a> {
     pub(super) comparison: &'a Comparison,
 }
 
+fn blame(path: &str, command: &str) -> String {
+    format!("{path}, by `{command}`")
+}
+
+/// The places of the bugs that could explain a difference at `path` after these `commands`. The
+/// damage of one command may show only with a later one, or only in a part of its object.
+fn possible_places(path: &str, commands: &[&str]) -> Vec<String> {
+    let ancestors = path.match_indices('/').map(|(end, _)| &path[..end]);
+    let mut places = Vec::new();
+    for path in ancestors.chain([path]) {
+        places.extend(commands.iter().map(|command| blame(path, command)));
+    }
+    places
+}
+
 impl Report<'_> {
     /// The owner with the fewest commands.
     pub(super) fn shortest(&self, owners: impl Iterator<Item = Owner>) -> Option<Owner> {
@@ -57,7 +72,8 @@ impl Report<'_> {
     ///
     /// One bug often changes several paths, such as a list and its length. So paths that differ in
     /// exactly the same owners are one finding. Another bug shows in other owners, and stays apart.
-    /// `symptoms` gets the paths that differ in all owners of a finding, and perhaps in others too.
+    /// `symptoms` gets the paths that differ in all owners of a finding, and perhaps in others too,
+    /// and the places of other commands that may have done the damage.
     pub(super) fn differences(
         &self,
         owners: &BTreeSet<Owner>,
@@ -88,7 +104,8 @@ impl Report<'_> {
                 let is_same_part = difference.place().split('/').next() == path.split('/').next();
                 is_same_part && by_place[&key(owner, difference)].is_superset(owners)
             });
-            let places = differences.iter().map(|each| place_of(owner, each.place())).collect();
+            let mut places: BTreeSet<_> =
+                differences.iter().map(|each| place_of(owner, each.place())).collect();
             differences.retain(|difference| by_place[&key(owner, difference)] == *owners);
             if outermost(&differences) != Some(path) {
                 continue;
@@ -111,10 +128,22 @@ impl Report<'_> {
                 Part::prose(format!("The difference first appears with `{name}`."))
             }));
             let finding = self.finding(property, place.clone(), message);
+            places.extend(possible_places(path, &self.shared_commands(owners)));
             symptoms.record(finding.signature(), &places);
             findings.push(finding);
         }
         findings
+    }
+
+    /// The names of the commands that each of `owners` has sent.
+    fn shared_commands(&self, owners: &BTreeSet<Owner>) -> Vec<&str> {
+        let mut users = BTreeMap::<&str, BTreeSet<Owner>>::new();
+        let points = 0..self.comparison.last;
+        for (command, _) in points.flat_map(|point| self.journal.sent(self.script, point)) {
+            users.entry(self.store.templates.name(command)).or_default().insert(command.owner);
+        }
+        users.retain(|_, users| users.is_superset(owners));
+        users.into_keys().collect()
     }
 
     /// The place that stands for all differences of `owner` from `expected`.
@@ -145,6 +174,11 @@ impl Report<'_> {
         );
         let mut message = Description::new(headline).with(self.commands(&[owner]));
         message.extend(self.values(&self.compare(owner, expected)));
+        if self.has_earlier_unknown(owner) {
+            message.push(Part::prose(
+                "A command without a reply counts as acknowledged once a dump has shown its effect.",
+            ));
+        }
         let place = match (pattern, self.comparison.cause) {
             (None, _) => self.stop().to_owned(),
             (Some(pattern), Cause::Restore(_)) => format!("{}, only at {pattern}", self.stop()),
@@ -152,6 +186,15 @@ impl Report<'_> {
             (Some(pattern), _) => pattern,
         };
         self.finding(DURABLE, place, message)
+    }
+
+    /// Whether a command of `owner` had no reply, apart from those that this stop has interrupted.
+    fn has_earlier_unknown(&self, owner: Owner) -> bool {
+        let points = 0..self.comparison.last.saturating_sub(1);
+        let mut sent = points.flat_map(|point| self.journal.sent(self.script, point));
+        sent.any(|(command, response)| {
+            command.owner == owner && matches!(response.outcome, Reply::Unknown(_))
+        })
     }
 
     /// The surviving commands are not a prefix: `behind` has lost one, and `ahead` has a later one.
@@ -183,7 +226,7 @@ impl Report<'_> {
     /// The place of a signature: a path, and the name of the command that makes it differ.
     fn place(&self, owner: Owner, path: &str, culprits: &Culprits) -> String {
         match culprits.get(&(owner, path.to_owned())) {
-            Some(command) => format!("{path}, by `{}`", self.store.templates.name(command)),
+            Some(command) => blame(path, self.store.templates.name(command)),
             None => path.to_owned(),
         }
     }
@@ -297,4 +340,21 @@ fn outermost<'a>(differences: &'a [Difference<'_>]) -> Option<&'a str> {
         .iter()
         .map(Difference::place)
         .min_by_key(|place| (place.matches('/').count(), *place))
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn signature_implies_only_a_command_that_its_sequences_always_had() {
+        let mut symptoms = Symptoms::default();
+        for commands in [["persist", "set"], ["persist", "drop"]] {
+            symptoms.record(1, &possible_places("hash/ttl", &commands).into_iter().collect());
+        }
+        assert!(symptoms.implies(1, "hash/ttl, by `persist`"));
+        assert!(symptoms.implies(1, "hash, by `persist`"));
+        assert!(!symptoms.implies(1, "hash/ttl, by `set`"));
+        assert!(!symptoms.implies(1, "hash/size, by `persist`"));
+    }
 }
