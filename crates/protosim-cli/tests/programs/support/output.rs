@@ -13,6 +13,7 @@ use super::exit;
 /// and the number of events.
 const REDACTIONS: &[(&str, &str)] = &[
     (r"(?m)^(note: seed \d+ has taken|shrinking for \d).*\n", ""),
+    (r"(?m)^note: (the run violates|this run is too slow).*\n", ""),
     (r"(?m)^booting for \d.*\n(  .*\n)*", ""),
     (r"\b([0-9a-f]{16}){1,2}\b", "[HASH]"),
     (r"/runs/[^/]+/", "/runs/[RUN]/"),
