@@ -39,10 +39,11 @@ def sweep(executable, config, setting, seeds):
 
 
 def seeds_of_lap(config, setting):
-    """Only one in six of the first 32 seeds is no part of the lap."""
+    """The lap has five in six of the first 32 seeds, and a third of the others."""
     _, summary = sweep(options.protosim, config, setting, 1)
     length = int(re.search(r"lap +1 of (\d+) runs", summary)[1])
-    return [seed for seed in range(32) if seed % 6 != 2][length - 1] + 1
+    seeds = [seed for seed in range(32) if seed % 6 != 2] + list(range(33, 100, 3))
+    return seeds[length - 1] + 1
 
 
 def cells(seconds, summary):
