@@ -74,3 +74,35 @@ fn first_seeds_fill_the_disk_and_kill_at_a_rename() {
         project.run(&format!("run --seed {seed}")).has(exit::SAFETY, &["durable", fault]);
     }
 }
+
+#[test]
+fn refused_commands_that_depend_on_each_other_are_no_false_alarm() {
+    let project = store("", "", "", "");
+    project.write(
+        "store.py",
+        r#"import json, os, socket
+is_broken = False
+def run(verb, name=""):
+    global is_broken
+    if verb != "create":
+        return json.dumps(os.path.exists(name))
+    if is_broken or os.path.exists(name):
+        return "error: refused"
+    try:
+        open(name, "w").close()
+    except OSError:
+        is_broken = True
+        return "error: refused"
+    os.sync()
+    return "true"
+listener = socket.create_server(("", 7000))
+while True:
+    with listener.accept()[0].makefile("rw") as link:
+        while line := link.readline():
+            print(run(*line.split()), file=link, flush=True)
+"#,
+    );
+    let batches: &[&[&str]] =
+        &[&["create seq000"], &["create seq001"], &["create seq002"], &["create seq002"]];
+    run(&project, batches, &[full_disk()], None).exits(exit::OK);
+}

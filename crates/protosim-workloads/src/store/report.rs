@@ -16,7 +16,7 @@ use regex::Regex;
 use serde_json::Value;
 
 use super::cause::{Cause, DURABLE};
-use super::dump::{Differ, Difference, Dump, Reply, Response, shortened};
+use super::dump::{Differ, Difference, Dump, Response, shortened};
 use super::journal::{self, Commands, Comparison, Journal};
 use super::script::Script;
 use super::settings::Store;
@@ -174,11 +174,6 @@ impl Report<'_> {
         );
         let mut message = Description::new(headline).with(self.commands(&[owner]));
         message.extend(self.values(&self.compare(owner, expected)));
-        if self.has_earlier_unknown(owner) {
-            message.push(Part::prose(
-                "A command without a reply counts as acknowledged once a dump has shown its effect.",
-            ));
-        }
         let place = match (pattern, self.comparison.cause) {
             (None, _) => self.stop().to_owned(),
             (Some(pattern), Cause::Restore(_)) => format!("{}, only at {pattern}", self.stop()),
@@ -186,15 +181,6 @@ impl Report<'_> {
             (Some(pattern), _) => pattern,
         };
         self.finding(DURABLE, place, message)
-    }
-
-    /// Whether a command of `owner` had no reply, apart from those that this stop has interrupted.
-    fn has_earlier_unknown(&self, owner: Owner) -> bool {
-        let points = 0..self.comparison.last.saturating_sub(1);
-        let mut sent = points.flat_map(|point| self.journal.sent(self.script, point));
-        sent.any(|(command, response)| {
-            command.owner == owner && matches!(response.outcome, Reply::Unknown(_))
-        })
     }
 
     /// The surviving commands are not a prefix: `behind` has lost one, and `ahead` has a later one.

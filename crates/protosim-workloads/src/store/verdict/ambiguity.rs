@@ -75,7 +75,12 @@ impl Judge<'_> {
             if own.all(|(_, response)| matches!(response.outcome, Reply::Ok(_))) {
                 continue;
             }
-            let latest = self.twin(comparison.last)?;
+            // The power loss may have interrupted another command, which has then synced nothing.
+            let is_interrupted = self.commands(comparison.last - 1).all(|(command, response)| {
+                let is_own = owner.is_none() || command.owner.is_none() || command.owner == owner;
+                !is_own || matches!(response.outcome, Reply::Unknown(_))
+            });
+            let latest = self.twin(comparison.last - usize::from(is_interrupted))?;
             if !self.are_equal(owner, &earlier.dump, &latest) {
                 // A later command has changed it, and must have synced the log.
                 continue;

@@ -68,11 +68,19 @@ pub(super) fn judge(
         uncertain.extend(suspects.iter().filter(refuses));
     }
 
-    find_refusals(&mut sent, &likely);
+    find_refusals(&mut sent, &likely, Fate::is_likely_applied);
     let doubts = doubts(&sent);
     if !suspects.is_subset(&uncertain) && !doubts.is_empty() {
-        let other = twins.control(plan(report, diverges_at, &sent, Fate::is_perhaps_applied))?;
-        suspects.retain(|owner| !agrees(*owner, &other.dump, &comparison.dump));
+        // A refused command may have failed in a control too, but only because that had applied an
+        // earlier refused one. So it goes on until each failed command that it sends fails again.
+        let other = loop {
+            let other =
+                twins.control(plan(report, diverges_at, &sent, Fate::is_perhaps_applied))?;
+            suspects.retain(|owner| !agrees(*owner, &other.dump, &comparison.dump));
+            if suspects.is_empty() || !find_refusals(&mut sent, &other, Fate::is_perhaps_applied) {
+                break other;
+            }
+        };
         uncertain.extend(other.uncertain());
         let is_mixed = |owner: &&Owner| {
             may_be_mixed(&doubts, **owner, !agrees(**owner, &likely.dump, &other.dump))
@@ -239,16 +247,19 @@ fn plan(
     }
 }
 
-/// Marks the commands that have failed in the run, but not in the first control.
-fn find_refusals(sent: &mut [Sent], control: &Observed) {
+/// Marks the commands that have failed in the run, but not in a control. Returns whether there are any.
+fn find_refusals(sent: &mut [Sent], control: &Observed, is_sent: fn(Fate) -> bool) -> bool {
+    let mut has_marked = false;
     let commands = sent.iter_mut().flat_map(|batch| &mut batch.commands);
-    let commands = commands.filter(|(_, fate)| fate.is_likely_applied());
+    let commands = commands.filter(|(_, fate)| is_sent(*fate));
     // The control may begin by finishing a batch of the run.
     for ((_, fate), (_, reply)) in commands.rev().zip(control.outcomes.iter().rev()) {
         if *fate == Fate::Failed && matches!(reply, Reply::Ok(_)) {
             *fate = Fate::Refused;
+            has_marked = true;
         }
     }
+    has_marked
 }
 
 /// The fates of the commands that only one of the two controls sends.
