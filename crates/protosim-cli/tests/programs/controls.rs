@@ -66,6 +66,15 @@ fn store_may_report_a_full_disk_and_exit() {
         .has(exit::OK, &["2 comparisons"]);
 }
 
+#[test]
+fn unanswered_write_may_take_effect_beside_a_random_value() {
+    let batches: &[&[&str]] = &[&["set seq000 a"], &["push seq000 b"], &["stamp seq000"]];
+    let project = store("", "fatal", "", "");
+    project.edit_config("[machines]", "timeout = '50ms'\n[machines]");
+    let failed_sync = json!({"at": "90ms", "do": {"write-error": {"node": "db"}}, "for": "50ms"});
+    run(&project, batches, &[failed_sync], None).exits(exit::OK);
+}
+
 #[test_kind::slow]
 fn first_seeds_fill_the_disk_and_kill_at_a_rename() {
     for (mistake, seed, fault) in [("drops", 1, "full-disk"), ("hasty", 4, "kill")] {

@@ -70,6 +70,7 @@ pub(super) fn judge(
 
     find_refusals(&mut sent, &likely, Fate::is_likely_applied);
     let doubts = doubts(&sent);
+    let mut second_dump = None;
     if !suspects.is_subset(&uncertain) && !doubts.is_empty() {
         // A refused command may have failed in a control too, but only because that had applied an
         // earlier refused one. So it goes on until each failed command that it sends fails again.
@@ -86,16 +87,23 @@ pub(super) fn judge(
             may_be_mixed(&doubts, **owner, !agrees(**owner, &likely.dump, &other.dump))
         };
         uncertain.extend(suspects.iter().filter(is_mixed));
+        second_dump = Some(other.dump);
     }
     if !suspects.is_disjoint(&uncertain) {
         verdict.caveats.insert(UNKNOWN_OUTCOMES);
     }
 
-    let all =
-        [script_before(report, diverges_at), batches(&sent, Fate::is_likely_applied)].concat();
-    let all: Vec<_> = all.into_iter().map(|(at, batch)| Batch { at, ..batch }).collect();
-    let suspects = &suspects - &uncertain;
-    let (owners, masks) = variation::narrow(report, twins, &all, suspects, &likely.dump)?;
+    let narrow = |suspects, is_sent, dump: &Dump| {
+        let all = [script_before(report, diverges_at), batches(&sent, is_sent)].concat();
+        let all: Vec<_> = all.into_iter().map(|(at, batch)| Batch { at, ..batch }).collect();
+        variation::narrow(report, twins, &all, suspects, dump)
+    };
+    let (mut owners, masks) =
+        narrow(&suspects - &uncertain, Fate::is_likely_applied, &likely.dump)?;
+    // The run may be like the second control, apart from the paths that vary.
+    if let Some(second_dump) = &second_dump {
+        (owners, _) = narrow(owners, Fate::is_perhaps_applied, second_dump)?;
+    }
     let Verdict { findings, symptoms, .. } = verdict;
     let report = Report { masks: &masks, ..*report };
     let culprits = culprits::find(&report, twins, &owners, &likely.dump);
