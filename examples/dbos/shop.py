@@ -1,4 +1,4 @@
-"""`POST /ID` starts the checkout of an order, and `GET /STATUS` lists the orders with a status."""
+"""`POST /ID` starts the checkout of an order."""
 
 import os
 import uuid
@@ -33,11 +33,6 @@ class Handler(BaseHTTPRequestHandler):
         with SetWorkflowID(order):
             DBOS.start_workflow(checkout, order)
         self.wfile.write(b"HTTP/1.0 202 Accepted\r\n\r\n")
-
-    def do_GET(self):
-        workflows = DBOS.list_workflows(status=self.path[1:])
-        orders = "".join(f"{workflow.workflow_id}\n" for workflow in workflows)
-        self.wfile.write(f"HTTP/1.0 200 OK\r\n\r\n{orders}".encode())
 
 
 DBOS.launch()

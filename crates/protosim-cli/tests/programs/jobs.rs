@@ -71,31 +71,6 @@ fn each_way_to_go_wrong_is_its_own_property() {
 }
 
 #[test]
-fn effects_must_be_those_of_a_run_without_faults() {
-    // Only the run with the fault is past the year 2026.
-    let run = |name, after_fault: &str, expect: &str| {
-        let work = format!(
-            "echo charge $id >>log; if [ $(date +%Y) = 2026 ]; then echo ship $id; \
-             else {after_fault}; fi >>log; echo $id >>done"
-        );
-        let project = queue(name, &work, &format!("effects = 'cat log'\nexpect = '{expect}'"));
-        let step = json!({"at": "0s", "do": {"wall-ahead": {"node": "c0", "by": "9000h"}}});
-        let scenario = json!({"format": 1, "workload": {"requests": 1}, "steps": [step]});
-        project.write("fault.json", scenario.to_string());
-        project.run("run fault.json")
-    };
-    let twice = "echo ship $id; echo ship $id";
-    let parts = ["same-job-effects", "ok       charge 7700001", "missing  ship 7700001"];
-    run("skips", ":", "at-least-once").has(exit::SAFETY, &parts);
-    run("repeats", twice, "exactly-once").has(exit::SAFETY, &["repeated  ship"]);
-    run("may-repeat", twice, "at-least-once").lacks("FAIL").has_in_order(&["same as without"]);
-    run("strays", "echo refund $id", "at-most-once").has(exit::SAFETY, &["unexpected  refund"]);
-    queue("blank", "echo $id >>done", "effects = 'true'")
-        .run(CALM)
-        .has(exit::UNKNOWN, &["`effects` prints no line"]);
-}
-
-#[test]
 fn job_that_outlasts_the_new_job_that_woke_it_is_late_and_not_lost() {
     let project = queue("slow", ":", "");
     project.write("done", "test -e woken && cat queue; grep ^779 queue && : >woken; :");

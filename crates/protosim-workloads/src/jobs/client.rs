@@ -25,9 +25,8 @@ use protosim_engine::scenario::Action;
 use protosim_kernel::{Job, Packet, Stream};
 
 use super::coordinator::WorkerTest;
-use super::effects::SAME_EFFECTS;
 use super::id::JobId;
-use super::ledger::{self, DONE, EFFECTS, FAILED, Ledger, OVERDUE, STATE, SUBMIT};
+use super::ledger::{self, DONE, FAILED, Ledger, OVERDUE, STATE, SUBMIT};
 use super::pacing::submission_time;
 use super::promise::{Delivery, JOB_ID, Jobs, NAME};
 use super::recorder::{JobRecorder, ProbeDone};
@@ -41,8 +40,7 @@ const LINGER_PPM: u32 = 250_000;
 /// If a probe is not done after this many timeouts, it may be lost, so another one follows.
 const PROBE_TIMEOUTS: u64 = 8;
 
-/// A list that has not changed for this many timeouts is stable. An effect may trail its job, as
-/// with an outbox.
+/// A list that has not changed for this many timeouts is stable.
 const STABLE_TIMEOUTS: u64 = 10;
 
 impl Workload for Jobs {
@@ -74,10 +72,6 @@ impl Workload for Jobs {
         Some(Box::new(Lookout))
     }
 
-    fn needs_twins(&self) -> bool {
-        self.has_command(EFFECTS)
-    }
-
     fn summary(&self, _: &Outcome) -> Vec<(&'static str, String)> {
         let how = match self.delivery {
             Delivery::ExactlyOnce => "exactly once",
@@ -88,11 +82,7 @@ impl Workload for Jobs {
             0 | 1 => "a new one is done".to_owned(),
             count => format!("each of {count} workers takes a new one"),
         };
-        let mut rows = vec![("jobs", format!("each accepted job is done {how}, and {who}"))];
-        if self.has_command(EFFECTS) {
-            rows.push(("effects", "each finished job has the same as without faults".to_owned()));
-        }
-        rows
+        vec![("jobs", format!("each accepted job is done {how}, and {who}"))]
     }
 
     /// Probes never count as lost or duplicated, so that takes a job of the scenario.
@@ -100,7 +90,7 @@ impl Workload for Jobs {
         let draws_jobs = scenario.workload.is_some_and(|workload| workload.requests > 0);
         let lists_jobs =
             scenario.steps.iter().any(|step| matches!(step.action, Action::Request(_)));
-        matches!(property, NO_LOSS | NO_DUPLICATE | SAME_EFFECTS) && !draws_jobs && !lists_jobs
+        matches!(property, NO_LOSS | NO_DUPLICATE) && !draws_jobs && !lists_jobs
     }
 
     fn late_property(&self) -> Option<&'static str> {
@@ -143,10 +133,6 @@ fn report_arrival(machine: &mut Machine, data: &[u8]) {
     }
 }
 
-/// Tells the first client of a twin to submit these jobs, and to list their effects.
-#[derive(Debug)]
-pub(super) struct Resubmit(pub(super) Vec<JobId>);
-
 /// Times are nanoseconds since the start of the run.
 #[derive(Clone, Debug)]
 struct Client {
@@ -176,7 +162,7 @@ struct Ending {
     stage: Stage,
     /// How long a stage may take.
     within: Span,
-    /// The only property that matters, in a twin or while a failure is being shrunk.
+    /// The only property that matters while a failure is being shrunk.
     sole_property: Option<&'static str>,
     /// Whether it waits for all of `within`, even if all jobs are done.
     lingers: bool,
@@ -194,8 +180,6 @@ struct Ending {
 enum Stage {
     /// The jobs of the run must be done.
     Draining,
-    /// The effects of those jobs are listed until they stop changing.
-    ListingEffects,
     /// A probe of this round must be done. It was the last of these attempts.
     Probing { round: u32, attempt: u32 },
     /// The user's query explains the problems, if there are any.
@@ -234,18 +218,8 @@ impl Agent for Client {
     fn on_message(&mut self, machine: &mut Machine, message: &dyn Any) {
         if let Some(Conclude { entries }) = message.downcast_ref() {
             self.ending = Some(self.ending_at(machine.now, Ledger::of(entries)));
-        } else if let Some(Resubmit(jobs)) = message.downcast_ref() {
-            self.ending = Some(Ending {
-                queue: jobs.iter().map(|job| ledger::about(SUBMIT, *job)).collect(),
-                within: self.jobs.time_for(jobs.len() as u64),
-                sole_property: Some(SAME_EFFECTS),
-                lingers: false,
-                ..self.ending_at(machine.now, Ledger::default())
-            });
-        } else {
-            return;
+            self.deadline = Some(machine.now);
         }
-        self.deadline = Some(machine.now);
     }
 
     fn problem(&self) -> Option<String> {
@@ -270,7 +244,6 @@ impl Agent for Client {
             _ if !exited.is_success() => Err(error.clone()),
             SUBMIT => Ok(Output::done()),
             STATE => Ok(Output::new("its state", [("output", output.join("\n").into())])),
-            EFFECTS => Ok(Output::new("the effects", [("output", output.join("\n").into())])),
             _ => Ok(ledger::listing(output)),
         };
         self.end(machine, outcome);
@@ -289,9 +262,7 @@ impl Client {
         let allowed = self.jobs.time_for(ledger.job_count());
         let within = match wait_max {
             // A job comes back when its lease ends, which a short wait would miss.
-            Some(most) if !matches!(sole_property, Some(NO_DUPLICATE | SAME_EFFECTS)) => {
-                allowed.min(most)
-            }
+            Some(most) if sole_property != Some(NO_DUPLICATE) => allowed.min(most),
             Some(_) | None => allowed,
         };
         let draws_linger =
@@ -415,20 +386,7 @@ impl Ending {
 
         match self.stage {
             Stage::Draining if self.is_overdue || self.may_stop_draining(jobs, now) => {
-                if !jobs.has_command(EFFECTS) {
-                    return self.begin_probes(now);
-                }
-                self.stage = Stage::ListingEffects;
-                self.began = now;
-                self.queue.push_back(Operation::of(EFFECTS));
-                Some(Span::ZERO)
-            }
-            Stage::ListingEffects => {
-                if self.ledger.are_effects_stable || now - self.began >= self.within.as_ns() {
-                    return self.begin_probes(now);
-                }
-                self.queue.push_back(Operation::of(EFFECTS));
-                Some(jobs.config.timeout.times(STABLE_TIMEOUTS))
+                self.begin_probes(now)
             }
             Stage::Probing { round, attempt } if !has_submitted => {
                 self.check_probe(jobs, machine, round, attempt)
@@ -473,7 +431,6 @@ impl Ending {
         match self.sole_property {
             Some(NO_LOSS) => !self.ledger.is_drained(),
             Some(NO_DUPLICATE) => self.ledger.has_duplicates(),
-            Some(SAME_EFFECTS) => false,
             Some(_) | None => true,
         }
     }

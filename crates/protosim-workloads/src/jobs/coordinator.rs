@@ -1,4 +1,4 @@
-//! Tests each worker at the end of a run, and compares the effects of its jobs with a twin.
+//! Tests each worker at the end of a run.
 //!
 //! One healthy worker would hide that the others are stuck. So the first client submits new jobs, the
 //! *probes*, and the worker that has done one is stopped before the next.
@@ -11,12 +11,9 @@ use std::sync::Arc;
 
 use protosim_cluster::workload::{Coordinator, Due, Judgement};
 use protosim_cluster::{Run, Simulation, World};
-use protosim_engine::engine::{Intervention, Time};
+use protosim_engine::engine::Intervention;
 use protosim_engine::run::Notice;
 
-use super::client::Resubmit;
-use super::effects::JobEffects;
-use super::id::JobId;
 use super::promise::Jobs;
 use super::recorder::JobRecorder;
 use super::time_skips;
@@ -26,51 +23,11 @@ use crate::shared::final_requests::FinalRequests;
 pub(super) struct WorkerTest {
     jobs: Arc<Jobs>,
     requests: FinalRequests,
-    /// In a twin, the jobs that its run has finished.
-    resubmitted: Vec<JobId>,
 }
 
 impl WorkerTest {
     pub(super) fn new(jobs: Arc<Jobs>) -> Self {
-        Self { requests: FinalRequests::new(&jobs.config, None), jobs, resubmitted: Vec::new() }
-    }
-
-    /// Runs the finished jobs again in a twin, and adds the differences to `judgement`.
-    fn compare_effects(&self, simulation: &mut Simulation, judgement: &mut Judgement) {
-        let actual = JobEffects::of(&simulation.world().monitor().history());
-        let finished = actual.jobs();
-        if finished.is_empty() {
-            return;
-        }
-        if simulation
-            .world()
-            .monitor()
-            .observer::<JobRecorder>()
-            .trail
-            .time_skips()
-            .next()
-            .is_some()
-        {
-            return simulation
-                .waive("the effects of jobs: after `skip-time`, they may have expired");
-        }
-        let mut twin = simulation.twin(Time::ZERO);
-        twin.coordinator::<Self>().resubmitted.clone_from(&finished);
-        twin.run_until(Time::MAX);
-
-        let expected = JobEffects::of(&twin.world().monitor().history());
-        if expected.jobs() != finished {
-            let reason = if expected.is_listed() {
-                "it does not finish the same jobs"
-            } else {
-                &twin.interruption()
-            };
-            judgement.unknown = Some(format!("the fault-free twin shows no effects: {reason}"));
-        } else if expected.is_blank() {
-            judgement.unknown = Some("`effects` prints no line with the ID of a job".to_owned());
-        }
-        let trail = &simulation.world().monitor().observer::<JobRecorder>().trail;
-        judgement.findings.extend(actual.compare(&expected, &self.jobs, trail));
+        Self { requests: FinalRequests::new(&jobs.config, None), jobs }
     }
 
     fn unfair_skip(&self, world: &World) -> Option<String> {
@@ -105,17 +62,6 @@ impl WorkerTest {
 }
 
 impl Coordinator for WorkerTest {
-    fn drain(&mut self, run: &mut Run<'_>) -> Due {
-        if self.resubmitted.is_empty() {
-            return Ok(None);
-        }
-        self.requests.poll_with(run, |run| {
-            // The clients must not submit the jobs of the scenario as well.
-            run.assign_late(0);
-            Resubmit(self.resubmitted.clone())
-        })
-    }
-
     fn verify(&mut self, run: &mut Run<'_>) -> Due {
         self.retire_worker(run);
         self.requests.poll(run)
@@ -139,7 +85,6 @@ impl Coordinator for WorkerTest {
             judgement.findings.clear();
             judgement.unknown = Some(reason);
         }
-        self.compare_effects(simulation, &mut judgement);
         judgement
     }
 }

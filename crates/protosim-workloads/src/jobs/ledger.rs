@@ -18,7 +18,6 @@ pub(super) const SUBMIT: &str = "submit";
 pub(super) const DONE: &str = "done";
 pub(super) const FAILED: &str = "failed";
 pub(super) const STATE: &str = "state";
-pub(super) const EFFECTS: &str = "effects";
 
 /// The field of a listing after which no job may take any longer.
 pub(super) const OVERDUE: &str = "overdue";
@@ -66,9 +65,6 @@ pub(super) struct Ledger {
     latest: Lists,
     /// The lists before the first probe. Stopping a worker after that is not a fair fault.
     drained: Option<Lists>,
-    /// The latest output of `effects`, and whether the one before it was the same.
-    effects: Option<String>,
-    pub(super) are_effects_stable: bool,
     /// The round of the latest probe.
     round: u32,
     /// Whether its time is up.
@@ -145,11 +141,6 @@ impl Ledger {
                 }
             }
             (FAILED, _, Some(_)) => self.latest.failed = listed.collect(),
-            (EFFECTS, _, Some(output)) => {
-                let text = output.value().as_str().map(str::to_owned);
-                self.are_effects_stable = text == self.effects;
-                self.effects = text;
-            }
             _ => {}
         }
     }
@@ -169,15 +160,6 @@ impl Ledger {
         let is_extra = |job, count| self.submitted.get(job).is_some_and(|most| count > most);
         let extra = lists.done.iter().filter(|(job, count)| is_extra(*job, *count));
         extra.map(|(job, _)| *job).collect()
-    }
-
-    pub(super) fn effects(&self) -> &str {
-        self.effects.as_deref().unwrap_or_default()
-    }
-
-    /// The jobs that were submitted once, and are done.
-    pub(super) fn finished(&self) -> impl Iterator<Item = JobId> {
-        self.latest.done.keys().copied().filter(|job| self.submitted.get(job) == Some(&1))
     }
 
     pub(super) fn has_duplicates(&self) -> bool {

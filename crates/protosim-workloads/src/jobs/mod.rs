@@ -11,14 +11,12 @@
 //! - `client`, `coordinator`: run the user's commands, and stop one worker after the other.
 //! - `ledger`, `verdict`: compare submitted and finished jobs, and word the violations.
 //! - `pacing`: when clients submit their jobs.
-//! - `effects`: compares what each job has done with a fault-free twin.
 //! - `time_skips`: keeps a program from being blamed for a skip that strikes its work.
 //! - `id`, `scan`: the IDs of jobs, and a fast search for them.
 //! - `recorder`, `trail`, `excerpt`: follow those IDs through packets and logs, for the report.
 
 mod client;
 mod coordinator;
-mod effects;
 mod excerpt;
 mod id;
 mod ledger;

@@ -20,7 +20,7 @@ use schemars::JsonSchema;
 use serde::Deserialize;
 
 use super::id::JobId;
-use super::ledger::{DONE, EFFECTS, FAILED, STATE, SUBMIT};
+use super::ledger::{DONE, FAILED, STATE, SUBMIT};
 use super::promise::{Delivery, JOB_ID, Jobs, NAME};
 use crate::shared::DEFAULT_WITHIN;
 
@@ -45,9 +45,6 @@ struct JobsTable {
     failed: Option<Text>,
     /// A command that prints the status of job `{id}`, for failure reports.
     state: Option<Text>,
-    /// A command that prints a line for each effect of each job, with the job's ID. A job that is
-    /// done must have the same lines as without faults, in any order. `expect` applies to each line.
-    effects: Option<Text>,
     /// The delivery guarantee for an accepted job. Defaults to `exactly-once`.
     #[serde(default)]
     expect: Delivery,
@@ -84,8 +81,6 @@ impl WorkloadTable for JobsTable {
             workers: workers.into_iter().map(NodeIndex::new).collect(),
             within: duration(self.within.as_ref(), DEFAULT_WITHIN)?,
         };
-        // A twin begins where its run does, and needs a cluster that is ready.
-        builder.needs_full_boot |= self.effects.is_some();
         let defaults = ClientDefaults { count: DEFAULT_CLIENTS, ..ClientDefaults::default() };
         let count = builder
             .add_clients(clients, &defaults, &|_, scope, client| self.equip(scope, client))?;
@@ -118,12 +113,11 @@ impl JobsTable {
             (SUBMIT, Some(&self.submit)),
             (DONE, Some(&self.done)),
             (FAILED, self.failed.as_ref()),
-            (EFFECTS, self.effects.as_ref()),
             (STATE, self.state.as_ref()),
         ];
         for (key, text) in keys {
             let Some(text) = text else { continue };
-            let program = if matches!(key, DONE | FAILED | EFFECTS) {
+            let program = if matches!(key, DONE | FAILED) {
                 scope.program(text)?
             } else if text.get_ref().contains(JOB_ID) {
                 // The placeholder stays, and the client fills it in for each job.

@@ -13,9 +13,8 @@ use protosim_engine::engine::{NodeSet, Time};
 use protosim_engine::format;
 use protosim_engine::run::{Finding, FindingKind, Part};
 
-use super::effects::SAME_EFFECTS;
 use super::id::JobId;
-use super::ledger::{EFFECTS, FAILED, Ledger, Problem, STATE, SUBMIT, about};
+use super::ledger::{FAILED, Ledger, Problem, STATE, SUBMIT, about};
 use super::promise::{Delivery, Jobs};
 use super::signature::Evidence;
 use super::trail::Trail;
@@ -39,7 +38,6 @@ impl Jobs {
             (self.delivery != Delivery::AtMostOnce, NO_LOSS, "No accepted job is lost"),
             (self.delivery != Delivery::AtLeastOnce, NO_DUPLICATE, "No job is done twice"),
             (self.has_command(FAILED), ACCURATE_STATUS, "No finished job is listed as failed"),
-            (self.has_command(EFFECTS), SAME_EFFECTS, "Faults do not change the effects of a job"),
             (true, COMPLETION, "Workers take new jobs after the faults stop"),
         ];
         let checked = all.into_iter().filter(|(applies, ..)| *applies);

@@ -3,7 +3,6 @@
 //! The simulation polls this in its last phase, when the faults are over and all clients are idle.
 //! The client chooses the requests itself, from the history that it is sent.
 
-use std::any::Any;
 use std::sync::Arc;
 
 use protosim_cluster::config::Config;
@@ -37,22 +36,13 @@ impl FinalRequests {
 
     /// Returns when to poll again, or `None` once the clients are idle. Fails after the limit.
     pub(crate) fn poll(&mut self, run: &mut Run<'_>) -> Due {
-        self.poll_with(run, |run| Conclude { entries: run.world.monitor().history().entries })
-    }
-
-    /// Like [`Self::poll`], but sends another `message` than [`Conclude`].
-    pub(crate) fn poll_with<M: Any + Send + Sync>(
-        &mut self,
-        run: &mut Run<'_>,
-        message: impl FnOnce(&mut Run<'_>) -> M,
-    ) -> Due {
         if let Some(wait) = &mut self.wait {
             let missing = unfinished_clients(run);
             return wait.poll(run, missing);
         }
 
         let now = run.world.now();
-        let message = Arc::new(message(run));
+        let message = Arc::new(Conclude { entries: run.world.monitor().history().entries });
         run.world.command(self.client, NodeCommand::Message(message));
         self.wait = Some(Wait::until(run, self.limit.map_or(Time::MAX, |limit| now.plus(limit))));
         Ok(Some(now))
