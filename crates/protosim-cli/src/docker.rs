@@ -9,8 +9,8 @@ use protosim_harness::cli::{CliError, Subcommand, arguments};
 pub(crate) use self::platform::helper;
 
 /// The options of `replay` that concern only a simulated run.
-const SIMULATION_ONLY: &str = "at bisect decision exact exec files format gdb logs pcap perfetto \
-    report seed strace trace until without write_scenario";
+const SIMULATION_ONLY: &str = "at bisect exact exec files format gdb logs pcap report \
+    seed strace trace until without write_scenario";
 
 #[derive(Debug, Args)]
 #[command(next_help_heading = "Real containers")]
@@ -18,10 +18,6 @@ pub(crate) struct DockerArgs {
     /// Repeat the faults of a failure on Docker, in an isolated copy of the Compose project.
     #[arg(long, requires = "path", conflicts_with_all = SIMULATION_ONLY.split(' '))]
     docker: bool,
-    /// The number of attempts on Docker.
-    #[arg(long, value_name = "N", default_value_t = 3, requires = "docker")]
-    #[arg(value_parser = clap::value_parser!(u16).range(1..))]
-    attempts: u16,
 }
 
 /// Runs a subcommand on Docker if `--docker` asks for that, and otherwise in the simulator.
@@ -34,7 +30,7 @@ pub(crate) fn confirm_or_simulate(
         let args: DockerArgs = arguments(matches);
         if args.docker {
             let Prepared { cluster, system, .. } = &prepared;
-            return Ok(platform::confirm(args.attempts, matches, cluster, system)?.into());
+            return Ok(platform::confirm(matches, cluster, system)?.into());
         }
     }
     platform::advertise(&prepared.cluster, &mut prepared.system);
@@ -70,7 +66,6 @@ mod platform {
 
     /// Returns the exit code.
     pub(super) fn confirm(
-        attempts: u16,
         matches: &ArgMatches,
         cluster: &Cluster,
         system: &System,
@@ -80,7 +75,7 @@ mod platform {
         let out = matches.get_one::<PathBuf>("out").cloned();
         let logs = out.unwrap_or_else(|| artefacts::root(system).join("docker"));
         let conclusion = Confirmation::record(cluster, system, &scenario, signature)
-            .and_then(|confirmation| confirmation.run(attempts, &logs));
+            .and_then(|confirmation| confirmation.run(&logs));
         Ok(match conclusion.map_err(CliError::usage)? {
             Conclusion::Confirmed { exit_code } => exit_code,
             Conclusion::Unconfirmed => Verdict::UNKNOWN,
@@ -103,7 +98,6 @@ mod platform {
     use protosim_harness::cli::CliError;
 
     pub(super) fn confirm(
-        _: u16,
         _: &clap::ArgMatches,
         _: &protosim_cluster::Cluster,
         _: &protosim_engine::system::System,

@@ -12,7 +12,7 @@ use dyn_clone::DynClone;
 use protosim_engine::engine::{Dropped, NodeIndex, NodeSet, Time};
 use protosim_engine::faults::{Fault, FaultId};
 use protosim_engine::run::{Ended, Finding};
-use protosim_kernel::{Packet, TracedCall};
+use protosim_kernel::Packet;
 use protosim_traffic::{Annotation, Detail};
 
 use crate::config::{Config, HealthProperty};
@@ -80,11 +80,9 @@ pub enum RunEvent<'a> {
         event: &'a Event,
     },
     /// A machine has made these calls. Kernels trace them only for a [tap](crate::tap).
-    Syscalls(&'a Machine, &'a [TracedCall]),
+    Syscalls(&'a Machine, &'a [String]),
     /// A machine has made a step.
     Step(NodeIndex, &'a Node),
-    /// A machine loses power.
-    PowerLoss(&'a Node),
     /// A fault begins.
     FaultBegins {
         /// The fault.
@@ -93,8 +91,6 @@ pub enum RunEvent<'a> {
         nodes: NodeSet,
         /// Set if it lasts.
         id: Option<FaultId>,
-        /// Its line in a report.
-        description: &'a str,
     },
     /// The fault with this ID has ended. Without an ID, all have.
     FaultsEnd(Option<FaultId>),

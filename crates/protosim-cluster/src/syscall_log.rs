@@ -44,7 +44,7 @@ impl Tap for SyscallLog {
         let phase = if self.is_booting { "boot " } else { "" };
         let name = &machine.supervisor.config.name;
         for call in calls {
-            let line = format!("{phase}{} {name} {}\n", format::time(now), call.line);
+            let line = format!("{phase}{} {name} {call}\n", format::time(now));
             self.text.bytes().extend_from_slice(line.as_bytes());
         }
     }

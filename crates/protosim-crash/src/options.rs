@@ -83,9 +83,6 @@ pub struct Spec {
     /// Neither damage nor check this file or directory, such as a log. Can be repeated.
     #[arg(long, value_name = "PATH")]
     pub(crate) ignore: Vec<PathBuf>,
-    /// The exit code that means success.
-    #[arg(long, value_name = "N", default_value_t = 0)]
-    pub(crate) exit_code: u8,
     /// The simulated time after which a program counts as hung.
     #[arg(long, value_name = "TIME", default_value = "2m", value_parser = parse_duration)]
     #[serde(rename = "timeout_ns")]

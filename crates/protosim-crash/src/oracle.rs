@@ -133,7 +133,7 @@ impl Oracle {
         let mut verdict = if test.spec.state.is_some() {
             let found = self.observe(machine, disk)?;
             assessment.tally = self.reference.acknowledgements.tally(&found.stdout);
-            assessment.failed_state = (!found.has_code(0)).then(|| found.describe("`--state`"));
+            assessment.failed_state = (!found.is_success()).then(|| found.describe("`--state`"));
             if self.reference.is_incremental() {
                 assessment.unknown = self.unknown_lines(&found, lineage)?;
                 self.compare_commits(machine, &found, &assessment.tally, lineage)?
@@ -208,9 +208,8 @@ impl Oracle {
             return Ok(true);
         }
         // The work is done, but a leftover lock may block a command that can usually be repeated.
-        let success = spec.exit_code;
         Ok(!disk.created.is_subset(&new.created)
-            && self.reference.repetition()?.command.has_code(success))
+            && self.reference.repetition()?.command.is_success())
     }
 
     /// Runs `--state` on a fork. Otherwise it could repair what the second try must cope with.
@@ -236,14 +235,14 @@ impl Oracle {
     fn compare_state(&mut self, found: &Outcome, lineage: Lineage) -> Result<Verdict, Abort> {
         let new = Rc::clone(&self.reference.new);
         let old = &self.reference.old_state;
-        if found.has_code(0) && found.stdout == new.state.stdout {
+        if found.is_success() && found.stdout == new.state.stdout {
             return Ok(Verdict::NEW);
         }
-        let has_old_end = found.has_code(0) && old.has_code(0) || found.ends_like(old);
+        let has_old_end = found.is_success() && old.is_success() || found.ends_like(old);
         if has_old_end && found.stdout == old.stdout {
             return Ok(Verdict::not_new(None, vec!["`--state` shows the old state".to_owned()]));
         }
-        if !found.has_code(0) {
+        if !found.is_success() {
             return Ok(Verdict::not_new(Some(Problem::Unreadable), found.describe("`--state`")));
         }
 
@@ -302,7 +301,7 @@ impl Oracle {
     fn judge_second_try(&mut self, run: &mut Run, disk: &Disk) -> Result<Option<Verdict>, Abort> {
         let launcher = self.reference.launcher.clone();
         let result = self.reference.disk(&mut run.machine);
-        let has_succeeded = run.outcome.has_code(launcher.test.spec.exit_code);
+        let has_succeeded = run.outcome.is_success();
 
         let shortcomings = if launcher.test.spec.state.is_some() {
             let found = self.observe(&mut run.machine, &result)?;
@@ -349,13 +348,12 @@ impl Oracle {
 
     /// Judges a run of the command on work that looks finished.
     fn judge_repetition(&mut self, run: &mut Run) -> Result<Option<Verdict>, Abort> {
-        let success = self.reference.launcher.test.spec.exit_code;
         let usual = self.reference.repetition()?;
-        if !run.outcome.has_code(success) && !run.outcome.ends_like(&usual.command) {
+        if !run.outcome.is_success() && !run.outcome.ends_like(&usual.command) {
             let evidence = run.outcome.describe("the second try");
             return Ok(Some(Verdict::not_new(Some(Problem::SecondTryFails), evidence)));
         }
-        if self.reference.is_state_blind() && usual.state.has_code(0) {
+        if self.reference.is_state_blind() && usual.state.is_success() {
             let found = self.observe_machine(&mut run.machine)?;
             let state = self.compare_state(&found, Lineage::OtherRun)?;
             if state.problem == Some(Problem::Unreadable) {

@@ -58,9 +58,9 @@ impl Reference {
         if test.input.is_none() && end.job.is_some_and(|job| end.machine.has_read_input(job)) {
             return Err(Abort::NeedsInput);
         }
-        if !end.outcome.has_code(test.spec.exit_code) {
-            let hint = "if that exit code means success, pass it as `--exit-code`. The simulated \
-                        machine has no network and no terminal";
+        if !end.outcome.is_success() {
+            let hint = "if that exit code means success, use `sh -c 'COMMAND || test $? = N'`. \
+                        The simulated machine has no network and no terminal";
             return Err(invalid(&end.outcome, "without any fault, the command", hint));
         }
         let repair = launcher.complete(&mut end.machine, Program::Recover, Stage::Repair)?.outcome;
@@ -86,7 +86,7 @@ impl Reference {
         reference.old_state = reference.examine(untouched, Outcome::default(), &[])?.state.clone();
         reference.new = reference.examine(end.machine, end.outcome, &[])?;
         let Completed { command, state, reads_output, .. } = &*reference.new;
-        if !state.has_code(0) {
+        if !state.is_success() {
             let hint =
                 "it must succeed after the command, and print the state. It runs with `sh -e`";
             return Err(invalid(state, "without any fault, `--state`", hint));
@@ -116,7 +116,7 @@ impl Reference {
     pub(crate) fn is_state_blind(&self) -> bool {
         self.launcher.test.spec.state.is_some()
             && !self.new.reads_output
-            && self.old_state.has_code(0)
+            && self.old_state.is_success()
             && self.old_state.stdout == self.new.state.stdout
     }
 
@@ -146,7 +146,7 @@ impl Reference {
     /// Whether the command and `--state` also succeed on the result of the command.
     pub(crate) fn is_repeatable(&mut self) -> Result<bool, Abort> {
         let twice = self.repetition()?;
-        Ok(twice.command.has_code(self.launcher.test.spec.exit_code) && twice.state.has_code(0))
+        Ok(twice.command.is_success() && twice.state.is_success())
     }
 
     /// Whether the first few acknowledgements survive a kill. If not, a kill of a second try would
@@ -161,7 +161,7 @@ impl Reference {
         run.finish_or_kill(|printed| all.lost(printed, &nothing).len() >= LINES_BEFORE_KILL)?;
         let Completed { command, state, .. } = &*self.examine(run.machine, run.outcome, &[])?;
         let has_all = all.lost(&command.stdout, &all.tally(&state.stdout)).is_empty();
-        Ok(*self.survives_kill.insert(state.has_code(0) && has_all))
+        Ok(*self.survives_kill.insert(state.is_success() && has_all))
     }
 
     /// Runs `--state` after a `command`. `earlier` is the output of its earlier runs on the machine.
@@ -187,7 +187,7 @@ fn prepare(host: &Host, launcher: &Launcher) -> Result<Machine, Abort> {
         machine.mount(mount).map_err(|error| Abort::Invalid(CliError::usage(error)))?;
     }
     let mut setup = launcher.complete(&mut machine, Program::Setup, Stage::Setup)?;
-    if !setup.outcome.has_code(0) {
+    if !setup.outcome.is_success() {
         let hint = "it runs with `sh -e`. You can also prepare the real directory instead";
         return Err(invalid(&setup.outcome, "`--setup`", hint));
     }

@@ -74,8 +74,8 @@ pub(crate) struct Outcome {
 }
 
 impl Outcome {
-    pub(crate) fn has_code(&self, code: u8) -> bool {
-        self.exit == Some(Exit::Code(code))
+    pub(crate) fn is_success(&self) -> bool {
+        self.exit == Some(Exit::Code(0))
     }
 
     pub(crate) fn ends_like(&self, other: &Self) -> bool {
@@ -85,7 +85,7 @@ impl Outcome {
     /// As [`Self::describe`], but the output of a success explains nothing.
     pub(crate) fn describe_briefly(&self, subject: &str) -> Vec<String> {
         let mut text = self.describe(subject);
-        if self.has_code(0) && self.stderr.is_empty() {
+        if self.is_success() && self.stderr.is_empty() {
             text.truncate(1);
         }
         text
@@ -368,8 +368,8 @@ impl Run {
                     Stream::Assertions => {}
                 }
             }
-            Event::Call(call) if let Some(capture) = &self.progress.capture => {
-                capture.call(call.time.start, &call.line);
+            Event::Call { began, line } if let Some(capture) = &self.progress.capture => {
+                capture.call(began, &line);
             }
             Event::Exited { job, exit } if Some(job) == self.job => {
                 self.outcome.exit = Some(exit);

@@ -162,7 +162,7 @@ impl Tester {
                 .map(|outcome| outcome.stdout.get(before).zip(outcome.errors_before.get(before)));
             own.is_some() && own == usual
         } else {
-            aftermath.outcome.has_code(0)
+            aftermath.outcome.is_success()
         };
         let failed = &self.cursor.points[trial.call_number() - 1];
         Reaction {

@@ -5,7 +5,7 @@
 //!
 //! | module | options | purpose |
 //! |---|---|---|
-//! | `capture` | `--logs`, `--strace`, `--perfetto`, `--pcap`, `--files` | files for other tools |
+//! | `capture` | `--logs`, `--strace`, `--pcap`, `--files` | files for other tools |
 //! | `command`, `shell` | `--exec` | a command or a shell on a machine, in a fork of the run |
 //! | `gdb` | `--gdb` | time-travel debugging of one process |
 //!

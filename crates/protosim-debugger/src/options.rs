@@ -21,9 +21,6 @@ pub struct Capture {
     /// Write all system calls to this file as strace does, or to stderr for `-`.
     #[arg(long, value_name = "FILE")]
     strace: Option<PathBuf>,
-    /// Write all processes, threads and system calls to this file, for ui.perfetto.dev.
-    #[arg(long, value_name = "FILE")]
-    perfetto: Option<PathBuf>,
     /// Write all packets to this file, for Wireshark or tcpdump.
     #[arg(long, value_name = "FILE")]
     pcap: Option<PathBuf>,
@@ -45,7 +42,7 @@ pub struct Capture {
 impl Capture {
     /// The files and directories that the run will write.
     pub fn paths(&self) -> impl Iterator<Item = &PathBuf> {
-        [&self.logs, &self.strace, &self.perfetto, &self.pcap, &self.files].into_iter().flatten()
+        [&self.logs, &self.strace, &self.pcap, &self.files].into_iter().flatten()
     }
 
     /// The machine and the tool that `--gdb` or `--exec` asks for.
@@ -83,7 +80,6 @@ impl Capture {
             logs: Sink::create(self.logs)?,
             strace: Sink::create(self.strace)?,
             pcap: Sink::create(self.pcap)?,
-            perfetto: Sink::create(self.perfetto)?,
             files: self.files,
         };
         Ok(Some(Box::new(Recording::new(outputs, inspection))))

@@ -31,6 +31,9 @@ use crate::{Result, interrupt};
 /// How much longer than the simulated run a real one is watched.
 const EXTRA_TIME: Duration = Duration::from_secs(2);
 
+/// Real timing varies, so a single attempt may miss the failure.
+const ATTEMPTS: u16 = 3;
+
 /// A simulated run that is about to be repeated on Docker.
 #[derive(Debug)]
 pub struct Confirmation<'a> {
@@ -149,7 +152,7 @@ impl<'a> Confirmation<'a> {
     /// # Errors
     ///
     /// If Docker is missing, or refuses something.
-    pub fn run(&self, attempts: u16, logs: &Path) -> Result<Conclusion> {
+    pub fn run(&self, logs: &Path) -> Result<Conclusion> {
         match &self.finding {
             Some(Finding { property, place, .. }) => {
                 row(
@@ -182,12 +185,12 @@ impl<'a> Confirmation<'a> {
                 if self.recording.has_fault_requests {
                     project.accept_fault_requests()?;
                 }
-                self.run_in(&project, attempts, &logs.join(&project.name))
+                self.run_in(&project, &logs.join(&project.name))
             });
         if interrupt::check().is_err() { Ok(Conclusion::Interrupted) } else { result }
     }
 
-    fn run_in(&self, project: &Project<'_>, attempts: u16, logs: &Path) -> Result<Conclusion> {
+    fn run_in(&self, project: &Project<'_>, logs: &Path) -> Result<Conclusion> {
         fs::create_dir_all(logs)?;
         row("project", &project.name);
         row("logs", &logs.display().to_string());
@@ -214,7 +217,7 @@ impl<'a> Confirmation<'a> {
         let mut failures = 0;
         let mut on_cue = 0;
         let mut other_symptoms = Vec::new();
-        for number in 1..=attempts {
+        for number in 1..=ATTEMPTS {
             let observation = run(&format!("attempt {number}"), &plan)?;
             on_cue += u16::from(!observation.has_missed_cue);
             let is_premature = has_faults && !observation.has_injected && self.finding.is_some();
@@ -227,7 +230,7 @@ impl<'a> Confirmation<'a> {
             && let Some(symptom) = other_symptoms.first()
         {
             let share =
-                format!("{} of {}", other_symptoms.len(), counted(attempts.into(), "attempt"));
+                format!("{} of {}", other_symptoms.len(), counted(ATTEMPTS.into(), "attempt"));
             say(&format!("\nFAILS DIFFERENTLY  on Docker in {share}: {symptom}"));
             say("It may be the same bug. Compare the logs with `protosim replay --logs -`.");
             return Ok(Conclusion::Unconfirmed);
@@ -238,7 +241,7 @@ impl<'a> Confirmation<'a> {
             say("\nNOT CONFIRMED  nothing failed, but no attempt matched the simulated run");
             return Ok(Conclusion::Unconfirmed);
         }
-        Ok(self.conclude(failures, if is_pass { on_cue } else { attempts }, has_faults))
+        Ok(self.conclude(failures, if is_pass { on_cue } else { ATTEMPTS }, has_faults))
     }
 
     /// How long to watch for a failure that needs no suite, from this time of the simulation on.

@@ -209,14 +209,11 @@ impl Tap for Recorder {
             RunEvent::Packet(PacketStage::Dropped(reason), packet) => {
                 self.packet_ends(now, &packet, Some(reason));
             }
-            RunEvent::FaultBegins { fault, nodes, id, .. } => {
+            RunEvent::FaultBegins { fault, nodes, id } => {
                 self.fault_begins(now, fault, nodes, id);
             }
             RunEvent::FaultsEnd(id) => self.recording.end_faults(elapsed(now), id),
-            RunEvent::Packet(..)
-            | RunEvent::Syscalls(..)
-            | RunEvent::Step(..)
-            | RunEvent::PowerLoss(_) => {}
+            RunEvent::Packet(..) | RunEvent::Syscalls(..) | RunEvent::Step(..) => {}
         }
     }
 

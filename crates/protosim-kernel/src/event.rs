@@ -96,7 +96,12 @@ pub enum Event {
     /// error. Each is reported once.
     Unsupported(String),
     /// A finished call, if [`Machine::trace`](crate::Machine::trace) has asked for them.
-    Call(Box<TracedCall>),
+    Call {
+        /// When it began, in nanoseconds of the monotonic clock.
+        began: u64,
+        /// The call in the notation of `strace`.
+        line: String,
+    },
     /// The simulation cannot go on. The machine does nothing more.
     Failed(RunError),
 }
@@ -120,21 +125,6 @@ impl fmt::Display for HeldAt {
             Self::Bytecode => formatter.write_str("between two bytecodes"),
         }
     }
-}
-
-/// A system call that has returned.
-#[derive(Clone, Debug, PartialEq, Eq)]
-pub struct TracedCall {
-    /// The ID of the process, and the name of its main thread unless that has ended.
-    pub process: (u32, Option<String>),
-    /// The ID of the thread, and its name unless the call has ended it.
-    pub thread: (u32, Option<String>),
-    /// The name of the call.
-    pub name: &'static str,
-    /// When it began and returned, in nanoseconds of the monotonic clock.
-    pub time: std::ops::Range<u64>,
-    /// The call in the notation of `strace`.
-    pub line: String,
 }
 
 /// A moment at which a power loss can leave other states than before. `Display` gives words such as

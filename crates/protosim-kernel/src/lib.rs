@@ -53,9 +53,7 @@ mod wait_queues;
 pub use clock::Clocks;
 pub use config::{Command, Config, Forward, Owner, PidNamespace, Stdio, User};
 pub use error::Error;
-pub use event::{
-    CrashPoint, Event, Exit, FileChange, HeldAt, Job, RunError, Stream, TracedCall, Written,
-};
+pub use event::{CrashPoint, Event, Exit, FileChange, HeldAt, Job, RunError, Stream, Written};
 pub use fs::{
     Attributes, Contents, CrashState, Difference, DiskFault, Footprint, HardLinks, Image, Landed,
     LockGate, LockHold, LockKind, Lookups, Loss, LostContents, Metadata, Mount, Permissions,

@@ -138,10 +138,9 @@ fn program_that_never_waits_ends_the_run_without_a_verdict() {
 }
 
 #[test]
-fn replay_shows_the_moment_of_decision_and_the_states_of_machines() {
-    let project = server("decision", "test -e lock && exit 1; : > lock", "");
+fn replay_shows_the_states_of_machines() {
+    let project = server("states", "test -e lock && exit 1; : > lock", "");
     project.run_steps(&fault("kill"), "").exits(exit::CRASH);
-    project.run("replay steps.json --decision").has(exit::CRASH, &["Decided at 0.010000s"]);
     project.run("replay steps.json --at 5ms").has(exit::OK, &["ready"]);
 }
 

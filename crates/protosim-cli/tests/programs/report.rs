@@ -1,4 +1,4 @@
-//! Reports in the terminal, in a browser, and for Perfetto.
+//! Reports in the terminal and in a browser.
 
 #[path = "../../../../tests/src/browser.rs"]
 #[expect(unreachable_pub, reason = "another crate exports it")]
@@ -80,27 +80,6 @@ fn likely_cause_has_the_lost_writes_that_the_failure_needs() {
     assert_eq!(blamed("one", "test -s d"), ["d"]);
     assert_eq!(blamed("both", "test -s b -a -s e"), ["b", "e"]);
     assert_eq!(blamed("name", "test -s new"), ["new"]);
-}
-
-#[test]
-fn perfetto_gets_named_threads_and_the_durations_of_calls() {
-    let file = "[machines.db]\nrun = 'sleep 0.25; echo up; sleep 99'\nready.log = 'up'";
-    let project = Project::new("perfetto", file);
-    let crash = r#"{"at": "1s", "do": {"power-loss": {"node": "db"}}, "for": "1s"}"#;
-    let hash = |flags| project.run_steps(crash, flags).exits(exit::OK).trace_hash();
-    assert_eq!(hash("--format json"), hash("--format json --perfetto trace"));
-    let events: Vec<Value> = serde_json::from_str(&project.read("trace")).unwrap();
-    let named = |name: &'static str| events.iter().filter(move |event| event["name"] == name);
-    let sleeps: Vec<_> = named("clock_nanosleep").collect();
-    assert_ne!(sleeps[0]["pid"], sleeps[1]["pid"], "each boot has its own processes");
-    for sleep in sleeps {
-        assert!((250_000.0..251_000.0).contains(&sleep["dur"].as_f64().unwrap()), "{sleep}");
-        for (kind, name) in [("process_name", "db: sleep"), ("thread_name", "sleep")] {
-            let last = named(kind).rfind(|event| event["tid"] == sleep["tid"]).unwrap();
-            assert_eq!(last["args"]["name"], name);
-        }
-    }
-    assert_eq!(named("up").count(), 2);
 }
 
 const COLORED_LOG: &str = r#"

@@ -12,7 +12,6 @@ use protosim_engine::engine::{
     self, Dropped, Incarnation, Input, Intervention, NodeIndex, NodeSet, Nodes, Packet, Seed, Time,
 };
 use protosim_engine::faults::{Fault, FaultId};
-use protosim_engine::format;
 use protosim_engine::model::process_of;
 use protosim_engine::run::{
     self, Coverage, Finding, LostWrite, MachineFile, NOT_SIMULATED, Totals, intern,
@@ -357,8 +356,7 @@ impl run::Monitor<Programs> for Monitor {
             BitRot, Clock, Disk, Dns, Http, Idle, Kill, Outage, Packets, Partition, Pause,
             PowerLoss, Stall, Terminate, Upgrade,
         };
-        let description = &format::fault(fault, nodes, self.cluster.config.names);
-        self.notify(now, &RunEvent::FaultBegins { fault, nodes, id, description });
+        self.notify(now, &RunEvent::FaultBegins { fault, nodes, id });
         self.run_context.fault_begins(now, fault, nodes, id);
 
         // Oracles use these times to tell a lost write from a stale read.
@@ -423,7 +421,6 @@ impl engine::Observer<Node> for Monitor {
             self.record.outages.power_losses.push(now);
         }
         self.notify_of_syscalls(now, process);
-        self.notify(now, &RunEvent::PowerLoss(process));
         self.notes.transcript.push(now, node, "loses power", LineKind::Remark);
         self.update_facts(now, node, &Facts::new());
     }

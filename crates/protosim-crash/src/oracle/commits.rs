@@ -49,7 +49,7 @@ impl Oracle {
         lineage: Lineage,
     ) -> Result<Vec<String>, Abort> {
         let reference = &mut self.reference;
-        if reference.launcher.test.spec.partial || reference.new.reads_output || !found.has_code(0)
+        if reference.launcher.test.spec.partial || reference.new.reads_output || !found.is_success()
         {
             return Ok(Vec::new());
         }
@@ -72,7 +72,7 @@ impl Oracle {
         tally: &Tally,
         lineage: Lineage,
     ) -> Result<Verdict, Abort> {
-        if !found.has_code(0) {
+        if !found.is_success() {
             let problem = self.problem_of_failed_state(machine, found)?;
             return Ok(Verdict::not_new(problem, found.describe("`--state`")));
         }
@@ -103,7 +103,7 @@ impl Oracle {
         if self.reference.new.reads_output {
             let mut silent = machine.fork();
             self.reference.launcher.install_output(&mut silent, &[])?;
-            if self.observe_machine(&mut silent)?.has_code(0) {
+            if self.observe_machine(&mut silent)?.is_success() {
                 return Ok(Some(Problem::AcknowledgedLost));
             }
         }
@@ -111,7 +111,7 @@ impl Oracle {
         // a second try can create it.
         let old = &self.reference.old_state;
         let is_excused =
-            !old.has_code(0) && (found.ends_like(old) || self.reference.is_repeatable()?);
+            !old.is_success() && (found.ends_like(old) || self.reference.is_repeatable()?);
         Ok((!is_excused).then_some(Problem::Unreadable))
     }
 
@@ -150,7 +150,7 @@ impl Oracle {
         printed: &[String],
     ) -> Result<Option<Verdict>, Abort> {
         let launcher = &self.reference.launcher;
-        if !run.outcome.is_cut_short && !run.outcome.has_code(launcher.test.spec.exit_code) {
+        if !run.outcome.is_cut_short && !run.outcome.is_success() {
             let evidence = run.outcome.describe("the second try");
             return Ok(Some(Verdict::not_new(Some(Problem::SecondTryFails), evidence)));
         }
@@ -160,7 +160,7 @@ impl Oracle {
         // Only those lines must stay that a second run without any fault leaves too.
         let usual = self.reference.repetition()?;
         let mut shortcomings = Vec::new();
-        if !after.has_code(0) {
+        if !after.is_success() {
             shortcomings = after.describe("`--state`");
         } else if !usual.reads_output && after.stdout != usual.state.stdout {
             let mut missing: BTreeSet<_> = usual.state.stdout.iter().collect();

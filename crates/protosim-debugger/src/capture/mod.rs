@@ -1,13 +1,12 @@
 //! Records a run for other tools: its logs, its system calls, its packets and its files.
 //!
 //! A recording covers the boot and then the run, whose time starts at zero again. Text files use
-//! those two times, as reports do. Packet captures and Perfetto traces need one continuous clock.
+//! those two times, as reports do. Packet captures need one continuous clock.
 //!
-//! The cluster calls the tap for each log line, system call, packet and fault. `pcap` and
-//! `perfetto` encode these for the two tools, and `sink` is where each output goes.
+//! The cluster calls the tap for each log line, system call and packet. `pcap` encodes the
+//! packets, and `sink` is where each output goes.
 
 mod pcap;
-mod perfetto;
 mod sink;
 
 use std::fs::{self, File};
@@ -21,9 +20,8 @@ use protosim_cluster::tap::{Inspector, Tap, warn_incomplete};
 use protosim_engine::engine::clock::EPOCH;
 use protosim_engine::engine::{Span, Time};
 use protosim_engine::format;
-use protosim_kernel::{Packet, TracedCall};
+use protosim_kernel::Packet;
 
-use self::perfetto::Perfetto;
 pub use self::sink::Sink;
 use crate::inspection::Inspection;
 
@@ -32,14 +30,13 @@ use crate::inspection::Inspection;
 pub(crate) struct Outputs {
     pub(crate) logs: Sink,
     pub(crate) strace: Sink,
-    pub(crate) perfetto: Sink,
     pub(crate) pcap: Sink,
     pub(crate) files: Option<PathBuf>,
 }
 
 impl Outputs {
-    const fn sinks(&mut self) -> [&mut Sink; 4] {
-        [&mut self.logs, &mut self.strace, &mut self.perfetto, &mut self.pcap]
+    const fn sinks(&mut self) -> [&mut Sink; 3] {
+        [&mut self.logs, &mut self.strace, &mut self.pcap]
     }
 }
 
@@ -47,7 +44,6 @@ impl Outputs {
 #[derive(Debug)]
 pub(crate) struct Recording {
     outputs: Outputs,
-    perfetto: Perfetto,
     /// The tool of `--exec` or `--gdb`, until it has run.
     inspection: Option<Arc<Inspection>>,
     /// `None` during the boot.
@@ -56,8 +52,7 @@ pub(crate) struct Recording {
 
 impl Recording {
     pub(crate) fn new(outputs: Outputs, inspection: Option<Arc<Inspection>>) -> Self {
-        let mut recording =
-            Self { outputs, perfetto: Perfetto::default(), inspection, boot_duration: None };
+        let mut recording = Self { outputs, inspection, boot_duration: None };
         recording.restart();
         recording
     }
@@ -72,31 +67,17 @@ impl Recording {
         now.plus(self.boot_duration.unwrap_or_default()).as_ns()
     }
 
-    fn add_instant(&mut self, now: Time, track: &str, text: &str) {
-        if self.outputs.perfetto.is_open() {
-            let event = self.perfetto.instant(track, self.since_boot(now), text);
-            self.outputs.perfetto.write(event.as_bytes());
-        }
-    }
-
     fn line(&mut self, now: Time, machine: &str, line: &str) {
         let prefix = self.line_prefix(now, machine);
         self.outputs.logs.write(format!("{prefix} {line}\n").as_bytes());
         // The user may be following the file.
         self.outputs.logs.flush();
-        self.add_instant(now, machine, line);
     }
 
-    fn syscalls(&mut self, now: Time, machine: &Machine, calls: &[TracedCall]) {
-        let name = &machine.supervisor.config.name;
-        let prefix = self.line_prefix(now, name);
+    fn syscalls(&mut self, now: Time, machine: &Machine, calls: &[String]) {
+        let prefix = self.line_prefix(now, &machine.supervisor.config.name);
         for call in calls {
-            self.outputs.strace.write(format!("{prefix} {}\n", call.line).as_bytes());
-            if self.outputs.perfetto.is_open() {
-                // A call is timed by the machine's own clock, which showed `uptime` at `now`.
-                let end = self.since_boot(now) + call.time.end.saturating_sub(machine.uptime);
-                self.outputs.perfetto.write(self.perfetto.call(name, end, call).as_bytes());
-            }
+            self.outputs.strace.write(format!("{prefix} {call}\n").as_bytes());
         }
     }
 
@@ -118,7 +99,7 @@ impl Tap for Recording {
     }
 
     fn records_syscalls(&self) -> bool {
-        self.outputs.strace.is_open() || self.outputs.perfetto.is_open()
+        self.outputs.strace.is_open()
     }
 
     fn restart(&mut self) {
@@ -126,14 +107,11 @@ impl Tap for Recording {
             sink.truncate();
         }
         self.outputs.pcap.write(&pcap::file_header());
-        self.outputs.perfetto.write(perfetto::HEADER.as_bytes());
-        self.perfetto = Perfetto::default();
         self.boot_duration = None;
     }
 
     fn end_boot(&mut self, duration: Span) {
         self.boot_duration = Some(duration);
-        self.add_instant(Time::ZERO, "faults", "the run begins");
     }
 
     fn observe(&mut self, now: Time, event: &RunEvent<'_>) {
@@ -143,19 +121,15 @@ impl Tap for Recording {
             }
             RunEvent::Syscalls(machine, calls) => self.syscalls(now, machine, calls),
             RunEvent::Packet(PacketStage::Sent, transit) => self.packet(now, transit.packet),
-            RunEvent::FaultBegins { description, .. } => {
-                self.add_instant(now, "faults", description);
-            }
-            RunEvent::PowerLoss(node) => self.perfetto.lose_power(&node.supervisor().config.name),
             RunEvent::Packet(..)
             | RunEvent::Machine { .. }
             | RunEvent::Step(..)
+            | RunEvent::FaultBegins { .. }
             | RunEvent::FaultsEnd(_) => {}
         }
     }
 
     fn finish(mut self: Box<Self>, machines: Vec<Machine>) {
-        self.outputs.perfetto.write(perfetto::FOOTER.as_bytes());
         for sink in self.outputs.sinks() {
             sink.flush();
         }

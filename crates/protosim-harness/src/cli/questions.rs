@@ -18,7 +18,7 @@ use crate::search::shrink::without::{self, Part};
 
 /// Questions about the run. They replace its report.
 #[derive(Debug, Args)]
-#[group(conflicts_with_all = ["trace", "until", "exact", "bisect", "report", "decision", "out"])]
+#[group(conflicts_with_all = ["trace", "until", "exact", "bisect", "report", "out"])]
 pub(super) struct Questions {
     /// Show the state and the pending work of each node, and the packets in flight, at a moment:
     /// a virtual time, `violation`, or `log:TEXT` for the first log line with that text.

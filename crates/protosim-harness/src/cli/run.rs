@@ -16,10 +16,8 @@ use protosim_engine::system::{Runner, System};
 use super::directory::Directory;
 use super::questions::Questions;
 use super::replay::{Replay, ScenarioFile};
-use super::shrink::add_decision;
 use super::shrinking::limit_trials;
 use super::{ADVANCED, CliError, Output, OverrideArgs, ProfileName, environment, print_diagnostic};
-use crate::explain::decision;
 use crate::report::color::Palette;
 use crate::report::grid::{Detail, Grid};
 use crate::report::json::RunRecord;
@@ -78,9 +76,6 @@ pub(super) struct RunArgs {
     /// Stop at this virtual time, such as 1.5s, and print the trace up to it.
     #[arg(long, value_name = "TIME", help_heading = ADVANCED)]
     until: Option<Span>,
-    /// Find the moment at which the failure became inevitable. This takes up to 480 runs.
-    #[arg(long, conflicts_with = "until", help_heading = ADVANCED)]
-    decision: bool,
     #[command(flatten)]
     exit: ExitArgs,
     /// Write the scenario to a file before the run.
@@ -199,14 +194,6 @@ fn run_and_report(
             report.note =
                 environment::since_failure_of(system, seed, &overrides).unwrap_or_default();
             report.note += &next_commands(system, &system.by_seed(seed, &overrides));
-        }
-    }
-    if args.decision && report.outcome.finding().is_some() {
-        add_decision(&mut report, system, decision::RUNS);
-        if report.context.explanation.decision.is_none() {
-            print_diagnostic(
-                "warning: this scenario is too long for --decision\nhint: shrink it first",
-            );
         }
     }
     args.publish(report, replay.as_ref(), &overrides, system, wall_ns)

@@ -127,13 +127,14 @@ pub(super) fn report<'a>(system: &'a System, shrunk: &Shrunk, wall_ns: u64) -> R
     let mut report = Report::of_shrunk(system, system, shrunk, wall_ns);
     // Hundreds of expensive runs would take longer than the shrinking did.
     if shrunk.end != End::Stopped || !system.has_costly_runs() {
-        add_decision(&mut report, system, decision::RUNS / system.run_cost);
+        add_decision(&mut report, system);
     }
     report
 }
 
-/// Adds the moment of decision, with at most `runs` runs. Expensive runs get more time.
-pub(super) fn add_decision(report: &mut Report<'_>, system: &System, runs: u64) {
+/// Adds the moment of decision. With expensive runs, it makes fewer and gets more time.
+fn add_decision(report: &mut Report<'_>, system: &System) {
+    let runs = decision::RUNS / system.run_cost;
     let stopwatch = Stopwatch::start();
     let limit = DECISION_MAX.times(system.run_cost);
     report.add_decision(runs, &|| stopwatch.ns() >= limit.as_ns() || is_interrupted());

@@ -29,7 +29,7 @@ use super::{
 use crate::abi::*;
 use crate::call::{Attempt, Call, OnSignal, Stop};
 use crate::clock::{Clocks, MICROSECOND, MILLISECOND, Nanos};
-use crate::event::{Event, RunError, TracedCall};
+use crate::event::{Event, RunError};
 use crate::kernel::Kernel;
 use crate::machine::{Census, Totals};
 use crate::platform::{Activation, Platform, Registers, Trap, Turn};
@@ -635,15 +635,7 @@ fn record(call: &mut Call<'_>, result: Result<u64, Errno>, pc: u64, sp: u64) {
     }
     if scheduler.is_tracing {
         let line = table::trace::describe(call, result);
-        let tasks = &call.kernel.tasks;
-        let name = |thread: &Thread| String::from_utf8_lossy(&thread.name).into_owned();
-        let traced = TracedCall {
-            process: (call.pid, tasks.threads.get(&call.pid).map(name)),
-            thread: (call.tid, tasks.threads.get(&call.tid).map(name)),
-            name: call.number.name(),
-            time: call.attempt.started.saturating_sub(CALL_TIME)..call.kernel.now(),
-            line,
-        };
-        call.kernel.events.push(Event::Call(Box::new(traced)));
+        let began = call.attempt.started.saturating_sub(CALL_TIME);
+        call.kernel.events.push(Event::Call { began, line });
     }
 }

@@ -147,7 +147,6 @@ impl Observer for DeadThreads {
             RunEvent::Packet(..)
             | RunEvent::Machine { .. }
             | RunEvent::Syscalls(..)
-            | RunEvent::PowerLoss(_)
             | RunEvent::FaultBegins { .. }
             | RunEvent::FaultsEnd(_) => {}
         }

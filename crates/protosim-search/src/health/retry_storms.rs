@@ -226,7 +226,6 @@ impl Observer for RetryStorms {
             RunEvent::Packet(..)
             | RunEvent::Machine { .. }
             | RunEvent::Syscalls(..)
-            | RunEvent::PowerLoss(_)
             | RunEvent::FaultBegins { .. }
             | RunEvent::FaultsEnd(_) => {}
         }

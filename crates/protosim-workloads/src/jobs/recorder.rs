@@ -77,14 +77,11 @@ impl Observer for JobRecorder {
             RunEvent::Packet(PacketStage::Sent, transit) if transit.annotation.has_new_data() => {
                 self.follow(now, transit.from, Some(transit.to), transit.packet.data());
             }
-            RunEvent::FaultBegins { fault, nodes, id, .. } => {
+            RunEvent::FaultBegins { fault, nodes, id } => {
                 self.trail.fault_begins(now, fault, nodes, id);
             }
             RunEvent::FaultsEnd(id) => self.trail.faults_end(now, id),
-            RunEvent::Packet(..)
-            | RunEvent::Syscalls(..)
-            | RunEvent::Step(..)
-            | RunEvent::PowerLoss(_) => {}
+            RunEvent::Packet(..) | RunEvent::Syscalls(..) | RunEvent::Step(..) => {}
         }
         None
     }

@@ -100,7 +100,6 @@ impl Observer for StoreRecorder {
             | RunEvent::Machine { .. }
             | RunEvent::Syscalls(..)
             | RunEvent::Step(..)
-            | RunEvent::PowerLoss(_)
             | RunEvent::FaultBegins { .. }
             | RunEvent::FaultsEnd(_) => {}
         }

@@ -83,7 +83,7 @@ impl Node {
                 let note = format!("releases thread {thread}, overtaken by {overtaker}");
                 machine.emit(Event::Noted(note));
             }
-            kernel::Event::Call(call) => self.syscalls.get_mut().push(*call),
+            kernel::Event::Call { line, .. } => self.syscalls.get_mut().push(line),
             kernel::Event::Failed(reason) => {
                 let name = &machine.supervisor.config.name;
                 machine.emit(Event::Aborted(format!("{name}: {reason}")));

@@ -58,7 +58,7 @@ pub struct Node {
     /// Its packets that were under way at the end of the boot. The run sends them again.
     pub(crate) in_flight: Vec<(NodeIndex, Message)>,
     /// The system calls that no observer has taken yet.
-    pub(crate) syscalls: RefCell<Vec<kernel::TracedCall>>,
+    pub(crate) syscalls: RefCell<Vec<String>>,
     /// Set if the last step has ended early, so that a fault can strike at a file operation or a
     /// code location. It describes that moment.
     pub(crate) crash_point: Option<String>,

@@ -100,11 +100,11 @@ impl Observer for Tracker {
                 self.meet_faults(now, node, Awaited::Sync);
             }
             RunEvent::Step(index, node) => self.after_step(now, index, node),
-            RunEvent::FaultBegins { fault, nodes, id, .. } => {
+            RunEvent::FaultBegins { fault, nodes, id } => {
                 self.fault_begins(now, fault, nodes, id);
             }
             RunEvent::FaultsEnd(id) => self.faults_end(now, id),
-            RunEvent::Machine { .. } | RunEvent::Syscalls(..) | RunEvent::PowerLoss(_) => {}
+            RunEvent::Machine { .. } | RunEvent::Syscalls(..) => {}
         }
         None
     }
