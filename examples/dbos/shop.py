@@ -7,7 +7,9 @@ from urllib.request import Request, urlopen
 
 from dbos import DBOS, SetWorkflowID
 
-DBOS(config={"name": "shop", "system_database_url": "postgresql://shop@db/postgres"})
+# Without a keepalive, a query on a half-open connection would wait for two hours.
+DATABASE = "postgresql://shop@db/postgres?keepalives_idle=10"
+DBOS(config={"name": "shop", "system_database_url": DATABASE})
 
 
 @DBOS.step(retries_allowed=True, max_attempts=1000, max_interval_seconds=10)
