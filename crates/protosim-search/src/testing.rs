@@ -79,7 +79,7 @@ impl Fixture {
     }
 }
 
-fn round_trip(request: &str) -> RoundTrip {
+pub(crate) fn round_trip(request: &str) -> RoundTrip {
     RoundTrip {
         name: format!("web -> db: {request}"),
         callers: NodeSet::only(NodeIndex::new(0)),

@@ -65,6 +65,13 @@ impl RoundTrip {
         (self.empty_replies > 0).then(|| format!("{}{EMPTY}", self.name))
     }
 
+    /// Whether it is an SQL statement that changes a schema, or the commit of one.
+    pub fn changes_schema(&self) -> bool {
+        let (_, request) = self.name.split_once(": ").unwrap_or_default();
+        let statement = request.trim_start_matches("COMMIT after ").to_ascii_uppercase();
+        ["ALTER ", "CREATE ", "DROP "].iter().any(|verb| statement.starts_with(verb))
+    }
+
     /// Whether it seems to poll for work: only some of its replies have data.
     pub const fn is_poll(&self) -> bool {
         self.replies > 0 && self.empty_replies > 0

@@ -17,6 +17,9 @@ use crate::nemesis::{EVEN_PPM, Plan, small};
 const STARTUP_BATCHES: usize = 2;
 const STARTUP_BATCH_SIZE_MAX: usize = 16;
 
+/// How many of a start's schema changes get a fault.
+const SCHEMA_CHANGES_MAX: usize = 3;
+
 /// How many services of one run start while a dependency is down.
 const STARTS_WITHOUT_DEPENDENCY: usize = 3;
 
@@ -65,7 +68,12 @@ fn startup_batches<'a>(
             && Disruption::CallerKill.applies(config, round_trip)
             && under_load.iter().all(|other| other.name != round_trip.name)
         {
-            lists.entry(group(config, round_trip)).or_default().push(round_trip);
+            let list = lists.entry(group(config, round_trip)).or_default();
+            // Migrations have hundreds of statements, and a restart usually skips them.
+            let schema_changes = list.iter().filter(|other| other.changes_schema()).count();
+            if !round_trip.changes_schema() || schema_changes < SCHEMA_CHANGES_MAX {
+                list.push(round_trip);
+            }
         }
     }
     batch::split(&Vec::from_iter(lists), STARTUP_BATCHES, STARTUP_BATCH_SIZE_MAX)

@@ -53,7 +53,7 @@ mod tests {
     use protosim_engine::faults::Gate;
 
     use super::*;
-    use crate::testing::Fixture;
+    use crate::testing::{Fixture, round_trip};
 
     #[test]
     fn service_is_killed_and_only_its_startup_requests_are_reset() {
@@ -61,6 +61,18 @@ mod tests {
         assert_eq!(steps[0].why, "caller killed");
         let resets = steps.iter().filter(|step| step.why == "outage").filter_map(awaited_by);
         assert_eq!(Vec::from_iter(resets), ["web -> db: migrate"]);
+    }
+
+    #[test]
+    fn long_migration_does_not_lengthen_the_lap() {
+        let lap_with = |verb: &str, count| {
+            let mut test = Fixture::new(FaultMix::Application);
+            let statements = (0..count).map(|table| round_trip(&format!("{verb} t{table}")));
+            test.study.calm_run.as_mut().unwrap().round_trips.at_startup.extend(statements);
+            Recovery.lap_length(&test.seed(0))
+        };
+        assert_eq!(lap_with("CREATE TABLE", 100), lap_with("CREATE TABLE", 3));
+        assert!(lap_with("DELETE FROM", 100) > lap_with("DELETE FROM", 3));
     }
 
     #[test]
