@@ -27,10 +27,25 @@ fn segments(request: &Request) -> Vec<Segment<'_>> {
     all.filter(|segment| !segment.text.is_empty()).collect()
 }
 
-/// The segments with which both paths begin, if any two IDs count as equal.
+/// The segments with which both paths begin, if any two IDs count as equal. Forms often name their
+/// action before the ID, as in `/order/cancel/*`, so two of those may differ in that segment.
 fn common_start<'a>(one: &'a Request, other: &'a Request) -> Vec<(Segment<'a>, Segment<'a>)> {
-    let pairs = segments(one).into_iter().zip(segments(other));
-    pairs.take_while(|(own, other)| own.is_id && other.is_id || own.text == other.text).collect()
+    let are_alike = |(own, other): &(Segment<'_>, Segment<'_>)| {
+        own.is_id && other.is_id || own.text == other.text
+    };
+    let mut pairs = Vec::from_iter(segments(one).into_iter().zip(segments(other)));
+    if has_action_before_id(one)
+        && has_action_before_id(other)
+        && segments(one).len() == segments(other).len()
+    {
+        pairs.remove(pairs.len() - 2);
+    }
+    pairs.into_iter().take_while(are_alike).collect()
+}
+
+fn has_action_before_id(request: &Request) -> bool {
+    let [.., action, id] = segments(request)[..] else { return false };
+    request.method == "POST" && !action.is_id && id.is_id
 }
 
 pub(super) fn have_same_ids(one: &Request, other: &Request) -> bool {
@@ -106,6 +121,12 @@ mod tests {
     }
 
     #[test]
+    fn guest_keeps_its_action() {
+        let [guest, host] = ["POST /cancel/7", "POST /pay/1"].map(|line| request(line, "A: b"));
+        assert_eq!(borrow(&guest, &host).target, "/cancel/1");
+    }
+
+    #[test]
     fn object_is_added_to_its_collection() {
         let adds = |one, other| adds_object_of(&request(one, "A: b"), &request(other, "A: b"));
         assert!(adds("POST /posts/", "PUT /posts/1/title"));
@@ -120,5 +141,7 @@ mod tests {
         assert!(share("PATCH /me", "PATCH /me"));
         assert!(!share("POST /posts", "POST /posts"));
         assert!(!share("PATCH /posts/1", "PATCH /users/1"));
+        assert!(share("POST /order/pay/1/", "POST /order/cancel/2/"));
+        assert!(!share("POST /order/edit/1", "POST /user/edit/1"));
     }
 }

@@ -37,7 +37,7 @@ const CHECK_THEN_ACT: Anomaly = Anomaly {
     name: "Check-then-act",
     remedy: "Both requests pass a check before either has written. Move the condition into the \
              write (UPDATE ... WHERE) and test the number of affected rows, or lock the checked row \
-             with SELECT ... FOR UPDATE.",
+             with SELECT ... FOR UPDATE. If there is no row yet, rely on a unique constraint.",
 };
 const WRITE_SKEW: Anomaly = Anomaly {
     name: "Write skew",
