@@ -198,7 +198,11 @@ impl<'a> Judge<'a> {
             // A change that an orderly restart makes too is not a matter of durability.
             let primary = &self.report.config.machines[self.report.store.primary.index()];
             if primary.faults.contains(&FaultKind::Terminate) {
-                at_restart = self.explain(&mut open, Continuation::Restart, is_allowed)?;
+                // These twins only refine the report, so one that fails takes nothing from it.
+                match self.explain(&mut open, Continuation::Restart, is_allowed) {
+                    Ok(explained) => at_restart = explained,
+                    Err(_) => open.clone_from(&differing),
+                }
             }
             let lost = self
                 .explain(&mut open, Continuation::Idle, |owner, point| !is_allowed(owner, point))?;
