@@ -49,9 +49,7 @@ impl Diagnosis<'_> {
         if self.pause <= nap || has_short_holds && self.fails_with_longer_holds() == Some(false) {
             return Some(self.race());
         }
-        // Several short holds may add up to the pause, or one hold may also cover some work.
-        let length = milliseconds(self.pause.max(longest_hold(&self.best)));
-        let condition = format!("if a thread pauses for {length}");
+        let condition = condition(longest_hold(&self.best), self.pause);
         let cause = cause_of(CauseClass::Margin, Some(condition), &self.plain_circumstances());
         Some(Cause { pause: Some(self.pause), ..cause })
     }
@@ -96,6 +94,16 @@ impl Diagnosis<'_> {
         }
         bisect(SHORTEST_HOLD, longest_hold(&self.best), |limit| self.try_holds(limit))
     }
+}
+
+/// Several short holds may add up to the pause, or one hold may also cover some work.
+fn condition(hold: Span, pause: Span) -> String {
+    let length = milliseconds(pause.max(hold));
+    if pause < hold.times(2) {
+        return format!("if a thread pauses for {length}");
+    }
+    // Perhaps only one of these holds matters, so the sum alone would overstate the margin.
+    format!("if a thread pauses for {length}, in steps of {}", milliseconds(hold))
 }
 
 fn change_holds(scenario: &mut Scenario, change: impl Fn(Span) -> Span) {
@@ -148,6 +156,13 @@ fn milliseconds(span: Span) -> String {
 #[cfg(test)]
 mod tests {
     use super::*;
+
+    #[test]
+    fn sum_of_many_holds_comes_with_their_length() {
+        let text = |hold, pause| condition(Span::from_ms(hold), Span::from_ms(pause));
+        assert_eq!(text(16, 15), "if a thread pauses for 16 ms");
+        assert_eq!(text(16, 237), "if a thread pauses for 240 ms, in steps of 16 ms");
+    }
 
     #[test]
     fn ten_runs_find_a_margin_to_two_digits() {

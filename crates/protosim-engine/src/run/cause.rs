@@ -70,7 +70,7 @@ impl CauseClass {
             Self::Hang => {
                 "Take locks in one order, and check and change a condition under its lock."
             }
-            Self::Margin => "Wait for the event instead of sleeping, or use a generous timeout.",
+            Self::Margin => "Wait for the event instead of sleeping, or leave a wider margin.",
             Self::Order => {
                 "Let each test set up the state that it needs, and restore it afterwards."
             }

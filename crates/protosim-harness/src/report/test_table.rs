@@ -3,6 +3,7 @@
 use std::cmp::Reverse;
 use std::collections::{BTreeMap, BTreeSet};
 
+use protosim_engine::engine::Span;
 use protosim_engine::format::{count, counted, wall};
 use protosim_engine::run::{CalmResult, Omission, TestCounts, TestProfile};
 use serde::Serialize;
@@ -112,7 +113,10 @@ pub(super) fn rows(summary: &Summary, is_verbose: bool) -> Vec<Row> {
     let mut rows = Vec::new();
     if let (Some(least), Some(most)) = (schedules.first(), schedules.last()) {
         let tests = counted(schedules.len() as u64, "test");
-        let mut each = format!("{} each", counted(*most, "schedule"));
+        let mut each = counted(*most, "schedule");
+        if schedules.len() > 1 {
+            each += " each";
+        }
         if least < most {
             let median = count(schedules[schedules.len() / 2]);
             each = format!("{} to {each} (median {median})", count(*least));
@@ -149,6 +153,23 @@ pub(super) fn rows(summary: &Summary, is_verbose: bool) -> Vec<Row> {
     let stopped = Vec::from_iter(stopped.iter().map(String::as_str));
     list("unfinished", "a run was stopped, and may be slow or stuck", &stopped);
     rows
+}
+
+/// If the time has run out before some test had its turn: the duration for all basic schedules.
+pub(super) fn forecast(summary: &Summary, wall_ns: u64) -> Option<Row> {
+    let is_waiting =
+        |test: &TestCounts| test.schedules == 0 && test.omission == Some(Omission::NoTime);
+    let concurrent = profiles(summary).filter(|(.., profile)| profile.is_concurrent());
+    let mut tests = Vec::from_iter(concurrent.map(|(_, test, _)| test));
+    tests.retain(|test| test.schedules > 0 || is_waiting(test));
+    if !tests.iter().copied().any(is_waiting) {
+        return None;
+    }
+    let done: u64 = tests.iter().map(|test| test.schedules.min(BASIC_SCHEDULES)).sum();
+    let needed_ns = wall_ns.checked_div(done)?.saturating_mul(BASIC_SCHEDULES * tests.len() as u64);
+    let minutes = needed_ns.div_ceil(Span::from_secs(60).as_ns());
+    let goal = format!("{BASIC_SCHEDULES} schedules for each concurrent test");
+    Some(("hint", format!("{goal} need about `--duration {minutes}m`")))
 }
 
 /// One test, for web pages and CI systems.
@@ -226,4 +247,24 @@ pub fn all(summary: &Summary) -> Vec<TestRow<'_>> {
     }
     rows.sort_by_key(|row| (row.status, row.schedules == 0));
     rows
+}
+
+#[cfg(test)]
+mod tests {
+    use protosim_engine::run::Variation;
+
+    use super::*;
+
+    #[test]
+    fn forecast_extrapolates_to_the_tests_that_had_no_turn() {
+        let profile =
+            Some(TestProfile { uses: [Variation::Threads].into(), ..TestProfile::default() });
+        let test = TestCounts { profile, ..TestCounts::default() };
+        let minute = Span::from_secs(60).as_ns();
+        let mut summary = Summary::default();
+        summary.tests.insert("a".into(), TestCounts { schedules: 14, ..test.clone() });
+        assert_eq!(forecast(&summary, minute), None);
+        summary.tests.insert("b".into(), TestCounts { omission: Some(Omission::NoTime), ..test });
+        assert!(forecast(&summary, minute).unwrap().1.ends_with("`--duration 3m`"));
+    }
 }

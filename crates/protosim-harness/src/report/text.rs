@@ -542,9 +542,6 @@ fn headline(summary: &Summary, context: &SweepContext, palette: Palette) -> Stri
         0 => " of all sweeps".to_owned(),
         _ => format!(" on {} ({rate})", counted(jobs as u64, "thread")),
     };
-    let not_searched = test_table::not_searched(summary);
-    let warnings = causes::warning_count(summary, context);
-    let missing_kinds = summary.effects.missing_kinds();
     let but = match verdict {
         SweepVerdict::Unknown if context.host_change.is_some() => ": the host changed",
         SweepVerdict::Unknown if context.is_too_short => ": it needs a longer --duration",
@@ -555,21 +552,31 @@ fn headline(summary: &Summary, context: &SweepContext, palette: Palette) -> Stri
             &format!(": {}", effects::vacuity(&summary.effects))
         }
         SweepVerdict::Known => ": no seed passed, but no failure is new",
-        SweepVerdict::Pass if warnings > 0 => &format!(", with {}", counted(warnings, "warning")),
-        SweepVerdict::Pass if summary.failed > 0 => ", apart from known failures",
-        SweepVerdict::Pass if not_searched > 0 => {
-            &format!(", with {} not searched", counted(not_searched, "test"))
-        }
-        SweepVerdict::Pass if !missing_kinds.is_empty() => {
-            &format!(", but never hit by {}", missing_kinds.join(", "))
-        }
-        SweepVerdict::Pass
-        | SweepVerdict::Fail
-        | SweepVerdict::Unknown
-        | SweepVerdict::Interrupted => "",
+        SweepVerdict::Pass => &reservations(summary, context),
+        SweepVerdict::Fail | SweepVerdict::Unknown | SweepVerdict::Interrupted => "",
     };
     let verdict = palette.verdict(verdict.tone(), verdict.word());
     format!("{verdict}  {seeds} in {}{speed}{but}", wall(wall_ns))
+}
+
+/// The clauses that qualify a pass.
+fn reservations(summary: &Summary, context: &SweepContext) -> String {
+    let mut text = String::new();
+    let warnings = causes::warning_count(summary, context);
+    if warnings > 0 {
+        text += &format!(", with {}", counted(warnings, "warning"));
+    } else if summary.failed > 0 {
+        text += ", apart from known failures";
+    }
+
+    let not_searched = test_table::not_searched(summary);
+    let missing_kinds = summary.effects.missing_kinds();
+    if not_searched > 0 {
+        text += &format!(", but {} not searched", counted(not_searched, "test"));
+    } else if !missing_kinds.is_empty() {
+        text += &format!(", but never hit by {}", missing_kinds.join(", "));
+    }
+    text
 }
 
 fn seed_rate(seeds: u64, wall_ns: u64) -> String {
@@ -621,6 +628,7 @@ pub(super) fn tested(summary: &Summary, context: &SweepContext) -> Vec<Row> {
     };
     let search_ns = search_time(context);
     rows.extend(effects::lap(&summary.effects.lap, search_ns));
+    rows.extend(test_table::forecast(summary, context.wall_ns));
     rows.extend(causes::varied(summary));
     if context.has_unknown_runner && summary.effects.experiments.runs == 0 {
         let text = "not recognized, so the whole command was searched as one test";

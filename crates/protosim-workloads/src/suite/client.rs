@@ -289,7 +289,9 @@ impl Agent for SuiteRunner {
         for name in names {
             text += &format!("The test `{name}` has not finished.\n");
         }
-        Some(text + "If the suite is slow rather than stuck, raise `within`.")
+        Some(
+            text + "If the suite is slow rather than stuck, raise `within`, or `--within` without a file.",
+        )
     }
 
     fn serve(&mut self, packet: &Packet) -> Option<Packet> {
