@@ -77,6 +77,9 @@ impl Observer for JobRecorder {
             RunEvent::Packet(PacketStage::Sent, transit) if transit.annotation.has_new_data() => {
                 self.follow(now, transit.from, Some(transit.to), transit.packet.data());
             }
+            RunEvent::Packet(PacketStage::Dropped(_), transit) => {
+                self.trail.note_drop(transit.sent, transit.from, transit.to, transit.packet.data());
+            }
             RunEvent::FaultBegins { fault, nodes, id } => {
                 self.trail.fault_begins(now, fault, nodes, id);
             }

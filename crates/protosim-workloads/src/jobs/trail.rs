@@ -41,6 +41,8 @@ pub(super) struct Sighting {
     pub(super) text: String,
     /// Whether an equal one has followed too soon to be listed.
     pub(super) is_repeated: bool,
+    /// Whether the network has lost the packet. TCP may have sent it again.
+    is_dropped: bool,
 }
 
 /// A fault that has happened.
@@ -109,7 +111,17 @@ impl Trail {
                 if all.len() == KEPT {
                     all.remove(KEPT / 2);
                 }
-                all.push(Sighting { at, from, to, text, is_repeated: false });
+                all.push(Sighting { at, from, to, text, is_repeated: false, is_dropped: false });
+            }
+        }
+    }
+
+    /// Takes a packet that was `sent` earlier, and will not arrive.
+    pub(super) fn note_drop(&mut self, sent: Time, from: NodeIndex, to: NodeIndex, data: &[u8]) {
+        let by_uuid = uuids(data).filter_map(|uuid| *self.uuids.get(uuid)?);
+        for job in JobId::find(data).chain(by_uuid) {
+            for seen in self.sightings.get_mut(&job).into_iter().flatten() {
+                seen.is_dropped |= (seen.at, seen.from, seen.to) == (sent, from, Some(to));
             }
         }
     }
@@ -173,13 +185,15 @@ impl Trail {
     /// The sightings of a job and all faults, in order.
     pub(crate) fn timeline(&self, job: JobId, config: &Config) -> Vec<Part> {
         let name = |node: NodeIndex| config.name(node.number());
-        let seen = self.of(job).iter().map(|Sighting { at, from, to, text, is_repeated }| {
+        let seen = self.of(job).iter().map(|seen| {
+            let Sighting { at, from, to, text, is_repeated, is_dropped } = seen;
+            let fate = if *is_dropped { "(packet lost) " } else { "" };
             let again = if *is_repeated { " (repeated)" } else { "" };
             let source = match to {
                 Some(to) => format!("{} → {}", name(*from), name(*to)),
                 None => format!("{} logs", name(*from)),
             };
-            TimedLine::new(*at, Some(source), format!("{text}{again}"))
+            TimedLine::new(*at, Some(source), format!("{fate}{text}{again}"))
         });
         let faults = self.incidents.iter().map(|Incident { fault, nodes, begin, end, .. }| {
             let mut line = format::fault(fault, *nodes, config.names);
@@ -212,4 +226,22 @@ fn uuids(data: &[u8]) -> impl Iterator<Item = &[u8]> {
             _ => run.rsplit(|byte| *byte == b'-').next().filter(|end| end.len() == UUID_DIGITS),
         }
     })
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn only_the_packet_with_the_job_counts_as_dropped() {
+        let [broker, worker] = [0, 1].map(NodeIndex::new);
+        let jobs = [0, 1].map(|number| JobId::of(0, number));
+        let mut trail = Trail::default();
+        for job in jobs {
+            trail.submit(job);
+            trail.read(Time::ZERO, broker, Some(worker), job.to_string().as_bytes());
+        }
+        trail.note_drop(Time::ZERO, broker, worker, jobs[1].to_string().as_bytes());
+        assert_eq!(jobs.map(|job| trail.of(job)[0].is_dropped), [false, true]);
+    }
 }
