@@ -84,7 +84,10 @@ fn check_existing(args: &InitArgs) -> Result<ExitCode, CliError> {
     let trial = Trial::run()?;
     for (key, value) in draft::measured_keys(&trial.calm) {
         if !text.lines().any(|line| line.starts_with(&format!("{key} ="))) {
-            print(&format!("add to {SUITE_TABLE}: {key} = {value}\n"))?;
+            print_diagnostic(&format!(
+                "warning: {CONFIG_FILE} lacks `{key} = {value}`\n\
+                 hint: add that to {SUITE_TABLE}. `init` never changes an existing file"
+            ));
         }
     }
     trial.report()
@@ -97,7 +100,7 @@ fn prove(draft: &mut Draft) -> Result<Trial, CliError> {
         return Ok(first);
     }
     for (change, mut other) in draft.alternatives(&first) {
-        print_diagnostic(&format!("the suite failed; retrying {change}"));
+        print_diagnostic(&format!("the run failed; retrying {change}"));
         match attempt(&mut other) {
             Ok(trial) if trial.calm.verdict == Verdict::Pass => {
                 *draft = other;

@@ -17,7 +17,9 @@ use std::sync::atomic::{AtomicU64, Ordering};
 use indicatif::{ProgressBar, ProgressFinish, ProgressStyle};
 use protosim_engine::engine::{Seed, Span};
 use protosim_engine::format::count;
-use protosim_engine::run::{Costs, FindingKind, HostChanges, Outcome, Purpose, Runs, Verdict};
+use protosim_engine::run::{
+    Costs, Finding, FindingKind, HostChanges, Outcome, Purpose, Runs, Verdict,
+};
 use protosim_engine::scenario::Scenario;
 use protosim_engine::system::System;
 
@@ -427,19 +429,28 @@ impl<'a> RunningSweep<'a> {
     /// Describes a failure with a new signature, because its report may be minutes away.
     fn announcement(&self, outcome: &Outcome, known: &Known) -> Option<(u64, String)> {
         let Shard { summary, settings, .. } = &self.shards.current;
-        let outcome = outcome.led_by(|finding| {
+        let is_new = |finding: &Finding| {
             let signature = finding.signature();
             !known.contains_key(&signature) && !summary.failures.contains_key(&signature)
-        })?;
+        };
+        let outcome = outcome.led_by(is_new)?;
         let seed = outcome.seed;
         let finding = outcome.finding()?;
-        let text = format!(
+        let mut text = format!(
             "found: seed {} violates {}\n  {}\n  {}",
             seed.number(),
             finding.property,
             Explanation::brief(self.setup.system, &outcome).title,
             self.setup.system.by_seed(seed, &settings.of(seed)),
         );
+        // The run gets only one report, so its other properties would be easy to overlook.
+        let mut properties = BTreeSet::from([finding.property]);
+        for other in outcome.findings().filter(|other| is_new(other)) {
+            if properties.insert(other.property) {
+                let message = self.setup.system.readable(&other.message, outcome.replicas);
+                text += &format!("\n  It also violates {}: {}", other.property, message.headline);
+            }
+        }
         Some((finding.signature(), text))
     }
 

@@ -67,8 +67,8 @@ impl Shrinking<'_> {
                     "shrinking for {}, {}: now at {} (from {}) and {}",
                     wall(stopwatch.ns()),
                     counted(progress.runs, "run"),
-                    counted(progress.best.steps.len() as u64, "step"),
-                    scenario.steps.len(),
+                    counted(planned_faults(progress.best), "fault"),
+                    planned_faults(scenario),
                     counted(progress.cost, "event"),
                 ));
             }
@@ -87,4 +87,9 @@ impl Shrinking<'_> {
             tracing::debug!(%error, "cannot save the best scenario so far");
         }
     }
+}
+
+/// The number of all steps would grow, because shrinking turns drawn requests into steps.
+fn planned_faults(scenario: &Scenario) -> u64 {
+    scenario.steps.iter().filter_map(|step| step.action.fault()).count() as u64
 }

@@ -613,7 +613,9 @@ fn simulated(summary: &Summary) -> String {
 fn search_time(context: &SweepContext) -> u64 {
     let is_repeated = |purpose| matches!(purpose, Purpose::Search | Purpose::Twin | Purpose::Audit);
     let repeated = u128::from(context.costs.total_of(is_repeated).cpu_ns);
-    let total = u128::from(context.costs.total().cpu_ns);
+    // The wall time leaves out the reports.
+    let is_timed = |purpose| !matches!(purpose, Purpose::Shrink | Purpose::Explain);
+    let total = u128::from(context.costs.total_of(is_timed).cpu_ns);
     let ns = (u128::from(context.wall_ns) * repeated).checked_div(total);
     ns.and_then(|ns| ns.try_into().ok()).unwrap_or(context.wall_ns)
 }

@@ -11,7 +11,7 @@ use protosim_engine::scenario::Scenario;
 
 use super::environment::Environment;
 use super::{Sweep, say};
-use crate::explain::decision;
+use crate::explain::{Explanation, decision};
 use crate::report::color::Palette;
 use crate::report::event_at::SharedText;
 use crate::report::grid::{Detail, Grid};
@@ -20,7 +20,7 @@ use crate::scenario::file;
 use crate::search::artefacts::{SCENARIO, SHRUNK, failure_directory};
 use crate::search::clock::Stopwatch;
 use crate::search::regressions;
-use crate::search::report::Report;
+use crate::search::report::{Launcher as _, Report};
 use crate::search::shrink::{Budget, Shrunk, shrink};
 
 /// The reason why a sweep failed.
@@ -97,13 +97,19 @@ impl Reporter<'_> {
 
     /// Shrinks a run that did not pass.
     fn shrink(&self, scenario: Scenario, outcome: Outcome) -> FailedRun {
-        let Sweep { system, options, .. } = self.sweep;
+        let Sweep { system, options, overrides, .. } = self.sweep;
         let Some(finding) = outcome.finding() else {
             return FailedRun { scenario, outcome, shrunk: None, shrinking_ns: 0 };
         };
 
         // A test that is killed while it shrinks has at least named its seed.
-        say(&format!("seed {} violates {}: shrinking", scenario.seed.number(), finding.property));
+        say(&format!(
+            "seed {} violates {}: shrinking\n  {}\n  {}",
+            scenario.seed.number(),
+            finding.property,
+            Explanation::brief(system, &outcome).title,
+            self.environment.by_seed(scenario.seed, overrides),
+        ));
         let stopwatch = Stopwatch::start();
         let budget = Budget { runs_max: options.shrink_runs, ..Budget::default() };
         let is_same = |other: &Finding| other.is_form_of(finding);

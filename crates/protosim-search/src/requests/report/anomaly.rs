@@ -78,7 +78,7 @@ const NO_RECOVERY: Anomaly = Anomaly {
 const VIOLATED_CONSTRAINT: Anomaly = Anomaly {
     name: "Unhandled constraint violation",
     remedy: "The constraint has protected the data. Catch its error and answer as the earlier check \
-             would have, or use an upsert such as INSERT ... ON CONFLICT.",
+             would have. For a duplicate key, INSERT ... ON CONFLICT also works.",
 };
 const ROLLBACK: Anomaly = Anomaly {
     name: "Deadlock or serialization failure",
