@@ -11,6 +11,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::rc::Rc;
 
 use protosim_engine::engine::Time;
+use regex::Regex;
 
 use super::{Survival, UNKNOWN_OUTCOMES, Verdict, culprits, variation};
 use crate::store::cause::Cause;
@@ -93,22 +94,46 @@ pub(super) fn judge(
         verdict.caveats.insert(UNKNOWN_OUTCOMES);
     }
 
-    let narrow = |suspects, is_sent, dump: &Dump| {
-        let all = [script_before(report, diverges_at), batches(&sent, is_sent)].concat();
-        let all: Vec<_> = all.into_iter().map(|(at, batch)| Batch { at, ..batch }).collect();
-        variation::narrow(report, twins, &all, suspects, dump)
-    };
-    let (mut owners, masks) =
-        narrow(&suspects - &uncertain, Fate::is_likely_applied, &likely.dump)?;
-    // The run may be like the second control, apart from the paths that vary.
-    if let Some(second_dump) = &second_dump {
-        (owners, _) = narrow(owners, Fate::is_perhaps_applied, second_dump)?;
-    }
+    let suspects = &suspects - &uncertain;
+    let (owners, masks) = confirm(
+        report,
+        twins,
+        (diverges_at, &sent),
+        suspects,
+        &likely.dump,
+        second_dump.as_deref(),
+    )?;
     let Verdict { findings, symptoms, .. } = verdict;
     let report = Report { masks: &masks, ..*report };
     let culprits = culprits::find(&report, twins, &owners, &likely.dump);
     findings.extend(report.differences(&owners, &likely.dump, &culprits, symptoms));
     Ok(())
+}
+
+/// Some of the `suspects` that differ from both controls at paths that do not vary, and the masks for
+/// the `first` one.
+fn confirm(
+    report: &Report<'_>,
+    twins: Twins<'_>,
+    (diverges_at, sent): (Time, &[Sent]),
+    mut suspects: BTreeSet<Owner>,
+    first: &Dump,
+    second: Option<&Dump>,
+) -> Result<(BTreeSet<Owner>, Vec<Regex>), String> {
+    let narrow = |suspects: &BTreeSet<Owner>, is_sent, dump: &Dump| {
+        let all = [script_before(report, diverges_at), batches(sent, is_sent)].concat();
+        let all: Vec<_> = all.into_iter().map(|(at, batch)| Batch { at, ..batch }).collect();
+        variation::narrow(report, twins, &all, suspects.clone(), dump)
+    };
+    loop {
+        let (sample, masks) = narrow(&suspects, Fate::is_likely_applied, first)?;
+        let Some(second) = second else { return Ok((sample, masks)) };
+        let (confirmed, _) = narrow(&sample, Fate::is_perhaps_applied, second)?;
+        if sample.is_empty() || !confirmed.is_empty() {
+            return Ok((confirmed, masks));
+        }
+        suspects = &suspects - &sample;
+    }
 }
 
 /// The dump that the control must equal, if the run has got that far.

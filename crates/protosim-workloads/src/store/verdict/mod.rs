@@ -198,10 +198,13 @@ impl<'a> Judge<'a> {
             // A change that an orderly restart makes too is not a matter of durability.
             let primary = &self.report.config.machines[self.report.store.primary.index()];
             if primary.faults.contains(&FaultKind::Terminate) {
-                // These twins only refine the report, so one that fails takes nothing from it.
+                // The owners are wrong either way, so they are reported even if such a twin fails.
                 match self.explain(&mut open, Continuation::Restart, is_allowed) {
                     Ok(explained) => at_restart = explained,
-                    Err(_) => open.clone_from(&differing),
+                    Err(reason) => {
+                        tracing::debug!(reason, "a twin with an orderly restart has no dump");
+                        open.clone_from(&differing);
+                    }
                 }
             }
             let lost = self
