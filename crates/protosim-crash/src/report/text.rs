@@ -30,7 +30,7 @@ impl CrashRecord {
             _ => (Tone::Warning, "UNKNOWN"),
         };
         let sample =
-            if self.forecast.is_some() || self.slice.is_some() { "a sample of all " } else { "" };
+            if self.forecast.is_some() || self.slice.is_some() { "a sample of the " } else { "" };
         text += &format!(
             "{}  {} at {sample}{} left {}, in {}\n\n",
             Palette::Ansi.verdict(tone, verdict),

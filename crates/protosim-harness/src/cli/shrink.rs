@@ -126,18 +126,12 @@ pub(super) fn run(args: &ShrinkArgs, system: &System) -> Result<u8, CliError> {
 pub(super) fn report<'a>(system: &'a System, shrunk: &Shrunk, wall_ns: u64) -> Report<'a> {
     let mut report = Report::of_shrunk(system, system, shrunk, wall_ns);
     // Hundreds of expensive runs would take longer than the shrinking did.
-    if shrunk.end != End::Stopped || !system.has_costly_runs() {
-        add_decision(&mut report, system);
+    if !system.has_costly_runs() {
+        let stopwatch = Stopwatch::start();
+        let is_over = || stopwatch.ns() >= DECISION_MAX.as_ns() || is_interrupted();
+        report.add_decision(decision::RUNS, &is_over);
     }
     report
-}
-
-/// Adds the moment of decision. With expensive runs, it makes fewer and gets more time.
-fn add_decision(report: &mut Report<'_>, system: &System) {
-    let runs = decision::RUNS / system.run_cost;
-    let stopwatch = Stopwatch::start();
-    let limit = DECISION_MAX.times(system.run_cost);
-    report.add_decision(runs, &|| stopwatch.ns() >= limit.as_ns() || is_interrupted());
 }
 
 /// The result of shrinking.

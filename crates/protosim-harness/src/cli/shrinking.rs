@@ -89,7 +89,7 @@ impl Shrinking<'_> {
     }
 }
 
-/// The number of all steps would grow, because shrinking turns drawn requests into steps.
+/// Other steps are no measure of progress, because shrinking turns drawn requests into steps.
 fn planned_faults(scenario: &Scenario) -> u64 {
     scenario.steps.iter().filter_map(|step| step.action.fault()).count() as u64
 }

@@ -156,7 +156,8 @@ pub(super) fn rows(summary: &Summary, is_verbose: bool) -> Vec<Row> {
 }
 
 /// If the time has run out before some test had its turn: the duration for all basic schedules.
-pub(super) fn forecast(summary: &Summary, wall_ns: u64) -> Option<Row> {
+/// Only the part `search_ns` of the wall time grows with them.
+pub(super) fn forecast(summary: &Summary, wall_ns: u64, search_ns: u64) -> Option<Row> {
     let is_waiting =
         |test: &TestCounts| test.schedules == 0 && test.omission == Some(Omission::NoTime);
     let concurrent = profiles(summary).filter(|(.., profile)| profile.is_concurrent());
@@ -166,7 +167,8 @@ pub(super) fn forecast(summary: &Summary, wall_ns: u64) -> Option<Row> {
         return None;
     }
     let done: u64 = tests.iter().map(|test| test.schedules.min(BASIC_SCHEDULES)).sum();
-    let needed_ns = wall_ns.checked_div(done)?.saturating_mul(BASIC_SCHEDULES * tests.len() as u64);
+    let rest = BASIC_SCHEDULES * tests.len() as u64 - done;
+    let needed_ns = wall_ns.saturating_add(search_ns.checked_div(done)?.saturating_mul(rest));
     let minutes = needed_ns.div_ceil(Span::from_secs(60).as_ns());
     let goal = format!("{BASIC_SCHEDULES} schedules for each concurrent test");
     Some(("hint", format!("{goal} need about `--duration {minutes}m`")))
@@ -263,8 +265,8 @@ mod tests {
         let minute = Span::from_secs(60).as_ns();
         let mut summary = Summary::default();
         summary.tests.insert("a".into(), TestCounts { schedules: 14, ..test.clone() });
-        assert_eq!(forecast(&summary, minute), None);
+        assert_eq!(forecast(&summary, minute, minute), None);
         summary.tests.insert("b".into(), TestCounts { omission: Some(Omission::NoTime), ..test });
-        assert!(forecast(&summary, minute).unwrap().1.ends_with("`--duration 3m`"));
+        assert!(forecast(&summary, minute, minute / 2).unwrap().1.ends_with("`--duration 2m`"));
     }
 }

@@ -613,7 +613,7 @@ fn simulated(summary: &Summary) -> String {
 fn search_time(context: &SweepContext) -> u64 {
     let is_repeated = |purpose| matches!(purpose, Purpose::Search | Purpose::Twin | Purpose::Audit);
     let repeated = u128::from(context.costs.total_of(is_repeated).cpu_ns);
-    // The wall time leaves out the reports.
+    // Most of the work on reports is no part of the wall time.
     let is_timed = |purpose| !matches!(purpose, Purpose::Shrink | Purpose::Explain);
     let total = u128::from(context.costs.total_of(is_timed).cpu_ns);
     let ns = (u128::from(context.wall_ns) * repeated).checked_div(total);
@@ -630,7 +630,9 @@ pub(super) fn tested(summary: &Summary, context: &SweepContext) -> Vec<Row> {
     };
     let search_ns = search_time(context);
     rows.extend(effects::lap(&summary.effects.lap, search_ns));
-    rows.extend(test_table::forecast(summary, context.wall_ns));
+    if matches!(context.verdict(summary), SweepVerdict::Pass) {
+        rows.extend(test_table::forecast(summary, context.wall_ns, search_ns));
+    }
     rows.extend(causes::varied(summary));
     if context.has_unknown_runner && summary.effects.experiments.runs == 0 {
         let text = "not recognized, so the whole command was searched as one test";

@@ -17,7 +17,7 @@ use crate::nemesis::{EVEN_PPM, Plan, small};
 const STARTUP_BATCHES: usize = 2;
 const STARTUP_BATCH_SIZE_MAX: usize = 16;
 
-/// How many of a start's schema changes get a fault.
+/// How many schema changes at startup get a fault.
 const SCHEMA_CHANGES_MAX: usize = 3;
 
 /// How many services of one run start while a dependency is down.

@@ -45,7 +45,8 @@ fn common_start<'a>(one: &'a Request, other: &'a Request) -> Vec<(Segment<'a>, S
 
 fn has_action_before_id(request: &Request) -> bool {
     let [.., action, id] = segments(request)[..] else { return false };
-    request.method == "POST" && !action.is_id && id.is_id
+    let is_collection = action.text.ends_with('s');
+    request.method == "POST" && !action.is_id && !is_collection && id.is_id
 }
 
 pub(super) fn have_same_ids(one: &Request, other: &Request) -> bool {
@@ -143,5 +144,6 @@ mod tests {
         assert!(!share("PATCH /posts/1", "PATCH /users/1"));
         assert!(share("POST /order/pay/1/", "POST /order/cancel/2/"));
         assert!(!share("POST /order/edit/1", "POST /user/edit/1"));
+        assert!(!share("POST /api/posts/1", "POST /api/users/1"));
     }
 }

@@ -187,13 +187,13 @@ impl Trail {
         let name = |node: NodeIndex| config.name(node.number());
         let seen = self.of(job).iter().map(|seen| {
             let Sighting { at, from, to, text, is_repeated, is_dropped } = seen;
-            let fate = if *is_dropped { "(packet lost) " } else { "" };
+            let lost = if *is_dropped { "(packet lost) " } else { "" };
             let again = if *is_repeated { " (repeated)" } else { "" };
             let source = match to {
                 Some(to) => format!("{} → {}", name(*from), name(*to)),
                 None => format!("{} logs", name(*from)),
             };
-            TimedLine::new(*at, Some(source), format!("{fate}{text}{again}"))
+            TimedLine::new(*at, Some(source), format!("{lost}{text}{again}"))
         });
         let faults = self.incidents.iter().map(|Incident { fault, nodes, begin, end, .. }| {
             let mut line = format::fault(fault, *nodes, config.names);

@@ -290,7 +290,7 @@ impl Agent for SuiteRunner {
             text += &format!("The test `{name}` has not finished.\n");
         }
         Some(
-            text + "If the suite is slow rather than stuck, raise `within`, or `--within` without a file.",
+            text + "If the suite is slow rather than stuck, raise `within` (`--within` for `protosim test`).",
         )
     }
 
