@@ -374,7 +374,7 @@ impl<S: StateMachine> Replica<S> {
         if is_stranger && !self.is_log_empty() {
             return Some(Ignored::OtherCluster);
         }
-        if self.was_removed(from, promise.disk) {
+        if self.was_removed(from, promise.disk) && !self.is_member_in_greater_log(from, promise) {
             return Some(Ignored::OtherDisk);
         }
         let has_log = !promise.root.cluster.is_none();
@@ -385,6 +385,13 @@ impl<S: StateMachine> Replica<S> {
             return Some(Ignored::Misdirected);
         }
         None
+    }
+
+    /// Whether the log of a promise is greater than the own one, and has its sender as a member. This
+    /// replica may have missed the entry with which the sender took a vacant place.
+    fn is_member_in_greater_log(&self, from: ReplicaIndex, promise: &DoViewChange) -> bool {
+        let is_greater = (promise.log_view, promise.op) > (self.log_view(), self.journal.op());
+        is_greater && promise.headers.last().is_some_and(|head| !head.excludes(from))
     }
 
     /// Whether `headers` are the last ones of a log that ends at `op`: at most a pipeline of them,
