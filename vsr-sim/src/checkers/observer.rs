@@ -12,7 +12,7 @@ use vsr_core::configuration::Configuration;
 use vsr_core::header::Operation;
 use vsr_core::io::Zone;
 use vsr_core::message::{ClientMessage, Message};
-use vsr_core::number::{ClientId, OpNumber, ReplicaIndex, RequestNumber, ViewNumber};
+use vsr_core::number::{ClientId, DiskId, OpNumber, ReplicaIndex, RequestNumber, ViewNumber};
 use vsr_core::quorum::ReplicaSet;
 use vsr_core::state_machine::StateMachine;
 use vsr_core::wire::Frame;
@@ -339,6 +339,13 @@ impl<S: StateMachine> Checkers<S> {
         let is_named = self.facts.members.disks[replica.index()] == disk;
         (is_named || !is_joining && self.facts.members.names(replica, disk))
             && !self.has_old_disk(replica)
+    }
+
+    /// The disk of `replica`, if it still waits to hear that the cluster has accepted it.
+    #[must_use]
+    pub fn unconfirmed_disk(&self, replica: ReplicaIndex) -> Option<DiskId> {
+        let SuperblockState { disk, is_joining, .. } = *self.facts.superblock(replica);
+        is_joining.then_some(disk)
     }
 
     /// The last committed operation that `replica` has acknowledged, or executed since its start.

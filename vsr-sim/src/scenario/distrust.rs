@@ -35,7 +35,18 @@ impl Run<'_> {
                 self.driver.waive("recovery without an operator: too few replicas had a vote");
             }
         }
-        self.are_enough(|replica| self.monitor().checkers().has_named_disk(replica))
+        self.are_enough(|replica| {
+            self.monitor().checkers().has_named_disk(replica) && self.can_learn_of_join(replica)
+        })
+    }
+
+    /// Whether `replica` knows that its disk is accepted, or a running replica can tell it. A restart
+    /// forgets which of the last entries are committed, and only a quorum can find that out again.
+    fn can_learn_of_join(&self, replica: ReplicaIndex) -> bool {
+        let Some(disk) = self.monitor().checkers().unconfirmed_disk(replica) else { return true };
+        let configuration = self.driver.scenario.cluster.configuration();
+        let mut running = configuration.replicas().filter_map(|other| self.replica(node_of(other)));
+        running.any(|other| other.replica().member(replica) == Some(disk))
     }
 
     /// Whether the replicas that `fits` accepts can serve clients.
