@@ -112,11 +112,16 @@ fn join(
         duration = duration.max(drawn.duration);
         Workload { think_max: usual.think_max.max(pause), ..usual }
     };
-    if steps.iter().any(|step| matches!(step.action.fault(), Some(Fault::RestoreDisk { .. }))) {
+    // A restored cluster begins with one member, whose disk has the only copy of everything.
+    let is_restored = cluster.restored.is_some();
+    let is_rollback = |fault: Option<&Fault>| matches!(fault, Some(Fault::RestoreDisk { .. }));
+    if is_restored {
+        steps.retain(|step| !is_rollback(step.action.fault()));
+    } else if steps.iter().any(|step| is_rollback(step.action.fault())) {
         cluster.distrust = Some(Distrust::All);
     }
     // Without one of its members, a cluster may not survive corruption on another.
-    let budget = match (cluster.removal.is_some(), drawn.budget) {
+    let budget = match (is_restored || cluster.removal.is_some(), drawn.budget) {
         (true, _) => Budget::Nothing,
         (false, Budget::ByHand) => draw_disks::draw_budget(stream),
         (false, budget) => budget,
