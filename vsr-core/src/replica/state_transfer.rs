@@ -56,6 +56,9 @@ const PIECES_MOST: u32 = 4096;
 /// The number of consecutive timeouts after which a replica changes the source.
 const TIMEOUTS_MAX: u32 = 3;
 
+/// How often that number may double: see [`Transfer::timeouts_max`].
+const DOUBLINGS_MAX: u32 = 4;
+
 /// The size of each piece of a part with `size` bytes. The last piece may be smaller.
 const fn piece_size(size: u32) -> u32 {
     size.div_ceil(PIECES_MOST).next_multiple_of(PIECE_SIZE_LEAST)
@@ -97,6 +100,8 @@ pub(super) struct Transfer {
     source: ReplicaIndex,
     /// The number of timeouts since the last piece arrived.
     repeated: u32,
+    /// The number of unfinished transfers that have led to this one.
+    abandoned: u32,
 }
 
 /// The index or a page, as far as it has arrived.
@@ -142,8 +147,15 @@ impl Transfer {
     fn of(piece: &CheckpointPiece, source: ReplicaIndex, before: Option<Self>) -> Self {
         let parts = BTreeMap::from([(INDEX, Part::of(piece.size))]);
         let (header, checksum) = (piece.header, piece.checksum);
+        let abandoned = before.as_ref().map_or(0, |before| before.abandoned.saturating_add(1));
         let earlier = before.map_or(Vec::new(), Self::into_pages);
-        Self { header, checksum, parts, checkpoint: None, earlier, source, repeated: 0 }
+        Self { header, checksum, parts, checkpoint: None, earlier, source, repeated: 0, abandoned }
+    }
+
+    /// The number of timeouts after which the source seems to be down. Behind a very slow link, all
+    /// sources do, and each change brings a later checkpoint. So the replica waits ever longer.
+    fn timeouts_max(&self) -> u32 {
+        TIMEOUTS_MAX << self.abandoned.saturating_sub(1).min(DOUBLINGS_MAX)
     }
 
     /// The pages that have arrived.
@@ -157,7 +169,7 @@ impl Transfer {
     /// Whether the replica may fetch another checkpoint instead: perhaps no other replica has this
     /// one.
     fn is_stuck(&self) -> bool {
-        self.repeated >= 2 * TIMEOUTS_MAX && !self.is_complete()
+        self.repeated >= 2 * self.timeouts_max() && !self.is_complete()
     }
 
     /// Whether `piece` belongs to this checkpoint.
@@ -258,7 +270,7 @@ impl<S: StateMachine> Replica<S> {
             transfer.repeated += 1;
             // This transfer has replaced the wait for a log, and any replica may have to finish it.
             self.log_source = None;
-            source = Some(transfer.source).filter(|_| transfer.repeated < TIMEOUTS_MAX);
+            source = Some(transfer.source).filter(|_| transfer.repeated < transfer.timeouts_max());
         }
         if let Some(peer) = source.or_else(|| self.random_peer()) {
             self.request_checkpoint(peer, effects);
@@ -475,6 +487,7 @@ impl<S: StateMachine> Replica<S> {
             earlier: Vec::new(),
             source: self.me,
             repeated: 0,
+            abandoned: 0,
         });
     }
 
