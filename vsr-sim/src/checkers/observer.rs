@@ -448,14 +448,15 @@ impl<S: StateMachine> Checkers<S> {
     /// Whether `core` can recover or discard every log entry without the other replicas.
     ///
     /// `is_header_corrupt` states for a replica and a slot whether the redundant header is
-    /// unreadable.
+    /// unreadable. `promised_head` is the end of a replica's log during a view change.
     #[must_use]
     pub fn is_recoverable(
         &self,
         core: ReplicaSet,
+        promised_head: impl Fn(ReplicaIndex) -> Option<OpNumber>,
         is_header_corrupt: impl Fn(ReplicaIndex, u64) -> bool,
     ) -> bool {
-        recoverable::is_recoverable(&self.facts, core, is_header_corrupt)
+        recoverable::is_recoverable(&self.facts, core, promised_head, is_header_corrupt)
     }
 
     /// Begins the liveness phase: faults have stopped, the replicas of `core` are healed, the

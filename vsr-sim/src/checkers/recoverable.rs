@@ -26,9 +26,11 @@ enum Copy {
 /// Whether `core` can recover or discard every entry if all its members restart now.
 ///
 /// `is_header_corrupt` states for a replica and a slot whether the redundant header is unreadable.
+/// `promised_head` is the end of a replica's log during a view change. Its disk may not say so yet.
 pub(super) fn is_recoverable(
     facts: &GroundTruth,
     core: ReplicaSet,
+    promised_head: impl Fn(ReplicaIndex) -> Option<OpNumber>,
     is_header_corrupt: impl Fn(ReplicaIndex, u64) -> bool,
 ) -> bool {
     let slots = u64::from(facts.configuration.slots);
@@ -41,7 +43,13 @@ pub(super) fn is_recoverable(
     ops.filter(|op| facts.log.has_room(*op)).all(|op| {
         let copy = |member| {
             let is_corrupt = is_header_corrupt(member, op.get() % slots);
-            (disk(facts, member).superblock().log_view, copy_of(facts, member, op, is_corrupt))
+            let mut copy = copy_of(facts, member, op, is_corrupt);
+            if matches!(copy, Copy::Intact(_))
+                && promised_head(member).is_some_and(|head| head < op)
+            {
+                copy = Copy::Nack;
+            }
+            (disk(facts, member).superblock().log_view, copy)
         };
         is_settled(facts, op, &members().map(copy).collect::<Vec<_>>())
     })
@@ -127,7 +135,7 @@ mod tests {
         cluster.promise(2, 2, 2);
         cluster.store(2, &new);
         let is_recoverable = |cluster: &TestCluster, members: &[u8]| {
-            cluster.checkers.is_recoverable(core(members), |_, _| false)
+            cluster.checkers.is_recoverable(core(members), |_| None, |_, _| false)
         };
         assert!(is_recoverable(&cluster, &[1, 2]));
         cluster.corrupt(2, &new);

@@ -179,7 +179,11 @@ impl Run<'_> {
         let configuration = self.driver.scenario.cluster.configuration();
         let replicas = ReplicaSet::of(|replica| core.contains(node_of(replica)));
         let (disk, slots) = (self.driver.world.disk(), u64::from(configuration.slots));
-        self.monitor().checkers().is_recoverable(replicas, |replica, slot| {
+        let promised_head = |replica| {
+            let replica = self.replica(node_of(replica))?.replica();
+            (replica.status() == Status::ViewChange).then(|| replica.op())
+        };
+        self.monitor().checkers().is_recoverable(replicas, promised_head, |replica, slot| {
             let (node, zone) = (node_of(replica), zone_of(Zone::Headers));
             let sector = slot / SLOTS_PER_HEADER_SECTOR * SECTOR_SIZE as u64;
             // A replica that could not read a sector of headers marks them as unknown on disk.
