@@ -56,8 +56,9 @@ const PIECES_MOST: u32 = 4096;
 /// The number of consecutive timeouts after which a replica changes the source.
 const TIMEOUTS_MAX: u32 = 3;
 
-/// How often that number may double: see [`Transfer::timeouts_max`].
-const DOUBLINGS_MAX: u32 = 4;
+/// How often that number may double: see [`Transfer::timeouts_max`]. A source may really be down, and
+/// the cluster may need this replica meanwhile.
+const DOUBLINGS_MAX: u32 = 2;
 
 /// The size of each piece of a part with `size` bytes. The last piece may be smaller.
 const fn piece_size(size: u32) -> u32 {
@@ -100,7 +101,7 @@ pub(super) struct Transfer {
     source: ReplicaIndex,
     /// The number of timeouts since the last piece arrived.
     repeated: u32,
-    /// The number of unfinished transfers that have led to this one.
+    /// How many of the transfers that have led to this one were given up for a silent source.
     abandoned: u32,
 }
 
@@ -147,13 +148,16 @@ impl Transfer {
     fn of(piece: &CheckpointPiece, source: ReplicaIndex, before: Option<Self>) -> Self {
         let parts = BTreeMap::from([(INDEX, Part::of(piece.size))]);
         let (header, checksum) = (piece.header, piece.checksum);
-        let abandoned = before.as_ref().map_or(0, |before| before.abandoned.saturating_add(1));
+        let abandoned = before.as_ref().map_or(0, |before| {
+            let has_timed_out = before.repeated >= before.timeouts_max();
+            before.abandoned.saturating_add(has_timed_out.into())
+        });
         let earlier = before.map_or(Vec::new(), Self::into_pages);
         Self { header, checksum, parts, checkpoint: None, earlier, source, repeated: 0, abandoned }
     }
 
     /// The number of timeouts after which the source seems to be down. Behind a very slow link, all
-    /// sources do, and each change brings a later checkpoint. So the replica waits ever longer.
+    /// sources do, and each change brings a later checkpoint. So the replica waits longer.
     fn timeouts_max(&self) -> u32 {
         TIMEOUTS_MAX << self.abandoned.saturating_sub(1).min(DOUBLINGS_MAX)
     }

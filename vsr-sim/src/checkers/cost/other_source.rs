@@ -15,7 +15,7 @@ use protosim_engine::engine::Time;
 const OTHER_SOURCE: Property =
     Property::cost("other-source", "A replica asks only a silent peer for a checkpoint.");
 
-/// A replica that picks one of two peers at random exceeds this once in billions of outages.
+/// A replica that soon picks one of two peers at random exceeds this once in millions of outages.
 const TRIES_MAX: u32 = 36;
 
 #[derive(Debug, Default)]
