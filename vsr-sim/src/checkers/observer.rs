@@ -348,6 +348,15 @@ impl<S: StateMachine> Checkers<S> {
         is_joining.then_some(disk)
     }
 
+    /// Whether a restart of `replica` shows that the last change of the members is committed: its
+    /// checkpoint has the entry, or its log has a whole pipeline of later ones.
+    #[must_use]
+    pub fn proves_members(&self, replica: ReplicaIndex) -> bool {
+        let disk = &self.facts.replica(replica).disk;
+        let by_log = disk.prefix().minus(self.facts.configuration.pipeline_max.into());
+        by_log.max(disk.superblock().checkpoint_op()) >= self.facts.members.op
+    }
+
     /// The last committed operation that `replica` has acknowledged, or executed since its start.
     /// Its disk had the log up to there.
     #[must_use]

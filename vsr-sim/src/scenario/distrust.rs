@@ -40,13 +40,16 @@ impl Run<'_> {
         })
     }
 
-    /// Whether `replica` knows that its disk is accepted, or a running replica can tell it. A restart
+    /// Whether `replica` knows that its disk is accepted, or another replica can tell it. A restart
     /// forgets which of the last entries are committed, and only a quorum can find that out again.
     fn can_learn_of_join(&self, replica: ReplicaIndex) -> bool {
-        let Some(disk) = self.monitor().checkers().unconfirmed_disk(replica) else { return true };
-        let configuration = self.driver.scenario.cluster.configuration();
-        let mut running = configuration.replicas().filter_map(|other| self.replica(node_of(other)));
-        running.any(|other| other.replica().member(replica) == Some(disk))
+        let checkers = self.monitor().checkers();
+        let Some(disk) = checkers.unconfirmed_disk(replica) else { return true };
+        self.driver.scenario.cluster.configuration().replicas().any(|other| {
+            let running = self.replica(node_of(other));
+            checkers.proves_members(other)
+                || running.is_some_and(|running| running.replica().member(replica) == Some(disk))
+        })
     }
 
     /// Whether the replicas that `fits` accepts can serve clients.
