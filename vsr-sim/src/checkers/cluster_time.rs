@@ -14,7 +14,7 @@
 
 use vsr_core::header::Header;
 use vsr_core::message::{Command, Message};
-use vsr_core::number::ViewNumber;
+use vsr_core::number::{OpNumber, ViewNumber};
 use vsr_core::quorum::ReplicaSet;
 
 use super::checker::{Checker, Delivered, Judgement, StepEnded};
@@ -100,12 +100,15 @@ impl ClusterTime {
         Some(facts.finding(&READ_TIME, what, &evidence))
     }
 
-    /// Whether the time has stood still since an entry whose primary had only its own clock. A
-    /// crash may have kept that primary from sending it.
+    /// Whether the time comes from an entry whose primary had only its own clock. A crash may have
+    /// kept that primary from sending it. Since then, the log has stood still or kept its pace, so
+    /// it has not gained more than the length of the run.
     fn inherits<'a>(&self, facts: &'a GroundTruth, mut header: &'a Header) -> bool {
+        let earliest = i128::from(header.timestamp) - i128::from(facts.now.as_ns()) - self.drift();
         while let Some(known) = facts.log.get(header.op.minus(1))
             && let Some(parent) = known.header(header.parent)
-            && header.timestamp == parent.timestamp + 1
+            && parent.op > OpNumber::ZERO
+            && i128::from(parent.timestamp) >= earliest
         {
             let is_first = parent.view == ViewNumber::ZERO && !self.has_first_primary_heard;
             if is_first || members_around(facts, parent).count() == 1 {
