@@ -158,9 +158,28 @@ impl File {
         }
     }
 
-    pub(super) fn log(&mut self, change: Change) {
+    /// Logs a change that the cache already has.
+    pub(super) fn log(&mut self, mut change: Change) {
+        self.include_stale_pages(&mut change.edit);
         self.weight += change.edit.weight();
         self.changes.push(change);
+    }
+
+    /// Extends a write to the whole of each stale page that it touches. Linux writes whole pages
+    /// back, so the bytes of a failed write-back then reach the disk after all.
+    fn include_stale_pages(&mut self, edit: &mut Edit) {
+        let own = edit.range();
+        let Edit::Write(_, bytes) = edit else { return };
+        let mut whole = own.clone();
+        for page in self.stale.extract_if(pages(&own), |_| true) {
+            whole.start = whole.start.min(page * PAGE);
+            whole.end = whole.end.max(self.cache.size.min((page + 1) * PAGE));
+        }
+        if whole != own {
+            let mut all = self.cache.read(whole.clone());
+            all[within(&own, whole.start)].copy_from_slice(bytes);
+            *edit = Edit::Write(whole.start, all.into());
+        }
     }
 
     /// Removes the changes up to a sequence number from the log.
@@ -203,6 +222,10 @@ impl File {
             self.stale.extend(pages(&edit.range()));
             self.disk.size = edit.size_after(self.disk.size);
         }
+        // Later writes may have made some of these pages dirty again.
+        for change in self.take(u64::MAX) {
+            self.log(change);
+        }
     }
 
     pub(super) fn is_dirty(&self, range: &Range<u64>) -> bool {
@@ -226,5 +249,50 @@ impl File {
             }
         }
         self.count_blocks();
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    fn append(file: &mut File, sequence: u64, byte: u8, count: usize) {
+        let edit = Edit::Write(file.cache.size, vec![byte; count].into());
+        file.apply(&edit);
+        file.log(Change { sequence, call: Sysno::write, edit });
+    }
+
+    /// Each run of equal bytes on the disk, with its length.
+    fn runs_on_disk(file: &File) -> Vec<(u8, usize)> {
+        let bytes = file.disk.read(0..file.disk.size);
+        bytes.chunk_by(u8::eq).map(|run| (run[0], run.len())).collect()
+    }
+
+    /// ext4, xfs and btrfs leave the same bytes: see `findings/failed-fsync-last-page.sh`.
+    #[test]
+    fn append_after_a_failed_write_back_repairs_only_the_page_that_it_touches() {
+        let cases = [(100, vec![(b'B', 100)]), (5_000, vec![(0, 1_096), (b'B', 3_904)])];
+        for (failed, expected) in cases {
+            let mut file = File::with(&[b'A'; 3_000]);
+            append(&mut file, 1, b'B', failed);
+            file.fail_write_back(1, |_| false);
+            append(&mut file, 2, b'C', 100);
+            append(&mut file, 3, b'D', 5_000);
+            append(&mut file, 4, b'D', 1);
+            file.write_back(4);
+            let all = [vec![(b'A', 3_000)], expected, vec![(b'C', 100), (b'D', 5_001)]];
+            assert_eq!(runs_on_disk(&file), all.concat());
+        }
+    }
+
+    #[test]
+    fn append_during_a_failing_write_back_repairs_its_page_too() {
+        let mut file = File::default();
+        append(&mut file, 1, b'A', 10);
+        append(&mut file, 2, b'B', 10);
+        file.fail_write_back(1, |_| false);
+        append(&mut file, 3, b'C', 10);
+        file.write_back(2);
+        assert_eq!(runs_on_disk(&file), [(b'A', 10), (b'B', 10)]);
     }
 }
