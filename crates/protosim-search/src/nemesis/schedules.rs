@@ -204,6 +204,10 @@ impl Plan<'_> {
         if matches!(tactic, Tactic::Priorities | Tactic::RandomWalk) {
             return self.schedule(node, tactic, &sites);
         }
+        // Bytecode has no sites to hold a thread at. Only a schedule preempts it.
+        if sites.iter().all(|site| matches!(site.location, CodeLocation::Activation(_))) {
+            self.schedule(node, tactic, &sites);
+        }
         let timeout = self.config.timeout.as_ns();
         for site in tour(&sites, tactic, round) {
             let span = Span::from_ns(self.stream.magnitude(timeout / 200, timeout / 3));
