@@ -5,12 +5,13 @@
 
 use std::fmt;
 use std::path::Path;
+use std::sync::Once;
 
 use protosim_engine::run::{Finding, Outcome, Part, Verdict};
 use protosim_engine::scenario::Scenario;
 
 use super::environment::Environment;
-use super::{Sweep, say};
+use super::{Sweep, say, say_uncaptured};
 use crate::explain::{Explanation, decision};
 use crate::report::color::Palette;
 use crate::report::event_at::SharedText;
@@ -18,7 +19,7 @@ use crate::report::grid::{Detail, Grid};
 use crate::report::text::{self, NextStep};
 use crate::scenario::file;
 use crate::search::artefacts::{SCENARIO, SHRUNK, failure_directory};
-use crate::search::clock::Stopwatch;
+use crate::search::clock::{PROGRESS, Stopwatch};
 use crate::search::regressions;
 use crate::search::report::{Launcher as _, Report};
 use crate::search::shrink::{Budget, Shrunk, shrink};
@@ -76,8 +77,11 @@ impl Reporter<'_> {
 
     /// The report of the run that shrinks to the smallest scenario.
     pub(super) fn smallest(&self, runs: Vec<(Scenario, Outcome)>) -> Failed {
-        let mut runs: Vec<FailedRun> =
-            runs.into_iter().map(|(scenario, outcome)| self.shrink(scenario, outcome)).collect();
+        let stopwatch = Stopwatch::start();
+        let limit = self.sweep.options.shrink_limit;
+        let is_over = || limit.is_some_and(|limit| stopwatch.ns() > limit.as_ns());
+        let shrink = |(scenario, outcome)| self.shrink(scenario, outcome, &is_over);
+        let mut runs: Vec<FailedRun> = runs.into_iter().map(shrink).collect();
 
         // Failures that could not be shrunk come last.
         runs.sort_by_key(|run| {
@@ -86,7 +90,7 @@ impl Reporter<'_> {
         });
 
         // A report takes hundreds of further runs, so the other seeds are only named.
-        let mut smallest = self.report(runs.remove(0));
+        let mut smallest = self.report(runs.remove(0), &is_over);
         for run in runs {
             let property = run.outcome.finding().map_or("no verdict", |finding| finding.property);
             let name = format!("seed {} ({property})", run.scenario.seed.number());
@@ -96,29 +100,44 @@ impl Reporter<'_> {
     }
 
     /// Shrinks a run that did not pass.
-    fn shrink(&self, scenario: Scenario, outcome: Outcome) -> FailedRun {
+    fn shrink(
+        &self,
+        scenario: Scenario,
+        outcome: Outcome,
+        is_over: &(dyn Fn() -> bool + Sync),
+    ) -> FailedRun {
         let Sweep { system, options, overrides, .. } = self.sweep;
         let Some(finding) = outcome.finding() else {
             return FailedRun { scenario, outcome, shrunk: None, shrinking_ns: 0 };
         };
 
         // A test that is killed while it shrinks has at least named its seed.
-        say(&format!(
+        let announcement = format!(
             "seed {} violates {}: shrinking\n  {}\n  {}",
             scenario.seed.number(),
             finding.property,
             Explanation::brief(system, &outcome).title,
             self.environment.by_seed(scenario.seed, overrides),
-        ));
+        );
+        say(&announcement);
         let stopwatch = Stopwatch::start();
-        let budget = Budget { runs_max: options.shrink_runs, ..Budget::default() };
+        let repetition = Once::new();
+        let is_over = || {
+            // `cargo test` holds that back until the end, so a slow test would seem to hang.
+            if stopwatch.ns() > PROGRESS.as_ns() {
+                repetition.call_once(|| say_uncaptured(&announcement));
+            }
+            is_over()
+        };
+        let budget =
+            Budget { runs_max: options.shrink_runs, is_over: &is_over, ..Budget::default() };
         let is_same = |other: &Finding| other.is_form_of(finding);
         let shrunk = shrink(&scenario, system, &is_same, options.jobs, budget, &|_| {}).ok();
         FailedRun { scenario, outcome, shrunk, shrinking_ns: stopwatch.ns() }
     }
 
     /// Writes down a run that did not pass, and reports it.
-    fn report(&self, run: FailedRun) -> Failed {
+    fn report(&self, run: FailedRun, is_over: &dyn Fn() -> bool) -> Failed {
         let Sweep { system, overrides, .. } = self.sweep;
         let FailedRun { scenario, outcome, shrunk, shrinking_ns } = run;
         let trace = self.trace(&scenario);
@@ -137,7 +156,7 @@ impl Reporter<'_> {
             let mut report = Report::of_shrunk(system, self.environment, shrunk, shrinking_ns);
             // A test that limits the runs of the shrinker stays fast.
             let runs = (decision::RUNS / system.run_cost).min(shrunk.runs / 2);
-            report.add_decision(runs, &|| false);
+            report.add_decision(runs, is_over);
             (report, SHRUNK)
         } else {
             let mut report = Report::new(system, self.environment, scenario, outcome);

@@ -6,6 +6,8 @@
 use std::ops::Range;
 use std::path::PathBuf;
 
+use protosim_engine::engine::Span;
+
 use crate::search::parallel::cores;
 
 /// How a test searches, apart from its cluster.
@@ -15,6 +17,8 @@ pub struct Options {
     pub seeds: Range<u64>,
     /// The largest number of runs for shrinking one failure.
     pub shrink_runs: u64,
+    /// The wall time after which shrinking ends anyway. An unoptimized build would take many minutes.
+    pub shrink_limit: Option<Span>,
     /// The number of threads.
     pub jobs: usize,
     /// The directory of regressions.
@@ -23,7 +27,13 @@ pub struct Options {
 
 impl Default for Options {
     fn default() -> Self {
-        Self { seeds: 0..200, shrink_runs: 2_000, jobs: cores(), regressions: None }
+        Self {
+            seeds: 0..200,
+            shrink_runs: 2_000,
+            shrink_limit: Some(Span::from_secs(30)),
+            jobs: cores(),
+            regressions: None,
+        }
     }
 }
 
@@ -39,10 +49,11 @@ macro_rules! option_setters {
             self
         }
 
-        /// The largest number of runs for shrinking one failure. The result is the same on every
-        #[doc = concat!("machine. The default is ", $shrink_runs, ".")]
+        /// The largest number of runs for shrinking one failure. The result is then the same on every
+        #[doc = concat!("machine. The default is ", $shrink_runs, " runs or 30 s, whichever ends first.")]
         pub const fn shrink_runs(mut self, count: u64) -> Self {
             self.options.shrink_runs = count;
+            self.options.shrink_limit = None;
             self
         }
 
