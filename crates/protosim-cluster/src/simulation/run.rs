@@ -14,7 +14,7 @@ use protosim_engine::engine::clock::EPOCH;
 use protosim_engine::engine::{Mutation, Span, Time, World};
 use protosim_engine::faults::{Fault, Skipped, TriggerContext};
 use protosim_engine::run::{
-    self, Controls, Driver, Ended, Progress, Purpose, RunObserver, Verdict, Watch, Watched,
+    self, Controls, Driver, Ended, Finding, Progress, Purpose, RunObserver, Verdict, Watch, Watched,
 };
 use protosim_engine::sut::ScenarioRules as _;
 use protosim_kernel::{DiskFault, Machine};
@@ -236,7 +236,13 @@ impl Simulation {
     /// Whether a machine or a phase has reported a violation.
     #[must_use]
     pub fn has_violation(&self) -> bool {
-        !self.world.monitor().record.findings.is_empty()
+        self.first_violation().is_some()
+    }
+
+    /// The earliest finding so far.
+    #[must_use]
+    pub fn first_violation(&self) -> Option<&Finding> {
+        self.world.monitor().record.findings.first()
     }
 
     /// Runs until `time`, unless the run ends before that.

@@ -21,6 +21,9 @@ pub fn rows(effects: &Effects, runs: u64, is_verbose: bool) -> Vec<Row> {
     let mut rows = labeled("tested", experiments.notes.iter().cloned().chain(experiments.lines()));
     rows.extend(route_rows(&experiments.routes, is_verbose));
     rows.extend(fault_rows(effects, runs.saturating_sub(experiments.runs), is_verbose));
+    if experiments.runs > 0 && experiments.runs >= runs {
+        rows.push(("not tested", "other faults: all runs went to the requests".to_owned()));
+    }
     rows
 }
 
@@ -33,8 +36,10 @@ fn route_rows(routes: &BTreeMap<String, RouteProgress>, is_verbose: bool) -> Vec
         let matching = routes.iter().filter(|(_, progress)| **progress == wanted);
         Vec::from_iter(matching.map(|(route, _)| route.as_str()))
     };
-    let limit = if is_verbose { usize::MAX } else { NAMES_SHOWN };
     let list = |routes: &[&str], remark: &str| {
+        // The line about the others would take the room of one more route.
+        let fits = routes.len() <= NAMES_SHOWN + 1;
+        let limit = if is_verbose || fits { usize::MAX } else { NAMES_SHOWN };
         let mut lines =
             Vec::from_iter(routes.iter().take(limit).map(|route| format!("{route}{remark}")));
         if routes.len() > limit {

@@ -42,10 +42,11 @@ pub(super) fn open(boot: Snapshot, calm: Scenario, run: &mut Simulation) -> Box<
     }
     let mut plan = Plan::of(&recording);
     if config.command.is_some() {
-        if run.has_violation() {
-            let note =
-                "warning: the tests fail without any race, so they may have made fewer requests";
-            plan.notes.insert(note.to_owned());
+        if let Some(violation) = run.first_violation() {
+            let headline = &violation.message.headline;
+            plan.notes.insert(format!(
+                "warning: the tests fail without any race, and may make fewer requests. {headline}"
+            ));
         }
         let first = first_cases(&plan.cases);
         if first < plan.cases.len() {

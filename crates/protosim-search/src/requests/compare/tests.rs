@@ -26,6 +26,7 @@ fn times_new_ids_and_fresh_tokens_are_noise() {
     assert!(are_alike("at", "2024-01-01 00:00:01.5+00", "2024-01-01 00:00:02+00"));
     assert!(are_alike("at", 1_704_067_201_000_u64, 1_704_067_202_345_u64));
     assert!(are_alike("parent_id", 2, 3));
+    assert!(are_alike("nodeid", 2, 3) && are_alike("_jobid", "2", "3"));
     assert!(are_alike("hash", "$2b$12$XBt/57Ucb.T7LUK", "$2b$12$t.OegH2NxiT7.jp"));
     assert!(are_alike("code", "a7c19e0b", "71902264"));
     assert!(are_alike("url", "/issues/2#top", "/issues/3#top"));
@@ -37,7 +38,7 @@ fn values_that_only_resemble_noise_are_compared() {
     assert!(!are_alike("deleted_at", Value::Null, "2024-01-01 00:00:02"));
     assert!(!are_alike("due", "2031-05-01 10:00:00+00", "2024-01-01 00:00:02+00"));
     assert!(!are_alike("used_bytes", 1 << 30, (1 << 30) + 5));
-    assert!(!are_alike("paid", 2, 3));
+    assert!(!are_alike("paid", 2, 3) && !are_alike("highestBid", 2, 3));
     assert!(!are_alike("parent_id", 1, 3));
     assert!(!are_alike("owner", "0f3a9c1e77b2", "1b9d6bcd4a5e"));
     assert!(!are_alike("number", "invoice-0017", "invoice-0018"));

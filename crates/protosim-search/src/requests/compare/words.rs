@@ -21,6 +21,10 @@ const RUN: &str = r"[A-Za-z0-9+/.$_-]+";
 static PATTERN: LazyLock<[Regex; 2]> =
     LazyLock::new(|| [TIME, RUN].map(|pattern| Regex::new(pattern).expect("it is valid")));
 
+/// Unlike `nodeid`, these name no ID.
+const WORDS_WITH_ID: [&str; 8] =
+    ["bid", "grid", "invalid", "paid", "prepaid", "unpaid", "valid", "void"];
+
 const DAY_SECONDS: u64 = 86_400;
 const TOKEN_LENGTH_MIN: usize = 8;
 
@@ -81,5 +85,7 @@ fn looks_random(run: &str) -> bool {
 /// Whether the name of a column suggests a reference. Many schemas declare no foreign keys.
 pub(super) fn names_id(column: &str) -> bool {
     let name = column.rsplit(['.', '_']).next().unwrap_or(column);
-    ["id", "pk", "uid"].contains(&name) || name.ends_with("Id") || name.ends_with("ID")
+    let last_word = &name[name.rfind(char::is_uppercase).unwrap_or(0)..];
+    let is_word = WORDS_WITH_ID.contains(&last_word.to_lowercase().as_str());
+    name == "pk" || name.ends_with("Id") || name.ends_with("ID") || name.ends_with("id") && !is_word
 }

@@ -8,7 +8,7 @@ use serde_json::Value;
 
 use super::WrongResult;
 use crate::requests::compare::{Difference, Mismatch, MismatchKind};
-use crate::requests::proxy::{Call, Release};
+use crate::requests::proxy::{Call, Release, Target};
 use crate::requests::trial::Trial;
 
 pub(super) struct Anomaly {
@@ -112,6 +112,12 @@ fn saves_deleted_row(trial: &Trial) -> bool {
     !saved.is_disjoint(&tables(trial.call(1 - culprit.side), "DELETE"))
 }
 
+/// SQLite and MySQL store a flag as 0 or 1.
+fn are_counts(one: &Value, other: &Value) -> bool {
+    let is_bit = |value: &Value| matches!(value.as_u64(), Some(0 | 1));
+    one.is_number() && other.is_number() && !(is_bit(one) && is_bit(other))
+}
+
 impl Anomaly {
     pub(super) fn of_race(
         WrongResult { trial, serial, difference, is_skewed, .. }: &WrongResult<'_>,
@@ -120,14 +126,19 @@ impl Anomaly {
         let kinds = || difference.0.iter().map(|mismatch| &mismatch.kind);
         let is_count = |Mismatch { row, kind, .. }: &Mismatch| {
             let MismatchKind::Changed { expected } = kind else { return false };
-            let was_found = |cell| row.get(cell).is_some_and(Value::is_number);
-            expected.iter().all(|(cell, value)| value.is_number() && was_found(cell))
+            expected
+                .iter()
+                .all(|(cell, value)| row.get(cell).is_some_and(|found| are_counts(found, value)))
         };
+        let only_one_may_succeed = !serial.iter().any(all_succeed);
+        // Two rival edits may add equal rows to a history, but that is not what is wrong.
+        let is_edit = |target: &Target| matches!(target.request.method.as_str(), "PUT" | "PATCH");
+        let are_rival_edits = only_one_may_succeed && trial.log.targets.iter().all(is_edit);
         if !all_succeed(trial) {
             PARTIAL_WRITE
-        } else if difference.has_duplicate() {
+        } else if difference.has_duplicate() && !are_rival_edits {
             DUPLICATE
-        } else if difference.is_empty() || !serial.iter().any(all_succeed) {
+        } else if difference.is_empty() || only_one_may_succeed {
             CHECK_THEN_ACT
         } else if kinds().any(|kind| matches!(kind, MismatchKind::Extra { .. })) {
             if saves_deleted_row(trial) { RESURRECTION } else { WRITE_SKEW }

@@ -100,8 +100,17 @@ fn remark(hold: &Hold) -> String {
 fn entries_of(call: &Call, log: &TrialProxy, difference: &Difference) -> Vec<Entry> {
     let released = log.hold.as_ref().and_then(|hold| hold.ended).map(|(time, _)| time);
     let waits = |query: &Query| {
-        let is_unanswered = query.reply.as_ref().is_some_and(|(at, _)| Some(*at) > released);
-        Some(query.at) < released && is_unanswered
+        let answered = match &query.reply {
+            Some((at, _)) => Some(*at),
+            // An embedded database has no visible replies. The next step of the request follows one.
+            None if log.is_in_process() && !std::ptr::eq(call, &raw const log.calls[0]) => {
+                let queries = call.activity.queries.iter();
+                let next = queries.skip_while(|other| !std::ptr::eq(*other, query)).nth(1);
+                next.map(|next| next.at).or(call.ended)
+            }
+            None => None,
+        };
+        Some(query.at) < released && answered > released
     };
     let columns = difference.columns();
     let mut entries = Vec::new();
@@ -143,6 +152,7 @@ fn most_relevant<'a>(
         let is_on_subject = !statement.tables().is_disjoint(&subjects);
         match statement.kind {
             _ if query.error().is_some() || query.is_held || waits(query) => Some(0),
+            Kind::Write if difference.has_duplicate() && affects_no_row(query) => None,
             Kind::Write if is_on_subject => Some(1),
             _ if is_on_subject => Some(2),
             Kind::Read | Kind::LockingRead
@@ -178,15 +188,18 @@ fn most_relevant<'a>(
     indexes.into_iter().map(|index| &call.activity.queries[index]).collect()
 }
 
+fn affects_no_row(query: &Query) -> bool {
+    let done = query.reply.as_ref().and_then(|(_, reply)| reply.result.as_ref().ok());
+    query.statement.kind == Kind::Write && done.is_some_and(|done| done.rows == Some(0))
+}
+
 fn statement(query: &Query, columns: &BTreeSet<String>) -> String {
     let text = start_of(&query.statement.brief(columns));
     let done = query.reply.as_ref().and_then(|(_, reply)| reply.result.as_ref().ok());
     let is_read = matches!(query.statement.kind, Kind::Read | Kind::LockingRead);
     match done {
         Some(done) if is_read && done.text.len() <= WIDTH / 2 => format!("{text} → {}", done.text),
-        Some(done) if done.rows == Some(0) && query.statement.kind == Kind::Write => {
-            text + " → 0 rows"
-        }
+        Some(_) if affects_no_row(query) => text + " → 0 rows",
         Some(_) | None => text,
     }
 }
