@@ -37,6 +37,7 @@ mod options;
 mod output;
 mod overrides;
 mod parse;
+mod progress;
 mod questions;
 mod replay;
 mod resume;

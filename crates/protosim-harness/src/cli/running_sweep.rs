@@ -14,9 +14,8 @@ use std::path::{Path, PathBuf};
 use std::sync::OnceLock;
 use std::sync::atomic::{AtomicU64, Ordering};
 
-use indicatif::{ProgressBar, ProgressFinish, ProgressStyle};
+use indicatif::ProgressBar;
 use protosim_engine::engine::{Seed, Span};
-use protosim_engine::format::count;
 use protosim_engine::run::{
     Costs, Finding, FindingKind, HostChanges, Outcome, Purpose, Runs, Verdict,
 };
@@ -32,6 +31,7 @@ use super::flaky_search::FlakySearch;
 use super::hashes::OtherProcess;
 use super::interrupt::is_interrupted;
 use super::options::Destination;
+use super::progress::Progress;
 use super::resume::Shards;
 use super::seeds::seed_count;
 use super::{CliError, accounting, deadline, print_diagnostic};
@@ -41,7 +41,7 @@ use crate::report::json::FindingRecord;
 use crate::report::summary::{Failure, Known, Summary};
 use crate::report::text::SweepContext;
 use crate::search::artefacts::{self, FAILURES, SHRUNK};
-use crate::search::clock::{PROGRESS, Stopwatch};
+use crate::search::clock::Stopwatch;
 use crate::search::regressions;
 use crate::search::report::{Launcher as _, Report};
 use crate::search::shards::{RESULTS, Shard, build_of, build_of_run};
@@ -596,48 +596,4 @@ impl<'a> RunningSweep<'a> {
             self.directory.warn(std::fs::remove_dir_all(path));
         }
     }
-}
-
-/// Shows the number of seeds so far: as a bar in a terminal, and elsewhere in a line now and then.
-struct Progress {
-    bar: ProgressBar,
-    total: Option<u64>,
-    failed: u64,
-    since_line: Stopwatch,
-}
-
-impl Progress {
-    fn new(done: u64, total: Option<u64>) -> Self {
-        let bar = progress_bar(total).with_position(done);
-        // The earlier seeds must not count towards the rate.
-        bar.reset_eta();
-        Self { bar, total, failed: 0, since_line: Stopwatch::start() }
-    }
-
-    /// Counts a seed, after which this many have `failed`.
-    fn advance(&mut self, failed: u64) {
-        self.bar.inc(1);
-        if failed != self.failed {
-            self.failed = failed;
-            self.bar.set_message(format!("{} failed", count(failed)));
-        }
-        if self.since_line.lap(PROGRESS) && self.bar.is_hidden() {
-            let done = count(self.bar.position());
-            let total = self.total.map_or_else(String::new, |all| format!(" of {}", count(all)));
-            print_diagnostic(&format!("{done}{total} seeds, {} failed", count(failed)));
-        }
-    }
-}
-
-/// A progress bar on stderr. It is hidden unless stderr is a terminal.
-fn progress_bar(seeds: Option<u64>) -> ProgressBar {
-    let (bar, template) = match seeds {
-        Some(seeds) => (
-            ProgressBar::new(seeds),
-            "{wide_bar:.cyan/dim} {human_pos} of {human_len} seeds, {per_sec}, {eta} left  {msg:.red}",
-        ),
-        None => (ProgressBar::new_spinner(), "{spinner} {human_pos} seeds, {per_sec}  {msg:.red}"),
-    };
-    let style = ProgressStyle::with_template(template).expect("the template is valid");
-    bar.with_style(style).with_finish(ProgressFinish::AndClear)
 }

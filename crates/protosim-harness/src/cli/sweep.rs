@@ -16,6 +16,7 @@ use super::conclusion::ConclusionArgs;
 use super::cpu_time::cpu_ns;
 use super::flaky_search::{self, FlakySearch};
 use super::interrupt::{self, is_interrupted};
+use super::progress::Progress;
 use super::running_sweep::{RunningSweep, Setup, SuiteSetup};
 use super::seeds::{Seeds, Slice, parse_seeds, parse_slice};
 use super::{
@@ -295,8 +296,10 @@ fn count_failures(
     let stopwatch = Stopwatch::start();
     let mut summary = Summary::default();
     let mut failures = Vec::new();
+    let mut progress = Progress::new(0, None);
     let mut count = |outcome: Outcome, wall_ns| {
         summary.add(&outcome, wall_ns);
+        progress.advance(summary.failed);
         let overrides = plan.settings.of(outcome.seed);
         if let Some(finding) = outcome.finding() {
             failures.push(FailureRecord::new(outcome.seed, finding, &overrides));
@@ -304,6 +307,7 @@ fn count_failures(
     };
     let search = || sweep(system, plan, &mut count);
     let swept = deadline::enforce(&system.cancellation, Runs::Search, plan.is_over, search);
+    progress.bar.finish_and_clear();
 
     context.unfinished = swept.unfinished;
     context.is_too_short = swept.unfinished.is_some() && summary.has_tested_nothing();

@@ -1,0 +1,59 @@
+//! Shows the number of seeds so far: as a bar in a terminal, and elsewhere in a line now and then.
+
+use std::time::Duration;
+
+use indicatif::{HumanDuration, ProgressBar, ProgressFinish, ProgressStyle};
+use protosim_engine::format::count;
+
+use super::print_diagnostic;
+use crate::search::clock::{PROGRESS, Stopwatch};
+
+/// A line has a forecast if the remaining seeds take longer than this.
+const LONG_WAIT: Duration = Duration::from_mins(1);
+
+pub(super) struct Progress {
+    pub(super) bar: ProgressBar,
+    total: Option<u64>,
+    failed: u64,
+    since_line: Stopwatch,
+}
+
+impl Progress {
+    pub(super) fn new(done: u64, total: Option<u64>) -> Self {
+        let bar = progress_bar(total).with_position(done);
+        // The earlier seeds must not count towards the rate.
+        bar.reset_eta();
+        Self { bar, total, failed: 0, since_line: Stopwatch::start() }
+    }
+
+    /// Counts a seed, after which this many have `failed`.
+    pub(super) fn advance(&mut self, failed: u64) {
+        self.bar.inc(1);
+        if failed != self.failed {
+            self.failed = failed;
+            self.bar.set_message(format!("{} failed", count(failed)));
+        }
+        if self.since_line.lap(PROGRESS) && self.bar.is_hidden() {
+            let done = count(self.bar.position());
+            let total = self.total.map_or_else(String::new, |all| format!(" of {}", count(all)));
+            let mut line = format!("{done}{total} seeds, {} failed", count(failed));
+            if self.bar.eta() > LONG_WAIT {
+                line += &format!(", about {} left", HumanDuration(self.bar.eta()));
+            }
+            print_diagnostic(&line);
+        }
+    }
+}
+
+/// A progress bar on stderr. It is hidden unless stderr is a terminal.
+fn progress_bar(seeds: Option<u64>) -> ProgressBar {
+    let (bar, template) = match seeds {
+        Some(seeds) => (
+            ProgressBar::new(seeds),
+            "{wide_bar:.cyan/dim} {human_pos} of {human_len} seeds, {per_sec}, {eta} left  {msg:.red}",
+        ),
+        None => (ProgressBar::new_spinner(), "{spinner} {human_pos} seeds, {per_sec}  {msg:.red}"),
+    };
+    let style = ProgressStyle::with_template(template).expect("the template is valid");
+    bar.with_style(style).with_finish(ProgressFinish::AndClear)
+}
