@@ -374,6 +374,22 @@ fn final_power_loss_may_take_only_a_command_that_was_never_acknowledged() {
 }
 
 #[test]
+fn power_loss_may_take_two_interrupted_commands() {
+    let project = store("", "lazy", "", "");
+    let run = |second: &str| {
+        let batches = json!([
+            {"at": "0ms", "commands": ["set seq000 a {wait 50ms} get seq000"]},
+            {"at": "2s", "commands": [second]},
+        ]);
+        // The restart delays the second batch by a second.
+        let steps = [stop("kill", "40ms"), stop("power-loss", "3060ms")];
+        run_script(&project, &json!({"batches": batches}), &steps)
+    };
+    run("add seq000 1 {wait 500ms} get seq000").exits(exit::OK);
+    run("add seq000 1 {wait 5ms} get seq000").has(exit::SAFETY, &["after a power loss"]);
+}
+
+#[test]
 fn barrier_makes_only_earlier_commands_durable() {
     let project = store("", "lazy", "", "templates.any = '@barrier {sync|get} {id}'");
     let crash = [stop("power-loss", "1s")];
