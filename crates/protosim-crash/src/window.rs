@@ -75,6 +75,7 @@ fn source(machine: &mut Machine, thread: u32, scope: &Scope) -> Option<String> {
     if frame.line.is_some() {
         // The last three names identify a file of a library.
         let file = scope.short(&frame.file);
+        let file = file.rsplit("-packages/").next().unwrap_or_default();
         let start = file.rmatch_indices('/').nth(2).map_or(0, |(slash, _)| slash + 1);
         frame.file = file[start..].to_owned();
         return Some(frame.to_string());

@@ -304,7 +304,8 @@ fn is_frame(line: &str) -> bool {
 
 /// Whether a line continues the one before it, as a frame of a stack does.
 pub fn is_indented(line: &str) -> bool {
-    line.starts_with("  ") || line.starts_with('\t')
+    // Python's Rich draws a box around a traceback.
+    line.starts_with("  ") || line.starts_with(['\t', '│'])
 }
 
 const MONTHS: [&str; 12] =

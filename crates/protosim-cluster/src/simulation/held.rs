@@ -42,7 +42,8 @@ const LIBRARY_PACKAGES: [&str; 15] = [
 ];
 
 /// These mark a bare address, and the sources of Python, of our plugins and of Node.js.
-const FOREIGN_SOURCES: [&str; 4] = ["+0x", "/lib/python", "/run/protosim/", "/out/../"];
+const FOREIGN_SOURCES: [&str; 5] =
+    ["+0x", "/lib/python", "(<frozen ", "/run/protosim/", "/out/../"];
 
 /// Whether the holds of a run are recorded. Among the hundreds that a seed draws, the last ones
 /// would explain nothing. Only a user names a function or a line.
@@ -135,7 +136,10 @@ pub(super) fn is_own(frame: &str) -> bool {
     let is_foreign =
         FOREIGN_SOURCES.iter().chain(&LIBRARY_SOURCES).any(|text| frame.contains(text));
     let is_unnamed = frame.starts_with("??") || frame.starts_with("0x");
-    !is_foreign && !is_unnamed && !LIBRARY_PACKAGES.iter().any(|package| frame.starts_with(package))
+    // Tools such as pytest start from a generated script.
+    let is_launcher = frame.starts_with("<module>") && frame.contains("/bin/");
+    let is_library = LIBRARY_PACKAGES.iter().any(|package| frame.starts_with(package));
+    !is_foreign && !is_unnamed && !is_launcher && !is_library
 }
 
 /// The frames in the user's code, without those of the runtime and the test runner around them.

@@ -91,6 +91,17 @@ const fn is_switch(step: &ThreadStep) -> bool {
     matches!(step.action, ThreadAction::IsPreempted | ThreadAction::Waits(_))
 }
 
+/// Whether a step only passes a line of Python's standard library, far from any code of the user.
+fn is_in_standard_library(step: &ThreadStep) -> bool {
+    let is_standard = |frame: &String| {
+        frame.contains("(<frozen ")
+            || frame.contains("/lib/python") && !frame.contains("-packages/")
+    };
+    step.action == ThreadAction::Passes
+        && step.script.first().is_some_and(is_standard)
+        && !held::frames(Vec::new(), &step.script).any(|frame| held::is_own(&frame))
+}
+
 /// If memory accesses were recorded, a thread that has run without one is only noise.
 fn relevant_bursts(kernel: &Machine) -> Vec<Burst> {
     let mut steps = kernel.interleaving().flat_map(|burst| &burst.steps);
@@ -112,7 +123,7 @@ fn relevant_bursts(kernel: &Machine) -> Vec<Burst> {
     // A switch explains something only if the next line belongs to another thread.
     for burst in &mut bursts {
         let last = burst.steps.pop();
-        burst.steps.retain(|step| !is_switch(step));
+        burst.steps.retain(|step| !is_switch(step) && !is_in_standard_library(step));
         burst.steps.extend(last);
     }
     bursts

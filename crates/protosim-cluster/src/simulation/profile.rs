@@ -60,9 +60,10 @@ impl Profile {
             self.began += (self.suspended - earlier).min(now - self.sampled);
             now = self.elapsed();
         }
-        if now >= self.sampled + SAMPLE_INTERVAL
-            && let Some((thread, activity)) = node.machine.kernel.last_activity()
-        {
+        if now >= self.sampled + SAMPLE_INTERVAL {
+            // The next machine must not get the blame for a process that has exited in this step.
+            let exited = || ("a process".to_owned(), "just before its exit".to_owned());
+            let (thread, activity) = node.machine.kernel.last_activity().unwrap_or_else(exited);
             let thread = format!("{thread} on {}", node.supervisor().config.name);
             let time = now - std::mem::replace(&mut self.sampled, now);
             *self.threads.entry(thread).or_default().entry(activity).or_default() += time;

@@ -70,11 +70,15 @@ pub fn unfinished_clients(run: &Run<'_>) -> Option<Finding> {
     if run.clients_are_done() {
         return None;
     }
-    let limit = run.world.monitor().cluster.config.drain_timeout();
+    let config = &run.world.monitor().cluster.config;
+    let limit = config.drain_timeout();
     let running = || run.world.nodes().filter_map(|node| run.world.process(node));
 
-    let mut message =
-        Description::new(format!("Clients are still running after {limit} without faults."));
+    let mut message = Description::new(if config.command.is_some() {
+        format!("The command is still running after {limit} of virtual time.")
+    } else {
+        format!("Clients are still running after {limit} without faults.")
+    });
     for problem in running().flat_map(|node| &node.agents).filter_map(|agent| agent.problem()) {
         message.push(Part::prose(problem.trim_end()));
     }

@@ -11,7 +11,7 @@ mod python;
 use protosim_kernel::platform::Frame;
 use protosim_kernel::{CallStack, Inspection, Job, Machine, ProcessStatus};
 
-use crate::stack::Stack;
+use crate::stack::{Origin, Stack};
 use crate::thread::{Thread, ThreadId, Wait};
 
 /// Whether the process may be stuck although none of its syscalls has been blocked for long.
@@ -44,7 +44,12 @@ pub(crate) fn threads(inspection: &mut Inspection, process: &ProcessStatus) -> V
 /// The frame that best shows where a thread has made its current syscall: the innermost one of the
 /// program's own code, or else of a third-party library.
 pub fn call_site(inspection: &mut Inspection, tid: u32) -> Option<Frame> {
-    let script = Stack::new(inspection.python_stack(tid), python::origin);
+    // The top level of a script only drives a library, so it says less than that.
+    let origin = |frame: &Frame| {
+        let origin = python::origin(frame);
+        if frame.function == "<module>" { origin.min(Origin::Library) } else { origin }
+    };
+    let script = Stack::new(inspection.python_stack(tid), origin);
     if let Some((innermost, _)) = script.frames.first() {
         return Some(script.site().unwrap_or(innermost).clone());
     }

@@ -273,7 +273,7 @@ pub(crate) fn set(
         }
         // Congestion control is not simulated, so any algorithm will do.
         (SOL_TCP, TCP_CONGESTION, _) => {}
-        _ => return Err(call.unsupported(format_args!("{level}, {name}"), Errno::ENOPROTOOPT)),
+        _ => return Err(call.unsupported(option_name(level, name), Errno::ENOPROTOOPT)),
     }
 
     if let SocketId::Tcp(key) = socket {
@@ -299,7 +299,7 @@ pub(crate) fn get(
         .map_err(|_| Errno::EINVAL)?;
     check_level(&call.kernel.net, socket, level).map_err(|_| Errno::EOPNOTSUPP)?;
     let Some(value) = value(call.kernel, socket, level, name) else {
-        return Err(call.unsupported(format_args!("{level}, {name}"), Errno::ENOPROTOOPT));
+        return Err(call.unsupported(option_name(level, name), Errno::ENOPROTOOPT));
     };
 
     let mut bytes = value.into_bytes();
@@ -405,4 +405,20 @@ fn tcp_info(socket: &tcp::Socket) -> Record {
         .padded(RTT_OFFSET)
         .u32(round_trip)
         .padded(SIZE)
+}
+
+/// Names an option that is not simulated, so that users can look it up.
+fn option_name(level: u32, name: u32) -> String {
+    let known = match (level, name) {
+        (SOL_SOCKET, SO_TIMESTAMP_OLD) => "SO_TIMESTAMP",
+        (SOL_SOCKET, SO_TIMESTAMPNS_OLD) => "SO_TIMESTAMPNS",
+        (SOL_SOCKET, SO_TIMESTAMPING_OLD) => "SO_TIMESTAMPING",
+        (SOL_SOCKET, _) => return format!("SOL_SOCKET, {name}"),
+        (SOL_IP, _) => return format!("SOL_IP, {name}"),
+        (SOL_IPV6, _) => return format!("SOL_IPV6, {name}"),
+        (SOL_TCP, _) => return format!("SOL_TCP, {name}"),
+        (SOL_UDP, _) => return format!("SOL_UDP, {name}"),
+        _ => return format!("{level}, {name}"),
+    };
+    known.to_owned()
 }
