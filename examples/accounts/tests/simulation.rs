@@ -32,7 +32,8 @@ fn durable_balances_survive_crashes() {
 
 #[test]
 fn crash_loses_money_that_is_not_durable() {
-    let failed = test(Durability::None).outcome().expect_err("a crash loses money");
+    let failed =
+        test(Durability::None).shrink_runs(500).outcome().expect_err("a crash loses money");
     let shrunk = failed.shrunk.as_ref().expect("a seed failed");
     assert!(shrunk.size.faults == 1 && shrunk.size.requests <= 3, "{failed}");
     println!("{failed}");

@@ -42,7 +42,7 @@ fn service_is_linearizable() {
 fn crash_loses_a_note_that_is_not_durable() {
     // With stalls, the sweep first finds a read that sees the file while it is rewritten.
     let test = notes(&[]).faults([protosim::service::FaultKind::PowerLoss]);
-    let failed = test.outcome().expect_err("a crash loses a note");
+    let failed = test.shrink_runs(500).outcome().expect_err("a crash loses a note");
     let shrunk = failed.shrunk.as_ref().expect("a seed failed");
     assert!(shrunk.size.faults == 1 && shrunk.size.requests <= 3, "{failed}");
     println!("{failed}");

@@ -57,7 +57,7 @@ fn test(has_keys: bool) -> Test {
 
 #[test]
 fn repeated_deposit_without_a_key_counts_twice() {
-    let failed = test(false).outcome().expect_err("a deposit counts twice");
+    let failed = test(false).shrink_runs(500).outcome().expect_err("a deposit counts twice");
     let shrunk = failed.shrunk.as_ref().expect("a seed failed");
     assert!(shrunk.size.faults <= 3 && shrunk.size.requests <= 2, "{failed}");
     println!("{failed}");

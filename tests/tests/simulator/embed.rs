@@ -94,7 +94,7 @@ fn answers_that_contradict_the_model_fail() {
         *sum += u64::from(*operation);
         *sum + u64::from(*sum > 20)
     };
-    let failed = sweep_builder::<Sum>().model(miscounts).outcome().unwrap_err();
+    let failed = sweep_builder::<Sum>().model(miscounts).shrink_runs(2_000).outcome().unwrap_err();
     assert!(failed.text.starts_with("\nFAIL  seed 0  linearizable  "), "{failed}");
     assert!(failed.text.contains("  by seed     VSR_SIM_SEED=0x0 cargo test"), "{failed}");
     let shrunk = failed.shrunk.as_ref().unwrap();

@@ -101,17 +101,21 @@ impl ClusterTime {
     }
 
     /// Whether the time comes from an entry whose primary had only its own clock. A crash may have
-    /// kept that primary from sending it. Since then, the log has stood still or kept its pace, so
-    /// it has not gained more than the length of the run.
+    /// kept that primary from sending it. Since then, the time has stood still. Or, if that was at the
+    /// first start, it has kept its pace, and so gained no more than the length of the run.
     fn inherits<'a>(&self, facts: &'a GroundTruth, mut header: &'a Header) -> bool {
         let earliest = i128::from(header.timestamp) - i128::from(facts.now.as_ns()) - self.drift();
+        let mut stands_still = true;
         while let Some(known) = facts.log.get(header.op.minus(1))
             && let Some(parent) = known.header(header.parent)
             && parent.op > OpNumber::ZERO
             && i128::from(parent.timestamp) >= earliest
         {
+            stands_still &= header.timestamp == parent.timestamp + 1;
             let is_first = parent.view == ViewNumber::ZERO && !self.has_first_primary_heard;
-            if is_first || members_around(facts, parent).count() == 1 {
+            let is_alone = members_around(facts, parent).count() == 1;
+            let is_inherited = if is_alone { stands_still } else { is_first };
+            if is_inherited {
                 return true;
             }
             header = parent;

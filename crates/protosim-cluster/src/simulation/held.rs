@@ -137,7 +137,8 @@ pub(super) fn is_own(frame: &str) -> bool {
         FOREIGN_SOURCES.iter().chain(&LIBRARY_SOURCES).any(|text| frame.contains(text));
     let is_unnamed = frame.starts_with("??") || frame.starts_with("0x");
     // Tools such as pytest start from a generated script.
-    let is_launcher = frame.starts_with("<module>") && frame.contains("/bin/");
+    let is_launcher =
+        frame.starts_with("<module>") && frame.contains("/bin/") && !frame.contains(".py:");
     let is_library = LIBRARY_PACKAGES.iter().any(|package| frame.starts_with(package));
     !is_foreign && !is_unnamed && !is_launcher && !is_library
 }

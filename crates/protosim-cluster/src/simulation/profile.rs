@@ -61,9 +61,9 @@ impl Profile {
             now = self.elapsed();
         }
         if now >= self.sampled + SAMPLE_INTERVAL {
-            // The next machine must not get the blame for a process that has exited in this step.
-            let exited = || ("a process".to_owned(), "just before its exit".to_owned());
-            let (thread, activity) = node.machine.kernel.last_activity().unwrap_or_else(exited);
+            // The next machine must not get the blame for a thread that has ended in this step.
+            let ended = || ("a thread".to_owned(), "just before its end".to_owned());
+            let (thread, activity) = node.machine.kernel.last_activity().unwrap_or_else(ended);
             let thread = format!("{thread} on {}", node.supervisor().config.name);
             let time = now - std::mem::replace(&mut self.sampled, now);
             *self.threads.entry(thread).or_default().entry(activity).or_default() += time;

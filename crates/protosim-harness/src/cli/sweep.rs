@@ -18,7 +18,7 @@ use super::flaky_search::{self, FlakySearch};
 use super::interrupt::{self, is_interrupted};
 use super::progress::Progress;
 use super::running_sweep::{RunningSweep, Setup, SuiteSetup};
-use super::seeds::{Seeds, Slice, parse_seeds, parse_slice};
+use super::seeds::{Seeds, Slice, parse_seeds, parse_slice, seed_count};
 use super::{
     ADVANCED, CliError, Frontend, OverrideArgs, ProfileName, SearchArgs, accounting, deadline,
     print_diagnostic,
@@ -250,7 +250,8 @@ pub(super) fn run(
         judge: &|outcome| outcome,
     };
     if args.count_failures {
-        return count_failures(args, system, &plan, context.clone());
+        let total = length.seeds.as_ref().and_then(|_| seed_count(&plan.seeds));
+        return count_failures(args, system, &plan, total, context.clone());
     }
 
     let setup = Setup {
@@ -291,12 +292,13 @@ fn count_failures(
     args: &SweepArgs,
     system: &System,
     plan: &SweepPlan<'_>,
+    total: Option<u64>,
     mut context: SweepContext,
 ) -> Result<u8, CliError> {
     let stopwatch = Stopwatch::start();
     let mut summary = Summary::default();
     let mut failures = Vec::new();
-    let mut progress = Progress::new(0, None);
+    let mut progress = Progress::new(0, total);
     let mut count = |outcome: Outcome, wall_ns| {
         summary.add(&outcome, wall_ns);
         progress.advance(summary.failed);

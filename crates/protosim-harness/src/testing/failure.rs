@@ -22,7 +22,7 @@ use crate::search::artefacts::{SCENARIO, SHRUNK, failure_directory};
 use crate::search::clock::{PROGRESS, Stopwatch};
 use crate::search::regressions;
 use crate::search::report::{Launcher as _, Report};
-use crate::search::shrink::{Budget, Shrunk, shrink};
+use crate::search::shrink::{Budget, End, Shrunk, shrink};
 
 /// The reason why a sweep failed.
 #[derive(Clone, Debug, thiserror::Error)]
@@ -157,6 +157,10 @@ impl Reporter<'_> {
             // A test that limits the runs of the shrinker stays fast.
             let runs = (decision::RUNS / system.run_cost).min(shrunk.runs / 2);
             report.add_decision(runs, is_over);
+            if shrunk.end == End::Stopped {
+                report.note +=
+                    "  Time ran out. To shrink further, use `--release` or `.shrink_runs`.\n";
+            }
             (report, SHRUNK)
         } else {
             let mut report = Report::new(system, self.environment, scenario, outcome);

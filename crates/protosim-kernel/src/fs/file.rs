@@ -158,28 +158,9 @@ impl File {
         }
     }
 
-    /// Logs a change that the cache already has.
-    pub(super) fn log(&mut self, mut change: Change) {
-        self.include_stale_pages(&mut change.edit);
+    pub(super) fn log(&mut self, change: Change) {
         self.weight += change.edit.weight();
         self.changes.push(change);
-    }
-
-    /// Extends a write to the whole of each stale page that it touches. Linux writes whole pages
-    /// back, so the bytes of a failed write-back then reach the disk after all.
-    fn include_stale_pages(&mut self, edit: &mut Edit) {
-        let own = edit.range();
-        let Edit::Write(_, bytes) = edit else { return };
-        let mut whole = own.clone();
-        for page in self.stale.extract_if(pages(&own), |_| true) {
-            whole.start = whole.start.min(page * PAGE);
-            whole.end = whole.end.max(self.cache.size.min((page + 1) * PAGE));
-        }
-        if whole != own {
-            let mut all = self.cache.read(whole.clone());
-            all[within(&own, whole.start)].copy_from_slice(bytes);
-            *edit = Edit::Write(whole.start, all.into());
-        }
     }
 
     /// Removes the changes up to a sequence number from the log.
@@ -203,6 +184,19 @@ impl File {
                 self.disk.size = edit.size_after(self.disk.size);
             } else {
                 edit.apply(&mut self.disk);
+                self.repair_stale_pages(&edit);
+            }
+        }
+    }
+
+    /// Linux writes whole pages back, and with them the bytes of an earlier, failed write-back. A
+    /// page with later changes has to wait for those.
+    fn repair_stale_pages(&mut self, written: &Edit) {
+        let Edit::Write(..) = written else { return };
+        for page in Vec::from_iter(self.stale.range(pages(&written.range())).copied()) {
+            if !self.is_dirty(&(page * PAGE..(page + 1) * PAGE)) {
+                self.disk.share(&self.cache, page);
+                self.stale.remove(&page);
             }
         }
     }
@@ -221,10 +215,6 @@ impl File {
             }
             self.stale.extend(pages(&edit.range()));
             self.disk.size = edit.size_after(self.disk.size);
-        }
-        // Later writes may have made some of these pages dirty again.
-        for change in self.take(u64::MAX) {
-            self.log(change);
         }
     }
 
@@ -278,21 +268,11 @@ mod tests {
             file.fail_write_back(1, |_| false);
             append(&mut file, 2, b'C', 100);
             append(&mut file, 3, b'D', 5_000);
-            append(&mut file, 4, b'D', 1);
-            file.write_back(4);
-            let all = [vec![(b'A', 3_000)], expected, vec![(b'C', 100), (b'D', 5_001)]];
+            // Another thread writes during the sync.
+            append(&mut file, 4, b'E', 1);
+            file.write_back(3);
+            let all = [vec![(b'A', 3_000)], expected, vec![(b'C', 100), (b'D', 5_000)]];
             assert_eq!(runs_on_disk(&file), all.concat());
         }
-    }
-
-    #[test]
-    fn append_during_a_failing_write_back_repairs_its_page_too() {
-        let mut file = File::default();
-        append(&mut file, 1, b'A', 10);
-        append(&mut file, 2, b'B', 10);
-        file.fail_write_back(1, |_| false);
-        append(&mut file, 3, b'C', 10);
-        file.write_back(2);
-        assert_eq!(runs_on_disk(&file), [(b'A', 10), (b'B', 10)]);
     }
 }

@@ -131,7 +131,7 @@ impl StateMachine for Careful {
 #[test_kind::slow]
 fn a_bank_that_repeats_transfers_fails_the_model() {
     let sweep = vsr_sim::sweep::<Eager>().operations(BankOperations).model(specification);
-    let failed = sweep.seeds(0..300).outcome().unwrap_err();
+    let failed = sweep.seeds(0..300).shrink_runs(2_000).outcome().unwrap_err();
     assert!(failed.text.contains("  linearizable  "), "{failed}");
     // The report has both sides: the transfer and the balances after it.
     assert!(failed.text.contains("Transfer { from: "), "{failed}");
@@ -148,7 +148,7 @@ fn a_bank_that_repeats_transfers_fails_the_model() {
 fn a_transfer_that_is_done_again_after_a_restart_is_found_and_comes_back() {
     let sweep = vsr_sim::sweep::<Careful>().operations(BankOperations).model(specification);
     // Other seeds notice it without a restart, when they restore a backup.
-    let failed = sweep.seeds(8..9).outcome().unwrap_err();
+    let failed = sweep.seeds(8..9).shrink_runs(2_000).outcome().unwrap_err();
     // Either the backup executes another operation, or the primary returns another answer.
     let verdict = failed.text.lines().find(|line| line.starts_with("FAIL  seed ")).unwrap();
     assert!(["  determinism  ", "  reply-match  "].iter().any(|name| verdict.contains(name)));
@@ -219,7 +219,7 @@ impl StateMachine for Cramped {
 #[test]
 fn a_panic_of_the_service_is_reported_with_its_place() {
     let sweep = vsr_sim::sweep::<Cramped>().operations(BankOperations).model(specification);
-    let failed = sweep.seeds(0..300).outcome().unwrap_err();
+    let failed = sweep.seeds(0..300).shrink_runs(2_000).outcome().unwrap_err();
     assert!(failed.text.contains("  no-panic  "), "{failed}");
     assert!(failed.text.contains(" panicked at bank/src/lib.rs:"), "{failed}");
     let size = failed.shrunk.unwrap().size;

@@ -38,7 +38,7 @@ fn values_that_only_resemble_noise_are_compared() {
     assert!(!are_alike("deleted_at", Value::Null, "2024-01-01 00:00:02"));
     assert!(!are_alike("due", "2031-05-01 10:00:00+00", "2024-01-01 00:00:02+00"));
     assert!(!are_alike("used_bytes", 1 << 30, (1 << 30) + 5));
-    assert!(!are_alike("paid", 2, 3) && !are_alike("highestBid", 2, 3));
+    assert!(!are_alike("paid", 2, 3) && !are_alike("highestbid", 2, 3));
     assert!(!are_alike("parent_id", 1, 3));
     assert!(!are_alike("owner", "0f3a9c1e77b2", "1b9d6bcd4a5e"));
     assert!(!are_alike("number", "invoice-0017", "invoice-0018"));

@@ -21,9 +21,8 @@ const RUN: &str = r"[A-Za-z0-9+/.$_-]+";
 static PATTERN: LazyLock<[Regex; 2]> =
     LazyLock::new(|| [TIME, RUN].map(|pattern| Regex::new(pattern).expect("it is valid")));
 
-/// Unlike `nodeid`, these name no ID.
-const WORDS_WITH_ID: [&str; 8] =
-    ["bid", "grid", "invalid", "paid", "prepaid", "unpaid", "valid", "void"];
+/// Unlike `nodeid`, a name with one of these endings is no ID.
+const WORDS_WITH_ID: [&str; 6] = ["bid", "grid", "liquid", "paid", "valid", "void"];
 
 const DAY_SECONDS: u64 = 86_400;
 const TOKEN_LENGTH_MIN: usize = 8;
@@ -85,7 +84,8 @@ fn looks_random(run: &str) -> bool {
 /// Whether the name of a column suggests a reference. Many schemas declare no foreign keys.
 pub(super) fn names_id(column: &str) -> bool {
     let name = column.rsplit(['.', '_']).next().unwrap_or(column);
-    let last_word = &name[name.rfind(char::is_uppercase).unwrap_or(0)..];
-    let is_word = WORDS_WITH_ID.contains(&last_word.to_lowercase().as_str());
+    let lowercase = name.to_lowercase();
+    let is_word =
+        WORDS_WITH_ID.iter().any(|word| lowercase.ends_with(word)) && !name.ends_with("jobid");
     name == "pk" || name.ends_with("Id") || name.ends_with("ID") || name.ends_with("id") && !is_word
 }

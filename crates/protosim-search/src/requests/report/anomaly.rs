@@ -112,12 +112,6 @@ fn saves_deleted_row(trial: &Trial) -> bool {
     !saved.is_disjoint(&tables(trial.call(1 - culprit.side), "DELETE"))
 }
 
-/// SQLite and MySQL store a flag as 0 or 1.
-fn are_counts(one: &Value, other: &Value) -> bool {
-    let is_bit = |value: &Value| matches!(value.as_u64(), Some(0 | 1));
-    one.is_number() && other.is_number() && !(is_bit(one) && is_bit(other))
-}
-
 impl Anomaly {
     pub(super) fn of_race(
         WrongResult { trial, serial, difference, is_skewed, .. }: &WrongResult<'_>,
@@ -126,9 +120,8 @@ impl Anomaly {
         let kinds = || difference.0.iter().map(|mismatch| &mismatch.kind);
         let is_count = |Mismatch { row, kind, .. }: &Mismatch| {
             let MismatchKind::Changed { expected } = kind else { return false };
-            expected
-                .iter()
-                .all(|(cell, value)| row.get(cell).is_some_and(|found| are_counts(found, value)))
+            let was_found = |cell| row.get(cell).is_some_and(Value::is_number);
+            expected.iter().all(|(cell, value)| value.is_number() && was_found(cell))
         };
         let only_one_may_succeed = !serial.iter().any(all_succeed);
         // Two rival edits may add equal rows to a history, but that is not what is wrong.
