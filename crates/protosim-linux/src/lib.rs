@@ -263,7 +263,8 @@ pub fn catch_counter_reads() {
     native::counter::catch_reads();
 }
 
-/// Runs machines faster in a virtual machine, by giving up the CPU's time stamp counter meanwhile.
+/// Runs machines faster in a virtual machine, by giving up the CPU's time stamp counter and `cpuid`
+/// meanwhile.
 ///
 /// If `work` reads a clock other than [`coarse_time`], the rest of it is no faster. It must start
 /// no program on the host, which would inherit the restriction.

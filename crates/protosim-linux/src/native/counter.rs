@@ -1,12 +1,12 @@
-//! Lets the simulator's thread do without the time stamp counter, as its guests must.
+//! Lets the simulator's thread do without the time stamp counter and `cpuid`, as its guests must.
 //!
-//! On x86-64, Linux writes to a control register at each switch between a thread that may use
-//! `rdtsc` and one that may not. A hypervisor traps that write, which makes up a quarter of the
-//! cost of a guest's system call.
+//! On x86-64, Linux writes to a register of the CPU at each switch between a thread that may use
+//! `rdtsc` and one that may not, and to another one for `cpuid`. A hypervisor traps these writes,
+//! which can then cost several times as much as the rest of the switch.
 //!
-//! Guests may never use `rdtsc`, because it would show them the real time. Within `without`, the
-//! simulator's thread gives it up too, so both sides of a switch agree. If the thread reads the
-//! counter after all, a signal handler turns it back on.
+//! Guests may never use either instruction, because it would show them the host. Within `without`,
+//! the simulator's thread gives both up too, so both sides of a switch agree. If the thread executes
+//! one after all, a signal handler turns both back on.
 
 use std::cell::Cell;
 use std::sync::OnceLock;
@@ -16,7 +16,7 @@ use nix::libc;
 use nix::sys::signal::{SaFlags, SigAction, SigHandler, SigSet, Signal, sigaction};
 use tracing::debug;
 
-use super::migration;
+use super::{arch, migration};
 
 #[derive(Clone, Copy, PartialEq, Eq)]
 enum Counter {
@@ -36,11 +36,16 @@ static PREVIOUS_HANDLER: OnceLock<Option<SigAction>> = OnceLock::new();
 /// Returns whether Linux has agreed.
 fn set_mode(mode: i32) -> bool {
     // SAFETY: the call has no pointers.
-    unsafe { libc::prctl(libc::PR_SET_TSC, mode as libc::c_ulong) == 0 }
+    let has_agreed = unsafe { libc::prctl(libc::PR_SET_TSC, mode as libc::c_ulong) == 0 };
+    // The signal handler looks only at the counter, so `cpuid` must never be off alone.
+    if has_agreed {
+        arch::allow_cpuid(mode == libc::PR_TSC_ENABLE);
+    }
+    has_agreed
 }
 
-/// Handles `SIGSEGV` in the simulator. If the counter is off, the cause is probably `rdtsc`, so the
-/// instruction is retried with the counter on. Otherwise the previous handler gets the fault.
+/// Handles `SIGSEGV` in the simulator. If the counter is off, the cause is probably `rdtsc` or
+/// `cpuid`, so the instruction is retried with both on. Otherwise the previous handler gets the fault.
 extern "C" fn on_fault(_: i32) {
     let mut mode = 0;
     // SAFETY: the pointer is valid. The earlier action has been installed before.
@@ -58,7 +63,7 @@ extern "C" fn on_fault(_: i32) {
 pub(crate) fn catch_reads() {
     let action =
         SigAction::new(SigHandler::Handler(on_fault), SaFlags::SA_ONSTACK, SigSet::empty());
-    if !super::arch::HAS_COSTLY_COUNTER_TRAP {
+    if !arch::HAS_COSTLY_COUNTER_TRAP {
         return;
     }
     PREVIOUS_HANDLER.get_or_init(|| {
@@ -116,4 +121,26 @@ pub(crate) fn coarse_time() -> Duration {
 
 pub(super) fn host_time() -> Duration {
     nix::time::ClockId::CLOCK_MONOTONIC_COARSE.now().map(Into::into).unwrap_or_default()
+}
+
+#[cfg(all(test, target_arch = "x86_64"))]
+mod tests {
+    use std::arch::x86_64::__cpuid;
+
+    use super::*;
+
+    #[test]
+    fn thread_can_still_use_cpuid_and_the_clock() {
+        catch_reads();
+        let vendor = __cpuid(0).ebx;
+        without(|| {
+            switch_off();
+            assert_eq!(__cpuid(0).ebx, vendor);
+        });
+        without(|| {
+            switch_off();
+            nix::time::ClockId::CLOCK_MONOTONIC.now().unwrap();
+            assert_eq!(__cpuid(0).ebx, vendor);
+        });
+    }
 }

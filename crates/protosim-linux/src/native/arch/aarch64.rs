@@ -34,6 +34,9 @@ pub(super) const BREAKPOINT_ADVANCE: u64 = 0;
 /// No hypervisor traps the register that hides the counter.
 pub(crate) const HAS_COSTLY_COUNTER_TRAP: bool = false;
 
+/// This CPU has no such instruction.
+pub(crate) const fn allow_cpuid(_: bool) {}
+
 /// The size of `fpsimd_context`.
 pub(crate) const VECTOR_SIZE: u64 = 528;
 

@@ -35,6 +35,14 @@ pub(super) const BREAKPOINT_ADVANCE: u64 = 1;
 /// Whether context switches are slower between a thread that may use `rdtsc` and one that may not.
 pub(crate) const HAS_COSTLY_COUNTER_TRAP: bool = true;
 
+/// Sets whether `cpuid` works in the calling thread, or raises `SIGSEGV`. On a CPU that cannot trap
+/// it, it keeps working, as it does in guests.
+pub(crate) fn allow_cpuid(is_allowed: bool) {
+    const ARCH_SET_CPUID: libc::c_long = 0x1012;
+    // SAFETY: the call has no pointers.
+    unsafe { libc::syscall(libc::SYS_arch_prctl, ARCH_SET_CPUID, libc::c_long::from(is_allowed)) };
+}
+
 /// The size of the vector registers with AVX-512, rounded up. Smaller ones are padded, so that
 /// signal frames have the same addresses on all hosts.
 pub(crate) const VECTOR_SIZE: u64 = 3072;
