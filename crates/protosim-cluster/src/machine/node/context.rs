@@ -45,6 +45,8 @@ pub(crate) struct RunContext {
     pub(crate) clock_offset: Span,
     /// The sum of all `skip-time` faults so far.
     pub(crate) skipped: Cell<Span>,
+    /// Whether services that keep exiting get the long backoff. That ends with the faults.
+    pub(crate) has_long_backoff: Cell<bool>,
     /// Whether each segment with data travels in two parts.
     pub(crate) splits_segments: bool,
     /// Selects the outcome of each power loss.
@@ -94,6 +96,7 @@ impl RunContext {
             age: Span::ZERO,
             clock_offset: config.load.time_of_day,
             skipped: Cell::default(),
+            has_long_backoff: Cell::new(false),
             http_faults: RefCell::default(),
             splits_segments: false,
             keeps: Keeps::default(),

@@ -113,6 +113,8 @@ impl Process for Node {
             }
         }
         self.set_clocks(now, context);
+        let has_long_backoff = self.run_context.has_long_backoff.get();
+        self.machine.supervisor.set_long_backoff(has_long_backoff, self.machine.uptime);
         self.crash_point = None;
         self.has_replied = false;
         self.machine.supervisor.encountered.clear();

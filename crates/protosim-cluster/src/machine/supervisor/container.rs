@@ -199,7 +199,7 @@ impl Supervisor {
         self.set_freezes(kernel, 0);
         if let Some(lifecycle) = &mut self.lifecycle {
             lifecycle.failures = 0;
-            self.backoff.consecutive_quick_exits = 0;
+            self.backoff.reset();
         }
     }
 }

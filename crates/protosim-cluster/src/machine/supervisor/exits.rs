@@ -8,24 +8,16 @@
 
 use std::sync::Arc;
 
-use protosim_engine::engine::Span;
 use protosim_engine::run::{Description, FindingKind, Part};
 use protosim_kernel::{Exit, Job, Machine, Signal};
 
 use super::{AFTER_KILL, CRASH_LOOP, Goal, Purpose, ServiceFailure, Stage, Supervisor, Task};
 use crate::config::Program;
 use crate::machine::event::Event;
-use crate::machine::lifecycle::Lifecycle;
 use crate::machine::output::{self, Tail};
 use crate::property_names::{NO_CRASH, SETUP};
 
 const SIGABRT: Signal = Signal(6);
-
-/// After this many quick exits, the delay of each restart doubles.
-const PROMPT_RESTARTS: u32 = 5;
-
-/// Keeps the doubling from overflowing.
-const MAX_DOUBLINGS: u32 = 16;
 
 /// A process that has died of a fault, or has aborted.
 pub(crate) struct Crash {
@@ -115,7 +107,7 @@ impl Supervisor {
             Purpose::Service(_) if task.may_exit || self.is_catching_up() => {
                 self.was_excused |= self.is_catching_up();
                 self.stage = Stage::Stopped;
-                self.wait_until = Some(now + self.restart_delay(now).as_ns());
+                self.wait_until = Some(now + self.backoff.on_exit(now).as_ns());
                 if !is_success {
                     self.count_failure(ServiceFailure { exit, cause: death.cause });
                 }
@@ -181,24 +173,6 @@ impl Supervisor {
         } else {
             "If it exits on purpose, and relies on a supervisor, set `restart`."
         }
-    }
-
-    /// The time until a service that has just exited starts again.
-    fn restart_delay(&mut self, now: u64) -> Span {
-        let backoff = &mut self.backoff;
-        if now.saturating_sub(backoff.last_start) < CRASH_LOOP.as_ns() {
-            backoff.consecutive_quick_exits += 1;
-        } else {
-            backoff.consecutive_quick_exits = 0;
-        }
-        if self.lifecycle.is_some() {
-            // Docker also counts the exit that ends a long life.
-            backoff.consecutive_quick_exits = backoff.consecutive_quick_exits.max(1);
-            let doublings = (backoff.consecutive_quick_exits - 1).min(MAX_DOUBLINGS);
-            return Lifecycle::restart_delay(doublings).min(backoff.max_delay);
-        }
-        let doublings = backoff.consecutive_quick_exits.saturating_sub(PROMPT_RESTARTS);
-        self.timeout.times(1 << doublings.min(MAX_DOUBLINGS)).min(backoff.max_delay)
     }
 
     /// Judges the crash of any process of a job. Returns whether it ends the run.

@@ -5,6 +5,7 @@
 //!
 //! - `startup`: runs the setup, starts the services, and tests readiness.
 //! - `exits`: decides whether an exit or a crash leads to a restart or fails the run.
+//! - `backoff`: delays those restarts.
 //! - `faults`: applies kills, power losses, stalls and disk errors.
 //! - `processes`: kills a single process.
 //! - `container`: adds what a container engine does, such as pauses and health checks.
@@ -12,6 +13,7 @@
 //! - `status`: explains why a machine is stuck.
 //! - `warm_starts`: decides which programs may resume a saved start.
 
+mod backoff;
 mod container;
 mod exits;
 mod faults;
@@ -28,12 +30,14 @@ use protosim_engine::engine::Span;
 use protosim_engine::run::{NOT_SIMULATED, RunningProgram};
 use protosim_kernel::{Exit, Job, WarmStart};
 
+pub(crate) use self::backoff::LONG_FAULT;
+use self::backoff::RestartBackoff;
 pub use self::exits::Exited;
 pub(crate) use self::exits::{Crash, exit_text};
 pub use self::logs::FACT;
 use self::processes::KilledProcess;
 pub use self::status::StatusReport;
-use crate::config::{Config, FaultKind, FaultMix, MachineConfig, Program};
+use crate::config::{Config, FaultKind, MachineConfig, Program};
 use crate::machine::event::Event;
 use crate::machine::lifecycle::Lifecycle;
 use crate::machine::output::{Panic, Tail};
@@ -44,9 +48,6 @@ const AFTER_KILL: Span = Span::from_ms(1);
 
 /// A service that exits within this time after its start is in a crash loop.
 pub(crate) const CRASH_LOOP: Span = Span::from_secs(10);
-
-/// The longest backoff of a service in a crash loop, as in Docker.
-const MAX_RESTART_DELAY: Span = Span::from_secs(60);
 
 /// How far a machine gets by itself.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
@@ -103,27 +104,6 @@ struct Task {
     killed_at: Option<u64>,
 }
 
-/// Delays the restart of services that keep exiting.
-#[derive(Clone, Debug)]
-struct RestartBackoff {
-    last_start: u64,
-    consecutive_quick_exits: u32,
-    max_delay: Span,
-}
-
-impl RestartBackoff {
-    fn new(cluster: &Config, is_container: bool) -> Self {
-        // Outside of containers, only the long outages of the application mix need a backoff. It
-        // must leave room for a few restarts within the recovery timeout.
-        let max_delay = if is_container || cluster.faults.mix == FaultMix::Application {
-            MAX_RESTART_DELAY.min(cluster.recovery_timeout().percent(30)).max(cluster.timeout)
-        } else {
-            cluster.timeout
-        };
-        Self { last_start: 0, consecutive_quick_exits: 0, max_delay }
-    }
-}
-
 /// How a service has failed, without details that vary between attempts.
 #[derive(Clone, Debug, PartialEq, Eq)]
 struct ServiceFailure {
@@ -149,7 +129,7 @@ enum Stage {
 pub struct Supervisor {
     /// The machine's programs, with the parameters of this run.
     pub config: Arc<MachineConfig>,
-    /// The cluster's timeout. The delays of restarts and probes scale with it.
+    /// The cluster's timeout. The delays of probes scale with it.
     timeout: Span,
     backoff: RestartBackoff,
     pub(crate) goal: Goal,
