@@ -3,7 +3,7 @@
 use super::comparison::{Comparison, Cost};
 use crate::scenario::Scenario;
 use crate::scenario::phases::{LATE_REQUESTS, Run};
-use protosim_engine::engine::Span;
+use protosim_engine::engine::{NodeSet, Span};
 use protosim_engine::run::{Ended, FindingKind};
 
 /// How many times the cost without faults a recovered cluster may need. In 197 drawn runs, the core
@@ -24,7 +24,9 @@ impl Run<'_> {
         let (now, core, environment) =
             (self.driver.world.now(), self.core_replicas(), self.environment());
         self.monitor_mut().checkers_mut().begin_liveness(now, core, &environment);
+        let unhealed = NodeSet::first(self.driver.scenario.cluster.replicas).difference(self.core);
         let sent = self.monitor().sent_by(self.core);
+        let sent_by_unhealed = self.monitor().sent_by(unhealed);
         self.driver.assign_late(LATE_REQUESTS);
         while !self.driver.clients_are_done() {
             self.driver.assign();
@@ -35,14 +37,17 @@ impl Run<'_> {
             packets: self.monitor().sent_by(self.core) - sent,
             time: self.driver.world.now().since(now),
         };
+        let retries = self.monitor().sent_by(unhealed) - sent_by_unhealed;
         match self.comparison {
-            Comparison::With(reference) => self.refuse_expensive(cost, reference)?,
+            Comparison::With(reference) => self.refuse_expensive(cost, reference, retries)?,
             Comparison::None | Comparison::Measure => self.cost = Some(cost),
         }
         self.idle()
     }
 
-    fn refuse_expensive(&mut self, cost: Cost, reference: Cost) -> Result<(), Ended> {
+    /// `retries` counts the packets of the replicas that are not healed. One that hears no reply
+    /// keeps asking at the pace of its timeouts, and the core may answer each packet once.
+    fn refuse_expensive(&mut self, cost: Cost, reference: Cost, retries: u64) -> Result<(), Ended> {
         let cluster = &self.driver.scenario.cluster;
         // The pauses of clients and the longest delays are random.
         let Scenario { workload, network, disk, .. } = self.driver.scenario;
@@ -56,7 +61,7 @@ impl Run<'_> {
         // Heartbeats continue while a client waits, and each is answered.
         let heartbeats = cost.time.as_ns() / cluster.timeouts.send_commit.as_ns() + 1;
         let packets_max =
-            reference.packets * FACTOR + 2 * heartbeats * u64::from(cluster.replicas - 1);
+            reference.packets * FACTOR + 2 * heartbeats * u64::from(cluster.replicas - 1) + retries;
         if cost.packets <= packets_max && cost.time <= time_max {
             return Ok(());
         }
