@@ -22,8 +22,17 @@ use super::script::Script;
 use super::settings::Store;
 use super::templates::{Command, Owner};
 
-/// For an owner and a place in its dump, the command from which on that place differs.
-pub(super) type Culprits = BTreeMap<(Owner, String), Command>;
+/// What has made a difference.
+#[derive(Clone, Debug)]
+pub(super) enum Culprit {
+    /// It first appears with this command, at this path. Later commands may move it up or down.
+    Command { command: Command, path: String },
+    /// One event has damaged many sequences, whatever their commands.
+    Widespread,
+}
+
+/// For an owner and a place in its dump, the culprit of the difference there.
+pub(super) type Culprits = BTreeMap<(Owner, String), Culprit>;
 
 /// The most commands and the most differences in a message.
 const COMMANDS: usize = 20;
@@ -123,9 +132,12 @@ impl Report<'_> {
                 message.push(self.commands(&[owner]));
             }
             message.extend(self.values(&differences));
-            message.extend(culprits.get(&(owner, path.clone())).map(|command| {
-                let name = self.store.templates.name(command);
-                Part::prose(format!("The difference first appears with `{name}`."))
+            message.extend(culprits.get(&(owner, path.clone())).map(|culprit| match culprit {
+                Culprit::Command { command, .. } => {
+                    let name = self.store.templates.name(command);
+                    Part::prose(format!("The difference first appears with `{name}`."))
+                }
+                Culprit::Widespread => Part::prose("Many sequences also differ at other paths."),
             }));
             let finding = self.finding(property, place.clone(), message);
             places.extend(possible_places(path, &self.shared_commands(owners)));
@@ -212,7 +224,10 @@ impl Report<'_> {
     /// The place of a signature: a path, and the name of the command that makes it differ.
     fn place(&self, owner: Owner, path: &str, culprits: &Culprits) -> String {
         match culprits.get(&(owner, path.to_owned())) {
-            Some(command) => blame(path, self.store.templates.name(command)),
+            Some(Culprit::Command { command, path }) => {
+                blame(path, self.store.templates.name(command))
+            }
+            Some(Culprit::Widespread) => "many paths".to_owned(),
             None => path.to_owned(),
         }
     }

@@ -3,11 +3,12 @@
 //! Several bugs can damage one path of a dump, such as the length of a queue. The command tells them
 //! apart, so it is a part of the signature.
 //!
-//! One trial runs every prefix of a few differing sequences, and repeats the event of the comparison
+//! A trial runs every prefix of a few differing sequences, and repeats the event of the comparison
 //! with the store at rest. A difference that needs a race, a large state or a well-timed fault does
 //! not show there. It belongs to no particular command, and keeps a signature without one.
 
 use std::collections::{BTreeMap, BTreeSet};
+use std::path::Path;
 
 use protosim_cluster::config::FaultKind;
 
@@ -15,11 +16,16 @@ use super::copies::{self, Prefix};
 use crate::store::cause::Cause;
 use crate::store::coordinator::{Trial, Twins};
 use crate::store::dump::{Difference, Dump};
-use crate::store::report::{Culprits, Report};
+use crate::store::report::{Culprit, Culprits, Report};
 use crate::store::templates::{Batch, Command, Owner, SequenceId};
 
 /// The most sequences that are tried for one path.
 const TRIED_MAX: usize = 6;
+
+/// Differences without a command have one cause if they are in this many sequences and places, as
+/// when a log is cut off or a replica stops following.
+const WIDESPREAD_SEQUENCES: usize = 20;
+const WIDESPREAD_PLACES: usize = 3;
 
 /// The culprits of the places at which `owners` differ from `expected`.
 pub(super) fn find(
@@ -53,21 +59,95 @@ pub(super) fn find(
             prefixes.extend(lengths.map(|length| Prefix { original: *original, length }));
         }
     }
-    let places = differing_places(report, twins, batches, &prefixes);
 
+    let unexplained = |culprits: &Culprits| -> Vec<_> {
+        let all = stand_ins.iter().flat_map(|(place, stand_ins)| {
+            stand_ins.keys().map(move |id| (Some(*id), (*place).clone()))
+        });
+        all.filter(|key| !culprits.contains_key(key)).collect()
+    };
+    let mut culprits = blame(report, twins, batches, &prefixes, &stand_ins);
+    // Maintenance may be needed for a difference. But a snapshot also cures a change that was never
+    // logged, and in a trial it begins at another moment.
+    let has_maintenance = batches.iter().any(|batch| batch.count(None) > 0);
+    if has_maintenance && !unexplained(&culprits).is_empty() {
+        let plain = without_maintenance(batches);
+        for (key, culprit) in blame(report, twins, &plain, &prefixes, &stand_ins) {
+            culprits.entry(key).or_insert(culprit);
+        }
+    }
+
+    let rest = unexplained(&culprits);
+    if is_widespread(&rest) {
+        culprits.extend(rest.into_iter().map(|key| (key, Culprit::Widespread)));
+    }
+    culprits
+}
+
+/// Makes one trial. `stand_ins` has the sequences that differ at each place, each with the one whose
+/// `prefixes` are tried for it.
+fn blame(
+    report: &Report<'_>,
+    twins: Twins<'_>,
+    batches: &[Batch],
+    prefixes: &[Prefix],
+    stand_ins: &BTreeMap<&String, BTreeMap<SequenceId, SequenceId>>,
+) -> Culprits {
+    let places = differing_places(report, twins, batches, prefixes);
     let mut culprits = Culprits::new();
     for (place, stand_ins) in stand_ins {
         for (id, stand_in) in stand_ins {
-            // Earlier damage may have been overwritten, so the search begins with the whole.
-            let longest_first = prefixes.iter().zip(&places).rev();
-            let tried = longest_first.filter(|(prefix, _)| prefix.original == stand_in);
-            if let Some((shortest, _)) = tried.take_while(|(_, at)| at.contains(place)).last() {
-                let command = own(batches, stand_in)[shortest.length - 1];
-                culprits.insert((Some(id), place.clone()), command.clone());
+            let tried = prefixes.iter().zip(&places);
+            let tried = tried.filter(|(prefix, _)| prefix.original == *stand_in);
+            if let Some((length, path)) = onset(place, tried.map(|(_, at)| at).collect()) {
+                let command = own(batches, *stand_in)[length - 1].clone();
+                culprits.insert((Some(*id), (*place).clone()), Culprit::Command { command, path });
             }
         }
     }
     culprits
+}
+
+/// Whether these places of sequences are too many and too different for bugs of single commands.
+fn is_widespread(differences: &[(Owner, String)]) -> bool {
+    let mut first_places = BTreeMap::new();
+    for (owner, place) in differences {
+        first_places.entry(owner).or_insert(place);
+    }
+    let places: BTreeSet<_> = first_places.values().collect();
+    first_places.len() >= WIDESPREAD_SEQUENCES && places.len() >= WIDESPREAD_PLACES
+}
+
+fn without_maintenance(batches: &[Batch]) -> Vec<Batch> {
+    let mut batches = batches.to_vec();
+    for batch in &mut batches {
+        batch.commands.retain(|command| command.owner.is_some());
+    }
+    batches
+}
+
+/// The length of the prefix with which the difference at `place` begins, and its place there.
+/// `by_length` has the differing places of each prefix, from the one with a single command on.
+fn onset(place: &str, by_length: Vec<&BTreeSet<String>>) -> Option<(usize, String)> {
+    // Earlier damage may have been overwritten, so the search begins with the whole sequence.
+    let mut shorter = by_length.into_iter().enumerate().rev();
+    let (index, whole) = shorter.next()?;
+    let mut onset = (index + 1, whole.get(place)?);
+    for (index, places) in shorter {
+        // A later command may only change the form of the damage, as by filling a lost object again.
+        let (_, later) = onset;
+        let Some(earlier) = places.get(later).or_else(|| places.iter().find(|at| nest(at, later)))
+        else {
+            break;
+        };
+        onset = (index + 1, earlier);
+    }
+    Some((onset.0, onset.1.clone()))
+}
+
+/// Whether one of two paths is below the other.
+fn nest(one: &str, other: &str) -> bool {
+    Path::new(one).starts_with(other) || Path::new(other).starts_with(one)
 }
 
 fn own(batches: &[Batch], id: SequenceId) -> Vec<&Command> {
@@ -136,6 +216,29 @@ fn differing_places(
 #[cfg(test)]
 mod tests {
     use super::*;
+
+    #[test]
+    fn difference_begins_where_its_object_first_differs_without_a_break() {
+        let onset_of = |place, prefixes: &[&[&str]]| {
+            let places = |all: &&[&str]| all.iter().map(|place| (*place).to_owned()).collect();
+            let by_length: Vec<_> = prefixes.iter().map(places).collect();
+            onset(place, by_length.iter().collect())
+        };
+        let refilled: &[&[&str]] = &[&["hash"], &[], &["hash"], &["hash/ttl"]];
+        assert_eq!(onset_of("hash/ttl", refilled), Some((3, "hash".to_owned())));
+        let two_bugs: &[&[&str]] = &[&["hash/size"], &["hash/size", "hash/ttl"]];
+        assert_eq!(onset_of("hash/ttl", two_bugs), Some((2, "hash/ttl".to_owned())));
+        assert_eq!(onset_of("list", two_bugs), None);
+    }
+
+    #[test]
+    fn damage_is_widespread_only_in_many_sequences_at_several_places() {
+        let damage = |sequences: u16, places: u16| -> Vec<_> {
+            (0..sequences).map(|id| (Some(SequenceId(id)), (id % places).to_string())).collect()
+        };
+        assert!(is_widespread(&damage(20, 3)));
+        assert!(!is_widespread(&damage(19, 3)) && !is_widespread(&damage(500, 2)));
+    }
 
     #[test]
     fn sequence_is_tried_unless_it_has_all_commands_of_a_shorter_one() {
