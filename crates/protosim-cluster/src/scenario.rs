@@ -14,7 +14,7 @@ use protosim_engine::scenario::Action;
 use protosim_engine::scenario::source_location::Path;
 use protosim_engine::scenario::validate::Validation;
 use protosim_engine::sut;
-use protosim_kernel::{Machine, Persistence};
+use protosim_kernel::{CrashState, Machine, Persistence};
 use protosim_linux::CodeLocation;
 use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
@@ -155,7 +155,7 @@ pub struct Section {
     pub idle_traffic: bool,
     /// Which unsynced changes survive a power loss.
     #[serde(skip_serializing_if = "Keeps::is_default")]
-    pub(crate) keeps: Keeps,
+    pub keeps: Keeps,
     /// The input of workloads that have their own, by the name of the workload.
     #[serde(skip_serializing_if = "BTreeMap::is_empty")]
     pub workloads: BTreeMap<String, Value>,
@@ -253,7 +253,7 @@ impl std::fmt::Debug for Fixed {
 /// What survives a power loss, apart from what was synced.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 #[serde(rename_all = "kebab-case")]
-pub(crate) enum Keeps {
+pub enum Keeps {
     /// Random changes. Each number is another draw.
     Drawn(u32),
     /// No change.
@@ -266,6 +266,9 @@ pub(crate) enum Keeps {
     Contents,
     /// All changes.
     Everything,
+    /// All changes but one block of a file that has several new ones. The number counts those blocks
+    /// from 0, and starts over after the last one. Without such a file, the changes are random.
+    AllButBlock(u32),
     /// For each power loss of a machine, the index of one of the states that `explore --durability`
     /// tries at that moment. State 0, and any further power loss, keeps everything.
     Listed(Vec<usize>),
@@ -296,6 +299,14 @@ impl Keeps {
             Self::Sizes => Persistence::Sizes,
             Self::Contents => Persistence::Contents,
             Self::Everything => Persistence::Everything,
+            Self::AllButBlock(number) => {
+                let mut states = machine.crash_states(&|_| true);
+                states.retain(CrashState::lacks_one_block);
+                match (*number as usize).checked_rem(states.len()) {
+                    Some(index) => Persistence::Chosen(states.swap_remove(index)),
+                    None => Persistence::Random,
+                }
+            }
             Self::Listed(indexes) => {
                 let mut states = machine.crash_states(&|_| true);
                 // The list can be shorter after shrinking, or after a change of the program.
@@ -409,7 +420,7 @@ impl sut::Cluster for Section {
     /// Replaces a random power loss by fixed ones. Those that are easiest to explain come first.
     fn plainer(&self) -> Vec<Self> {
         let plain = match self.keeps {
-            Keeps::Drawn(_) | Keeps::Listed(_) => {
+            Keeps::Drawn(_) | Keeps::AllButBlock(_) | Keeps::Listed(_) => {
                 vec![Keeps::Everything, Keeps::Names, Keeps::Nothing]
             }
             // The shrinker may only have assumed that data must be lost.

@@ -78,6 +78,13 @@ impl CrashState {
     pub fn is_torn(&self) -> bool {
         self.files.iter().any(|file| !matches!(file.landed, Landed::Nothing | Landed::Size))
     }
+
+    /// Whether it loses one whole block of a file, and nothing else.
+    #[must_use]
+    pub fn lacks_one_block(&self) -> bool {
+        let [LostContents { landed, .. }] = &self.files[..] else { return false };
+        matches!(landed, Landed::AllBut(_)) && !landed.splits_block()
+    }
 }
 
 /// The crash states in which only the paths that are `at_risk` lose contents. The first one loses

@@ -99,6 +99,14 @@ impl<'a> Faults<'a> {
         self.plan.push_for(step, 2, 20, "the store is killed at a rename");
     }
 
+    /// The primary loses power during its `nth` sync since the start of `batch`.
+    pub(super) fn interrupt_sync(&mut self, batch: &Batch, nth: u64) {
+        let nodes = self.primary.clone();
+        let step = next(event("Syncing", nth, Some(nodes.clone())), Fault::PowerLoss { nodes });
+        self.wait_for(batch);
+        self.plan.push_for(step, 2, 20, "the power fails during a sync");
+    }
+
     /// The primary's disk fails during `batch` or a later one, until it has given a few errors.
     pub(super) fn fail_disk(&mut self, batch: &Batch, how: DiskFault) {
         let node = self.primary.clone();

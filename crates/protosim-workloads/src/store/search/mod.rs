@@ -13,7 +13,7 @@ use std::ops::Range;
 use std::sync::Arc;
 
 use protosim_cluster::config::{Config, FaultKind};
-use protosim_cluster::scenario::{Scenario, Section};
+use protosim_cluster::scenario::{Keeps, Scenario, Section};
 use protosim_cluster::search::{Draw, Search, Searches, Share};
 use protosim_engine::engine::{NodeIndex, Seed, Span, Stream, Time};
 use protosim_engine::names::NodeNames;
@@ -49,6 +49,9 @@ const STOP_AFTER_DISK_PPM: u32 = 250_000;
 
 /// The kills in one run, each at another rename.
 const RENAMES_PER_RUN: usize = 3;
+
+/// The most blocks that a power loss can single out: 16 in each of four files.
+const BLOCKS_MAX: u64 = 64;
 
 /// Faults end with the batches, which may be late by up to this many timeouts.
 const LATENESS_TIMEOUTS: u64 = 30;
@@ -162,6 +165,10 @@ fn scenario(draw: &Draw<'_>, store: &Store, theme: Theme, turn: u64) -> Scenario
     section.clients = Some(clients);
     section.workloads.insert(NAME.to_owned(), Script { batches, backup, ending }.to_json());
     section.fresh = stream.chance_ppm(FRESH_PPM) && !is_calm;
+    if theme == Theme::TornWrites {
+        // Random draws hardly ever single out one block of many, so the turns go through them.
+        section.keeps = Keeps::AllButBlock(small(turn % BLOCKS_MAX));
+    }
     section.strict = overrides.profile == Profile::HarshDisk;
     let lateness = config.timeout.times(LATENESS_TIMEOUTS).plus(store.pause.times(2));
     let mut scenario = Scenario {
@@ -210,6 +217,8 @@ struct Targets {
     disk_fault: Option<usize>,
     /// The batches from which a kill counts the renames.
     renames: Vec<usize>,
+    /// The batches from which a power loss counts the syncs.
+    syncs: Vec<usize>,
     /// The batches that a replica misses.
     absence: Range<usize>,
 }
@@ -265,6 +274,11 @@ fn arrange(
             targets.absence = load.index_between(0, 30)..load.add_bulk(percent);
         }
         Theme::Backup => {}
+        Theme::TornWrites => {
+            // The first batch creates the objects, which changes the most blocks at once.
+            targets.syncs = vec![0, stream.place(load.batches.len())];
+            targets.syncs.dedup();
+        }
     }
 
     load.schedule(pace(config));
@@ -292,6 +306,11 @@ fn aim(
     }
     for (nth, index) in (first_rename(turn)..).zip(&targets.renames) {
         faults.kill_at_rename(&batches[*index], nth);
+    }
+    for index in &targets.syncs {
+        // A commit may take several syncs.
+        let nth = if *index == 0 { 1 } else { stream.magnitude(1, 7) };
+        faults.interrupt_sync(&batches[*index], nth);
     }
     for index in &targets.stops {
         faults.stop(&batches[*index]);
@@ -332,7 +351,12 @@ fn add_faults(
         // Stalls widen the windows in which overlapping commands race.
         Theme::Overlap => 400_000,
         Theme::Stops | Theme::Maintenance => MIXED_PPM,
-        Theme::Disk | Theme::Renames | Theme::CatchUp | Theme::Deep | Theme::Backup => 0,
+        Theme::Disk
+        | Theme::Renames
+        | Theme::CatchUp
+        | Theme::Deep
+        | Theme::Backup
+        | Theme::TornWrites => 0,
     };
     let mut has_stalls = store.may_stall() && plan.stream.chance_ppm(stall_ppm);
     // The other stops are aimed at batches, and each further one costs a twin.

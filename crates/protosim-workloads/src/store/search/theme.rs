@@ -28,22 +28,24 @@ pub(super) enum Theme {
     Deep,
     /// A backup runs undisturbed by faults, and is restored.
     Backup,
+    /// The power fails during syncs, and all blocks but one have reached the disk.
+    TornWrites,
 }
 
 /// The themes of the first seeds. Each comes once before any repeats, because a minute may buy only
 /// a few seeds.
 #[rustfmt::skip]
-const DECK: [Theme; 18] = {
-    use Theme::{Backup, CatchUp, Deep, Disk, Maintenance, Overlap, Renames, Stops};
+const DECK: [Theme; 19] = {
+    use Theme::{Backup, CatchUp, Deep, Disk, Maintenance, Overlap, Renames, Stops, TornWrites};
     [
-        Stops, Disk, Maintenance, CatchUp, Deep, Renames, Overlap, Backup,
+        Stops, Disk, Maintenance, CatchUp, Deep, Renames, Overlap, Backup, TornWrites,
         Disk, Stops, CatchUp, Maintenance, Overlap, Backup,
         Disk, Stops, CatchUp, Maintenance,
     ]
 };
 
 impl Theme {
-    pub(super) const ALL: [Self; 8] = [
+    pub(super) const ALL: [Self; 9] = [
         Self::Stops,
         Self::Disk,
         Self::Renames,
@@ -52,6 +54,7 @@ impl Theme {
         Self::CatchUp,
         Self::Deep,
         Self::Backup,
+        Self::TornWrites,
     ];
 
     /// The name of its search.
@@ -65,6 +68,7 @@ impl Theme {
             Self::CatchUp => "store-catch-up",
             Self::Deep => "store-deep",
             Self::Backup => "store-backup",
+            Self::TornWrites => "store-torn-writes",
         }
     }
 
@@ -114,6 +118,7 @@ impl Theme {
             Self::CatchUp => config.load.servers.len() > 1,
             Self::Deep => has_sequences && store.bulk_commands > 0,
             Self::Backup => store.has_backup,
+            Self::TornWrites => allows(FaultKind::PowerLoss),
         }
     }
 }
