@@ -160,10 +160,13 @@ impl FaultsTable {
             return Vec::new();
         }
         let mut spared = vec![Kill, PowerLoss, Upgrade, Disk, BitRot];
-        if server.table.mock.is_none() && !survives_restart(server) {
+        let wanted = self.machines.get(server.group);
+        // Whether any other server survives a restart shows only when it runs.
+        let is_settled = server.table.container.is_some() || wanted.is_some();
+        if server.table.mock.is_none() && is_settled && !survives_restart(server) {
             spared.push(Terminate);
         }
-        if let Some(wanted) = self.machines.get(server.group) {
+        if let Some(wanted) = wanted {
             spared.retain(|kind| !wanted.get_ref().contains(kind));
         }
         spared
@@ -197,7 +200,7 @@ impl FaultsTable {
     }
 }
 
-/// Whether a trusted server can restart in good order. Only an image says how to stop its program,
+/// Whether a trusted server is known to restart in good order. Only an image says how to stop its program,
 /// and a `tmpfs` often holds the files of a test database.
 fn survives_restart(server: &Server<'_>) -> bool {
     let Some(definition) = &server.table.container else { return false };

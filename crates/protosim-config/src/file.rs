@@ -104,7 +104,8 @@ pub(crate) struct Group {
     /// Additional host names.
     #[serde(default)]
     pub(crate) aliases: Vec<Text>,
-    /// Marks a dependency that is not under test. It suffers outages, but never loses its data.
+    /// Marks a dependency that is not under test. It suffers outages and orderly restarts, but
+    /// never loses its data.
     #[serde(default)]
     pub(crate) trusted: bool,
     /// Makes the machine a mock of an HTTP API, such as a payment provider. Use it instead of

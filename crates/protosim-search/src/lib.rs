@@ -44,12 +44,12 @@ pub fn table() -> Searches {
         .with(calm::Calm, Share::Any)
         .with(orders::Orders, Share::Any)
         .with(delays::Delays, Share::Any)
+        .with(processes::Processes, Share::Lap { turn: 4 })
         .with(round_trips::RoundTrips, Share::Lap { turn: 4 })
         .with(recovery::Recovery, Share::Lap { turn: 2 })
+        .with(outages::Outages, Share::Lap { turn: 1 })
         .with(http::Http, Share::Lap { turn: 1 })
         .with(files::Files, Share::Lap { turn: 2 })
-        .with(processes::Processes, Share::Lap { turn: 4 })
-        .with(outages::Outages, Share::Lap { turn: 1 })
         .with(leaks::Leaks, Share::Slots(&[34, 49, 64, 79, 94]))
         .with(idle::Idle, Share::Slots(&[35, 50, 65, 80, 95]))
         .with(focus::Focus, Share::Any)
@@ -77,7 +77,7 @@ mod tests {
     fn application_gets_its_whole_lap_before_any_soak_test() {
         let all = searches(&Fixture::new(FaultMix::Application), SLOT_COUNT);
         let first = |name| all.iter().position(|other| other == name).unwrap();
-        let order = ["round-trips", "recovery", "http", "outages", "leaks", "idle"].map(first);
+        let order = ["round-trips", "recovery", "outages", "http", "leaks", "idle"].map(first);
         assert!(order.is_sorted() && order[3] < 20, "{order:?}");
     }
 

@@ -82,6 +82,22 @@ fn service_restarts_while_its_dependency_is_down() {
 }
 
 #[test]
+fn trusted_server_restarts_only_if_it_saves_its_data() {
+    let restarts_with = |on_stop: &str| {
+        let project = application(WORK);
+        let server = guest_command("round_trips::echo");
+        project.write("db", format!("trap '{on_stop}; exit' TERM; {server} & wait"));
+        project.write(
+            "protosim.toml",
+            project.read("protosim.toml").replace(&server, "bash {dir}/db"),
+        );
+        drawn_steps(&project, 7).iter().any(|step| step["why"] == "a dependency restarts")
+    };
+    assert!(restarts_with("echo >saved; sync saved"));
+    assert!(!restarts_with("echo stopping >log"));
+}
+
+#[test]
 fn replicas_get_different_wall_clocks_and_faults_while_they_catch_up() {
     let project = Project::new("replicas", "machines.db = { run = 'sleep 9999', count = 3 }");
     let steps: Vec<_> = (0..6).flat_map(|seed| drawn_steps(&project, seed)).collect();

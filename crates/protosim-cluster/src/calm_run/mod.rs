@@ -39,6 +39,9 @@ pub struct CalmRun {
     pub packets: PacketLog,
     /// The files and the processes of the servers.
     pub servers: ServerLog,
+    /// The trusted servers that may restart although their faults do not say so, because they have
+    /// saved their data when they were asked to stop.
+    pub restartable: NodeSet,
     /// The values of `cluster.experiment` that are worth a seed each.
     pub experiments: Vec<Value>,
 }
@@ -53,6 +56,7 @@ impl Default for CalmRun {
             tests: Tests::default(),
             packets: PacketLog::default(),
             servers: ServerLog::default(),
+            restartable: NodeSet::EMPTY,
             experiments: Vec::new(),
         }
     }

@@ -116,11 +116,13 @@ impl Supervisor {
             task.killed_at = self.config.grace.map(|grace| now + grace.as_ns());
 
             let signal = self.lifecycle.as_ref().map_or(SIGTERM, |own| own.config.stop_signal);
-            if !kernel.ignores_as_init(*job, signal) {
-                kernel.signal(*job, signal);
-            } else if self.config.is_trusted {
-                // A dependency stops in good order even if a shell wraps it.
+            let is_ignored = kernel.ignores_as_init(*job, signal);
+            if self.config.is_trusted && (is_ignored || self.lifecycle.is_none()) {
+                // A dependency stops in good order even if a container's shell wraps it. Without an
+                // image that names the right signal, all its processes get one, as under systemd.
                 kernel.signal_all(*job, signal);
+            } else if !is_ignored {
+                kernel.signal(*job, signal);
             } else {
                 let name = &task.program.name;
                 let note = format!("sees that {name} ignores the signal, as process 1");
