@@ -152,6 +152,15 @@ fn runs_around_scenarios_can_be_written_and_read() {
     assert!(second > 20, "{second}");
 }
 
+/// A new disk would join the foreign cluster.
+#[test]
+fn runs_around_a_foreign_replica_lose_no_disk() {
+    let overrides = Overrides { profile: Profile::Around, ..Overrides::default() };
+    let all = (0..20_000).map(|number| draw(number, &overrides));
+    let foreign = all.filter(|drawn| drawn.cluster.foreign.is_some()).take(4);
+    assert_eq!(Vec::from_iter(foreign.map(|drawn| drawn.budget)), [Budget::Nothing; 4]);
+}
+
 fn judged(profile: Profile) -> usize {
     let overrides = Overrides { profile, ..Overrides::default() };
     let scenarios = (0..400).map(|number| draw::scenario(Seed::new(number), &overrides));

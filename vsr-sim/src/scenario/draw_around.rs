@@ -120,8 +120,10 @@ fn join(
     } else if steps.iter().any(|step| is_rollback(step.action.fault())) {
         cluster.distrust = Some(Distrust::All);
     }
-    // Without one of its members, a cluster may not survive corruption on another.
-    let budget = match (is_restored || cluster.removal.is_some(), drawn.budget) {
+    // Without one of its members, a cluster may not survive corruption on another. And a new disk
+    // cannot tell its own cluster from a foreign one.
+    let lacks_member = is_restored || cluster.removal.is_some() || cluster.foreign.is_some();
+    let budget = match (lacks_member, drawn.budget) {
         (true, _) => Budget::Nothing,
         (false, Budget::ByHand) => draw_disks::draw_budget(stream),
         (false, budget) => budget,
