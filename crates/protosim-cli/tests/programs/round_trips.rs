@@ -55,7 +55,7 @@ fn late_replies_outlast_the_timeout_of_the_caller() {
 
 #[test]
 fn summary_lists_the_untried_faults() {
-    application(WORK).run("sweep --seeds 1..2").exits(exit::OK).has_in_order(&[
+    application(WORK).run("sweep --seeds 3..4").exits(exit::OK).has_in_order(&[
         "2 distinct · 2 of 14 faults tried",
         "`app -> db: get`: all but caller killed, late reply, lost reply, outage, reset,",
         "1 of 12 runs with planned faults · the rest takes about",
@@ -91,7 +91,8 @@ fn trusted_server_restarts_only_if_it_saves_its_data() {
             "protosim.toml",
             project.read("protosim.toml").replace(&server, "bash {dir}/db"),
         );
-        drawn_steps(&project, 7).iter().any(|step| step["why"] == "a dependency restarts")
+        // The first seed of `outages` follows a kill, four round trips and two recoveries.
+        drawn_steps(&project, 9)[0]["why"] == "a dependency restarts"
     };
     assert!(restarts_with("echo >saved; sync saved"));
     assert!(!restarts_with("echo stopping >log"));
