@@ -214,6 +214,8 @@ pub(crate) struct Fixed {
     pub(crate) drawn: Drawn,
     /// Whether the seed has chosen the number of requests, and not the user.
     pub(crate) has_drawn_requests: bool,
+    /// Whether its faults rely on something that the calm run has shown for its own settings.
+    pub(crate) keeps_first_settings: bool,
     /// All faults that seeds like this one aim at round trips, each with zero hits.
     pub(crate) round_trip_plan: BTreeMap<String, Hits>,
     /// Its entry of a lap, if it has one.
@@ -361,6 +363,11 @@ impl Section {
     /// Records what the seed was meant to inject.
     pub const fn set_drawn(&mut self, drawn: Drawn) {
         self.fixed.drawn = drawn;
+    }
+
+    /// Keeps the seed from drawing other values of parameters than those of the calm run.
+    pub const fn keep_first_settings(&mut self) {
+        self.fixed.keeps_first_settings = true;
     }
 
     /// Records all faults that seeds like this one aim at round trips. This changes only reports.

@@ -42,7 +42,9 @@ impl Cluster {
             return scenario;
         }
 
-        scenario.cluster.settings = self.draw_settings(seed);
+        let keeps_first = scenario.cluster.fixed.keeps_first_settings;
+        scenario.cluster.settings =
+            self.draw_settings(if keeps_first { Seed::new(0) } else { seed });
         scenario.cluster.fixed.has_drawn_requests = overrides.requests.is_none();
         let Section { inventory, order, .. } = &scenario.cluster;
         let is_calm = draw.is_calm() || inventory.is_some() || order.is_some();

@@ -244,7 +244,7 @@ impl ScenarioRules for Programs {
                 fault.and_then(|fault| crate::http_faults::invalid_fault(config, fault)),
                 fault.and_then(crate::time_skip::invalid_fault),
                 round_trips::invalid_trigger(config, step),
-                fault.and_then(|fault| protected_target(config, fault, step.on.as_ref())),
+                fault.and_then(|fault| protected_target(cluster, fault, step.on.as_ref())),
             ];
             for message in errors.into_iter().flatten() {
                 validation.refuse(&whole.field("steps").item(index), message);
@@ -355,7 +355,8 @@ fn check_experiment(cluster: &Cluster, scenario: &Scenario) -> Result<(), String
 
 /// Why `fault` must not hit one of its targets. Without this rule, the shrinker could move the
 /// fault of another machine there.
-fn protected_target(config: &Config, fault: &Fault, on: Option<&Trigger>) -> Option<String> {
+fn protected_target(cluster: &Arc<Cluster>, fault: &Fault, on: Option<&Trigger>) -> Option<String> {
+    let config = &cluster.config;
     let machine = |node: NodeIndex| config.machines.get(node.index());
     let named = fault.selectors().into_iter().filter_map(|word| config.names.node(word));
     if let Some(reliable) = named.filter_map(machine).find(|machine| machine.is_reliable) {
@@ -376,8 +377,13 @@ fn protected_target(config: &Config, fault: &Fault, on: Option<&Trigger>) -> Opt
         on.and_then(|on| round_trips::party(config, on, word))
             .or_else(|| config.names.possible(word))
     });
-    let mut targets = possible.flat_map(NodeSet::iter).filter_map(machine);
-    let name = &targets.find(|machine| machine.spared.contains(&kind))?.name;
+    let is_proven = |node: &NodeIndex| {
+        kind == FaultKind::Terminate
+            && config.restart_candidates().contains(*node)
+            && cluster.shared_calm_run().restartable.contains(*node)
+    };
+    let targets = possible.flat_map(NodeSet::iter).filter(|node| !is_proven(node));
+    let name = &targets.filter_map(machine).find(|machine| machine.spared.contains(&kind))?.name;
     Some(format!("`{name}` is trusted: allow this fault in `faults.machines`, or use `outage`"))
 }
 

@@ -160,16 +160,22 @@ impl FaultsTable {
             return Vec::new();
         }
         let mut spared = vec![Kill, PowerLoss, Upgrade, Disk, BitRot];
-        let wanted = self.machines.get(server.group);
-        // Whether any other server survives a restart shows only when it runs.
-        let is_settled = server.table.container.is_some() || wanted.is_some();
-        if server.table.mock.is_none() && is_settled && !survives_restart(server) {
+        if server.table.mock.is_none() && !survives_restart(server) {
             spared.push(Terminate);
         }
-        if let Some(wanted) = wanted {
+        if let Some(wanted) = self.machines.get(server.group) {
             spared.retain(|kind| !wanted.get_ref().contains(kind));
         }
         spared
+    }
+
+    /// Whether neither the file nor an image says if a trusted server keeps its data in a restart.
+    pub(crate) fn is_restart_unproven(&self, server: &Server<'_>) -> bool {
+        let table = server.table;
+        table.trusted
+            && table.run.is_some()
+            && table.container.is_none()
+            && !self.machines.contains_key(server.group)
     }
 
     /// Refuses the kinds that the file lists although no seed would draw them.
@@ -200,8 +206,8 @@ impl FaultsTable {
     }
 }
 
-/// Whether a trusted server is known to restart in good order. Only an image says how to stop its program,
-/// and a `tmpfs` often holds the files of a test database.
+/// Whether a trusted server is known to restart in good order. Only an image says how to stop its
+/// program, and a `tmpfs` often holds the files of a test database.
 fn survives_restart(server: &Server<'_>) -> bool {
     let Some(definition) = &server.table.container else { return false };
     let mut mounts = definition.service.mounts.iter();

@@ -66,6 +66,7 @@ impl<'a> Builder<'a> {
             is_trusted: table.is_trusted(),
             faults: self.manifest.faults.allowed(server)?,
             spared: self.manifest.faults.spared(server),
+            is_restart_unproven: self.manifest.faults.is_restart_unproven(server),
             after: self.select(&table.after)?.into_iter().map(NodeIndex::new).collect(),
             grace: self.grace(table)?,
             overlaps: table.overlap.as_ref().is_some_and(|overlap| *overlap.get_ref()),

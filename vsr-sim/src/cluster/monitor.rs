@@ -85,6 +85,8 @@ pub struct Monitor {
     is_retired: bool,
     /// The number of packets that each replica has sent.
     sent_by: [u64; REPLICA_COUNT_MAX as usize],
+    /// The number of each replica's packets that have reached another replica.
+    delivered_from: [u64; REPLICA_COUNT_MAX as usize],
     /// Reused memory for encoded packets and disk records.
     bytes: Vec<u8>,
 }
@@ -115,6 +117,7 @@ impl Monitor {
             was_unconfirmed: false,
             is_retired: false,
             sent_by: [0; REPLICA_COUNT_MAX as usize],
+            delivered_from: [0; REPLICA_COUNT_MAX as usize],
             bytes: Vec::new(),
         }
     }
@@ -213,6 +216,12 @@ impl Monitor {
     #[must_use]
     pub fn sent_by(&self, replicas: NodeSet) -> u64 {
         replicas.iter().map(|node| self.sent_by[node.index()]).sum()
+    }
+
+    /// How many packets of these replicas have reached another replica.
+    #[must_use]
+    pub fn delivered_from(&self, replicas: NodeSet) -> u64 {
+        replicas.iter().map(|node| self.delivered_from[node.index()]).sum()
     }
 
     /// The greatest operation that any replica has committed, and when.
@@ -407,6 +416,11 @@ impl Observer<Node> for Monitor {
             return self.checkers.coverage_mut().count(CoverageMark::ForeignDelivered);
         }
         let to = self.replica(packet.name.to);
+        if to.is_some()
+            && let Some(count) = self.delivered_from.get_mut(packet.name.from.index())
+        {
+            *count += 1;
+        }
         self.diagnosis.packet_delivered(packet.name.kind);
         let delivery = Delivery { to, sent: packet.sent, is_copy: packet.copy > 0 };
         self.checkers.frame_delivered(now, &packet.message, &delivery);

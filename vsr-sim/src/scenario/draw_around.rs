@@ -122,8 +122,8 @@ fn join(
     }
     // Without one of its members, a cluster may not survive corruption on another. And a new disk
     // cannot tell its own cluster from a foreign one.
-    let lacks_member = is_restored || cluster.removal.is_some() || cluster.foreign.is_some();
-    let budget = match (lacks_member, drawn.budget) {
+    let must_keep_disks = is_restored || cluster.removal.is_some() || cluster.foreign.is_some();
+    let budget = match (must_keep_disks, drawn.budget) {
         (true, _) => Budget::Nothing,
         (false, Budget::ByHand) => draw_disks::draw_budget(stream),
         (false, budget) => budget,

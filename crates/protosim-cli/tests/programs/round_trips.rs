@@ -82,20 +82,41 @@ fn service_restarts_while_its_dependency_is_down() {
 }
 
 #[test]
-fn trusted_server_restarts_only_if_it_saves_its_data() {
-    let restarts_with = |on_stop: &str| {
+fn trusted_server_restarts_only_if_it_saves_and_loads_its_data() {
+    let with = |on_start: &str, on_stop: &str| {
         let project = application(WORK);
         let server = guest_command("round_trips::echo");
-        project.write("db", format!("trap '{on_stop}; exit' TERM; {server} & wait"));
-        project.write(
-            "protosim.toml",
-            project.read("protosim.toml").replace(&server, "bash {dir}/db"),
-        );
-        // The first seed of `outages` follows a kill, four round trips and two recoveries.
-        drawn_steps(&project, 9)[0]["why"] == "a dependency restarts"
+        project.write("db", format!("{on_start}; trap '{on_stop}; exit' TERM; {server} & wait"));
+        let file = project.read("protosim.toml").replace(&server, "bash {dir}/db");
+        let executable = std::env::current_exe().unwrap();
+        project.write("protosim.toml", format!("visible = [{executable:?}]\n{file}"));
+        project
     };
-    assert!(restarts_with("echo >saved; sync saved"));
-    assert!(!restarts_with("echo stopping >log"));
+    let load = "cat data || :";
+    let save = "echo saved data >data; sync data";
+    // The first seed of `outages` follows a kill, four round trips and two recoveries.
+    with(load, save).run("run --seed 9 --logs -").has(exit::OK, &["db saved data"]);
+
+    let restart = r#"{"at": "1s", "do": {"terminate": {"node": "db"}}, "for": "1s"}"#;
+    for project in [with(load, "echo unsynced >data"), with(":", save)] {
+        project.run_steps(restart, "").has(exit::BAD_INPUT, &["`db` is trusted"]);
+    }
+}
+
+#[test]
+fn service_that_keeps_failing_backs_off_until_the_outage_ends() {
+    let project = application("echo starting; while ask get; do sleep 1; done; exit 1");
+    let file = project.read("protosim.toml").replace("after =", "restart = true, after =");
+    project.write("protosim.toml", file);
+    let outage = r#"{"at": "1s", "do": {"outage": {"node": "db"}}, "for": "100s"}"#;
+    let scenario = format!(r#"{{"format": 1, "duration": "120s", "steps": [{outage}]}}"#);
+    project.write("outage.json", scenario);
+    let output = project.run("run outage.json --logs -");
+    let starts = output.exits(exit::OK).text.lines().filter(|line| line.ends_with("app starting"));
+    let seconds = starts.filter_map(|line| line.split('.').next()?.parse().ok());
+    // After a first retry, it waits 10, 20 and 40 s. The end of the outage cuts the 80 s short.
+    let tens_of_seconds: Vec<u32> = seconds.map(|second: u32| second / 10).collect();
+    assert_eq!(tens_of_seconds, [0, 1, 3, 7, 10]);
 }
 
 #[test]

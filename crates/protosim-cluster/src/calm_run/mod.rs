@@ -40,7 +40,7 @@ pub struct CalmRun {
     /// The files and the processes of the servers.
     pub servers: ServerLog,
     /// The trusted servers that may restart although their faults do not say so, because they have
-    /// saved their data when they were asked to stop.
+    /// kept their data through a restart. That holds only with the first settings.
     pub restartable: NodeSet,
     /// The values of `cluster.experiment` that are worth a seed each.
     pub experiments: Vec<Value>,

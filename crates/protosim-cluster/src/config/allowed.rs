@@ -1,7 +1,7 @@
 //! Which kinds of faults a test allows, after `--only-faults` has narrowed its lists.
 
 use protosim_diagnostic::Diagnostic;
-use protosim_engine::engine::NodeIndex;
+use protosim_engine::engine::{NodeIndex, NodeSet};
 
 use super::{Config, FaultKind, FaultMix, MachineConfig};
 
@@ -22,6 +22,19 @@ impl Config {
             return false;
         }
         machine.faults.contains(&kind)
+    }
+
+    /// The trusted servers that may restart if the [calm run](crate::calm_run::CalmRun::restartable)
+    /// shows that they keep their data. Only the lap of an application with drawn requests asks that.
+    pub fn restart_candidates(&self) -> NodeSet {
+        let is_asked = self.faults.mix == FaultMix::Application
+            && !self.load.is_self_paced
+            && self.faults.kinds.contains(&FaultKind::Terminate);
+        if !is_asked {
+            return NodeSet::EMPTY;
+        }
+        let servers = NodeIndex::first(self.names.servers);
+        servers.filter(|node| self.machines[node.index()].is_restart_unproven).collect()
     }
 
     /// The kinds that the user has asked for by name. `--only-faults` replaces those of the file.

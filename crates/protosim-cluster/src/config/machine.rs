@@ -39,6 +39,8 @@ pub struct MachineConfig {
     pub extra_ca: Option<&'static str>,
     /// The faults that it is trusted not to have. No scenario may give it one.
     pub spared: Vec<FaultKind>,
+    /// Whether it is spared `terminate` only because nothing says that it keeps its data.
+    pub is_restart_unproven: bool,
     /// The name of the workload whose client it is. `None` for servers, which come first.
     pub workload: Option<&'static str>,
     /// Whether it is a part of the simulator, which no fault may strike.

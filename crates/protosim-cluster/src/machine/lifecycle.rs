@@ -233,6 +233,10 @@ impl Lifecycle {
         }
     }
 
+    pub(super) fn has_restart_limit(&self) -> bool {
+        matches!(self.config.restart, Restart::OnFailure(most) if most < u32::MAX)
+    }
+
     /// Its command has exited by itself. Returns whether that completes it.
     pub(super) fn exit(&mut self, is_success: bool, was_healthy: bool) -> bool {
         self.failures += u32::from(!is_success);

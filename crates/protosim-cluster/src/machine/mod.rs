@@ -31,6 +31,6 @@ pub use self::event::{
 pub(crate) use self::node::RunContext;
 pub use self::node::{Blueprint, Execution, Message, Node, NodeCommand};
 pub use self::outage::RESET_BURST;
-pub(crate) use self::supervisor::{CRASH_LOOP, LONG_FAULT, exit_text};
+pub(crate) use self::supervisor::{CRASH_LOOP, exit_text};
 pub use self::supervisor::{Exited, FACT, Goal, Purpose, StatusReport, Supervisor};
 pub use protosim_linux::coarse_time;

@@ -2,7 +2,7 @@
 
 use std::sync::Arc;
 
-use protosim_engine::engine::{NodeIndex, Span};
+use protosim_engine::engine::{Intervention, NodeIndex, Span};
 use protosim_engine::faults::{Fault, TriggerContext};
 use protosim_engine::run::{Ended, Finding, Purpose};
 use protosim_engine::sut::Cluster as _;
@@ -83,6 +83,11 @@ impl Branch {
         if let Err(skipped) = self.0.drive(|run| run.inject(fault, &context, None)) {
             tracing::debug!(reason = skipped.text(), "a fault in a branch has no effect");
         }
+    }
+
+    /// Lets a machine start its programs again after a `terminate`, while other faults go on.
+    pub(super) fn start(&mut self, node: NodeIndex) {
+        self.0.drive(|run| run.world.intervene(node, Intervention::Start));
     }
 
     /// Ends all faults.

@@ -8,7 +8,7 @@ use protosim_traffic::Detail;
 use super::run::Simulation;
 use super::snapshot::Snapshot;
 use crate::calm_run::{CalmRun, PacketLog, ServerLog};
-use crate::config::{FaultMix, Load};
+use crate::config::Load;
 use crate::experiment::{Experiments, Lab};
 use crate::round_trips::RoundTripTracker;
 use crate::scenario::Scenario;
@@ -51,8 +51,8 @@ impl Snapshot {
             tracing::debug!(round_trips = ?calm.round_trips.under_load, "the calm run has ended");
             calm.packets = std::mem::take(run.world.monitor_mut().observer_mut());
             calm.servers = std::mem::take(run.world.monitor_mut().observer_mut());
-            if !run.has_ended() && self.cluster.config.faults.mix == FaultMix::Application {
-                calm.restartable = run.test_shutdowns();
+            if !run.has_ended() {
+                calm.restartable = run.test_restarts();
             }
             let mut workloads = self.cluster.workloads.iter();
             calm.tests = workloads.find_map(|each| each.tests(&run.world)).unwrap_or_default();

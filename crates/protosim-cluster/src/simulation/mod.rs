@@ -16,7 +16,7 @@
 //! - `snapshot`: lets new runs begin at any moment of this one.
 //! - `survey`: a few runs that find code locations for faults to aim at.
 //! - `calm`: records the run without faults that all searches share.
-//! - `shutdowns`: ends that run with a test of which trusted servers can restart.
+//! - `restarts`: ends that run with a test of which trusted servers can restart.
 //! - `caveats`, `properties`: say what a run has and has not checked.
 //! - `transcript`, `held`: add log lines and stalled threads to the message of a failure.
 //! - `profile`: finds the thread that makes a run slow.
@@ -41,10 +41,10 @@ mod observer_set;
 mod phases;
 mod profile;
 mod properties;
+mod restarts;
 mod roles;
 mod run;
 mod seek;
-mod shutdowns;
 mod snapshot;
 mod survey;
 mod transcript;

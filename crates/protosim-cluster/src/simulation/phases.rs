@@ -382,11 +382,6 @@ pub(super) fn end_faults(run: &mut Run<'_>, config: &Config) {
     run.stop_faults(NodeSet::first(run.world.setup().nodes));
     run.world.monitor_mut().faults_end(now, None);
     set_client_latency(run, config);
-    if run.world.monitor().run_context.has_long_backoff.replace(false) {
-        for node in run.world.nodes() {
-            run.world.command(node, NodeCommand::Wake);
-        }
-    }
 
     let mut faults = run.scenario.steps.iter().filter_map(|step| step.action.fault());
     if faults.any(|fault| matches!(fault, Fault::Stall { .. } | Fault::Schedule { .. }))

@@ -3,7 +3,7 @@
 //! The engine's `World` has the machines and the network. Its `Driver` executes the steps of the
 //! scenario. A driver borrows the world, so only its `Progress` is stored between calls.
 
-use std::cell::{Cell, RefCell};
+use std::cell::RefCell;
 use std::collections::BTreeSet;
 use std::fmt;
 use std::rc::Rc;
@@ -28,9 +28,8 @@ use super::{held, observer_set};
 use crate::accounts::Accounts;
 use crate::circumstance::clock_offset;
 use crate::cluster::Cluster;
-use crate::config::FaultMix;
 use crate::history::Operation;
-use crate::machine::{Blueprint, ClientSettings, Execution, LONG_FAULT, Node, RunContext};
+use crate::machine::{Blueprint, ClientSettings, Execution, Node, RunContext};
 use crate::round_trips::awaited_by;
 use crate::scenario::{self, Programs, Scenario, Section};
 use crate::tap::Tap;
@@ -154,7 +153,6 @@ impl Simulation {
             age,
             date,
             clock_offset: time_of_day.plus(clock_offset(&scenario.cluster.circumstances, usual)),
-            has_long_backoff: Cell::new(has_long_fault(cluster, scenario)),
             splits_segments: scenario.cluster.split,
             keeps: scenario.cluster.keeps.clone(),
             mutation: controls.mutation,
@@ -407,13 +405,6 @@ pub(super) fn fork_world(
     let waiting = world.blueprint_mut().nodes.get_mut();
     let waiting = waiting.iter_mut().map(|node| node.as_mut().map(fork)).collect();
     world.fork(Blueprint { nodes: RefCell::new(waiting) }, observers, fork)
-}
-
-/// A suite does not wait for the faults to stop, so it would see the long backoff as a failure.
-fn has_long_fault(cluster: &Cluster, scenario: &Scenario) -> bool {
-    cluster.config.faults.mix == FaultMix::Application
-        && !cluster.config.load.is_self_paced
-        && scenario.steps.iter().any(|step| step.lasts.span() >= Some(LONG_FAULT))
 }
 
 /// How much a run must know about its traffic, unless an observer asks for more.

@@ -12,6 +12,7 @@ use super::file::Edit;
 use super::image::{Image, pages};
 use super::tree::{Ino, ROOT, Tree};
 use crate::abi::*;
+use crate::clock::Nanos;
 
 /// The use of the files that a machine had when the recording began.
 #[derive(Clone, Debug, Default)]
@@ -23,6 +24,8 @@ pub struct Footprint {
 
 #[derive(Clone, Debug, Default)]
 struct Usage {
+    /// The wall-clock time of its last change before the recording.
+    changed: Nanos,
     /// The pages that were read while they still had some of their first bytes.
     read: BTreeSet<u64>,
     /// Whether programs may have seen any page, as through a mapping.
@@ -53,7 +56,8 @@ fn own_files(tree: &Tree) -> BTreeMap<String, Ino> {
 impl super::FileSystem {
     pub(crate) fn begin_footprint(&mut self) {
         let inodes = own_files(&self.tree);
-        let files = inodes.values().map(|ino| (*ino, Usage::default())).collect();
+        let usage = |ino: Ino| Usage { changed: self.tree[ino].changed, ..Usage::default() };
+        let files = inodes.values().map(|ino| (*ino, usage(*ino))).collect();
         self.footprint = Footprint { inodes, files };
     }
 
@@ -97,6 +101,14 @@ impl Footprint {
         if !whole_pages.is_empty() {
             usage.overwritten.insert(whole_pages);
         }
+    }
+
+    /// Whether programs have read a file that was changed between this wall-clock time and the start
+    /// of the recording.
+    #[must_use]
+    pub fn has_read_file_changed_since(&self, time: Nanos) -> bool {
+        let mut changed = self.files.values().filter(|usage| usage.changed >= time);
+        changed.any(|usage| usage.is_exposed || !usage.read.is_empty())
     }
 
     /// Whether the run would have been the same if the file at `path` had begun with the contents

@@ -5,8 +5,8 @@
 //! which can then cost several times as much as the rest of the switch.
 //!
 //! Guests may never use either instruction, because it would show them the host. Within `without`,
-//! the simulator's thread gives both up too, so both sides of a switch agree. If the thread executes
-//! one after all, a signal handler turns both back on.
+//! the simulator's thread gives both up too, so both sides of a switch agree. If the thread
+//! executes one after all, a signal handler turns both back on.
 
 use std::cell::Cell;
 use std::sync::OnceLock;
@@ -45,8 +45,10 @@ fn set_mode(mode: i32) -> bool {
 }
 
 /// Handles `SIGSEGV` in the simulator. If the counter is off, the cause is probably `rdtsc` or
-/// `cpuid`, so the instruction is retried with both on. Otherwise the previous handler gets the fault.
+/// `cpuid`, so the instruction is retried with both on. Otherwise the previous handler gets the
+/// fault.
 extern "C" fn on_fault(_: i32) {
+    let errno = nix::Error::last_raw();
     let mut mode = 0;
     // SAFETY: the pointer is valid. The earlier action has been installed before.
     unsafe {
@@ -57,6 +59,7 @@ extern "C" fn on_fault(_: i32) {
             sigaction(Signal::SIGSEGV, earlier).ok();
         }
     }
+    nix::Error::set_raw(errno);
 }
 
 /// See [`crate::catch_counter_reads`].
@@ -129,18 +132,26 @@ mod tests {
 
     use super::*;
 
+    fn has_cpuid() -> bool {
+        const ARCH_GET_CPUID: libc::c_long = 0x1011;
+        // SAFETY: the call has no pointers.
+        unsafe { libc::syscall(libc::SYS_arch_prctl, ARCH_GET_CPUID, 0) != 0 }
+    }
+
     #[test]
-    fn thread_can_still_use_cpuid_and_the_clock() {
+    fn thread_gets_cpuid_and_the_clock_back_when_it_uses_them() {
+        let can_trap = std::fs::read_to_string("/proc/cpuinfo").unwrap().contains("cpuid_fault");
         catch_reads();
         let vendor = __cpuid(0).ebx;
         without(|| {
             switch_off();
+            assert_eq!(has_cpuid(), !can_trap);
             assert_eq!(__cpuid(0).ebx, vendor);
         });
         without(|| {
             switch_off();
             nix::time::ClockId::CLOCK_MONOTONIC.now().unwrap();
-            assert_eq!(__cpuid(0).ebx, vendor);
         });
+        assert!(has_cpuid());
     }
 }

@@ -52,7 +52,12 @@ impl Search for Outages {
         let mut plan = Plan::new(draw.config, &scenario, "outages");
         let at = Time::ZERO.plus(plan.duration.percent(plan.stream.within(30, 60)));
         match absence {
-            Absence::Restart => plan.restart_dependency(group, at),
+            Absence::Restart => {
+                if group.iter().any(|node| !draw.config.allows_on(FaultKind::Terminate, node)) {
+                    scenario.cluster.keep_first_settings();
+                }
+                plan.restart_dependency(group, at);
+            }
             Absence::LongOutage => plan.remove_dependency(group, at),
         }
         plan.spread_requests(&mut scenario, &draw.overrides);

@@ -22,17 +22,33 @@ use super::script::Script;
 use super::settings::Store;
 use super::templates::{Command, Owner};
 
-/// What has made a difference.
+/// The command with which a difference first appears.
 #[derive(Clone, Debug)]
-pub(super) enum Culprit {
-    /// It first appears with this command, at this path. Later commands may move it up or down.
-    Command { command: Command, path: String },
-    /// One event has damaged many sequences, whatever their commands.
-    Widespread,
+pub(super) struct Culprit {
+    pub(super) command: Command,
+    /// The place that differs just after it. Later commands may move the difference up or down.
+    pub(super) path: String,
 }
 
-/// For an owner and a place in its dump, the culprit of the difference there.
-pub(super) type Culprits = BTreeMap<(Owner, String), Culprit>;
+/// The causes of the differences in one comparison.
+#[derive(Debug, Default)]
+pub(super) struct Culprits {
+    /// By the owner and the place in its dump.
+    pub(super) commands: BTreeMap<(Owner, String), Culprit>,
+    /// The places at which one event has damaged many sequences, whatever their commands.
+    pub(super) widespread: BTreeSet<String>,
+}
+
+impl Culprits {
+    fn of(&self, owner: Owner, path: &str) -> Option<&Culprit> {
+        self.commands.get(&(owner, path.to_owned()))
+    }
+
+    /// The places that have the same cause as this one, if it is among the widespread damage.
+    pub(super) fn beside(&self, place: &str) -> BTreeSet<String> {
+        if self.widespread.contains(place) { self.widespread.clone() } else { BTreeSet::new() }
+    }
+}
 
 /// The most commands and the most differences in a message.
 const COMMANDS: usize = 20;
@@ -132,15 +148,13 @@ impl Report<'_> {
                 message.push(self.commands(&[owner]));
             }
             message.extend(self.values(&differences));
-            message.extend(culprits.get(&(owner, path.clone())).map(|culprit| match culprit {
-                Culprit::Command { command, .. } => {
-                    let name = self.store.templates.name(command);
-                    Part::prose(format!("The difference first appears with `{name}`."))
-                }
-                Culprit::Widespread => Part::prose("Many sequences also differ at other paths."),
+            message.extend(culprits.of(owner, path).map(|culprit| {
+                let name = self.store.templates.name(&culprit.command);
+                Part::prose(format!("The difference first appears with `{name}`."))
             }));
             let finding = self.finding(property, place.clone(), message);
             places.extend(possible_places(path, &self.shared_commands(owners)));
+            places.extend(culprits.beside(place));
             symptoms.record(finding.signature(), &places);
             findings.push(finding);
         }
@@ -223,11 +237,8 @@ impl Report<'_> {
 
     /// The place of a signature: a path, and the name of the command that makes it differ.
     fn place(&self, owner: Owner, path: &str, culprits: &Culprits) -> String {
-        match culprits.get(&(owner, path.to_owned())) {
-            Some(Culprit::Command { command, path }) => {
-                blame(path, self.store.templates.name(command))
-            }
-            Some(Culprit::Widespread) => "many paths".to_owned(),
+        match culprits.of(owner, path) {
+            Some(Culprit { command, path }) => blame(path, self.store.templates.name(command)),
             None => path.to_owned(),
         }
     }

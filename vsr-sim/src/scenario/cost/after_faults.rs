@@ -26,7 +26,7 @@ impl Run<'_> {
         self.monitor_mut().checkers_mut().begin_liveness(now, core, &environment);
         let unhealed = NodeSet::first(self.driver.scenario.cluster.replicas).difference(self.core);
         let sent = self.monitor().sent_by(self.core);
-        let sent_by_unhealed = self.monitor().sent_by(unhealed);
+        let earlier_retries = self.monitor().delivered_from(unhealed);
         self.driver.assign_late(LATE_REQUESTS);
         while !self.driver.clients_are_done() {
             self.driver.assign();
@@ -37,7 +37,7 @@ impl Run<'_> {
             packets: self.monitor().sent_by(self.core) - sent,
             time: self.driver.world.now().since(now),
         };
-        let retries = self.monitor().sent_by(unhealed) - sent_by_unhealed;
+        let retries = self.monitor().delivered_from(unhealed) - earlier_retries;
         match self.comparison {
             Comparison::With(reference) => self.refuse_expensive(cost, reference, retries)?,
             Comparison::None | Comparison::Measure => self.cost = Some(cost),
@@ -45,8 +45,8 @@ impl Run<'_> {
         self.idle()
     }
 
-    /// `retries` counts the packets of the replicas that are not healed. One that hears no reply
-    /// keeps asking at the pace of its timeouts, and the core may answer each packet once.
+    /// `retries` counts the packets that have arrived from replicas that are not healed. One that
+    /// hears no reply keeps asking at the pace of its timeouts, and each may get one reply.
     fn refuse_expensive(&mut self, cost: Cost, reference: Cost, retries: u64) -> Result<(), Ended> {
         let cluster = &self.driver.scenario.cluster;
         // The pauses of clients and the longest delays are random.

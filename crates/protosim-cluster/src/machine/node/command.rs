@@ -26,7 +26,7 @@ pub enum NodeCommand {
     Intervene(Intervention),
     /// The faults stop, so stalls suspend no further thread.
     EndHolds,
-    /// Take a step, because a socket on a shared volume has changed, or the long backoff has ended.
+    /// Take a step, because a socket on a shared volume has changed.
     Wake,
     /// The workload has ended: a container must show once more that it is healthy.
     CheckHealth,

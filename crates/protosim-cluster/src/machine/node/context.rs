@@ -45,8 +45,6 @@ pub(crate) struct RunContext {
     pub(crate) clock_offset: Span,
     /// The sum of all `skip-time` faults so far.
     pub(crate) skipped: Cell<Span>,
-    /// Whether services that keep exiting get the long backoff. That ends with the faults.
-    pub(crate) has_long_backoff: Cell<bool>,
     /// Whether each segment with data travels in two parts.
     pub(crate) splits_segments: bool,
     /// Selects the outcome of each power loss.
@@ -63,6 +61,8 @@ pub(crate) struct RunContext {
     pub(crate) proxy: RefCell<Option<Box<dyn Proxy>>>,
     /// The machines without power. The monitor keeps it up to date.
     pub(crate) off: Cell<NodeSet>,
+    /// The machines with an outage. Each keeps its own entry up to date.
+    pub(crate) outages: Cell<NodeSet>,
     /// The number of spin loops that were known at the start.
     pub(crate) spin_loops: usize,
     /// The process whose crash is a violation, until the monitor takes it.
@@ -96,7 +96,6 @@ impl RunContext {
             age: Span::ZERO,
             clock_offset: config.load.time_of_day,
             skipped: Cell::default(),
-            has_long_backoff: Cell::new(false),
             http_faults: RefCell::default(),
             splits_segments: false,
             keeps: Keeps::default(),
@@ -106,6 +105,7 @@ impl RunContext {
             failpoints: Vec::new(),
             proxy: RefCell::default(),
             off: Cell::default(),
+            outages: Cell::default(),
             core: RefCell::default(),
             spin_loops: host.spin_loop_count(),
             zone: RefCell::new(Zone::new(config)),

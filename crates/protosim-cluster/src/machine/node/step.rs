@@ -8,7 +8,7 @@
 
 use protosim_engine::engine::process::{Context, Input, MessageInfo, Process};
 use protosim_engine::engine::{
-    Boot, Incarnation, Intervention, LocalTime, Mutation, NodeIndex, Span,
+    Boot, Incarnation, Intervention, LocalTime, Mutation, NodeIndex, NodeSet, Span,
 };
 use protosim_kernel::{self as kernel, Clocks, Packet, Stream};
 
@@ -113,8 +113,6 @@ impl Process for Node {
             }
         }
         self.set_clocks(now, context);
-        let has_long_backoff = self.run_context.has_long_backoff.get();
-        self.machine.supervisor.set_long_backoff(has_long_backoff, self.machine.uptime);
         self.crash_point = None;
         self.has_replied = false;
         self.machine.supervisor.encountered.clear();
@@ -131,6 +129,8 @@ impl Process for Node {
         } else if let Input::Command(command) = input {
             self.on_command(command);
         }
+
+        self.share_outages(context.node());
 
         // A thread stops at a failpoint only while a trigger waits for it.
         let failpoints = self.run_context.failpoints.iter().copied();
@@ -181,6 +181,16 @@ impl Node {
         self.machine.uptime = monotonic;
         // The time identifies a step, unless a packet or a request causes it.
         self.machine.cause = monotonic;
+    }
+
+    /// Lets the supervisors of all machines know whether this one has an outage.
+    fn share_outages(&mut self, own: NodeIndex) {
+        let mut outages = self.run_context.outages.get().difference(NodeSet::only(own));
+        if self.has_outage() {
+            outages.insert(own);
+        }
+        self.run_context.outages.set(outages);
+        self.machine.supervisor.set_outage(!outages.is_empty());
     }
 
     /// Takes an input in the run of an experiment, whose proxy decides which packets arrive.

@@ -1,13 +1,13 @@
 //! Delays the restart of services that keep exiting. Times are readings of the machine's monotonic
 //! clock.
 //!
-//! Restarts are the costliest part of most runs. A service that cannot start without its database
-//! would make hundreds during a long outage, and all but the first few show nothing new. So a run
-//! with such a fault has the long backoff of Kubernetes, until its faults stop.
+//! Restarts are the costliest part of most runs. A service that cannot run without its database
+//! would make hundreds during a long outage, and all but the first few show nothing new. So while
+//! any machine has an outage, a service that keeps failing gets the long backoff of Kubernetes.
 
 use protosim_engine::engine::Span;
 
-use super::{CRASH_LOOP, Stage, Supervisor};
+use super::CRASH_LOOP;
 use crate::config::{Config, FaultMix};
 use crate::machine::lifecycle::Lifecycle;
 
@@ -20,14 +20,9 @@ const PROMPT_RESTARTS: u32 = 5;
 /// Keeps the doubling from overflowing.
 const MAX_DOUBLINGS: u32 = 16;
 
-/// A fault of this length gives its run the long backoff.
-pub(crate) const LONG_FAULT: Span = Span::from_secs(3 * 60);
-
-/// The long backoff begins with the second exit. It doubles up to its maximum, and starts over
-/// after a long life.
+/// The long backoff begins with the second failure in an outage, and doubles up to its maximum.
 const LONG_DELAY_MIN: Span = Span::from_secs(10);
 const LONG_DELAY_MAX: Span = Span::from_secs(5 * 60);
-const LONG_LIFE: Span = Span::from_secs(10 * 60);
 
 #[derive(Clone, Debug)]
 pub(super) struct RestartBackoff {
@@ -37,7 +32,14 @@ pub(super) struct RestartBackoff {
     timeout: Span,
     max_delay: Span,
     is_container: bool,
-    is_long: bool,
+    /// Set while some machine has an outage.
+    outage: Option<LongBackoff>,
+}
+
+#[derive(Clone, Copy, Debug, Default)]
+struct LongBackoff {
+    failures: u32,
+    until: u64,
 }
 
 impl RestartBackoff {
@@ -55,26 +57,28 @@ impl RestartBackoff {
             timeout: cluster.timeout,
             max_delay,
             is_container,
-            is_long: false,
+            outage: None,
         }
     }
 
     pub(super) const fn reset(&mut self) {
         self.consecutive_quick_exits = 0;
+        self.outage = None;
     }
 
-    /// Counts an exit. Returns the time until the service starts again.
+    pub(super) fn set_outage(&mut self, has_outage: bool) {
+        if has_outage != self.outage.is_some() {
+            self.outage = has_outage.then(LongBackoff::default);
+        }
+    }
+
+    /// Counts an exit. Returns the time until the service starts again, unless it is then
+    /// [postponed](Self::postponement).
     pub(super) fn on_exit(&mut self, now: u64) -> Span {
-        let quick = if self.is_long { LONG_LIFE } else { CRASH_LOOP };
-        if now.saturating_sub(self.last_start) < quick.as_ns() {
+        if now.saturating_sub(self.last_start) < CRASH_LOOP.as_ns() {
             self.consecutive_quick_exits += 1;
         } else {
             self.consecutive_quick_exits = 0;
-        }
-
-        if self.is_long && self.consecutive_quick_exits >= 2 {
-            let doublings = (self.consecutive_quick_exits - 2).min(MAX_DOUBLINGS);
-            return LONG_DELAY_MIN.times(1 << doublings).min(LONG_DELAY_MAX);
         }
         if self.is_container {
             // Docker also counts the exit that ends a long life.
@@ -85,21 +89,21 @@ impl RestartBackoff {
         let doublings = self.consecutive_quick_exits.saturating_sub(PROMPT_RESTARTS);
         self.timeout.times(1 << doublings.min(MAX_DOUBLINGS)).min(self.max_delay)
     }
-}
 
-impl Supervisor {
-    /// Turns the long backoff on or off. When it ends, a service that is waiting starts soon.
-    pub(crate) fn set_long_backoff(&mut self, is_long: bool, now: u64) {
-        let was_long = std::mem::replace(&mut self.backoff.is_long, is_long);
-        if !was_long || is_long {
-            return;
+    /// Counts an exit with an error toward the long backoff.
+    pub(super) fn on_failure(&mut self, now: u64) {
+        let Some(outage) = &mut self.outage else { return };
+        outage.failures += 1;
+        if let Some(doublings) = outage.failures.checked_sub(2) {
+            let delay = LONG_DELAY_MIN.times(1 << doublings.min(MAX_DOUBLINGS));
+            outage.until = now + delay.min(LONG_DELAY_MAX).as_ns();
         }
-        self.backoff.reset();
-        if self.stage == Stage::Stopped
-            && let Some(start) = &mut self.wait_until
-        {
-            *start = (now + self.timeout.as_ns()).min(*start);
-        }
+    }
+
+    /// How long a start that is due must wait, before it asks again. The outage may end meanwhile.
+    pub(super) fn postponement(&self, now: u64) -> Option<Span> {
+        let outage = self.outage?;
+        (now < outage.until).then_some(self.timeout)
     }
 }
 
@@ -107,24 +111,39 @@ impl Supervisor {
 mod tests {
     use super::*;
 
-    /// The delays in seconds, for a service that exits this long after each start.
-    fn delays(is_long: bool, life: Span) -> Vec<u64> {
-        let mut backoff = RestartBackoff {
+    const SECOND: u64 = 1_000_000_000;
+
+    fn backoff() -> RestartBackoff {
+        RestartBackoff {
             last_start: 0,
             consecutive_quick_exits: 0,
             timeout: Span::from_secs(1),
             max_delay: Span::from_secs(9),
             is_container: false,
-            is_long,
-        };
-        (0..9).map(|_| backoff.on_exit(life.as_ns()).as_ns() / 1_000_000_000).collect()
+            outage: None,
+        }
+    }
+
+    /// Counts a failure at time zero. Returns the seconds for which the next start is postponed.
+    fn fail(backoff: &mut RestartBackoff) -> u64 {
+        backoff.on_failure(0);
+        (0..).find(|seconds| backoff.postponement(seconds * SECOND).is_none()).unwrap()
     }
 
     #[test]
-    fn only_the_long_backoff_slows_down_a_service_that_retries_before_it_exits() {
-        assert_eq!(delays(false, Span::from_secs(1)), [1, 1, 1, 1, 1, 2, 4, 8, 9]);
-        assert_eq!(delays(false, Span::from_secs(30)), [1; 9]);
-        assert_eq!(delays(true, Span::from_secs(30)), [1, 10, 20, 40, 80, 160, 300, 300, 300]);
-        assert_eq!(delays(true, LONG_LIFE), [1; 9]);
+    fn quick_exits_double_the_delay_after_a_few_prompt_restarts() {
+        let mut backoff = backoff();
+        let delays = [(); 9].map(|()| backoff.on_exit(SECOND).as_ns() / SECOND);
+        assert_eq!(delays, [1, 1, 1, 1, 1, 2, 4, 8, 9]);
+    }
+
+    #[test]
+    fn long_backoff_lasts_only_as_long_as_an_outage() {
+        let mut backoff = backoff();
+        assert_eq!([(); 3].map(|()| fail(&mut backoff)), [0; 3]);
+        backoff.set_outage(true);
+        assert_eq!([(); 8].map(|()| fail(&mut backoff)), [0, 10, 20, 40, 80, 160, 300, 300]);
+        backoff.set_outage(false);
+        assert_eq!(backoff.postponement(0), None);
     }
 }

@@ -109,6 +109,7 @@ impl Supervisor {
                 self.stage = Stage::Stopped;
                 self.wait_until = Some(now + self.backoff.on_exit(now).as_ns());
                 if !is_success {
+                    self.backoff.on_failure(now);
                     self.count_failure(ServiceFailure { exit, cause: death.cause });
                 }
                 self.last_exit = Some((task, exit));

@@ -30,7 +30,6 @@ use protosim_engine::engine::Span;
 use protosim_engine::run::{NOT_SIMULATED, RunningProgram};
 use protosim_kernel::{Exit, Job, WarmStart};
 
-pub(crate) use self::backoff::LONG_FAULT;
 use self::backoff::RestartBackoff;
 pub use self::exits::Exited;
 pub(crate) use self::exits::{Crash, exit_text};
@@ -215,6 +214,13 @@ impl Supervisor {
             failure: None,
             events,
         }
+    }
+
+    /// Tells it whether any machine of the cluster has an outage.
+    pub(crate) fn set_outage(&mut self, has_outage: bool) {
+        // Fewer restarts would save a container from the limit of its restart policy.
+        let has_limit = self.lifecycle.as_ref().is_some_and(Lifecycle::has_restart_limit);
+        self.backoff.set_outage(has_outage && !has_limit);
     }
 
     pub(crate) fn has_reached(&self, goal: Goal) -> bool {

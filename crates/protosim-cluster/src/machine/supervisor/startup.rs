@@ -41,6 +41,10 @@ impl Supervisor {
 
         let may_start = if self.config.overlaps { !self.is_exiting() } else { !self.is_stopping() };
         if self.stage == Stage::Stopped && self.wait_until.is_none() && may_start {
+            if let Some(delay) = self.backoff.postponement(now) {
+                self.wait_until = Some(now + delay.as_ns());
+                return false;
+            }
             let has_started = self.start_services(kernel, now);
             return self.test_readiness(kernel) || has_started;
         }

@@ -22,10 +22,9 @@ use crate::store::templates::{Batch, Command, Owner, SequenceId};
 /// The most sequences that are tried for one path.
 const TRIED_MAX: usize = 6;
 
-/// Differences without a command have one cause if they are in this many sequences and places, as
-/// when a log is cut off or a replica stops following.
+/// Differences without a command probably have one cause if they are in this many sequences, as when
+/// a log is cut off or a replica stops following.
 const WIDESPREAD_SEQUENCES: usize = 20;
-const WIDESPREAD_PLACES: usize = 3;
 
 /// The culprits of the places at which `owners` differ from `expected`.
 pub(super) fn find(
@@ -60,62 +59,55 @@ pub(super) fn find(
         }
     }
 
-    let unexplained = |culprits: &Culprits| -> Vec<_> {
+    let unexplained = |commands: &Commands| -> Vec<_> {
         let all = stand_ins.iter().flat_map(|(place, stand_ins)| {
             stand_ins.keys().map(move |id| (Some(*id), (*place).clone()))
         });
-        all.filter(|key| !culprits.contains_key(key)).collect()
+        all.filter(|key| !commands.contains_key(key)).collect()
     };
-    let mut culprits = blame(report, twins, batches, &prefixes, &stand_ins);
+    let mut commands = try_prefixes(report, twins, batches, &prefixes, &stand_ins);
     // Maintenance may be needed for a difference. But a snapshot also cures a change that was never
     // logged, and in a trial it begins at another moment.
     let has_maintenance = batches.iter().any(|batch| batch.count(None) > 0);
-    if has_maintenance && !unexplained(&culprits).is_empty() {
+    if has_maintenance && !unexplained(&commands).is_empty() {
         let plain = without_maintenance(batches);
-        for (key, culprit) in blame(report, twins, &plain, &prefixes, &stand_ins) {
-            culprits.entry(key).or_insert(culprit);
+        for (key, culprit) in try_prefixes(report, twins, &plain, &prefixes, &stand_ins) {
+            commands.entry(key).or_insert(culprit);
         }
     }
+    Culprits { widespread: widespread(unexplained(&commands)), commands }
+}
 
-    let rest = unexplained(&culprits);
-    if is_widespread(&rest) {
-        culprits.extend(rest.into_iter().map(|key| (key, Culprit::Widespread)));
-    }
-    culprits
+type Commands = BTreeMap<(Owner, String), Culprit>;
+
+/// The places of these differences, if they are in too many sequences for bugs of single commands.
+fn widespread(differences: Vec<(Owner, String)>) -> BTreeSet<String> {
+    let (owners, places): (BTreeSet<_>, _) = differences.into_iter().unzip();
+    if owners.len() >= WIDESPREAD_SEQUENCES { places } else { BTreeSet::new() }
 }
 
 /// Makes one trial. `stand_ins` has the sequences that differ at each place, each with the one whose
 /// `prefixes` are tried for it.
-fn blame(
+fn try_prefixes(
     report: &Report<'_>,
     twins: Twins<'_>,
     batches: &[Batch],
     prefixes: &[Prefix],
     stand_ins: &BTreeMap<&String, BTreeMap<SequenceId, SequenceId>>,
-) -> Culprits {
+) -> Commands {
     let places = differing_places(report, twins, batches, prefixes);
-    let mut culprits = Culprits::new();
+    let mut culprits = Commands::new();
     for (place, stand_ins) in stand_ins {
         for (id, stand_in) in stand_ins {
             let tried = prefixes.iter().zip(&places);
             let tried = tried.filter(|(prefix, _)| prefix.original == *stand_in);
-            if let Some((length, path)) = onset(place, tried.map(|(_, at)| at).collect()) {
+            if let Some((length, path)) = onset(place, &Vec::from_iter(tried.map(|(_, at)| at))) {
                 let command = own(batches, *stand_in)[length - 1].clone();
-                culprits.insert((Some(*id), (*place).clone()), Culprit::Command { command, path });
+                culprits.insert((Some(*id), (*place).clone()), Culprit { command, path });
             }
         }
     }
     culprits
-}
-
-/// Whether these places of sequences are too many and too different for bugs of single commands.
-fn is_widespread(differences: &[(Owner, String)]) -> bool {
-    let mut first_places = BTreeMap::new();
-    for (owner, place) in differences {
-        first_places.entry(owner).or_insert(place);
-    }
-    let places: BTreeSet<_> = first_places.values().collect();
-    first_places.len() >= WIDESPREAD_SEQUENCES && places.len() >= WIDESPREAD_PLACES
 }
 
 fn without_maintenance(batches: &[Batch]) -> Vec<Batch> {
@@ -128,21 +120,24 @@ fn without_maintenance(batches: &[Batch]) -> Vec<Batch> {
 
 /// The length of the prefix with which the difference at `place` begins, and its place there.
 /// `by_length` has the differing places of each prefix, from the one with a single command on.
-fn onset(place: &str, by_length: Vec<&BTreeSet<String>>) -> Option<(usize, String)> {
+fn onset(place: &str, by_length: &[&BTreeSet<String>]) -> Option<(usize, String)> {
     // Earlier damage may have been overwritten, so the search begins with the whole sequence.
-    let mut shorter = by_length.into_iter().enumerate().rev();
-    let (index, whole) = shorter.next()?;
-    let mut onset = (index + 1, whole.get(place)?);
-    for (index, places) in shorter {
+    let (mut longer, shorter) = by_length.split_last()?;
+    let mut length = by_length.len();
+    let mut place = longer.get(place)?;
+    for places in shorter.iter().rev() {
         // A later command may only change the form of the damage, as by filling a lost object again.
-        let (_, later) = onset;
-        let Some(earlier) = places.get(later).or_else(|| places.iter().find(|at| nest(at, later)))
+        // But a difference that remains beside this one is another bug.
+        let has_turned_into_it = |other: &&String| nest(other, place) && !longer.contains(*other);
+        let Some(earlier) = places.get(place).or_else(|| places.iter().find(has_turned_into_it))
         else {
             break;
         };
-        onset = (index + 1, earlier);
+        place = earlier;
+        longer = places;
+        length -= 1;
     }
-    Some((onset.0, onset.1.clone()))
+    Some((length, place.clone()))
 }
 
 /// Whether one of two paths is below the other.
@@ -222,22 +217,22 @@ mod tests {
         let onset_of = |place, prefixes: &[&[&str]]| {
             let places = |all: &&[&str]| all.iter().map(|place| (*place).to_owned()).collect();
             let by_length: Vec<_> = prefixes.iter().map(places).collect();
-            onset(place, by_length.iter().collect())
+            onset(place, &Vec::from_iter(&by_length))
         };
         let refilled: &[&[&str]] = &[&["hash"], &[], &["hash"], &["hash/ttl"]];
         assert_eq!(onset_of("hash/ttl", refilled), Some((3, "hash".to_owned())));
-        let two_bugs: &[&[&str]] = &[&["hash/size"], &["hash/size", "hash/ttl"]];
+        let two_bugs: &[&[&str]] = &[&["hash"], &["hash", "hash/ttl"]];
         assert_eq!(onset_of("hash/ttl", two_bugs), Some((2, "hash/ttl".to_owned())));
         assert_eq!(onset_of("list", two_bugs), None);
     }
 
     #[test]
-    fn damage_is_widespread_only_in_many_sequences_at_several_places() {
-        let damage = |sequences: u16, places: u16| -> Vec<_> {
-            (0..sequences).map(|id| (Some(SequenceId(id)), (id % places).to_string())).collect()
+    fn damage_is_widespread_only_in_many_sequences() {
+        let places_among = |sequences: u16| {
+            let all = (0..sequences).map(|id| (Some(SequenceId(id)), (id % 3).to_string()));
+            widespread(all.collect()).len()
         };
-        assert!(is_widespread(&damage(20, 3)));
-        assert!(!is_widespread(&damage(19, 3)) && !is_widespread(&damage(500, 2)));
+        assert_eq!([19, 20].map(places_among), [0, 3]);
     }
 
     #[test]

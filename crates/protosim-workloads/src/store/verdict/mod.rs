@@ -283,7 +283,9 @@ impl<'a> Judge<'a> {
             let Some(owner) = self.report.shortest(owners.iter().copied()) else { continue };
             let expected = self.twin(floor.of(owner))?;
             let finding = self.report.lost(owner, &expected, path.clone(), owners.len());
-            self.symptoms.record(finding.signature(), &path.into_iter().collect());
+            let mut places = path.as_ref().map(|path| culprits.beside(path)).unwrap_or_default();
+            places.extend(path);
+            self.symptoms.record(finding.signature(), &places);
             findings.push(finding);
         }
         Ok(findings)
