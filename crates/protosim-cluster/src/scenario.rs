@@ -268,8 +268,9 @@ pub enum Keeps {
     Contents,
     /// All changes.
     Everything,
-    /// All changes but one block of a file that has several new ones. The number counts those blocks
-    /// from 0, and starts over after the last one. Without such a file, the changes are random.
+    /// All changes but one block of a file that has several new ones. The number counts those
+    /// blocks from 0, and starts over after the last one. Without such a file, the changes are
+    /// random.
     AllButBlock(u32),
     /// For each power loss of a machine, the index of one of the states that `explore --durability`
     /// tries at that moment. State 0, and any further power loss, keeps everything.

@@ -24,8 +24,9 @@ impl Config {
         machine.faults.contains(&kind)
     }
 
-    /// The trusted servers that may restart if the [calm run](crate::calm_run::CalmRun::restartable)
-    /// shows that they keep their data. Only the lap of an application with drawn requests asks that.
+    /// The trusted servers that may restart, provided that they
+    /// [keep their data](crate::calm_run::CalmRun::restartable) in the calm run. Only the lap of an
+    /// application with drawn requests asks that.
     pub fn restart_candidates(&self) -> NodeSet {
         let is_asked = self.faults.mix == FaultMix::Application
             && !self.load.is_self_paced

@@ -103,8 +103,8 @@ impl Footprint {
         }
     }
 
-    /// Whether programs have read a file that was changed between this wall-clock time and the start
-    /// of the recording.
+    /// Whether programs have read a file that was changed between this wall-clock time and the
+    /// start of the recording.
     #[must_use]
     pub fn has_read_file_changed_since(&self, time: Nanos) -> bool {
         let mut changed = self.files.values().filter(|usage| usage.changed >= time);

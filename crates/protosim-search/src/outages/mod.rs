@@ -1,9 +1,9 @@
 //! The seeds in which one dependency of an application goes away: for a restart, or for longer than
 //! any retry budget.
 //!
-//! A restart closes connections in good order, and clears all that the server only caches. In a long
-//! outage, many clients give up after 5 to 15 minutes, and their program may then neither work nor
-//! exit.
+//! A restart closes connections in good order, and clears all that the server only caches. In a
+//! long outage, many clients give up after 5 to 15 minutes, and their program may then neither work
+//! nor exit.
 
 use std::collections::BTreeMap;
 

@@ -22,8 +22,8 @@ use crate::store::templates::{Batch, Command, Owner, SequenceId};
 /// The most sequences that are tried for one path.
 const TRIED_MAX: usize = 6;
 
-/// Differences without a command probably have one cause if they are in this many sequences, as when
-/// a log is cut off or a replica stops following.
+/// Differences without a command probably have one cause if they are in this many sequences, as
+/// when a log is cut off or a replica stops following.
 const WIDESPREAD_SEQUENCES: usize = 20;
 
 /// The culprits of the places at which `owners` differ from `expected`.
@@ -86,8 +86,8 @@ fn widespread(differences: Vec<(Owner, String)>) -> BTreeSet<String> {
     if owners.len() >= WIDESPREAD_SEQUENCES { places } else { BTreeSet::new() }
 }
 
-/// Makes one trial. `stand_ins` has the sequences that differ at each place, each with the one whose
-/// `prefixes` are tried for it.
+/// Makes one trial. `stand_ins` has the sequences that differ at each place, each with the one
+/// whose `prefixes` are tried for it.
 fn try_prefixes(
     report: &Report<'_>,
     twins: Twins<'_>,
@@ -126,8 +126,8 @@ fn onset(place: &str, by_length: &[&BTreeSet<String>]) -> Option<(usize, String)
     let mut length = by_length.len();
     let mut place = longer.get(place)?;
     for places in shorter.iter().rev() {
-        // A later command may only change the form of the damage, as by filling a lost object again.
-        // But a difference that remains beside this one is another bug.
+        // A later command may only change the form of the damage, as by filling a lost object
+        // again. But a difference that remains beside this one is another bug.
         let has_turned_into_it = |other: &&String| nest(other, place) && !longer.contains(*other);
         let Some(earlier) = places.get(place).or_else(|| places.iter().find(has_turned_into_it))
         else {
