@@ -156,7 +156,7 @@ impl Checkpoint {
         mut read: impl FnMut(u64, u32) -> Vec<u8>,
     ) -> Option<Self> {
         let index = read(record.offset(), record.index_size);
-        let (index, places) = places::split(&index)?;
+        let (index, places) = places::split(&index, record)?;
         let mut incomplete = Incomplete::read(record.checksum, index)?;
         for (number, place) in (0..).zip(places) {
             let page = read(places::offset_of(place), incomplete.page(number).0);

@@ -70,6 +70,8 @@ pub struct CheckpointRecord {
     pub index: u32,
     /// The sector after the last one of the checkpoint.
     pub end: u32,
+    /// The checksum of the places of its pages, or zero if an earlier release wrote them.
+    pub places: Checksum,
 }
 
 impl CheckpointRecord {
@@ -227,6 +229,7 @@ impl Superblock {
             for word in [checkpoint.index_size, checkpoint.index, checkpoint.end] {
                 bytes.extend_from_slice(&word.to_le_bytes());
             }
+            bytes.extend_from_slice(&checkpoint.places.get().to_le_bytes());
         }
         bytes.resize(start + DISK_AT, 0);
         bytes.extend_from_slice(&self.disk.get().to_le_bytes());
@@ -382,6 +385,7 @@ fn checkpoint_in(fixed: &[u8]) -> Option<Option<CheckpointRecord>> {
         index_size: word(24)?,
         index: word(28)?,
         end: word(32)?,
+        places: Checksum::new(u128::from_le_bytes(fields[36..52].try_into().ok()?)),
     }))
 }
 
@@ -424,6 +428,7 @@ mod tests {
             index_size: 9,
             index: 7,
             end: 8,
+            places: Checksum::of(b"places"),
         });
         superblock
     }

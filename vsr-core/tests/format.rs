@@ -125,6 +125,7 @@ fn superblock() -> Superblock {
         index_size: u32::try_from(checkpoint.index().len() + places).expect("a short index"),
         index: 0xa1a2,
         end: 0xa3a4,
+        places: Checksum::ZERO,
     };
     Superblock {
         parent: Checksum::of(b"the version before"),

@@ -7,6 +7,7 @@
 use alloc::vec::Vec;
 
 use super::{Checkpoint, page_count};
+use crate::checksum::Checksum;
 use crate::configuration::SECTOR_SIZE;
 use crate::superblock::CheckpointRecord;
 
@@ -71,8 +72,13 @@ impl Places {
     pub(crate) fn encode(&self, checkpoint: &Checkpoint) -> Vec<u8> {
         let mut bytes = Vec::with_capacity(self.index_size(checkpoint));
         bytes.extend_from_slice(checkpoint.index());
-        bytes.extend(self.pages.iter().flat_map(|place| place.to_le_bytes()));
+        bytes.extend(self.page_bytes());
         bytes
+    }
+
+    /// The places of the pages as they are on disk.
+    fn page_bytes(&self) -> impl Iterator<Item = u8> {
+        self.pages.iter().flat_map(|place| place.to_le_bytes())
     }
 
     /// The description of the checkpoint for the superblock.
@@ -84,14 +90,25 @@ impl Places {
             index_size: u32::try_from(self.index_size(checkpoint)).unwrap_or(u32::MAX),
             index: self.index,
             end: self.end,
+            places: Checksum::of(&Vec::from_iter(self.page_bytes())),
         }
     }
 }
 
 /// Splits the bytes of an index on disk into the index and the places of its pages.
-pub(crate) fn split(bytes: &[u8]) -> Option<(&[u8], Vec<u32>)> {
+///
+/// `None` if those are not the places of `record`. A disk can have two copies of one checkpoint,
+/// and a misdirected read can return the index of the other one. With its places, the next
+/// checkpoint would overwrite the pages that a start needs.
+pub(crate) fn split<'a>(
+    bytes: &'a [u8],
+    record: &CheckpointRecord,
+) -> Option<(&'a [u8], Vec<u32>)> {
     let size = bytes.len().checked_sub(page_count(bytes)? as usize * PLACE_SIZE)?;
     let (index, places) = bytes.split_at(size);
+    if record.places != Checksum::ZERO && record.places != Checksum::of(places) {
+        return None;
+    }
     let places = places.chunks_exact(PLACE_SIZE);
     let number = |place: &[u8]| u32::from_le_bytes(place.try_into().expect("4 bytes"));
     Some((index, places.map(number).collect()))

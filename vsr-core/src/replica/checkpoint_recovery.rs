@@ -74,7 +74,7 @@ impl<S: StateMachine> Replica<S> {
             return;
         }
         let bytes = core::mem::take(&mut recovery.index);
-        let found = places::split(&bytes).and_then(|(index, places)| {
+        let found = places::split(&bytes, &record).and_then(|(index, places)| {
             let checkpoint = Incomplete::read(record.checksum, index)?;
             (*checkpoint.header() == record.header).then_some((checkpoint, places))
         });

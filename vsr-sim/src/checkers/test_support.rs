@@ -60,6 +60,7 @@ pub(super) fn record_at(sector: u32, checkpoint: &Checkpoint) -> CheckpointRecor
         index_size: checkpoint.size(),
         index: sector,
         end: sector + 1,
+        places: Checksum::of(&[]),
     }
 }
 
