@@ -463,7 +463,7 @@ mod tests {
         }
     }
 
-    fn example() -> Checkpoint {
+    pub(super) fn example() -> Checkpoint {
         let mut clients = ClientTable::default();
         clients.record(ClientId::new(9), record(4, b"a long answer"));
         clients.record(ClientId::new(u128::MAX), record(2, b""));

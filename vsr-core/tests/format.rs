@@ -161,6 +161,21 @@ fn frame() -> Frame {
     })
 }
 
+/// The golden superblock has zeros there, like the disks of earlier versions.
+#[test]
+fn checksum_of_the_places_takes_only_bytes_that_were_zero() {
+    let (mut old, mut new) = (Vec::new(), Vec::new());
+    let mut superblock = superblock();
+    superblock.encode(2, &mut old);
+    superblock.checkpoint.as_mut().expect("it names one").places = Checksum::of(b"places");
+    superblock.encode(2, &mut new);
+
+    let own_checksum = 16;
+    let changed = Vec::from_iter((own_checksum..old.len()).filter(|at| old[*at] != new[*at]));
+    assert_eq!(changed, Vec::from_iter(164..180));
+    assert_eq!(Superblock::decode(2, &new), Some(superblock));
+}
+
 #[test]
 fn encodings_match_the_golden_files() {
     let entry = header(72, Checksum::of(b"op 71"));

@@ -159,3 +159,24 @@ impl Sectors {
         place
     }
 }
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use crate::checkpoint::tests::example;
+
+    #[test]
+    fn index_of_another_copy_is_refused_unless_the_record_is_unchecked() {
+        let checkpoint = example();
+        let [own, other] = [0, 100].map(|first| Places::choose(&checkpoint, None, first).0);
+        let read = |copy: &Places, record| {
+            split(&copy.encode(&checkpoint), &record).map(|(_, pages)| pages)
+        };
+        let record = own.record(&checkpoint);
+        assert_eq!(read(&own, record), Some(own.pages.clone()));
+        assert_eq!(read(&other, record), None);
+
+        let unchecked = CheckpointRecord { places: Checksum::ZERO, ..record };
+        assert_eq!(read(&own, unchecked), Some(own.pages.clone()));
+    }
+}
