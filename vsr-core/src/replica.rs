@@ -128,6 +128,8 @@ pub struct Replica<S> {
     backup: Backup,
     /// Whether this replica will stop soon, so that it should not lead.
     will_stop: bool,
+    /// Whether it has won a view all the same, and begun to hand that over.
+    has_passed_on_won_view: bool,
     /// The view that this replica has handed over to another one.
     handed_over: Option<ViewNumber>,
     /// The time when the last view change began, or the time of the start.
@@ -256,6 +258,7 @@ impl<S: StateMachine> Replica<S> {
             primary: Primary::default(),
             backup: Backup::default(),
             will_stop: false,
+            has_passed_on_won_view: false,
             handed_over: None,
             view_change_began: Instant::ZERO,
             committed_before: OpNumber::ZERO,

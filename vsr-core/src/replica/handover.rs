@@ -4,6 +4,10 @@
 //! replies to a heartbeat and has the whole log becomes its successor: the primary promises the
 //! next view of that backup, and its promise makes all others follow. New requests wait in the
 //! queue of the old primary, which forwards them when the view begins.
+//!
+//! A backup that will stop may still win a view. It hands that over as soon as it hears from a
+//! backup that stays. Until then it leads, so replicas that all stop do not pass the view around.
+//! It does so only once: if the others keep failing to begin a view, it is the better primary.
 
 use super::Replica;
 use crate::io::{Effect, Effects, Event};
@@ -41,6 +45,11 @@ impl<S: StateMachine> Replica<S> {
         commit_ok: &CommitOk,
         effects: &mut Effects,
     ) {
+        let has_won_view = self.will_stop && self.primary.draining_since.is_none();
+        if has_won_view && !commit_ok.will_stop && !self.has_passed_on_won_view {
+            self.has_passed_on_won_view = true;
+            self.on_drain(effects);
+        }
         let head = self.journal.op();
         let is_complete = self.commit_min == head && commit_ok.op >= head;
         let Some(since) = self.primary.draining_since else { return };
