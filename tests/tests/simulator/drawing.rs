@@ -171,6 +171,23 @@ fn judged(profile: Profile) -> usize {
     scenarios.filter(is_judged).count()
 }
 
+/// Two replicas of three are no quorum, so such a cluster has a reason to change its view.
+#[test]
+fn restarts_that_may_overlap_count_against_the_quorum() {
+    let crashes = |replicas: u8, gap: &str| {
+        let crash = r#""do": { "crash": { "node": "primary" } }, "for": "100ms""#;
+        let text = format!(
+            r#"{{ "format": 1, "cluster": {{ "replicas": {replicas} }}, "duration": "10s",
+                 "steps": [{{ "at": "1s", {crash} }}, {{ "after": "{gap}", {crash} }}] }}"#
+        );
+        crashes_if_healthy(&parse(&text).expect("a valid scenario"))
+    };
+    assert_eq!(
+        [crashes(3, "5s"), crashes(3, "10ms"), crashes(5, "10ms")],
+        [Some(2), None, Some(2)]
+    );
+}
+
 #[test]
 fn calm_and_degraded_runs_are_judged_strictly() {
     let (calm, degraded, swarm) =

@@ -162,8 +162,9 @@ pub fn crashes_if_healthy(scenario: &Scenario) -> Option<u64> {
     let is_tolerated = if are_absences(scenario) {
         removed < tolerated.into()
     } else {
+        let down_at_once = if are_apart(scenario) { restarts.min(1) } else { restarts };
         restarts + harmless == scenario.steps.len()
-            && harmless + removed + restarts.min(1) <= tolerated.into()
+            && harmless + removed + down_at_once <= tolerated.into()
     };
     let is_healthy = is_tolerated
         && cluster.wrong_state.is_none()
@@ -189,16 +190,19 @@ fn is_crash_of_primary(step: &Step<Action>) -> bool {
 /// Whether the steps take one backup after the other away from the primary, with a long pause
 /// before each other backup. It may return with a new disk.
 fn are_absences(scenario: &Scenario) -> bool {
-    let pause = scenario.cluster.timeouts.suspect_primary.times(RETURN_TIMEOUTS);
-    let is_short = |step: &Step<Action>| matches!(step.lasts, StepDuration::For(lasts) if lasts.times(2) <= pause);
     let mut last = None;
     scenario.steps.iter().all(|step| {
         let Some(node) = step.action.fault().and_then(absent_backup) else { return false };
-        let Some(other) = last.replace(node) else { return true };
-        let is_apart = |step: &Step<Action>| matches!(step.gate, Gate::After(gap) if gap >= pause);
-        other == node
-            || scenario.steps.iter().all(is_short) && scenario.steps[1..].iter().all(is_apart)
+        last.replace(node).is_none_or(|other| other == node || are_apart(scenario))
     }) && last.is_some()
+}
+
+/// Whether the replica of each step is back and has caught up before the next step begins.
+fn are_apart(scenario: &Scenario) -> bool {
+    let pause = scenario.cluster.timeouts.suspect_primary.times(RETURN_TIMEOUTS);
+    let is_short = |step: &Step<Action>| matches!(step.lasts, StepDuration::For(lasts) if lasts.times(2) <= pause);
+    let waits = |step: &Step<Action>| matches!(step.gate, Gate::After(gap) if gap >= pause);
+    scenario.steps.iter().all(is_short) && scenario.steps.iter().skip(1).all(waits)
 }
 
 /// The backup of the first view that the fault takes away from its primary.
