@@ -53,6 +53,9 @@ const RENAMES_PER_RUN: usize = 3;
 /// The most blocks that a power loss can single out: 16 in each of four files.
 const BLOCKS_MAX: u64 = 64;
 
+/// The longest time for which a run waits until its commands must be durable. Idle time costs CPU.
+const AGE_MAX: Span = Span::from_secs(10 * 60);
+
 /// Faults end with the batches, which may be late by up to this many timeouts.
 const LATENESS_TIMEOUTS: u64 = 30;
 
@@ -134,6 +137,7 @@ fn scenario(draw: &Draw<'_>, store: &Store, theme: Theme, turn: u64) -> Scenario
         load.overlap();
     }
     let targets = arrange(&mut load, draw, theme, turn, stream);
+    let_commands_age(&mut load, store, &targets, stream);
     let batches = load.batches;
     let end = batches.last().map_or(Time::ZERO, |batch| batch.at).plus(pace(config));
 
@@ -287,6 +291,19 @@ fn arrange(
         load.idle_before(targets.absence.end, config.timeout.times(stream.within(1, 6)));
     }
     targets
+}
+
+/// A store may promise to keep only commands that are older than a whole run. So half of its runs
+/// wait for that long before their first stop, which could otherwise lose anything.
+fn let_commands_age(load: &mut Load<'_>, store: &Store, targets: &Targets, stream: &mut Stream) {
+    let Some(age) = store.durability.as_ref().and_then(|promise| promise.age) else { return };
+    let Targets { stops, interruptions, renames, syncs, .. } = targets;
+    let all = stops.iter().chain(interruptions).chain(renames).chain(syncs);
+    let Some(first) = all.copied().filter(|index| *index > 0).min() else { return };
+    let length = load.batches.last().map_or(Span::ZERO, |batch| batch.at.since(Time::ZERO));
+    if (length..=AGE_MAX).contains(&age) && stream.below(2) == 0 {
+        load.idle_before(first, age);
+    }
 }
 
 fn aim(
