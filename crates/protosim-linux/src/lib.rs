@@ -223,7 +223,10 @@ pub enum DeterminismWarning {
     )]
     ChecksItself(String),
     /// The host has trapped this instruction without a patch, in this code.
-    #[error("a {0} in {1} is not patched, so runs may differ on a computer that cannot trap it")]
+    #[error(
+        "a {0} in {1} is not patched. Runs repeat on this computer, but may differ on one that \
+         cannot trap that instruction"
+    )]
     Unpatched(&'static str, String),
     /// A timer has stopped a loop that changes memory and cannot have a breakpoint.
     #[error(
