@@ -20,7 +20,7 @@ const PROMPT_RESTARTS: u32 = 5;
 /// Keeps the doubling from overflowing.
 const MAX_DOUBLINGS: u32 = 16;
 
-/// The long backoff begins with the second failure in an outage, and doubles up to its maximum.
+/// The long backoff begins with the first start that fails in an outage, and then doubles.
 const LONG_DELAY_MIN: Span = Span::from_secs(10);
 const LONG_DELAY_MAX: Span = Span::from_secs(5 * 60);
 
@@ -90,10 +90,11 @@ impl RestartBackoff {
         self.timeout.times(1 << doublings.min(MAX_DOUBLINGS)).min(self.max_delay)
     }
 
-    /// Counts an exit with an error toward the long backoff.
-    pub(super) fn on_failure(&mut self, now: u64) {
+    /// Counts an exit with an error toward the long backoff. A service that `was_ready` gets one
+    /// prompt restart, which shows how it starts without its dependency.
+    pub(super) fn on_failure(&mut self, now: u64, was_ready: bool) {
         let Some(outage) = &mut self.outage else { return };
-        outage.failures += 1;
+        outage.failures += if outage.failures == 0 && !was_ready { 2 } else { 1 };
         if let Some(doublings) = outage.failures.checked_sub(2) {
             let delay = LONG_DELAY_MIN.times(1 << doublings.min(MAX_DOUBLINGS));
             outage.until = now + delay.min(LONG_DELAY_MAX).as_ns();
@@ -126,7 +127,7 @@ mod tests {
 
     /// Counts a failure at time zero. Returns the seconds for which the next start is postponed.
     fn fail(backoff: &mut RestartBackoff) -> u64 {
-        backoff.on_failure(0);
+        backoff.on_failure(0, true);
         (0..).find(|seconds| backoff.postponement(seconds * SECOND).is_none()).unwrap()
     }
 
@@ -135,6 +136,14 @@ mod tests {
         let mut backoff = backoff();
         let delays = [(); 9].map(|()| backoff.on_exit(SECOND).as_ns() / SECOND);
         assert_eq!(delays, [1, 1, 1, 1, 1, 2, 4, 8, 9]);
+    }
+
+    #[test]
+    fn start_that_fails_in_an_outage_is_not_repeated_at_once() {
+        let mut backoff = backoff();
+        backoff.set_outage(true);
+        backoff.on_failure(0, false);
+        assert!(backoff.postponement(0).is_some());
     }
 
     #[test]

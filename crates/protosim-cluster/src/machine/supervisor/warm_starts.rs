@@ -28,10 +28,7 @@ impl Supervisor {
 
     /// Counts a start. Returns `None` if it is cold.
     pub(super) fn take_warm_start(&mut self, purpose: Purpose, now: Clocks) -> Option<WarmStart> {
-        let next = self.next_warm_start.as_mut()?;
-        if next.number == STARTS_MAX {
-            return None;
-        }
+        let mut next = self.next_warm_start.filter(|last| last.number < STARTS_MAX)?;
         if let Purpose::Service(_) = purpose {
             next.clocks.monotonic = RESTART_UPTIME.as_ns();
             // Programs derive IDs and seeds from their start time, so each life gets a later second.
@@ -43,6 +40,10 @@ impl Supervisor {
 
         // A program's clocks must not go backwards when its start ends.
         let Clocks { monotonic, realtime } = next.clocks;
-        (monotonic <= now.monotonic && realtime <= now.realtime).then_some(*next)
+        if monotonic > now.monotonic || realtime > now.realtime {
+            return None;
+        }
+        self.next_warm_start = Some(next);
+        Some(next)
     }
 }
