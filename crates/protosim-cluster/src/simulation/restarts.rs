@@ -69,9 +69,14 @@ fn stop(branch: &mut Branch, servers: NodeSet) -> Result<NodeSet, Ended> {
 /// Starts these servers again. Returns those that become ready, and have read their data.
 fn start(branch: &mut Branch, servers: NodeSet) -> Result<NodeSet, Ended> {
     let timeout = branch.config().timeout;
+    let age = branch.world().now().since(Time::ZERO);
+    let mut ends_of_boot = Vec::new();
     for node in servers.iter() {
         branch.kernel(node).expect("it has power").begin_footprint();
         branch.start(node);
+        // A kernel's clocks stand still between its steps, and it has just made one.
+        let realtime = branch.kernel(node).expect("it has power").clocks().realtime;
+        ends_of_boot.push((node, realtime - age.as_ns()));
     }
 
     let deadline = branch.world().now().plus(branch.config().recovery_timeout());
@@ -84,12 +89,9 @@ fn start(branch: &mut Branch, servers: NodeSet) -> Result<NodeSet, Ended> {
         }
     }
 
-    let age = branch.world().now().since(Time::ZERO);
     let mut loaded = NodeSet::EMPTY;
-    for node in servers.iter() {
-        let kernel = branch.kernel(node).expect("it has power");
-        let end_of_boot = kernel.clocks().realtime - age.as_ns();
-        let (footprint, _) = kernel.end_footprint();
+    for (node, end_of_boot) in ends_of_boot {
+        let (footprint, _) = branch.kernel(node).expect("it has power").end_footprint();
         if footprint.has_read_file_changed_since(end_of_boot) && is_ready(branch, node) {
             loaded.insert(node);
         }

@@ -104,6 +104,12 @@ fn asks_for_faults(config: &Config, scenario: &Scenario, possible: &[FaultKind])
 
 fn can_strike(config: &Config, kind: FaultKind, target: Target) -> bool {
     match target {
+        // If it fails its test of a restart, the summary must show that it never had one.
+        Target::Machine(node)
+            if kind == FaultKind::Terminate && config.restart_candidates().contains(node) =>
+        {
+            true
+        }
         Target::Machine(node) => !kind.is_network() && config.allows_on(kind, node),
         Target::Connection(..) => kind.is_network() || kind == FaultKind::Delay,
     }
