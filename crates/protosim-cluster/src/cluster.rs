@@ -23,6 +23,7 @@ use crate::machine::{Agent, ClientSettings};
 use crate::observer::{HealthChecks, Observer};
 use crate::oracle::{Oracle, Servers};
 use crate::pool::{Pool, lock};
+use crate::round_trips::RoundTrip;
 use crate::scenario::{self, Scenario, Settings};
 use crate::search::Searches;
 use crate::tap::Tap;
@@ -58,6 +59,8 @@ pub struct Cluster {
     pub(crate) survey: OnceLock<Survey>,
     /// It too takes place on first use.
     pub(crate) calm_run: OnceLock<CalmRun>,
+    /// The round trips of a calm run without requests, which also takes place on first use.
+    pub(crate) idle_round_trips: OnceLock<Vec<RoundTrip>>,
     /// The events of a boot with the default settings, which are counted on first use.
     pub(crate) boot_events: OnceLock<u64>,
 }
@@ -156,6 +159,7 @@ impl Cluster {
             costs: Mutex::default(),
             survey: OnceLock::new(),
             calm_run: OnceLock::new(),
+            idle_round_trips: OnceLock::new(),
             boot_events: OnceLock::new(),
         }
     }

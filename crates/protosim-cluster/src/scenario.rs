@@ -153,6 +153,9 @@ pub struct Section {
     /// Whether the run ends by comparing its idle traffic with that of a twin without faults.
     #[serde(skip_serializing_if = "std::ops::Not::not")]
     pub idle_traffic: bool,
+    /// The longest period of the traffic that is compared. The default depends on the fault mix.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub idle_period: Option<Span>,
     /// Which unsynced changes survive a power loss.
     #[serde(skip_serializing_if = "Keeps::is_default")]
     pub keeps: Keeps,
@@ -448,7 +451,7 @@ impl sut::Cluster for Section {
         let settings = std::iter::once(Settings::new()).chain(self.settings.keys().map(reset));
         let mut all = vec![Self { size: 0, ..self.clone() }, Self { fresh: false, ..self.clone() }];
         all.push(Self { split: false, ..self.clone() });
-        all.push(Self { idle_traffic: false, ..self.clone() });
+        all.push(Self { idle_traffic: false, idle_period: None, ..self.clone() });
         all.push(Self { maintenance: false, ..self.clone() });
         all.extend(settings.map(|settings| Self { settings, ..self.clone() }));
         for index in 0..self.circumstances.len() {

@@ -26,6 +26,7 @@ mod recovery;
 mod requests;
 mod round_trips;
 mod schedules;
+mod timers;
 
 mod health;
 pub mod nemesis;
@@ -50,6 +51,7 @@ pub fn table() -> Searches {
         .with(outages::Outages, Share::Lap { turn: 1 })
         .with(http::Http, Share::Lap { turn: 1 })
         .with(files::Files, Share::Lap { turn: 2 })
+        .with(timers::Timers, Share::Slots(&[32, 47, 62, 77, 92]))
         .with(leaks::Leaks, Share::Slots(&[34, 49, 64, 79, 94]))
         .with(idle::Idle, Share::Slots(&[35, 50, 65, 80, 95]))
         .with(focus::Focus, Share::Any)

@@ -57,7 +57,7 @@ impl Fixture {
             threads: 2,
             variables: Vec::new(),
         };
-        let study = FixedStudy { calm_run: Some(calm), sites: vec![site] };
+        let study = FixedStudy { calm_run: Some(calm), sites: vec![site], ..FixedStudy::default() };
         Self { config, overrides: Overrides::default(), study }
     }
 

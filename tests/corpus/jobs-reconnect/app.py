@@ -3,6 +3,7 @@
 import os
 import socket
 import sys
+import threading
 import time
 
 BUGS = os.environ["BUGS"].split(",")
@@ -42,7 +43,18 @@ def run(job):
     ask(f"finish {job}", None if "no-timeout" in BUGS else 2)
 
 
+def scheduler():
+    while True:
+        time.sleep(60)
+        try:
+            ask("expire")
+        except OSError:
+            if "scheduler-ends" in BUGS:
+                return
+
+
 def worker():
+    threading.Thread(target=scheduler, daemon=True).start()
     failing_since = None
     while True:
         try:

@@ -16,6 +16,9 @@ use serde::{Deserialize, Serialize};
 pub(crate) use self::tracker::RoundTripTracker;
 use crate::config::{Config, FaultMix};
 
+/// The longest period of a timer whose round trips are looked for. It covers the minute of cron.
+pub const TIMER_PERIOD_MAX: Span = Span::from_secs(62);
+
 /// Separates the caller from the server in a name.
 const ARROW: &str = " -> ";
 

@@ -18,6 +18,7 @@ use crate::calm_run::CalmRun;
 use crate::config::{Config, FaultKind};
 use crate::experiment::Experiments;
 use crate::observer::Observer;
+use crate::round_trips::RoundTrip;
 use crate::scenario::Scenario;
 
 /// The number of seeds after which the [shares](Share) repeat: those of a default sweep.
@@ -117,6 +118,11 @@ pub trait Study: Debug {
     /// The code locations at which faults can aim. Finding them takes a few runs with breakpoints.
     fn sites(&self) -> &[Site];
 
+    /// The round trips of a minute without requests, in the order of their first occurrence.
+    fn idle_round_trips(&self) -> &[RoundTrip] {
+        &[]
+    }
+
     /// Whether the runs that have found the sites have started Python.
     fn has_python(&self) -> bool {
         true
@@ -150,6 +156,8 @@ pub struct FixedStudy {
     pub calm_run: Option<CalmRun>,
     /// The answer to [`Study::sites`].
     pub sites: Vec<Site>,
+    /// The answer to [`Study::idle_round_trips`].
+    pub idle_round_trips: Vec<RoundTrip>,
 }
 
 impl Study for FixedStudy {
@@ -159,6 +167,10 @@ impl Study for FixedStudy {
 
     fn sites(&self) -> &[Site] {
         &self.sites
+    }
+
+    fn idle_round_trips(&self) -> &[RoundTrip] {
+        &self.idle_round_trips
     }
 }
 

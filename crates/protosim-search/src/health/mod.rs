@@ -43,7 +43,7 @@ pub fn health_checks(config: &Config, scenario: &Scenario) -> Vec<Box<dyn Observ
         all.push(Box::new(dead_threads::DeadThreads::new(config)));
     }
     if config.health.contains(&HealthProperty::TrafficResumes) && scenario.cluster.idle_traffic {
-        all.push(Box::new(traffic::IdleTraffic::default()));
+        all.push(Box::new(traffic::IdleTraffic::new(scenario.cluster.idle_period)));
     }
     all
 }

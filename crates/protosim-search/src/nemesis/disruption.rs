@@ -42,6 +42,8 @@ pub(crate) enum Disruption {
     Reset,
     /// The server then also refuses new connections for a while.
     Outage,
+    /// It does so for less time than lies between two polls. The lap leaves that to chance.
+    BriefOutage,
     /// The server has acknowledged the request, but vanishes with its reply. Only a timeout or a
     /// keepalive can tell the caller.
     HalfOpen,
@@ -60,8 +62,8 @@ pub(crate) enum Disruption {
 }
 
 impl Disruption {
-    /// The cheap ones that find the most come first.
-    pub(crate) const ALL: [Self; 9] = [
+    /// Those of a lap. The cheap ones that find the most come first.
+    pub(crate) const LAP: [Self; 9] = [
         Self::Reset,
         Self::HalfOpen,
         Self::Outage,
@@ -75,14 +77,14 @@ impl Disruption {
 
     /// Whether it begins with the request, and not with the reply.
     const fn precedes_request(self) -> bool {
-        matches!(self, Self::Reset | Self::Outage | Self::ServerKillAtWork)
+        matches!(self, Self::Reset | Self::Outage | Self::BriefOutage | Self::ServerKillAtWork)
     }
 
     /// Its name in summaries, and the comment of its first step.
     pub(crate) const fn name(self) -> &'static str {
         match self {
             Self::Reset => "reset",
-            Self::Outage => "outage",
+            Self::Outage | Self::BriefOutage => "outage",
             Self::HalfOpen => "half-open",
             Self::LostReply => "lost reply",
             Self::CallerKill => "caller killed",
@@ -113,7 +115,7 @@ impl Disruption {
             return false;
         }
         match self {
-            Self::Reset | Self::Outage => server_allows(FaultKind::Outage),
+            Self::Reset | Self::Outage | Self::BriefOutage => server_allows(FaultKind::Outage),
             Self::LostReply | Self::HalfOpen => {
                 server_allows(FaultKind::Outage) && server_allows(FaultKind::Partition)
             }
@@ -158,7 +160,9 @@ impl Plan<'_> {
         // Any machine of the group may be the one that takes the work.
         let peer = Selector::new("peer");
         let fault = match disruption {
-            Disruption::Reset | Disruption::Outage => Fault::Outage { node: peer, silent: false },
+            Disruption::Reset | Disruption::Outage | Disruption::BriefOutage => {
+                Fault::Outage { node: peer, silent: false }
+            }
             Disruption::CallerKill => Fault::Kill { node: peer },
             Disruption::ServerKillAtWork => Fault::Wait {},
             Disruption::ServerKill => Fault::Kill { node: server.clone() },
@@ -202,6 +206,7 @@ impl Plan<'_> {
             Disruption::HalfOpen => BRIEF_CUT,
             // A library may hide a short outage from its caller, by retrying.
             Disruption::Outage => between((100, 8_000)),
+            Disruption::BriefOutage => between((50, 200)),
             Disruption::LostReply
             | Disruption::CallerKill
             | Disruption::ServerKill

@@ -68,11 +68,11 @@ fn lists<'a>(draw: &Draw<'a>) -> Vec<RoundTripBatch<'a>> {
         };
         (disruption, calm.round_trips.under_load.iter().filter(applies).collect())
     };
-    Disruption::ALL.map(list).into()
+    Disruption::LAP.map(list).into()
 }
 
 fn batches<'a>(lists: &[RoundTripBatch<'a>]) -> Vec<RoundTripBatch<'a>> {
-    batch::split(lists, Disruption::ALL.len(), BATCH_SIZE_MAX)
+    batch::split(lists, Disruption::LAP.len(), BATCH_SIZE_MAX)
 }
 
 /// Gives a scenario the batch with this index, unless the test allows no disruption.
@@ -160,7 +160,7 @@ mod tests {
         }
         tried.sort_unstable();
         tried.dedup();
-        assert_eq!(tried.len(), 3 * Disruption::ALL.len());
+        assert_eq!(tried.len(), 3 * Disruption::LAP.len());
     }
 
     #[test]

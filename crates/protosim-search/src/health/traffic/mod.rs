@@ -26,16 +26,24 @@ const APPLICATION_PERIOD_MAX: Span = Span::from_secs(32);
 /// Backoffs and keepalives rarely take more than five minutes.
 const SILENCE_MIN: Span = Span::from_secs(6 * 60);
 
-#[derive(Clone, Debug, Default)]
+#[derive(Clone, Debug)]
 pub(crate) struct IdleTraffic {
     /// The cluster before its first fault.
     origin: Option<Rc<RefCell<Branch>>>,
+    /// The longest period that is recognized, if the scenario names one.
+    period_max: Option<Span>,
 }
 
 /// A flow of the twin, and the machines that have it in the run so far.
 struct Awaited {
     expected: Periodic,
     resumed: NodeSet,
+}
+
+impl IdleTraffic {
+    pub(crate) const fn new(period_max: Option<Span>) -> Self {
+        Self { origin: None, period_max }
+    }
 }
 
 impl Observer for IdleTraffic {
@@ -54,7 +62,7 @@ impl Observer for IdleTraffic {
 
     fn conclude(&mut self, simulation: &mut Simulation) -> Audit {
         let Some(origin) = &self.origin else { return Ok(Vec::new()) };
-        let period_max = period_max(simulation.config());
+        let period_max = self.period_max.unwrap_or_else(|| period_max(simulation.config()));
         let mut twin = origin.borrow_mut().fork();
         twin.heal();
         twin.stop_load();
