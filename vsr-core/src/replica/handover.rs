@@ -47,8 +47,8 @@ impl<S: StateMachine> Replica<S> {
     ) {
         let has_won_view = self.will_stop && self.primary.draining_since.is_none();
         if has_won_view && !commit_ok.will_stop && !self.has_passed_on_won_view {
-            self.has_passed_on_won_view = true;
             self.on_drain(effects);
+            self.has_passed_on_won_view = self.primary.draining_since.is_some();
         }
         let head = self.journal.op();
         let is_complete = self.commit_min == head && commit_ok.op >= head;

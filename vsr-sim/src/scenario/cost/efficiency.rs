@@ -197,12 +197,13 @@ fn are_absences(scenario: &Scenario) -> bool {
     }) && last.is_some()
 }
 
-/// Whether the replica of each step is back and has caught up before the next step begins.
+/// Whether the replica of each harmful step is back and has caught up before the next one.
 fn are_apart(scenario: &Scenario) -> bool {
     let pause = scenario.cluster.timeouts.suspect_primary.times(RETURN_TIMEOUTS);
     let is_short = |step: &Step<Action>| matches!(step.lasts, StepDuration::For(lasts) if lasts.times(2) <= pause);
     let waits = |step: &Step<Action>| matches!(step.gate, Gate::After(gap) if gap >= pause);
-    scenario.steps.iter().all(is_short) && scenario.steps.iter().skip(1).all(waits)
+    let steps = || scenario.steps.iter().filter(|step| !is_harmless(step));
+    steps().all(is_short) && steps().skip(1).all(waits)
 }
 
 /// The backup of the first view that the fault takes away from its primary.

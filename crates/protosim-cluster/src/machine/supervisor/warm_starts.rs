@@ -28,7 +28,10 @@ impl Supervisor {
 
     /// Counts a start. Returns `None` if it is cold.
     pub(super) fn take_warm_start(&mut self, purpose: Purpose, now: Clocks) -> Option<WarmStart> {
-        let mut next = self.next_warm_start.filter(|last| last.number < STARTS_MAX)?;
+        let next = self.next_warm_start.as_mut()?;
+        if next.number == STARTS_MAX {
+            return None;
+        }
         if let Purpose::Service(_) = purpose {
             next.clocks.monotonic = RESTART_UPTIME.as_ns();
             // Programs derive IDs and seeds from their start time, so each life gets a later second.
@@ -40,10 +43,6 @@ impl Supervisor {
 
         // A program's clocks must not go backwards when its start ends.
         let Clocks { monotonic, realtime } = next.clocks;
-        if monotonic > now.monotonic || realtime > now.realtime {
-            return None;
-        }
-        self.next_warm_start = Some(next);
-        Some(next)
+        (monotonic <= now.monotonic && realtime <= now.realtime).then_some(*next)
     }
 }
