@@ -3,11 +3,11 @@
 //!
 //! Restarts are the costliest part of most runs. A service that cannot run without its database
 //! would make hundreds during a long outage, and all but the first few show nothing new. So while
-//! any machine has an outage, a service that keeps failing gets the long backoff of Kubernetes.
+//! any machine has an outage, a service that fails to start gets the long backoff of Kubernetes.
 
 use protosim_engine::engine::Span;
 
-use super::CRASH_LOOP;
+use super::{CRASH_LOOP, Stage};
 use crate::config::{Config, FaultMix};
 use crate::machine::lifecycle::Lifecycle;
 
@@ -38,7 +38,9 @@ pub(super) struct RestartBackoff {
 
 #[derive(Clone, Copy, Debug, Default)]
 struct LongBackoff {
-    failures: u32,
+    /// Whether the service has failed in this outage.
+    has_failed: bool,
+    doublings: u32,
     until: u64,
 }
 
@@ -90,15 +92,16 @@ impl RestartBackoff {
         self.timeout.times(1 << doublings.min(MAX_DOUBLINGS)).min(self.max_delay)
     }
 
-    /// Counts an exit with an error toward the long backoff. A service that `was_ready` gets one
-    /// prompt restart, which shows how it starts without its dependency.
-    pub(super) fn on_failure(&mut self, now: u64, was_ready: bool) {
+    /// Counts an exit with an error, at this `stage` of the service, toward the long backoff.
+    pub(super) fn on_failure(&mut self, now: u64, stage: Stage) {
         let Some(outage) = &mut self.outage else { return };
-        outage.failures += if outage.failures == 0 && !was_ready { 2 } else { 1 };
-        if let Some(doublings) = outage.failures.checked_sub(2) {
-            let delay = LONG_DELAY_MIN.times(1 << doublings.min(MAX_DOUBLINGS));
+        // One prompt restart shows how a running service starts without its dependency.
+        if outage.has_failed || stage != Stage::Ready {
+            let delay = LONG_DELAY_MIN.times(1 << outage.doublings.min(MAX_DOUBLINGS));
             outage.until = now + delay.min(LONG_DELAY_MAX).as_ns();
+            outage.doublings += 1;
         }
+        outage.has_failed = true;
     }
 
     /// How long a start that is due must wait, before it asks again. The outage may end meanwhile.
@@ -127,7 +130,7 @@ mod tests {
 
     /// Counts a failure at time zero. Returns the seconds for which the next start is postponed.
     fn fail(backoff: &mut RestartBackoff) -> u64 {
-        backoff.on_failure(0, true);
+        backoff.on_failure(0, Stage::Ready);
         (0..).find(|seconds| backoff.postponement(seconds * SECOND).is_none()).unwrap()
     }
 
@@ -142,7 +145,7 @@ mod tests {
     fn start_that_fails_in_an_outage_is_not_repeated_at_once() {
         let mut backoff = backoff();
         backoff.set_outage(true);
-        backoff.on_failure(0, false);
+        backoff.on_failure(0, Stage::Probed);
         assert!(backoff.postponement(0).is_some());
     }
 

@@ -106,11 +106,10 @@ impl Supervisor {
             }
             Purpose::Service(_) if task.may_exit || self.is_catching_up() => {
                 self.was_excused |= self.is_catching_up();
-                let was_ready = self.is_ready();
-                self.stage = Stage::Stopped;
+                let stage = std::mem::replace(&mut self.stage, Stage::Stopped);
                 self.wait_until = Some(now + self.backoff.on_exit(now).as_ns());
                 if !is_success {
-                    self.backoff.on_failure(now, was_ready);
+                    self.backoff.on_failure(now, stage);
                     self.count_failure(ServiceFailure { exit, cause: death.cause });
                 }
                 self.last_exit = Some((task, exit));
