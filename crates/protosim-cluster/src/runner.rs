@@ -29,7 +29,7 @@ use crate::config::Date;
 use crate::experiment::{Lab, Script, Snapshot};
 use crate::memo_policy::{Effort, MemoPolicy};
 use crate::pool::lock;
-use crate::round_trips::{RoundTrip, TIMER_PERIOD_MAX};
+use crate::round_trips::RoundTrip;
 use crate::scenario::{Programs, Scenario, Section, Settings};
 use crate::search::Study;
 use crate::simulation::{self, Booted, Checkpoints, Observers, Simulation};
@@ -571,12 +571,9 @@ impl Study for Arc<Cluster> {
 
     fn idle_round_trips(&self) -> &[RoundTrip] {
         self.idle_round_trips.get_or_init(|| {
-            let mut scenario = self.calm_scenario();
-            scenario.duration = TIMER_PERIOD_MAX;
-            if let Some(workload) = &mut scenario.workload {
-                workload.requests = 0;
-            }
-            self.calm_run_of(scenario).round_trips.under_load
+            self.after_boot(None, |worker, cluster, booted| {
+                worker.snapshot(cluster, booted).idle_round_trips()
+            })
         })
     }
 

@@ -488,6 +488,15 @@ impl sut::Cluster for Section {
         if self.size > SIZE_MAX {
             validation.refuse(&path.field("size"), format!("expected at most {SIZE_MAX}"));
         }
+        if let Some(period) = self.idle_period {
+            let path = path.field("idle_period");
+            validation.wait(&path, period);
+            if period < Span::from_secs(1) {
+                validation.refuse(&path, "expected at least 1s");
+            } else if !self.idle_traffic {
+                validation.refuse(&path, "this needs `\"idle_traffic\": true`");
+            }
+        }
 
         let NodeNames { servers, clients, .. } = self.fixed.names;
         let own: Vec<_> =

@@ -10,7 +10,7 @@ use super::snapshot::Snapshot;
 use crate::calm_run::{CalmRun, PacketLog, ServerLog};
 use crate::config::Load;
 use crate::experiment::{Experiments, Lab};
-use crate::round_trips::RoundTripTracker;
+use crate::round_trips::{RoundTrip, RoundTripTracker, TIMER_PERIOD_MAX};
 use crate::scenario::Scenario;
 
 impl Snapshot {
@@ -66,6 +66,21 @@ impl Snapshot {
         }
         (calm, lab)
     }
+
+    /// Records the round trips of a run without requests, in which each timer fires at least once.
+    pub(crate) fn idle_round_trips(mut self) -> Vec<RoundTrip> {
+        let mut scenario = self.cluster.calm_scenario();
+        if let Some(workload) = &mut scenario.workload {
+            workload.requests = 0;
+        }
+        scenario.duration = TIMER_PERIOD_MAX;
+        let end = fill_fault_phase(&mut scenario);
+        let mut run = self.start_calm(&scenario);
+        if run.has_booted() {
+            run.run_until(end);
+        }
+        run.world.monitor().run_context.round_trips.take().unwrap_or_default().seen()
+    }
 }
 
 /// Makes the load last for the whole fault phase. Returns when the run has shown all of that.
@@ -74,9 +89,11 @@ fn prolong(scenario: &mut Scenario, load: &Load) -> Time {
         // Jobs go on after the last request.
         scenario.duration = scenario.duration.plus(load.duration);
     }
-    if load.is_self_paced {
-        return Time::MAX;
-    }
+    if load.is_self_paced { Time::MAX } else { fill_fault_phase(scenario) }
+}
+
+/// Keeps the fault phase from ending early. Returns its last moment.
+fn fill_fault_phase(scenario: &mut Scenario) -> Time {
     let wait = Action::Fault(Fault::Wait {});
     scenario.steps.push(Step::at(Time::ZERO.plus(scenario.duration), wait));
     // No fault could meet the requests of the verification.

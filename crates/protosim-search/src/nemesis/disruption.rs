@@ -42,7 +42,7 @@ pub(crate) enum Disruption {
     Reset,
     /// The server then also refuses new connections for a while.
     Outage,
-    /// It does so for less time than lies between two polls. The lap leaves that to chance.
+    /// An outage so short that it rarely meets another request. It is not part of the lap.
     BriefOutage,
     /// The server has acknowledged the request, but vanishes with its reply. Only a timeout or a
     /// keepalive can tell the caller.

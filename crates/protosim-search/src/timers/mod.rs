@@ -1,7 +1,7 @@
-//! The seeds that disrupt what an application does only now and then, such as a task of each minute.
+//! The seeds that disrupt what an application does only now and then, such as once a minute.
 //!
-//! The lap misses these round trips, since its runs are too short. A fault is brief here, so that it
-//! meets nothing but the timer's work. If the main loop failed too, a restart would hide the damage.
+//! The lap misses these round trips, since its runs are too short. A fault is brief here, so that
+//! it meets only the timer's work. If the main loop failed too, a restart would hide the damage.
 
 use protosim_cluster::config::FaultMix;
 use protosim_cluster::round_trips::{RoundTrip, TIMER_PERIOD_MAX};
@@ -16,7 +16,7 @@ use crate::nemesis::{Conditions, Plan, batch, can_check_idle_traffic};
 const DISRUPTIONS: [Disruption; 3] =
     [Disruption::BriefOutage, Disruption::HalfOpen, Disruption::LostReply];
 
-/// A round trip that is more frequent in an idle minute also occurs in the runs of the lap.
+/// What one machine sends more often in an idle minute also occurs in the runs of the lap.
 const OCCURRENCES_MAX: u32 = 6;
 
 /// Round trips that begin within this time belong to the same tick of a timer.
@@ -41,8 +41,9 @@ impl Search for Timers {
         let servers = NodeSet::first(config.names.servers);
         let mut slow = Vec::from_iter(draw.study.idle_round_trips());
         slow.retain(|round_trip| {
-            round_trip.replies + round_trip.empty_replies <= OCCURRENCES_MAX
-                && !round_trip.callers.intersection(servers).is_empty()
+            let callers = round_trip.callers.intersection(servers).count();
+            let replies = round_trip.replies + round_trip.empty_replies;
+            (1..=OCCURRENCES_MAX * callers).contains(&replies)
                 && disruption.applies(config, round_trip)
         });
         if slow.is_empty() {
