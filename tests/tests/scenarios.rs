@@ -178,6 +178,7 @@ scenarios! {
         surviving_entry_is_committed_in_the_new_view
         single_copy_is_not_committed
         planned_restart_skips_a_dead_replica
+        stopping_replica_passes_on_a_won_view
         fetched_entries_are_compared;
 }
 
