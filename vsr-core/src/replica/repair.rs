@@ -29,11 +29,13 @@ pub(super) struct LogSource {
     replica: ReplicaIndex,
     /// The number of requests since its last reply.
     unanswered: u32,
+    /// Whether this replica has asked for a later checkpoint since.
+    pub(super) is_insufficient: bool,
 }
 
 impl LogSource {
     pub(super) const fn new(replica: ReplicaIndex) -> Self {
-        Self { replica, unanswered: 0 }
+        Self { replica, unanswered: 0, is_insufficient: false }
     }
 }
 
@@ -80,12 +82,15 @@ impl<S: StateMachine> Replica<S> {
     /// Whether another replica than `from` is about to supply the log after a fetched checkpoint.
     /// A late reply with a newer checkpoint is useless then.
     pub(super) fn awaits_log_of_another(&self, from: ReplicaIndex) -> bool {
-        let is_log_known = match self.status() {
+        let Some(source) = self.log_source else { return false };
+        let may_suffice = match self.status() {
             Status::Normal => true,
-            Status::ViewChange => self.install.is_some() && !self.lacks_room_to_install(),
+            // Behind a slow link, the reply to a request may only arrive in a later view change.
+            Status::ViewChange if self.install.is_none() => !source.is_insufficient,
+            Status::ViewChange => !self.lacks_room_to_install(),
             Status::Recovering => false,
         };
-        is_log_known && self.log_source.is_some_and(|source| source.replica != from)
+        may_suffice && source.replica != from
     }
 
     /// The replica to ask for entries or headers.

@@ -244,6 +244,9 @@ impl<S: StateMachine> Replica<S> {
         if self.transfer.as_ref().is_none_or(Transfer::is_stuck) {
             let op = self.least_useful_checkpoint();
             self.send(to, Command::GetCheckpoint(GetCheckpoint::any(op)), effects);
+            if let Some(source) = &mut self.log_source {
+                source.is_insufficient = true;
+            }
         }
         let Some(transfer) = &mut self.transfer else { return };
         let (op, checksum) = (transfer.header.op, transfer.checksum);
