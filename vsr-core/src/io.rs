@@ -40,7 +40,7 @@ pub enum Input<'a> {
     Deadline,
     /// The caller will stop the replica soon. A primary passes its view to a backup. It still has
     /// to run until it is in normal operation in a later view: only then has it forwarded all
-    /// waiting requests. A backup does that with the first view that it wins later.
+    /// waiting requests. A backup hands over the first view that it wins later.
     Drain,
     /// An operator wants to remove a replica from the cluster. Any replica passes this to the
     /// primary. The operator repeats it until [`crate::Replica::members`] shows the result: the
