@@ -457,7 +457,7 @@ impl<S: StateMachine> Checkers<S> {
     /// Whether `core` can recover or discard every log entry without the other replicas.
     ///
     /// `is_header_corrupt` states for a replica and a slot whether the redundant header is
-    /// unreadable. `promised_head` is the end of a replica's log during a view change.
+    /// unreadable. `promised_head` is where a replica's log would end in a view change now.
     #[must_use]
     pub fn is_recoverable(
         &self,

@@ -26,7 +26,7 @@ enum Copy {
 /// Whether `core` can recover or discard every entry if all its members restart now.
 ///
 /// `is_header_corrupt` states for a replica and a slot whether the redundant header is unreadable.
-/// `promised_head` is the end of a replica's log during a view change. Its disk may not say so yet.
+/// `promised_head` is where a replica's log would end in a view change now. Its disk may have more.
 pub(super) fn is_recoverable(
     facts: &GroundTruth,
     core: ReplicaSet,

@@ -181,7 +181,12 @@ impl Run<'_> {
         let (disk, slots) = (self.driver.world.disk(), u64::from(configuration.slots));
         let promised_head = |replica| {
             let replica = self.replica(node_of(replica))?.replica();
-            (replica.status() == Status::ViewChange).then(|| replica.op())
+            match replica.status() {
+                Status::ViewChange => Some(replica.op()),
+                // A view change may begin before the writes of later entries are complete.
+                Status::Normal => Some(replica.durable()),
+                Status::Recovering => None,
+            }
         };
         self.monitor().checkers().is_recoverable(replicas, promised_head, |replica, slot| {
             let (node, zone) = (node_of(replica), zone_of(Zone::Headers));
