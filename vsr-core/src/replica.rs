@@ -461,7 +461,10 @@ impl<S: StateMachine> Replica<S> {
             }
             return;
         }
-        self.read_clock(from, message.clock);
+        // A replica with an empty log also accepts some messages of strangers.
+        if message.cluster == self.cluster() {
+            self.read_clock(from, message.clock);
+        }
         if self.refuses_fork(&message, effects) {
             ignore(from, Ignored::Forked, effects);
             return;
