@@ -21,7 +21,9 @@ fn interrupted_exploration_does_not_pass() {
 fn interrupted_sweep_is_an_error_in_junit() {
     let project = Project::new("sweep", IDLE);
     let sweep = "sweep --seeds 0.. --profile calm --jobs 1 --out target/out";
-    project.run_and_meanwhile(sweep, "test -e target/out", "kill $pid").exits(exit::INTERRUPTED);
+    // Like `timeout`, this sends one request as two signals.
+    let stop = "kill -INT $pid; kill $pid";
+    project.run_and_meanwhile(sweep, "test -e target/out", stop).exits(exit::INTERRUPTED);
     assert!(project.read("target/out/junit.xml").contains("the sweep was interrupted</error>"));
 }
 

@@ -6,13 +6,19 @@ use std::sync::atomic::{AtomicBool, Ordering};
 use std::time::Duration;
 use std::{mem, thread};
 
+use protosim_engine::engine::Span;
 use protosim_engine::run::{Cancellation, Runs};
 
 use super::{CliError, print_diagnostic};
 use crate::report::text::INTERRUPTED;
+use crate::search::clock::Stopwatch;
 
 /// The time that is left for the runs of a report.
 const GRACE_PERIOD: Duration = Duration::from_secs(1);
+
+/// A signal that comes this soon after the first one is a copy of it. `timeout` signals both its child
+/// and its process group, and `npx` forwards what the terminal has already sent.
+const ECHO: Span = Span::from_ms(300);
 
 static IS_INTERRUPTED: AtomicBool = AtomicBool::new(false);
 
@@ -29,12 +35,16 @@ pub fn listen() -> Result<(), CliError> {
 #[expect(clippy::exit, reason = "the second signal must end the process at once")]
 pub(super) fn listen_and_cancel(cancellation: &Cancellation) -> Result<(), CliError> {
     let cancellation = cancellation.clone();
-    let handler = move || {
-        if IS_INTERRUPTED.swap(true, Ordering::SeqCst) {
-            std::process::exit(INTERRUPTED.into());
+    let mut since_first: Option<Stopwatch> = None;
+    let handler = move || match since_first {
+        Some(stopwatch) if stopwatch.ns() < ECHO.as_ns() => {}
+        Some(_) => std::process::exit(INTERRUPTED.into()),
+        None => {
+            since_first = Some(Stopwatch::start());
+            IS_INTERRUPTED.store(true, Ordering::SeqCst);
+            print_diagnostic("stopping: press Ctrl-C again to exit immediately");
+            cancel_for_good(cancellation.clone());
         }
-        print_diagnostic("stopping: press Ctrl-C again to exit immediately");
-        cancel_for_good(cancellation.clone());
     };
     ctrlc::set_handler(handler).map_err(CliError::internal)
 }
