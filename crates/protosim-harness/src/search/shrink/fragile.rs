@@ -37,9 +37,13 @@ pub(super) fn reduce(system: &System, search: &mut Search<'_, SameFailure>) {
     search.reduce_once(&[once(|scenario| {
         record_unless(begins_at_once(scenario), || recorded::fired(system, scenario))
     })]);
-    // It has one fault, and `single_removals` will show whether that is needed.
-    let is_miniature =
-        search.reduce_once(&[once(|scenario| shortcuts::miniatures(subject, scenario))]);
+    let miniatures = [once(|scenario| shortcuts::miniatures(subject, scenario))];
+    // A miniature has one fault, and `single_removals` will show whether that is needed.
+    let mut is_miniature = search.reduce_once(&miniatures);
+    if !is_miniature && is_batch(&search.best) {
+        search.reduce_once(&[thin(|scenario| remove::chains(scenario).len(), remove::some_chains)]);
+        is_miniature = search.reduce_once(&miniatures);
+    }
     try_common_shapes(system, search);
     search.reduce_once(&[
         once(shortcuts::one_fault).unless(is_miniature),
@@ -216,6 +220,14 @@ fn record_unless<'a>(
 /// Whether all steps begin with the run, so that none can fail to happen.
 fn begins_at_once(scenario: &Scenario) -> bool {
     scenario.steps.iter().all(|step| step.gate == Gate::At(Time::ZERO) && step.on.is_none())
+}
+
+/// Whether several faults each wait for a message of their own. Those still hit their messages when
+/// the others are gone, which they would not at fixed times.
+fn is_batch(scenario: &Scenario) -> bool {
+    let names_message =
+        |chain: &&[UntypedStep]| chain[0].on.as_ref().is_some_and(|trigger| trigger.text.is_some());
+    remove::chains(scenario).into_iter().filter(names_message).count() > 1
 }
 
 /// Whether each step has a fixed time, and names its nodes.

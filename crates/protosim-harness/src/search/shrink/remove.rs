@@ -7,7 +7,7 @@
 use std::ops::Range;
 
 use protosim_engine::engine::Seed;
-use protosim_engine::faults::Selector;
+use protosim_engine::faults::{Gate, Selector};
 use protosim_engine::scenario::{Scenario, UntypedStep};
 
 use super::search::Candidates;
@@ -50,6 +50,23 @@ pub(super) fn steps(scenario: &Scenario, part: Range<usize>) -> Option<Scenario>
 /// The scenario without some of its faults. The requests between them stay.
 pub(super) fn faults(scenario: &Scenario, part: Range<usize>) -> Option<Scenario> {
     Some(without(scenario, fault_indexes(scenario).get(part)?))
+}
+
+/// Whether a step waits for the one before it.
+pub(super) const fn follows(step: &UntypedStep) -> bool {
+    matches!(step.gate, Gate::After(_) | Gate::Settled(_))
+}
+
+/// The steps in *chains*, each of which is a step with all that follow it.
+pub(super) fn chains(scenario: &Scenario) -> Vec<&[UntypedStep]> {
+    scenario.steps.chunk_by(|_, next| follows(next)).collect()
+}
+
+/// The scenario without some of its [`chains`].
+pub(super) fn some_chains(scenario: &Scenario, part: Range<usize>) -> Option<Scenario> {
+    let mut kept = chains(scenario);
+    kept.drain(part);
+    Some(modified(scenario, |fewer| fewer.steps = kept.concat()))
 }
 
 /// The scenario without some of its packet faults.

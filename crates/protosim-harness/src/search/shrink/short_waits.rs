@@ -12,6 +12,7 @@ use std::sync::atomic::{AtomicBool, Ordering};
 use protosim_engine::engine::Span;
 use protosim_engine::scenario::Scenario;
 
+use super::remove::fault_indexes;
 use super::search::{Budget, Progress, Reducible as _, Search, Trial};
 use super::{SameFailure, fragile};
 
@@ -23,6 +24,9 @@ const SAVING_MIN_PERCENT: u64 = 25;
 
 /// A draft is confirmed after about this many runs. That bounds what a drift or a kill can waste.
 const CONFIRM_EVERY: u64 = 32;
+
+/// A draft that has lost this many faults is confirmed at once, since it may have lost the cause.
+const FAULTS_DROPPED_MAX: usize = 8;
 
 /// Runs all passes. `length` is the virtual time of the original run. The result is `search.best`,
 /// which fails with the real waits.
@@ -64,7 +68,9 @@ fn reduce_drafts(confirmed: &mut Search<'_, SameFailure>, hasty: &SameFailure, c
     let on_draft = |progress: Progress<'_, Scenario>| {
         let mut confirmed = confirmed.borrow_mut();
         confirmed.runs = progress.runs;
-        if progress.has_improved && progress.runs >= confirmation_due.get() {
+        let [before, now] = [&confirmed.best, progress.best].map(|case| fault_indexes(case).len());
+        let is_due = progress.runs >= confirmation_due.get() || now + FAULTS_DROPPED_MAX <= before;
+        if progress.has_improved && is_due {
             confirmation_due.set(progress.runs + CONFIRM_EVERY);
             is_rejected.store(!confirmed.adopt(progress.best), Ordering::Relaxed);
         } else {

@@ -5,7 +5,7 @@
 //! programs.
 
 use protosim_engine::engine::{LinkRates, Span, Time};
-use protosim_engine::faults::{Fault, Gate, Selector, Step, StepDuration, Trigger};
+use protosim_engine::faults::{Fault, Gate, Selector, StepDuration};
 use protosim_engine::scenario::{Action, Clocks, Scenario, UntypedStep};
 
 use super::SameFailure;
@@ -35,7 +35,8 @@ pub(super) fn without_noise(scenario: &Scenario) -> Scenario {
     quiet
 }
 
-/// *Miniatures*: a few requests, and one of the faults that wait for an event.
+/// *Miniatures*: a few requests, and one of the faults that wait for an event. The steps that follow
+/// it after a delay are part of that fault.
 ///
 /// Such a fault usually does the same harm to any request. Once it has a fixed time, it needs all
 /// the steps that have led to that time. So these come first, and they are cheap if they pass.
@@ -47,10 +48,10 @@ pub(super) fn miniatures<'a>(
     let total = workload.requests();
     let mut candidates = Vec::new();
     for count in MINIATURE_REQUESTS.into_iter().filter(|count| *count < total) {
-        let faults = scenario.steps.iter().rev().filter_map(|step| scaled(step, total / count));
-        for step in faults.take(LAST_FAULTS) {
+        let parts = scenario.steps.chunk_by(|_, next| remove::follows(next) && next.on.is_none());
+        for steps in parts.rev().filter_map(|part| scaled(part, total / count)).take(LAST_FAULTS) {
             let mut miniature = Scenario {
-                steps: vec![step],
+                steps,
                 packet_faults: Vec::new(),
                 workload: Some(workload.with_requests(count)),
                 ..without_noise(scenario)
@@ -62,12 +63,15 @@ pub(super) fn miniatures<'a>(
     Box::new(candidates.into_iter())
 }
 
-/// A fault that waits for an event, in a run with `divisor` times fewer events. `None` for other steps.
-fn scaled(step: &UntypedStep, divisor: u32) -> Option<UntypedStep> {
-    step.action.fault()?;
-    let on = step.on.clone()?;
-    let on = Trigger { nth: on.nth.div_ceil(divisor), ..on };
-    Some(Step { gate: Gate::Start, on: Some(on), ..step.clone() })
+/// A fault that waits for an event and the steps after it, in a run with `divisor` times fewer events.
+/// `None` if `steps` begin otherwise.
+fn scaled(steps: &[UntypedStep], divisor: u32) -> Option<Vec<UntypedStep>> {
+    let mut steps = steps.to_vec();
+    let first = steps.first_mut().filter(|step| step.action.fault().is_some())?;
+    let on = first.on.as_mut()?;
+    on.nth = on.nth.div_ceil(divisor);
+    first.gate = Gate::Start;
+    Some(steps)
 }
 
 /// The scenario whose steps wait for times instead of events: all at once, or one of them. An event
