@@ -59,11 +59,15 @@ pub(crate) enum Disruption {
     ServerKill,
     /// The server dies in the middle of a slow request. Its caller reads an end of file.
     ServerKillAtWork,
+    /// The server's container is replaced as soon as it has replied. Only its volumes remain.
+    Deploy,
 }
 
 impl Disruption {
-    /// Those of a lap. The cheap ones that find the most come first.
-    pub(crate) const LAP: [Self; 9] = [
+    /// Those of a lap. The cheap ones that find the most come first, after the deploys of
+    /// containers: those are what the user of a Compose file asks about.
+    pub(crate) const LAP: [Self; 10] = [
+        Self::Deploy,
         Self::Reset,
         Self::HalfOpen,
         Self::Outage,
@@ -92,13 +96,14 @@ impl Disruption {
             Self::VeryLateReply => "very late reply",
             Self::ServerKill => "server killed",
             Self::ServerKillAtWork => "server killed at work",
+            Self::Deploy => "deploy",
         }
     }
 
     /// Whether another fault leaves the same state. If a request has no effect, losing its reply is
     /// like a reset, and a kill is like one at the previous request. Restarts are expensive.
     pub(crate) const fn is_redundant(self, round_trip: &RoundTrip) -> bool {
-        matches!(self, Self::LostReply | Self::CallerKill | Self::ServerKill)
+        matches!(self, Self::LostReply | Self::CallerKill | Self::ServerKill | Self::Deploy)
             && !round_trip.may_have_effect
     }
 
@@ -128,6 +133,10 @@ impl Disruption {
             Self::ServerKillAtWork => {
                 let is_slow = round_trip.latency > Some(config.timeout.percent(SLOW_PERCENT));
                 server_allows(FaultKind::Kill) && is_slow
+            }
+            Self::Deploy => {
+                let is_deployed = |node: NodeIndex| config.machines[node.index()].is_deployed();
+                server_allows(FaultKind::Terminate) && round_trip.servers.iter().all(is_deployed)
             }
         }
     }
@@ -166,6 +175,7 @@ impl Plan<'_> {
             Disruption::CallerKill => Fault::Kill { node: peer },
             Disruption::ServerKillAtWork => Fault::Wait {},
             Disruption::ServerKill => Fault::Kill { node: server.clone() },
+            Disruption::Deploy => Fault::Terminate { node: server.clone(), recreate: true },
             Disruption::LostReply | Disruption::HalfOpen => {
                 Fault::Cut { from: server.clone(), to: peer }
             }
@@ -210,7 +220,8 @@ impl Plan<'_> {
             Disruption::LostReply
             | Disruption::CallerKill
             | Disruption::ServerKill
-            | Disruption::ServerKillAtWork => between((50, 1_000)),
+            | Disruption::ServerKillAtWork
+            | Disruption::Deploy => between((50, 1_000)),
             Disruption::LateReply if is_blind => between(BLIND_DELAYS),
             Disruption::LateReply => {
                 delay(round_trip, LATE_PERCENT).unwrap_or_else(|| between(BLIND_DELAYS))

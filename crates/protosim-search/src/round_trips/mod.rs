@@ -23,6 +23,9 @@ use crate::nemesis::{
 /// Each disruption needs a request of its own, and may hide the damage of an earlier one.
 const BATCH_SIZE_MAX: usize = 16;
 
+/// A lap has about this many batches, unless they would be too large.
+const BATCH_COUNT: usize = 9;
+
 /// The usual number of requests in the calm run of a job test.
 const CALM_REQUESTS: u32 = 8;
 
@@ -72,7 +75,7 @@ fn lists<'a>(draw: &Draw<'a>) -> Vec<RoundTripBatch<'a>> {
 }
 
 fn batches<'a>(lists: &[RoundTripBatch<'a>]) -> Vec<RoundTripBatch<'a>> {
-    batch::split(lists, Disruption::LAP.len(), BATCH_SIZE_MAX)
+    batch::split(lists, BATCH_COUNT, BATCH_SIZE_MAX)
 }
 
 /// Gives a scenario the batch with this index, unless the test allows no disruption.
@@ -160,7 +163,8 @@ mod tests {
         }
         tried.sort_unstable();
         tried.dedup();
-        assert_eq!(tried.len(), 3 * Disruption::LAP.len());
+        // Only containers are deployed.
+        assert_eq!(tried.len(), 3 * (Disruption::LAP.len() - 1));
     }
 
     #[test]
