@@ -461,7 +461,7 @@ impl<S: StateMachine> Replica<S> {
             }
             return;
         }
-        // A replica with an empty log also accepts some messages of strangers.
+        // A replica with an empty log also accepts some messages of other clusters.
         if message.cluster == self.cluster() {
             self.read_clock(from, message.clock);
         }

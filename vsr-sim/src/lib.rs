@@ -61,5 +61,5 @@ pub mod embed;
 pub mod scenario;
 mod sut;
 
-pub use embed::{Draw, Failed, Operations, Sweep, sweep};
+pub use embed::{Draw, Failed, Model, Operations, Sweep, sweep};
 pub use sut::{Vsr, system};

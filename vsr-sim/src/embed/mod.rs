@@ -71,20 +71,15 @@ mod service;
 use std::fmt::{self, Debug};
 use std::hash::Hash;
 
-use linearizability::Model;
+pub use linearizability::Model;
 use vsr_core::state_machine::StateMachine;
 
 pub use self::operations::Operations;
 use self::service::Embedded;
 use crate::cluster::service::AnyService;
 use protosim_engine::model::{Whole, sequential};
-pub use protosim_harness::testing::Draw;
-
-/// A sweep over clusters of `vsr-core`.
-pub type Sweep = protosim_harness::testing::Sweep;
-
-/// The reason why a sweep failed.
-pub type Failed = protosim_harness::testing::Failed;
+#[doc(inline)]
+pub use protosim_harness::testing::{Draw, Failed, Sweep};
 
 /// Tests the service `S`. [`operations`](ServiceBuilder::operations) comes next.
 #[must_use]
@@ -146,7 +141,8 @@ where
         self.judged_by(sequential(key, step))
     }
 
-    /// Like [`model`](Self::model), for a model that permits several answers.
+    /// Like [`model`](Self::model), for a model that permits several answers, such as one in which
+    /// a lease may have expired.
     pub fn judged_by<M>(self, model: M) -> Sweep
     where
         M: Model<Input = O::Operation, Output = O::Answer> + Send + Sync + 'static,

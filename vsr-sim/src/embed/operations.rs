@@ -30,6 +30,9 @@ pub trait Operations: Send + Sync + 'static {
     /// Whether an operation changes nothing. Clients then request some of these operations without
     /// the log, which tests the service's
     /// [`read`](vsr_core::state_machine::StateMachine::read).
+    ///
+    /// An operation that `read` answers in the initial state counts anyway. So you need this only
+    /// for one that it refuses at first, such as the read of a key that does not exist yet.
     fn is_read(&self, operation: &Self::Operation) -> bool {
         let _ = operation;
         false

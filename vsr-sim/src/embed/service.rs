@@ -55,9 +55,9 @@ where
     }
 
     fn is_read(&self, operation: &[u8]) -> bool {
-        self.operations
-            .decode(operation)
-            .is_some_and(|operation| self.operations.is_read(&operation))
+        let decoded = self.operations.decode(operation);
+        decoded.is_some_and(|operation| self.operations.is_read(&operation))
+            || S::default().read_at(0, operation, &mut Vec::new())
     }
 
     fn recorder(&self) -> Box<dyn HistoryRecorder> {

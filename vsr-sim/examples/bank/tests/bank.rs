@@ -1,4 +1,4 @@
-//! Tests the bank under faults, and shows that three banks with bugs fail.
+//! Tests the bank under faults, and shows that banks with bugs fail.
 
 use std::collections::BTreeMap;
 use std::fs;
@@ -193,6 +193,43 @@ fn keep(path: &Path) {
     let right = vsr_sim::sweep::<Bank>().operations(BankOperations).model(specification);
     let summary = right.regressions(&directory).seeds(0..1).outcome();
     assert_eq!(summary.map(|summary| summary.passed).ok(), Some(1));
+}
+
+/// A bank that answers reads without the log, from a cache that nothing fills.
+#[derive(Debug, Default)]
+struct Cached {
+    bank: Bank,
+    cache: BTreeMap<Account, u64>,
+}
+
+impl StateMachine for Cached {
+    fn apply(&mut self, operation: &[u8], reply: &mut Vec<u8>) {
+        self.bank.apply(operation, reply);
+    }
+
+    fn read(&self, operation: &[u8], reply: &mut Vec<u8>) -> bool {
+        if Operation::decode(operation) != Some(Operation::Balances) {
+            return false;
+        }
+        // PLANTED: `apply` does not update the cache.
+        Answer::Balances(self.cache.clone()).encode(reply);
+        true
+    }
+
+    fn snapshot(&self, snapshot: &mut Vec<u8>) {
+        self.bank.snapshot(snapshot);
+    }
+
+    fn restore(&mut self, snapshot: &[u8]) {
+        self.bank.restore(snapshot);
+    }
+}
+
+#[test]
+fn reads_without_the_log_are_tested_by_default() {
+    let sweep = vsr_sim::sweep::<Cached>().operations(BankOperations).model(specification);
+    let failed = sweep.seeds(0..300).shrink_runs(1).outcome().unwrap_err();
+    assert!(failed.text.contains("Balances -> Balances({})"), "{failed}");
 }
 
 /// A bank whose snapshots are cut off.
