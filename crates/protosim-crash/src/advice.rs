@@ -8,7 +8,7 @@ use std::path::Path;
 use protosim_kernel::{CrashPoint, FileChange, Landed};
 
 use crate::diagnosis::{Cause, Diagnosis};
-use crate::fault::{Fault, is_output};
+use crate::fault::{Fault, is_output, is_store};
 use crate::groups::Group;
 use crate::options::Test;
 use crate::oracle::Problem;
@@ -103,6 +103,7 @@ fn directory(path: &str, scope: &Scope) -> String {
 fn call(points: &[CrashPoint], index: usize) -> String {
     match points.get(index) {
         Some(point) if is_output(point) => format!("the printed line (call {})", index + 1),
+        Some(point) if is_store(point) => format!("the mapped store (call {})", index + 1),
         Some(point) => format!("`{}` (call {})", point.syscall, index + 1),
         None => "the exit".to_owned(),
     }

@@ -25,7 +25,7 @@ use crate::report::summary::{Failure, Known, Summary, Unmet};
 use crate::report::text::{self, SweepContext};
 use crate::report::{causes, html};
 use crate::scenario::file;
-use crate::search::artefacts::{self, PROGRAM, REPORT, SCENARIO, SHRUNK, SUMMARY};
+use crate::search::artefacts::{self, FAILURES, PROGRAM, REPORT, SCENARIO, SHRUNK, SUMMARY};
 use crate::search::clock::Stopwatch;
 use crate::search::report::{Launcher as _, Report};
 use crate::search::shards::Results;
@@ -132,6 +132,13 @@ impl Conclusion<'_> {
         context.has_unknown_runner = system.tested_command.is_some() && !system.lists_tests;
         context.regressions = results.regressions();
         context.host_change = system.host_changes().stop_reason();
+        let is_only_listed = |record: &FindingRecord| {
+            record.known.is_none() && !record.warning && record.report.is_none()
+        };
+        // A suite has a table of its failing tests instead.
+        if !summary.lists_tests() && found.iter().any(is_only_listed) {
+            context.more_reports = Some(directory.path.join(FAILURES).display().to_string());
+        }
         let printed = text::sweep(&summary, &context, Palette::Ansi);
 
         let name = format!("{} {kind}", system.names().name);

@@ -43,7 +43,7 @@ impl Directory {
     #[expect(clippy::disallowed_methods, clippy::disallowed_types, reason = "the date in the name")]
     pub fn create_below(root: &Path, out: Option<&Path>, command: &str) -> Self {
         // The first file that cannot be written will report an error.
-        tag_if_new(out.unwrap_or(root)).ok();
+        let created = tag_if_new(out.unwrap_or(root)).ok().flatten();
         if let Some(out) = out {
             return Self { path: out.to_owned(), has_warned: Cell::new(false) };
         }
@@ -54,7 +54,9 @@ impl Directory {
             Self { path: root.join(RUNS).join(&name), has_warned: Cell::new(false) };
         if let Some(path) = directory.warn(create_new(&root.join(RUNS), &name)) {
             // Outside a Rust project, nothing else keeps `target` out of Git.
-            directory.warn(fs::write(root.join(".gitignore"), "*\n"));
+            for ignored in [root].into_iter().chain(created.as_deref()) {
+                directory.warn(fs::write(ignored.join(".gitignore"), "*\n"));
+            }
             #[cfg(unix)]
             directory.warn(point_latest_to(root, &path));
             directory.path = path;
@@ -103,15 +105,16 @@ impl Directory {
     }
 }
 
-/// Creates and tags the outermost directory of `path` that is missing. The tag hides it from
+/// Creates, tags and returns the outermost directory of `path` that is missing. The tag hides it from
 /// simulated programs, whose runs would otherwise depend on earlier output.
-fn tag_if_new(path: &Path) -> io::Result<()> {
+fn tag_if_new(path: &Path) -> io::Result<Option<PathBuf>> {
     let path = std::path::absolute(path)?;
     let Some(new) = path.ancestors().take_while(|parent| !parent.exists()).last() else {
-        return Ok(());
+        return Ok(None);
     };
     fs::create_dir(new)?;
-    fs::write(new.join(artefacts::OUTPUT_TAG), "")
+    fs::write(new.join(artefacts::OUTPUT_TAG), "")?;
+    Ok(Some(new.to_owned()))
 }
 
 /// Creates a directory called `name`, or with a number after the name if that exists.

@@ -339,6 +339,8 @@ pub struct SweepContext {
     pub lacks_cross_check: bool,
     /// Whether it has run a test command whose tests cannot run on their own.
     pub has_unknown_runner: bool,
+    /// The directory of all reports, if some new failures were only listed.
+    pub more_reports: Option<String>,
 }
 
 #[derive(Clone, Copy, Debug)]
@@ -489,6 +491,9 @@ pub fn sweep(summary: &Summary, context: &SweepContext, palette: Palette) -> Str
         failures(summary, &context.known).into_iter().chain(flakiness::rows(summary, context))
     {
         line(label, value);
+    }
+    if let Some(directory) = &context.more_reports {
+        line("reports", format!("those that are missing above are in {directory}"));
     }
     if matches!(context.verdict(summary), SweepVerdict::Pass) && is_shallow(summary) {
         line("next", format!("search longer: many bugs take {SHALLOW_SEEDS} seeds or more"));

@@ -177,7 +177,7 @@ pub enum RowChange {
     Missing,
     /// It has wrong values.
     Changed {
-        /// The first few of them.
+        /// Those values.
         cells: Vec<CellChange>,
     },
 }

@@ -171,7 +171,7 @@ impl Awaited {
         if has_half_open_connection(branch.world(), owner, flow.port) {
             place += ", on a half-open connection";
             evidence += " It still holds a connection that the other end has dropped. Only a read \
-                         timeout, a heartbeat or TCP keepalive would reveal that.";
+                         timeout, a heartbeat or a short TCP keepalive would reveal that.";
         }
         let message = Description::new(headline).with(Part::prose(evidence));
         Some(Finding { kind: FindingKind::Cost, property: PROPERTY.name(), place, message, at })

@@ -6,12 +6,11 @@ use serde_json::Value;
 
 use super::abridge;
 use crate::requests::bookkeeping::unqualified;
-use crate::requests::compare::{Difference, Mismatch, MismatchKind};
+use crate::requests::compare::{Difference, Mismatch, MismatchKind, Row};
 use crate::requests::proxy::Call;
 
 const ROWS_SHOWN: usize = 4;
 const CELLS_SHOWN: usize = 4;
-const CHANGES_SHOWN: usize = 3;
 const VALUE_MAX: usize = 22;
 
 /// Puts the row first that says most: in the table that the call writes first, and a whole row before
@@ -44,11 +43,28 @@ pub(super) fn effect(difference: &Difference) -> String {
         MismatchKind::Extra { .. } => format!("leave a row in `{table}` that should not exist"),
         MismatchKind::Missing => format!("lose a row of `{table}`"),
         MismatchKind::Changed { expected } => {
-            let Some((column, value)) = expected.first_key_value() else { return String::new() };
-            let found = show(row.get(column).unwrap_or(&Value::Null));
-            format!("leave `{table}.{column}` at {found} instead of {}", show(value))
+            let changes = changes(row, expected);
+            let Some(CellChange { column, found, expected }) = changes.first() else {
+                return String::new();
+            };
+            format!("leave `{table}.{column}` at {found} instead of {expected}")
         }
     }
+}
+
+/// The wrong values of a row. Changes between blank values, such as null and "", come last.
+fn changes(row: &Row, expected: &Row) -> Vec<CellChange> {
+    let mut changes = Vec::from_iter(expected.iter().map(|(column, value)| CellChange {
+        column: column.clone(),
+        found: show(row.get(column).unwrap_or(&Value::Null)),
+        expected: show(value),
+    }));
+    changes.sort_by_key(|change| is_blank(&change.found) && is_blank(&change.expected));
+    changes
+}
+
+fn is_blank(shown: &str) -> bool {
+    ["null", "0", "false", "\"\""].contains(&shown)
 }
 
 fn show(value: &Value) -> String {
@@ -69,7 +85,7 @@ fn describe(Mismatch { table, key, row, kind }: &Mismatch) -> DifferingRow {
     // Times and random IDs are too long to be shown in full, and say nothing to a reader.
     let is_telling = |column: &&String| {
         let value = found(column);
-        !["null", "0", "false", "\"\""].contains(&&*value) && !value.contains('…')
+        !is_blank(&value) && !value.contains('…')
     };
     let others = row.keys().filter(|column| !key.contains(column));
     let cells = key.iter().chain(others).filter(is_telling).take(CELLS_SHOWN);
@@ -81,12 +97,7 @@ fn describe(Mismatch { table, key, row, kind }: &Mismatch) -> DifferingRow {
             if !key.is_empty() {
                 cells = key.iter().map(cell).collect();
             }
-            let changes = expected.iter().take(CHANGES_SHOWN).map(|(column, value)| CellChange {
-                column: column.clone(),
-                found: found(column),
-                expected: show(value),
-            });
-            RowChange::Changed { cells: changes.collect() }
+            RowChange::Changed { cells: changes(row, expected) }
         }
     };
     DifferingRow { table: unqualified(table).to_owned(), cells, change }
