@@ -225,15 +225,16 @@ impl Tail {
             return None;
         }
         let fatal = self.fatal.as_ref().map(|fatal| fatal.lines.join(" "));
-        let error = signature(&fatal.or_else(|| self.error.clone())?);
+        let error = fatal.or_else(|| self.error.clone())?;
         // Python's `assert` often has no message. Only the traceback then says which one has failed.
         let mut lines = self.lines.iter().map(|line| line.trim_start());
-        if error.trim_end_matches(':') == "AssertionError"
+        if constant(&error).trim_end_matches(':') == "AssertionError"
             && let Some(statement) = lines.rfind(|line| line.contains("assert "))
         {
-            return Some(statement.chars().take(MAX_SIGNATURE_CHARS).collect());
+            let statement = statement.chars().take(MAX_SIGNATURE_CHARS).collect();
+            return Some(reason::with_status(statement, &error));
         }
-        Some(error)
+        Some(signature(&error))
     }
 
     /// The same for a program that exits by itself. Its last line may be a reason too.
@@ -348,6 +349,15 @@ mod tests {
             "ERROR no id"
         );
         assert_eq!(tail("starting\nport 80 is taken").cause().unwrap(), "port is taken");
+    }
+
+    #[test]
+    fn assertion_keeps_the_status_that_is_its_message() {
+        let cause = |message| {
+            tail(&format!("    assert status == 201, status\nAssertionError: {message}")).cause()
+        };
+        assert_eq!(cause(409).unwrap(), "assert status == 201, status, HTTP 409");
+        assert_eq!(cause(7).unwrap(), "assert status == 201, status");
     }
 
     #[test]

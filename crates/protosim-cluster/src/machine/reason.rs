@@ -7,7 +7,8 @@
 const MAX_WORDS: usize = 8;
 
 /// A number after one of these words is a status, as in `HTTP/1.1 503` or `status_code=404`.
-const BEFORE_STATUS: [&str; 10] = [
+const BEFORE_STATUS: [&str; 11] = [
+    "assertionerror",
     "code",
     "error",
     "http",
