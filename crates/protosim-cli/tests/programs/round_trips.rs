@@ -57,7 +57,7 @@ fn late_replies_outlast_the_timeout_of_the_caller() {
 fn summary_lists_the_untried_faults() {
     application(WORK).run("sweep --seeds 3..4").exits(exit::OK).has_in_order(&[
         "2 distinct · 2 of 14 faults tried",
-        "`app -> db: get`: all but caller killed, late reply, lost reply, outage, reset,",
+        "`app -> db: get`: only half-open",
         "1 of 12 runs with planned faults · the rest takes about",
     ]);
 }

@@ -126,11 +126,15 @@ fn round_trip_rows(round_trips: &BTreeMap<String, Hits>, is_verbose: bool) -> Ve
     listed.sort_by_key(|(_, hits)| tried(hits));
     let shown = if is_verbose { listed.len() } else { listed.len().min(NAMES_SHOWN) };
     for (name, hits) in &listed[..shown] {
-        let untried = hits.iter().filter(|(_, runs)| **runs == 0).map(|(kind, _)| kind.as_str());
+        let kinds = |is_tried| {
+            let chosen = hits.iter().filter(|(_, runs)| (**runs > 0) == is_tried);
+            Vec::from_iter(chosen.map(|(kind, _)| kind.as_str())).join(", ")
+        };
         lines.push(match tried(hits) {
             0 => format!("`{name}`: none tried"),
             some if some == hits.len() => format!("`{name}`: all tried"),
-            _ => format!("`{name}`: all but {}", Vec::from_iter(untried).join(", ")),
+            some if 2 * some < hits.len() => format!("`{name}`: only {}", kinds(true)),
+            _ => format!("`{name}`: all but {}", kinds(false)),
         });
     }
     if shown < listed.len() {
