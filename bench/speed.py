@@ -232,6 +232,8 @@ class Build:
         if not output:
             raise SystemExit(f"{example}: {errors}")
         record = json.loads(output.splitlines()[-1])
+        if not record["events"]:
+            raise SystemExit(f"{example} does not boot: {record['failures']}")
         if record["unknown"]:
             log(f"{example}: {record['unknown']} runs have no verdict, so this row is unreliable")
         return cpu_so_far() - before, record, sizes
@@ -291,6 +293,27 @@ def sweeps(old, new, args):
                  record["passed"], peak) for record, peak in zip(records, peaks)]
         row(name, count, *map(round, times), times[0] / times[1],
             *(f"{before} → {after}" for before, after in zip(*work)), peaks[1] / peaks[0])
+
+
+def replays(old, new, args):
+    """The same scenarios in both builds, which the old one has drawn. Only those count that both
+    pass, because a failure is explained with further runs. The boot is subtracted."""
+    table("replay", "scenarios", "old, ms each", "new", "speedup")
+    for name in chosen(SWEEPS, args):
+        _, example = SWEEPS[name]
+        boots = [min(build.boot(example) for _ in range(2)) for build in (old, new)]
+        passed = []
+        for seed in range(1, 1 + (args.seeds or 6)):
+            path = Path(f"replay-{seed}.json").resolve()
+            old.run(example, "run", "--seed", seed, "--write-scenario", path, "--until", "1ns")
+            results = [build.run(example, "replay", path) for build in (old, new)]
+            if all(record.get("verdict") == "pass" for _, record in results):
+                passed.append([cpu - boot for (cpu, _), boot in zip(results, boots)])
+        if not passed:
+            row(name, 0, "", "", "")
+            continue
+        before, after = (1000 * statistics.mean(times) for times in zip(*passed))
+        row(name, len(passed), round(before), round(after), before / after)
 
 
 def first_report(build, example):
@@ -614,14 +637,14 @@ def executable(name):
 
 def main():
     parts = {part.__name__: part for part in (
-        sweeps, reports, waits, passes, peaks, shares, warm_starts, caches, shrinking, idle, jobs,
-        memory, growth, boot)}
+        sweeps, replays, reports, waits, passes, peaks, shares, warm_starts, caches, shrinking, idle,
+        jobs, memory, growth, boot)}
     parser = argparse.ArgumentParser(description=__doc__)
     parser.add_argument("parts", nargs="*", help=f"some of: {' '.join(parts)}")
     parser.add_argument("--old", default="716df162", help="a commit or an executable")
     parser.add_argument("--new", default="HEAD", help="the same")
     parser.add_argument("--only", action="append", choices=sorted({*SWEEPS, *REPORTS}),
-                        help="a row of sweeps, reports or caches")
+                        help="a row of sweeps, replays, reports or caches")
     parser.add_argument("--seeds", type=int, help="the seeds of each sweep, instead of its default")
     parser.add_argument("--rounds", type=int, default=3)
     parser.add_argument("--duration", default="60s", help="of each row of shares")
