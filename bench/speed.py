@@ -297,18 +297,19 @@ def sweeps(old, new, args):
 
 def replays(old, new, args):
     """The same scenarios in both builds, which the old one has drawn. Only those count that both
-    pass, because a failure is explained with further runs. The boot is subtracted."""
+    pass, because a failure is explained with further runs. A slow boot is in the cache."""
     table("replay", "scenarios", "old, ms each", "new", "speedup")
     for name in chosen(SWEEPS, args):
         _, example = SWEEPS[name]
-        boots = [min(build.boot(example) for _ in range(2)) for build in (old, new)]
+        for build in (old, new):
+            build.boot(example)
         passed = []
         for seed in range(1, 1 + (args.seeds or 6)):
             path = Path(f"replay-{seed}.json").resolve()
             old.run(example, "run", "--seed", seed, "--write-scenario", path, "--until", "1ns")
             results = [build.run(example, "replay", path) for build in (old, new)]
             if all(record.get("verdict") == "pass" for _, record in results):
-                passed.append([cpu - boot for (cpu, _), boot in zip(results, boots)])
+                passed.append([cpu for cpu, _ in results])
         if not passed:
             row(name, 0, "", "", "")
             continue
