@@ -17,13 +17,8 @@ CREATE FUNCTION number(id text) RETURNS oid IMMUTABLE LANGUAGE sql AS $$
     SELECT replace(id, 'seq', '9000')::oid
 $$;
 
--- A connection that does not come about must end with an error.
-CREATE FUNCTION address(database name) RETURNS text IMMUTABLE LANGUAGE sql AS $$
-    SELECT 'host=localhost connect_timeout=2 dbname=' || database
-$$;
-
 CREATE FUNCTION write_to_database(id name, value int) RETURNS text LANGUAGE sql AS $$
-    SELECT dblink_exec(address(datname), 'INSERT INTO t SELECT ' || value)
+    SELECT dblink_exec('host=localhost dbname=' || datname, 'INSERT INTO t SELECT ' || value)
     FROM pg_database WHERE datname = id
 $$;
 
@@ -37,7 +32,7 @@ BEGIN
     UNION ALL SELECT 'large object', (pageno, md5(data))::text FROM pg_largeobject
         WHERE loid = number(id)
     UNION ALL SELECT 'database', t.a
-        FROM pg_database, dblink(address(datname), 'TABLE t') t (a text)
+        FROM pg_database, dblink('host=localhost dbname=' || datname, 'TABLE t') t (a text)
         WHERE datname = id;
 EXCEPTION WHEN connection_exception THEN
     -- The driver would take this error for a failure of its own connection.
