@@ -424,10 +424,7 @@ fn awaits_fault(run: &Run<'_>) -> bool {
     let seen = &run.world.monitor().record.seen;
     let idle = now.since(seen.last().map_or(now, |seen| seen.at));
     // A chain of steps that ends with a request has been waited for already.
-    let chains = run
-        .scenario
-        .steps
-        .chunk_by(|_, next| matches!(next.gate, Gate::After(_) | Gate::Settled(_)));
+    let chains = run.scenario.steps.chunk_by(|_, next| next.gate.is_relative());
     let open = chains.filter(|chain| chain.last().is_some_and(|last| !last.action.must_happen()));
     open.flatten().filter(|step| step.on.is_none()).any(|step| match step.gate {
         Gate::At(time) => now < time,

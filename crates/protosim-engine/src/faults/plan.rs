@@ -67,6 +67,14 @@ pub enum Gate {
     Settled(Settled),
 }
 
+impl Gate {
+    /// Whether a step with this gate waits for the step before it.
+    #[must_use]
+    pub const fn is_relative(self) -> bool {
+        matches!(self, Self::After(_) | Self::Settled(_))
+    }
+}
+
 /// A state of rest that a step waits for. The driver checks it. An empty event queue counts as
 /// rest.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]

@@ -7,7 +7,7 @@
 use std::ops::Range;
 
 use protosim_engine::engine::Seed;
-use protosim_engine::faults::{Gate, Selector};
+use protosim_engine::faults::Selector;
 use protosim_engine::scenario::{Scenario, UntypedStep};
 
 use super::search::Candidates;
@@ -52,14 +52,9 @@ pub(super) fn faults(scenario: &Scenario, part: Range<usize>) -> Option<Scenario
     Some(without(scenario, fault_indexes(scenario).get(part)?))
 }
 
-/// Whether a step waits for the one before it.
-pub(super) const fn follows(step: &UntypedStep) -> bool {
-    matches!(step.gate, Gate::After(_) | Gate::Settled(_))
-}
-
 /// The steps in *chains*, each of which is a step with all that follow it.
 pub(super) fn chains(scenario: &Scenario) -> Vec<&[UntypedStep]> {
-    scenario.steps.chunk_by(|_, next| follows(next)).collect()
+    scenario.steps.chunk_by(|_, next| next.gate.is_relative()).collect()
 }
 
 /// The scenario without some of its [`chains`].

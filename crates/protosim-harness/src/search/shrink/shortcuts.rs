@@ -48,7 +48,7 @@ pub(super) fn miniatures<'a>(
     let total = workload.requests();
     let mut candidates = Vec::new();
     for count in MINIATURE_REQUESTS.into_iter().filter(|count| *count < total) {
-        let parts = scenario.steps.chunk_by(|_, next| remove::follows(next) && next.on.is_none());
+        let parts = scenario.steps.chunk_by(|_, next| next.gate.is_relative() && next.on.is_none());
         for steps in parts.rev().filter_map(|part| scaled(part, total / count)).take(LAST_FAULTS) {
             let mut miniature = Scenario {
                 steps,
