@@ -55,11 +55,8 @@ fn only_the_last_lease_is_renewed() {
 
 #[test]
 fn renewal_of_another_lease_is_found() {
-    let failed = test("renew-any")
-        .seeds(0..20)
-        .shrink_runs(500)
-        .outcome()
-        .expect_err("two clients hold the lease");
+    let test = test("renew-any").seeds(0..20).shrink_runs(500);
+    let failed = test.outcome().expect_err("two clients hold the lease");
     let shrunk = failed.shrunk.as_ref().expect("a seed failed");
     assert!(shrunk.size.faults == 0 && shrunk.size.requests == 3, "{failed}");
     println!("{failed}");
