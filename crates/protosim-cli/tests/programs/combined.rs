@@ -33,7 +33,7 @@ fn lost_job_beside_a_suite_is_found_and_shrunk() {
 #[test]
 fn failing_suite_beside_jobs_is_found_and_shrunk() {
     let project = jobs_and_suite(DOES_EACH_JOB, "sleep 100; exit 4");
-    let parts = ["suite-passes", "on c1 exits with code 4", "0 faults and 0 requests"];
+    let parts = ["suite-passes", "on c1 exits with code 4", "0 faults in "];
     project.run("sweep --jobs 1").has(exit::SAFETY, &parts);
     project.run("replay latest --exact").has(exit::SAFETY, &["suite-passes", "as recorded"]);
 }

@@ -36,6 +36,16 @@ fn first_failure_is_reported_once_before_the_search_goes_on() {
 }
 
 #[test]
+fn only_five_reports_are_printed_and_the_summary_points_to_the_others() {
+    let config = "machines.db.run = 'sleep inf'
+        workload.suite.command = 'sleep 1; exit $(shuf -n1 -i3-8)'";
+    let sweep = "sweep --seeds 0..30 --profile calm --jobs 1 --shrink-limit 0s --out target/out";
+    let output = Project::new("six-failures", config).run(sweep);
+    output.has(exit::SAFETY, &["missing above are in target/out/failures"]);
+    assert_eq!(output.text.matches("What led here").count(), 5, "{}", output.text);
+}
+
+#[test]
 fn failure_is_replayed_in_another_process_after_its_report() {
     let services = "
   db: {<<: *sh, volumes: ['./link:/file'], command: ['sleep 3; cat /file >copy || :; echo BAD; sleep 99']}";

@@ -62,7 +62,8 @@ impl Profile {
         }
         if now >= self.sampled + SAMPLE_INTERVAL {
             // The next machine must not get the blame for a thread that has ended in this step.
-            let ended = || ("a thread".to_owned(), "just before its end".to_owned());
+            let ending = "just before its end (`--logs -` shows whether it crashes)";
+            let ended = || ("a thread".to_owned(), ending.to_owned());
             let (thread, activity) = node.machine.kernel.last_activity().unwrap_or_else(ended);
             let thread = format!("{thread} on {}", node.supervisor().config.name);
             let time = now - std::mem::replace(&mut self.sampled, now);

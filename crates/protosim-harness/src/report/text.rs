@@ -594,20 +594,19 @@ fn seed_rate(seeds: u64, wall_ns: u64) -> String {
 
 /// The time and the traffic of all runs.
 fn simulated(summary: &Summary) -> String {
-    if summary.requests == 0 && summary.messages == 0 {
-        return format!("{} of virtual time", virtual_time(summary.virtual_ns));
+    let mut simulated = vec![format!("{} of virtual time", virtual_time(summary.virtual_ns))];
+    // The requests of a test suite are not counted, so a zero would mislead.
+    if summary.requests > 0 {
+        let mut requests = counted(summary.requests, "request");
+        let errors = summary.coverage.errors();
+        if errors > 0 {
+            requests += &format!(" ({} % errors)", 100 * errors / summary.requests);
+        }
+        simulated.push(requests);
     }
-    let mut requests = counted(summary.requests, "request");
-    let errors = summary.coverage.errors();
-    if errors > 0 {
-        requests += &format!(" ({} % errors)", 100 * errors / summary.requests.max(1));
+    if summary.requests > 0 || summary.messages > 0 {
+        simulated.push(counted(summary.messages, "message"));
     }
-
-    let mut simulated = vec![
-        format!("{} of virtual time", virtual_time(summary.virtual_ns)),
-        requests,
-        counted(summary.messages, "message"),
-    ];
     if summary.view_changes > 0 {
         simulated.push(counted(summary.view_changes, "view change"));
     }

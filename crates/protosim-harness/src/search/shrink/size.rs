@@ -81,7 +81,12 @@ impl Size {
 
     /// Such as `2 faults and 1 request`.
     pub(crate) fn inputs(&self) -> String {
-        format!("{} and {}", counted(self.faults, "fault"), counted(self.requests, "request"))
+        let faults = counted(self.faults, "fault");
+        // The requests of a test suite are not counted, so a zero would mislead.
+        if self.requests == 0 {
+            return faults;
+        }
+        format!("{faults} and {}", counted(self.requests, "request"))
     }
 }
 
