@@ -46,6 +46,20 @@ fn allocate(file: &File, size: u64) -> Result<(), Errno> {
 /// it is.
 pub(super) fn reserve(file: &File, size: u64) -> io::Result<()> {
     let before = file.metadata()?.len();
+    let lack = |kind, free: u64| {
+        let text = format!("{} MiB are needed, and {} MiB are free", size >> 20, free >> 20);
+        io::Error::new(kind, text)
+    };
+
+    // A hopeless attempt would fill the volume for a moment, and fail the writes of other programs.
+    // Some volumes do not report their size.
+    if fstatvfs(file).is_ok_and(|volume| volume.f_blocks > 0) {
+        let free = free(file)?;
+        if size.saturating_sub(before) > free {
+            return Err(lack(io::ErrorKind::StorageFull, free));
+        }
+    }
+
     let result = match allocate(file, size) {
         // Some file systems have space only for what was written.
         Err(Errno::OPNOTSUPP) => fill(file, before, size),
@@ -56,9 +70,7 @@ pub(super) fn reserve(file: &File, size: u64) -> io::Result<()> {
         let _kept = file.set_len(before);
         match (error.kind(), free(file)) {
             (io::ErrorKind::StorageFull | io::ErrorKind::QuotaExceeded, Ok(free)) => {
-                let text =
-                    format!("{} MiB are needed, and {} MiB are free", size >> 20, free >> 20);
-                io::Error::new(error.kind(), text)
+                lack(error.kind(), free)
             }
             _ => error,
         }
@@ -102,11 +114,12 @@ mod tests {
     }
 
     #[test]
-    fn too_small_volume_is_left_as_it_was() {
+    fn too_small_volume_is_refused_without_an_attempt() {
         let file = tempfile::tempfile().unwrap();
         file.write_all_at(b"data", 0).unwrap();
-        let error = reserve(&file, 1 << 42).unwrap_err();
-        assert!(error.to_string().starts_with("4194304 MiB are needed, and "), "{error}");
+        // Most file systems would refuse an attempt with another error, because no file is so large.
+        let error = reserve(&file, 1 << 60).unwrap_err();
+        assert!(error.to_string().starts_with("1099511627776 MiB are needed, and "), "{error}");
         assert_eq!(file.metadata().unwrap().len(), 4);
     }
 }
