@@ -126,7 +126,7 @@ fn main() -> ExitCode {
 mod tests {
     #[test]
     fn lost_writes_are_found() {
-        let failed = super::test().seeds(0..50).outcome().unwrap_err();
+        let failed = super::test().seeds(0..50).shrink_runs(2_000).outcome().unwrap_err();
         let shrunk = failed.shrunk.as_ref().expect("a seed failed");
         assert!(shrunk.scenario.steps.len() <= 4, "{failed}");
     }

@@ -5,6 +5,7 @@ use std::sync::atomic::{AtomicU64, Ordering};
 use insta::assert_snapshot;
 use protosim_protocol::{Boot, Input, LocalTime, Output, Protocol, Span, Test};
 
+use crate::SHRINK_RUNS;
 use crate::redact::redact;
 
 /// A mistake in the protocol.
@@ -74,6 +75,7 @@ fn test(mistake: Option<Mistake>) -> Test<Seven> {
         .model(|()| (), |(): &mut (), ()| 7)
         .servers(3)
         .seeds(0..20)
+        .shrink_runs(SHRINK_RUNS)
 }
 
 #[track_caller]

@@ -8,6 +8,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use insta::assert_snapshot;
 use protosim_protocol::{Boot, Input, LocalTime, Output, Protocol, Servers, Span, Test, Token};
 
+use crate::SHRINK_RUNS;
 use crate::redact::redact;
 
 /// Counts for each of its peers. A message has the number of its connection and the next number.
@@ -99,6 +100,7 @@ fn property_that_does_not_come_true_is_reported() {
             if count > usize::from(servers.count()) { Ok(()) } else { Err("too few") }
         })
         .seeds(0..1)
+        .shrink_runs(SHRINK_RUNS)
         .outcome()
         .unwrap_err();
     assert_snapshot!(redact(&failed.text));

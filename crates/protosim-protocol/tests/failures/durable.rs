@@ -10,6 +10,7 @@ use protosim_harness::search::review::Detection;
 use protosim_protocol::{Boot, Input, LocalTime, Output, Protocol, Span, Test, Token};
 use test_effort::quick_or_full;
 
+use crate::SHRINK_RUNS;
 use crate::redact::redact;
 
 /// Counts on its disk, and tells the others how far it is.
@@ -89,7 +90,7 @@ fn what_was_told_is_durable() {
 
 #[test]
 fn telling_too_early_is_found() {
-    let failed = test(false).seeds(0..100).outcome().unwrap_err();
+    let failed = test(false).seeds(0..100).shrink_runs(SHRINK_RUNS).outcome().unwrap_err();
     assert_snapshot!(redact(&failed.text));
 }
 

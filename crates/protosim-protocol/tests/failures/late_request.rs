@@ -7,6 +7,7 @@ use protosim_engine::scenario::Action;
 use protosim_harness::testing::Failed;
 use protosim_protocol::{Boot, Input, LocalTime, Output, Protocol};
 
+use crate::SHRINK_RUNS;
 use crate::redact::redact;
 
 /// Server 0 answers all requests. It does not notice that a request is old.
@@ -45,7 +46,7 @@ fn failure_of(seed: u64) -> Option<Failed> {
                 *value
             },
         );
-    test.heal_all_servers().seeds(seed..seed + 1).outcome().err()
+    test.heal_all_servers().seeds(seed..seed + 1).shrink_runs(SHRINK_RUNS).outcome().err()
 }
 
 /// Either the network delays a packet by chance, or a fault holds it back.

@@ -5,6 +5,7 @@
 use insta::assert_snapshot;
 use protosim_protocol::{Boot, Input, LocalTime, Output, Protocol, Test, Token};
 
+use crate::SHRINK_RUNS;
 use crate::redact::redact;
 
 /// A register that keeps the greatest number, so repeated requests are harmless. It answers a write
@@ -55,6 +56,7 @@ fn test() -> Test<Register> {
             },
         )
         .servers(1)
+        .shrink_runs(SHRINK_RUNS)
 }
 
 #[test_kind::slow]

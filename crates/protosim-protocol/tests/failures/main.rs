@@ -16,3 +16,6 @@ mod redact;
 mod repeated_request;
 mod reported;
 mod waiting;
+
+/// The default. Setting it lifts the limit of time, which would change a report on a slow machine.
+const SHRINK_RUNS: u64 = 2_000;

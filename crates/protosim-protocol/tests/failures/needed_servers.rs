@@ -3,6 +3,7 @@
 use insta::assert_snapshot;
 use protosim_protocol::{Boot, Input, LocalTime, Output, Protocol};
 
+use crate::SHRINK_RUNS;
 use crate::redact::redact;
 
 /// Each request is for one server. A server that has crashed answers none.
@@ -37,6 +38,7 @@ fn servers_that_a_test_sets_are_kept() {
         .operations(|draw| draw.small(0, 4))
         .model(|_| (), |(): &mut (), _| ())
         .servers(5)
+        .shrink_runs(SHRINK_RUNS)
         .heal_all_servers();
     let failed = test.outcome().expect_err("a server crashes");
     let shrunk = failed.shrunk.as_ref().expect("a failure is shrunk");

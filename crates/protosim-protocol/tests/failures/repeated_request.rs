@@ -3,6 +3,7 @@
 use insta::assert_snapshot;
 use protosim_protocol::{Boot, Input, LocalTime, Output, Protocol};
 
+use crate::SHRINK_RUNS;
 use crate::redact::redact;
 
 /// Server 0 counts requests. It does not notice that one is repeated.
@@ -34,7 +35,7 @@ fn both_executions_are_shown() {
     };
     let failure_of = |seed| {
         let test = protosim_protocol::test::<Counter>().operations(|_| ()).model(|_| (), count);
-        test.heal_all_servers().seeds(seed..seed + 1).outcome().err()
+        test.heal_all_servers().seeds(seed..seed + 1).shrink_runs(SHRINK_RUNS).outcome().err()
     };
     // A crash that loses the count is another failure.
     let failures = (0..20).filter_map(failure_of).filter(|failed| !failed.text.contains("crashes"));

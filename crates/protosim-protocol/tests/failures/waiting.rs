@@ -4,6 +4,7 @@
 use insta::assert_snapshot;
 use protosim_protocol::{Boot, Fields, Input, LocalTime, Output, Protocol, Request};
 
+use crate::SHRINK_RUNS;
 use crate::redact::redact;
 
 /// r0 replies to a request when r1 has confirmed it. It never asks twice.
@@ -57,7 +58,8 @@ impl Protocol for Asker {
 fn a_message_that_is_never_sent_again_is_explained() {
     let test =
         protosim_protocol::test::<Asker>().operations(|_| ()).model(|()| (), |(): &mut (), ()| ());
-    let failed = test.servers(2).clients(1).heal_all_servers().seeds(0..20).outcome().unwrap_err();
+    let test = test.servers(2).clients(1).heal_all_servers();
+    let failed = test.seeds(0..20).shrink_runs(SHRINK_RUNS).outcome().unwrap_err();
     // The report must show the loop, the message that only the passing run has, and the decision.
     assert_snapshot!(redact(&failed.text));
 }

@@ -126,7 +126,8 @@ mod tests {
     /// About one seed in 1,500 shows this bug. The range is short, so that the test is fast.
     #[test]
     fn a_vote_is_durable_before_it_is_sent() {
-        let failed = test(&[Bug::EarlyVote]).seeds(1_130..1_140).outcome().unwrap_err();
+        let test = test(&[Bug::EarlyVote]).seeds(1_130..1_140).shrink_runs(2_000);
+        let failed = test.outcome().unwrap_err();
         assert!(failed.text.contains("one-leader-per-term"), "{failed}");
         // The report has the vote that left together with its write, and the loss of that write.
         for cause in ["writes to disk; sends Vote", "and loses a write to disk"] {
