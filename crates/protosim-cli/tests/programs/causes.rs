@@ -18,6 +18,12 @@ fn test(project: &Project, options: &str, command: &str) -> Output {
     project.run(&format!("test --jobs 1 --shrink-limit 0s {options} -- {command}"))
 }
 
+/// For runners that start slowly. On a busy machine, the default time would end the experiments
+/// before they have singled out the guilty test.
+fn test_without_hurry(project: &Project, command: &str) -> Output {
+    project.run(&format!("test --jobs 1 --shrink-limit 5m --seeds 0..2 -- {command}"))
+}
+
 /// Checks that there are this many native commands, and that each fails on the host.
 #[track_caller]
 fn check_native_commands(project: &Project, output: &Output, count: usize) {
@@ -331,7 +337,7 @@ fn runners_from_npm_reorder_their_tests() {
         project.write("b.test.js", "it('unrelated', () => {});");
         project.write("c.test.js", NODE_TESTS);
         project.shell(&format!("npm install --no-audit --no-fund {package}")).exits(exit::OK);
-        let output = test(&project, "--seeds 0..2", "npm test");
+        let output = test_without_hurry(&project, "npm test");
         output.has(exit::OK, &NODE_CAUSES);
         check_native_commands(&project, &output, 1);
     }
@@ -342,7 +348,7 @@ fn node_reorders_its_tests_and_a_hook_that_minds_is_a_warning() {
     let header = "const { before, describe, it } = require('node:test');";
     let hook = "describe('c', () => { before(() => check(state.size)); it('fine', () => {}); });";
     let project = with_file("c.test.js", &[header, NODE_TESTS, hook].concat());
-    test(&project, "--seeds 0..2", "node --test")
+    test_without_hurry(&project, "node --test")
         .has(exit::OK, &NODE_CAUSES)
         .has(exit::OK, &["c.test.js > c fails if other tests are reordered or left out"]);
 }
@@ -358,7 +364,7 @@ fn junit_reorders_its_tests_unless_they_declare_an_order() {
     let project = with_file("A.java", &source);
     let jar = "/usr/share/java/junit-platform-console-standalone.jar";
     project.shell(&format!("javac -cp {jar} A.java")).exits(exit::OK);
-    test(&project, "--seeds 0..2", &format!("java -ea -jar {jar} -cp . -c Free -c Fixed"))
+    test_without_hurry(&project, &format!("java -ea -jar {jar} -cp . -c Free -c Fixed"))
         .has(exit::OK, &["with 1 warning", "Free#a fails after Free#c ("]);
 }
 

@@ -19,8 +19,8 @@ use crate::report::summary::{Failure, Summary};
 use crate::search::clock::Stopwatch;
 use crate::search::sweep::SweepPlan;
 
-/// The time for the experiments on one failure, or as long as this many of its runs if that is
-/// more.
+/// The time for the experiments on one failure, unless `--shrink-limit` or this many of its runs
+/// take longer.
 const LIMIT: Span = Span::from_secs(15);
 const LIMIT_RUNS: u64 = 12;
 
@@ -152,7 +152,7 @@ impl Causes {
         }
         let stopwatch = Stopwatch::start();
         let scenario = system.draw(failure.seed, &plan.settings.of(failure.seed));
-        let limit = LIMIT.max(Span::from_ns(wall_ns).times(LIMIT_RUNS));
+        let limit = LIMIT.max(self.overtime).max(Span::from_ns(wall_ns).times(LIMIT_RUNS));
         let is_over = || stopwatch.ns() >= limit.as_ns() || self.is_late(plan);
         let result = deadline::enforce(&system.cancellation, Runs::Trials, &is_over, || {
             system.diagnose(&scenario, &failure.finding, test.as_deref())
