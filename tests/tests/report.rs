@@ -61,21 +61,23 @@ fn a_reader_sees_the_violation_and_travels_in_time() {
     assert!(fs::read_to_string(failure.join("report.html")).unwrap().contains("id=\"data\""));
 }
 
-/// The limit is far above the usual time, which is below one second.
+/// An element for each event would make the page too slow to open.
 #[test_kind::needs(chromium)]
-fn a_run_of_a_hundred_thousand_events_opens_within_seconds() {
+fn a_page_of_a_hundred_thousand_events_has_few_elements() {
     let directory = tempfile::tempdir().unwrap();
     let size = ["--replicas", "5", "--clients", "8", "--requests", "6000"];
     let run = ["run", "--seed", "7", "--profile", "calm", "--report", "report.html"];
     let done = command::run_in(directory.path(), &[&run[..], &size].concat());
     assert_eq!(done.code, 0, "{done:?}");
     let report = directory.path().join("report.html");
-    let found = browse(&report, "return { opened: performance.now(), facts: texts('.facts')[0] };");
+    let script =
+        "return { elements: document.querySelectorAll('*').length, facts: texts('.facts')[0] };";
+    let found = browse(&report, script);
     assert_eq!(found["problems"], json!([]));
     let events = found["facts"].as_str().unwrap().rsplit_once(" event").unwrap().0;
     let events = events.rsplit_once(' ').unwrap().1.replace(',', "").parse::<u64>().unwrap();
     assert!(events >= 100_000, "{found}");
-    assert!(found["opened"].as_f64() < Some(10_000.0), "{found}");
+    assert!(found["elements"].as_u64().unwrap() < 10_000, "{found}");
 }
 
 #[test_kind::needs(chromium)]
