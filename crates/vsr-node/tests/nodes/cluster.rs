@@ -209,20 +209,27 @@ async fn blank_disk_halts_with_its_reason() -> Tested {
     Ok(())
 }
 
-/// The disk of a replica is lost, and formatted as for a new cluster.
+/// The disk of a replica is lost, and formatted as for a new cluster. The others can tell only if
+/// their logs name the lost disk, so it is one of the two in the root.
 #[tokio::test]
 async fn disk_that_was_formatted_again_is_refused() -> Tested {
-    let mut cluster = Cluster::start().await?;
+    let mut cluster = Cluster::format()?;
+    let [first, lost, late] = [0, 1, 2].map(ReplicaIndex::new);
+    for me in [first, lost] {
+        cluster.nodes[me.index()] = Some(cluster.node(me).await?);
+    }
     let network = TcpClient::new(cluster.configuration, &cluster.addresses)?;
     let client = Client::new(cluster.configuration, 1, network);
     client.call([1]).await?;
-    let last = ReplicaIndex::new(2);
-    cluster.stop(last).await;
-    std::fs::remove_dir_all(cluster.path(last))?;
-    let files = Files::create(cluster.path(last), &cluster.configuration)?;
-    storage::format(&cluster.configuration, last, &files)?;
+    let late = cluster.node(late).await?;
+    drop(late.watch().wait_for(|state| state.commit.get() > 0).await?);
+
+    cluster.stop(lost).await;
+    std::fs::remove_dir_all(cluster.path(lost))?;
+    let files = Files::create(cluster.path(lost), &cluster.configuration)?;
+    storage::format(&cluster.configuration, lost, &files)?;
     drop(files);
-    let node = cluster.node(last).await?;
+    let node = cluster.node(lost).await?;
     assert_eq!(node.ended().await, Ended::Halted(Halt::UnknownDisk));
     assert_eq!(*client.call([1]).await?, 2_u64.to_le_bytes());
     Ok(())
