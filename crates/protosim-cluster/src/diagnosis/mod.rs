@@ -443,5 +443,6 @@ fn cause_of(class: CauseClass, condition: Option<String>, needed: &[Circumstance
         needs: BTreeSet::from_iter(needed.iter().map(|each| each.name().to_owned())),
         condition: Vec::from_iter(conditions).join(", and "),
         native_command: None,
+        is_cut_short: false,
     }
 }

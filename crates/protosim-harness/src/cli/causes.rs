@@ -9,7 +9,7 @@ use std::collections::{BTreeMap, BTreeSet, VecDeque};
 use std::sync::OnceLock;
 
 use protosim_engine::engine::Span;
-use protosim_engine::run::{CauseClass, Exposure, Outcome, Runs};
+use protosim_engine::run::{Cause, CauseClass, Exposure, Outcome, Runs};
 use protosim_engine::scenario::Scenario;
 use protosim_engine::system::System;
 
@@ -157,11 +157,12 @@ impl Causes {
         let result = deadline::enforce(&system.cancellation, Runs::Trials, &is_over, || {
             system.diagnose(&scenario, &failure.finding, test.as_deref())
         });
-        if result.is_none() && is_over() {
+        let is_cut_short = is_over();
+        if result.is_none() && is_cut_short {
             self.doubts.entry(failure.finding.signature()).or_default().has_timed_out = true;
         }
         let (cause, scenario) = result?;
-        Some((Failure { cause: Some(cause), ..failure }, scenario))
+        Some((Failure { cause: Some(Cause { is_cut_short, ..cause }), ..failure }, scenario))
     }
 }
 

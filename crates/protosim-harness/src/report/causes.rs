@@ -14,6 +14,8 @@ const WARNINGS_SHOWN: usize = 10;
 
 const VARIED_PER_LINE: usize = 4;
 
+const CUT_SHORT: &str = "it may need less: the experiments ran out of time (see --shrink-limit)";
+
 /// One cause of one test. It has several signatures if the text of its error varies.
 struct Entry<'a> {
     cause: &'a Cause,
@@ -54,6 +56,9 @@ pub(super) fn rows(summary: &Summary, context: &SweepContext) -> Vec<Row> {
             let signatures = Vec::from_iter(signatures.iter().copied().map(signature)).join(", ");
             let text = format!("{} ({}, {signatures})", sentence(cause), counted(runs, "run"));
             rows.push((class.name(), text));
+            if cause.is_cut_short {
+                rows.push(("", format!("  {CUT_SHORT}")));
+            }
             rows.extend(reason.map(|reason| ("", format!("  an error, because {reason}"))));
             rows.extend(cause.native_command.iter().map(|command| ("", format!("  $ {command}"))));
         }
@@ -89,9 +94,14 @@ pub fn description(summary: &Summary, signature: u64) -> String {
 /// The lines about its cause in the report of a failure.
 pub fn note(failure: &Failure) -> String {
     let Some(cause) = &failure.cause else { return String::new() };
-    let native = cause.native_command.as_ref().map(|command| row("natively", command));
-    row("cause", &format!("{}: {}", cause.class.name(), cause.condition))
-        + &native.unwrap_or_default()
+    let mut text = row("cause", &format!("{}: {}", cause.class.name(), cause.condition));
+    if cause.is_cut_short {
+        text += &row("", CUT_SHORT);
+    }
+    if let Some(command) = &cause.native_command {
+        text += &row("natively", command);
+    }
+    text
 }
 
 /// In how many runs each thing was varied, and whether the order of the tests was not.
