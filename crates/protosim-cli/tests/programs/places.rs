@@ -53,7 +53,7 @@ impl Bank {
         let frame = format!("{}:", self.file);
         project
             .run(RACES)
-            .has(exit::SAFETY, &["1 fault and", "serve (", &frame, "The interleaving"]);
+            .has(exit::SAFETY, &[" 1 fault in ", "serve (", &frame, "The interleaving"]);
         let window = format!("{}:{}", self.file, self.line("window"));
         let stall = format!(r#""node": "bank", "at": "{window}", "span": "30ms", "times": 9"#);
         let step = format!(r#"{{"at": "0s", "do": {{"stall": {{{stall}}}}}}}"#);
