@@ -169,7 +169,7 @@ impl Group {
 pub(crate) struct Ready {
     /// TCP ports that must be listening.
     pub(crate) port: Option<OneOrMany<u16>>,
-    /// A regular expression that must match a line logged since the last start.
+    /// A regular expression that must match a line that a program has logged since its last start.
     pub(crate) log: Option<Text>,
     /// A command that must succeed.
     pub(crate) command: Option<Text>,

@@ -27,3 +27,17 @@ fn machine_restarts_if_a_shell_leaves_its_process_dead() {
     let text = logs("echo main-$((1+1)); sleep 999 & sleep 999 & exec sleep 999");
     assert_eq!(text.matches("main-2").count(), 2, "{text}");
 }
+
+#[test]
+fn only_the_program_that_has_logged_its_readiness_must_log_it_again() {
+    let config = "
+        machines.app.run = [
+            'sh -c \"test -e old || echo serving; : >old; exec sleep 999\"',
+            'sleep 999',
+        ]
+        machines.app.ready.log = 'serving'";
+    let project = Project::new("sidecar", config);
+    let kill = |nth| project.run_steps(&KILL_THIRD.replace('3', nth), "");
+    kill("2").exits(exit::OK);
+    kill("1").has(exit::NO_PROGRESS, &["no line matches `serving`"]);
+}

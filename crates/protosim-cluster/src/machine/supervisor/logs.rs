@@ -50,9 +50,13 @@ impl Supervisor {
 
         let is_service = matches!(purpose, Some(Purpose::Service(_)));
         let service_logs = |pattern: &regex::Regex| is_service && pattern.is_match(&line);
-        if self.stage == Stage::Started && self.config.ready.log.as_ref().is_some_and(service_logs)
+        if let Some(Purpose::Service(index)) = purpose
+            && self.config.ready.log.as_ref().is_some_and(service_logs)
         {
-            self.stage = Stage::Logged;
+            self.has_logged_ready.insert(index, true);
+            if self.stage == Stage::Started {
+                self.stage = Stage::Logged;
+            }
         }
         let leads = self.config.leader.as_ref().is_some_and(service_logs);
         let violation = self.check_forbidden(&line);

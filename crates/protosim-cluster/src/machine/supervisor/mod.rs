@@ -155,6 +155,9 @@ pub struct Supervisor {
     /// The number of setup steps that have succeeded.
     steps_done: usize,
     stage: Stage,
+    /// The services that have ever logged the line of `ready.log`, by their index, and whether
+    /// each has done so since its last start.
+    has_logged_ready: BTreeMap<usize, bool>,
     is_upgraded: bool,
     /// The basis of the next warm start. `None` if all starts of this run are cold.
     next_warm_start: Option<WarmStart>,
@@ -202,6 +205,7 @@ impl Supervisor {
             has_failed: false,
             steps_done: 0,
             stage: Stage::Stopped,
+            has_logged_ready: BTreeMap::new(),
             is_upgraded: false,
             next_warm_start: None,
             tasks: BTreeMap::new(),
