@@ -41,3 +41,14 @@ fn only_the_program_that_has_logged_its_readiness_must_log_it_again() {
     kill("2").exits(exit::OK);
     kill("1").has(exit::NO_PROGRESS, &["no line matches `serving`"]);
 }
+
+#[test]
+fn an_upgrade_with_fewer_programs_must_log_its_readiness_too() {
+    let config = "
+        machines.app.run = ['sleep 999', 'sh -c \"echo serving; exec sleep 999\"']
+        machines.app.upgrade = 'sleep 999'
+        machines.app.ready.log = 'serving'";
+    let upgrade = r#"{"at": "1s", "do": {"upgrade": {"node": "app"}}, "for": "2s"}"#;
+    let run = Project::new("shorter-upgrade", config).run_steps(upgrade, "");
+    run.has(exit::NO_PROGRESS, &["no line matches `serving`"]);
+}

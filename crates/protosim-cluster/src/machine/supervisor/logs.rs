@@ -50,10 +50,10 @@ impl Supervisor {
 
         let is_service = matches!(purpose, Some(Purpose::Service(_)));
         let service_logs = |pattern: &regex::Regex| is_service && pattern.is_match(&line);
-        if let Some(Purpose::Service(index)) = purpose
+        if let Some(task) = self.tasks.get_mut(&job)
             && self.config.ready.log.as_ref().is_some_and(service_logs)
         {
-            self.has_logged_ready.insert(index, true);
+            task.has_logged_ready = true;
             if self.stage == Stage::Started {
                 self.stage = Stage::Logged;
             }

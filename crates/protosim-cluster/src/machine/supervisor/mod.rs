@@ -95,6 +95,8 @@ struct Task {
     program: Arc<Program>,
     /// Its last lines of output, for the report of a failure.
     tail: Tail,
+    /// Whether it is a service that has logged the line of `ready.log`.
+    has_logged_ready: bool,
     /// Whether the program may end by itself, and is then started again.
     may_exit: bool,
     /// The panic that it is reporting. `None` if it may panic.
@@ -155,9 +157,6 @@ pub struct Supervisor {
     /// The number of setup steps that have succeeded.
     steps_done: usize,
     stage: Stage,
-    /// The services that have ever logged the line of `ready.log`, by their index, and whether
-    /// each has done so since its last start.
-    has_logged_ready: BTreeMap<usize, bool>,
     is_upgraded: bool,
     /// The basis of the next warm start. `None` if all starts of this run are cold.
     next_warm_start: Option<WarmStart>,
@@ -205,7 +204,6 @@ impl Supervisor {
             has_failed: false,
             steps_done: 0,
             stage: Stage::Stopped,
-            has_logged_ready: BTreeMap::new(),
             is_upgraded: false,
             next_warm_start: None,
             tasks: BTreeMap::new(),

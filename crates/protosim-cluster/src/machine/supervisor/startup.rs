@@ -71,12 +71,12 @@ impl Supervisor {
         let services = if self.is_upgraded { &self.config.upgrade } else { &self.config.run };
         for (index, program) in services.clone().into_iter().enumerate() {
             if self.job(Purpose::Service(index)).is_none() {
-                self.has_logged_ready.entry(index).and_modify(|has_logged| *has_logged = false);
                 has_started |= self.start(kernel, Purpose::Service(index), program);
             }
         }
         // A service that has kept running does not repeat its line when another one restarts.
-        if !self.has_logged_ready.is_empty() && self.has_logged_ready.values().all(|has| *has) {
+        let mut running = self.tasks.values().filter(|task| task.purpose != Purpose::Stopping);
+        if running.any(|task| task.has_logged_ready) {
             self.stage = Stage::Logged;
         }
         has_started
@@ -212,6 +212,7 @@ impl Supervisor {
             purpose,
             program,
             tail: Tail::default(),
+            has_logged_ready: false,
             may_exit: self.config.restarts || is_excused,
             panic: must_not_panic.then(Panic::default),
             killed_at,
