@@ -104,7 +104,7 @@ pub struct Cause {
     /// A shell command that shows the failure without the simulator.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub native_command: Option<String>,
-    /// Whether the experiments ran out of time, so that the failure may need less than this.
+    /// Whether the experiments ran out of time, so that some conditions may be unnecessary.
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]
     pub is_cut_short: bool,
 }

@@ -14,7 +14,8 @@ const WARNINGS_SHOWN: usize = 10;
 
 const VARIED_PER_LINE: usize = 4;
 
-const CUT_SHORT: &str = "it may need less: the experiments ran out of time (see --shrink-limit)";
+const CUT_SHORT: &str =
+    "the experiments ran out of time, so some conditions may be unnecessary (see --shrink-limit)";
 
 /// One cause of one test. It has several signatures if the text of its error varies.
 struct Entry<'a> {
