@@ -177,7 +177,7 @@ impl Config {
         }
     }
 
-    /// Applies the command line, and notes the names in the `directory` of the test.
+    /// Applies the command line, and adds the `directory` of the test to [`Self::sources`].
     ///
     /// # Errors
     ///
@@ -191,6 +191,11 @@ impl Config {
             let lists = flags.focus.iter().map(|word| patterns(word, directory));
             self.faults.focus = lists.collect::<Result<Vec<_>, _>>()?.concat();
         }
+
+        // Programs see this path, so the same files give another run in another checkout.
+        let mut path = directory.display().to_string();
+        self.redact(&mut path);
+        self.sources.push(("project directory".to_owned(), path));
 
         self.host.coverage.clone_from(&flags.coverage);
         self.host.unlisted = flags.outputs.iter().flat_map(std::path::absolute).collect();
