@@ -158,7 +158,8 @@ impl FileSystem {
 
 /// When [`expire`] has work.
 pub(crate) fn deadline(kernel: &Kernel) -> Option<Nanos> {
-    [sync::deadline(kernel), aio::deadline(kernel)].into_iter().flatten().min()
+    // Not `[a, b].into_iter().flatten()`: with Rust 1.95, that costs an idle etcd 5 % more time.
+    sync::deadline(kernel).into_iter().chain(aio::deadline(kernel)).min()
 }
 
 /// Does the work that is due and needs no call.

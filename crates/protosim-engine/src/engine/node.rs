@@ -156,7 +156,9 @@ impl NodeSet {
 
     /// The nodes in ascending order.
     pub fn iter(self) -> impl Iterator<Item = NodeIndex> + Clone {
-        NodeIndex::first(NodeIndex::COUNT_MAX).filter(move |node| self.contains(*node))
+        // This runs after each step of a machine, and most sets are empty or have low indices.
+        let end = u8::try_from(u128::BITS - self.0.leading_zeros()).expect("at most 128 bits");
+        NodeIndex::first(end).filter(move |node| self.contains(*node))
     }
 }
 
