@@ -43,6 +43,20 @@ fn only_the_program_that_has_logged_its_readiness_must_log_it_again() {
 }
 
 #[test]
+fn a_program_must_log_its_readiness_again_even_if_another_one_has() {
+    let config = "
+        machines.app.run = [
+            'sh -c \"test -e old || echo serving; : >old; exec sleep 999\"',
+            'sh -c \"echo serving; exec sleep 999\"',
+        ]
+        machines.app.ready.log = 'serving'";
+    let project = Project::new("two-servers", config);
+    let kill = |nth| project.run_steps(&KILL_THIRD.replace('3', nth), "");
+    kill("2").exits(exit::OK);
+    kill("1").has(exit::NO_PROGRESS, &["no line matches `serving`"]);
+}
+
+#[test]
 fn an_upgrade_with_fewer_programs_must_log_its_readiness_too() {
     let config = "
         machines.app.run = ['sleep 999', 'sh -c \"echo serving; exec sleep 999\"']

@@ -106,6 +106,7 @@ impl Supervisor {
             }
             Purpose::Service(_) if task.may_exit || self.is_catching_up() => {
                 self.was_excused |= self.is_catching_up();
+                self.awaits_ready_line |= task.has_logged_ready;
                 let stage = std::mem::replace(&mut self.stage, Stage::Stopped);
                 self.wait_until = Some(now + self.backoff.on_exit(now).as_ns());
                 if !is_success {

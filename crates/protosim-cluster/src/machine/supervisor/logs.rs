@@ -54,6 +54,7 @@ impl Supervisor {
             && self.config.ready.log.as_ref().is_some_and(service_logs)
         {
             task.has_logged_ready = true;
+            self.awaits_ready_line = false;
             if self.stage == Stage::Started {
                 self.stage = Stage::Logged;
             }

@@ -157,6 +157,8 @@ pub struct Supervisor {
     /// The number of setup steps that have succeeded.
     steps_done: usize,
     stage: Stage,
+    /// Whether a service that had logged the line of `ready.log` has exited, with no such line since.
+    awaits_ready_line: bool,
     is_upgraded: bool,
     /// The basis of the next warm start. `None` if all starts of this run are cold.
     next_warm_start: Option<WarmStart>,
@@ -204,6 +206,7 @@ impl Supervisor {
             has_failed: false,
             steps_done: 0,
             stage: Stage::Stopped,
+            awaits_ready_line: false,
             is_upgraded: false,
             next_warm_start: None,
             tasks: BTreeMap::new(),

@@ -76,7 +76,7 @@ impl Supervisor {
         }
         // A service that has kept running does not repeat its line when another one restarts.
         let mut running = self.tasks.values().filter(|task| task.purpose != Purpose::Stopping);
-        if running.any(|task| task.has_logged_ready) {
+        if !self.awaits_ready_line && running.any(|task| task.has_logged_ready) {
             self.stage = Stage::Logged;
         }
         has_started
