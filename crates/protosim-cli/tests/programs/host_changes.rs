@@ -123,13 +123,13 @@ fn failure_that_no_longer_repeats_names_the_changed_paths() {
 
 #[test]
 fn failure_from_another_checkout_names_both_directories() {
-    let config = "[machines.db]\nready.log = 'laptop'\nrun = 'basename {dir}; sleep 1000'";
-    Project::new("runner", config).run(CALM).exits(exit::NO_PROGRESS);
+    let config = "[machines.db]\nready.log = 'laptop'\nrun = 'basename \"{dir}\"; sleep 1000'";
+    Project::new("a runner", config).run(CALM).exits(exit::NO_PROGRESS);
 
-    let laptop = Project::new("laptop", config);
+    let laptop = Project::new("a laptop", config);
     laptop
-        .shell("$PROTOSIM replay ../runner/target/protosim/latest")
-        .has(exit::OK, &["changed     project directory: had `", "/runner`, has `"]);
+        .shell("$PROTOSIM replay '../a runner/target/protosim/latest'")
+        .has(exit::OK, &["changed     project directory: had `", "/a runner`, has `"]);
 }
 
 #[test_kind::slow]

@@ -30,7 +30,13 @@ pub(super) fn changes(system: &System, recorded: &Path) -> Vec<String> {
         let Some(new) = current.get(name) else { continue };
         let mut fields = old.split('\t').zip(new.split('\t'));
         let Some((old, new)) = fields.find(|(old, new)| old != new) else { continue };
-        changes.push(match (&*words_only_in(old, new), &*words_only_in(new, old)) {
+        // A path may have spaces, but it is not a list of words.
+        let (removed, added) = if Path::new(old).is_absolute() {
+            (old.to_owned(), new.to_owned())
+        } else {
+            (words_only_in(old, new), words_only_in(new, old))
+        };
+        changes.push(match (&*removed, &*added) {
             ("", added) => format!("{name}: now has `{added}`"),
             (removed, "") => format!("{name}: no longer contains `{removed}`"),
             (removed, added) => format!("{name}: had `{removed}`, has `{added}`"),

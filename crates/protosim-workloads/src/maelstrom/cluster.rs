@@ -89,7 +89,7 @@ impl Maelstrom {
         config.host.shared = lookup.visible();
         config.sources.push(("the options".to_owned(), words.join(" ")));
 
-        let program = directory.join(&test.options.bin);
+        let program = test.options.bin.canonicalize().map_err(|error| error.to_string())?;
         let config = config.finish(flags, program.parent().unwrap_or(&program))?;
         Ok(Arc::new(Self { test: Arc::new(test), config, statistics: Statistics::default() }))
     }
