@@ -2,7 +2,7 @@
 //! CPU time of whole programs, and prints ratios.
 //!
 //! ```sh
-//! cargo build --release -p linearizability-cli
+//! CARGO_PROFILE_RELEASE_LTO=fat cargo build --release -p linearizability-cli
 //! AWDIT=path/to/awdit DBCOP=path/to/dbcop ELLE="java -jar elle-cli.jar" \
 //!     cargo run --release --bin checker-transactions
 //! ```
