@@ -68,7 +68,8 @@ impl CauseClass {
         match self {
             Self::Race => "Guard the shared state with a lock, or wait for the other thread.",
             Self::Hang => {
-                "Take locks in one order, and check and change a condition under its lock."
+                "If the report shows a cycle, take locks in one order. Otherwise, find out why \
+                 the awaited event never comes."
             }
             Self::Margin => "Wait for the event instead of sleeping, or leave a wider margin.",
             Self::Order => {
