@@ -29,31 +29,18 @@ fn machine_restarts_if_a_shell_leaves_its_process_dead() {
 }
 
 #[test]
-fn only_the_program_that_has_logged_its_readiness_must_log_it_again() {
-    let config = "
-        machines.app.run = [
-            'sh -c \"test -e old || echo serving; : >old; exec sleep 999\"',
-            'sleep 999',
-        ]
-        machines.app.ready.log = 'serving'";
-    let project = Project::new("sidecar", config);
-    let kill = |nth| project.run_steps(&KILL_THIRD.replace('3', nth), "");
-    kill("2").exits(exit::OK);
-    kill("1").has(exit::NO_PROGRESS, &["no line matches `serving`"]);
-}
-
-#[test]
-fn a_program_must_log_its_readiness_again_even_if_another_one_has() {
-    let config = "
-        machines.app.run = [
-            'sh -c \"test -e old || echo serving; : >old; exec sleep 999\"',
-            'sh -c \"echo serving; exec sleep 999\"',
-        ]
-        machines.app.ready.log = 'serving'";
-    let project = Project::new("two-servers", config);
-    let kill = |nth| project.run_steps(&KILL_THIRD.replace('3', nth), "");
-    kill("2").exits(exit::OK);
-    kill("1").has(exit::NO_PROGRESS, &["no line matches `serving`"]);
+fn only_a_program_that_has_logged_its_readiness_must_log_it_again() {
+    let logs_once = r#"sh -c "test -e old || echo serving; : >old; exec sleep 999""#;
+    let logs_always = r#"sh -c "echo serving; exec sleep 999""#;
+    for (name, second) in [("sidecar", "sleep 999"), ("two-servers", logs_always)] {
+        let config = format!(
+            "machines.app.run = ['{logs_once}', '{second}']\nmachines.app.ready.log = 'serving'"
+        );
+        let project = Project::new(name, &config);
+        let kill = |nth| project.run_steps(&KILL_THIRD.replace('3', nth), "");
+        kill("2").exits(exit::OK);
+        kill("1").has(exit::NO_PROGRESS, &["no line matches `serving`"]);
+    }
 }
 
 #[test]
