@@ -68,8 +68,7 @@ impl CauseClass {
         match self {
             Self::Race => "Guard the shared state with a lock, or wait for the other thread.",
             Self::Hang => {
-                "If the report shows a cycle, take locks in one order. Otherwise, find out why \
-                 the awaited event never comes."
+                "For a deadlock, take locks in one order. Otherwise, see why the wait never ends."
             }
             Self::Margin => "Wait for the event instead of sleeping, or leave a wider margin.",
             Self::Order => {
