@@ -117,6 +117,7 @@ mod tests {
         let finding = Finding {
             kind: protosim_engine::run::FindingKind::Safety,
             property: "suite-passes",
+            test: None,
             place: "test.sh on client exits with code 1: the note is lost".to_owned(),
             message: String::new().into(),
             at: protosim_engine::engine::Time::ZERO,

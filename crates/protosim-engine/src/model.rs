@@ -136,6 +136,7 @@ pub fn explained<M: Model>(
             let finding = Finding {
                 kind: FindingKind::NotLinearizable,
                 property: "linearizable",
+                test: None,
                 place: String::new(),
                 message: description_of(model, history, &evidence),
                 at: time_of(history.operations()[evidence.unplaced].returned()),

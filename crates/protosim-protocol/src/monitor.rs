@@ -162,6 +162,7 @@ impl<P: Protocol> Monitor<P> {
             self.findings.push(Finding {
                 kind,
                 property: invariant.name,
+                test: None,
                 place: step.to_string(),
                 message: format!("after a step of {name}: {message}").into(),
                 at: servers.now,

@@ -44,6 +44,7 @@ fn failure_report_has_verdict_evidence_and_commands() {
     let finding = Finding {
         kind: FindingKind::Safety,
         property: "agreement",
+        test: None,
         place: "commit".to_owned(),
         message: "Two replicas differ.\n\nr1 commits op118\nc1000000000000f47383787a6b270a06 asked"
             .to_owned()
@@ -161,6 +162,7 @@ fn cause_says_if_its_experiments_ran_out_of_time() {
     let finding = Finding {
         kind: FindingKind::Safety,
         property: "test",
+        test: None,
         place: "c".to_owned(),
         message: "c has failed".to_owned().into(),
         at: Time::from_ns(1),

@@ -41,6 +41,6 @@ impl Breach {
         };
         let evidence: String = evidence.lines().map(shorten).collect();
         let message = format!("{name} {what}.\n{evidence}");
-        Finding { kind, property: "api-contract", place, message: message.into(), at }
+        Finding { kind, property: "api-contract", test: None, place, message: message.into(), at }
     }
 }

@@ -299,6 +299,7 @@ impl ClientLog {
         Finding {
             kind: FindingKind::Safety,
             property: "client-protocol",
+            test: None,
             place: place.to_owned(),
             message: format!("A client violated the client protocol.\n\n{name}: {reason}").into(),
             at: now,

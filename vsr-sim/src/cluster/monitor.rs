@@ -300,6 +300,7 @@ impl Monitor {
         self.report(Finding {
             kind: FindingKind::Safety,
             property: "wire",
+            test: None,
             place: super::packet::PACKET_KINDS[usize::from(packet.name.kind)].to_owned(),
             message: format!(
                 "A message changes on the wire.\n\nsent: {:?}\n{wrong}",
@@ -315,6 +316,7 @@ impl Monitor {
         self.report(Finding {
             kind: FindingKind::Safety,
             property: "disk-use",
+            test: None,
             place: String::new(),
             message: format!("A replica misuses its disk.\n\n{replica}: {wrong}").into(),
             at: now,

@@ -63,6 +63,7 @@ impl Run<'_> {
         (self.monitor().was_unconfirmed() && !has_reason).then(|| Finding {
             kind: FindingKind::NoProgress,
             property: "cluster-found",
+            test: None,
             place: String::new(),
             message: Description::new(
                 "a client needs the name of a cluster that has all its addresses",
@@ -90,6 +91,7 @@ impl Run<'_> {
         Some(Finding {
             kind: FindingKind::Safety,
             property: "state-agreement",
+            test: None,
             place: String::new(),
             message: format!("{first} and {other} hold different states after {commit}").into(),
             at: self.driver.world.now(),

@@ -139,6 +139,7 @@ impl History {
         let finding = Finding {
             kind: FindingKind::NotLinearizable,
             property,
+            test: None,
             place: place.to_owned(),
             message,
             at,

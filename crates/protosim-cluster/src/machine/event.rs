@@ -16,6 +16,7 @@ use super::output;
 use crate::config::Secrets;
 use crate::history::{Answer, Operation};
 use crate::oracle::Facts;
+use crate::property_names::TEST;
 
 /// The kind of [`Event::Unsynced`].
 pub const UNSYNCED: &str = "Unsynced";
@@ -157,6 +158,7 @@ pub struct HttpRequest {
 pub struct Violation {
     pub(crate) kind: FindingKind,
     pub(crate) property: &'static str,
+    pub(crate) test: Option<String>,
     pub(crate) place: String,
     pub(crate) message: Description,
 }
@@ -169,8 +171,8 @@ impl Violation {
     }
 
     pub(crate) fn at(self, at: Time) -> Finding {
-        let Self { kind, property, place, message } = self;
-        Finding { kind, property, place, message, at }
+        let Self { kind, property, test, place, message } = self;
+        Finding { kind, property, test, place, message, at }
     }
 }
 
@@ -182,7 +184,20 @@ impl Event {
         place: String,
         message: impl Into<Description>,
     ) -> Self {
-        Self::Violated(Box::new(Violation { kind, property, place, message: message.into() }))
+        let message = message.into();
+        Self::Violated(Box::new(Violation { kind, property, test: None, place, message }))
+    }
+
+    /// The failure of one test of a suite, with the fields of its finding.
+    pub fn test_failed(
+        kind: FindingKind,
+        test: &str,
+        place: String,
+        message: impl Into<Description>,
+    ) -> Self {
+        let test = Some(test.to_owned());
+        let message = message.into();
+        Self::Violated(Box::new(Violation { kind, property: TEST, test, place, message }))
     }
 
     /// Hides the secrets in a violation or a mark that a program has reported.

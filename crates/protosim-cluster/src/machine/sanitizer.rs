@@ -164,7 +164,7 @@ impl Report {
             if locations.is_empty() { error.clone() } else { format!("{error} at {locations}") };
         let message = Description::new(format!("{tool} reports an error on {machine}: {place}"))
             .with(Part::log(&self.lines));
-        Violation { kind: FindingKind::Safety, property: PROPERTY, place, message }
+        Violation { kind: FindingKind::Safety, property: PROPERTY, test: None, place, message }
             .redacted(&config.secrets)
     }
 

@@ -494,6 +494,7 @@ pub fn not_ready(world: &Watched<Programs>, node: NodeIndex, when: &str) -> Find
     Finding {
         kind: FindingKind::NoProgress,
         property: BECOMES_READY,
+        test: None,
         place: status.signature,
         message,
         at: world.now(),

@@ -167,6 +167,7 @@ fn finding(check: &Check, execution: &Execution, is_silent: bool, limit: Span) -
     Finding {
         kind: if is_timeout { FindingKind::NoProgress } else { FindingKind::Safety },
         property: CHECK,
+        test: None,
         place: reason::with_status(place, &lines.join("\n")),
         message,
         at: Time::ZERO,

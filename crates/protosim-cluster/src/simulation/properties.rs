@@ -13,7 +13,7 @@ use crate::cluster::Cluster;
 use crate::machine::is_assertion_mark;
 use crate::oracle::{Checked, Property};
 use crate::property_names::{
-    ASSERTION, BECOMES_READY, CHECK, NO_CRASH, NO_FORBIDDEN_LOG, REQUESTS_ANSWERED, TEST,
+    ASSERTION, BECOMES_READY, CHECK, NO_CRASH, NO_FORBIDDEN_LOG, REQUESTS_ANSWERED,
 };
 
 /// How far the checks of a run have come.
@@ -71,10 +71,13 @@ pub(super) fn results(
     results
 }
 
-/// The property of a finding. Named checks and assertions are properties of their own.
-fn name(Finding { property, place, .. }: &Finding) -> String {
+/// The property of a finding. Tests, named checks and assertions are properties of their own.
+fn name(Finding { property, test, place, .. }: &Finding) -> String {
+    if let Some(test) = test {
+        return format!("{property} `{test}`");
+    }
     match (*property, place.strip_prefix('`').and_then(|rest| rest.split_once('`'))) {
-        (CHECK | TEST, Some((name, _))) => format!("{property} `{name}`"),
+        (CHECK, Some((name, _))) => format!("{property} `{name}`"),
         (ASSERTION, _) => format!("{property} `{place}`"),
         _ => (*property).to_owned(),
     }

@@ -91,6 +91,7 @@ pub fn unfinished_clients(run: &Run<'_>) -> Option<Finding> {
     Some(Finding {
         kind: FindingKind::NoProgress,
         property: REQUESTS_ANSWERED,
+        test: None,
         place: String::new(),
         message,
         at: run.world.now(),

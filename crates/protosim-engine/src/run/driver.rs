@@ -564,7 +564,7 @@ impl<'a, G: Driven> Driver<'a, G> {
     ) -> Result<(), Ended> {
         let at = self.world.now();
         let monitor = self.world.monitor_mut();
-        monitor.report(Finding { kind, property, place, message: message.into(), at });
+        monitor.report(Finding { kind, property, test: None, place, message: message.into(), at });
         Err(Ended::Violation)
     }
 
@@ -684,6 +684,7 @@ impl<'a, G: Driven> Driver<'a, G> {
         Some(Finding {
             kind: FindingKind::Panic,
             property: "no-panic",
+            test: None,
             place: place.unwrap_or_else(|| constant_part(&message)),
             message: Description::new(format!("{name} panicked{at_place}:"))
                 .with(Part::preformatted(message)),
@@ -702,6 +703,7 @@ impl<'a, G: Driven> Driver<'a, G> {
             Some(Finding {
                 kind: FindingKind::Safety,
                 property: "expectation",
+                test: None,
                 place: expectation.to_string(),
                 message: format!("at the end, {expectation}; but {unmet}").into(),
                 at,

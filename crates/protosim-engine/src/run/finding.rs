@@ -59,6 +59,9 @@ pub struct Finding {
     /// The name of the violated property, such as `agreement`.
     #[serde(deserialize_with = "name")]
     pub property: Name,
+    /// The name of the test that has failed, if the programs under test report named tests.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub test: Option<String>,
     /// Where the property is violated, in words that do not vary with the seed. It is part of the
     /// signature.
     pub place: String,

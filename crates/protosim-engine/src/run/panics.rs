@@ -93,6 +93,7 @@ impl Caught {
         Verdict::Fail(Box::new(Finding {
             kind,
             property: "no-panic",
+            test: None,
             place: location,
             message,
             at,

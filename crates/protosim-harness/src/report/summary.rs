@@ -359,7 +359,7 @@ impl Summary {
         if let [only] = failed[..] {
             return Some(only);
         }
-        let names = |finding: &Finding, test: &str| finding.place.starts_with(&format!("`{test}`"));
+        let names = |finding: &Finding, test: &str| finding.test.as_deref() == Some(test);
         if let Some(named) = failed.iter().find(|test| names(finding, test)) {
             return Some(named);
         }

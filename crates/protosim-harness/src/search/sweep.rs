@@ -196,6 +196,7 @@ pub fn nondeterministic(outcome: Outcome, cause: &str, message: String) -> Outco
     let finding = Finding {
         kind: FindingKind::Nondeterminism,
         property: "deterministic",
+        test: None,
         place: cause.to_owned(),
         message: message.into(),
         at: Time::ZERO.plus(outcome.virtual_time),

@@ -66,6 +66,7 @@ pub fn judge<I, O>(
             let finding = Finding {
                 kind: FindingKind::NotLinearizable,
                 property: level.name(),
+                test: None,
                 place: anomaly.meaning(&history).to_owned(),
                 message: describe(&history, &anomaly, names),
                 at: Time::from_ns(last_seen(&last).unsigned_abs()),

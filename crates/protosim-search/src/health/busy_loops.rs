@@ -122,6 +122,7 @@ impl Observer for BusyLoops {
         Some(Alert::Violation(Box::new(Finding {
             kind: FindingKind::Cost,
             property: PROPERTY.name(),
+            test: None,
             place: machine.group.clone(),
             message: Description::new(headline).with(Part::prose(evidence)),
             at: now,

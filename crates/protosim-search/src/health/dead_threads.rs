@@ -233,7 +233,14 @@ impl Death {
             ("" | "Thread", Some(module)) => format!("a thread of {module} on {}", machine.group),
             (name, _) => format!("`{name}` on {}", machine.group),
         };
-        Finding { kind: FindingKind::Panic, property: PROPERTY.name(), place, message, at: self.at }
+        Finding {
+            kind: FindingKind::Panic,
+            property: PROPERTY.name(),
+            test: None,
+            place,
+            message,
+            at: self.at,
+        }
     }
 }
 

@@ -201,6 +201,7 @@ impl RetryStorms {
         Finding {
             kind: FindingKind::Cost,
             property: PROPERTY.name(),
+            test: None,
             place: format!("{} to {}", caller.group, callee.group),
             message: Description::new(headline).with(Part::prose(evidence)),
             at: now,

@@ -65,7 +65,7 @@ pub(super) fn finding(
         place += &format!(", in `{}`", frame.function);
     }
     let property = leak.resource.property().name();
-    Finding { kind: FindingKind::Cost, property, place, message, at: simulation.now() }
+    Finding { kind: FindingKind::Cost, property, test: None, place, message, at: simulation.now() }
 }
 
 /// A violation that only the further repetitions have caused.

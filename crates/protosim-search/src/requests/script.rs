@@ -149,6 +149,7 @@ impl Player {
                 return Err(Box::new(Finding {
                     kind: FindingKind::NoProgress,
                     property: REQUESTS_ANSWERED,
+                    test: None,
                     place: String::new(),
                     message,
                     at: now,

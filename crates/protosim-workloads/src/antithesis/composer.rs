@@ -116,6 +116,7 @@ fn unfinished(world: &World, node: NodeIndex, config: &Config) -> Finding {
     Finding {
         kind: FindingKind::NoProgress,
         property: TEST_COMMAND,
+        test: None,
         place,
         message,
         at: world.now(),
@@ -130,6 +131,7 @@ pub(super) fn prepare(world: &mut World, config: &Config) -> Option<Finding> {
         return Some(Finding {
             kind: FindingKind::NoProgress,
             property: BECOMES_READY,
+            test: None,
             place,
             message,
             at: world.now(),

@@ -176,6 +176,7 @@ impl Jobs {
         Finding {
             kind,
             property,
+            test: None,
             place,
             message: message.into(),
             at: Time::from_ns(last_call.unsigned_abs()),

@@ -153,6 +153,7 @@ fn finding(promise: &ReplyPromise, problem: &str, replies: [&Issued<'_>; 2]) -> 
     Finding {
         kind: FindingKind::Safety,
         property: promise.rule.name(),
+        test: None,
         place: promise.source.clone(),
         message,
         at: replies[1].response.at,

@@ -224,7 +224,14 @@ impl Report<'_> {
     }
 
     fn finding(&self, property: &'static str, place: String, message: Description) -> Finding {
-        Finding { kind: FindingKind::Safety, property, place, message, at: self.comparison.at }
+        Finding {
+            kind: FindingKind::Safety,
+            property,
+            test: None,
+            place,
+            message,
+            at: self.comparison.at,
+        }
     }
 
     pub(super) fn compare<'a>(&'a self, owner: Owner, expected: &'a Dump) -> Vec<Difference<'a>> {

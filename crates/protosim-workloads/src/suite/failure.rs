@@ -4,7 +4,6 @@
 //! Where faults break connections, a network error has no name: any test can meet such a fault.
 
 use protosim_cluster::machine::{Event, reason};
-use protosim_cluster::property_names::TEST;
 use protosim_engine::run::{Description, FindingKind, Part};
 
 use super::results::{Test, TestStatus};
@@ -43,7 +42,7 @@ pub(super) fn violation(test: &Test, all: &[Test], exposure: Exposure) -> Option
         let counts = format!("Tests: {failed} failed, {passed} passed, {skipped} skipped.");
         message.push(Part::prose(counts));
     }
-    Some(Event::violated(FindingKind::Safety, TEST, place, message))
+    Some(Event::test_failed(FindingKind::Safety, name, place, message))
 }
 
 /// With `RUST_BACKTRACE`, the standard library's frames would crowd out the user's.
@@ -62,7 +61,7 @@ fn drop_frames_of_rust(lines: &mut Vec<&str>) {
 pub(super) fn hang(name: &str) -> Event {
     let message =
         format!("The test `{name}` does not finish. If it is only slow, raise `--within`.");
-    Event::violated(FindingKind::NoProgress, TEST, format!("`{name}`"), message)
+    Event::test_failed(FindingKind::NoProgress, name, format!("`{name}`"), message)
 }
 
 /// The name of a failed test with the error in its output.

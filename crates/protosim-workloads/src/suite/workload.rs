@@ -146,6 +146,7 @@ impl Workload for Suite {
         Some(Finding {
             kind: FindingKind::NoProgress,
             property: SUITE_PASSES,
+            test: None,
             place: "collection".to_owned(),
             message: format!("The suite has not reached its first test after {limit}.").into(),
             at: world.now(),

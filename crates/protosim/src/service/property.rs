@@ -42,6 +42,7 @@ where
         Some(Finding {
             kind: FindingKind::Safety,
             property: self.name,
+            test: None,
             place: String::new(),
             message: message.into(),
             at: servers.now(),
@@ -64,6 +65,7 @@ impl<E: Display, F: Fn(Servers<'_>) -> Result<(), E> + Send + Sync> Oracle for E
         Some(Finding {
             kind: FindingKind::NoProgress,
             property: self.name,
+            test: None,
             place: String::new(),
             message: message.into(),
             at: servers.now(),

@@ -323,6 +323,7 @@ impl GroundTruth {
         Box::new(Finding {
             kind: property.kind,
             property: property.name,
+            test: None,
             place: place.to_owned(),
             message: Description::new(property.violation).with(Part::preformatted(evidence)),
             at: self.now,

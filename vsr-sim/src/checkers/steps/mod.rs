@@ -348,6 +348,13 @@ impl Step<'_> {
              it gets {input}{ignored}\n{what}"
         );
         let (kind, property, place) = (property.kind, property.name, what.to_owned());
-        Box::new(Finding { kind, property, place, message: message.into(), at: Time::ZERO })
+        Box::new(Finding {
+            kind,
+            property,
+            test: None,
+            place,
+            message: message.into(),
+            at: Time::ZERO,
+        })
     }
 }

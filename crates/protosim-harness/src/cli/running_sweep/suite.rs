@@ -74,9 +74,9 @@ impl RunningSweep<'_> {
         }
         print_diagnostic(test_table::inventory(&listed, inventory_ns).trim_end());
 
-        // The finding of a test begins with its name, and waits for the other tests. Any other one,
-        // such as a sanitizer's report, ends the run at once.
-        if inventory.findings().any(|finding| !finding.place.starts_with('`')) {
+        // The finding of a test waits for the other tests. Any other one, such as a sanitizer's
+        // report, ends the run at once.
+        if inventory.findings().any(|finding| finding.test.is_none()) {
             self.missing.push("of any tests after the failure that has ended seed 0".to_owned());
         }
 

@@ -174,7 +174,14 @@ impl Awaited {
                          timeout, a heartbeat or a short TCP keepalive would reveal that.";
         }
         let message = Description::new(headline).with(Part::prose(evidence));
-        Some(Finding { kind: FindingKind::Cost, property: PROPERTY.name(), place, message, at })
+        Some(Finding {
+            kind: FindingKind::Cost,
+            property: PROPERTY.name(),
+            test: None,
+            place,
+            message,
+            at,
+        })
     }
 }
 

@@ -107,6 +107,7 @@ impl WrongResult<'_> {
         Finding {
             kind: FindingKind::NotLinearizable,
             property: SERIALIZABLE,
+            test: None,
             place,
             message,
             at: self.trial.ended,
@@ -131,6 +132,7 @@ pub(crate) fn race_error(trial: &Trial, call: &Call) -> Finding {
     Finding {
         kind: FindingKind::Panic,
         property: NO_ERROR,
+        test: None,
         place: format!("{}: {cause}", name.to_lowercase()),
         message: describe(&title, &trial.log, &Difference::default())
             .with(Part::Fix { text: remedy.to_owned() }),
@@ -150,6 +152,7 @@ pub(crate) fn interruption(trial: &Trial, reference: &str, difference: &Differen
     Finding {
         kind: FindingKind::NotLinearizable,
         property: ATOMIC,
+        test: None,
         place: format!("{}{IN}{route}", rows::main_table(difference).unwrap_or_default()),
         message: describe(&title, &trial.log, difference)
             .with(rows::part(difference, reference))

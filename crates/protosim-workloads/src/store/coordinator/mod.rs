@@ -442,6 +442,7 @@ impl StoreCoordinator {
         Box::new(Finding {
             kind: FindingKind::NoProgress,
             property: BACKUP_SUCCEEDS,
+            test: None,
             place: format!("`{key}` fails"),
             message,
             at: run.world.now(),
@@ -561,6 +562,7 @@ impl StoreCoordinator {
             Finding {
                 kind: FindingKind::NoProgress,
                 property: REQUESTS_ANSWERED,
+                test: None,
                 place: "the dump fails".to_owned(),
                 message,
                 at: now,
