@@ -8,30 +8,33 @@ use std::ffi::OsString;
 use std::process::ExitCode;
 use std::sync::Arc;
 
-use clap::{Args as _, Command, Subcommand as _, ValueEnum};
+use clap::{ArgMatches, Args as _, Command, Subcommand as _, ValueEnum};
 use clap_complete::Shell;
 use linearizability_cli::{CheckArgs, CheckRecord};
 use protosim_cluster::config::Flags;
 use protosim_cluster::scenario::Programs;
 use protosim_commands::{
-    ClusterSource, ConfigArgs, Prepared, definition, root, without_config_file,
+    ClusterSource, ConfigArgs, Options, Prepared, definition, root, without_config_file,
 };
 use protosim_crash::{CrashArgs, CrashRecord, ReplayRecord};
 use protosim_engine::system::System;
-use protosim_harness::cli::{self, CliError, Subcommand, print, print_diagnostic, schema};
+use protosim_harness::cli::{self, CliError, FailOn, Subcommand, print, print_diagnostic, schema};
+use protosim_suite::{CauseClass, CommandArgs, SuiteResults, TestArgs, TestCommand};
 use protosim_workloads::REGISTRY;
 use protosim_workloads::maelstrom::{Invocation, Maelstrom};
 
 use crate::docker::{self, DockerArgs};
 use crate::init::InitArgs;
-use crate::test_command::TestArgs;
-use crate::{check, crash, init, test_command};
+use crate::{check, crash, init};
 
 const MAELSTROM: &str = "maelstrom";
 
 // The commands that only `protosim` has. A doc comment would replace the description in the help.
 #[derive(Debug, clap::Subcommand)]
 enum OwnCommand {
+    /// Find flaky tests: run a test command under many schedules, orders and dates.
+    #[command(display_order = 0)]
+    Test(Box<TestArgs>),
     /// Check a recorded history for linearizability or an isolation level.
     Check(Box<CheckArgs>),
     /// Test the crash consistency of a command under kills, power losses and disk errors.
@@ -71,14 +74,17 @@ enum SchemaSubject {
 /// A shared subcommand, with the options that only `protosim` has.
 fn shared_command(subcommand: Subcommand) -> Command {
     definition(subcommand, ClusterSource::ConfigFile, |command| {
-        let command = TestArgs::augment_args(command);
+        let command = CommandArgs::augment_args(command);
+        if subcommand == Subcommand::Merge {
+            return FailOn::<CauseClass>::augment_args(command);
+        }
         if subcommand == Subcommand::Run { DockerArgs::augment_args(command) } else { command }
     })
 }
 
 fn protosim_commands() -> Command {
     let shared = root().subcommands(Subcommand::ALL.map(shared_command));
-    let all = OwnCommand::augment_subcommands(shared.subcommand(test_command::definition()));
+    let all = OwnCommand::augment_subcommands(shared);
     all.mut_subcommands(|command| match common_options(command.get_name()) {
         Some(common) => cli::shorten_help(command, common),
         None => command,
@@ -122,33 +128,23 @@ fn protosim(words: Vec<OsString>) -> Result<ExitCode, CliError> {
     }
 
     if let [first, rest @ ..] = &*words
-        && first == test_command::RECORD_LAUNCH
+        && first == protosim_suite::RECORD_LAUNCH
     {
-        return test_command::record_launch(rest)
+        return protosim_suite::record_launch(rest)
             .map(|()| ExitCode::SUCCESS)
             .map_err(CliError::from);
     }
 
     let matches = cli::parse(protosim_commands(), words)?;
-    if let Some(matches) = matches.subcommand_matches(test_command::NAME) {
-        return test_command::run(Subcommand::Sweep, ClusterSource::TestCommand, matches);
-    }
     if let Some((subcommand, matches)) = Subcommand::matched(&matches) {
         if let Some(path) = crash::saved_failure(matches) {
             return crash::replay(subcommand, &shared_command(subcommand), &path, matches);
         }
-        if TestArgs::read(matches).has_command() {
-            return test_command::run(subcommand, ClusterSource::ConfigFile, matches);
-        }
-        let source = ClusterSource::ConfigFile;
-        let load =
-            |config: &ConfigArgs, flags| protosim_config::load(&config.path, REGISTRY, flags);
-        let into_system = System::with_options::<Programs>;
-        let prepared = Prepared::new(subcommand, source, matches, load, into_system)?;
-        return docker::confirm_or_simulate(subcommand, matches, prepared);
+        return simulate(subcommand, matches);
     }
 
     match cli::arguments(&matches) {
+        OwnCommand::Test(args) => return protosim_suite::run(&args),
         OwnCommand::Check(args) => return check::run(&args),
         OwnCommand::Crash(args) => return crash::run(*args),
         OwnCommand::Init(args) => return init::run(&args),
@@ -166,14 +162,36 @@ fn protosim(words: Vec<OsString>) -> Result<ExitCode, CliError> {
     Ok(ExitCode::SUCCESS)
 }
 
+/// Runs a shared subcommand on a test command, or else on the cluster of a configuration file.
+fn simulate(subcommand: Subcommand, matches: &ArgMatches) -> Result<ExitCode, CliError> {
+    let args = CommandArgs::read(matches);
+    let command = if args.has_command() { Some(TestCommand::build(args)?) } else { None };
+    let options = Options::read(subcommand, ClusterSource::ConfigFile, matches);
+    let prepared = match &command {
+        Some(command) => command.load(options)?,
+        None => {
+            let load =
+                |config: &ConfigArgs, flags| protosim_config::load(&config.path, REGISTRY, flags);
+            Prepared::new(options, load, System::with_options::<Programs>)?
+        }
+    };
+    // Only `protosim test` finds causes, so only the results of `merge` may have some.
+    let fail_on = (subcommand == Subcommand::Merge).then(|| cli::arguments(matches));
+    let results = SuiteResults::new(&prepared.cluster, fail_on.as_ref());
+    docker::confirm_or_simulate(subcommand, matches, prepared, results)
+}
+
 fn schema_of(subject: SchemaSubject, config: ConfigArgs) -> Result<String, CliError> {
     Ok(match subject {
         SchemaSubject::Config => protosim_config::schema(REGISTRY),
-        SchemaSubject::Records => schema::records(&[
-            |generator| generator.subschema_for::<CheckRecord>(),
-            |generator| generator.subschema_for::<CrashRecord>(),
-            |generator| generator.subschema_for::<ReplayRecord>(),
-        ]),
+        SchemaSubject::Records => schema::records(
+            &[
+                |generator| generator.subschema_for::<CheckRecord>(),
+                |generator| generator.subschema_for::<CrashRecord>(),
+                |generator| generator.subschema_for::<ReplayRecord>(),
+            ],
+            &protosim_suite::RECORD_FIELDS,
+        ),
         SchemaSubject::Scenario => {
             // The schema lists the names of the cluster's machines.
             let flags = Flags { parameters: config.parameters, ..Flags::default() };

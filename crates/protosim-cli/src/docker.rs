@@ -4,7 +4,7 @@ use std::process::ExitCode;
 
 use clap::{ArgMatches, Args};
 use protosim_commands::Prepared;
-use protosim_harness::cli::{CliError, Subcommand, arguments};
+use protosim_harness::cli::{CliError, Extension, Subcommand, arguments};
 
 pub(crate) use self::platform::helper;
 
@@ -24,7 +24,8 @@ pub(crate) struct DockerArgs {
 pub(crate) fn confirm_or_simulate(
     subcommand: Subcommand,
     matches: &ArgMatches,
-    mut prepared: Prepared<'_>,
+    mut prepared: Prepared,
+    extension: impl Extension,
 ) -> Result<ExitCode, CliError> {
     if subcommand == Subcommand::Run {
         let args: DockerArgs = arguments(matches);
@@ -34,7 +35,7 @@ pub(crate) fn confirm_or_simulate(
         }
     }
     platform::advertise(&prepared.cluster, &mut prepared.system);
-    prepared.execute()
+    prepared.execute(matches, extension)
 }
 
 #[cfg(all(target_os = "linux", any(target_arch = "x86_64", target_arch = "aarch64")))]

@@ -1,11 +1,11 @@
 //! The `protosim` command, which simulates unmodified Linux programs.
 //!
 //! No other crate depends on this one. `command` parses the line and dispatches it. `run`, `sweep`
-//! and the other subcommands that Rust tests have too are in `protosim-commands`. This crate adds:
+//! and the other subcommands that Rust tests have too are in `protosim-commands`, and `test` is in
+//! `protosim-suite`. This crate adds:
 //!
 //! | module | command |
 //! |---|---|
-//! | `test_command` | `protosim test`, which builds a cluster from a command line instead of a file |
 //! | `crash` | `protosim crash`, whose search is in `protosim-crash` |
 //! | `init` | `protosim init`, which writes a first configuration |
 //! | `docker` | `protosim replay --docker` |
@@ -18,6 +18,5 @@ mod debug_log;
 mod docker;
 mod init;
 mod prune;
-mod test_command;
 
 pub use self::command::main;

@@ -2,7 +2,6 @@
 
 use protosim_engine::engine::clock::EPOCH;
 use protosim_engine::engine::{Seed, Span, WallTime};
-use protosim_engine::run::CauseClass;
 use protosim_kernel::Machine;
 use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
@@ -38,7 +37,7 @@ pub enum Circumstance {
 
 impl Circumstance {
     /// The name of what it varies.
-    pub(crate) const fn name(&self) -> &'static str {
+    pub const fn name(&self) -> &'static str {
         match self {
             Self::Date(_) => "date",
             Self::Phase(_) => "timer phase",
@@ -48,33 +47,6 @@ impl Circumstance {
             Self::CoarseFileTimes => "file times",
             Self::ReusedPorts => "ports",
             Self::Interleaving(_) => "interleaving",
-        }
-    }
-
-    /// The class of a failure that needs it.
-    pub(crate) const fn class(&self) -> CauseClass {
-        match self {
-            Self::Date(_) | Self::Phase(_) | Self::TimeZone(_) => CauseClass::Clock,
-            Self::HashSeed(_) => CauseClass::Randomness,
-            Self::Processors(_) | Self::CoarseFileTimes | Self::ReusedPorts => {
-                CauseClass::Environment
-            }
-            Self::Interleaving(_) => CauseClass::Race,
-        }
-    }
-
-    /// Completes the sentence "The test fails".
-    pub(crate) fn condition(&self) -> String {
-        match self {
-            Self::Date(time) => format!("at {time}"),
-            Self::Phase(_) => "if the wall clock ticks at the wrong moment".to_owned(),
-            Self::TimeZone(zone) => format!("in the time zone {zone}"),
-            Self::HashSeed(seed) => format!("with the hash seed {seed}"),
-            Self::Processors(1) => "with one CPU".to_owned(),
-            Self::Processors(count) => format!("with {count} CPUs"),
-            Self::CoarseFileTimes => "if file times are as coarse as a timer tick".to_owned(),
-            Self::ReusedPorts => "if a port that was just free is handed out again".to_owned(),
-            Self::Interleaving(_) => "if its threads are reordered".to_owned(),
         }
     }
 

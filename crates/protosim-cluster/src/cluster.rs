@@ -4,14 +4,14 @@
 
 #![expect(clippy::disallowed_types, reason = "the workers of a cluster share what they learn")]
 
-use std::collections::{BTreeMap, BTreeSet};
+use std::collections::BTreeMap;
 use std::fmt;
 use std::sync::{Arc, Mutex, OnceLock};
 use std::time::Duration;
 
 use protosim_diagnostic::Diagnostic;
 use protosim_engine::model::HistoryVerdict;
-use protosim_engine::run::{Cancellation, Costs, Finding, HostChanges, TestProfile};
+use protosim_engine::run::{Cancellation, Costs, Finding, HostChanges};
 use protosim_kernel::Packet;
 use protosim_linux::{DeterminismWarning, HostView, SpinLoop, Survey, ViewChanges};
 
@@ -26,6 +26,7 @@ use crate::pool::{Pool, lock};
 use crate::round_trips::RoundTrip;
 use crate::scenario::{self, Scenario, Settings};
 use crate::search::Searches;
+use crate::suite::{Inventory, TakeInventory};
 use crate::tap::Tap;
 use crate::workload::Workload;
 
@@ -50,6 +51,10 @@ pub struct Cluster {
     pub parameters: Option<Parameters>,
     /// The host's files, as all workers see them.
     pub host_view: Arc<HostView>,
+    /// Set if the cluster runs a suite whose runner can list its tests.
+    pub take_inventory: Option<TakeInventory>,
+    /// The tests of that suite, once they are known.
+    pub(crate) inventory: OnceLock<Inventory>,
     pub(crate) pool: Pool,
     pub(crate) cancellation: Cancellation,
     pub(crate) learned: Mutex<Learned>,
@@ -101,14 +106,6 @@ pub(crate) struct Learned {
     pub(crate) slowest_reported: Duration,
     /// What auditors have found, by the seed and the trace hash of the run, and by their property.
     pub(crate) audits: BTreeMap<(u64, u128, HealthProperty), Vec<Finding>>,
-    /// The name and the profile of each test by its first seed, once a run has listed them.
-    pub(crate) tests: Option<BTreeMap<u64, (String, TestProfile)>>,
-    /// The tests on which the results of others have turned out to depend, the latest one last.
-    pub(crate) culprits: Vec<String>,
-    /// The tests that the runner has skipped in the inventory.
-    pub(crate) skipped_tests: BTreeSet<String>,
-    /// The tests that the inventory has had to stop.
-    pub(crate) costly_tests: BTreeSet<String>,
     pub(crate) test_surveys: BTreeMap<String, Arc<Survey>>,
     /// The debugging tools for the next run.
     pub(crate) tap: Option<Box<dyn Tap>>,
@@ -153,6 +150,8 @@ impl Cluster {
             health_checks: |_, _| Vec::new(),
             marks: Vec::new(),
             parameters: None,
+            take_inventory: None,
+            inventory: OnceLock::new(),
             pool: Pool::default(),
             cancellation: Cancellation::default(),
             learned: Mutex::default(),

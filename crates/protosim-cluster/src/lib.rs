@@ -40,7 +40,7 @@
 //! | [`search`], `seeds` | the trait for a way to look for bugs, and how a seed becomes a scenario |
 //! | [`calm_run`] | what the one run without faults tells all searches |
 //! | [`circumstance`] | what differs between the machines and days on which a test runs |
-//! | `diagnosis` | the experiments that find the cause of a flaky test |
+//! | [`suite`] | the tests of a suite: their inventory, and their results in a run |
 //! | `pool` | the threads that own machines |
 //! | `cluster` | [`Cluster`], which joins all of these |
 //! | `simulation` | [`Simulation`]: the boot, the phases of a run, and its verdict |
@@ -89,12 +89,10 @@ mod cancellation;
 pub mod circumstance;
 mod cluster;
 pub mod config;
-mod diagnosis;
 mod dns;
 pub mod experiment;
 pub mod history;
 mod http_faults;
-mod inventory;
 pub mod machine;
 mod memo_policy;
 pub mod observer;
@@ -108,7 +106,7 @@ pub mod scenario;
 pub mod search;
 mod seeds;
 mod simulation;
-mod single_test;
+pub mod suite;
 mod syscall_log;
 mod system;
 pub mod tap;

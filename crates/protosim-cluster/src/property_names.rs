@@ -32,3 +32,6 @@ pub const ASSERTION: &str = "assertion";
 
 /// Violated when a named test fails, in a run that has a test suite.
 pub const TEST: &str = "test";
+
+/// Violated when a sanitizer or Go's race detector prints a report.
+pub const SANITIZER: &str = "no-sanitizer-report";

@@ -15,13 +15,14 @@ use std::thread;
 use protosim_diagnostic::Diagnostic;
 use protosim_engine::engine::Span;
 use protosim_engine::format::wall;
-use protosim_engine::run::{Controls, Outcome, Purpose, Runs, TestProfile, Verdict, Watch};
+use protosim_engine::run::{Controls, Outcome, Purpose, Runs, Verdict, Watch};
 use protosim_engine::sut::{self, Cluster as _};
 use protosim_harness::report::event_at::SharedText;
 use protosim_harness::search::clock::Stopwatch;
 use protosim_linux::{CodeLocation, Host, Site, SpinLoop, Survey, Usage, coarse_time};
 
 use crate::accounts::Accounts;
+use crate::cache;
 use crate::calm_run::CalmRun;
 use crate::cancellation::TaskCancellation;
 use crate::cluster::Cluster;
@@ -33,9 +34,9 @@ use crate::round_trips::RoundTrip;
 use crate::scenario::{Programs, Scenario, Section, Settings};
 use crate::search::Study;
 use crate::simulation::{self, Booted, Checkpoints, Observers, Simulation};
+use crate::suite::TestProfile;
 use crate::syscall_log::SyscallLog;
 use crate::tap::Tap;
-use crate::{cache, inventory};
 
 /// The maximum number of snapshots per worker. The shrinker needs those of its best and its next
 /// scenario.
@@ -478,7 +479,8 @@ impl Cluster {
         })
     }
 
-    pub(crate) fn survey(self: &Arc<Self>) -> &Survey {
+    /// The code that the programs execute. The first call takes a few runs.
+    pub fn survey(self: &Arc<Self>) -> &Survey {
         self.survey.get_or_init(|| {
             self.after_boot(None, |worker, cluster, booted| {
                 simulation::survey(cluster, &worker.host, booted, None)
@@ -486,7 +488,8 @@ impl Cluster {
         })
     }
 
-    pub(crate) fn survey_of_test(self: &Arc<Self>, test: &str) -> Arc<Survey> {
+    /// The code that one test of a suite executes. The first call for each test takes a few runs.
+    pub fn survey_of_test(self: &Arc<Self>, test: &str) -> Arc<Survey> {
         if let Some(survey) = lock(&self.learned).test_surveys.get(test) {
             return Arc::clone(survey);
         }
@@ -582,7 +585,7 @@ impl Study for Arc<Cluster> {
     }
 
     fn tests(&self) -> Vec<(String, TestProfile)> {
-        Cluster::tests(self)
+        self.inventory().map(|inventory| inventory.tests.clone()).unwrap_or_default()
     }
 }
 
@@ -609,23 +612,6 @@ impl Runner {
         self.controls = controls;
         self.discard_if_host_changed(&mut outcome);
         (outcome, watch)
-    }
-
-    fn take_inventory(&mut self, scenario: &Scenario) -> Outcome {
-        let cluster = Arc::clone(&self.cluster);
-        let limit = self.controls.time_limit;
-        let mut run = |scenario: &Scenario, limit| {
-            self.controls.time_limit = limit;
-            let (outcome, _) = self.run_on_worker(scenario, Observers::default());
-            outcome
-        };
-        let mut outcome = match limit {
-            Some(limit) => inventory::in_parts(&cluster, scenario, limit, run),
-            None => run(scenario, None),
-        };
-        self.controls.time_limit = limit;
-        cluster.learn_tests(&mut outcome);
-        outcome
     }
 
     /// Takes the verdict from a run that may have mixed two versions of the host's files.
@@ -669,10 +655,7 @@ impl sut::Runner<Programs> for Runner {
             let needs_moment = tap.inspector().is_some_and(|inspector| inspector.needs_moment());
             !needs_moment || self.controls.until.is_some()
         });
-        if scenario.cluster.inventory.is_none() || tap.is_some() || watch.is_on() {
-            return self.run_on_worker(scenario, Observers { watch, tap });
-        }
-        (self.take_inventory(scenario), watch)
+        self.run_on_worker(scenario, Observers { watch, tap })
     }
 
     fn explain_difference(&mut self, scenario: &Scenario) -> Option<String> {

@@ -9,7 +9,7 @@ use protosim_engine::engine::{NodeIndex, Span};
 use protosim_engine::faults::plan::REACHED;
 use protosim_engine::faults::{Fault, Step};
 use protosim_engine::names::NodeNames;
-use protosim_engine::run::{Hits, LapProgress, TEST_ORDER};
+use protosim_engine::run::{Hits, LapProgress};
 use protosim_engine::scenario::Action;
 use protosim_engine::scenario::source_location::Path;
 use protosim_engine::scenario::validate::Validation;
@@ -22,6 +22,7 @@ use serde_json::Value;
 
 use crate::circumstance::Circumstance;
 use crate::config::{Config, Date, FaultKind};
+use crate::suite::TEST_ORDER;
 use crate::workload::Workload;
 
 /// The maximum number of bytes in a value.

@@ -8,10 +8,9 @@ use protosim_engine::scenario::{Overrides, Profile};
 use protosim_engine::sut::SeedPlan;
 
 use crate::cluster::Cluster;
-use crate::pool::lock;
 use crate::scenario::{Drawn, InventoryPlan, Scenario, Section, Settings};
 use crate::search::{Draw, FixedStudy, Study};
-use crate::single_test::TestStudy;
+use crate::suite::TestStudy;
 
 /// How many consecutive seeds share one choice of parameters, and so one booted cluster.
 const DEFAULT_SEEDS_PER_BOOT: u32 = 16;
@@ -33,7 +32,8 @@ impl Cluster {
         if let Some(single) = &single {
             scenario.cluster.test = Some(single.test.clone());
         } else if self.config.load.lists_tests && seed.number() == 0 {
-            let without = lock(&self.learned).costly_tests.clone();
+            let costly = self.inventory.get().map(|inventory| inventory.costly.clone());
+            let without = costly.unwrap_or_default();
             scenario.cluster.inventory = Some(InventoryPlan { without });
         }
         scenario.cluster.attach(&self.workloads);

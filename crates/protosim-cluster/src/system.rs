@@ -16,8 +16,8 @@ use protosim_engine::fields::Fields;
 use protosim_engine::model::HistoryVerdict;
 use protosim_engine::names::{NodeNames, Party, split_server, with_server};
 use protosim_engine::run::{
-    self, Cancellation, Cause, Costs, Driven, Finding, FindingKind, HostChanges, Outcome,
-    RunningProgram, Watched,
+    self, Cancellation, Costs, Driven, Finding, FindingKind, HostChanges, Outcome, RunningProgram,
+    Watched,
 };
 use protosim_engine::scenario::source_location::Path;
 use protosim_engine::scenario::validate::Validation;
@@ -139,15 +139,6 @@ impl Search for Programs {
             return !auditors.iter().any(|auditor| auditor.properties().contains(audited));
         }
         cluster.workloads.iter().any(|workload| workload.rules_out(scenario, property))
-    }
-
-    fn diagnose(
-        cluster: &Arc<Cluster>,
-        scenario: Scenario,
-        finding: &Finding,
-        test: Option<&str>,
-    ) -> Option<(Cause, Scenario)> {
-        crate::diagnosis::diagnose(cluster, scenario, finding, test)
     }
 
     fn assume_worst(

@@ -40,7 +40,8 @@ pub(crate) fn invalid_fault(fault: &Fault) -> Option<String> {
     Some(message.to_owned())
 }
 
-pub(crate) fn parse(text: &str) -> Option<WallTime> {
+/// Reads a time in UTC, such as `2026-01-31T23:59:59Z`.
+pub fn parse(text: &str) -> Option<WallTime> {
     let since_1970 = humantime::parse_rfc3339(text).ok()?.duration_since(UNIX_EPOCH).ok()?;
     // This ends in 2106, which keeps all clocks far from an overflow.
     let seconds = u32::try_from(since_1970.as_secs()).ok()?;

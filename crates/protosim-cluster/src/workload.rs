@@ -20,9 +20,7 @@ use std::sync::Arc;
 use dyn_clone::DynClone;
 use protosim_diagnostic::Diagnostic;
 use protosim_engine::engine::{NodeIndex, Time};
-use protosim_engine::run::{
-    ExperimentCounts, Finding, Outcome, PropertyResult, Symptoms, TestCounts,
-};
+use protosim_engine::run::{ExperimentCounts, Finding, Outcome, PropertyResult, Symptoms};
 use protosim_engine::scenario::source_location::Path;
 use protosim_engine::scenario::validate::Validation;
 use protosim_kernel::Packet;
@@ -35,8 +33,9 @@ use crate::history::{History, Operation};
 use crate::machine::{Agent, ClientSettings, Counters};
 use crate::observer::Observer;
 use crate::oracle::Property;
-use crate::scenario::{Order, Scenario};
+use crate::scenario::Scenario;
 use crate::simulation::{Run, Simulation, World};
+use crate::suite::TestCounts;
 
 /// A source of load for a cluster.
 #[expect(unused_variables, reason = "the names document the arguments")]
@@ -80,11 +79,6 @@ pub trait Workload: Debug + Send + Sync {
 
     /// Lets that suite go on to its next gate. It skips the test there unless that `is_selected`.
     fn open_gate(&self, world: &mut World, is_selected: bool) {}
-
-    /// The shell command that runs these tests of its suite on the host, if it knows one.
-    fn native_command(&self, order: &Order) -> Option<String> {
-        None
-    }
 
     /// Selects the part of its load that a drawn scenario runs, and times the faults to meet that
     /// part. It adds and removes no fault, and the result must stay a function of the seed.

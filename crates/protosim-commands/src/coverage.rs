@@ -27,7 +27,7 @@ pub(crate) struct CoverageArgs {
     /// Write the functions and lines that ran to lcov.info, and list the largest functions that did
     /// not. Patterns select code as in --focus, but they change no run.
     #[arg(long, value_name = "PATTERN,...", num_args = 0..=1, value_delimiter = ',')]
-    coverage: Option<Vec<String>>,
+    pub(crate) coverage: Option<Vec<String>>,
 }
 
 #[derive(Debug)]

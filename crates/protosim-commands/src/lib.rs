@@ -15,6 +15,8 @@ mod service;
 mod simulate;
 
 pub use self::environment::configure_system_calls;
-pub use self::options::{CONFIG_FILE, ClusterSource, ConfigArgs, definition, root};
+pub use self::options::{
+    CONFIG_FILE, ClusterSource, ConfigArgs, DEFAULT_RUN_LIMIT, Options, definition, root,
+};
 pub use self::service::service_main;
 pub use self::simulate::{Prepared, without_config_file};

@@ -11,7 +11,7 @@ use clap::{Arg, ArgMatches, Args, Command};
 use protosim_cluster::config::FaultKind;
 use protosim_debugger::Capture;
 use protosim_engine::engine::Span;
-use protosim_harness::cli::{self, Frontend, Subcommand, arguments};
+use protosim_harness::cli::{self, Frontend, Subcommand, SweepArgs, arguments};
 
 use crate::coverage::CoverageArgs;
 use crate::recorded::ImageArgs;
@@ -19,7 +19,8 @@ use crate::recorded::ImageArgs;
 /// The default of `--config`.
 pub const CONFIG_FILE: &str = "protosim.toml";
 
-const DEFAULT_RUN_LIMIT: Span = Span::from_secs(300);
+/// The default of `--run-limit`.
+pub const DEFAULT_RUN_LIMIT: Span = Span::from_secs(300);
 
 const FRONTEND: Frontend = Frontend {
     lists_advanced_options: true,
@@ -36,8 +37,6 @@ const FRONTEND: Frontend = Frontend {
 pub enum ClusterSource {
     /// The file of `--config`.
     ConfigFile,
-    /// The command after `protosim test --`.
-    TestCommand,
     /// The options of `protosim maelstrom`, which also choose the faults.
     Maelstrom,
     /// A test written with `protosim::service`.
@@ -72,8 +71,8 @@ impl Group {
         if chooses_faults {
             groups.push(Self::Faults);
         }
-        // `merge` searches no seeds. It does run saved failures again, and the allowed faults decide
-        // which final checks such a run has.
+        // `merge` searches no seeds. It does run saved failures again, and the allowed faults
+        // decide which final checks such a run has.
         if subcommand == Subcommand::Merge {
             return groups;
         }
@@ -125,11 +124,20 @@ pub fn definition(
     extend(command).about(about).long_about(long_about)
 }
 
-/// The values of all groups. A group that the subcommand lacks has its defaults.
-#[derive(Debug, Default)]
-pub(crate) struct Options {
+/// The options that decide how a cluster is loaded and observed. A group that the subcommand lacks
+/// has its defaults.
+#[derive(Debug)]
+pub struct Options {
+    pub(crate) subcommand: Subcommand,
+    /// Whether the options of Maelstrom choose the faults.
+    pub(crate) is_maelstrom: bool,
+    pub(crate) jobs: Option<usize>,
+    pub(crate) out: Option<PathBuf>,
+    /// Whether `--at` names a moment of the run.
+    pub(crate) has_moment: bool,
     pub(crate) config: ConfigArgs,
-    pub(crate) images: Option<ImageArgs>,
+    /// The images of the failure that the subcommand repeats.
+    pub(crate) recorded: Option<Vec<(String, String)>>,
     pub(crate) faults: FaultArgs,
     pub(crate) focus: FocusArgs,
     pub(crate) execution: ExecutionArgs,
@@ -138,17 +146,57 @@ pub(crate) struct Options {
 }
 
 impl Options {
-    /// Reads the `matches` of [`definition`].
-    pub(crate) fn read(
-        subcommand: Subcommand,
-        source: ClusterSource,
-        matches: &ArgMatches,
+    fn new(subcommand: Subcommand) -> Self {
+        Self {
+            subcommand,
+            is_maelstrom: false,
+            jobs: None,
+            out: None,
+            has_moment: false,
+            config: ConfigArgs::default(),
+            recorded: None,
+            faults: FaultArgs::default(),
+            focus: FocusArgs::default(),
+            execution: ExecutionArgs::default(),
+            coverage: CoverageArgs::default(),
+            capture: None,
+        }
+    }
+
+    /// The options for a command that searches like `sweep`, but defines its own command line. The
+    /// other arguments are the values of the options with their names.
+    #[must_use]
+    pub fn of_search(
+        args: &SweepArgs,
+        focus: Vec<String>,
+        coverage: Option<Vec<String>>,
+        run_limit: Span,
     ) -> Self {
-        let mut options = Self::default();
+        Self {
+            jobs: Some(args.search.jobs.count()),
+            out: args.search.out.clone(),
+            focus: FocusArgs { patterns: focus },
+            coverage: CoverageArgs { coverage },
+            execution: ExecutionArgs { run_limit, ..ExecutionArgs::default() },
+            ..Self::new(Subcommand::Sweep)
+        }
+    }
+
+    /// Reads the `matches` of [`definition`].
+    #[must_use]
+    pub fn read(subcommand: Subcommand, source: ClusterSource, matches: &ArgMatches) -> Self {
+        let mut options = Self::new(subcommand);
+        options.is_maelstrom = source == ClusterSource::Maelstrom;
+        // Not every subcommand has these options.
+        options.jobs = matches.try_get_one::<u16>("jobs").ok().flatten().copied().map(usize::from);
+        options.out = matches.try_get_one::<PathBuf>("out").ok().flatten().cloned();
+        options.has_moment = matches.try_contains_id("at").unwrap_or(false);
         for group in Group::all_of(subcommand, source) {
             match group {
                 Group::Config => options.config = arguments(matches),
-                Group::Images => options.images = Some(arguments(matches)),
+                Group::Images => {
+                    options.recorded = arguments::<ImageArgs>(matches).recorded(matches);
+                }
                 Group::Faults => options.faults = arguments(matches),
                 Group::Focus => options.focus = arguments(matches),
                 Group::Execution => options.execution = arguments(matches),
@@ -159,7 +207,8 @@ impl Options {
         options
     }
 
-    /// The options that change what a seed does. Reports repeat them in the commands they recommend.
+    /// The options that change what a seed does. Reports repeat them in the commands they
+    /// recommend.
     pub(crate) fn to_repeat(&self) -> Vec<String> {
         let mut words = Vec::new();
         let mut push = |option: &str, value: String| words.extend([option.to_owned(), value]);
@@ -256,8 +305,8 @@ pub(crate) struct ExecutionArgs {
     /// The images that a sweep has built, for its second process.
     #[arg(long, hide = true, value_parser = parse_parameter)]
     pub(crate) pinned_image: Vec<(String, String)>,
-    /// The wall-clock timeout of a run, after which it ends without a verdict. A boot gets this much
-    /// again whenever a machine becomes ready.
+    /// The wall-clock timeout of a run, after which it ends without a verdict. A boot gets this
+    /// much again whenever a machine becomes ready.
     #[arg(long, value_name = "TIME", default_value_t = DEFAULT_RUN_LIMIT)]
     pub(crate) run_limit: Span,
 }

@@ -16,7 +16,9 @@ use protosim_diagnostic::Diagnostic;
 use protosim_engine::format::counted;
 use protosim_engine::sut::SystemUnderTest as _;
 use protosim_engine::system::System;
-use protosim_harness::cli::{CliError, Subcommand, print_diagnostic, schema};
+use protosim_harness::cli::{
+    CliError, Extension, NoExtension, Subcommand, print_diagnostic, schema,
+};
 use protosim_harness::search::artefacts;
 
 use crate::coverage::Recording;
@@ -24,32 +26,30 @@ use crate::options::{ClusterSource, ConfigArgs, Options};
 
 /// A subcommand whose cluster is loaded. The caller may still adjust the system.
 #[derive(Debug)]
-pub struct Prepared<'a> {
+pub struct Prepared {
     /// The cluster that the subcommand will simulate.
     pub cluster: Arc<Cluster>,
     /// The same cluster, wrapped for the harness.
     pub system: System,
     subcommand: Subcommand,
-    matches: &'a ArgMatches,
+    out: Option<PathBuf>,
     is_cold: bool,
     recording: Option<Recording>,
 }
 
-impl<'a> Prepared<'a> {
-    /// Prepares `subcommand` for the cluster that `load` returns. `into_system` wraps that cluster
+impl Prepared {
+    /// Prepares a subcommand for the cluster that `load` returns. `into_system` wraps that cluster
     /// for the harness, and gets the options that recommended commands must repeat.
     ///
     /// # Errors
     ///
     /// When the cluster cannot be loaded, or an option does not fit it.
     pub fn new(
-        subcommand: Subcommand,
-        source: ClusterSource,
-        matches: &'a ArgMatches,
+        mut options: Options,
         load: impl FnOnce(&ConfigArgs, Flags) -> Result<Arc<Cluster>, Diagnostic>,
         into_system: impl FnOnce(Arc<Cluster>, Vec<String>) -> System,
     ) -> Result<Self, CliError> {
-        let mut options = Options::read(subcommand, source, matches);
+        let subcommand = options.subcommand;
         let is_cold = options.execution.cold;
         let is_cross_check = options.execution.cross_check;
 
@@ -58,13 +58,11 @@ impl<'a> Prepared<'a> {
         let mut tap = None;
         if let Some(capture) = options.capture.take() {
             outputs.extend(capture.paths().cloned());
-            tap = capture.create(matches.contains_id("at")).map_err(CliError::usage)?;
+            tap = capture.create(options.has_moment).map_err(CliError::usage)?;
         }
         let recording = options.coverage.start()?;
 
-        // Not every subcommand has `--jobs`.
-        let jobs = matches.try_get_one::<u16>("jobs").ok().flatten();
-        let recorded = options.images.as_ref().and_then(|images| images.recorded(matches));
+        let recorded = options.recorded.take();
         let flags = Flags {
             recorded: recorded.unwrap_or_else(|| options.execution.pinned_image.clone()),
             parameters: options.config.parameters.clone(),
@@ -77,7 +75,7 @@ impl<'a> Prepared<'a> {
             caches_boots: !is_cold && (is_cross_check || subcommand != Subcommand::Hashes),
             caches_surveys: !is_cold && subcommand != Subcommand::Hashes,
             is_cross_check,
-            jobs: jobs.map_or_else(|| Flags::default().jobs, |jobs| usize::from(*jobs)),
+            jobs: options.jobs.unwrap_or_else(|| Flags::default().jobs),
             run_limit: options.execution.run_limit,
         };
         crate::environment::configure_system_calls(is_cold)?;
@@ -94,10 +92,7 @@ impl<'a> Prepared<'a> {
             // Maelstrom's own options choose its faults, and a mix needs servers.
             let draws_faults =
                 cluster.config.load.races.as_ref().is_none_or(|races| races.mixes_with_faults);
-            if draws_faults
-                && source != ClusterSource::Maelstrom
-                && !cluster.config.servers().is_empty()
-            {
+            if draws_faults && !options.is_maelstrom && !cluster.config.servers().is_empty() {
                 report_mix(&cluster.config);
                 report_impossible_kinds(&cluster);
             }
@@ -105,24 +100,37 @@ impl<'a> Prepared<'a> {
         }
 
         let system = into_system(Arc::clone(&cluster), options.to_repeat());
-        Ok(Self { cluster, system, subcommand, matches, is_cold, recording })
+        Ok(Self { cluster, system, subcommand, out: options.out, is_cold, recording })
     }
 
-    /// Runs the subcommand, and returns its exit code.
+    /// Runs the subcommand with the `matches` of its definition, and returns its exit code.
     ///
     /// # Errors
     ///
     /// When `--exec` or `--gdb` could not inspect the run.
-    pub fn execute(self) -> Result<ExitCode, CliError> {
-        let Self { cluster, mut system, subcommand, matches, is_cold, recording } = self;
+    pub fn execute(
+        self,
+        matches: &ArgMatches,
+        extension: impl Extension,
+    ) -> Result<ExitCode, CliError> {
+        let subcommand = self.subcommand;
+        self.run(|system| subcommand.execute_with(matches, system, extension))
+    }
+
+    /// Runs a `command` of the caller in place of the subcommand, and returns its exit code.
+    ///
+    /// # Errors
+    ///
+    /// As [`Self::execute`].
+    pub fn run(self, command: impl FnOnce(&System) -> ExitCode) -> Result<ExitCode, CliError> {
+        let Self { cluster, mut system, out, is_cold, recording, .. } = self;
         if !is_cold {
             system.cross_check_options.push("--cross-check");
         }
         pin_images(&cluster.config, &mut system);
-        let exit_code = subcommand.execute(matches, &system);
+        let exit_code = command(&system);
 
         if let Some(recording) = recording {
-            let out = matches.get_one::<PathBuf>("out").cloned();
             recording.finish(out.unwrap_or_else(|| artefacts::root(&system)));
         }
         if let Some(error) = cluster.inspection_error() {
@@ -145,7 +153,8 @@ pub fn without_config_file(
 ) -> Result<ExitCode, CliError> {
     if let Some((subcommand, matches)) = Subcommand::matched(matches) {
         let load = |_: &ConfigArgs, flags| load(flags);
-        return Prepared::new(subcommand, source, matches, load, into_system)?.execute();
+        let options = Options::read(subcommand, source, matches);
+        return Prepared::new(options, load, into_system)?.execute(matches, NoExtension);
     }
     let cluster = load(Flags::default()).map_err(CliError::usage)?;
     schema::execute(matches, &into_system(cluster, Vec::new()))

@@ -14,6 +14,10 @@ use protosim_kernel::{Command, Mount, Storage};
 use crate::lookup::{check_format, program_in_image};
 use crate::volumes::bind;
 
+/// The names of directories that hold the files of other projects, even if they are committed.
+pub const FOREIGN_DIRECTORIES: [&str; 6] =
+    ["deps", "node_modules", "site-packages", "target", "vendor", "venv"];
+
 /// The variables that describe one terminal or login, or the simulator itself. They would make a
 /// failure replay differently in the next terminal. A final `*` stands for any text.
 const SESSION_VARIABLES: &str = "_ ALACRITTY_* COLORTERM COLUMNS DBUS_* DIRENV_* DISPLAY \

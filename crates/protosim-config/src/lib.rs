@@ -43,7 +43,7 @@ mod workload;
 pub use builder::Builder;
 pub use clients::{ClientDefaults, ClientKeys, Clients};
 pub use container::Definition;
-pub use host::HostEnvironment;
+pub use host::{FOREIGN_DIRECTORIES, HostEnvironment};
 pub use load::{load, load_servers};
 pub use lookup::{Environment, Lookup, interpreter, program_in_image};
 pub use placeholders::{Values, fill};

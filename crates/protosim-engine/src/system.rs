@@ -19,8 +19,8 @@ use crate::faults::Fault;
 use crate::names::Party;
 use crate::run::history::ClientHistory;
 use crate::run::{
-    Cancellation, Cause, Controls, Costs, Description, Finding, HostChanges, Listener, Outcome,
-    Purpose, Watch, downcast,
+    Cancellation, Controls, Costs, Description, Finding, HostChanges, Listener, Outcome, Purpose,
+    Watch, downcast,
 };
 use crate::scenario::untyped::SectionTypes;
 use crate::scenario::validate::Validation;
@@ -47,7 +47,6 @@ pub struct Names {
 
 /// A system under test and its service. Copies share them.
 #[derive(Clone, Debug)]
-#[expect(clippy::struct_excessive_bools, reason = "independent facts")]
 pub struct System {
     interface: Arc<dyn Interface>,
     /// The deliberate bug that each new runner gets.
@@ -67,10 +66,6 @@ pub struct System {
     pub options: Vec<String>,
     /// The command line under test, if there is one. Its scenarios have it in `cluster.command`.
     pub tested_command: Option<String>,
-    /// Whether seed 0 has a [profile](crate::run::TestProfile) of each test of that command.
-    pub lists_tests: bool,
-    /// Whether the seeds of its whole suite leave out the tests that seed 0 has had to stop.
-    pub omits_costly_tests: bool,
     /// Further options for the second process, in which a sweep repeats some seeds.
     pub cross_check_options: Vec<&'static str>,
     /// How explanations present the steps of a node.
@@ -148,8 +143,6 @@ impl System {
             mutation: None,
             may_reuse: false,
             tested_command: None,
-            lists_tests: false,
-            omits_costly_tests: false,
             wait_max: None,
             purpose: Purpose::default(),
             is_trial: false,
@@ -292,14 +285,6 @@ pub trait Interface: Debug + Send + Sync {
 
     /// Whether it is clear without a run that `scenario` cannot violate `property`.
     fn rules_out(&self, scenario: &Scenario, property: &str) -> bool;
-
-    /// Finds the cause of a flaky test: see [`sut::Search::diagnose`].
-    fn diagnose(
-        &self,
-        scenario: &Scenario,
-        finding: &Finding,
-        test: Option<&str>,
-    ) -> Option<(Cause, Scenario)>;
 
     /// Checks the settings of the command line.
     ///
@@ -454,16 +439,6 @@ impl<G: Search + ScenarioRules + Reporting> Interface for Typed<G> {
 
     fn rules_out(&self, scenario: &Scenario, property: &str) -> bool {
         G::rules_out(&self.service, &scenario.typed(), property)
-    }
-
-    fn diagnose(
-        &self,
-        scenario: &Scenario,
-        finding: &Finding,
-        test: Option<&str>,
-    ) -> Option<(Cause, Scenario)> {
-        let (cause, reduced) = G::diagnose(&self.service, scenario.typed(), finding, test)?;
-        Some((cause, reduced.untyped()))
     }
 
     fn allows(&self, fault: &Fault) -> bool {

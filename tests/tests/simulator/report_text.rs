@@ -1,18 +1,15 @@
 //! Human-readable reports.
 
-use std::collections::BTreeSet;
-
 use protosim_engine::engine::world::Counters;
 use protosim_engine::engine::{Seed, Span, Time};
 use protosim_engine::faults::Skipped;
 use protosim_engine::run::{
-    self, CauseClass, Coverage, FaultCounts, Finding, FindingKind, Outcome, Unfired, Verdict,
+    Coverage, FaultCounts, Finding, FindingKind, Outcome, Unfired, Verdict,
 };
 use protosim_harness::explain::decision::Decision;
 use protosim_harness::explain::{Cause, Explanation, Passing};
-use protosim_harness::report::causes;
 use protosim_harness::report::color::{Palette, Tone};
-use protosim_harness::report::summary::{Failure, Regressions, Summary, Unmet};
+use protosim_harness::report::summary::{Regressions, Summary, Unmet};
 use protosim_harness::report::text::{self, FailureContext, NextStep, SweepContext};
 use protosim_harness::search::report::Launcher as _;
 
@@ -155,38 +152,4 @@ fn regression_that_only_costs_too_much_fails_a_sweep() {
     let regressions = Some(Regressions { replayed: 1, unmet, stale: Vec::new() });
     let context = SweepContext { regressions, ..SweepContext::default() };
     assert_eq!(context.exit_code(&Summary::default()), 16);
-}
-
-#[test]
-fn cause_says_if_its_experiments_ran_out_of_time() {
-    let finding = Finding {
-        kind: FindingKind::Safety,
-        property: "test",
-        test: None,
-        place: "c".to_owned(),
-        message: "c has failed".to_owned().into(),
-        at: Time::from_ns(1),
-    };
-    let outcome = outcome(Verdict::Fail(Box::new(finding.clone())));
-    for is_cut_short in [false, true] {
-        let cause = run::Cause {
-            class: CauseClass::Order,
-            usually_passes: true,
-            pause: None,
-            needs: BTreeSet::new(),
-            test: Some("c".to_owned()),
-            condition: "after a and b".to_owned(),
-            native_command: None,
-            is_cut_short,
-        };
-        let failure = Failure { cause: Some(cause), ..Failure::of(&outcome, &finding) };
-        let mut summary = Summary::default();
-        summary.add(&outcome, 1);
-        summary.add_cause(failure.clone());
-        let sweep = text::sweep(&summary, &SweepContext::default(), Palette::Plain);
-        for text in [sweep, causes::note(&failure)] {
-            assert!(text.contains("after a and b"), "{text}");
-            assert_eq!(text.contains("ran out of time"), is_cut_short, "{text}");
-        }
-    }
 }

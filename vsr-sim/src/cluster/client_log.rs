@@ -216,7 +216,7 @@ impl ClientLog {
         node: NodeIndex,
         event: &ClientEvent,
         checkers: &mut Checkers<Machine>,
-    ) -> Result<(), Finding> {
+    ) -> Result<(), Box<Finding>> {
         let recorded = match event {
             ClientEvent::Invoked { number, operation } => {
                 self.client(node).next_operation = number + 1;
@@ -232,7 +232,7 @@ impl ClientLog {
             }
             ClientEvent::Registered { .. } | ClientEvent::Busy | ClientEvent::Ignored(_) => Ok(()),
         };
-        recorded.map_err(|error| self.finding(now, node, &error))
+        recorded.map_err(|error| Box::new(self.finding(now, node, &error)))
     }
 
     fn invoked(&mut self, now: Time, node: NodeIndex, operation: &[u8]) -> Result<(), RecordError> {

@@ -546,7 +546,7 @@ impl Observer<Node> for Monitor {
             Event::Client(event) => {
                 let recorded = self.client_log.event(now, node, event, &mut self.checkers);
                 if let Err(finding) = recorded {
-                    self.report(finding);
+                    self.report(*finding);
                 }
             }
         }

@@ -6,6 +6,7 @@ use std::fs;
 use std::path::{Path, PathBuf};
 
 use ignore::WalkBuilder;
+use protosim_config::FOREIGN_DIRECTORIES;
 use protosim_config::Result;
 use protosim_config::compose::{check_size, is_awaited};
 use protosim_containers::compose::{Condition, Project, Service, find_files};
@@ -53,10 +54,6 @@ const DEPENDENCIES: &str = "activemq adminer azurite cassandra clickhouse-server
     nats neo4j opensearch pgbouncer pgvector postgis postgres postgresql prometheus pulsar \
     redis redis-cluster redis-sentinel redis-stack redis-stack-server redpanda scylla timescaledb \
     rabbitmq valkey vault zookeeper";
-
-/// These have the files of other projects, even if they are committed.
-pub(crate) const FOREIGN_DIRECTORIES: [&str; 6] =
-    ["deps", "node_modules", "site-packages", "target", "vendor", "venv"];
 
 const ASK_FOR_COMMAND: &str =
     "say how you run your tests: protosim init -- docker compose -f FILE run SERVICE COMMAND";

@@ -32,7 +32,6 @@ use protosim_harness::cli::{CliError, print, print_diagnostic};
 use protosim_workloads::REGISTRY;
 
 use self::draft::Draft;
-pub(crate) use self::guess::FOREIGN_DIRECTORIES;
 use self::sample::{Starter, write_starter};
 
 const SUITE_TABLE: &str = "[workload.suite]";

@@ -85,7 +85,7 @@ fn command_inherits_the_environment_and_changes_nothing() {
     let home = Project::empty("home");
     home.write("settings", "old");
     let variables = [("COLOR", Path::new("red")), ("HOME", &home.directory)];
-    project.run_with(&variables, "test --seeds 0..2 --profile calm -- sh suite").exits(exit::OK);
+    project.run_with(&variables, "test --seeds 0..1 -- sh suite").exits(exit::OK);
     assert_eq!(home.read("settings"), "old");
     assert_eq!(project.shell("ls").text, "suite\ntarget\n");
 }
@@ -177,7 +177,7 @@ fn one_test_that_runs_is_enough_for_a_verdict() {
         "--- PASS: TestA (0.00s)\nPASS\ntesting: warning: no tests to run",
     ] {
         let project = with_script(&format!("echo '{output}'"));
-        project.run("test --jobs 1 --seeds 0..1 --profile calm -- sh suite").exits(exit::OK);
+        project.run("test --jobs 1 --seeds 0..1 -- sh suite").exits(exit::OK);
     }
 }
 

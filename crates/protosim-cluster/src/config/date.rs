@@ -77,7 +77,7 @@ impl Date {
     }
 
     /// Moves a reading of the engine's wall clock, which begins on the default day, to this one.
-    pub(crate) fn shift(self, wall: WallTime) -> WallTime {
+    pub fn shift(self, wall: WallTime) -> WallTime {
         wall.plus(self.since_1970).minus(Self::default().since_1970)
     }
 

@@ -11,9 +11,7 @@ use protosim_kernel::{Job, Stream};
 
 use super::event::Violation;
 use crate::config::MachineConfig;
-
-/// Violated when a sanitizer or Go's race detector prints a report.
-pub(crate) const PROPERTY: &str = "no-sanitizer-report";
+use crate::property_names::SANITIZER;
 
 /// A report ends after this long without a line, since a fault may have stopped its program.
 const TIMEOUT: u64 = 5_000_000_000;
@@ -164,7 +162,7 @@ impl Report {
             if locations.is_empty() { error.clone() } else { format!("{error} at {locations}") };
         let message = Description::new(format!("{tool} reports an error on {machine}: {place}"))
             .with(Part::log(&self.lines));
-        Violation { kind: FindingKind::Safety, property: PROPERTY, test: None, place, message }
+        Violation { kind: FindingKind::Safety, property: SANITIZER, test: None, place, message }
             .redacted(&config.secrets)
     }
 

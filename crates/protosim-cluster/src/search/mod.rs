@@ -10,7 +10,6 @@ use std::cell::LazyCell;
 use std::fmt::Debug;
 
 use protosim_engine::engine::Seed;
-use protosim_engine::run::TestProfile;
 use protosim_engine::scenario::{Overrides, Profile};
 use protosim_linux::Site;
 
@@ -20,6 +19,7 @@ use crate::experiment::Experiments;
 use crate::observer::Observer;
 use crate::round_trips::RoundTrip;
 use crate::scenario::Scenario;
+use crate::suite::TestProfile;
 
 /// The number of seeds after which the [shares](Share) repeat: those of a default sweep.
 pub const SLOT_COUNT: u64 = 100;

@@ -183,7 +183,7 @@ fn enroll(config: &Config, booted: &mut Booted) {
 
 /// A run of a survey costs several schedules, and one of many tests may get only twenty of those.
 fn runs_per_test(cluster: &Cluster) -> u64 {
-    match cluster.test_count() {
+    match cluster.inventory.get().map_or(0, |inventory| inventory.tests.len()) {
         ..4 => RUNS_MAX,
         4..60 => 2,
         60.. => 1,

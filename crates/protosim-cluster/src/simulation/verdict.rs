@@ -6,6 +6,7 @@
 //! The first finding becomes the verdict.
 
 use std::fs::File;
+use std::sync::Arc;
 
 use protosim_engine::engine::clock::EPOCH;
 use protosim_engine::engine::{Span, Time};
@@ -22,8 +23,10 @@ use super::properties::{self, Extent};
 use super::run::{Observers, Simulation};
 use super::{effects, hang, held, interleaving, transcript};
 use crate::config::Config;
-use crate::machine::{Counters, sanitizer};
+use crate::machine::Counters;
+use crate::property_names::SANITIZER;
 use crate::scenario::{self, Programs, Scenario};
+use crate::suite::{TestResults, assign_seeds};
 use crate::tap::warn_incomplete;
 use crate::workload::Judgement;
 
@@ -81,11 +84,12 @@ impl Simulation {
         // The engine's own marks are about its disks and clocks, which machines do not use.
         let monitor = world.monitor();
         let mut outcome = Outcome { coverage: monitor.totals().coverage, further, ..outcome };
+        let pauses = world.nodes().map(|node| world.view().latest(node).kernel().time_paused());
+        let pause = if extent.has_booted { Span::from_ns(pauses.sum()) } else { Span::ZERO };
+        let tests = take_test_results(&mut judgement, &scenario, pause);
         let mut properties = properties::results(&cluster, &outcome, &extent);
         properties.extend(judgement.results);
         let boot = monitor.run_context.age;
-        let pauses = world.nodes().map(|node| world.view().latest(node).kernel().time_paused());
-        let pause = if extent.has_booted { pauses.sum() } else { 0 };
         outcome.programs = Some(Box::new(ProgramDetails {
             boot,
             search: scenario.cluster.search_name().to_owned(),
@@ -98,11 +102,7 @@ impl Simulation {
                 ..effects::of(monitor, &scenario, &outcome.unfired)
             },
             requests: request_counts(&world, &scenario),
-            skipped_tests: judgement.skipped_tests,
-            tests: judgement.tests,
-            test: scenario.cluster.test.clone(),
-            varied: scenario.cluster.varied(),
-            pause: Span::from_ns(pause),
+            extension: Arc::new(tests),
             symptoms: judgement.symptoms,
             properties,
             suspects,
@@ -150,6 +150,19 @@ impl Simulation {
             combined.experiments.merge(&experiments);
         }
         combined
+    }
+}
+
+/// Moves the results of a suite's tests out of the `judgement`, and adds the conditions of the run.
+fn take_test_results(judgement: &mut Judgement, scenario: &Scenario, pause: Span) -> TestResults {
+    let mut tests = std::mem::take(&mut judgement.tests);
+    assign_seeds(&mut tests);
+    TestResults {
+        tests,
+        skipped: judgement.skipped_tests.drain(..).collect(),
+        selected: scenario.cluster.test.clone(),
+        varied: scenario.cluster.varied(),
+        pause,
     }
 }
 
@@ -238,7 +251,7 @@ fn judge(
     findings.extend(monitor.record.findings.iter().cloned());
     findings.extend(unfinished_sanitizer_reports(run.world));
     // A sanitizer names the cause, of which a failed test or a wrong answer is only a symptom.
-    findings.sort_by_key(|finding| finding.property != sanitizer::PROPERTY);
+    findings.sort_by_key(|finding| finding.property != SANITIZER);
     match ended {
         None => findings.extend(run.unmet_end_state()),
         Some(Ended::Budget(budget)) => unknown = unknown.or(Some(budget)),

@@ -18,7 +18,7 @@ pub struct Controls {
     /// needs more has no verdict.
     pub check_steps: Option<u64>,
     /// The real time after which a costly run is [cancelled](super::Cancellation), without its boot.
-    /// In the inventory of a suite, it is the limit of each test.
+    /// A system may restart this clock during a run, to limit each part of the run instead.
     pub time_limit: Option<Span>,
     /// The time at which a run is interrupted.
     pub until: Option<Time>,

@@ -16,7 +16,6 @@
 //! - `description`: the headline and the evidence of a finding.
 
 mod cancellation;
-mod cause;
 mod controls;
 mod costs;
 mod coverage;
@@ -35,13 +34,11 @@ mod outcome;
 pub mod panics;
 mod prepare;
 mod programs;
-mod suite;
 mod symptoms;
 mod watch;
 pub mod watchdog;
 
 pub use cancellation::{CancelGuard, Cancellation, Runs};
-pub use cause::{Cause, CauseClass, Exposure, TEST_ORDER};
 pub use controls::Controls;
 pub use costs::{Cost, Costs, Purpose};
 pub use coverage::{Coverage, ERROR, NOT_SIMULATED};
@@ -64,6 +61,5 @@ pub use programs::{
     LostWrite, MachineFile, ProgramDetails, PropertyResult, PropertyStatus, RequestCounts,
     RunningProgram,
 };
-pub use suite::{CalmResult, Omission, TestCounts, TestProfile, Variation};
 pub use symptoms::Symptoms;
 pub use watch::{RunObserver, Watch};

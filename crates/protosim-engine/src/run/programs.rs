@@ -3,11 +3,13 @@
 //! `protosim-cluster` fills them in, and the reports of `protosim-harness` show them. They are
 //! defined here because the harness does not depend on that crate.
 
-use std::collections::{BTreeMap, BTreeSet};
+use std::any::Any;
+use std::collections::BTreeMap;
+use std::sync::Arc;
 
 use serde::{Deserialize, Serialize};
 
-use super::{Effects, TestCounts};
+use super::Effects;
 use crate::engine::{NodeIndex, Span, Time};
 
 /// The details of a run of real programs.
@@ -25,16 +27,8 @@ pub struct ProgramDetails {
     pub effects: Effects,
     /// How much of the planned load it had.
     pub requests: RequestCounts,
-    /// The names of the tests that its workloads have skipped.
-    pub skipped_tests: Vec<String>,
-    /// The results of the other tests, if only the timing of the run can make them fail.
-    pub tests: BTreeMap<String, TestCounts>,
-    /// The one test of a suite that the scenario has selected.
-    pub test: Option<String>,
-    /// What it has varied besides its schedule and its random numbers, such as `time zone`.
-    pub varied: BTreeSet<String>,
-    /// How long stalls have held threads while no other thread of their machine had work.
-    pub pause: Span,
+    /// Further results, whose type only the system and the commands built on it know.
+    pub extension: Arc<dyn Any + Send + Sync>,
     /// The places that were wrong along with each finding, if its workload knows them.
     pub symptoms: super::Symptoms,
     /// Each property of the test.

@@ -6,7 +6,7 @@
 
 use super::Operations;
 use crate::engine::{Mutation, PacketFault, PacketName, Seed};
-use crate::run::{Cancellation, Cause, Controls, Finding, Listener, Outcome, Watch, downcast};
+use crate::run::{Cancellation, Controls, Listener, Outcome, Watch, downcast};
 use crate::scenario::{Overrides, Scenario};
 
 /// A system whose scenarios can be drawn from seeds and run.
@@ -73,17 +73,6 @@ pub trait Search: Operations {
     /// Whether it is clear without a run that `scenario` cannot violate `property`.
     fn rules_out(service: &Self::Service, scenario: &Scenario<Self>, property: &str) -> bool {
         false
-    }
-
-    /// Finds out by [trials](Controls::is_trial) why a flaky `test` has had this finding. Also
-    /// returns a scenario with the same seed and finding, and without what these do not need.
-    fn diagnose(
-        service: &Self::Service,
-        scenario: Scenario<Self>,
-        finding: &Finding,
-        test: Option<&str>,
-    ) -> Option<(Cause, Scenario<Self>)> {
-        None
     }
 
     /// Replaces what the seed decides in a `cluster` by the choices that are most likely to violate

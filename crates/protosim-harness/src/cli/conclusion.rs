@@ -13,17 +13,18 @@ use protosim_engine::scenario::Scenario;
 use protosim_engine::system::System;
 
 use super::directory::Directory;
+use super::extension::Extension;
 use super::interrupt::is_interrupted;
 use super::known::KnownArgs;
-use super::shown::Shown;
 use super::shrinking::{Shrinking, limit_trials};
 use super::{ADVANCED, CliError, Output, github, junit, print_diagnostic};
+use crate::report::additions::Fields;
 use crate::report::color::Palette;
 use crate::report::groups::{self, Group};
+use crate::report::html;
 use crate::report::json::{FindingRecord, MessageRecord, SweepRecord};
 use crate::report::summary::{Failure, Known, Summary, Unmet};
 use crate::report::text::{self, SweepContext};
-use crate::report::{causes, html};
 use crate::scenario::file;
 use crate::search::artefacts::{self, FAILURES, PROGRAM, REPORT, SCENARIO, SHRUNK, SUMMARY};
 use crate::search::clock::Stopwatch;
@@ -32,38 +33,31 @@ use crate::search::shards::Results;
 use crate::search::thread_meter::ThreadMeter;
 
 /// How many new signatures are shrunk and get a full report. The others are listed.
-const REPORTS_MAX: usize = 5;
+pub const REPORTS_MAX: usize = 5;
 
 /// The time limit for shrinking one failure. It is generous, because the number of events is also
 /// limited.
-const DEFAULT_SHRINK_LIMIT: Span = Span::from_secs(300);
-
-/// The same for the first flaky test of a suite, and for each further one. A single test shrinks fast.
-const FIRST_TEST_LIMIT: Span = Span::from_secs(8);
-const FURTHER_TEST_LIMIT: Span = Span::from_secs(3);
-
-/// After this many reports, or this much time for them, a suite's further failures are only listed.
-const SUITE_REPORTS_MAX: usize = 3;
-const SUITE_REPORTS_LIMIT: Span = Span::from_secs(8);
+pub const DEFAULT_SHRINK_LIMIT: Span = Span::from_secs(300);
 
 /// How to report results.
 #[derive(Debug, Args)]
-pub(super) struct ConclusionArgs {
+pub struct ConclusionArgs {
+    /// The file of known failures.
     #[command(flatten)]
-    known: KnownArgs,
+    pub known: KnownArgs,
     /// Add all failures to the file of `--known`, so that only later ones fail the command.
     #[arg(long, requires = "known", help_heading = ADVANCED)]
-    update_known: bool,
-    /// The time limit for shrinking and explaining each new failure; 0s turns shrinking off. Defaults
-    /// to 300s, to a few seconds for a single test, or to 0s with `--partition`, where `merge` does the shrinking.
-    /// It also limits how long the search for causes may outlast the duration.
+    pub update_known: bool,
+    /// The time limit for shrinking and explaining each new failure; 0s turns shrinking off.
+    /// Defaults to 300s, or to 0s with `--partition`, where `merge` does the shrinking.
     #[arg(long, value_name = "TIME", help_heading = ADVANCED)]
-    pub(super) shrink_limit: Option<Span>,
+    pub shrink_limit: Option<Span>,
+    /// The output format.
     #[command(flatten)]
-    pub(super) output: Output,
+    pub output: Output,
     /// Show all counters.
     #[arg(short, long)]
-    verbose: bool,
+    pub verbose: bool,
 }
 
 impl ConclusionArgs {
@@ -82,19 +76,33 @@ impl ConclusionArgs {
 }
 
 /// The results of a search that has ended, and how to report them.
-#[derive(Debug)]
-pub(super) struct Conclusion<'a> {
+#[expect(missing_debug_implementations, reason = "an extension need not have one")]
+pub struct Conclusion<'a> {
     /// The name of the command: `sweep` or `merge`.
     pub(super) kind: &'static str,
     pub(super) system: &'a System,
     pub(super) results: Results,
     pub(super) directory: &'a Directory,
-    pub(super) args: &'a ConclusionArgs,
+    pub(super) extension: &'a dyn Extension,
+    /// The options that say how to report them.
+    pub args: &'a ConclusionArgs,
     /// Whether these are the results of one slice. `merge` shrinks its failures, and reports them
     /// to the CI system.
     pub(super) is_slice: bool,
     /// The number of threads for shrinking.
     pub(super) jobs: usize,
+}
+
+/// A group of signatures that probably have one cause.
+#[derive(Debug)]
+pub struct Entry<'a> {
+    /// The most frequent signature of the group.
+    pub signature: u64,
+    /// The record of the group.
+    pub record: FindingRecord,
+    /// The failure that a report would show. `None` if the group is excused or has its report, or
+    /// if each of its runs is reported under another finding.
+    pub unreported: Option<&'a Failure>,
 }
 
 impl Conclusion<'_> {
@@ -110,6 +118,18 @@ impl Conclusion<'_> {
             self.args.output.print_text(&format!("{report}\n"))?;
         }
         self.explain_all(&self.results.summary(), context, earlier)
+    }
+
+    /// As [`Self::report_failures`], for the failures in `summary` and without the regressions.
+    pub(super) fn explain_all(
+        &self,
+        summary: &Summary,
+        context: &SweepContext,
+        mut earlier: Vec<FindingRecord>,
+    ) -> Result<Vec<FindingRecord>, CliError> {
+        let context = SweepContext { warnings: self.extension.warnings(), ..context.clone() };
+        earlier.retain(|record| record.report.is_some());
+        self.extension.report_failures(self, summary, &context, earlier)
     }
 
     /// Prints the summary, and writes it to the directory. Returns the exit code.
@@ -129,14 +149,14 @@ impl Conclusion<'_> {
         for shard in &results.shards {
             context.costs.merge(&shard.costs);
         }
-        context.has_unknown_runner = system.tested_command.is_some() && !system.lists_tests;
         context.regressions = results.regressions();
         context.host_change = system.host_changes().stop_reason();
-        let is_only_listed = |record: &FindingRecord| {
-            record.known.is_none() && !record.warning && record.report.is_none()
-        };
-        // A suite has a table of its failing tests instead.
-        if !summary.lists_tests() && found.iter().any(is_only_listed) {
+        context.warnings = self.extension.warnings();
+        self.extension.amend(&summary, &mut context);
+        let is_only_listed =
+            |record: &FindingRecord| record.excuse().is_none() && record.report.is_none();
+        // A command with its own plan also has its own list of failures.
+        if context.additions.searched.is_none() && found.iter().any(is_only_listed) {
             context.more_reports = Some(directory.path.join(FAILURES).display().to_string());
         }
         let printed = text::sweep(&summary, &context, Palette::Ansi);
@@ -159,7 +179,8 @@ impl Conclusion<'_> {
             format!("{name}/{REPORT}")
         };
         directory.write(REPORT, &html::sweep(system, &summary, &context, &flags, &link));
-        directory.write("junit.xml", &junit::report(&name, &summary, &context, &found));
+        let findings = self.extension.junit_tests(&summary, &found);
+        directory.write("junit.xml", &junit::report(&name, &summary, &context, findings));
 
         let record = SweepRecord::of(kind, &summary, &context, found);
         directory.write_record(SUMMARY, &record);
@@ -177,9 +198,10 @@ impl Conclusion<'_> {
         let mut new = Known::new();
         for (signature, failures) in &summary.failures {
             // A later run must not be excused for differing from itself.
-            let is_bug = failures[0].finding.kind != FindingKind::Nondeterminism;
-            if is_bug && !known.contains_key(signature) {
-                new.insert(*signature, causes::description(summary, *signature));
+            let Finding { kind, property, place, .. } = &failures[0].finding;
+            if *kind != FindingKind::Nondeterminism && !known.contains_key(signature) {
+                let reason = self.extension.describe(*signature);
+                new.insert(*signature, reason.unwrap_or_else(|| format!("{property} {place}")));
             }
         }
         self.args.known.add(&new)?;
@@ -193,92 +215,119 @@ impl Conclusion<'_> {
         Ok(())
     }
 
-    /// Prints the report of each group of signatures. The most frequent ones come first.
-    pub(super) fn explain_all(
+    /// Prints the reports of the first few groups of signatures, and returns the records of all.
+    ///
+    /// # Errors
+    ///
+    /// If stdout cannot be written.
+    pub fn report_first_failures(
         &self,
         summary: &Summary,
         context: &SweepContext,
-        mut earlier: Vec<FindingRecord>,
+        earlier: Vec<FindingRecord>,
     ) -> Result<Vec<FindingRecord>, CliError> {
-        let excused = &context.excused(summary);
-        let mut records = Vec::new();
-        earlier.retain(|record| record.report.is_some());
         let mut reports = earlier.len();
-        let mut shown = Shown::of(summary, &earlier);
-        let stopwatch = Stopwatch::start();
-        let is_hurried = summary.lists_tests() && self.args.shrink_limit.is_none();
-        let mut groups = groups::of(summary, excused);
-        groups.sort_by_key(|group| summary.is_persistent(group.main));
-        for Group { main: group, also } in &groups {
-            let failures = &summary.failures[group];
-            let shortest = &failures[0];
-            let mut record = FindingRecord {
-                signature: signature(*group),
-                also: also.iter().copied().map(signature).collect(),
-                property: shortest.finding.property,
-                seeds: summary.failures_by_signature[group],
-                message: MessageRecord::of(self.system, &shortest.finding, shortest.replicas),
-                known: context.known.get(group).cloned(),
-                cause: shortest.cause.clone(),
-                warning: summary.is_warning(*group, &context.tolerated),
-                shrunk: None,
-                explained: None,
-                report: None,
-                run: None,
-            };
-
-            // A run with several findings is reported under the first one that is not known.
-            let is_first_new = |failure: &&Failure| {
-                failure.earlier.iter().all(|other| {
-                    excused.contains_key(other)
-                        || also.contains(other)
-                        || summary.is_persistent(*other) && !summary.is_persistent(*group)
-                })
-            };
-            if let Some(index) = earlier.iter().position(|old| old.signature == record.signature) {
-                let FindingRecord { also, seeds, cause, warning, .. } = record;
-                record =
-                    FindingRecord { also, seeds, cause, warning, ..earlier.swap_remove(index) };
-            } else if !excused.contains_key(group)
-                && reports < REPORTS_MAX
-                && (!is_hurried
-                    || reports < SUITE_REPORTS_MAX && stopwatch.ns() <= SUITE_REPORTS_LIMIT.as_ns())
-                && !shown.has_tests_of(*group)
-                && let Some(failure) = failures.iter().find(is_first_new)
+        let mut records = Vec::new();
+        for mut entry in self.entries(summary, context, earlier) {
+            if reports < REPORTS_MAX
+                && let Some(failure) = entry.unreported
             {
                 reports += 1;
-                let _meter = ThreadMeter::start(self.system, Purpose::Explain);
-                let default_limit = self.default_limit(reports, is_hurried);
-                if !is_hurried {
-                    self.announce(failure);
-                }
-                let mut report = self.explain_in_time(failure, default_limit);
-                report.note += &causes::note(failure);
-                let finding = report.outcome.finding().unwrap_or(&failure.finding);
-                record.message = MessageRecord::of(self.system, finding, report.outcome.replicas);
-                record.explained = Some(report.explained());
-                record.report = Some(report.text(0, Palette::Plain));
-                let text = match shown.add(*group, &record.message.description) {
-                    Some(line) => line,
-                    None => report.text(0, Palette::Ansi),
-                };
+                self.announce(failure);
+                let text = self.report(failure, DEFAULT_SHRINK_LIMIT, "", &mut entry.record);
                 self.args.output.print_text(&format!("{text}\n"))?;
-                record.run = Some((report.scenario, report.outcome));
             }
-            record.shrunk = self.shrunk_scenario(*group);
-            records.push(record);
+            records.push(entry.record);
         }
         Ok(records)
     }
 
-    /// The time for shrinking without `--shrink-limit`. Reports are numbered from 1.
-    const fn default_limit(&self, report_number: usize, is_hurried: bool) -> Span {
-        match report_number {
-            _ if self.is_slice => Span::ZERO,
-            _ if !is_hurried => DEFAULT_SHRINK_LIMIT,
-            1 => FIRST_TEST_LIMIT,
-            _ => FURTHER_TEST_LIMIT,
+    /// The groups of signatures, the most frequent first and the persistent ones last. The
+    /// `earlier` records keep their reports.
+    #[must_use]
+    pub fn entries<'a>(
+        &self,
+        summary: &'a Summary,
+        context: &SweepContext,
+        mut earlier: Vec<FindingRecord>,
+    ) -> Vec<Entry<'a>> {
+        let is_persistent = |signature| self.extension.is_persistent(summary, signature);
+        let mut excused = context.known.clone();
+        excused.extend(context.warnings.clone());
+        let mut groups = groups::of(summary, &excused);
+        groups.sort_by_key(|group| is_persistent(group.main));
+
+        let mut entries = Vec::new();
+        for Group { main, also } in groups {
+            // A run with several findings is reported under the first one that is not known.
+            let is_first_new = |failure: &&Failure| {
+                failure.earlier.iter().all(|other| {
+                    context.excuses(*other)
+                        || also.contains(other)
+                        || is_persistent(*other) && !is_persistent(main)
+                })
+            };
+            let mut record = self.record_of(summary, context, main, &also);
+            let mut unreported = None;
+            if let Some(index) = earlier.iter().position(|old| old.signature == record.signature) {
+                let FindingRecord { message, explained, report, run, .. } =
+                    earlier.swap_remove(index);
+                record = FindingRecord { message, explained, report, run, ..record };
+            } else if !context.excuses(main) {
+                unreported = summary.failures[&main].iter().find(is_first_new);
+            }
+            entries.push(Entry { signature: main, record, unreported });
         }
+        entries
+    }
+
+    /// The record of a group of signatures, still without a report.
+    fn record_of(
+        &self,
+        summary: &Summary,
+        context: &SweepContext,
+        main: u64,
+        also: &[u64],
+    ) -> FindingRecord {
+        let shortest = &summary.failures[&main][0];
+        FindingRecord {
+            signature: signature(main),
+            also: also.iter().copied().map(signature).collect(),
+            property: shortest.finding.property,
+            seeds: summary.failures_by_signature[&main],
+            message: MessageRecord::of(self.system, &shortest.finding, shortest.replicas),
+            known: context.known.get(&main).cloned(),
+            additions: Fields::new(),
+            warning: context.warnings.get(&main).cloned(),
+            shrunk: self.shrunk_scenario(main),
+            explained: None,
+            report: None,
+            run: None,
+        }
+    }
+
+    /// Shrinks and explains a failure, and adds its report to `record`. Returns that report for a
+    /// terminal, with `note` at its end. `--shrink-limit` takes precedence over `default_limit`.
+    pub fn report(
+        &self,
+        failure: &Failure,
+        default_limit: Span,
+        note: &str,
+        record: &mut FindingRecord,
+    ) -> String {
+        let _meter = ThreadMeter::start(self.system, Purpose::Explain);
+        let default_limit = if self.is_slice { Span::ZERO } else { default_limit };
+        let mut report = self.explain_in_time(failure, default_limit);
+        report.note += note;
+        let text = report.text(0, Palette::Ansi);
+
+        let finding = report.outcome.finding().unwrap_or(&failure.finding);
+        record.message = MessageRecord::of(self.system, finding, report.outcome.replicas);
+        record.explained = Some(report.explained());
+        record.report = Some(report.text(0, Palette::Plain));
+        record.shrunk = self.shrunk_scenario(failure.finding.signature());
+        record.run = Some((report.scenario, report.outcome));
+        text
     }
 
     /// The path of the shrunk scenario with this signature, relative to the output directory.
@@ -289,7 +338,7 @@ impl Conclusion<'_> {
     }
 
     /// Says what can already be read, if the full report may take minutes.
-    fn announce(&self, failure: &Failure) {
+    pub fn announce(&self, failure: &Failure) {
         let directory = self.directory.path.join(artefacts::directory_of(failure));
         if self.system.has_costly_runs() && !is_interrupted() && directory.exists() {
             print_diagnostic(&format!(

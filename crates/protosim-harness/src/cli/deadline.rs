@@ -10,7 +10,7 @@ use protosim_engine::run::{Cancellation, Runs};
 pub(super) const POLL_INTERVAL: Duration = Duration::from_millis(50);
 
 /// Does `work`. Once the time `is_over`, these `runs` are cancelled until it returns.
-pub(super) fn enforce<T>(
+pub fn enforce<T>(
     cancellation: &Cancellation,
     runs: Runs,
     is_over: &(dyn Fn() -> bool + Sync),

@@ -65,7 +65,7 @@ impl Directory {
     }
 
     /// Turns the error of a file operation into a warning. Only the first one is printed.
-    pub(super) fn warn<T>(&self, result: io::Result<T>) -> Option<T> {
+    pub fn warn<T>(&self, result: io::Result<T>) -> Option<T> {
         if let Err(error) = &result
             && !self.has_warned.replace(true)
         {

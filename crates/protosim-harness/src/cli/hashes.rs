@@ -99,7 +99,7 @@ fn text_of(outcome: &Outcome) -> String {
 
 /// Another process of this program, which runs some seeds of a sweep again.
 #[derive(Debug)]
-pub(super) struct OtherProcess<'a> {
+pub struct OtherProcess<'a> {
     system: &'a System,
     settings: Settings,
     seeds: Range<u64>,
@@ -128,7 +128,8 @@ impl Repetition {
 
 impl<'a> OtherProcess<'a> {
     /// A process for a few of `all` seeds.
-    pub(super) fn for_sweep(system: &'a System, settings: Settings, all: &Range<u64>) -> Self {
+    #[must_use]
+    pub fn for_sweep(system: &'a System, settings: Settings, all: &Range<u64>) -> Self {
         let has_experiments = || system.seed_plan(&settings.of(Seed::new(0))).is_some();
         let offsets = if !system.has_costly_runs() {
             CHEAP_SEEDS
@@ -141,7 +142,9 @@ impl<'a> OtherProcess<'a> {
         Self::new(system, settings, seed(offsets.start)..seed(offsets.end))
     }
 
-    pub(super) const fn for_seed(system: &'a System, settings: Settings, seed: Seed) -> Self {
+    /// A process for one seed.
+    #[must_use]
+    pub const fn for_seed(system: &'a System, settings: Settings, seed: Seed) -> Self {
         Self::new(system, settings, seed.number()..seed.number() + 1)
     }
 
@@ -170,7 +173,7 @@ impl<'a> OtherProcess<'a> {
     }
 
     /// Whether it has delivered a result.
-    pub(super) fn has_run(&self) -> bool {
+    pub fn has_run(&self) -> bool {
         self.repetition.get().is_some_and(|repetition| !repetition.lines.is_empty())
     }
 
@@ -264,7 +267,7 @@ impl<'a> OtherProcess<'a> {
     }
 
     /// The outcome, or a failure if the other process has another one.
-    pub(super) fn compare(&self, outcome: Outcome) -> Outcome {
+    pub fn compare(&self, outcome: Outcome) -> Outcome {
         // A run that differs within this process has a better report already.
         let is_reported = outcome.findings().any(|found| found.kind == FindingKind::Nondeterminism);
         let seed = outcome.seed.number();

@@ -2,14 +2,12 @@
 //!
 //! `sweep` and `merge` write it to `junit.xml` when they end. A test for each seed would swamp the
 //! reader, so all seeds share one, and each signature adds another. A known failure or a warning
-//! counts as skipped. The tests of a suite have their own names, and take the place of their
-//! signatures.
+//! counts as skipped. An extension may list its own entries in place of the signatures.
 
 use std::io;
 use std::time::Duration;
 
 use protosim_engine::control_codes::printable;
-use protosim_engine::format::signature;
 use protosim_engine::run::Description;
 use quick_xml::Writer;
 use quick_xml::events::{BytesDecl, BytesText, Event};
@@ -17,7 +15,6 @@ use quick_xml::events::{BytesDecl, BytesText, Event};
 use crate::report::effects::vacuity;
 use crate::report::json::FindingRecord;
 use crate::report::summary::Summary;
-use crate::report::test_table::{self, TestRow, TestStatus};
 use crate::report::text::SweepContext;
 
 /// A test and its result.
@@ -68,19 +65,34 @@ impl Test {
             Some(Problem { element: FAILURE, message: message.headline.clone(), details });
         Self { name, problem, output: None }
     }
+
+    /// The test for one group of signatures, which is skipped if they are excused.
+    #[must_use]
+    pub fn of_finding(record: &FindingRecord) -> Self {
+        let name = format!("{} {}", record.property, record.signature);
+        match record.excuse() {
+            None => Self::failed(name, &record.message.description, record.report.as_deref()),
+            Some(message) => Self::skipped(name, message),
+        }
+    }
+
+    /// The same test, with a text that CI systems show as its output.
+    #[must_use]
+    pub fn with_output(self, output: String) -> Self {
+        Self { output: Some(output), ..self }
+    }
 }
 
 const FAILURE: &str = "failure";
 const ERROR: &str = "error";
 const SKIPPED: &str = "skipped";
 
-/// The results of a sweep. Each signature is one test, and so is each regression with an unexpected
-/// result.
+/// The results of a sweep: its regressions, its seeds, and its `findings`.
 pub(super) fn report(
     name: &str,
     summary: &Summary,
     context: &SweepContext,
-    found: &[FindingRecord],
+    findings: Vec<Test>,
 ) -> String {
     let mut tests = Vec::new();
     if let Some(regressions) = &context.regressions {
@@ -94,7 +106,7 @@ pub(super) fn report(
         }
     }
 
-    let reason = if summary.is_vacuous() {
+    let reason = if context.is_vacuous(summary) {
         vacuity(&summary.effects)
     } else {
         "some seeds were not run, or have no verdict"
@@ -114,16 +126,7 @@ pub(super) fn report(
         output: Some(format!("{} seeds, {} passed", summary.seeds, summary.passed)),
     });
 
-    let rows = test_table::all(summary);
-    tests.extend(rows.iter().map(|row| of_suite(row, found)));
-    for record in found.iter().filter(|record| !rows.iter().any(|row| is_about(record, row))) {
-        let name = format!("{} {}", record.property, record.signature);
-        tests.push(match record.excuse() {
-            None => Test::failed(name, &record.message.description, record.report.as_deref()),
-            Some(message) => Test::skipped(name, message),
-        });
-    }
-
+    tests.extend(findings);
     document(name, context.wall_ns, &tests)
 }
 
@@ -132,36 +135,6 @@ pub(super) fn report(
 pub fn document(name: &str, wall_ns: u64, tests: &[Test]) -> String {
     let bytes = write(name, wall_ns, tests).expect("the report is written to memory");
     String::from_utf8(bytes).expect("the report is made of text")
-}
-
-fn is_about(record: &FindingRecord, row: &TestRow<'_>) -> bool {
-    let mut own = row.signatures.iter().copied().map(signature);
-    own.any(|own| record.signature == own || record.also.contains(&own))
-}
-
-fn of_suite(row: &TestRow<'_>, found: &[FindingRecord]) -> Test {
-    let problem = |element, message| Some(Problem { element, message, details: String::new() });
-    let mut test = Test::passed(row.name);
-    match row.status {
-        TestStatus::Passes => {}
-        TestStatus::Skipped => test.problem = problem(SKIPPED, row.details.clone()),
-        TestStatus::NotSearched => {
-            test.problem = problem(SKIPPED, format!("not searched: {}", row.details));
-        }
-        TestStatus::Flaky | TestStatus::Fails => {
-            let records = found.iter().filter(|record| is_about(record, row));
-            let records = records.map(|record| (record.excuse(), record));
-            match records.min_by_key(|(excuse, record)| (excuse.is_some(), record.report.is_none()))
-            {
-                Some((Some(excuse), _)) => test.problem = problem(SKIPPED, excuse),
-                Some((None, FindingRecord { message, report, .. })) => {
-                    test = Test::failed(test.name, &message.description, report.as_deref());
-                }
-                None => test.problem = problem(FAILURE, row.details.clone()),
-            }
-        }
-    }
-    Test { output: Some(row.details.clone()), ..test }
 }
 
 fn write(name: &str, wall_ns: u64, tests: &[Test]) -> io::Result<Vec<u8>> {

@@ -24,6 +24,12 @@ pub struct KnownArgs {
 }
 
 impl KnownArgs {
+    /// The value for a command that defines the option in its own words.
+    #[must_use]
+    pub const fn new(known: Option<PathBuf>) -> Self {
+        Self { known }
+    }
+
     /// Reads the list. Lines that begin with `#` are comments.
     ///
     /// # Errors

@@ -13,8 +13,8 @@ use protosim_engine::system::System;
 
 use super::conclusion::{Conclusion, ConclusionArgs};
 use super::directory::Directory;
-use super::flaky_search::FlakyClass;
-use super::{CliError, FailOn, accounting, interrupt};
+use super::extension::{self, Extension};
+use super::{CliError, accounting, interrupt};
 use crate::report::text::SweepContext;
 use crate::search::artefacts::{self, README, SCENARIO};
 use crate::search::parallel::cores;
@@ -36,14 +36,15 @@ pub(super) struct MergeArgs {
     out: Option<PathBuf>,
     #[command(flatten)]
     conclusion: ConclusionArgs,
-    #[command(flatten, next_help_heading = "Flaky tests")]
-    fail_on: FailOn<FlakyClass>,
 }
 
 /// Runs the command. Returns its exit code.
-pub(super) fn run(args: &MergeArgs, system: &System) -> Result<u8, CliError> {
-    let context =
-        SweepContext { tolerated: args.fail_on.tolerated(), ..args.conclusion.context()? };
+pub(super) fn run(
+    args: &MergeArgs,
+    system: &System,
+    mut extension: impl Extension,
+) -> Result<u8, CliError> {
+    let context = args.conclusion.context()?;
     if let Some(out) = &args.out
         && out.join(RESULTS).exists()
         && !args.directories.contains(out)
@@ -57,6 +58,7 @@ pub(super) fn run(args: &MergeArgs, system: &System) -> Result<u8, CliError> {
         shards.extend(Results::read(directory)?.shards);
     }
     let results = Results::join(shards)?;
+    extension::load_all(&mut extension, &results.shards)?;
 
     interrupt::listen_and_cancel(&system.cancellation)?;
     let directory = Directory::create(system, args.out.as_deref(), "merge");
@@ -68,6 +70,7 @@ pub(super) fn run(args: &MergeArgs, system: &System) -> Result<u8, CliError> {
         kind: "merge",
         system,
         results,
+        extension: &extension,
         directory: &directory,
         args: &args.conclusion,
         is_slice: false,

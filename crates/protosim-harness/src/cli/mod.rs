@@ -12,20 +12,22 @@
 //!   options.
 //! - `output`, `error`, `directory`, `interrupt`: printing, exit codes, output files and Ctrl-C.
 //! - `replay`, `questions`: the parts of `run` for scenario files, `--at` and `--without`.
-//! - `flaky_search`, `test_search`, `test_history`, `causes`: the sweep of `protosim test`.
-//! - `resume`, `conclusion`, `junit`, `github`: how a sweep continues, ends, and reports to CI.
+//! - `seed_loop`, `recorder`, `resume`, `conclusion`: how a sweep runs its seeds, saves their
+//!   results, continues after a kill, and ends. `junit` and `github` report to CI.
+//!
+//! A command with a loop of its own, such as `protosim test`, uses the [`Recorder`] too. It adds
+//! its own results to the reports as an [`Extension`].
 
 mod accounting;
-mod causes;
 mod conclusion;
 mod cpu_time;
-mod deadline;
+pub mod deadline;
 mod directory;
 mod environment;
 mod error;
 mod explore;
+mod extension;
 mod fail_on;
-mod flaky_search;
 mod github;
 mod hashes;
 pub mod interrupt;
@@ -39,20 +41,18 @@ mod overrides;
 mod parse;
 mod progress;
 mod questions;
+mod recorder;
 mod replay;
 mod resume;
 mod run;
-mod running_sweep;
 mod scenario;
 pub mod schema;
+mod seed_loop;
 mod seeds;
 mod short_help;
-mod shown;
 mod shrink;
 mod shrinking;
 mod sweep;
-mod test_history;
-mod test_search;
 
 use std::panic::{AssertUnwindSafe, catch_unwind};
 use std::process::ExitCode;
@@ -61,27 +61,34 @@ use clap::{ArgMatches, Args as _, Command, FromArgMatches};
 use protosim_engine::run::panics;
 use protosim_engine::system::System;
 
+pub use self::conclusion::{Conclusion, ConclusionArgs, DEFAULT_SHRINK_LIMIT, Entry, REPORTS_MAX};
 pub use self::directory::Directory;
 pub use self::error::CliError;
+pub use self::extension::{Extension, NoExtension};
 pub use self::fail_on::{Class, FailOn};
-pub use self::flaky_search::{flaky_search, flaky_search_unless};
+pub use self::hashes::OtherProcess;
 pub use self::known::KnownArgs;
-pub use self::options::Jobs;
-use self::options::{ADVANCED, SearchArgs, find_scenario};
+use self::options::{ADVANCED, find_scenario};
+pub use self::options::{Jobs, SearchArgs};
 pub use self::output::{Output, print, print_diagnostic};
 use self::overrides::{OverrideArgs, ProfileName};
 pub use self::parse::parse;
+pub use self::progress::Progress;
+pub use self::recorder::{Recorder, SearchClock, Setup};
 pub use self::replay::stored_run;
 pub use self::run::DIVERGED;
-pub use self::seeds::{Slice, parse_duration, parse_slice};
+pub use self::seeds::{Slice, parse_duration, parse_seeds, parse_slice};
 pub use self::short_help::shorten_help;
+pub use self::sweep::{OPEN_SEEDS, Start, SweepArgs};
 
 /// How an executable presents the shared subcommands.
 #[derive(Clone, Copy, Debug)]
 pub struct Frontend {
-    /// Whether `--help` lists the options for CI and for the authors of tests. They work either way.
+    /// Whether `--help` lists the options for CI and for the authors of tests. They work either
+    /// way.
     pub lists_advanced_options: bool,
-    /// Whether `--help` lists `--replicas`. A system with a fixed size refuses it with an explanation.
+    /// Whether `--help` lists `--replicas`. A system with a fixed size refuses it with an
+    /// explanation.
     pub lists_replicas: bool,
     /// The help of `--profile`, in place of the list of all profiles.
     pub profile_help: Option<&'static str>,
@@ -163,8 +170,8 @@ impl Subcommand {
         let command = match self {
             Self::Run => run::RunArgs::augment_args(command).args(overrides),
             Self::Sweep => {
-                let command = command.args(sweep::Length::options(frontend));
-                sweep::SweepArgs::augment_args(command).args(overrides)
+                let command = command.args(sweep::length_options(frontend));
+                SweepArgs::augment_args(command).args(overrides)
             }
             Self::Merge => merge::MergeArgs::augment_args(command),
             Self::Explore => explore::ExploreArgs::augment_args(command)
@@ -186,14 +193,22 @@ impl Subcommand {
     /// Runs the subcommand with the `matches` of its definition. Prints any error.
     #[must_use]
     pub fn execute(self, matches: &ArgMatches, system: &System) -> ExitCode {
-        panics::install();
+        self.execute_with(matches, system, NoExtension)
+    }
+
+    /// As [`Self::execute`], with an `extension` for the results of `sweep` and `merge`.
+    #[must_use]
+    pub fn execute_with(
+        self,
+        matches: &ArgMatches,
+        system: &System,
+        extension: impl Extension,
+    ) -> ExitCode {
         let overrides = || OverrideArgs::read(matches, system);
-        let work = || match self {
+        supervise(system, || match self {
             Self::Run => run::run(&arguments(matches), overrides()?, system),
-            Self::Sweep => {
-                sweep::run(&arguments(matches), &sweep::Length::read(matches), overrides()?, system)
-            }
-            Self::Merge => merge::run(&arguments(matches), system),
+            Self::Sweep => sweep::run(&SweepArgs::read(matches), overrides()?, system, extension),
+            Self::Merge => merge::run(&arguments(matches), system, extension),
             Self::Explore => {
                 explore::run(&arguments(matches), overrides::replicas(matches), system)
             }
@@ -201,24 +216,30 @@ impl Subcommand {
             Self::Shrink => shrink::run(&arguments(matches), system),
             Self::Scenario => scenario::run(&arguments(matches), system),
             Self::Hashes => hashes::run(&arguments(matches), overrides()?, system),
-        };
-
-        // The engine catches panics of the code under test, so this one is a bug in the simulator.
-        // The panic hook has printed its message.
-        let result = catch_unwind(AssertUnwindSafe(work))
-            .unwrap_or_else(|_| Err(CliError::internal("the simulator panicked")));
-
-        // A file that changes under a run can cause any error, even a panic.
-        if result.is_err() {
-            system.check_host();
-        }
-        if matches!(result, Ok(0) | Err(_))
-            && let Some(reason) = system.host_changes().stop_reason()
-        {
-            return CliError::host_changed(reason).report().into();
-        }
-        result.unwrap_or_else(|error| error.report()).into()
+        })
     }
+}
+
+/// Does the `work` of a command on `system`, which returns an exit code. Prints any error, and
+/// turns a panic or a change of the host's files into one.
+#[must_use]
+pub fn supervise(system: &System, work: impl FnOnce() -> Result<u8, CliError>) -> ExitCode {
+    panics::install();
+    // The engine catches panics of the code under test, so this one is a bug in the simulator.
+    // The panic hook has printed its message.
+    let result = catch_unwind(AssertUnwindSafe(work))
+        .unwrap_or_else(|_| Err(CliError::internal("the simulator panicked")));
+
+    // A file that changes under a run can cause any error, even a panic.
+    if result.is_err() {
+        system.check_host();
+    }
+    if matches!(result, Ok(0) | Err(_))
+        && let Some(reason) = system.host_changes().stop_reason()
+    {
+        return CliError::host_changed(reason).report().into();
+    }
+    result.unwrap_or_else(|error| error.report()).into()
 }
 
 /// Reads a group of options that is part of the matched command.

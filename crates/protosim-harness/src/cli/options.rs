@@ -25,6 +25,12 @@ pub struct Jobs {
 }
 
 impl Jobs {
+    /// The value for a command that defines the option in its own words. `None` is the default.
+    #[must_use]
+    pub const fn new(jobs: Option<u16>) -> Self {
+        Self { jobs }
+    }
+
     /// The number of threads.
     #[must_use]
     pub fn count(self) -> usize {
@@ -34,18 +40,19 @@ impl Jobs {
 
 /// The options of a search, which is a sweep or an exploration.
 #[derive(Debug, Args)]
-pub(super) struct SearchArgs {
+pub struct SearchArgs {
     /// Stop searching after this time, such as 90s, 10m or 8h.
     #[arg(long, value_name = "TIME", value_parser = seeds::parse_duration)]
-    pub(super) duration: Option<u64>,
+    pub duration: Option<u64>,
+    /// The number of threads.
     #[command(flatten)]
-    pub(super) jobs: Jobs,
+    pub jobs: Jobs,
     /// The output directory. Defaults to a new directory in `target`.
     #[arg(long, value_name = "DIR")]
-    out: Option<PathBuf>,
+    pub out: Option<PathBuf>,
     /// Continue the search in the `--out` directory if there is one, or else the latest search.
     #[arg(long)]
-    pub(super) resume: bool,
+    pub resume: bool,
 }
 
 /// Where a search keeps its results.
@@ -59,7 +66,8 @@ pub(super) struct Destination {
 
 impl SearchArgs {
     /// Whether a search that has run for `wall_ns` must start no further run.
-    pub(super) fn is_over(&self, wall_ns: u64) -> bool {
+    #[must_use]
+    pub fn is_over(&self, wall_ns: u64) -> bool {
         interrupt::is_interrupted() || self.duration.is_some_and(|duration| wall_ns >= duration)
     }
 

@@ -40,7 +40,11 @@ impl Output {
     }
 
     /// Writes text that is only for people. With `--format json`, it is omitted.
-    pub(super) fn print_text(self, text: &str) -> Result<(), CliError> {
+    ///
+    /// # Errors
+    ///
+    /// If that fails.
+    pub fn print_text(self, text: &str) -> Result<(), CliError> {
         if self.is_for_people() { print(text) } else { Ok(()) }
     }
 

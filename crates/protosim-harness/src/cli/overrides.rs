@@ -13,7 +13,7 @@ use super::{CliError, Frontend};
 use crate::search::settings::Settings;
 
 /// The values of the options. `None` leaves a choice to the seed.
-#[derive(Clone, Copy, Debug)]
+#[derive(Clone, Copy, Debug, Default)]
 pub(super) struct OverrideArgs {
     replicas: Option<u8>,
     clients: Option<u8>,

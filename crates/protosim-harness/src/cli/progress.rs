@@ -11,7 +11,9 @@ use crate::search::clock::{PROGRESS, Stopwatch};
 /// A line has a forecast if the remaining seeds take longer than this.
 const LONG_WAIT: Duration = Duration::from_mins(1);
 
-pub(super) struct Progress {
+/// The progress of a search, on stderr.
+#[derive(Debug)]
+pub struct Progress {
     pub(super) bar: ProgressBar,
     total: Option<u64>,
     failed: u64,
@@ -19,6 +21,7 @@ pub(super) struct Progress {
 }
 
 impl Progress {
+    /// Begins after the seeds that are `done`. The `total` is `None` if the search has no last seed.
     pub(super) fn new(done: u64, total: Option<u64>) -> Self {
         let bar = progress_bar(total).with_position(done);
         // The earlier seeds must not count towards the rate.
@@ -26,8 +29,19 @@ impl Progress {
         Self { bar, total, failed: 0, since_line: Stopwatch::start() }
     }
 
+    /// Shows no bar, for a run before the search.
+    #[must_use]
+    pub fn hidden() -> Self {
+        Self { bar: ProgressBar::hidden(), total: None, failed: 0, since_line: Stopwatch::start() }
+    }
+
+    /// Writes a line to stderr, above the bar.
+    pub fn print(&self, line: &str) {
+        self.bar.suspend(|| print_diagnostic(line));
+    }
+
     /// Counts a seed, after which this many have `failed`.
-    pub(super) fn advance(&mut self, failed: u64) {
+    pub fn advance(&mut self, failed: u64) {
         self.bar.inc(1);
         if failed != self.failed {
             self.failed = failed;

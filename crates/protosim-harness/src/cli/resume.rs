@@ -13,7 +13,7 @@ use crate::search::shards::{Results, Shard};
 #[derive(Debug)]
 pub(super) struct Shards {
     /// The results of earlier builds.
-    earlier: Vec<Shard>,
+    pub(super) earlier: Vec<Shard>,
     /// The results of this build.
     pub(super) current: Shard,
 }

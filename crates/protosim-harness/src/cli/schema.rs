@@ -59,7 +59,7 @@ pub fn execute(matches: &ArgMatches, system: &System) -> Result<ExitCode, CliErr
     let matches = matches.subcommand_matches("schema").expect("the caller handles other commands");
     match matches.get_one("SUBJECT").expect("clap requires it") {
         Subject::Scenario => print(&scenario(system))?,
-        Subject::Records => print(&records(&[]))?,
+        Subject::Records => print(&records(&[], &[]))?,
     }
     Ok(ExitCode::SUCCESS)
 }
@@ -71,11 +71,19 @@ pub fn scenario(system: &System) -> String {
 }
 
 /// The schema of the records of all shared subcommands, and of the executable's `own` records.
+/// Each of the `additions` names a shared record, and has the fields that an extension adds to it.
 #[must_use]
-pub fn records(own: &[RecordSchema]) -> String {
+pub fn records(own: &[RecordSchema], additions: &[(&str, RecordSchema)]) -> String {
     let mut generator = SchemaGenerator::default();
     let own: Vec<_> = own.iter().map(|generate| generate(&mut generator).to_value()).collect();
+    let additions: Vec<_> =
+        additions.iter().map(|(name, generate)| (*name, generate(&mut generator))).collect();
     let mut schema = generator.into_root_schema_for::<Record>().to_value();
     schema["anyOf"].as_array_mut().expect("an untagged enum lists its variants").extend(own);
+    for (name, added) in additions {
+        let fields = added.as_value()["properties"].as_object().expect("it is a struct").clone();
+        let record = schema["$defs"][name]["properties"].as_object_mut();
+        record.expect("it names a shared record").extend(fields);
+    }
     format!("{schema:#}\n")
 }

@@ -29,7 +29,11 @@ pub struct Slice {
 
 impl Slice {
     /// Its part of `whole`. Each seed is in one slice, and the sizes differ by one at most.
-    pub(super) fn of(self, whole: &Seeds) -> Result<Seeds, String> {
+    ///
+    /// # Errors
+    ///
+    /// If the range has no end, or too few seeds.
+    pub fn of(self, whole: &Seeds) -> Result<Seeds, String> {
         let Self { index, total } = self;
         let length = seed_count(whole).ok_or("an open-ended range cannot be sliced")?;
         let end_of = |slice: u64| {
@@ -56,7 +60,7 @@ fn parse_seed(text: &str) -> Result<u64, String> {
 }
 
 /// Parses a range such as `0..1000` or `7..`.
-pub(super) fn parse_seeds(text: &str) -> Result<Seeds, String> {
+pub fn parse_seeds(text: &str) -> Result<Seeds, String> {
     let (start, end) = text.split_once("..").ok_or("expected two numbers, such as 0..1000")?;
     let start = parse_seed(start)?;
     let end = if end.is_empty() { u64::MAX } else { parse_seed(end)? };

@@ -1,27 +1,28 @@
 //! `sweep`: replays the stored regressions, and then runs many seeds on all cores.
 //!
-//! This file has the options and the order of the phases. `running_sweep.rs` collects the results,
-//! and `conclusion.rs` shrinks and reports the failures.
+//! This file has the options and the order of the phases. `seed_loop.rs` runs the seeds,
+//! `recorder.rs` saves their results, and `conclusion.rs` shrinks and reports the failures.
 
+use std::ops::Range;
 use std::path::{Path, PathBuf};
-use std::sync::atomic::{AtomicU64, Ordering};
 
 use clap::{Arg, ArgMatches, Args, value_parser};
 use protosim_engine::engine::Seed;
-use protosim_engine::run::{CauseClass, Outcome, Runs, TestProfile};
+use protosim_engine::run::{Outcome, Runs};
 use protosim_engine::scenario::Scenario;
 use protosim_engine::system::System;
 
 use super::conclusion::ConclusionArgs;
 use super::cpu_time::cpu_ns;
-use super::flaky_search::{self, FlakySearch};
+use super::extension::Extension;
 use super::interrupt::{self, is_interrupted};
+use super::options::Destination;
 use super::progress::Progress;
-use super::running_sweep::{RunningSweep, Setup, SuiteSetup};
+use super::recorder::{Recorder, SearchClock, Setup};
 use super::seeds::{Seeds, Slice, parse_seeds, parse_slice, seed_count};
 use super::{
-    ADVANCED, CliError, Frontend, OverrideArgs, ProfileName, SearchArgs, accounting, deadline,
-    print_diagnostic,
+    ADVANCED, CliError, Frontend, OverrideArgs, ProfileName, SearchArgs, accounting, arguments,
+    deadline, print_diagnostic, seed_loop,
 };
 use crate::report::color::Palette;
 use crate::report::json::{FailureRecord, SweepRecord};
@@ -37,144 +38,142 @@ use crate::search::sweep::{SweepPlan, sweep};
 const FIRST_SEEDS: Seeds = 0..100;
 
 /// The seeds of a sweep that has only a duration. The range is finite, so that it can be sliced.
-const DURATION_SEEDS: Seeds = 0..1_000_000_000_000;
+pub const OPEN_SEEDS: Range<u64> = 0..1_000_000_000_000;
 
 /// Run many seeds on all cores.
 #[derive(Debug, Args)]
-pub(super) struct SweepArgs {
+pub struct SweepArgs {
+    /// The value of `--seeds`, whose help depends on the [`Frontend`].
+    #[arg(skip)]
+    pub seeds: Option<Range<u64>>,
+    /// The value of `--max-failures`, whose help also depends on the [`Frontend`].
+    #[arg(skip)]
+    pub max_failures: Option<u64>,
     /// Run only one slice of the seeds: slice:1/4 on the first of four machines, which also replays
     /// the regressions. `auto` reads the variables of Slurm, Kubernetes, GitLab and Buildkite.
     #[arg(long, value_name = "slice:I/N", value_parser = parse_slice, help_heading = ADVANCED)]
-    partition: Option<Slice>,
+    pub partition: Option<Slice>,
+    /// The duration, the threads and the output directory.
     #[command(flatten)]
-    search: SearchArgs,
+    pub search: SearchArgs,
+    /// How to report the results.
     #[command(flatten)]
-    conclusion: ConclusionArgs,
+    pub conclusion: ConclusionArgs,
     /// The directory of scenarios that are replayed first. Each file holds its expected result. By
     /// default, these are all stored scenarios.
     #[arg(long, value_name = "DIR", help_heading = ADVANCED)]
-    regressions: Option<PathBuf>,
+    pub regressions: Option<PathBuf>,
     /// Skip the regressions.
     #[arg(long, conflicts_with = "regressions", help_heading = ADVANCED)]
-    no_regressions: bool,
+    pub no_regressions: bool,
     /// Run each seed once and only count failures: no files, no regressions, and every failing seed
     /// in the JSON record.
     #[arg(long, hide = true, conflicts_with_all = ["out", "regressions", "resume", "known"])]
-    count_failures: bool,
+    pub count_failures: bool,
 }
 
-/// The options `--seeds` and `--max-failures`, whose help depends on the [`Frontend`].
-#[derive(Debug)]
-pub(super) struct Length {
-    /// `None` if the sweep has only a duration.
-    seeds: Option<Seeds>,
-    max_failures: Option<u64>,
-    /// Set if the sweep ends once it knows which tests are flaky.
-    flaky_search: Option<FlakySearch>,
-    /// Whether the user has left the seeds open.
-    is_default: bool,
-    /// Set in a search for flaky tests, where it has the classes of causes that are only warnings.
-    tolerated: Option<Vec<CauseClass>>,
-}
-
-impl Length {
-    pub(super) fn options(frontend: Frontend) -> [Arg; 2] {
-        const SEEDS_HELP: &str = "The range of seeds, such as 0..20000; the end is exclusive. An \
+/// The options `--seeds` and `--max-failures`.
+pub(super) fn length_options(frontend: Frontend) -> [Arg; 2] {
+    const SEEDS_HELP: &str = "The range of seeds, such as 0..20000; the end is exclusive. An \
             open range, such as 0.., runs until `--duration`, `--max-failures` or Ctrl-C stops it";
-        const FAILURES_HELP: &str = "Stop after this many failures";
+    const FAILURES_HELP: &str = "Stop after this many failures";
 
-        let seeds = Arg::new("seeds").long("seeds").value_name("A..B").value_parser(parse_seeds);
-        let max_failures = Arg::new("max_failures")
-            .long("max-failures")
-            .value_name("N")
-            .value_parser(value_parser!(u64).range(1..));
-        if !frontend.has_default_sweep {
-            return [
-                seeds.help(SEEDS_HELP).required_unless_present("duration"),
-                max_failures.help(FAILURES_HELP),
-            ];
+    let seeds = Arg::new("seeds").long("seeds").value_name("A..B").value_parser(parse_seeds);
+    let max_failures = Arg::new("max_failures")
+        .long("max-failures")
+        .value_name("N")
+        .value_parser(value_parser!(u64).range(1..));
+    if !frontend.has_default_sweep {
+        return [
+            seeds.help(SEEDS_HELP).required_unless_present("duration"),
+            max_failures.help(FAILURES_HELP),
+        ];
+    }
+    [
+        seeds.help(format!("{SEEDS_HELP} [default without --duration: {FIRST_SEEDS:?}]")),
+        max_failures.help(format!("{FAILURES_HELP} [default without --seeds or --duration: 1]")),
+    ]
+}
+
+/// What a search needs before its first run.
+#[derive(Debug)]
+pub struct Start {
+    /// The known failures, the number of threads and the verbosity.
+    pub context: SweepContext,
+    /// The scenarios to replay first, if there are any.
+    pub(super) regressions: Option<Vec<(PathBuf, Scenario)>>,
+    pub(super) destination: Destination,
+}
+
+impl SweepArgs {
+    pub(super) fn read(matches: &ArgMatches) -> Self {
+        Self {
+            seeds: matches.get_one("seeds").cloned(),
+            max_failures: matches.get_one("max_failures").copied(),
+            ..arguments(matches)
         }
-        [
-            seeds.help(format!("{SEEDS_HELP} [default without --duration: {FIRST_SEEDS:?}]")),
-            max_failures
-                .help(format!("{FAILURES_HELP} [default without --seeds or --duration: 1]")),
-        ]
     }
 
-    pub(super) fn read(matches: &ArgMatches) -> Self {
-        let seeds = matches.get_one("seeds").cloned();
-        let max_failures = matches.get_one("max_failures").copied();
-        let tolerated = flaky_search::tolerated(matches);
-        if let Some(search) = FlakySearch::read(matches) {
-            return Self {
-                tolerated,
-                seeds: Some(DURATION_SEEDS),
-                max_failures,
-                flaky_search: Some(search),
-                is_default: false,
-            };
-        }
-        // Clap lets this case through only if the frontend has a default sweep.
-        if seeds.is_none() && !matches.contains_id("duration") {
-            return Self {
-                seeds: Some(FIRST_SEEDS),
-                max_failures,
-                flaky_search: None,
-                is_default: true,
-                tolerated,
-            };
-        }
-        Self { seeds, max_failures, flaky_search: None, is_default: false, tolerated }
+    /// Runs an ordinary sweep with these options. Returns its exit code.
+    ///
+    /// # Errors
+    ///
+    /// As [`Self::start`], or if stdout cannot be written.
+    pub fn sweep(&self, system: &System, extension: impl Extension) -> Result<u8, CliError> {
+        run(self, OverrideArgs::default(), system, extension)
+    }
+
+    /// Reads the files that the options name, begins to listen for Ctrl-C, and boots the system.
+    ///
+    /// # Errors
+    ///
+    /// If one of those files is invalid, or the output directory has other results.
+    pub fn start(&self, system: &System) -> Result<Start, CliError> {
+        accounting::charge_loading(system);
+        let jobs = self.search.jobs.count();
+        let context = SweepContext { jobs, ..self.conclusion.context()? };
+        let regressions = self.regressions(system)?;
+        let destination = self.search.destination(system, RESULTS)?;
+        interrupt::listen_and_cancel(&system.cancellation)?;
+        // A thread that will get no seed needs no boot.
+        system.begin_sweep(self.seeds.clone().unwrap_or(OPEN_SEEDS).take(jobs).count());
+        Ok(Start { context, regressions, destination })
+    }
+
+    /// Whether the user has left the length open. Clap allows that only if the frontend has a
+    /// default sweep.
+    const fn has_default_length(&self) -> bool {
+        self.seeds.is_none() && self.search.duration.is_none()
+    }
+
+    fn seed_range(&self) -> Seeds {
+        let default = if self.has_default_length() { FIRST_SEEDS } else { OPEN_SEEDS };
+        self.seeds.clone().unwrap_or(default)
     }
 
     /// All seeds, and the one before which failures do not end the sweep. By default, a plan of
     /// experiments runs to its end, because its first failure is rarely its worst.
-    fn seeds(&self, settings: Settings, system: &System) -> (Seeds, u64) {
-        if self.is_default
+    fn planned_seeds(&self, settings: Settings, system: &System) -> (Seeds, u64) {
+        if self.has_default_length()
             && let Some(plan) = system.seed_plan(&settings.of(Seed::new(0)))
         {
             return (0..plan.round, if self.max_failures.is_some() { 0 } else { plan.experiments });
         }
-        (self.seeds.clone().unwrap_or(DURATION_SEEDS), 0)
+        (self.seed_range(), 0)
     }
 
-    /// How many of these threads will get a seed.
-    fn useful_jobs(&self, jobs: usize) -> usize {
-        self.seeds.clone().map_or(jobs, |seeds| seeds.take(jobs).count())
+    const fn has_only_duration(&self) -> bool {
+        self.seeds.is_none() && self.search.duration.is_some()
     }
 
     /// A sweep with only a duration mixes all profiles by default, if the system supports them.
     fn settings(&self, overrides: OverrideArgs, system: &System) -> Settings {
         let mixed = overrides.settings(ProfileName::Mixed);
-        if self.seeds.is_none() && mixed.all().all(|each| system.check_overrides(&each).is_ok()) {
+        if self.has_only_duration() && mixed.all().all(|each| system.check_overrides(&each).is_ok())
+        {
             return mixed;
         }
         overrides.settings(ProfileName::Swarm)
-    }
-}
-
-impl SweepArgs {
-    /// `None` unless the tests of a suite are searched one by one.
-    fn suite_setup(
-        &self,
-        length: &Length,
-        system: &System,
-    ) -> Result<Option<SuiteSetup>, CliError> {
-        if length.tolerated.is_none() || !system.lists_tests || self.count_failures {
-            return Ok(None);
-        }
-        if self.search.resume {
-            let error = CliError::usage("--resume does not apply to a suite of several tests");
-            return Err(error.hint("leave it out: each search continues the previous one anyway"));
-        }
-        let is_too_high = |seeds: &Seeds| seeds.start >= TestProfile::SEEDS;
-        if length.seeds.as_ref().is_some_and(is_too_high) {
-            let error = CliError::usage("--seeds: each test has only a million schedules");
-            return Err(error
-                .hint(format!("to repeat a seed, use `{} run --seed`", system.names().command)));
-        }
-        let slice = self.partition.unwrap_or(Slice { index: 1, total: 1 });
-        Ok(Some(SuiteSetup { slice, duration_ns: self.search.duration }))
     }
 
     /// The regressions to replay first, if there are any.
@@ -210,75 +209,52 @@ impl SweepArgs {
 /// Runs the command. Returns its exit code.
 pub(super) fn run(
     args: &SweepArgs,
-    length: &Length,
     overrides: OverrideArgs,
     system: &System,
+    extension: impl Extension,
 ) -> Result<u8, CliError> {
-    accounting::charge_loading(system);
-    let settings = length.settings(overrides, system);
-    let tolerated = length.tolerated.clone().unwrap_or_default();
-    let context =
-        SweepContext { jobs: args.search.jobs.count(), tolerated, ..args.conclusion.context()? };
-    let suite = args.suite_setup(length, system)?;
-    let scenarios = args.regressions(system)?;
-    let destination = args.search.destination(system, RESULTS)?;
-    interrupt::listen_and_cancel(&system.cancellation)?;
-    system.begin_sweep(length.useful_jobs(context.jobs));
-
-    let (whole, runs_up_to) = length.seeds(settings, system);
+    let settings = args.settings(overrides, system);
+    let start = args.start(system)?;
+    let (whole, runs_up_to) = args.planned_seeds(settings, system);
     let seeds = match args.partition {
-        Some(slice) if suite.is_none() => slice.of(&whole).map_err(CliError::usage)?,
-        Some(_) | None => whole.clone(),
+        Some(slice) => slice.of(&whole).map_err(CliError::usage)?,
+        None => whole.clone(),
     };
-    // The duration includes the regressions, but neither the boot nor a report.
-    let stopwatch = Stopwatch::start();
-    let paused_ns = AtomicU64::new(0);
+    let default_failures = if args.has_default_length() { 1 } else { u64::MAX };
+
+    let clock = SearchClock::start();
+    let is_over = &|| args.search.is_over(clock.ns());
     let plan = SweepPlan {
         seeds,
         settings,
         runs_up_to,
-        jobs: context.jobs,
-        failures_max: length.max_failures.unwrap_or(if length.is_default { 1 } else { u64::MAX }),
-        known: &context.known,
-        is_over: &|| {
-            let wall_ns = stopwatch.ns().saturating_sub(paused_ns.load(Ordering::Relaxed));
-            args.search.is_over(wall_ns)
-                || length.flaky_search.as_ref().is_some_and(|search| search.is_over(wall_ns))
-        },
+        jobs: start.context.jobs,
+        failures_max: args.max_failures.unwrap_or(default_failures),
+        known: &start.context.known,
+        is_over,
         repeats_first: !system.has_costly_runs(),
         is_final: true,
         judge: &|outcome| outcome,
     };
     if args.count_failures {
-        let total = length.seeds.as_ref().and_then(|_| seed_count(&plan.seeds));
-        return count_failures(args, system, &plan, total, context.clone());
+        let total = if args.has_only_duration() { None } else { seed_count(&plan.seeds) };
+        return count_failures(args, system, &plan, total, start.context.clone(), extension);
     }
 
     let setup = Setup {
         system,
+        args,
         plan: &plan,
-        paused_ns: &paused_ns,
-        conclusion: &args.conclusion,
-        context: &context,
-        finds_causes: length.tolerated.is_some(),
-        flaky_search: length.flaky_search.as_ref(),
-        has_last_seed: length.seeds.is_some() && length.flaky_search.is_none(),
-        begins_with_inventory: suite.is_some(),
-        is_slice: args.partition.is_some(),
+        clock: &clock,
+        is_out_of_time: is_over,
+        has_last_seed: !args.has_only_duration(),
+        runs_seed_zero: plan.seeds.start == 0,
     };
-    let mut running = RunningSweep::new(setup, &destination, whole)?;
-    running.replay_regressions(scenarios.as_deref());
-    match suite {
-        Some(suite) => running.search_suite(suite)?,
-        None => running.search()?,
-    }
-    let exit_code = running.conclude(context.clone())?;
+    let mut recorder = Recorder::new(setup, &start, whole, extension)?;
+    seed_loop::search(&mut recorder)?;
+    let exit_code = recorder.conclude()?;
 
-    if exit_code == 0
-        && length.seeds == Some(FIRST_SEEDS)
-        && args.partition.is_none()
-        && suite.is_none()
-    {
+    if exit_code == 0 && args.seed_range() == FIRST_SEEDS && args.partition.is_none() {
         let longer =
             format!("{} sweep --duration 10m{}", system.names().command, plan.settings.flags());
         args.conclusion.output.print_text(&text::search_longer(&longer))?;
@@ -294,6 +270,7 @@ fn count_failures(
     plan: &SweepPlan<'_>,
     total: Option<u64>,
     mut context: SweepContext,
+    mut extension: impl Extension,
 ) -> Result<u8, CliError> {
     let stopwatch = Stopwatch::start();
     let mut summary = Summary::default();
@@ -301,6 +278,7 @@ fn count_failures(
     let mut progress = Progress::new(0, total);
     let mut count = |outcome: Outcome, wall_ns| {
         summary.add(&outcome, wall_ns);
+        extension.add(&outcome);
         progress.advance(summary.failed);
         let overrides = plan.settings.of(outcome.seed);
         if let Some(finding) = outcome.finding() {
@@ -319,6 +297,7 @@ fn count_failures(
     context.is_interrupted = is_interrupted();
     system.check_host();
     context.host_change = system.host_changes().stop_reason();
+    extension.amend(&summary, &mut context);
     let record = SweepRecord::of("sweep", &summary, &context, Vec::new()).with_failures(failures);
     args.conclusion.output.print(&record, &text::sweep(&summary, &context, Palette::Ansi))?;
     Ok(context.exit_code(&summary))

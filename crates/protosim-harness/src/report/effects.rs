@@ -177,7 +177,8 @@ fn result(hits: &Hits, is_verbose: bool) -> String {
 }
 
 /// Joins names with commas, and abridges a long list.
-pub(super) fn list(names: &[&str], is_verbose: bool) -> String {
+#[must_use]
+pub fn list(names: &[&str], is_verbose: bool) -> String {
     if is_verbose || names.len() <= NAMES_SHOWN {
         return names.join(", ");
     }
@@ -200,7 +201,7 @@ pub fn hint(effects: &Effects) -> Vec<Row> {
     } else if effects.disconnected_runs >= effects.fault_runs {
         "The workload never contacted a server. Check its command and its addresses.\n\
          If the servers generate their own load, remove the workload.\n\
-         To look for flaky tests that need no server, use `protosim test -- COMMAND`.\n\
+         For tests that need no server, use `protosim test -- COMMAND`.\n\
          Clients never crash. To crash one command, use `protosim crash -- COMMAND`."
     } else {
         "Run more seeds, or name kinds with `--only-faults`, so that every seed has one.\n\

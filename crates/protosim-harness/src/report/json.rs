@@ -8,14 +8,13 @@ use std::collections::BTreeMap;
 use protosim_engine::engine::random::Seed;
 use protosim_engine::faults::Fault;
 use protosim_engine::format::signature;
-use protosim_engine::run::{
-    self, Costs, Description, Effects, Finding, Outcome, TestCounts, Verdict,
-};
+use protosim_engine::run::{Costs, Description, Effects, Finding, Outcome, Verdict};
 use protosim_engine::scenario::{Overrides, Scenario};
 use protosim_engine::system::System;
 use schemars::JsonSchema;
-use serde::Serialize;
+use serde::{Serialize, Serializer};
 
+use super::additions::Fields;
 use super::costs::CostsRecord;
 use super::summary::Summary;
 use super::text::{FailureContext, SweepContext};
@@ -205,12 +204,14 @@ pub struct FindingRecord {
     /// The text in the list of known failures, if it is there.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub known: Option<String>,
-    /// Why its test is flaky, if experiments have shown that.
-    #[serde(skip_serializing_if = "Option::is_none")]
-    pub cause: Option<run::Cause>,
-    /// Whether `--fail-on` leaves out the class of that cause.
-    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
-    pub warning: bool,
+    /// The fields that the command adds.
+    #[serde(flatten)]
+    #[schemars(skip)]
+    pub additions: Fields,
+    /// Whether it is only a warning, because `--fail-on` leaves out its class.
+    #[serde(default, skip_serializing_if = "Option::is_none", serialize_with = "is_some")]
+    #[schemars(with = "bool")]
+    pub warning: Option<String>,
     /// The shrunk scenario, from the directory of the command.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub shrunk: Option<String>,
@@ -232,9 +233,13 @@ impl FindingRecord {
         if let Some(reason) = &self.known {
             return Some(format!("known failure: {reason}"));
         }
-        let cause = self.cause.as_ref().filter(|_| self.warning)?;
-        Some(format!("warning ({}): fails {}", cause.class.name(), cause.condition))
+        self.warning.clone()
     }
+}
+
+#[expect(clippy::ref_option, reason = "the signature that serde calls")]
+fn is_some<S: Serializer>(reason: &Option<String>, serializer: S) -> Result<S::Ok, S::Error> {
+    serializer.serialize_bool(reason.is_some())
 }
 
 impl FailureRecord {
@@ -307,12 +312,10 @@ pub struct SweepRecord {
     /// What those faults have hit, if real programs have run.
     #[serde(default, skip_serializing_if = "Effects::is_empty")]
     effects: Effects,
-    /// How many runs of a test command have varied each thing, such as the time zone.
-    #[serde(default, skip_serializing_if = "BTreeMap::is_empty")]
-    varied: BTreeMap<String, u64>,
-    /// The results of each test of a suite, if the runs differ only in their timing.
-    #[serde(default, skip_serializing_if = "BTreeMap::is_empty")]
-    tests: BTreeMap<String, TestCounts>,
+    /// The fields that the command adds.
+    #[serde(flatten)]
+    #[schemars(skip)]
+    additions: Fields,
     coverage: BTreeMap<&'static str, u64>,
 }
 
@@ -431,8 +434,7 @@ impl SweepRecord {
             missing: context.missing.clone(),
             faults: Fault::NAMES.into_iter().zip(summary.faults.0).collect(),
             effects: summary.effects.clone(),
-            varied: summary.varied.clone(),
-            tests: summary.tests.clone(),
+            additions: context.additions.fields.clone(),
             coverage: summary.coverage.iter().collect(),
         };
         record.with_failures(failures)

@@ -4,12 +4,11 @@
 //! [`json`] for tools, or as an [`html`] page. [`grid`], [`transcript`], [`moment`] and [`event_at`]
 //! listen to a replay, and show what happens in it. [`sentences`] describes a scenario.
 
-pub mod causes;
+pub mod additions;
 pub mod color;
 pub mod costs;
 pub mod effects;
 pub mod event_at;
-pub(crate) mod flakiness;
 pub mod grid;
 pub mod groups;
 pub mod html;
@@ -18,6 +17,5 @@ pub mod moment;
 mod profile;
 pub mod sentences;
 pub mod summary;
-pub mod test_table;
 pub mod text;
 pub mod transcript;

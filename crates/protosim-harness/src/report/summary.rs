@@ -12,8 +12,8 @@ use std::num::Wrapping;
 use protosim_engine::engine::Seed;
 use protosim_engine::faults::Fault;
 use protosim_engine::run::{
-    CalmResult, Cause, CauseClass, Coverage, Effects, FaultCounts, Finding, FindingKind, Outcome,
-    ProgramDetails, Purpose, RequestCounts, Symptoms, TestCounts, TestProfile, Verdict,
+    Coverage, Effects, FaultCounts, Finding, FindingKind, Outcome, ProgramDetails, Purpose,
+    RequestCounts, Symptoms, Verdict,
 };
 use protosim_engine::scenario::Overrides;
 use serde::{Deserialize, Serialize};
@@ -47,9 +47,10 @@ pub struct Failure {
     /// The settings with which the seed was drawn.
     #[serde(skip)]
     pub overrides: Overrides,
-    /// Why its test is flaky, if experiments on this run have shown that.
-    #[serde(default, skip_serializing_if = "Option::is_none")]
-    pub cause: Option<Cause>,
+    /// Lets a command prefer some failures to others with the same signature. A lower rank comes
+    /// first, even if its run is longer. The ordinary sweep leaves it empty.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub rank: Vec<u64>,
 }
 
 impl Failure {
@@ -63,7 +64,7 @@ impl Failure {
             earlier: Vec::new(),
             replicas: outcome.replicas,
             overrides: Overrides::default(),
-            cause: None,
+            rank: Vec::new(),
         }
     }
 }
@@ -173,27 +174,6 @@ pub struct Summary {
     /// The drawn requests of the passed seeds, if real programs have run.
     #[serde(default)]
     pub drawn_requests: RequestCounts,
-    /// The tests that a workload has skipped in any run.
-    #[serde(default)]
-    pub skipped_tests: BTreeSet<String>,
-    /// The results of each test, if the runs differ only in their timing.
-    #[serde(default, skip_serializing_if = "BTreeMap::is_empty")]
-    pub tests: BTreeMap<String, TestCounts>,
-    /// The runs of the whole suite after seed 0.
-    #[serde(default)]
-    pub whole_suite_runs: u64,
-    /// How many runs of a test command have varied each thing, such as the time zone.
-    #[serde(default, skip_serializing_if = "BTreeMap::is_empty")]
-    pub varied: BTreeMap<String, u64>,
-    /// The names of the tests that have failed with each signature.
-    #[serde(default, skip_serializing_if = "BTreeMap::is_empty")]
-    pub tests_by_signature: BTreeMap<u64, BTreeSet<String>>,
-    /// All causes that experiments have found for each signature.
-    #[serde(default, skip_serializing_if = "BTreeMap::is_empty")]
-    pub causes: BTreeMap<u64, BTreeSet<Cause>>,
-    /// The signatures with a failure that none of these causes explains.
-    #[serde(default, skip_serializing_if = "BTreeSet::is_empty")]
-    pub unexplained: BTreeSet<u64>,
     /// The coverage marks that were reached.
     pub coverage: Coverage,
     /// How many seeds reached each mark.
@@ -232,6 +212,11 @@ fn add_counts(counts: &mut BTreeMap<String, u64>, more: impl IntoIterator<Item =
 impl Summary {
     /// Adds a run that took `wall_ns`.
     pub fn add(&mut self, outcome: &Outcome, wall_ns: u64) {
+        self.add_ranked(outcome, wall_ns, &[]);
+    }
+
+    /// Adds a run that took `wall_ns`, and whose failures have this [rank](Failure::rank).
+    pub fn add_ranked(&mut self, outcome: &Outcome, wall_ns: u64, rank: &[u64]) {
         self.seeds += 1;
         self.events += outcome.counters.events;
         self.messages += outcome.counters.sent;
@@ -246,12 +231,6 @@ impl Summary {
         if let Some(details) = &outcome.programs {
             self.effects.merge(&details.effects);
             self.symptoms.merge(&details.symptoms);
-            self.skipped_tests.extend(details.skipped_tests.iter().cloned());
-            self.add_silent_passes(&details.tests);
-            self.add_tests(&details.tests);
-            let is_whole_suite = !details.tests.is_empty() && details.test.is_none();
-            self.whole_suite_runs += u64::from(is_whole_suite && outcome.seed.number() > 0);
-            add_counts(&mut self.varied, details.varied.iter().map(|name| (name.clone(), 1)));
             self.credit_search(outcome, details);
             // Any other run has ended early for a reason that it reports itself.
             if outcome.verdict == Verdict::Pass {
@@ -285,15 +264,10 @@ impl Summary {
                 continue;
             }
             *self.failures_by_signature.entry(finding.signature()).or_default() += 1;
-            if let Some(test) = Self::test_of(outcome, finding) {
-                self.tests_by_signature
-                    .entry(finding.signature())
-                    .or_default()
-                    .insert(test.clone());
-            }
             let run = xxh3_64(&outcome.trace_hash.to_le_bytes());
             *self.runs_by_signature.entry(finding.signature()).or_default() += run;
-            self.keep(Failure { earlier: earlier.clone(), ..Failure::of(outcome, finding) });
+            let failure = Failure::of(outcome, finding);
+            self.keep(Failure { earlier: earlier.clone(), rank: rank.to_vec(), ..failure });
             earlier.push(finding.signature());
         }
         self.trim();
@@ -325,73 +299,6 @@ impl Summary {
         }
     }
 
-    /// A runner names a group only when its hook fails. Until then, it has passed with its tests.
-    fn add_silent_passes(&mut self, more: &BTreeMap<String, TestCounts>) {
-        for (name, test) in more {
-            let is_member = |(other, test): (&String, &TestCounts)| {
-                other.starts_with(name) && test.profile.is_some() && test.passed > 0
-            };
-            if test.failed > 0 && !self.tests.contains_key(name) && self.tests.iter().any(is_member)
-            {
-                self.tests.insert(name.clone(), TestCounts { passed: 1, ..TestCounts::default() });
-            }
-        }
-    }
-
-    fn add_tests(&mut self, more: &BTreeMap<String, TestCounts>) {
-        for (name, more) in more {
-            self.tests.entry(name.clone()).or_default().merge(more);
-        }
-    }
-
-    /// Whether its tests can run on their own.
-    #[must_use]
-    pub fn lists_tests(&self) -> bool {
-        self.tests.values().any(|test| test.profile.is_some())
-    }
-
-    /// The test to blame for a finding: the one that it names, or the only one that has failed.
-    #[must_use]
-    pub fn test_of<'a>(outcome: &'a Outcome, finding: &Finding) -> Option<&'a String> {
-        let details = outcome.programs.as_ref()?;
-        let failed = details.tests.iter().filter(|(_, test)| test.failed > 0);
-        let mut failed: Vec<_> = failed.map(|(name, _)| name).collect();
-        if let [only] = failed[..] {
-            return Some(only);
-        }
-        let names = |finding: &Finding, test: &str| finding.test.as_deref() == Some(test);
-        if let Some(named) = failed.iter().find(|test| names(finding, test)) {
-            return Some(named);
-        }
-        // A crash names no test, but the other failures of its run do.
-        failed.retain(|test| !outcome.findings().any(|other| names(other, test)));
-        let [only] = failed[..] else { return None };
-        Some(only)
-    }
-
-    /// The signatures with which a test has failed.
-    pub fn signatures_of(&self, test: &str) -> impl Iterator<Item = u64> {
-        let own = self.tests_by_signature.iter().filter(move |(_, tests)| tests.contains(test));
-        own.map(|(signature, _)| *signature)
-    }
-
-    /// The tests that have failed with this signature.
-    fn tests_with(&self, signature: u64) -> impl Iterator<Item = &TestCounts> {
-        let names = self.tests_by_signature.get(&signature).into_iter().flatten();
-        names.filter_map(|name| self.tests.get(name))
-    }
-
-    /// Whether this is the signature of a test that has failed in most runs, none of which has
-    /// passed. Such a failure must not crowd out those of flaky tests.
-    #[must_use]
-    pub fn is_persistent(&self, signature: u64) -> bool {
-        if self.lists_tests() {
-            return self.tests_with(signature).map(|test| test.passed).max() == Some(0);
-        }
-        let runs = self.failures_by_signature.get(&signature).copied().unwrap_or_default();
-        !self.tests.is_empty() && self.passed == 0 && 10 * runs >= 9 * self.failed
-    }
-
     fn trim(&mut self) {
         while self.slowest.len() > SLOWEST_KEPT {
             self.slowest.pop_first();
@@ -401,76 +308,20 @@ impl Summary {
         }
     }
 
-    /// The most serious cause that is known for a signature.
-    #[must_use]
-    pub fn cause(&self, signature: u64) -> Option<&Cause> {
-        self.failures.get(&signature)?.first()?.cause.as_ref()
-    }
-
-    /// All causes that are known for a signature, the most serious first.
-    pub fn causes_of(&self, signature: u64) -> impl Iterator<Item = &Cause> {
-        self.causes.get(&signature).into_iter().flatten()
-    }
-
-    /// Takes a failure that has been added, now with its cause. Returns whether that is the most
-    /// serious one of its signature so far.
-    pub fn add_cause(&mut self, failure: Failure) -> bool {
-        let signature = failure.finding.signature();
-        self.causes.entry(signature).or_default().extend(failure.cause.clone());
-        if self.cause(signature).is_some_and(|known| Some(known) <= failure.cause.as_ref()) {
-            return false;
-        }
-        if let Some(kept) = self.failures.get_mut(&signature) {
+    /// Gives a failure that has been added another [rank](Failure::rank).
+    pub fn rerank(&mut self, failure: Failure) {
+        if let Some(kept) = self.failures.get_mut(&failure.finding.signature()) {
             kept.retain(|other| other.seed != failure.seed);
         }
         self.keep(failure);
-        true
     }
 
-    /// Why the failures with this signature are an error, whatever the class of their most serious
-    /// cause.
-    #[must_use]
-    pub fn aggravation(&self, signature: u64, tolerated: &[CauseClass]) -> Option<&'static str> {
-        let kind = self.failures.get(&signature)?.first()?.finding.kind;
-        if self.causes_of(signature).any(|cause| !cause.usually_passes) {
-            Some("the suite fails in its own order")
-        } else if !tolerated.contains(&self.cause(signature)?.class) {
-            None
-        } else if kind == FindingKind::Panic {
-            Some("it is a crash")
-        } else if self.causes_of(signature).any(|cause| !tolerated.contains(&cause.class)) {
-            Some("it has a second cause, whose class is in --fail-on")
-        } else {
-            self.unexplained.contains(&signature).then_some("it has also failed without that")
-        }
-    }
-
-    /// Whether the failures with this signature are only a warning, if these classes are
-    /// `tolerated`.
-    #[must_use]
-    pub fn is_warning(&self, signature: u64, tolerated: &[CauseClass]) -> bool {
-        self.cause(signature).is_some_and(|cause| tolerated.contains(&cause.class))
-            && self.aggravation(signature, tolerated).is_none()
-    }
-
-    /// The signatures that do not fail a command: the `known` ones, and the warnings.
-    #[must_use]
-    pub fn excused(&self, known: &Known, tolerated: &[CauseClass]) -> Known {
-        let warnings = self.failures.keys().filter(|found| self.is_warning(**found, tolerated));
-        warnings.map(|found| (*found, String::new())).chain(known.clone()).collect()
-    }
-
-    /// Keeps a failure if it is among the first ones with its signature: those with a cause, and
-    /// then the shortest.
+    /// Keeps a failure if it is among the first ones with its signature: by rank, and then the
+    /// shortest.
     fn keep(&mut self, failure: Failure) {
-        // The run of a single test is easier to read, even if it has more events.
-        let lists_tests = self.lists_tests();
-        let is_whole_suite =
-            |failure: &Failure| lists_tests && failure.seed.number() < TestProfile::SEEDS;
         let kept = self.failures.entry(failure.finding.signature()).or_default();
         let rank = |failure: &Failure| {
-            let cause = (failure.cause.is_none(), failure.cause.clone());
-            (cause, is_whole_suite(failure), failure.events, failure.seed, failure.overrides)
+            (failure.rank.clone(), failure.events, failure.seed, failure.overrides)
         };
         // Another build may have run the same seed.
         if let Err(index) = kept.binary_search_by_key(&rank(&failure), rank) {
@@ -481,15 +332,11 @@ impl Summary {
 
     /// Whether seeds have passed, but prove nothing because no fault had an effect.
     #[must_use]
-    pub fn is_vacuous(&self) -> bool {
-        // The threads of a runner make even such a suite look concurrent.
-        let mut profiles = self.tests.values().filter_map(|test| test.profile.as_ref());
-        let is_sequential_suite = self.lists_tests()
-            && profiles.all(|test| !test.is_concurrent() && test.result != CalmResult::Stopped);
-        self.passed > 0 && !is_sequential_suite && self.effects.is_vacuous()
+    pub const fn is_vacuous(&self) -> bool {
+        self.passed > 0 && self.effects.is_vacuous()
     }
 
-    /// Whether it has no seed, or only the calm one with which a search for flaky tests begins.
+    /// Whether it has no seed, or only one without any fault.
     #[must_use]
     pub fn has_tested_nothing(&self) -> bool {
         self.seeds <= 1 && self.faults.iter().all(|count| *count == 0)
@@ -531,17 +378,6 @@ impl Summary {
         self.add_faults(&other.faults);
         self.effects.merge(&other.effects);
         self.drawn_requests += other.drawn_requests;
-        self.skipped_tests.extend(other.skipped_tests);
-        self.add_tests(&other.tests);
-        self.whole_suite_runs += other.whole_suite_runs;
-        add_counts(&mut self.varied, other.varied);
-        for (signature, tests) in other.tests_by_signature {
-            self.tests_by_signature.entry(signature).or_default().extend(tests);
-        }
-        for (signature, causes) in other.causes {
-            self.causes.entry(signature).or_default().extend(causes);
-        }
-        self.unexplained.extend(other.unexplained);
         self.coverage.merge(&other.coverage);
         self.seeds_by_mark.merge(&other.seeds_by_mark);
         self.slowest.extend(other.slowest);

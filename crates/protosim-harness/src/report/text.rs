@@ -10,16 +10,15 @@ use protosim_engine::engine::{Seed, Time};
 use protosim_engine::faults::Fault;
 use protosim_engine::format::{count, counted, seconds, signature, time, wall};
 use protosim_engine::run::{
-    CauseClass, Costs, ERROR, FaultCounts, Finding, FindingKind, NOT_SIMULATED, Outcome, Purpose,
-    Verdict,
+    Costs, ERROR, FaultCounts, Finding, FindingKind, NOT_SIMULATED, Outcome, Purpose, Verdict,
 };
 use protosim_engine::system::System;
 
+use super::additions::Additions;
 use super::costs::CostsRecord;
 use super::effects::{self, Row};
 use super::json::worse;
 use super::summary::{Known, Regressions, Summary, Unmet};
-use super::{causes, flakiness, test_table};
 use crate::explain::{Cause, Explanation};
 use crate::report::color::{Palette, Tone};
 
@@ -325,8 +324,10 @@ pub struct SweepContext {
     pub is_verbose: bool,
     /// The known failures.
     pub known: Known,
-    /// The classes of flaky tests that are only warnings.
-    pub tolerated: Vec<CauseClass>,
+    /// The signatures that are only warnings, each with the reason.
+    pub warnings: Known,
+    /// What the command adds to the reports.
+    pub additions: Additions,
     /// The planned seeds that were not run.
     pub missing: Vec<String>,
     /// A failing seed that ran differently when it was replayed.
@@ -337,8 +338,6 @@ pub struct SweepContext {
     pub is_too_short: bool,
     /// Whether no run was compared with one in another process.
     pub lacks_cross_check: bool,
-    /// Whether it has run a test command whose tests cannot run on their own.
-    pub has_unknown_runner: bool,
     /// The directory of all reports, if some new failures were only listed.
     pub more_reports: Option<String>,
 }
@@ -380,16 +379,27 @@ impl SweepContext {
         self.regressions.as_ref().map_or(&[], |regressions| &regressions.unmet)
     }
 
-    /// The signatures that do not fail the sweep.
+    /// Whether the failures with this signature are known, or only a warning.
     #[must_use]
-    pub fn excused(&self, summary: &Summary) -> Known {
-        summary.excused(&self.known, &self.tolerated)
+    pub fn excuses(&self, signature: u64) -> bool {
+        self.known.contains_key(&signature) || self.warnings.contains_key(&signature)
+    }
+
+    /// Whether seeds have passed, but prove nothing because no fault had an effect.
+    #[must_use]
+    pub const fn is_vacuous(&self, summary: &Summary) -> bool {
+        summary.is_vacuous() && !self.additions.needs_no_effects
+    }
+
+    /// Whether the verdict of the sweep is `PASS`.
+    #[must_use]
+    pub fn is_pass(&self, summary: &Summary) -> bool {
+        matches!(self.verdict(summary), SweepVerdict::Pass)
     }
 
     /// The exit codes of the regressions and the findings that fail the sweep.
     fn failures(&self, summary: &Summary) -> impl Iterator<Item = u8> {
-        let excused = self.excused(summary);
-        let new = summary.failures.iter().filter(move |(key, _)| !excused.contains_key(key));
+        let new = summary.failures.iter().filter(|(signature, _)| !self.excuses(**signature));
         let codes = new.map(|(_, kept)| kept[0].finding.kind.exit_code());
         let differs = self.nondeterministic.map(|_| FindingKind::Nondeterminism.exit_code());
         codes.chain(differs).chain(self.unmet().iter().map(|unmet| unmet.exit_code))
@@ -402,7 +412,7 @@ impl SweepContext {
             || !self.missing.is_empty()
             || self.is_interrupted
             || self.host_change.is_some()
-            || summary.is_vacuous()
+            || self.is_vacuous(summary)
             || self.is_too_short
             || self.has_stuck_seed(summary)
     }
@@ -488,14 +498,14 @@ pub fn sweep(summary: &Summary, context: &SweepContext, palette: Palette) -> Str
         line("unknown", format!("seed {}: {reason}", seed.number()));
     }
     for (label, value) in
-        failures(summary, &context.known).into_iter().chain(flakiness::rows(summary, context))
+        failures(summary, context).into_iter().chain(context.additions.results.clone())
     {
         line(label, value);
     }
     if let Some(directory) = &context.more_reports {
         line("reports", format!("those that are missing above are in {directory}"));
     }
-    if matches!(context.verdict(summary), SweepVerdict::Pass) && is_shallow(summary) {
+    if context.is_pass(summary) && is_shallow(summary, &context.additions) {
         line("next", format!("search longer: many bugs take {SHALLOW_SEEDS} seeds or more"));
     }
 
@@ -513,7 +523,7 @@ fn omissions(summary: &Summary, context: &SweepContext) -> Vec<Row> {
         line("unfinished", format!("seed {} was stopped after {}", seed.number(), wall(ns)));
     }
     if context.lacks_cross_check && summary.passed > 0 {
-        let is_later = summary.lists_tests() || summary.effects.experiments.runs > 0;
+        let is_later = context.additions.searched.is_some() || summary.effects.experiments.runs > 0;
         let need = if is_later { "a longer search" } else { "16 seeds" };
         line("determinism", format!("not checked in a second process, which takes {need}"));
     }
@@ -526,15 +536,12 @@ fn omissions(summary: &Summary, context: &SweepContext) -> Vec<Row> {
     rows
 }
 
-/// A sweep of a suite or an application needs about this many seeds to try each of its strategies.
+/// A sweep needs about this many seeds to try each of its strategies, if it has several.
 const SHALLOW_SEEDS: u64 = 100;
 
-fn is_shallow(summary: &Summary) -> bool {
-    let has_strategies = !summary.tests.is_empty() || !summary.effects.round_trips.is_empty();
-    has_strategies
-        && !summary.lists_tests()
-        && summary.seeds < SHALLOW_SEEDS
-        && !summary.effects.has_one_schedule()
+fn is_shallow(summary: &Summary, additions: &Additions) -> bool {
+    let has_strategies = additions.has_strategies || !summary.effects.round_trips.is_empty();
+    has_strategies && summary.seeds < SHALLOW_SEEDS && !summary.effects.has_one_schedule()
 }
 
 /// The verdict of a sweep, and its speed.
@@ -553,7 +560,7 @@ fn headline(summary: &Summary, context: &SweepContext, palette: Palette) -> Stri
         SweepVerdict::Unknown if context.has_stuck_seed(summary) => {
             ": the unfinished seed may hang"
         }
-        SweepVerdict::Unknown if summary.is_vacuous() => {
+        SweepVerdict::Unknown if context.is_vacuous(summary) => {
             &format!(": {}", effects::vacuity(&summary.effects))
         }
         SweepVerdict::Known => ": no seed passed, but no failure is new",
@@ -567,17 +574,16 @@ fn headline(summary: &Summary, context: &SweepContext, palette: Palette) -> Stri
 /// The clauses that qualify a pass.
 fn reservations(summary: &Summary, context: &SweepContext) -> String {
     let mut text = String::new();
-    let warnings = causes::warning_count(summary, context);
+    let warnings = context.additions.warning_count;
     if warnings > 0 {
         text += &format!(", with {}", counted(warnings, "warning"));
     } else if summary.failed > 0 {
         text += ", apart from known failures";
     }
 
-    let not_searched = test_table::not_searched(summary);
     let missing_kinds = summary.effects.missing_kinds();
-    if not_searched > 0 {
-        text += &format!(", but {} not searched", counted(not_searched, "test"));
+    if let Some(gap) = &context.additions.gap {
+        text += &format!(", but {gap}");
     } else if !missing_kinds.is_empty() {
         text += &format!(", but never hit by {}", missing_kinds.join(", "));
     }
@@ -595,7 +601,7 @@ fn seed_rate(seeds: u64, wall_ns: u64) -> String {
 /// The time and the traffic of all runs.
 fn simulated(summary: &Summary) -> String {
     let mut simulated = vec![format!("{} of virtual time", virtual_time(summary.virtual_ns))];
-    // The requests of a test suite are not counted, so a zero would mislead.
+    // The requests of some workloads are not counted, so a zero would mislead.
     if summary.requests > 0 {
         let mut requests = counted(summary.requests, "request");
         let errors = summary.coverage.errors();
@@ -614,7 +620,8 @@ fn simulated(summary: &Summary) -> String {
 }
 
 /// The wall time of a sweep, without the share of the work that a longer one would not repeat.
-fn search_time(context: &SweepContext) -> u64 {
+#[must_use]
+pub fn search_time(context: &SweepContext) -> u64 {
     let is_repeated = |purpose| matches!(purpose, Purpose::Search | Purpose::Twin | Purpose::Audit);
     let repeated = u128::from(context.costs.total_of(is_repeated).cpu_ns);
     // Most of the work on reports is no part of the wall time.
@@ -626,30 +633,16 @@ fn search_time(context: &SweepContext) -> u64 {
 
 /// What runs of real programs have tested, and what they have left out.
 pub(super) fn tested(summary: &Summary, context: &SweepContext) -> Vec<Row> {
-    let is_verbose = context.is_verbose;
-    let mut rows = if summary.lists_tests() {
-        test_table::rows(summary, is_verbose)
-    } else {
-        effects::rows(&summary.effects, summary.seeds, is_verbose)
+    let mut rows = match &context.additions.searched {
+        Some(searched) => searched.clone(),
+        None => effects::rows(&summary.effects, summary.seeds, context.is_verbose),
     };
-    let search_ns = search_time(context);
-    rows.extend(effects::lap(&summary.effects.lap, search_ns));
-    if matches!(context.verdict(summary), SweepVerdict::Pass) {
-        rows.extend(test_table::forecast(summary, context.wall_ns, search_ns));
-    }
-    rows.extend(causes::varied(summary));
-    if context.has_unknown_runner && summary.effects.experiments.runs == 0 {
-        let text = "not recognized, so the whole command was searched as one test";
-        rows.push(("test runner", text.to_owned()));
-    }
-    if !summary.skipped_tests.is_empty() {
-        let names: Vec<_> = summary.skipped_tests.iter().map(String::as_str).collect();
-        rows.push(("skipped tests", effects::list(&names, is_verbose)));
-    }
+    rows.extend(effects::lap(&summary.effects.lap, search_time(context)));
+    rows.extend(context.additions.notes.clone());
     if summary.drawn_requests.falls_short {
         rows.push(("not sent", effects::unsent(summary.drawn_requests)));
     }
-    if summary.is_vacuous()
+    if context.is_vacuous(summary)
         && context.host_change.is_none()
         && matches!(context.verdict(summary), SweepVerdict::Unknown)
     {
@@ -717,17 +710,15 @@ fn reached(summary: &Summary, is_verbose: bool) -> Vec<(&'static str, String)> {
 }
 
 /// The label and the text of a line for each signature. Related ones follow each other.
-fn failures(summary: &Summary, known: &Known) -> Vec<(&'static str, String)> {
+fn failures(summary: &Summary, context: &SweepContext) -> Vec<Row> {
+    let known = &context.known;
     let describe = |signature| match known.get(&signature) {
         None => failure(summary, signature),
         Some(why) => format!("{} ({why})", failure(summary, signature)),
     };
     let mut lines = Vec::new();
     for group in super::groups::of(summary, known) {
-        let has_row = |signature| {
-            summary.lists_tests() && summary.tests_by_signature.contains_key(signature)
-                || summary.cause(*signature).is_some()
-        };
+        let has_row = |signature| context.additions.listed.contains(signature);
         let is_listed = has_row(&group.main) && group.also.iter().all(has_row);
         if is_listed && !known.contains_key(&group.main) {
             continue;

@@ -24,5 +24,4 @@ pub mod settings;
 pub mod shards;
 pub mod shrink;
 pub mod sweep;
-pub mod test_queue;
-pub(crate) mod thread_meter;
+pub mod thread_meter;

@@ -13,6 +13,7 @@ use protosim_engine::run::{Costs, Outcome, Purpose};
 use protosim_engine::scenario::Overrides;
 use protosim_engine::system::System;
 use serde::{Deserialize, Serialize};
+use serde_json::Value;
 
 use super::settings::Settings;
 use crate::report::summary::{Regressions, Summary};
@@ -41,9 +42,9 @@ pub struct Shard {
     pub seeds: Range<u64>,
     /// The seeds of all shards of the sweep.
     pub whole: Range<u64>,
-    /// Set if it has searched single tests. Its seeds are then not consecutive.
+    /// Set if its command has shared out the work by itself. Its seeds are then not consecutive.
     #[serde(default, skip_serializing_if = "Option::is_none")]
-    pub tests: Option<TestSlice>,
+    pub share: Option<Share>,
     /// Whether the shard ended by itself: after its last seed, by its time, or by its failures.
     pub is_finished: bool,
     /// The wall time, in nanoseconds.
@@ -57,11 +58,14 @@ pub struct Shard {
     pub regressions: Option<Regressions>,
     /// The summary of the first seeds, without a gap.
     pub summary: Summary,
+    /// What the command has counted besides the summary, in a format of its own.
+    #[serde(default, skip_serializing_if = "Value::is_null")]
+    pub extension: Value,
 }
 
-/// One machine's share of the tests of a suite.
+/// One machine's share of work that is not a range of seeds.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
-pub struct TestSlice {
+pub struct Share {
     /// Its number, starting at 1.
     pub index: u64,
     /// The number of slices.
@@ -130,11 +134,11 @@ impl Results {
             order.then(longer_first).then(finished_first).then(times)
         });
 
-        // Searches of single tests are repetitions only if all their runs are equal.
-        let mut of_tests: Vec<_> = shards.extract_if(.., |shard| shard.tests.is_some()).collect();
-        let identity = |shard: &Shard| (shard.tests, shard.summary.trace_hash);
-        of_tests.sort_by_key(identity);
-        of_tests.dedup_by_key(|shard| identity(shard));
+        // Shares of other work are repetitions only if all their runs are equal.
+        let mut shares: Vec<_> = shards.extract_if(.., |shard| shard.share.is_some()).collect();
+        let identity = |shard: &Shard| (shard.share, shard.summary.trace_hash);
+        shares.sort_by_key(identity);
+        shares.dedup_by_key(|shard| identity(shard));
 
         let mut joined: Vec<Shard> = Vec::new();
         for shard in shards {
@@ -159,7 +163,7 @@ impl Results {
                 last.regressions = shard.regressions;
             }
         }
-        joined.extend(of_tests);
+        joined.extend(shares);
         Ok(Self { format: FORMAT, shards: joined })
     }
 
@@ -220,12 +224,12 @@ impl Results {
     #[must_use]
     pub fn missing(&self) -> Vec<String> {
         let mut sweeps: BTreeMap<_, Vec<Range<u64>>> = BTreeMap::new();
-        for shard in self.shards.iter().filter(|shard| shard.tests.is_none()) {
+        for shard in self.shards.iter().filter(|shard| shard.share.is_none()) {
             let whole = (shard.whole.start, shard.whole.end);
             sweeps.entry((shard.settings, whole)).or_default().push(shard.settled());
         }
 
-        let mut missing = self.missing_tests();
+        let mut missing = self.missing_shares();
         for ((settings, (start, end)), mut settled) in sweeps {
             settled.sort_by_key(|range| range.start);
             // This empty range reveals a gap after the last shard.
@@ -247,14 +251,14 @@ impl Results {
         missing
     }
 
-    fn missing_tests(&self) -> Vec<String> {
-        let totals = self.shards.iter().filter_map(|shard| Some(shard.tests?.total));
+    fn missing_shares(&self) -> Vec<String> {
+        let totals = self.shards.iter().filter_map(|shard| Some(shard.share?.total));
         let mut missing = Vec::new();
         for total in BTreeSet::from_iter(totals) {
             for index in 1..=total {
-                let slice = Some(TestSlice { index, total });
-                if !self.shards.iter().any(|shard| shard.tests == slice && shard.is_finished) {
-                    missing.push(format!("of the tests in slice:{index}/{total}"));
+                let slice = Some(Share { index, total });
+                if !self.shards.iter().any(|shard| shard.share == slice && shard.is_finished) {
+                    missing.push(format!("of slice:{index}/{total}"));
                 }
             }
         }
@@ -292,13 +296,14 @@ mod tests {
             settings: Settings::default(),
             seeds: start..end,
             whole: 0..100,
-            tests: None,
+            share: None,
             is_finished: start + done == end,
             wall_ns: 7,
             cpu_ns: 7,
             costs: Costs::default(),
             regressions: (start == 0).then(Regressions::default),
             summary,
+            extension: Value::Null,
         }
     }
 

@@ -19,14 +19,16 @@ pub(crate) fn charge(system: &System, purpose: Purpose, cpu_ns: u64) {
 }
 
 /// Measures this thread until it is dropped. An outer meter pauses meanwhile.
-pub(crate) struct ThreadMeter<'a> {
+#[derive(Debug)]
+pub struct ThreadMeter<'a> {
     system: &'a System,
     outer: Option<Purpose>,
 }
 
 impl<'a> ThreadMeter<'a> {
     /// `None` if the system's runs are too cheap to measure.
-    pub(crate) fn start(system: &'a System, purpose: Purpose) -> Option<Self> {
+    #[must_use]
+    pub fn start(system: &'a System, purpose: Purpose) -> Option<Self> {
         system.has_costly_runs().then(|| Self { system, outer: switch(system, Some(purpose)) })
     }
 }

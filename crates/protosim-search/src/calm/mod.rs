@@ -2,7 +2,7 @@
 
 use protosim_cluster::scenario::Scenario;
 use protosim_cluster::search::{Draw, Search};
-use protosim_engine::run::TestProfile;
+use protosim_cluster::suite::TestProfile;
 
 use crate::nemesis::Conditions;
 

@@ -7,8 +7,8 @@
 use protosim_cluster::circumstance::{Circumstance, SECOND};
 use protosim_cluster::scenario::Scenario;
 use protosim_cluster::search::Draw;
+use protosim_cluster::suite::{CalmResult, TestProfile, Variation};
 use protosim_engine::engine::{Span, Stream};
-use protosim_engine::run::{CalmResult, TestProfile, Variation};
 
 use super::moments::MOMENTS;
 use super::plan::{EVEN_PPM, small};

@@ -33,5 +33,6 @@ pub(crate) use self::conditions::{
 pub(crate) use self::named::index_beside_random;
 pub(crate) use self::plan::{EVEN_PPM, SLOW_DISK_PERCENT};
 pub use self::plan::{FRESH_PPM, Plan, apart, event, small};
+pub use self::schedules::SUITE_ROUND_LENGTH;
 pub(crate) use self::schedules::schedule_suites;
 pub(crate) use self::wall_clocks::offset_wall_clocks;

@@ -38,8 +38,11 @@ enum Tactic {
     AwaitSleeper,
 }
 
+/// This many consecutive schedules of a test try each tactic at least once.
+pub const SUITE_ROUND_LENGTH: usize = 7;
+
 /// The lengths are primes, because seeds also take turns among the kinds of `--only-faults`.
-const SUITE_ROUND: [Tactic; 7] = [
+const SUITE_ROUND: [Tactic; SUITE_ROUND_LENGTH] = [
     Tactic::Priorities,
     Tactic::HoldAll,
     Tactic::RandomWalk,
@@ -49,7 +52,7 @@ const SUITE_ROUND: [Tactic; 7] = [
     Tactic::Starve,
 ];
 /// Threads that sleep are seldom ready together, so their order matters less.
-const SLEEPY_ROUND: [Tactic; 7] = [
+const SLEEPY_ROUND: [Tactic; SUITE_ROUND_LENGTH] = [
     Tactic::Priorities,
     Tactic::HoldAll,
     Tactic::RandomWalk,

@@ -6,9 +6,9 @@
 use protosim_cluster::config::Reordering;
 use protosim_cluster::scenario::{Order, Scenario};
 use protosim_cluster::search::{Draw, Search};
+use protosim_cluster::suite::{CalmResult, TestProfile};
 use protosim_engine::engine::Seed;
 use protosim_engine::engine::process::identity_of_text;
-use protosim_engine::run::{CalmResult, TestProfile};
 
 use crate::nemesis::{Conditions, SuiteTurn, small, vary_circumstances};
 

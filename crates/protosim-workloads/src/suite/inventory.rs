@@ -7,8 +7,8 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
 
 use protosim_cluster::machine::{Machine, coarse_time};
+use protosim_cluster::suite::{CalmResult, TestProfile, Variation};
 use protosim_engine::engine::Span;
-use protosim_engine::run::{CalmResult, TestProfile, Variation};
 use protosim_kernel::Totals;
 
 use super::harness::Harness;

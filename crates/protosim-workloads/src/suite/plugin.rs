@@ -19,7 +19,7 @@
 
 use std::collections::BTreeMap;
 
-use protosim_engine::run::Variation;
+use protosim_cluster::suite::Variation;
 use serde::Deserialize;
 
 use super::results::TestStatus;

@@ -8,6 +8,8 @@ use protosim_cluster::Cluster;
 use protosim_cluster::config::{
     Config, Date, FaultKind, Flags, MachineConfig, RaceSettings, Remedies,
 };
+use protosim_cluster::scenario::Order;
+use protosim_cluster::suite::TakeInventory;
 use protosim_config::HostEnvironment;
 use protosim_diagnostic::Diagnostic;
 use protosim_engine::engine::{NodeIndex, Span};
@@ -32,7 +34,7 @@ const REMEDIES: Remedies = Remedies {
 };
 
 /// A suite without a configuration file.
-#[derive(Debug)]
+#[derive(Clone, Debug)]
 pub struct Standalone {
     /// The command as the user has typed it. Scenarios record it.
     pub command: String,
@@ -50,9 +52,22 @@ pub struct Standalone {
     pub max_delay: Span,
     /// Set if seeds race the requests of a web application instead. It has these databases.
     pub web_races: Option<Vec<DatabaseSource>>,
+    /// Lists the tests when a seed needs them, if their runner allows that.
+    pub take_inventory: TakeInventory,
 }
 
 impl Standalone {
+    /// The shell command that runs these tests on the host, if their runner has one.
+    #[must_use]
+    pub fn native_command(&self, order: &Order) -> Option<String> {
+        let shares = self.launches.iter().filter_map(|launch| launch.share_of(order));
+        let tests = Vec::from_iter(shares.flat_map(|share| share.tests));
+        if tests.is_empty() {
+            return None;
+        }
+        self.native.as_ref()?.command(&Order { tests, ..*order })
+    }
+
     /// The cluster that runs this suite in the environment `host`.
     ///
     /// # Errors
@@ -112,10 +127,12 @@ impl Standalone {
         let flags = Flags { caches_boots: false, ..flags };
         let config = config.finish(flags, host.directory.as_ref())?;
         let mut cluster = Cluster::new(Arc::clone(&config), protosim_search::table());
+        if config.load.lists_tests {
+            cluster.take_inventory = Some(self.take_inventory);
+        }
         cluster.workloads.push(Arc::new(Suite {
             config,
             launches: self.launches,
-            native: self.native,
             targeting: None,
             may_start_early: false,
         }));

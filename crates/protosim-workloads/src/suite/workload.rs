@@ -11,13 +11,12 @@ use protosim_cluster::circumstance::Circumstance;
 use protosim_cluster::config::{Config, FaultKind};
 use protosim_cluster::machine::{Agent, ClientSettings, NodeCommand};
 use protosim_cluster::oracle::{Checked, Property};
-use protosim_cluster::scenario::{Order, Scenario};
+use protosim_cluster::scenario::Scenario;
+use protosim_cluster::suite::TestCounts;
 use protosim_cluster::workload::{Coordinator, Due, Gate, Judgement, Workload};
 use protosim_cluster::{Cluster, Run, Simulation, World};
 use protosim_engine::engine::{NodeSet, Span, Time};
-use protosim_engine::run::{
-    Finding, FindingKind, Outcome, PropertyResult, PropertyStatus, TestCounts,
-};
+use protosim_engine::run::{Finding, FindingKind, Outcome, PropertyResult, PropertyStatus};
 use protosim_engine::scenario::source_location::Path;
 use protosim_engine::scenario::validate::Validation;
 use serde_json::Value;
@@ -27,7 +26,6 @@ use super::failure::Exposure;
 use super::injection::Injector;
 use super::launch::{Launch, Reporting};
 use super::limitation;
-use super::native::NativeRunner;
 use super::results::{Test, TestStatus};
 use super::targeting::{Selection, Targeting};
 
@@ -42,8 +40,6 @@ pub(super) struct Suite {
     pub(super) config: Arc<Config>,
     /// Empty if each machine has its own command.
     pub(super) launches: Vec<Launch>,
-    /// Set if their runner can change the order of its tests.
-    pub(super) native: Option<NativeRunner>,
     /// Set by the key `targeted`.
     pub(super) targeting: Option<Targeting>,
     /// Whether Compose would start it before a dependency is ready. The simulator always waits.
@@ -98,17 +94,6 @@ impl Workload for Suite {
         for client in self.config.clients_of(NAME).iter() {
             world.command(client, NodeCommand::Message(Arc::new(OpenGate { is_selected })));
         }
-    }
-
-    fn native_command(&self, order: &Order) -> Option<String> {
-        let shares = self.launches.iter().filter_map(|launch| launch.share_of(order));
-        let tests = Vec::from_iter(shares.flat_map(|share| share.tests));
-        if tests.is_empty() {
-            return None;
-        }
-        let mut command = self.native.as_ref()?.command(&Order { tests, ..*order })?;
-        self.config.machines[0].secrets.redact(&mut command);
-        Some(command)
     }
 
     fn select_load(&self, cluster: &Arc<Cluster>, scenario: &mut Scenario) {

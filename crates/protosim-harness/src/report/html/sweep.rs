@@ -10,8 +10,8 @@ use protosim_engine::format::signature;
 use protosim_engine::system::System;
 use serde_json::{Value, json};
 
+use crate::report::additions::{Cell, Table};
 use crate::report::summary::{Failure, Regressions, Summary};
-use crate::report::test_table;
 use crate::report::text::{self, SweepContext};
 
 /// The page of a sweep. Its file belongs in the directory of the sweep.
@@ -41,10 +41,7 @@ pub fn sweep(
         summary.unknowns.iter().map(|(seed, why)| (seed_string(*seed), why, command(*seed)));
     let slowest = summary.slowest.iter().map(|(ns, seed)| (seed_string(*seed), ns, command(*seed)));
 
-    let tests = test_table::all(summary).into_iter().map(|row| {
-        let report = row.signatures.first().map(|signature| link(&summary.failures[signature][0]));
-        (row, report)
-    });
+    let table = context.additions.table.as_ref().map(|own| table(own, summary, link));
 
     let sweep = json!({
         "kind": "sweep",
@@ -67,8 +64,7 @@ pub fn sweep(
         "regressions": context.regressions.as_ref().map(Regressions::text),
         // The labels and values that say which faults have hit work.
         "tested": text::tested(summary, context),
-        // Each test of a suite, with the report of its first failure.
-        "tests": tests.collect::<Vec<_>>(),
+        "table": table,
         // The rarest marks, and the number of seeds that reached them.
         "rarest": summary.rarest(8),
         "groups": groups.collect::<Value>(),
@@ -80,6 +76,15 @@ pub fn sweep(
         "durations": summary.durations,
     });
     super::page(&format!("{} sweep", system.names().name), sweep)
+}
+
+/// The table that a command adds. Each cell is a text, and perhaps the path of a report.
+fn table(table: &Table, summary: &Summary, link: &dyn Fn(&Failure) -> String) -> Value {
+    let cell = |Cell { text, signature }: &Cell| {
+        json!([text, signature.map(|signature| link(&summary.failures[&signature][0]))])
+    };
+    let rows = table.rows.iter().map(|row| row.iter().map(cell).collect::<Value>());
+    json!({ "title": table.title, "columns": table.columns, "rows": rows.collect::<Value>() })
 }
 
 /// Seeds are strings, because JavaScript rounds numbers above 2^53.

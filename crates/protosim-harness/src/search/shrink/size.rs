@@ -82,7 +82,7 @@ impl Size {
     /// Such as `2 faults and 1 request`.
     pub(crate) fn inputs(&self) -> String {
         let faults = counted(self.faults, "fault");
-        // The requests of a test suite are not counted, so a zero would mislead.
+        // The requests of some workloads are not counted, so a zero would mislead.
         if self.requests == 0 {
             return faults;
         }

@@ -8,9 +8,9 @@ use std::sync::Arc;
 
 use protosim_cluster::machine::{Exited, Machine, Purpose};
 use protosim_cluster::scenario::{InventoryPlan, Order};
+use protosim_cluster::suite::{CalmResult, TestProfile};
 use protosim_cluster::workload::Gate;
 use protosim_engine::engine::{Seed, Span};
-use protosim_engine::run::{CalmResult, TestProfile};
 
 use super::{SuiteRunner, write_resume_file};
 use crate::suite::inventory::Inventory;

@@ -16,7 +16,7 @@ function sweepPage(data) {
     figures(data),
     data.tested.length > 0 && make("section", {}, make("h2", {}, "What was tested"), tested(data.tested)),
     data.groups.length > 0 && make("section", { class: "groups" }, make("h2", {}, "Failures by signature"), data.groups.map((group) => failureGroup(group, data))),
-    data.tests.length > 0 && make("section", { class: "tests" }, make("h2", {}, "Tests"), testTable(data.tests)),
+    data.table && make("section", { class: "added-table" }, make("h2", {}, data.table.title), addedTable(data.table)),
     data.unknown.length > 0 && make("section", {}, make("h2", {}, "Seeds without a verdict"), data.unknown.map(([seed, budget, command]) => make("p", {}, `seed ${seed}: ${budget} `, copyButton(command)))),
     make(
       "div", { class: "columns" },
@@ -44,14 +44,11 @@ function tested(rows) {
   return make("pre", {}, rows.map(([label, value]) => label.padEnd(15) + value).join("\n"));
 }
 
-/** A row for each test of a suite. */
-function testTable(tests) {
-  const row = (tag, cells) => make("tr", {}, cells.map((cell) => make(tag, {}, cell)));
-  const rows = tests.map(([test, report]) => {
-    const name = report ? make("a", { href: report }, test.name) : test.name;
-    return row("td", [test.status, name, test.uses, count(test.schedules), test.details]);
-  });
-  return make("table", {}, row("th", ["result", "test", "uses", "schedules", ""]), rows);
+/** The table that a command has added. A cell may link to the report of a failure. */
+function addedTable({ columns, rows }) {
+  const cell = ([text, report]) => make("td", {}, report ? make("a", { href: report }, text) : text);
+  const head = make("tr", {}, columns.map((column) => make("th", {}, column)));
+  return make("table", {}, head, rows.map((row) => make("tr", {}, row.map(cell))));
 }
 
 /** The marks that the fewest seeds have reached. */

@@ -1,0 +1,160 @@
+//! What is known about each test of a suite.
+
+use std::collections::BTreeSet;
+
+use protosim_engine::engine::Seed;
+use schemars::JsonSchema;
+use serde::{Deserialize, Serialize};
+
+/// The results of one test, in any number of runs.
+#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
+pub struct TestCounts {
+    /// The runs in which its runner has reported it as passed.
+    pub passed: u64,
+    /// The runs in which it has failed, crashed or hung.
+    pub failed: u64,
+    /// The runs that it had to itself.
+    #[serde(default)]
+    pub schedules: u64,
+    /// A limitation of the simulator that would explain its error.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub limitation: Option<String>,
+    /// What the first run has shown, if the test can run on its own.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub profile: Option<TestProfile>,
+    /// Why the search has left out some or all of its schedules.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub omission: Option<Omission>,
+}
+
+impl TestCounts {
+    /// Adds other runs. Their order does not matter.
+    pub fn merge(&mut self, other: &Self) {
+        self.passed += other.passed;
+        self.failed += other.failed;
+        self.schedules += other.schedules;
+        self.limitation = self.limitation.take().max(other.limitation.clone());
+        self.profile = self.profile.take().max(other.profile.clone());
+        self.omission = self.omission.take().max(other.omission.clone());
+    }
+}
+
+/// How a test behaves without any delays.
+#[derive(
+    Clone, Debug, Default, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize, JsonSchema,
+)]
+pub struct TestProfile {
+    /// Its result.
+    pub result: CalmResult,
+    /// What could make another run differ.
+    pub uses: BTreeSet<Variation>,
+    /// The real time that it has taken, in milliseconds.
+    pub wall_ms: u64,
+    /// The source file or the executable that contains it.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub file: Option<String>,
+    /// The number of tests before it in the suite's own order.
+    #[serde(default)]
+    pub position: u64,
+    /// Whether it has shared its process with those, and so may depend on them.
+    #[serde(default)]
+    pub follows_others: bool,
+    /// The first of the million seeds that run only this test. It follows from the test's name.
+    pub first_seed: u64,
+}
+
+impl TestProfile {
+    /// The number of seeds that belong to each test.
+    pub const SEEDS: u64 = 1_000_000;
+
+    /// One in this many seeds has no delays, beginning with the first.
+    pub const CALM_PERIOD: u64 = 1_000;
+
+    /// Neither have the first seeds of a sequential test. They let the wall clock tick before each
+    /// of its readings.
+    pub const UNDELAYED_SEEDS: u64 = 63;
+
+    /// The seed of the schedule with this number.
+    #[must_use]
+    pub const fn seed(&self, schedule: u64) -> Seed {
+        Seed::new(self.first_seed + schedule % Self::SEEDS)
+    }
+
+    /// Whether further runs could tell more.
+    #[must_use]
+    pub fn needs_search(&self) -> bool {
+        !self.uses.is_empty() || self.result != CalmResult::Passed
+    }
+
+    /// Whether its result may depend on timing.
+    #[must_use]
+    pub fn is_concurrent(&self) -> bool {
+        self.uses.iter().any(|used| !matches!(used, Variation::Clock | Variation::Randomness))
+    }
+}
+
+/// The result of a test without any delays.
+#[derive(
+    Clone, Copy, Debug, Default, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize, JsonSchema,
+)]
+#[serde(rename_all = "kebab-case")]
+pub enum CalmResult {
+    /// It has passed.
+    #[default]
+    Passed,
+    /// It has failed, crashed or hung.
+    Failed,
+    /// It was stopped, because it was too costly to simulate.
+    Stopped,
+}
+
+/// Something that a test uses, and that differs between its runs.
+#[derive(
+    Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize, JsonSchema,
+)]
+#[serde(rename_all = "kebab-case")]
+pub enum Variation {
+    /// Threads or goroutines.
+    Threads,
+    /// Child processes.
+    Processes,
+    /// Sleeps and timeouts.
+    Timers,
+    /// Sockets that have an address.
+    Sockets,
+    /// Several readings of the wall clock, between which it may tick.
+    Clock,
+    /// Random numbers, including the keys of hash tables.
+    Randomness,
+}
+
+impl Variation {
+    /// Its name in reports.
+    #[must_use]
+    pub const fn name(self) -> &'static str {
+        match self {
+            Self::Threads => "threads",
+            Self::Processes => "processes",
+            Self::Timers => "timers",
+            Self::Sockets => "sockets",
+            Self::Clock => "clock",
+            Self::Randomness => "randomness",
+        }
+    }
+}
+
+/// Why a search has left out schedules of a test. Later variants say more.
+#[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize, JsonSchema)]
+#[serde(rename_all = "kebab-case")]
+pub enum Omission {
+    /// The test belongs to another slice of `--partition`.
+    OtherSlice,
+    /// The search ended before its turn.
+    NoTime,
+    /// Its runs would have taken the time of the other tests.
+    TooCostly,
+    /// The run with this seed was stopped. It is slow, or it hangs.
+    Unfinished(u64),
+    /// It passes only along with other tests.
+    NeedsOthers,
+}

@@ -1,0 +1,34 @@
+//! What one run has shown about the tests of a suite.
+
+use std::collections::{BTreeMap, BTreeSet};
+
+use protosim_engine::engine::Span;
+use protosim_engine::run::Outcome;
+
+use super::TestCounts;
+
+/// The name of the order of the tests in [`TestResults::varied`].
+pub const TEST_ORDER: &str = "test order";
+
+/// The results of the tests in one run, and the conditions that the run gave them.
+#[derive(Clone, Debug, Default)]
+pub struct TestResults {
+    /// The result of each test that ran. It is empty if faults other than delays can fail a test.
+    pub tests: BTreeMap<String, TestCounts>,
+    /// The names of the tests that their runner has skipped.
+    pub skipped: BTreeSet<String>,
+    /// The test that the scenario has selected, if it runs only one.
+    pub selected: Option<String>,
+    /// What the run has varied besides its schedule and its random numbers, such as `time zone`.
+    pub varied: BTreeSet<String>,
+    /// How long stalls have held threads while no other thread of their machine had work.
+    pub pause: Span,
+}
+
+impl TestResults {
+    /// The results in the outcome of a cluster. `None` if the run was cancelled or discarded.
+    #[must_use]
+    pub fn of(outcome: &Outcome) -> Option<&Self> {
+        outcome.programs.as_ref()?.extension.downcast_ref()
+    }
+}

@@ -1,0 +1,61 @@
+//! What the searches see of a suite when a seed runs only one of its tests.
+
+use std::cell::OnceCell;
+use std::sync::Arc;
+
+use protosim_linux::{Site, Survey};
+
+use super::TestProfile;
+use crate::calm_run::CalmRun;
+use crate::cluster::Cluster;
+use crate::search::Study;
+
+/// Shows searches only the code that one test executes.
+#[derive(Debug)]
+pub(crate) struct TestStudy<'a> {
+    cluster: &'a Arc<Cluster>,
+    pub(crate) test: String,
+    profile: TestProfile,
+    survey: OnceCell<Arc<Survey>>,
+}
+
+impl<'a> TestStudy<'a> {
+    pub(crate) const fn new(cluster: &'a Arc<Cluster>, test: String, profile: TestProfile) -> Self {
+        Self { cluster, test, profile, survey: OnceCell::new() }
+    }
+
+    fn survey(&self) -> &Survey {
+        self.survey.get_or_init(|| self.cluster.survey_of_test(&self.test))
+    }
+}
+
+impl Study for TestStudy<'_> {
+    /// It is about the traffic between machines, and there is only one.
+    fn calm_run(&self) -> Option<&CalmRun> {
+        None
+    }
+
+    fn sites(&self) -> &[Site] {
+        &self.survey().sites
+    }
+
+    fn has_python(&self) -> bool {
+        self.survey().has_python
+    }
+
+    fn has_long_sleeps(&self) -> bool {
+        self.survey().has_long_sleeps
+    }
+
+    fn clock_readings(&self) -> &[u64] {
+        &self.survey().clock_readings
+    }
+
+    fn tests(&self) -> Vec<(String, TestProfile)> {
+        vec![(self.test.clone(), self.profile.clone())]
+    }
+
+    fn is_single_test(&self) -> bool {
+        true
+    }
+}

@@ -1,0 +1,112 @@
+//! Jest, Vitest, Mocha and `node --test`, also through `npx` or a script of `package.json`.
+//!
+//! Every Node.js process of the command loads the plugin, which recognizes the runner itself. All that
+//! precedes the first test, such as npm or a compiler, is simulated only once.
+
+use protosim_config::HostEnvironment;
+use protosim_diagnostic::Diagnostic;
+use protosim_harness::cli::print_diagnostic;
+use protosim_workloads::suite::{NativeRunner, Reporting};
+use serde_json::Value;
+
+use super::{Runner, mentions};
+use crate::command::plan::{GUEST_DIRECTORY, Plan, Process};
+
+pub(super) const RUNNER: Runner = Runner { recognizes, plan };
+
+const PLUGIN: [(&str, &str); 9] = [
+    ("jest.cjs", include_str!("../../../plugins/node/jest.cjs")),
+    ("mocha.cjs", include_str!("../../../plugins/node/mocha.cjs")),
+    ("node_test.cjs", include_str!("../../../plugins/node/node_test.cjs")),
+    ("order.cjs", include_str!("../../../plugins/node/order.cjs")),
+    ("patch.cjs", include_str!("../../../plugins/node/patch.cjs")),
+    ("register.cjs", include_str!("../../../plugins/node/register.cjs")),
+    ("reporter.cjs", include_str!("../../../plugins/node/reporter.cjs")),
+    ("uses.cjs", include_str!("../../../plugins/node/uses.cjs")),
+    ("vitest.cjs", include_str!("../../../plugins/node/vitest.cjs")),
+];
+
+const PROGRAMS: [&str; 8] =
+    ["_mocha", "borp", "jest", "jest.js", "mocha", "mocha.js", "vitest", "vitest.mjs"];
+
+/// Linters that scripts run beside the tests. They would often cost more than the whole search.
+const LINTERS: [&str; 5] = ["eslint", "jshint", "standard", "tsd", "xo"];
+
+/// The options that select tests by their titles. A command can have only one.
+const FILTERS: [&str; 6] = ["-f", "-g", "-t", "--fgrep", "--grep", "--testNamePattern"];
+
+/// Scripts may call each other, even in a circle.
+const MAX_DEPTH: usize = 4;
+
+fn recognizes(words: &[String]) -> bool {
+    commands(words, 0).iter().any(|words| runs_tests(words))
+}
+
+fn runs_tests(words: &[String]) -> bool {
+    let is_built_in = mentions(words, &["node", "nodejs", "tsx"]) && mentions(words, &["--test"]);
+    // With its permission model, Node.js could not open the simulator's files.
+    let is_confined =
+        words.iter().any(|word| word.starts_with("--") && word.ends_with("-permission"));
+    (is_built_in || mentions(words, &PROGRAMS)) && !is_confined
+}
+
+/// A command, and all scripts of `package.json` that it starts.
+fn commands(words: &[String], depth: usize) -> Vec<Vec<String>> {
+    let mut all = vec![words.to_vec()];
+    if depth == MAX_DEPTH || !mentions(words, &["npm", "pnpm", "yarn"]) {
+        return all;
+    }
+    let package = std::fs::read("package.json").unwrap_or_default();
+    let package: Value = serde_json::from_slice(&package).unwrap_or_default();
+    for word in words {
+        for name in [format!("pre{word}"), word.clone(), format!("post{word}")] {
+            if let Some(script) = package["scripts"][name].as_str().and_then(shlex::split) {
+                all.extend(commands(&script, depth + 1));
+            }
+        }
+    }
+    all
+}
+
+fn plan(words: &[String], host: &HostEnvironment) -> Result<Plan, Diagnostic> {
+    let inherited = host.variables.get("NODE_OPTIONS").map_or("", String::as_str);
+    let options = format!("--require={GUEST_DIRECTORY}/register.cjs {inherited}");
+    let mut process = Process::of(words, host);
+    process.variables.insert("NODE_OPTIONS".to_owned(), options.trim_end().to_owned());
+    // Its timers would keep npm busy beside the tests, while it waits for the network.
+    process.variables.insert("npm_config_update_notifier".to_owned(), "false".to_owned());
+    let commands = commands(words, 0);
+    let mut linters = LINTERS.to_vec();
+    linters.retain(|linter| commands.iter().any(|words| mentions(words, &[linter])));
+    if !linters.is_empty() {
+        print_diagnostic(&format!("note: linters are not run: {}", linters.join(", ")));
+        process.variables.insert("PROTOSIM_NODE_LINTERS".to_owned(), linters.join(" "));
+    }
+    let native = with_filter(&commands).map_or(NativeRunner::Unfiltered, NativeRunner::Node);
+    Ok(Plan::new(vec![process], Reporting::Plugin).with_plugin(&PLUGIN).with_native(native))
+}
+
+/// The first of the `commands` with the option that selects tests, if that would reach the runner.
+fn with_filter(commands: &[Vec<String>]) -> Option<Vec<String>> {
+    let mut words = commands[0].clone();
+    let runner = match commands {
+        [direct] => direct,
+        [_, script] if !mentions(script, &["&&", "||", ";", "|"]) => script,
+        _ => return None,
+    };
+    let is_filter = |word: &String| FILTERS.contains(&word.split('=').next().unwrap_or_default());
+    if commands.iter().flatten().any(is_filter) {
+        return None;
+    }
+    if mentions(&words, &["npm"]) && !mentions(&words, &["--"]) {
+        words.push("--".to_owned());
+    }
+    if mentions(runner, &["jest", "vitest"]) {
+        words.push("-t".to_owned());
+    } else if mentions(runner, &["mocha", "_mocha"]) {
+        words.push("--grep".to_owned());
+    } else {
+        return None;
+    }
+    Some(words)
+}

@@ -1,0 +1,28 @@
+//! `python -m unittest`: the plugin takes the place of that module, and calls it.
+
+use protosim_config::HostEnvironment;
+use protosim_diagnostic::Diagnostic;
+use protosim_workloads::suite::{NativeRunner, Reporting, pytest};
+
+use super::Runner;
+use crate::command::plan::{Plan, Process};
+
+pub(super) const RUNNER: Runner = Runner { recognizes: |words| position(words).is_some(), plan };
+
+const PLUGIN: (&str, &str) =
+    ("protosim_unittest.py", include_str!("../../../plugins/protosim_unittest.py"));
+
+fn position(words: &[String]) -> Option<usize> {
+    words.windows(2).position(|pair| pair == ["-m", "unittest"])
+}
+
+fn plan(words: &[String], host: &HostEnvironment) -> Result<Plan, Diagnostic> {
+    let mut process = Process::of(words, host);
+    let module = position(words).expect("it was recognized") + 1;
+    "protosim_unittest".clone_into(&mut process.words[module]);
+    // The two plugins share their reporter.
+    process.variables.extend(pytest::variables(&host.variables).remove_entry("PYTHONPATH"));
+    let plan =
+        Plan { files: pytest::files().into(), ..Plan::new(vec![process], Reporting::Plugin) };
+    Ok(plan.with_plugin(&[PLUGIN]).with_native(NativeRunner::Unittest(words.to_vec())))
+}

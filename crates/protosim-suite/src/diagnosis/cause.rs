@@ -1,0 +1,193 @@
+//! Why a test is flaky: what its failure needs, as experiments have shown.
+
+use std::collections::BTreeSet;
+
+use clap::ValueEnum;
+use protosim_cluster::circumstance::Circumstance;
+use protosim_cluster::suite::TestResults;
+use protosim_engine::engine::Span;
+use protosim_harness::cli::Class;
+use schemars::JsonSchema;
+use serde::{Deserialize, Serialize};
+
+/// A pause of this share of a margin counts as the same margin.
+const SAME_MARGIN_PERCENT: u64 = 80;
+
+/// The kinds of causes, the most serious first.
+#[derive(
+    Clone,
+    Copy,
+    Debug,
+    PartialEq,
+    Eq,
+    PartialOrd,
+    Ord,
+    Serialize,
+    Deserialize,
+    JsonSchema,
+    ValueEnum,
+)]
+#[serde(rename_all = "kebab-case")]
+pub enum CauseClass {
+    /// The test fails if its threads or processes are merely reordered.
+    Race,
+    /// Under some schedules, the test never ends.
+    Hang,
+    /// A thread must pause for long enough to miss a sleep or a timeout.
+    Margin,
+    /// The test depends on the tests that have run before.
+    Order,
+    /// The test depends on the date, the time of day, the time zone, or the phase of timers.
+    Clock,
+    /// The test depends on random numbers, hash seeds, or the order of directory entries.
+    Randomness,
+    /// The test depends on the number of CPUs, the resolution of file times, or the choice of
+    /// ports.
+    Environment,
+}
+
+impl Class for CauseClass {
+    const FAILING: &'static str = "race,hang";
+}
+
+impl CauseClass {
+    /// The class of a failure that needs this circumstance.
+    pub(super) const fn of(circumstance: &Circumstance) -> Self {
+        match circumstance {
+            Circumstance::Date(_) | Circumstance::Phase(_) | Circumstance::TimeZone(_) => {
+                Self::Clock
+            }
+            Circumstance::HashSeed(_) => Self::Randomness,
+            Circumstance::Processors(_)
+            | Circumstance::CoarseFileTimes
+            | Circumstance::ReusedPorts => Self::Environment,
+            Circumstance::Interleaving(_) => Self::Race,
+        }
+    }
+
+    /// Its name in reports and options.
+    pub(crate) const fn name(self) -> &'static str {
+        match self {
+            Self::Race => "race",
+            Self::Hang => "hang",
+            Self::Margin => "margin",
+            Self::Order => "order",
+            Self::Clock => "clock",
+            Self::Randomness => "randomness",
+            Self::Environment => "environment",
+        }
+    }
+
+    /// What usually fixes such a test.
+    pub(crate) const fn remedy(self) -> &'static str {
+        match self {
+            Self::Race => "Guard the shared state with a lock, or wait for the other thread.",
+            Self::Hang => {
+                "For a deadlock, take locks in one order. Otherwise, see why the wait never ends."
+            }
+            Self::Margin => "Wait for the event instead of sleeping, or leave a wider margin.",
+            Self::Order => {
+                "Let each test set up the state that it needs, and restore it afterwards."
+            }
+            Self::Clock => "Give the code a fixed clock and zone, and allow for rounded durations.",
+            Self::Randomness => "Seed the generator, and sort unordered values before comparing.",
+            Self::Environment => {
+                "Set what the test relies on, instead of assuming it of the machine."
+            }
+        }
+    }
+}
+
+/// The cause of a flaky test. Of two causes of one failure, the lesser one is reported.
+#[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize, JsonSchema)]
+pub(crate) struct Cause {
+    /// Its kind.
+    pub(crate) class: CauseClass,
+    /// Whether the test passes in the suite's own order. If not, the failure is never a mere
+    /// warning.
+    pub(crate) usually_passes: bool,
+    /// For a margin, the shortest pause that has made the test fail.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub(crate) pause: Option<Span>,
+    /// What a run must vary for it, such as `test order` or `time zone`.
+    pub(crate) needs: BTreeSet<String>,
+    /// The test, if the failure belongs to one.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub(crate) test: Option<String>,
+    /// When the test fails, such as `after TestRegisters`.
+    pub(crate) condition: String,
+    /// A shell command that shows the failure without the simulator.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub(crate) native_command: Option<String>,
+    /// Whether the experiments ran out of time, so that some conditions may be unnecessary.
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    pub(crate) is_cut_short: bool,
+}
+
+impl Cause {
+    /// A cause with its own `condition`, which also needs these circumstances.
+    pub(crate) fn new(
+        class: CauseClass,
+        condition: Option<String>,
+        needed: &[Circumstance],
+    ) -> Self {
+        let conditions = condition.into_iter().chain(needed.iter().map(condition_of));
+        Self {
+            class,
+            usually_passes: true,
+            test: None,
+            pause: None,
+            needs: BTreeSet::from_iter(needed.iter().map(|each| each.name().to_owned())),
+            condition: Vec::from_iter(conditions).join(", and "),
+            native_command: None,
+            is_cut_short: false,
+        }
+    }
+
+    /// Such as "`TestA` fails after `TestB`".
+    pub(crate) fn sentence(&self) -> String {
+        let verb = if self.class == CauseClass::Hang { "hangs" } else { "fails" };
+        format!("{} {verb} {}", self.test.as_deref().unwrap_or("the command"), self.condition)
+    }
+
+    /// The [sentence](Self::sentence), after the name of the class.
+    pub(crate) fn description(&self) -> String {
+        format!("{}: {}", self.class.name(), self.sentence())
+    }
+
+    /// Whether a run has had all that this cause needs. If it has failed without that, the same
+    /// error has a second cause.
+    pub(crate) fn is_in(&self, run: &Exposure) -> bool {
+        self.needs.is_subset(&run.varied)
+            && self.pause.is_none_or(|pause| run.pause >= pause.percent(SAME_MARGIN_PERCENT))
+    }
+}
+
+/// Completes the sentence "The test fails".
+fn condition_of(circumstance: &Circumstance) -> String {
+    match circumstance {
+        Circumstance::Date(time) => format!("at {time}"),
+        Circumstance::Phase(_) => "if the wall clock ticks at the wrong moment".to_owned(),
+        Circumstance::TimeZone(zone) => format!("in the time zone {zone}"),
+        Circumstance::HashSeed(seed) => format!("with the hash seed {seed}"),
+        Circumstance::Processors(1) => "with one CPU".to_owned(),
+        Circumstance::Processors(count) => format!("with {count} CPUs"),
+        Circumstance::CoarseFileTimes => "if file times are as coarse as a timer tick".to_owned(),
+        Circumstance::ReusedPorts => "if a port that was just free is handed out again".to_owned(),
+        Circumstance::Interleaving(_) => "if its threads are reordered".to_owned(),
+    }
+}
+
+/// What a run has had of the things that a cause may need.
+#[derive(Clone, Debug, Default, PartialEq, Eq, PartialOrd, Ord)]
+pub(crate) struct Exposure {
+    varied: BTreeSet<String>,
+    pause: Span,
+}
+
+impl Exposure {
+    /// The exposure of the run with these results.
+    pub(crate) fn of(run: &TestResults) -> Self {
+        Self { varied: run.varied.clone(), pause: run.pause }
+    }
+}

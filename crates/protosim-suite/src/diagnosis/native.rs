@@ -1,0 +1,98 @@
+//! The command that shows a failure without the simulator.
+//!
+//! The user runs it on any day, and a real test runner takes a while to start. So a failure that
+//! depends on the clock gets further experiments, which show how exact its time must be.
+
+use std::time::{Duration, UNIX_EPOCH};
+
+use protosim_engine::engine::clock::EPOCH;
+use protosim_engine::engine::{Span, WallTime};
+
+use super::Diagnosis;
+use protosim_cluster::circumstance::Circumstance;
+use protosim_cluster::scenario::Order;
+use protosim_cluster::time_skip::parse;
+
+/// A real command reaches its test within this time.
+const STARTUP: Span = Span::from_secs(60);
+
+/// These lead from the usual start to other seasons, and to other times of the day.
+const LATER_HOURS: [u64; 3] = [100 * 24 + 9, 200 * 24 + 14, 320 * 24 + 21];
+
+impl Diagnosis<'_> {
+    /// The command that runs these tests on the host, under these circumstances.
+    pub(super) fn native_command(
+        &mut self,
+        tests: Option<Order>,
+        circumstances: &[Circumstance],
+    ) -> Option<String> {
+        let config = self.config;
+        let is_alone = tests.as_ref().is_none_or(|order| order.tests.len() == 1 && !order.twice);
+        let command = match tests.and_then(|order| self.simulator.native_command(&order)) {
+            Some(command) => command,
+            None if is_alone && !circumstances.is_empty() => config.command.clone()?,
+            None => return None,
+        };
+
+        let mut variables = String::new();
+        let mut wrappers = String::new();
+        let mut time = None;
+        for circumstance in circumstances {
+            if *circumstance == Circumstance::Processors(1) {
+                wrappers += "taskset -c 0 ";
+            } else if let Circumstance::Date(text) = circumstance {
+                time = parse(text);
+            } else {
+                let (name, value) = circumstance.variable()?;
+                variables += &format!("{name}={value} ");
+            }
+        }
+
+        let has_zone = circumstances.iter().any(|each| matches!(each, Circumstance::TimeZone(_)));
+        let usual = config.date.unwrap_or_default().shift(EPOCH).plus(config.load.time_of_day);
+        if has_zone && time.is_none() && !self.fails_all_year(usual)? {
+            time = Some(usual);
+        }
+        if let Some(time) = time {
+            if config.load.bypasses_libc {
+                return None;
+            }
+            wrappers += &format!("faketime {} ", timestamp(self.safe_start(time, usual)?));
+        }
+        Some(format!("{variables}{wrappers}{command}"))
+    }
+
+    fn fails_all_year(&mut self, usual: WallTime) -> Option<bool> {
+        for hours in LATER_HOURS {
+            if !self.fails_at(usual.plus(Span::from_secs(hours * 60 * 60)))? {
+                return Some(false);
+            }
+        }
+        Some(true)
+    }
+
+    /// A start near the failing `time`, after which the test fails for at least [`STARTUP`].
+    fn safe_start(&mut self, time: WallTime, usual: WallTime) -> Option<WallTime> {
+        if self.fails_at(time.plus(STARTUP))? {
+            return Some(time);
+        }
+        let earlier = time.minus(STARTUP);
+        // No run can begin before the usual time.
+        if earlier < usual {
+            return None;
+        }
+        self.fails_at(earlier)?.then_some(earlier)
+    }
+
+    fn fails_at(&mut self, time: WallTime) -> Option<bool> {
+        self.fails(&self.changed(|scenario| {
+            let circumstances = &mut scenario.cluster.circumstances;
+            circumstances.retain(|each| !matches!(each, Circumstance::Date(_)));
+            circumstances.push(Circumstance::Date(timestamp(time)));
+        }))
+    }
+}
+
+fn timestamp(time: WallTime) -> String {
+    humantime::format_rfc3339_seconds(UNIX_EPOCH + Duration::from_nanos(time.as_ns())).to_string()
+}

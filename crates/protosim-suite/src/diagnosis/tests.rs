@@ -1,0 +1,171 @@
+//! Runs the experiments against models of tests, whose causes are known.
+
+use std::collections::BTreeSet;
+
+use protosim_cluster::config::{MachineConfig, Remedies};
+use protosim_engine::engine::{Seed, Time};
+use protosim_engine::faults::{Fault, Selector, Step};
+use protosim_engine::scenario::Action;
+
+use super::*;
+use crate::test_support::{Run, finding, profile};
+
+/// The failing test, which is the last of the suite.
+const TEST: &str = "test";
+
+const SEED: Seed = Seed::new(7);
+
+/// A suite whose [`TEST`] fails in the scenarios that a function picks.
+struct Model<F> {
+    fails: F,
+    /// Further runs are cancelled, as by a time limit.
+    runs_left: u32,
+}
+
+impl<F: Fn(&Scenario) -> bool> Simulator for Model<F> {
+    fn draw(&self, seed: Seed) -> Scenario {
+        Scenario::empty(seed)
+    }
+
+    fn run(&mut self, scenario: &Scenario) -> Outcome {
+        let mut run = Run::new(scenario.seed.number());
+        if self.runs_left == 0 {
+            return Outcome { verdict: Verdict::unfinished(), ..run.outcome() };
+        }
+        self.runs_left -= 1;
+        run.results.pause = hold(scenario);
+        if (self.fails)(scenario) { run.fails(TEST) } else { run.passes(TEST) }.outcome()
+    }
+
+    fn has_interpreter(&self, _: Option<&str>) -> bool {
+        false
+    }
+
+    fn native_command(&self, order: &Order) -> Option<String> {
+        Some(format!("run {}", order.tests.join(" ")))
+    }
+}
+
+/// The names of the suite's tests in their own order.
+fn suite() -> Vec<String> {
+    (0..100).map(|index| format!("other_{index}")).chain([TEST.to_owned()]).collect()
+}
+
+/// The cause of the failure in `scenario`, if at most `runs_left` experiments can prove one.
+fn diagnose_within(
+    runs_left: u32,
+    uses: &[Variation],
+    scenario: Scenario,
+    fails: impl Fn(&Scenario) -> bool,
+) -> Option<Cause> {
+    assert!(fails(&scenario));
+    let remedies = Remedies { server_count: "", client_count: "", has_command_line: true };
+    let machine = MachineConfig::client("suite", 0, 0);
+    let mut config = Config::new(remedies, vec![machine], Span::from_secs(1));
+    config.load.reordering = Reordering::Listed;
+    let tests = suite().into_iter().map(|name| (name, profile(uses))).collect();
+    let inventory = Inventory { tests, ..Inventory::default() };
+
+    let mut model = Model { fails, runs_left };
+    let mut diagnoser = Diagnoser::new(&config, &inventory);
+    let (cause, reduced) = diagnoser.diagnose(&mut model, scenario, &finding(TEST), Some(TEST))?;
+    assert!((model.fails)(&reduced), "the saved scenario must still fail");
+    Some(cause)
+}
+
+fn diagnose(uses: &[Variation], scenario: Scenario, fails: impl Fn(&Scenario) -> bool) -> Cause {
+    diagnose_within(50, uses, scenario, fails).unwrap()
+}
+
+/// A run of only the test, on a machine with two circumstances.
+fn alone() -> Scenario {
+    let mut scenario = Scenario::empty(SEED);
+    scenario.cluster.test = Some(TEST.to_owned());
+    scenario.cluster.circumstances = vec![Circumstance::CoarseFileTimes, Circumstance::ReusedPorts];
+    scenario
+}
+
+/// As [`alone`], with a thread that is held for a second.
+fn with_hold() -> Scenario {
+    let stall = Fault::Stall {
+        node: Selector::new("c0"),
+        after: 0,
+        span: Span::from_secs(1),
+        places: None,
+        at: None,
+        times: 1,
+        until_overtaken: false,
+        all_threads: false,
+    };
+    Scenario { steps: vec![Step::at(Time::ZERO, Action::Fault(stall))], ..alone() }
+}
+
+fn hold(scenario: &Scenario) -> Span {
+    match scenario.steps.first().and_then(|step| step.action.fault()) {
+        Some(Fault::Stall { span, .. }) => *span,
+        Some(_) | None => Span::ZERO,
+    }
+}
+
+fn in_order(tests: Vec<String>) -> Scenario {
+    let mut scenario = Scenario::empty(SEED);
+    scenario.cluster.order = Some(Order::of(tests));
+    scenario
+}
+
+fn runs_after(scenario: &Scenario, other: &str) -> bool {
+    let tests = scenario.cluster.order.iter().flat_map(|order| &order.tests);
+    tests.take_while(|name| *name != TEST).any(|name| name == other)
+}
+
+#[test]
+fn failure_that_any_hold_causes_is_a_race() {
+    let cause = diagnose(&[Variation::Threads], with_hold(), |run| hold(run) > Span::ZERO);
+    assert_eq!(cause.description(), "race: test fails under some thread schedules");
+    assert_eq!(cause.needs, BTreeSet::new());
+}
+
+#[test]
+fn failure_that_needs_a_long_hold_is_a_margin_of_that_length() {
+    let cause = diagnose(&[Variation::Threads], with_hold(), |run| hold(run) >= Span::from_ms(20));
+    assert_eq!(cause.description(), "margin: test fails if a thread pauses for 20 ms");
+}
+
+#[test]
+fn hold_is_not_blamed_for_a_failure_that_needs_only_a_circumstance() {
+    let fails = |run: &Scenario| run.cluster.circumstances.contains(&Circumstance::ReusedPorts);
+    let cause = diagnose(&[Variation::Sockets], with_hold(), fails);
+    assert_eq!(cause.class, CauseClass::Environment);
+    assert_eq!(Vec::from_iter(cause.needs), ["ports"]);
+}
+
+#[test]
+fn failure_of_one_seed_is_a_race_only_if_another_interleaving_passes() {
+    let uses = [Variation::Threads, Variation::Randomness];
+    assert_eq!(diagnose(&uses, alone(), |run| run.seed == SEED).class, CauseClass::Randomness);
+
+    let is_reordered = |each: &Circumstance| matches!(each, Circumstance::Interleaving(_));
+    let races =
+        |run: &Scenario| run.seed == SEED && !run.cluster.circumstances.iter().any(is_reordered);
+    assert_eq!(diagnose(&uses, alone(), races).class, CauseClass::Race);
+}
+
+#[test]
+fn polluter_is_found_among_a_hundred_tests() {
+    let cause = diagnose(&[], in_order(suite()), |run| runs_after(run, "other_37"));
+    assert_eq!(cause.description(), "order: test fails after other_37");
+    assert_eq!(cause.native_command.unwrap(), "run other_37 test");
+}
+
+#[test]
+fn prerequisite_is_found_among_a_hundred_tests() {
+    let cause = diagnose(&[], alone(), |run| !runs_after(run, "other_37"));
+    assert_eq!(cause.description(), "order: test fails unless it runs after other_37");
+    assert_eq!(cause.native_command.unwrap(), "run test");
+}
+
+#[test]
+fn experiments_that_are_cancelled_early_prove_no_cause() {
+    let fails = |run: &Scenario| hold(run) >= Span::from_ms(20);
+    assert_eq!(diagnose_within(2, &[Variation::Threads], with_hold(), fails), None);
+}

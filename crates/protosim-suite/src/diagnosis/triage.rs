@@ -1,0 +1,264 @@
+//! Decides which failures of a test command get the experiments that find their causes.
+//!
+//! Those take a dozen runs, so one failure usually stands for all with its signature. But a margin
+//! and a race can fail the same assertion. So a later failure gets its own experiments if its run
+//! has lacked something that each known cause needs. Until these have found a cause for it, its
+//! signature is no warning.
+
+use std::collections::{BTreeMap, BTreeSet, VecDeque};
+
+use protosim_cluster::scenario::Scenario;
+use protosim_cluster::suite::TestResults;
+use protosim_engine::run::Outcome;
+use protosim_harness::report::summary::{Failure, Known, Summary};
+
+use super::cause::{Cause, CauseClass, Exposure};
+use crate::summary::{TestSummary, blamed_test};
+
+/// How many failures of a signature wait for its test to pass once.
+const WAITING: usize = 32;
+
+/// A failure that waits for its experiments.
+pub(crate) struct Candidate {
+    pub(crate) failure: Failure,
+    pub(crate) test: Option<String>,
+    /// The real time of its run, in nanoseconds.
+    pub(crate) wall_ns: u64,
+    exposure: Exposure,
+}
+
+/// The result of the experiments on one failure.
+pub(crate) enum Attempt {
+    /// They have found this cause, and a scenario with little else.
+    Found(Cause, Box<Scenario>),
+    /// They have proven no cause.
+    Inconclusive,
+    /// They have used up their time without proving one.
+    TimedOut,
+}
+
+/// The open questions about one signature.
+#[derive(Default)]
+struct Doubts {
+    /// What has varied in the failing runs that no cause explains.
+    unexplained: BTreeSet<Exposure>,
+    /// The number of failures that might have had a new cause.
+    count: u64,
+    /// Whether experiments have used up their time in vain, as the next ones probably would.
+    has_timed_out: bool,
+}
+
+/// The failures that wait for their experiments.
+#[derive(Default)]
+pub(crate) struct Triage {
+    /// By signature. Until a test has passed once, it may simply be broken.
+    waiting: BTreeMap<u64, Vec<Candidate>>,
+    ready: VecDeque<Candidate>,
+    doubts: BTreeMap<u64, Doubts>,
+}
+
+impl Triage {
+    /// Takes a run that both summaries have counted.
+    pub(crate) fn add(
+        &mut self,
+        known: &Known,
+        runs: &Summary,
+        summary: &TestSummary,
+        outcome: &Outcome,
+        wall_ns: u64,
+    ) {
+        for finding in outcome.findings() {
+            if known.contains_key(&finding.signature()) {
+                continue;
+            }
+            let waiting = self.waiting.entry(finding.signature()).or_default();
+            if waiting.len() < WAITING {
+                waiting.push(Candidate {
+                    failure: Failure::of(outcome, finding),
+                    test: blamed_test(outcome, finding).cloned(),
+                    exposure: TestResults::of(outcome).map(Exposure::of).unwrap_or_default(),
+                    wall_ns,
+                });
+            }
+        }
+
+        let is_ready = |signature: &u64, _: &mut Vec<_>| !summary.is_persistent(runs, *signature);
+        self.ready.extend(self.waiting.extract_if(.., is_ready).flat_map(|(_, ready)| ready));
+    }
+
+    /// Lets `diagnose` make experiments, and adds their causes to the `summary`, until one is the
+    /// most serious of its signature. Returns that one's failure, and a smaller scenario.
+    pub(crate) fn find_next(
+        &mut self,
+        summary: &mut TestSummary,
+        mut diagnose: impl FnMut(&Candidate) -> Attempt,
+    ) -> Option<(Failure, Scenario)> {
+        let mut found = None;
+        while found.is_none() {
+            let candidate = self.ready.pop_front()?;
+            let signature = candidate.failure.finding.signature();
+            let doubts = self.doubts.entry(signature).or_default();
+            let attempt = if doubts.deserves_experiments(summary, signature, &candidate.exposure) {
+                diagnose(&candidate)
+            } else {
+                Attempt::Inconclusive
+            };
+            doubts.has_timed_out |= matches!(attempt, Attempt::TimedOut);
+
+            if let Attempt::Found(cause, scenario) = attempt
+                && !repeats_known_cause(summary, signature, &cause)
+            {
+                found = summary.add_cause(candidate.failure, cause).map(|best| (best, *scenario));
+            } else {
+                doubts.unexplained.insert(candidate.exposure);
+            }
+            let unexplained = &mut doubts.unexplained;
+            unexplained.retain(|run| !summary.causes_of(signature).any(|own| own.is_in(run)));
+            summary.set_unexplained(signature, !unexplained.is_empty());
+        }
+        found
+    }
+}
+
+/// Whether a `new` cause is probably only another way to meet a known one.
+fn repeats_known_cause(summary: &TestSummary, signature: u64, new: &Cause) -> bool {
+    summary.causes_of(signature).any(|known| {
+        // A pause also moves the test towards a tick of the clock.
+        let meets_tick = known.class == CauseClass::Clock && new.class == CauseClass::Margin;
+        // Among many experiments on a random failure, some blame whatever they have changed.
+        let is_luck = known.class == CauseClass::Randomness && new.class > CauseClass::Margin;
+        (meets_tick || is_luck) && known.needs.is_subset(&new.needs)
+    })
+}
+
+impl Doubts {
+    /// Counts a failure whose run has had this exposure.
+    fn deserves_experiments(
+        &mut self,
+        summary: &TestSummary,
+        signature: u64,
+        run: &Exposure,
+    ) -> bool {
+        let mut is_explained = false;
+        for cause in summary.causes_of(signature) {
+            // Nothing would be more serious.
+            if cause.class <= CauseClass::Hang || !cause.usually_passes {
+                return false;
+            }
+            // Most runs have what the lesser classes need, so that proves little.
+            if cause.is_in(run) && cause.class <= CauseClass::Order {
+                return false;
+            }
+            is_explained |= cause.is_in(run);
+        }
+        self.count += 1;
+        // Experiments that keep finding nothing new become rarer.
+        let is_due = !self.has_timed_out && (self.count <= 4 || self.count.is_power_of_two());
+        is_due || !is_explained && self.unexplained.is_empty()
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use protosim_cluster::suite::Variation;
+    use protosim_engine::engine::Seed;
+
+    use super::*;
+    use crate::test_support::{Run, Searched, cause, profile, signature};
+
+    /// A search of the test `a`, which counts the failures that get experiments.
+    #[derive(Default)]
+    struct Search {
+        searched: Searched,
+        triage: Triage,
+        known: Known,
+        diagnosed: Vec<u64>,
+    }
+
+    impl Search {
+        /// The test has passed in the inventory.
+        fn of_flaky_test() -> Self {
+            let mut search = Self::default();
+            search.searched.add(Run::new(0).passes("a").lists("a", profile(&[Variation::Threads])));
+            search
+        }
+
+        /// Adds a run. All experiments that follow it have the result of `attempt`.
+        fn add(&mut self, run: Run, attempt: impl Fn() -> Attempt) {
+            let outcome = self.searched.add(run);
+            let Searched { runs, summary } = &mut self.searched;
+            self.triage.add(&self.known, runs, summary, &outcome, 1);
+            let mut diagnose = |candidate: &Candidate| {
+                self.diagnosed.push(candidate.failure.seed.number());
+                attempt()
+            };
+            while self.triage.find_next(summary, &mut diagnose).is_some() {}
+        }
+
+        fn is_warning(&self) -> bool {
+            let tolerated = [CauseClass::Margin, CauseClass::Order, CauseClass::Clock];
+            self.searched.summary.is_warning(signature("a"), &tolerated)
+        }
+    }
+
+    fn found(class: CauseClass, needs: &[&str]) -> Attempt {
+        let scenario = Scenario::empty(Seed::new(0));
+        Attempt::Found(cause(class, needs), Box::new(scenario))
+    }
+
+    #[test]
+    fn failures_wait_for_their_experiments_until_the_test_has_passed() {
+        let mut search = Search::default();
+        let race = || found(CauseClass::Race, &[]);
+        search.add(Run::new(0).fails("a").lists("a", profile(&[Variation::Threads])), race);
+        search.add(Run::new(1).fails("a"), race);
+        assert_eq!(search.diagnosed, [0_u64; 0]);
+        search.add(Run::new(2).passes("a"), race);
+        // Nothing is more serious than a race, so seed 1 needs no experiments.
+        assert_eq!(search.diagnosed, [0]);
+    }
+
+    #[test]
+    fn known_failure_gets_no_experiments() {
+        let mut search = Search::of_flaky_test();
+        search.known.insert(signature("a"), "open".to_owned());
+        search.add(Run::new(1).fails("a"), || found(CauseClass::Race, &[]));
+        assert_eq!(search.diagnosed, [0_u64; 0]);
+    }
+
+    #[test]
+    fn failure_that_lacks_what_the_known_cause_needs_ends_the_warning() {
+        let mut search = Search::of_flaky_test();
+        let order = || found(CauseClass::Order, &["test order"]);
+        search.add(Run::new(1).fails("a").varies("test order"), order);
+        search.add(Run::new(2).fails("a").varies("test order"), order);
+        assert!(search.is_warning());
+        search.add(Run::new(3).fails("a"), || Attempt::Inconclusive);
+        assert_eq!(search.diagnosed, [1, 3]);
+        assert!(!search.is_warning());
+    }
+
+    #[test]
+    fn fruitless_experiments_become_rarer_and_end_after_a_timeout() {
+        let mut search = Search::of_flaky_test();
+        for seed in 1..=20 {
+            search.add(Run::new(seed).fails("a"), || Attempt::Inconclusive);
+        }
+        assert_eq!(search.diagnosed, [1, 2, 3, 4, 8, 16]);
+
+        let mut search = Search::of_flaky_test();
+        for seed in 1..=20 {
+            search.add(Run::new(seed).fails("a"), || Attempt::TimedOut);
+        }
+        assert_eq!(search.diagnosed, [1]);
+    }
+
+    #[test]
+    fn pause_that_only_meets_a_known_tick_of_the_clock_is_no_second_cause() {
+        let mut search = Search::of_flaky_test();
+        search.add(Run::new(1).fails("a"), || found(CauseClass::Clock, &[]));
+        search.add(Run::new(2).fails("a"), || found(CauseClass::Margin, &[]));
+        assert_eq!(search.diagnosed, [1, 2]);
+        assert_eq!(search.searched.summary.causes_of(signature("a")).count(), 1);
+    }
+}

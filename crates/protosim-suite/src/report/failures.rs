@@ -1,0 +1,64 @@
+//! Chooses the failures that get a full report, and keeps those of single tests quick.
+
+use protosim_engine::engine::Span;
+use protosim_harness::cli::{CliError, Conclusion, DEFAULT_SHRINK_LIMIT, REPORTS_MAX};
+use protosim_harness::report::json::FindingRecord;
+use protosim_harness::report::summary::Summary;
+use protosim_harness::report::text::SweepContext;
+use protosim_harness::search::clock::Stopwatch;
+
+use super::shown::Shown;
+use super::{causes, record};
+use crate::summary::TestSummary;
+
+/// The time for shrinking the first flaky test, and each further one. A single test shrinks fast.
+const FIRST_TEST_LIMIT: Span = Span::from_secs(8);
+const FURTHER_TEST_LIMIT: Span = Span::from_secs(3);
+
+/// After this many reports, or this much time for them, further failures are only listed.
+const QUICK_REPORTS_MAX: usize = 3;
+const QUICK_REPORTS_LIMIT: Span = Span::from_secs(8);
+
+/// Prints the first few reports, and returns a record for each group of signatures. The `earlier`
+/// records have their reports already.
+pub(super) fn report(
+    conclusion: &Conclusion<'_>,
+    summary: &TestSummary,
+    runs: &Summary,
+    context: &SweepContext,
+    earlier: Vec<FindingRecord>,
+) -> Result<Vec<FindingRecord>, CliError> {
+    let stopwatch = Stopwatch::start();
+    let is_quick = summary.lists_tests() && conclusion.args.shrink_limit.is_none();
+    let mut shown = Shown::of(summary, runs, &earlier);
+    let mut reports = earlier.len();
+    let mut records = Vec::new();
+    for mut entry in conclusion.entries(runs, context, earlier) {
+        let has_room = if is_quick {
+            reports < QUICK_REPORTS_MAX && stopwatch.ns() <= QUICK_REPORTS_LIMIT.as_ns()
+        } else {
+            reports < REPORTS_MAX
+        };
+        if has_room
+            && !shown.has_tests_of(entry.signature)
+            && let Some(failure) = entry.unreported
+        {
+            let limit = if !is_quick {
+                conclusion.announce(failure);
+                DEFAULT_SHRINK_LIMIT
+            } else if reports == 0 {
+                FIRST_TEST_LIMIT
+            } else {
+                FURTHER_TEST_LIMIT
+            };
+            reports += 1;
+            let note = summary.cause_of_failure(failure).map(causes::note).unwrap_or_default();
+            let report = conclusion.report(failure, limit, &note, &mut entry.record);
+            let text = shown.add(entry.signature, &entry.record.message.description);
+            conclusion.args.output.print_text(&format!("{}\n", text.unwrap_or(report)))?;
+        }
+        entry.record.additions = record::of_finding(summary.cause(entry.signature));
+        records.push(entry.record);
+    }
+    Ok(records)
+}

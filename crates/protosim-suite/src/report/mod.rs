@@ -1,0 +1,177 @@
+//! Adds the results of each test to the reports of a sweep.
+//!
+//! `test_table` says how far each test was searched, `flakiness` which ones fail, and `causes` why.
+//! `failures` prints the full reports, of which `shown` leaves out repetitions. `record` and
+//! `junit` write the same results for programs.
+
+mod causes;
+mod failures;
+mod flakiness;
+mod junit;
+mod record;
+mod shown;
+mod test_table;
+#[cfg(test)]
+mod tests;
+
+use clap::ValueEnum as _;
+use protosim_cluster::Cluster;
+use protosim_engine::format::{count, counted};
+use protosim_engine::run::Outcome;
+use protosim_harness::cli::junit::Test;
+use protosim_harness::cli::{CliError, Conclusion, Extension, FailOn};
+use protosim_harness::report::additions::{Cell, Table};
+use protosim_harness::report::effects::{self, Row};
+use protosim_harness::report::json::FindingRecord;
+use protosim_harness::report::summary::{Known, Summary};
+use protosim_harness::report::text::{SweepContext, search_time};
+use serde::Deserialize as _;
+use serde_json::Value;
+
+pub(crate) use self::flakiness::MIN_FAILURES;
+pub use self::record::RECORD_FIELDS;
+pub(crate) use self::test_table::inventory_table;
+use crate::diagnosis::{Cause, CauseClass};
+use crate::summary::TestSummary;
+
+/// The results of a suite's tests in a search, a sweep or a merge. A cluster without a suite has
+/// none, and its reports stay as they are.
+#[derive(Debug, Default)]
+pub struct SuiteResults {
+    pub(crate) summary: TestSummary,
+    /// The classes of causes that are only warnings.
+    tolerated: Vec<CauseClass>,
+    /// Whether the cluster runs a test command whose tests cannot run on their own.
+    has_unknown_runner: bool,
+}
+
+impl SuiteResults {
+    /// No results yet. A command without `fail_on` has no warnings.
+    #[must_use]
+    pub fn new(cluster: &Cluster, fail_on: Option<&FailOn<CauseClass>>) -> Self {
+        let mut tolerated = CauseClass::value_variants().to_vec();
+        tolerated.retain(|class| fail_on.is_some_and(|failing| !failing.includes(*class)));
+        let config = &cluster.config;
+        Self {
+            summary: TestSummary::default(),
+            tolerated,
+            has_unknown_runner: config.command.is_some() && !config.load.lists_tests,
+        }
+    }
+
+    /// Whether the failures with this signature do not fail the command, because of their cause.
+    pub(crate) fn is_warning(&self, signature: u64) -> bool {
+        self.summary.is_warning(signature, &self.tolerated)
+    }
+
+    /// What the search has varied, and what it has left out.
+    fn notes(&self, runs: &Summary, context: &SweepContext) -> Vec<Row> {
+        let summary = &self.summary;
+        let mut rows = Vec::new();
+        if context.is_pass(runs) {
+            rows.extend(test_table::forecast(summary, context.wall_ns, search_time(context)));
+        }
+        rows.extend(causes::varied(summary));
+        if self.has_unknown_runner && runs.effects.experiments.runs == 0 {
+            let text = "not recognized, so the whole command was searched as one test";
+            rows.push(("test runner", text.to_owned()));
+        }
+        if !summary.skipped.is_empty() {
+            let names: Vec<_> = summary.skipped.iter().map(String::as_str).collect();
+            rows.push(("skipped tests", effects::list(&names, context.is_verbose)));
+        }
+        rows
+    }
+
+    /// A row for each test on the web page. Its name links to the report of its first failure.
+    fn table(&self, runs: &Summary) -> Option<Table> {
+        let plain = |text| Cell { text, signature: None };
+        let mut rows = Vec::new();
+        for test in test_table::all(&self.summary, runs) {
+            rows.push(vec![
+                plain(test.status.name().to_owned()),
+                Cell { text: test.name.to_owned(), signature: test.signatures.first().copied() },
+                plain(test.uses),
+                plain(count(test.schedules)),
+                plain(test.details),
+            ]);
+        }
+        if rows.is_empty() {
+            return None;
+        }
+        Some(Table { title: "Tests", columns: &["result", "test", "uses", "schedules", ""], rows })
+    }
+}
+
+impl Extension for SuiteResults {
+    fn add(&mut self, outcome: &Outcome) {
+        self.summary.add(outcome);
+    }
+
+    fn save(&self) -> Value {
+        serde_json::to_value(&self.summary).expect("a summary is plain data")
+    }
+
+    fn load(&mut self, saved: &Value) -> Result<(), serde_json::Error> {
+        self.summary.merge(TestSummary::deserialize(saved)?);
+        Ok(())
+    }
+
+    fn is_persistent(&self, runs: &Summary, signature: u64) -> bool {
+        self.summary.is_persistent(runs, signature)
+    }
+
+    fn warnings(&self) -> Known {
+        let mut warnings = Known::new();
+        for (signature, cause) in self.summary.causes() {
+            if self.is_warning(signature) {
+                let reason = format!("warning ({}): fails {}", cause.class.name(), cause.condition);
+                warnings.insert(signature, reason);
+            }
+        }
+        warnings
+    }
+
+    fn describe(&self, signature: u64) -> Option<String> {
+        self.summary.cause(signature).map(Cause::description)
+    }
+
+    fn report_failures(
+        &self,
+        conclusion: &Conclusion<'_>,
+        runs: &Summary,
+        context: &SweepContext,
+        earlier: Vec<FindingRecord>,
+    ) -> Result<Vec<FindingRecord>, CliError> {
+        failures::report(conclusion, &self.summary, runs, context, earlier)
+    }
+
+    fn amend(&self, runs: &Summary, context: &mut SweepContext) {
+        let summary = &self.summary;
+        // The threads of a runner make even a sequential suite look concurrent. This is a part of
+        // the verdict, on which the notes depend.
+        context.additions.needs_no_effects = summary.is_sequential();
+        context.additions.notes = self.notes(runs, context);
+        context.additions.results = flakiness::rows(self, runs, context);
+        context.additions.warning_count = causes::warning_count(self, context);
+
+        let additions = &mut context.additions;
+        additions.listed = summary.causes().map(|(signature, _)| signature).collect();
+        if summary.lists_tests() {
+            additions.searched = Some(test_table::rows(summary, context.is_verbose));
+            additions.listed.extend(summary.tests_by_signature.keys());
+        } else {
+            additions.has_strategies = !summary.tests.is_empty();
+        }
+        let not_searched = test_table::not_searched(summary);
+        if not_searched > 0 {
+            additions.gap = Some(format!("{} not searched", counted(not_searched, "test")));
+        }
+        additions.table = self.table(runs);
+        additions.fields = record::of_sweep(summary);
+    }
+
+    fn junit_tests(&self, runs: &Summary, found: &[FindingRecord]) -> Vec<Test> {
+        junit::tests(&test_table::all(&self.summary, runs), found)
+    }
+}

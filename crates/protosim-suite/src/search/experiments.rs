@@ -1,0 +1,93 @@
+//! Gives the experiments on each failure their time, and ends all of them soon after the search.
+
+use std::sync::{Arc, OnceLock};
+
+use protosim_cluster::Cluster;
+use protosim_cluster::suite::Inventory;
+use protosim_engine::engine::Span;
+use protosim_engine::run::Runs;
+use protosim_engine::scenario::Overrides;
+use protosim_harness::cli::interrupt::is_interrupted;
+use protosim_harness::cli::{Setup, deadline};
+use protosim_harness::search::clock::Stopwatch;
+
+use crate::command::TestCommand;
+use crate::diagnosis::{Attempt, Candidate, Cause, ClusterSimulator, Diagnoser};
+
+/// The time for the experiments on one failure, unless `--shrink-limit` or this many of its runs
+/// take longer.
+const LIMIT: Span = Span::from_secs(15);
+const LIMIT_RUNS: u64 = 12;
+
+/// Without `--shrink-limit`, all experiments end this long after the search. A failure without a
+/// cause fails the command, so stopping on time would turn the last warnings into errors.
+const OVERTIME: Span = Span::from_secs(15);
+
+/// Runs the experiments that find the causes of failures.
+pub(super) struct Experiments<'a> {
+    cluster: &'a Arc<Cluster>,
+    command: &'a TestCommand,
+    diagnoser: Diagnoser<'a>,
+    pub(super) overtime: Overtime<'a>,
+}
+
+/// The time for experiments after the end of the search.
+pub(super) struct Overtime<'a> {
+    setup: Setup<'a>,
+    length: Span,
+    /// It starts when an experiment first notices that the search is over.
+    since_end: OnceLock<Stopwatch>,
+}
+
+impl Overtime<'_> {
+    /// Whether the time for all experiments is up.
+    pub(super) fn is_over(&self) -> bool {
+        (self.setup.plan.is_over)()
+            && self.since_end.get_or_init(Stopwatch::start).ns() >= self.length.as_ns()
+    }
+}
+
+impl<'a> Experiments<'a> {
+    pub(super) fn new(
+        setup: Setup<'a>,
+        cluster: &'a Arc<Cluster>,
+        command: &'a TestCommand,
+        inventory: &'a Inventory,
+    ) -> Self {
+        // Zero turns off shrinking, but the exit code still depends on the causes.
+        let shrink_limit = setup.args.conclusion.shrink_limit;
+        let length = shrink_limit.filter(|limit| !limit.is_zero()).unwrap_or(OVERTIME);
+        Self {
+            cluster,
+            command,
+            diagnoser: Diagnoser::new(&cluster.config, inventory),
+            overtime: Overtime { setup, length, since_end: OnceLock::new() },
+        }
+    }
+
+    pub(super) fn diagnose(&mut self, candidate: &Candidate) -> Attempt {
+        if is_interrupted() {
+            return Attempt::Inconclusive;
+        }
+        let Candidate { failure, test, wall_ns, .. } = candidate;
+        let overtime = &self.overtime;
+        let stopwatch = Stopwatch::start();
+        let scenario = self.cluster.draw(failure.seed, &Overrides::default());
+        let limit = LIMIT.max(overtime.length).max(Span::from_ns(*wall_ns).times(LIMIT_RUNS));
+        let is_over = || stopwatch.ns() >= limit.as_ns() || overtime.is_over();
+
+        let simulator = &mut ClusterSimulator::new(self.cluster, self.command);
+        let cancellation = &overtime.setup.system.cancellation;
+        let result = deadline::enforce(cancellation, Runs::Trials, &is_over, || {
+            self.diagnoser.diagnose(simulator, scenario, &failure.finding, test.as_deref())
+        });
+        let is_cut_short = is_over();
+        match result {
+            Some((cause, scenario)) => {
+                Attempt::Found(Cause { is_cut_short, ..cause }, Box::new(scenario))
+            }
+            None if is_cut_short => Attempt::TimedOut,
+            None => Attempt::Inconclusive,
+        }
+    }
+}
