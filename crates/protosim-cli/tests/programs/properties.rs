@@ -256,7 +256,8 @@ fn step_can_name_a_machine_called_peer() {
 
 #[test]
 fn result_names_the_files_of_proc_that_only_linux_has() {
-    let script = "cat /proc/self/pagemap /proc/99999/stat /proc/self/fd/99 /proc/self/cgroup";
+    let script = "cat /proc/self/pagemap /proc/99999/stat /proc/self/fd/99 /proc/self/cgroup \
+        /proc/sys/fs/binfmt_misc/WSLInterop";
     let output = server("proc", script, "").run(CALM);
     output.has(exit::OK, &["not simulated: /proc/N/pagemap\n"]);
 }
