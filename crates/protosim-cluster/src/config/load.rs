@@ -38,6 +38,8 @@ pub struct Load {
     pub lists_tests: bool,
     /// Whether the runner of that suite starts during the boot, and so before most runs.
     pub boots_runner: bool,
+    /// Whether the test runner is known to be a Python program.
+    pub has_python_runner: bool,
     /// The names of the variables that its command inherits from the user.
     pub inherited_variables: BTreeSet<String>,
     /// Whether its tests read the clock without the C library, and so out of libfaketime's reach.

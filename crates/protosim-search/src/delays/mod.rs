@@ -4,7 +4,6 @@
 //! at one of 16 groups of system call sites. A suite with concurrent threads also gets a schedule.
 //! These are most seeds of `protosim test`.
 
-use protosim_cluster::circumstance::Circumstance;
 use protosim_cluster::config::FaultKind;
 use protosim_cluster::scenario::{Drawn, Scenario};
 use protosim_cluster::search::{Draw, Search};
@@ -36,7 +35,6 @@ impl Search for Delays {
         let mut scenario = Conditions::of(draw).scenario;
         scenario.cluster.set_drawn(Drawn::Delays);
         vary_circumstances(draw, &mut scenario);
-        drop_unread_hash_seed(draw, &mut scenario);
         if is_undelayed(draw) {
             return Some(scenario);
         }
@@ -70,13 +68,6 @@ impl Search for Delays {
         }
         Some(scenario)
     }
-}
-
-/// Only Python reads that variable, and each new value keeps a program from using its saved start.
-fn drop_unread_hash_seed(draw: &Draw<'_>, scenario: &mut Scenario) {
-    let may_start_python = || !is_undelayed(draw) && draw.study.has_python();
-    let circumstances = &mut scenario.cluster.circumstances;
-    circumstances.retain(|each| !matches!(each, Circumstance::HashSeed(_)) || may_start_python());
 }
 
 fn is_drawn(draw: &Draw<'_>, stream: &mut Stream) -> bool {

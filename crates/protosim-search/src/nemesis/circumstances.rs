@@ -92,6 +92,19 @@ fn phase(draw: &Draw<'_>, stream: &mut Stream) -> Span {
     Span::from_ns(readings[schedule % readings.len()] % SECOND)
 }
 
+/// Whether a hash seed could matter. Only Python reads that variable, and each new value keeps a
+/// program from using its saved start.
+fn may_run_python(draw: &Draw<'_>) -> bool {
+    if draw.config.load.has_python_runner {
+        return true;
+    }
+    // These tests start no processes, so they need no survey to rule out Python.
+    if is_sequential_suite(draw) || is_undelayed(draw) {
+        return false;
+    }
+    draw.study.has_python()
+}
+
 /// Adds the circumstances of a seed, if it belongs to a test command.
 pub(crate) fn vary_circumstances(draw: &Draw<'_>, scenario: &mut Scenario) {
     if draw.config.command.is_none() {
@@ -121,11 +134,90 @@ pub(crate) fn vary_circumstances(draw: &Draw<'_>, scenario: &mut Scenario) {
     let time = moment.next(draw.config.date.unwrap_or_default(), draw.config.load.last_day);
     all.extend(time.map(Circumstance::Date));
     all.extend(moment.zone.map(|zone| Circumstance::TimeZone(zone.to_owned())));
-    all.push(Circumstance::HashSeed(small(stream.within(1, 9_999))));
+    // The number is drawn in any case, so that the later draws do not depend on Python.
+    let hash_seed = small(stream.within(1, 9_999));
+    if may_run_python(draw) {
+        all.push(Circumstance::HashSeed(hash_seed));
+    }
     if stream.chance_ppm(PROCESSORS_PPM) {
         all.push(Circumstance::Processors(*stream.pick(&PROCESSORS)));
     }
     // A user who has set a variable has made it part of the test.
     let pinned = &draw.config.load.inherited_variables;
     all.retain(|each| each.variable().is_none_or(|(name, _)| !pinned.contains(name)));
+}
+
+#[cfg(test)]
+mod tests {
+    use protosim_cluster::calm_run::CalmRun;
+    use protosim_cluster::config::{FaultKind, FaultMix, Reordering};
+    use protosim_cluster::search::{Search, Study};
+    use protosim_engine::engine::Seed;
+    use protosim_linux::Site;
+
+    use super::*;
+    use crate::delays::Delays;
+    use crate::orders::Orders;
+    use crate::testing::Fixture;
+
+    /// A suite with a plugin and one test.
+    #[derive(Debug, Default)]
+    struct Suite {
+        has_python_runner: bool,
+        /// The program that the test starts, if any.
+        child: Option<&'static str>,
+    }
+
+    impl Study for Suite {
+        fn calm_run(&self) -> Option<&CalmRun> {
+            None
+        }
+
+        fn sites(&self) -> &[Site] {
+            &[]
+        }
+
+        fn has_python(&self) -> bool {
+            self.child.expect("a sequential suite should not cost a survey") == "python"
+        }
+
+        fn tests(&self) -> Vec<(String, TestProfile)> {
+            let mut profile = TestProfile::default();
+            if self.child.is_some() {
+                profile.uses.insert(Variation::Processes);
+            }
+            vec![("test".to_owned(), profile)]
+        }
+    }
+
+    /// Whether the searches `orders` and `delays` give any seed of the suite a hash seed.
+    fn gets_hash_seeds(suite: &Suite) -> [bool; 2] {
+        let Fixture { mut config, overrides, .. } = Fixture::new(FaultMix::Database);
+        config.command = Some("runner".to_owned());
+        config.faults.kinds = vec![FaultKind::Delay];
+        config.load.boots_runner = true;
+        config.load.reordering = Reordering::Grouped;
+        config.load.has_python_runner = suite.has_python_runner;
+        let searches: [&dyn Search; 2] = [&Orders, &Delays];
+        searches.map(|search| {
+            let draw = |seed| Draw::new(&config, Seed::new(seed), &overrides, suite);
+            (1..10)
+                .filter_map(|seed| search.draw(&draw(seed), seed))
+                .flat_map(|scenario| scenario.cluster.circumstances)
+                .any(|circumstance| matches!(circumstance, Circumstance::HashSeed(_)))
+        })
+    }
+
+    #[test]
+    fn suite_without_python_gets_no_hash_seeds() {
+        assert_eq!(gets_hash_seeds(&Suite::default()), [false; 2]);
+        assert_eq!(gets_hash_seeds(&Suite { child: Some("git"), ..Suite::default() }), [false; 2]);
+    }
+
+    #[test]
+    fn python_gets_hash_seeds_as_the_runner_and_as_a_child_process() {
+        assert_eq!(gets_hash_seeds(&Suite { has_python_runner: true, child: None }), [true; 2]);
+        let suite = Suite { has_python_runner: false, child: Some("python") };
+        assert_eq!(gets_hash_seeds(&suite), [true; 2]);
+    }
 }

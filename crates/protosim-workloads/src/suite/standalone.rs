@@ -109,6 +109,8 @@ impl Standalone {
         config.load.boots_clients = config.load.lists_tests;
         config.load.boots_runner =
             self.launches.first().is_some_and(|first| first.reporting == Reporting::Plugin);
+        config.load.has_python_runner =
+            matches!(self.native, Some(NativeRunner::Pytest(_) | NativeRunner::Unittest(_)));
         config.load.bypasses_libc = matches!(self.native, Some(NativeRunner::Go(_)));
         config.date = Some(Date::try_from(USUAL_DAY.to_owned()).expect("a valid day"));
         if let Some(days) = &self.valid_days {
