@@ -1,5 +1,7 @@
 //! `protosim test` varies what differs between machines and days, and names the cause of a failure.
 
+use std::path::Path;
+
 use crate::support::{Output, Project, exit};
 
 fn with_file(name: &str, text: &str) -> Project {
@@ -195,6 +197,43 @@ fn native_commands_of_unittest_fail() {
         &["with 2 warnings", "test_a fails after test_a.A.test_b (", "fails with the hash seed"],
     );
     check_native_commands(&project, &output, 2);
+}
+
+#[test]
+fn branch_that_is_named_after_tests_does_not_rename_them() {
+    let project = with_file(
+        "test_connection_pool.py",
+        "import unittest\npool = []\nclass A(unittest.TestCase):\n \
+         def test_starts_empty(self): assert not pool\n def test_takes(self): pool.append(1)",
+    );
+    let branch = [("BRANCH", Path::new("fix/test_connection_pool-test_starts_empty"))];
+    let command = "test --jobs 1 --shrink-limit 5m --seeds 0..2 -- /usr/bin/python3 -m unittest";
+    let output = project.run_with(&branch, command);
+    output.has(exit::OK, &["test_connection_pool.A.test_starts_empty fails after"]);
+    check_native_commands(&project, &output, 1);
+    assert_eq!(project.shell("grep -rlF '${BRANCH' target").text, "");
+    project.run("replay latest").has(exit::SAFETY, &["test_starts_empty` fails"]);
+}
+
+#[test]
+fn test_with_a_secret_in_its_name_is_reordered_and_the_secret_is_not_stored() {
+    let project = with_file(
+        "test_a.py",
+        "import os, unittest\npool = []\nclass A(unittest.TestCase):\n \
+         def test_takes(self): pool.append(1)\n\
+         setattr(A, 'test_login_' + os.environ['TOKEN'], lambda self: self.assertFalse(pool))",
+    );
+    let token = [("TOKEN", Path::new("kqzvwxjhgfdsplmnbtr"))];
+    let command = "test --jobs 1 --shrink-limit 5m --seeds 0..2 -- /usr/bin/python3 -m unittest";
+    let output = project.run_with(&token, command);
+    output
+        .has(exit::OK, &["test_login_${TOKEN:0} fails after test_a.A.test_takes"])
+        .lacks("kqzvwx");
+    check_native_commands(&project, &output, 0);
+    assert_eq!(project.shell("grep -rl kqzvwx target").text, "");
+
+    let rotated = [("TOKEN", Path::new("another_token"))];
+    project.run_with(&rotated, "replay latest").has(exit::SAFETY, &["${TOKEN:0}` fails"]);
 }
 
 #[test_kind::needs(go)]

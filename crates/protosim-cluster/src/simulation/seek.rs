@@ -112,8 +112,11 @@ pub(super) fn seek(
                 position += 1;
             }
             Some(Gate::Before(next)) => {
-                let is_selected = is_named(test, &next);
+                // The scenario may come from a computer on which this name contains no secret.
+                let unredacted = config.machines[0].secrets.expand_name(&next);
+                let is_selected = is_named(test, &next) || test == unredacted;
                 if let Some(checkpoints) = &mut checkpoints {
+                    checkpoints.tests.entry(unredacted).or_insert(position);
                     checkpoints.tests.entry(next).or_insert(position);
                     let saving = coarse_time() - kept_at;
                     if saving >= MIN_SAVING {
@@ -134,11 +137,12 @@ pub(super) fn seek(
     }
 }
 
-/// Whether a scenario means this test. Its name has `${VARIABLE}` wherever it contains the value of
-/// one, such as that of a CI job, and a replay elsewhere lacks that variable.
+/// Whether a scenario means this test. A name has a placeholder such as `${DB:0}` wherever it
+/// contains the value of a variable, and a replay elsewhere may lack that variable.
 fn is_named(wanted: &str, name: &str) -> bool {
     let Some((start, rest)) = wanted.split_once("${") else { return wanted == name };
-    let Some((variable, rest)) = rest.split_once('}') else { return wanted == name };
+    let Some((placeholder, rest)) = rest.split_once('}') else { return wanted == name };
+    let variable = placeholder.split(':').next().unwrap_or(placeholder);
     // The title of a test may also have a template of its own.
     let is_variable = !variable.contains(char::is_lowercase);
     if !is_variable || std::env::var_os(variable).is_some() || name.contains("${") {
@@ -155,8 +159,8 @@ mod tests {
     #[test]
     fn only_a_variable_that_is_missing_here_matches_any_text() {
         let name = "tests/integration/test_a.py::test_b";
-        assert!(is_named("tests/${NO_SUCH_JOB}/test_a.py::test_b", name));
-        assert!(!is_named("tests/${NO_SUCH_JOB}/test_a.py::test", name));
-        assert!(!is_named("tests/${PATH}/test_a.py::test_b", name));
+        assert!(is_named("tests/${NO_SUCH_JOB:0}/test_a.py::test_b", name));
+        assert!(!is_named("tests/${NO_SUCH_JOB:0}/test_a.py::test", name));
+        assert!(!is_named("tests/${PATH:0}/test_a.py::test_b", name));
     }
 }

@@ -15,6 +15,7 @@ mod runners;
 use std::sync::Arc;
 
 use protosim_cluster::Cluster;
+use protosim_cluster::config::Secrets;
 use protosim_cluster::scenario::{Order, Programs};
 use protosim_commands::{ConfigArgs, Options, Prepared};
 use protosim_config::HostEnvironment;
@@ -86,10 +87,8 @@ impl TestCommand {
     }
 
     /// The shell command that runs these tests without the simulator, if their runner has one.
-    pub(crate) fn native_command(&self, order: &Order) -> Option<String> {
-        let mut command = self.suite.native_command(order)?;
-        self.host.secrets().redact(&mut command);
-        Some(command)
+    pub(crate) fn native_command(&self, order: &Order, secrets: &Secrets) -> Option<String> {
+        self.suite.native_command(order, secrets)
     }
 }
 

@@ -60,6 +60,6 @@ impl Simulator for ClusterSimulator<'_> {
     }
 
     fn native_command(&self, order: &Order) -> Option<String> {
-        self.command.native_command(order)
+        self.command.native_command(order, &self.cluster.config.machines[0].secrets)
     }
 }

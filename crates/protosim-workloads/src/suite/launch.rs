@@ -63,15 +63,15 @@ impl Launch {
     }
 
     /// Its share of an order, with the names that its runner knows. `None` if it has no test there.
-    pub(super) fn share_of(&self, order: &Order) -> Option<Order> {
+    pub(super) fn share_of(&self, order: &Order, secrets: &Secrets) -> Option<Order> {
         let own = order.tests.iter().filter_map(|test| test.strip_prefix(&self.prefix));
-        let tests = Vec::from_iter(own.map(str::to_owned));
+        let tests = Vec::from_iter(own.map(|test| secrets.expand_name(test)));
         (!tests.is_empty() || order.tests.is_empty()).then_some(Order { tests, ..*order })
     }
 
     /// The launch of its share of an order.
-    pub(super) fn in_order(&self, order: &Order) -> Option<Self> {
-        let share = self.share_of(order)?;
+    pub(super) fn in_order(&self, order: &Order, secrets: &Secrets) -> Option<Self> {
+        let share = self.share_of(order, secrets)?;
         // It has listed no tests, and may have a `main` function that rejects all options.
         if share.tests == [self.program.name.as_str()] {
             return Some(self.as_one_test());
@@ -102,9 +102,6 @@ impl Launch {
 
     /// The name under which reports and scenarios know one of its tests.
     pub(super) fn qualify(&self, test: &str, secrets: &Secrets) -> String {
-        let mut name = test.to_owned();
-        secrets.redact(&mut name);
-        name.insert_str(0, &self.prefix);
-        name
+        format!("{}{}", self.prefix, secrets.redact_name(test))
     }
 }

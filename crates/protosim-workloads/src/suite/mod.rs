@@ -9,7 +9,7 @@
 //!
 //! `protosim test` also runs single tests: a plugin asks before each one, and a compiled `harness`
 //! starts it alone. The `inventory` notes what each test uses, and `native` has the commands with
-//! which a user runs some of them.
+//! which a user runs some of them. The `declared_names` of a project are never hidden as secrets.
 //!
 //! The calm run shows which tests reach which servers, from their `contacts`. `targeting` uses
 //! that to choose the tests of a seed, through the plugin for `pytest`, and to time its faults.
@@ -25,6 +25,7 @@ mod console;
 mod contacts;
 mod control;
 mod databases;
+mod declared_names;
 mod failure;
 mod fault_request;
 mod harness;

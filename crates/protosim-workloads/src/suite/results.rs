@@ -21,7 +21,7 @@ pub(super) enum TestStatus {
 
 impl Test {
     pub(super) fn redact(&mut self, secrets: &Secrets) {
-        secrets.redact(&mut self.name);
+        self.name = secrets.redact_name(&self.name);
         if let TestStatus::Failed(output) = &mut self.status {
             secrets.redact(output);
         }

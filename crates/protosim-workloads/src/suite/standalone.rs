@@ -6,7 +6,7 @@ use std::sync::Arc;
 
 use protosim_cluster::Cluster;
 use protosim_cluster::config::{
-    Config, Date, FaultKind, Flags, MachineConfig, RaceSettings, Remedies,
+    Config, Date, FaultKind, Flags, MachineConfig, RaceSettings, Remedies, Secrets,
 };
 use protosim_cluster::scenario::Order;
 use protosim_cluster::suite::TakeInventory;
@@ -15,6 +15,7 @@ use protosim_diagnostic::Diagnostic;
 use protosim_engine::engine::{NodeIndex, Span};
 
 use super::databases::{self, DatabaseSource};
+use super::declared_names;
 use super::launch::{Launch, Reporting};
 use super::native::NativeRunner;
 use super::web;
@@ -59,13 +60,16 @@ pub struct Standalone {
 impl Standalone {
     /// The shell command that runs these tests on the host, if their runner has one.
     #[must_use]
-    pub fn native_command(&self, order: &Order) -> Option<String> {
-        let shares = self.launches.iter().filter_map(|launch| launch.share_of(order));
+    pub fn native_command(&self, order: &Order, secrets: &Secrets) -> Option<String> {
+        let shares = self.launches.iter().filter_map(|launch| launch.share_of(order, secrets));
         let tests = Vec::from_iter(shares.flat_map(|share| share.tests));
-        if tests.is_empty() {
+        // A command with a secret must not be shown, and one with a placeholder would find no test.
+        if tests.is_empty() || tests.iter().any(|test| secrets.redact_name(test) != *test) {
             return None;
         }
-        self.native.as_ref()?.command(&Order { tests, ..*order })
+        let mut command = self.native.as_ref()?.command(&Order { tests, ..*order })?;
+        secrets.redact(&mut command);
+        Some(command)
     }
 
     /// The cluster that runs this suite in the environment `host`.
@@ -78,13 +82,19 @@ impl Standalone {
         host: &HostEnvironment,
         flags: Flags,
     ) -> Result<Arc<Cluster>, Diagnostic> {
+        let mut secrets = host.secrets();
+        secrets.exempt(&declared_names::of_project(host.directory.as_ref()));
+        // The name of a package precedes the names of its tests.
+        for launch in &self.launches {
+            secrets.exempt(&launch.prefix);
+        }
         let mut machine = MachineConfig {
             mounts: host.mounts(),
             // An overlay hides the home that `/etc/passwd` names.
             directories: vec!["/home/user".to_owned()],
             files: std::mem::take(&mut self.files),
             children_may_crash: true,
-            secrets: host.secrets(),
+            secrets,
             ..MachineConfig::client(NAME, 0, 0)
         };
         let mut config = if let Some(sources) = &self.web_races {

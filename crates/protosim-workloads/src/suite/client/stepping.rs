@@ -6,6 +6,7 @@
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 
+use protosim_cluster::config::Secrets;
 use protosim_cluster::machine::{Exited, Machine, Purpose};
 use protosim_cluster::scenario::{InventoryPlan, Order};
 use protosim_cluster::suite::{CalmResult, TestProfile};
@@ -134,7 +135,7 @@ impl SuiteRunner {
         self.mode = match (begin, std::mem::take(&mut self.mode)) {
             (_, Mode::Selected(test)) => Mode::Single(test),
             (Begin::Run, _) => Mode::Whole,
-            (Begin::Ordered(order), _) => self.reorder(order),
+            (Begin::Ordered(order), _) => self.reorder(order, &machine.supervisor.config.secrets),
             (Begin::Inventory(InventoryPlan { without }, within), _) => {
                 self.has_run_tests |= !without.is_empty();
                 Mode::Inventory(Box::new(Inventory::new(*within, without.clone())))
@@ -143,12 +144,13 @@ impl SuiteRunner {
     }
 
     /// Passes an order to the compiled launches, or keeps it for the plugin.
-    fn reorder(&mut self, order: &Order) -> Mode {
+    fn reorder(&mut self, order: &Order, secrets: &Secrets) -> Mode {
         if self.waiting.front().is_none_or(|launch| launch.harness.is_none()) {
             let unfinished = order.tests.iter().cloned().collect();
             return Mode::Ordered { order: order.clone(), unfinished };
         }
-        self.waiting = self.waiting.iter().filter_map(|launch| launch.in_order(order)).collect();
+        let launches = self.waiting.iter().filter_map(|launch| launch.in_order(order, secrets));
+        self.waiting = launches.collect();
         self.names_tests = true;
         Mode::Whole
     }
@@ -165,7 +167,8 @@ impl SuiteRunner {
                 (Mode::Seeking, PluginEvent::Started) => self.gate = Some(Gate::Before(test)),
                 (Mode::Seeking, PluginEvent::Collected) => self.gate = Some(Gate::Start),
                 (Mode::Ordered { order, .. }, PluginEvent::Collected) => {
-                    let share = running.launch.share_of(order).unwrap_or_default();
+                    let secrets = &machine.supervisor.config.secrets;
+                    let share = running.launch.share_of(order, secrets).unwrap_or_default();
                     write_resume_file(machine, &native::sequence(&share));
                     answer = Answer::Order;
                 }
