@@ -1,4 +1,3 @@
 //! Histories from files.
 
-mod foreign;
 mod readers;

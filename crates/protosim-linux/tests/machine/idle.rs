@@ -127,17 +127,19 @@ fn each_kind_of_write_to_a_mapping_is_synced_and_stays_in_its_fork() {
     assert_eq!(stored(&mut fork), "ffffffff\n");
 }
 
-/// The bytes that this thread has read and written, unless the host does not count them.
-fn transferred() -> Option<usize> {
-    let counters = std::fs::read_to_string("/proc/thread-self/io").ok()?;
-    counters.lines().take(2).map(|line| line.split_once(' ')?.1.parse::<usize>().ok()).sum()
+/// The bytes that this thread has read and written.
+fn transferred() -> usize {
+    let counters = std::fs::read_to_string("/proc/thread-self/io")
+        .expect("this test needs a kernel with CONFIG_TASK_IO_ACCOUNTING");
+    let count = |line: &str| line.split_once(' ').unwrap().1.parse::<usize>().unwrap();
+    counters.lines().take(2).map(count).sum()
 }
 
 fn untouched_pages_are_neither_compared_nor_restored() {
     let (mut snapshot, job) = boot();
     feed(&mut snapshot.fork(), job, b"b");
-    let Some(before) = transferred() else { return };
+    let before = transferred();
     feed(&mut snapshot.fork(), job, b"c");
-    let bytes = transferred().unwrap() - before;
+    let bytes = transferred() - before;
     assert!(bytes < SIZE / 2, "{bytes} bytes");
 }
