@@ -3,6 +3,7 @@ set -euo pipefail
 cd "$(dirname "${BASH_SOURCE[0]}")/.."
 
 target=$(realpath -m "${CARGO_TARGET_DIR:-target}")
+# shellcheck disable=SC2034 # The jobs use it.
 built=$target/debug
 tools=$target/ci-tools
 scratch=$(mktemp -d)
@@ -41,6 +42,17 @@ install_python() {
   mkdir -p "$prefix/command"
   ln -sf "../bin/$1" "$prefix/command"
   PATH=$prefix/command:$PATH
+}
+
+# install_node PACKAGE VERSION: installs the commands of an npm package into the target directory.
+install_node() {
+  local prefix=$tools/${1##*/}-$2
+  command -v node >/dev/null || install_debian nodejs
+  if [ ! -d "$prefix/node_modules/.bin" ]; then
+    command -v npm >/dev/null || install_debian npm
+    npm install --prefix "$prefix" --loglevel error --no-audit --no-fund --ignore-scripts "$1@$2"
+  fi
+  PATH=$prefix/node_modules/.bin:$PATH
 }
 
 # Installs the Rust tools that are missing into the target directory. It compiles only those that it

@@ -13,6 +13,7 @@ on() {
   line=${line//0\/vsr-kv/$1/vsr-kv}
   line=${line//--index 0/--index $1}
   line=${line//0.0.0.0/$host}
+  # shellcheck disable=SC2086 # The line has several arguments.
   exec vsr-kv ${line//tls\/127.79.0.1/tls/$host}
 }
 
@@ -23,19 +24,19 @@ stop_nodes() {
 } 2>/dev/null
 
 start_node() {
-  : >$1.log
-  on "$@" >>$1.log 2>&1 &
+  : >"$1.log"
+  on "$@" >>"$1.log" 2>&1 &
   processes[$1]=$!
 }
 
 # logs INDEX TEXT: waits for a line in the log of a node.
 logs() {
   for _ in {1..600}; do
-    [[ $(<$1.log) == *"$2"* ]] && return
+    [[ $(<"$1.log") == *"$2"* ]] && return
     sleep 0.1
   done
   echo "node $1 has not logged \"$2\":"
-  tail ?.log
+  tail ./?.log
   return 1
 }
 
@@ -47,15 +48,15 @@ start_nodes() {
 }
 
 vsr-kv() {
-  local node="--directory 0/vsr-kv --index 0 --nodes $NODES"
-  local serve="serve $node --listen 0.0.0.0:6379 --metrics 0.0.0.0:8379"
+  local node=(--directory 0/vsr-kv --index 0 --nodes "$NODES")
+  local serve=(serve "${node[@]}" --listen 0.0.0.0:6379 --metrics 0.0.0.0:8379)
   case "$*" in
     format*) (on 0 "$@") && (on 1 "$@") && (on 2 "$@") ;;
     serve*--distrust-disk)
       # A restored cluster has one member so far, and this node needs a majority without itself.
       for index in 1 2; do
-        rm -r $index/vsr-kv && (on $index replace $node) || return
-        start_node $index $serve && logs $index Joined || return
+        rm -r $index/vsr-kv && (on $index replace "${node[@]}") || return
+        start_node $index "${serve[@]}" && logs $index Joined || return
       done
       kill "${processes[0]}" && wait "${processes[0]}"
       start_node 0 "$@" && logs 0 Joined
@@ -64,15 +65,15 @@ vsr-kv() {
     accept-copy*)
       stop_nodes
       mv 0/vsr-kv original && cp -a original 0/vsr-kv && rm -r original
-      (on 0 "$@") && start_nodes $serve
+      (on 0 "$@") && start_nodes "${serve[@]}"
       ;;
     replace*)
       stop_nodes
-      rm -r 0/vsr-kv && (on 0 "$@") && start_nodes $serve && logs 0 Joined
+      rm -r 0/vsr-kv && (on 0 "$@") && start_nodes "${serve[@]}" && logs 0 Joined
       ;;
     restore*)
       stop_nodes
-      rm -rf 0/vsr-kv && (on 0 "$@") && start_node 0 $serve && logs 0 "ready: a majority"
+      rm -rf 0/vsr-kv && (on 0 "$@") && start_node 0 "${serve[@]}" && logs 0 "ready: a majority"
       ;;
     *) (on 0 "$@") ;;
   esac

@@ -31,7 +31,7 @@ done
 compare() { # The empty lines end the lists of comparisons and of operations.
   printf 'value("lock") %s "me"\n\n\n\n' "$1" | env/bin/etcdctl txn | head -n 1
 }
-observed="value = \"me\": $(compare =), value != \"me\": $(compare !=)"
+observed="value = \"me\": $(compare '='), value != \"me\": $(compare '!=')"
 printf 'etcd 3.4.16\nexpected: value = "me": FAILURE, value != "me": SUCCESS\n'
 printf 'observed: %s\n' "$observed"
 [ "$observed" = 'value = "me": FAILURE, value != "me": FAILURE' ] ||

@@ -12,6 +12,7 @@
 #   with the old acceptedEpoch, it exits: The accepted epoch, 0 is less than the current epoch, 1
 set -euo pipefail
 work=$(mktemp -d)
+# shellcheck disable=SC2046 # Each process ID is an argument.
 stop() { kill -9 $(cat "$work"/*.pid 2>/dev/null) 2>/dev/null || true; rm -f "$work"/*.pid; wait; }
 trap 'stop; rm -rf "$work"' EXIT
 cd "$work"

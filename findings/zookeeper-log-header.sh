@@ -11,6 +11,7 @@
 #   with a next log of zeros, it exits: has invalid magic number 0 != 1514884167
 set -euo pipefail
 work=$(mktemp -d)
+# shellcheck disable=SC2046 # Each process ID is an argument.
 stop() { kill -9 $(cat "$work"/*.pid 2>/dev/null) 2>/dev/null || true; rm -f "$work"/*.pid; wait; }
 trap 'stop; rm -rf "$work"' EXIT
 cd "$work"

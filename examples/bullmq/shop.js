@@ -10,13 +10,13 @@ const log = (error) => console.log(error.message);
 
 async function charge({ data: order }) {
   // The mistake: a job runs again after an error, and also if its worker has died.
-  const headers = process.env.IDEMPOTENT == "yes" ? { "Idempotency-Key": order } : {};
+  const headers = process.env.IDEMPOTENT === "yes" ? { "Idempotency-Key": order } : {};
   const options = { method: "POST", headers, agent: false, signal: AbortSignal.timeout(5000) };
   const response = await new Promise((resolve, reject) => {
     const request = http.request("http://api.payments.example/charges", options, resolve);
     request.on("error", reject).end(`order=${order}`);
   });
-  if (response.resume().statusCode != 200) throw new Error(`status ${response.statusCode}`);
+  if (response.resume().statusCode !== 200) throw new Error(`status ${response.statusCode}`);
   await sleep(500); // Sends a receipt.
 }
 
@@ -26,7 +26,7 @@ function web() {
   const handle = async ({ method, url }) => {
     const order = url.split("/").pop();
     const jobId = `order-${order}`;
-    if (method == "GET") return queue.getJobState(jobId);
+    if (method === "GET") return queue.getJobState(jobId);
     await queue.add("charge", order, { jobId, ...retries });
   };
   const server = http.createServer((request, response) =>

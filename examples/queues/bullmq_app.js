@@ -74,7 +74,7 @@ async function submit(queue, flows, job) {
 // Retries failed jobs as an operator would, and ends the pause of an interrupted submission.
 async function operate(queue) {
   for (const job of await queue.getFailed()) {
-    if (job?.name == "manual") await job.retry();
+    if (job?.name === "manual") await job.retry();
   }
   if (await queue.isPaused()) await queue.resume();
 }
@@ -92,7 +92,7 @@ function web() {
   schedule();
 
   const handle = async ({ method, url }) => {
-    if (method == "GET") return failed(queue);
+    if (method === "GET") return failed(queue);
     await submit(queue, flows, Number(url.slice(1)));
   };
   const server = http.createServer((request, response) =>

@@ -32,7 +32,7 @@ module.exports = (queue, flows, data) => {
       await (await queue.getJob(children[0].job.id)).remove();
     },
     failedChild() {
-      if (parseInt(version) < 5) return add("work");
+      if (parseInt(version, 10) < 5) return add("work");
       const child = node("broken", { attempts: 2, ignoreDependencyOnFailure: true });
       return flows.add(node("work", {}, [child]));
     },

@@ -14,7 +14,7 @@ async function fulfill(order) {
   const completion = await openai.chat.completions.create({ model: "gpt-4o", messages }, options);
   const metadata = { greeting: completion.choices[0].message.content };
   // The mistake: the SDK's own idempotency key covers only its own retries, and not ours.
-  const idempotencyKey = process.env.IDEMPOTENT == "yes" ? order : undefined;
+  const idempotencyKey = process.env.IDEMPOTENT === "yes" ? order : undefined;
   const payment = { amount: 500, currency: "usd", description: order, metadata };
   await stripe.paymentIntents.create(payment, { idempotencyKey });
 }

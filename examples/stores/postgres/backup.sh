@@ -1,3 +1,4 @@
+#!/bin/sh
 # Usage: backup.sh configure|take full|incremental
 #
 # Writes the directory `backup`. Before PostgreSQL 17, every backup is a full one.

@@ -1,14 +1,16 @@
+# shellcheck shell=sh
 # Functions that write the OCI layout `image`. The directory `files` becomes the next layer.
 set -e
 umask 022
 rm -rf image
 mkdir -p image/blobs/sha256 files
-layers= digests=
+layers='' digests=''
 
 # Adds programs of the host, with their libraries.
 programs() {
   for name; do
-    cp -L --parents /bin/$name $(ldd /bin/$name | grep -o '/[^ ]*') files
+    # shellcheck disable=SC2046 # Each library is an argument.
+    cp -L --parents "/bin/$name" $(ldd "/bin/$name" | grep -o '/[^ ]*') files
   done
 }
 
@@ -16,8 +18,8 @@ digest() { sha256sum "$1" | cut -c-64; }
 
 # Stores a file, and prints its descriptor.
 blob() {
-  printf '{"digest": "sha256:%s"}' $(digest $1)
-  mv $1 image/blobs/sha256/$(digest $1)
+  printf '{"digest": "sha256:%s"}' "$(digest "$1")"
+  mv "$1" "image/blobs/sha256/$(digest "$1")"
 }
 
 # Takes options for tar.

@@ -28,7 +28,8 @@ function findChatter(run) {
     if (TRANSPORT.includes(kinds[messages.kind[row]])) {
       isChatter[row] = 1;
     } else if (Math.max(messages.from[row], messages.to[row]) < servers && !causes.has(messages.at[row] + messages.took[row])) {
-      const shape = (shapes[messages.text[row]] ??= shapeOf(texts[messages.text[row]]));
+      shapes[messages.text[row]] ??= shapeOf(texts[messages.text[row]]);
+      const shape = shapes[messages.text[row]];
       if (!groups.has(shape)) groups.set(shape, []);
       groups.get(shape).push(row);
     }

@@ -153,10 +153,10 @@ class Run {
 
   /** For each text, whether it contains one of these phrases as whole words. */
   matching(phrases) {
-    const escape = (phrase) => phrase.replace(/[.*+?^${}()|[\]\\]/g, "\\$&");
+    const literal = (phrase) => phrase.replace(/[.*+?^${}()|[\]\\]/g, "\\$&");
     const found = new Uint8Array(this.texts.length);
     if (phrases.length === 0) return found;
-    const pattern = new RegExp(`(^|[^\\w])(${phrases.map(escape).join("|")})(?![\\w])`, "i");
+    const pattern = new RegExp(`(^|[^\\w])(${phrases.map(literal).join("|")})(?![\\w])`, "i");
     this.texts.forEach((text, place) => (found[place] = pattern.test(text) ? 1 : 0));
     return found;
   }
