@@ -128,7 +128,8 @@ pub fn definition(
 /// has its defaults.
 #[derive(Debug)]
 pub struct Options {
-    pub(crate) subcommand: Subcommand,
+    /// The subcommand that the cluster is loaded for.
+    pub subcommand: Subcommand,
     /// Whether the options of Maelstrom choose the faults.
     pub(crate) is_maelstrom: bool,
     pub(crate) jobs: Option<usize>,

@@ -20,7 +20,7 @@ use protosim_harness::search::clock::Stopwatch;
 const HURRIED_PERCENT: u64 = 25;
 
 /// It drops to that share at once when the inventory has taken this many times the limit.
-const PATIENCE: u64 = 3;
+const HURRIED_AFTER: u64 = 3;
 
 /// If this many parts in a row end in their first test, the cost may be that of a cold start.
 const FRUITLESS_PARTS: u32 = 3;
@@ -49,9 +49,16 @@ pub(crate) fn take(
     (outcome, inventory.unwrap_or_default())
 }
 
-/// The inventory for a subcommand that only needs it to draw a seed, such as `run --seed`.
-pub(crate) fn take_for_draw(cluster: &Arc<Cluster>, limit: Span) -> Inventory {
+/// The inventory for `run --seed`, which stops costly tests as the search of that seed has done.
+pub(crate) fn take_in_time(cluster: &Arc<Cluster>, limit: Span) -> Inventory {
     let (_, inventory) = take(cluster, Some(limit), Purpose::Survey);
+    inventory
+}
+
+/// The inventory for a subcommand that runs many seeds, such as `sweep`. It has no list of tests
+/// that were not searched, so its seeds must leave out none.
+pub(crate) fn take_in_full(cluster: &Arc<Cluster>, _: Span) -> Inventory {
+    let (_, inventory) = take(cluster, None, Purpose::Survey);
     inventory
 }
 
@@ -67,7 +74,7 @@ fn in_parts(
     let mut fruitless = 0;
     let mut percent = 100;
     let mut outcome = loop {
-        if stopwatch.ns() > limit.times(PATIENCE).as_ns() {
+        if stopwatch.ns() > limit.times(HURRIED_AFTER).as_ns() {
             percent = HURRIED_PERCENT;
         }
         let limit = limit.percent(percent).times(1 << (fruitless / FRUITLESS_PARTS));
@@ -142,6 +149,21 @@ mod tests {
         });
         let inventory = Inventory::new(TestResults::of(&outcome).unwrap(), costly);
         (outcome, inventory, runs)
+    }
+
+    #[test]
+    fn limit_halves_with_each_costly_test_and_grows_again_if_parts_list_nothing_else() {
+        let mut limits = Vec::new();
+        in_parts(Span::from_secs(60), |without, limit| {
+            limits.push(limit.unwrap());
+            if without.len() == 4 {
+                return Run::new(0).outcome();
+            }
+            let stopped = TestProfile { result: CalmResult::Stopped, ..TestProfile::default() };
+            let part = Run::new(0).lists(&format!("test_{}", without.len()), stopped);
+            Outcome { verdict: Verdict::unfinished(), ..part.outcome() }
+        });
+        assert_eq!(limits, [60, 30, 15, 30, 30].map(Span::from_secs));
     }
 
     #[test]

@@ -21,7 +21,7 @@ use protosim_commands::{ConfigArgs, Options, Prepared};
 use protosim_config::HostEnvironment;
 use protosim_diagnostic::Diagnostic;
 use protosim_engine::system::System;
-use protosim_harness::cli::{CliError, print_diagnostic};
+use protosim_harness::cli::{CliError, Subcommand, print_diagnostic};
 use protosim_workloads::suite::Standalone;
 use tempfile::TempPath;
 
@@ -59,7 +59,7 @@ impl TestCommand {
             within: args.within(),
             max_delay,
             web_races: args.web_races.then(|| args.database.clone()),
-            take_inventory: inventory::take_for_draw,
+            take_inventory: inventory::take_in_full,
         };
         Ok(Self { args, host, suite, plan_file })
     }
@@ -77,7 +77,11 @@ impl TestCommand {
             system.tested_command = Some(self.args.line());
             system
         };
-        let load = |_: &ConfigArgs, flags| self.suite.clone().cluster(&self.host, flags);
+        let mut suite = self.suite.clone();
+        if options.subcommand == Subcommand::Run {
+            suite.take_inventory = inventory::take_in_time;
+        }
+        let load = |_: &ConfigArgs, flags| suite.cluster(&self.host, flags);
         Prepared::new(options, load, into_system)
     }
 
