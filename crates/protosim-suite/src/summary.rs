@@ -64,8 +64,8 @@ pub(crate) fn is_single_test(outcome: &Outcome) -> bool {
 }
 
 /// The [rank](Failure::rank) of the failures in a run, as long as they have no cause.
-pub(crate) fn rank_of_run(outcome: &Outcome) -> [u64; 1] {
-    [if is_single_test(outcome) { RANK_OF_SINGLE_TEST } else { RANK_OF_WHOLE_SUITE }]
+pub(crate) fn rank_of_run(outcome: &Outcome) -> Vec<u64> {
+    vec![if is_single_test(outcome) { RANK_OF_SINGLE_TEST } else { RANK_OF_WHOLE_SUITE }]
 }
 
 impl TestSummary {
@@ -354,7 +354,8 @@ mod tests {
             first
         };
         let Searched { runs, summary } = merged(margin.clone(), race.clone());
-        assert_eq!(summary, merged(race, margin).summary);
+        let reversed = merged(race, margin);
+        assert_eq!((&runs, &summary), (&reversed.runs, &reversed.summary));
         assert_eq!(summary.tests["a"].failed, 2);
         let reported = &runs.failures[&signature("a")][0];
         assert_eq!(summary.cause_of_failure(reported).unwrap().class, CauseClass::Race);

@@ -19,6 +19,11 @@ pub trait Extension {
     /// Counts a run.
     fn add(&mut self, outcome: &Outcome) {}
 
+    /// The [rank](crate::report::summary::Failure::rank) of the failures in a run.
+    fn rank(&self, outcome: &Outcome) -> Vec<u64> {
+        Vec::new()
+    }
+
     /// The counts so far, for the file of a shard.
     fn save(&self) -> Value {
         Value::Null
@@ -65,7 +70,7 @@ pub trait Extension {
         conclusion.report_first_failures(summary, context, earlier)
     }
 
-    /// Fills in [`SweepContext::additions`]. All other fields are final by then.
+    /// Fills in [`SweepContext::additions`]. The fields that decide the verdict are set by then.
     fn amend(&self, summary: &Summary, context: &mut SweepContext) {}
 
     /// The entries of `junit.xml` for what the sweep has `found`.

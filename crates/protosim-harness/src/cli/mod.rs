@@ -77,9 +77,10 @@ pub use self::progress::Progress;
 pub use self::recorder::{Recorder, SearchClock, Setup};
 pub use self::replay::stored_run;
 pub use self::run::DIVERGED;
-pub use self::seeds::{Slice, parse_duration, parse_seeds, parse_slice};
+pub use self::seeds::{parse_duration, parse_seeds, parse_slice};
 pub use self::short_help::shorten_help;
 pub use self::sweep::{OPEN_SEEDS, Start, SweepArgs};
+pub use crate::search::shards::Slice;
 
 /// How an executable presents the shared subcommands.
 #[derive(Clone, Copy, Debug)]

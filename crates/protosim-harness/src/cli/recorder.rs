@@ -26,7 +26,7 @@ use super::hashes::OtherProcess;
 use super::interrupt::is_interrupted;
 use super::progress::Progress;
 use super::resume::Shards;
-use super::seeds::{Slice, seed_count};
+use super::seeds::seed_count;
 use super::sweep::{Start, SweepArgs};
 use super::{CliError, accounting, deadline, print_diagnostic};
 use crate::explain::Explanation;
@@ -37,7 +37,7 @@ use crate::search::artefacts::{self, FAILURES, SHRUNK};
 use crate::search::clock::Stopwatch;
 use crate::search::regressions;
 use crate::search::report::{Launcher as _, Report};
-use crate::search::shards::{RESULTS, Shard, Share, build_of, build_of_run};
+use crate::search::shards::{RESULTS, Shard, Slice, build_of, build_of_run};
 use crate::search::sweep::{SweepPlan, run_again};
 use crate::search::thread_meter::ThreadMeter;
 
@@ -216,8 +216,8 @@ impl<'a, E: Extension> Recorder<'a, E> {
     }
 
     /// Notes that the runs are not consecutive seeds, but this slice of other work.
-    pub const fn set_share(&mut self, Slice { index, total }: Slice) {
-        self.shards.current.share = Some(Share { index, total });
+    pub const fn set_share(&mut self, slice: Slice) {
+        self.shards.current.share = Some(slice);
     }
 
     /// The seeds of the plan that have yet to run.
@@ -234,13 +234,13 @@ impl<'a, E: Extension> Recorder<'a, E> {
         Progress::new(shard.summary.seeds, if has_total { seed_count(&shard.seeds) } else { None })
     }
 
-    /// Counts a run that took `wall_ns`. Its failures get this [rank](Failure::rank).
-    pub fn add(&mut self, outcome: &Outcome, wall_ns: u64, rank: &[u64]) {
+    /// Counts a run that took `wall_ns`.
+    pub fn add(&mut self, outcome: &Outcome, wall_ns: u64) {
         let shard = &mut self.shards.current;
         if shard.build.is_empty() && outcome.seed.number() == 0 {
             shard.build = build_of_run(outcome);
         }
-        shard.summary.add_ranked(outcome, wall_ns, rank);
+        shard.summary.add_ranked(outcome, wall_ns, &self.extension.rank(outcome));
         self.extension.add(outcome);
     }
 

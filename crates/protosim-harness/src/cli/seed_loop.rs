@@ -81,7 +81,7 @@ fn add(
     progress: &Progress,
 ) {
     let announcement = recorder.announcement(outcome);
-    recorder.add(outcome, wall_ns, &[]);
+    recorder.add(outcome, wall_ns);
     if let Some((_, text)) = &announcement {
         progress.print(text);
         recorder.check_later(outcome);

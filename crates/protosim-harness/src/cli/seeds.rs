@@ -10,21 +10,14 @@ use protosim_engine::engine::Seed;
 use protosim_engine::engine::random::NoSeed;
 use protosim_engine::format::count;
 
+use crate::search::shards::Slice;
+
 /// A range of seeds. An open range, such as `7..`, ends at `u64::MAX`.
 pub(super) type Seeds = Range<u64>;
 
 /// The number of seeds. `None` for an open range.
 pub(super) const fn seed_count(seeds: &Seeds) -> Option<u64> {
     if seeds.end == u64::MAX { None } else { Some(seeds.end - seeds.start) }
-}
-
-/// One machine's share of a sweep.
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub struct Slice {
-    /// Its number, starting at 1.
-    pub index: u64,
-    /// The number of slices.
-    pub total: u64,
 }
 
 impl Slice {

@@ -19,7 +19,7 @@ use super::interrupt::{self, is_interrupted};
 use super::options::Destination;
 use super::progress::Progress;
 use super::recorder::{Recorder, SearchClock, Setup};
-use super::seeds::{Seeds, Slice, parse_seeds, parse_slice, seed_count};
+use super::seeds::{Seeds, parse_seeds, parse_slice, seed_count};
 use super::{
     ADVANCED, CliError, Frontend, OverrideArgs, ProfileName, SearchArgs, accounting, arguments,
     deadline, print_diagnostic, seed_loop,
@@ -31,7 +31,7 @@ use crate::report::text::{self, SweepContext};
 use crate::search::clock::Stopwatch;
 use crate::search::regressions;
 use crate::search::settings::Settings;
-use crate::search::shards::RESULTS;
+use crate::search::shards::{RESULTS, Slice};
 use crate::search::sweep::{SweepPlan, sweep};
 
 /// The seeds of a default sweep. If they pass, the report recommends a longer sweep.

@@ -48,7 +48,7 @@ pub struct Failure {
     #[serde(skip)]
     pub overrides: Overrides,
     /// Lets a command prefer some failures to others with the same signature. A lower rank comes
-    /// first, even if its run is longer. The ordinary sweep leaves it empty.
+    /// first, even if its run is longer.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub rank: Vec<u64>,
 }

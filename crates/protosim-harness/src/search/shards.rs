@@ -22,7 +22,7 @@ use crate::report::summary::{Regressions, Summary};
 pub const RESULTS: &str = "results.json";
 
 /// The version of the file.
-const FORMAT: u32 = 1;
+const FORMAT: u32 = 2;
 
 /// How many seeds identify a build.
 const BUILD_SEEDS: u64 = 8;
@@ -44,7 +44,7 @@ pub struct Shard {
     pub whole: Range<u64>,
     /// Set if its command has shared out the work by itself. Its seeds are then not consecutive.
     #[serde(default, skip_serializing_if = "Option::is_none")]
-    pub share: Option<Share>,
+    pub share: Option<Slice>,
     /// Whether the shard ended by itself: after its last seed, by its time, or by its failures.
     pub is_finished: bool,
     /// The wall time, in nanoseconds.
@@ -63,9 +63,9 @@ pub struct Shard {
     pub extension: Value,
 }
 
-/// One machine's share of work that is not a range of seeds.
+/// One machine's share of a search.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
-pub struct Share {
+pub struct Slice {
     /// Its number, starting at 1.
     pub index: u64,
     /// The number of slices.
@@ -256,7 +256,7 @@ impl Results {
         let mut missing = Vec::new();
         for total in BTreeSet::from_iter(totals) {
             for index in 1..=total {
-                let slice = Some(Share { index, total });
+                let slice = Some(Slice { index, total });
                 if !self.shards.iter().any(|shard| shard.share == slice && shard.is_finished) {
                     missing.push(format!("of slice:{index}/{total}"));
                 }

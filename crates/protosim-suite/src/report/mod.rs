@@ -32,7 +32,7 @@ pub(crate) use self::flakiness::MIN_FAILURES;
 pub use self::record::RECORD_FIELDS;
 pub(crate) use self::test_table::inventory_table;
 use crate::diagnosis::{Cause, CauseClass};
-use crate::summary::TestSummary;
+use crate::summary::{TestSummary, rank_of_run};
 
 /// The results of a suite's tests in a search, a sweep or a merge. A cluster without a suite has
 /// none, and its reports stay as they are.
@@ -106,6 +106,10 @@ impl SuiteResults {
 impl Extension for SuiteResults {
     fn add(&mut self, outcome: &Outcome) {
         self.summary.add(outcome);
+    }
+
+    fn rank(&self, outcome: &Outcome) -> Vec<u64> {
+        rank_of_run(outcome)
     }
 
     fn save(&self) -> Value {

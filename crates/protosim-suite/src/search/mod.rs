@@ -32,7 +32,7 @@ use self::stop_rule::StopRule;
 use crate::command::TestCommand;
 use crate::diagnosis::Triage;
 use crate::report::SuiteResults;
-use crate::summary::{blamed_test, is_single_test, rank_of_run};
+use crate::summary::{blamed_test, is_single_test};
 
 /// Further warnings appear only in the summary.
 const WARNINGS_ANNOUNCED: usize = 3;
@@ -147,7 +147,7 @@ impl Search<'_> {
         } else {
             Vec::from_iter(self.recorder.announcement(outcome))
         };
-        self.recorder.add(outcome, wall_ns, &rank_of_run(outcome));
+        self.recorder.add(outcome, wall_ns);
         // No cause excuses a crash, so its announcement need not wait for the experiments.
         let is_crash = outcome.findings().all(|finding| finding.kind == FindingKind::Panic);
         if is_crash && let Some((_, line)) = news.first() {
