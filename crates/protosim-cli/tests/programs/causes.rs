@@ -207,8 +207,10 @@ fn branch_that_is_named_after_tests_does_not_rename_them() {
          def test_starts_empty(self): assert not pool\n def test_takes(self): pool.append(1)",
     );
     let branch = [("BRANCH", Path::new("fix/test_connection_pool-test_starts_empty"))];
-    let command = "test --jobs 1 --shrink-limit 5m --seeds 0..2 -- /usr/bin/python3 -m unittest";
+    let command = "test --jobs 1 --shrink-limit 5m --seeds 0..2 -- /usr/bin/python3 -m unittest \
+        test_connection_pool";
     let output = project.run_with(&branch, command);
+    output.lacks("a variable's value");
     output.has(exit::OK, &["test_connection_pool.A.test_starts_empty fails after"]);
     check_native_commands(&project, &output, 1);
     assert_eq!(project.shell("grep -rlF '${BRANCH' target").text, "");

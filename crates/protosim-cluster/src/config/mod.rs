@@ -222,7 +222,7 @@ impl Config {
     }
 
     /// Hides the secrets of all machines in a text that may be stored.
-    pub(crate) fn redact(&self, text: &mut String) {
+    pub fn redact(&self, text: &mut String) {
         for machine in &self.machines {
             machine.secrets.redact(text);
         }

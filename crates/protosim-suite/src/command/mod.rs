@@ -82,7 +82,17 @@ impl TestCommand {
             suite.take_inventory = inventory::take_in_time;
         }
         let load = |_: &ConfigArgs, flags| suite.cluster(&self.host, flags);
-        Prepared::new(options, load, into_system)
+        let prepared = Prepared::new(options, load, into_system)?;
+
+        let mut redacted = self.args.line();
+        prepared.cluster.config.redact(&mut redacted);
+        if redacted != self.args.line() {
+            print_diagnostic(&format!(
+                "warning: the command is saved with each failure, and contains a variable's \
+                 value: {redacted}"
+            ));
+        }
+        Ok(prepared)
     }
 
     /// Whether its runner can leave out tests, and change the order of the others.
@@ -106,13 +116,5 @@ fn prepare(args: &CommandArgs) -> Result<(Plan, HostEnvironment), Diagnostic> {
     };
     let mut host = HostEnvironment::capture(&plan.mentioned_paths())?;
     host.variables.extend(plan.inherited.clone());
-
-    let mut redacted = args.line();
-    host.secrets().redact(&mut redacted);
-    if redacted != args.line() {
-        print_diagnostic(&format!(
-            "warning: the command is saved with each failure, and contains a variable's value: {redacted}"
-        ));
-    }
     Ok((plan, host))
 }

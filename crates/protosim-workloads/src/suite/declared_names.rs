@@ -4,8 +4,9 @@
 //! after `test_pool.py`, and a CI job `integration` after its directory. Hiding that text as a
 //! secret would rename the tests, and with them their seeds, signatures and history.
 //!
-//! Only declarations count. Source code may well contain a password, but not as a name. A name that
-//! this module misses is redacted like a real secret, and its test is still searched.
+//! Only declarations and the titles of tests count, so a password in a value or a comment stays
+//! hidden. A name that this module misses is redacted like a real secret, and its test is still
+//! searched.
 
 use std::collections::VecDeque;
 use std::fs::{self, DirEntry};
@@ -18,6 +19,10 @@ const EXTENSIONS: &str = "c cc cjs cpp cts cxx go java js jsx kt mjs mts py rs t
 
 /// The next word after one of these is a name.
 const KEYWORDS: [&str; 8] = ["class", "def", "fn", "fun", "func", "function", "mod", "void"];
+
+/// Only these words may precede a keyword. In other lines, such as prose, it declares nothing.
+const MODIFIERS: &str =
+    "abstract async default export final internal private protected pub public static suspend";
 
 /// The first argument of these functions of JavaScript and Go is the title of a test or a group.
 const TITLED_CALLS: [&str; 6] = ["context", "describe", "it", "suite", "t.Run", "test"];
@@ -101,9 +106,10 @@ fn declared_in(line: &str) -> Option<&str> {
             return Some(arguments.split_once(')')?.0);
         }
     }
-    let mut words = head.split(' ');
-    words.find(|word| KEYWORDS.contains(word))?;
-    words.next()
+    let mut words =
+        head.split(' ').skip_while(|word| MODIFIERS.split(' ').any(|known| known == *word));
+    let keyword = words.next()?;
+    if KEYWORDS.contains(&keyword) { words.next() } else { None }
 }
 
 #[cfg(test)]
@@ -130,6 +136,7 @@ mod tests {
         for line in [
             "PASSWORD = 'swordfish'",
             "# def swordfish",
+            "    the default class swordfish",
             "login('class swordfish')",
             "pattern.test('swordfish')",
             "test.each(['swordfish'])",

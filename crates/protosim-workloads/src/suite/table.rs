@@ -211,7 +211,6 @@ impl WorkloadSettings for Settings {
         cluster.workloads.push(Arc::new(Suite {
             config: Arc::clone(&cluster.config),
             launches: Vec::new(),
-
             targeting: cluster.config.load.is_targeted.then(Targeting::default),
             may_start_early: self.may_start_early,
         }));
