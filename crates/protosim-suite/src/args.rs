@@ -52,22 +52,24 @@ pub struct TestArgs {
     words: Vec<String>,
 
     /// How long to search, such as 90s or 10m. The default is one minute, or less if all tests have
-    /// been searched thoroughly by then.
+    /// been searched thoroughly by then. A slow suite gets one full run and 20 more seconds. With
+    /// --web-races, the default is to try each planned race once.
     #[arg(long, value_name = "TIME", value_parser = parse_duration)]
     duration: Option<u64>,
     /// How many tests to run at a time. The default is the number of cores, or 1 with --web-races.
     #[arg(long, value_name = "N", value_parser = value_parser!(u16).range(1..=1024))]
     jobs: Option<u16>,
-    /// Run each test under exactly these schedules, such as 0..100, however long that takes.
+    /// Run each test under these schedules, such as 0..100, instead of sharing out the time. Tests
+    /// with nothing to vary get none.
     #[arg(long, value_name = "A..B", value_parser = parse_seeds, help_heading = SEARCH)]
     seeds: Option<Range<u64>>,
     /// Stop after this many failed runs. Warnings and known failures do not count.
     #[arg(long, value_name = "N", value_parser = value_parser!(u64).range(1..))]
     #[arg(help_heading = SEARCH)]
     max_failures: Option<u64>,
-    /// Search only a share of the tests, such as slice:1/4 in the first of four CI jobs. `auto`
-    /// reads the variables of Slurm, Kubernetes, GitLab and Buildkite. `protosim merge` joins the
-    /// results.
+    /// Do only a share of the search, such as slice:1/4 in the first of four CI jobs. `auto` reads
+    /// the variables of Slurm, Kubernetes, GitLab and Buildkite. To join the results, use
+    /// `protosim --test 'COMMAND' merge DIR...`.
     #[arg(long, value_name = "slice:I/N", value_parser = parse_slice, help_heading = SEARCH)]
     partition: Option<Slice>,
     /// Delay threads mostly in this compiled code: functions (pool.*), lines (pool.rs:10-20), or
@@ -115,7 +117,9 @@ pub struct TestArgs {
     #[arg(long, value_name = "TIME", help_heading = TIME_LIMITS)]
     max_delay: Option<Span>,
     /// The real time for minimizing each failure; 0s turns that off. It also limits how long the
-    /// search for causes may outlast --duration. The default is a few seconds for each test.
+    /// search for causes may outlast --duration.
+    /// The default is a few seconds if tests can run on their own, and otherwise 300s. With
+    /// --partition it is 0s, because `merge` minimizes the failures.
     #[arg(long, value_name = "TIME", help_heading = TIME_LIMITS)]
     shrink_limit: Option<Span>,
     /// The real time after which a single run is stopped, and has no verdict.

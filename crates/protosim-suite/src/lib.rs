@@ -13,6 +13,8 @@
 //! | `summary` | counts the results of each test, and decides which failures are only warnings |
 //! | `report` | adds those results to the text, the JSON record, `junit.xml` and the web page |
 //!
+//! With `--web-races`, an ordinary sweep takes the place of the steps between `command` and `report`.
+//!
 //! The harness supplies the parts that every search needs: it saves results and failures, shrinks
 //! them, checks determinism, and lays out the reports. What happens inside one run is the business
 //! of the workload `suite` in `protosim-workloads`.
