@@ -1,14 +1,7 @@
-//! The protocol of the plugins for tests that call their web application without a network.
+//! The reports and commands of the plugins for tests that call their web application without a
+//! network.
 //!
-//! A plugin writes each [`Report`] to `/dev/assertions`, as a line of JSON. After a request, it sleeps
-//! for [`PAUSE`], and then looks for [`SERVE_FILE`]. Usually that does not exist, and the test goes on
-//! as if nothing had happened.
-//!
-//! If it exists, the process is a fork that will never return to its test. The plugin commits the
-//! test's transaction, and becomes a server: it reads each [`Command`] from the same device, and
-//! handles the requests concurrently.
-//!
-//! Requests and responses are whole HTTP messages, with one character for each byte.
+//! `docs/internals/plugins.md` describes the protocol.
 
 use protosim_engine::engine::Span;
 use serde::{Deserialize, Serialize};

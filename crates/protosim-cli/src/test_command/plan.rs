@@ -7,6 +7,7 @@ use std::{fs, io};
 
 use protosim_config::HostEnvironment;
 use protosim_diagnostic::Diagnostic;
+use protosim_plugins::Source;
 use protosim_workloads::suite::{Harness, Launch, NativeRunner, Reporting, Scope};
 use serde::{Deserialize, Serialize};
 use tempfile::{NamedTempFile, TempPath};
@@ -54,11 +55,9 @@ impl Plan {
         Self { processes, reporting, native: None, files: Vec::new(), inherited: BTreeMap::new() }
     }
 
-    /// Adds the files of a plugin, by their names in [`GUEST_DIRECTORY`].
-    pub(super) fn with_plugin(mut self, files: &[(&str, &str)]) -> Self {
-        for (name, text) in files {
-            self.files.push((format!("{GUEST_DIRECTORY}/{name}"), (*text).to_owned()));
-        }
+    /// Installs the files of a plugin in [`GUEST_DIRECTORY`].
+    pub(super) fn with_plugin(mut self, files: &[Source]) -> Self {
+        self.files.extend(files.iter().map(|file| file.installed_in(GUEST_DIRECTORY)));
         self
     }
 

@@ -1,21 +1,6 @@
-//! The protocol of protosim's plugins for test runners.
+//! The reports of protosim's plugins for test runners.
 //!
-//! A plugin writes JSON lines to `/dev/assertions`, which no test runner captures. Under
-//! `protosim test`, it then reads the answer from there: `skip`, or `run` and a random number. The
-//! simulator takes its snapshots while it withholds an answer.
-//!
-//! | event | when | further keys |
-//! |---|---|---|
-//! | `collected` | once in each process, as late as it can still choose an order | |
-//! | `started` | before a test, which `skip` leaves out. No `skip` follows a `run` | `file` |
-//! | `ready` | after the fixtures that it shares with other tests, and before its own | |
-//! | `passed`, `failed`, `skipped` | after its teardown | `text`, `uses` |
-//!
-//! The answer to `collected` may also be `order`. The plugin then runs only the tests that
-//! [`RESUME_FILE`] lists, as nearly in that order as its runner allows.
-//!
-//! The suite of a `protosim.toml` also runs on Docker, where no one could answer. So after
-//! `collected`, its plugin waits until [`RESUME_FILE`] exists.
+//! `docs/internals/plugins.md` describes the protocol.
 
 use std::collections::BTreeMap;
 

@@ -18,9 +18,7 @@ const USAGE_ERRORS: [&str; 5] = [
 /// The paths and the contents of the plugin, and of the module through which it reports.
 #[must_use]
 pub fn files() -> [(String, String); 2] {
-    let plugin = (MODULE, include_str!("protosim_pytest.py"));
-    let reporter = ("protosim_reporter", include_str!("protosim_reporter.py"));
-    [plugin, reporter].map(|(name, text)| (format!("{DIRECTORY}/{name}.py"), text.to_owned()))
+    protosim_plugins::PYTEST.map(|file| file.installed_in(DIRECTORY))
 }
 
 /// The variables that must change in `environment`.

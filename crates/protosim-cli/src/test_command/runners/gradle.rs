@@ -5,6 +5,7 @@ use std::path::Path;
 
 use protosim_config::HostEnvironment;
 use protosim_diagnostic::Diagnostic;
+use protosim_plugins::GRADLE_SCRIPT;
 use protosim_workloads::suite::NativeRunner;
 
 use super::jvm_build::JvmBuild;
@@ -14,8 +15,6 @@ use crate::test_command::plan::Plan;
 
 pub(super) const RUNNER: Runner =
     Runner { recognizes: |words| starts(words, &["gradle", "gradlew"]), plan };
-
-const INIT_SCRIPT: &str = include_str!("../../../plugins/record.gradle");
 
 /// A daemon would outlive the command, and a cache would skip the tasks or record them as passed.
 const OPTIONS: [&str; 4] =
@@ -39,8 +38,8 @@ fn plan(words: &[String], host: &HostEnvironment) -> Result<Plan, Diagnostic> {
             || path.ends_with("build") && path.parent().is_some_and(is_project)
     };
     let build = JvmBuild::copy("gradle", root.unwrap_or(directory), &is_output)?;
-    let script = build.directory.path.join("record.gradle");
-    fs::write(&script, INIT_SCRIPT).map_err(cache_error)?;
+    let script = build.directory.path.join(GRADLE_SCRIPT.name);
+    fs::write(&script, GRADLE_SCRIPT.text).map_err(cache_error)?;
 
     let mut gradle = build.command(words, &PROJECT_OPTIONS, host)?;
     gradle.args(OPTIONS).arg("--init-script").arg(script);

@@ -8,6 +8,7 @@ use std::process::Command;
 
 use protosim_config::HostEnvironment;
 use protosim_diagnostic::Diagnostic;
+use protosim_plugins::{JUNIT_PLATFORM, JUNIT_SHARED, JUPITER_WARMUP, Source};
 use protosim_workloads::suite::{NativeRunner, Reporting};
 
 use super::{Runner, starts};
@@ -30,26 +31,6 @@ const SERVICE: &str = "org.junit.platform.launcher.TestExecutionListener";
 
 /// The same for its filters.
 const FILTER_SERVICE: &str = "org.junit.platform.launcher.PostDiscoveryFilter";
-
-/// A source file of the plugin, in the package `protosim`.
-#[derive(Clone, Copy, Debug)]
-pub(super) struct Class {
-    pub(super) name: &'static str,
-    source: &'static str,
-}
-
-pub(super) const PLATFORM: Class =
-    Class { name: "Platform", source: include_str!("../../../plugins/Platform.java") };
-pub(super) const JUNIT4: Class =
-    Class { name: "JUnit4", source: include_str!("../../../plugins/JUnit4.java") };
-const WARMUP: Class =
-    Class { name: "Warmup", source: include_str!("../../../plugins/Warmup.java") };
-const SHARED: [Class; 4] = [
-    Class { name: "Progress", source: include_str!("../../../plugins/Progress.java") },
-    Class { name: "Reporter", source: include_str!("../../../plugins/Reporter.java") },
-    Class { name: "Selection", source: include_str!("../../../plugins/Selection.java") },
-    Class { name: "Threads", source: include_str!("../../../plugins/Threads.java") },
-];
 
 /// The plan for a `java` command, which is an ordinary executable unless it starts the launcher.
 fn plan(words: &[String], host: &HostEnvironment) -> Result<Plan, Diagnostic> {
@@ -78,7 +59,7 @@ fn plan(words: &[String], host: &HostEnvironment) -> Result<Plan, Diagnostic> {
             class_path = value;
         }
     }
-    let class_path = with_plugin(&host.find(&words[0])?, class_path, PLATFORM)?;
+    let class_path = with_plugin(&host.find(&words[0])?, class_path, JUNIT_PLATFORM)?;
     // The last class path wins.
     words.splice(main..main, ["-cp".to_owned(), class_path]);
     words.splice(1..1, JVM_OPTIONS.map(str::to_owned));
@@ -90,17 +71,20 @@ fn plan(words: &[String], host: &HostEnvironment) -> Result<Plan, Diagnostic> {
 pub(super) fn with_plugin(
     java: &Path,
     class_path: &str,
-    main: Class,
+    main: Source,
 ) -> Result<String, Diagnostic> {
     let javac = java.canonicalize().unwrap_or_default().with_file_name("javac");
-    let key = format!("{} {class_path} {main:?} {SHARED:?} {WARMUP:?}", javac.display());
+    let sources = (main, JUNIT_SHARED, JUPITER_WARMUP);
+    let key = format!("{} {class_path} {sources:?}", javac.display());
     let build = BuildDirectory::open("junit", &key)?;
     let services = build.path.join("META-INF/services");
     if !services.join(SERVICE).exists() {
-        let command = |classes: &[Class]| compiler(&javac, class_path, &build.path, classes);
+        let command = |classes: &[Source]| compiler(&javac, class_path, &build.path, classes);
         // The warm-up is optional, and only compiles with Jupiter 5.8 or later.
-        let is_compiled = main.name == PLATFORM.name
-            && command(&[main, WARMUP])?.output().is_ok_and(|output| output.status.success());
+        let is_compiled = main.name == JUNIT_PLATFORM.name
+            && command(&[main, JUPITER_WARMUP])?
+                .output()
+                .is_ok_and(|output| output.status.success());
         if !is_compiled {
             let hint =
                 "protosim's JUnit plugin needs a JDK, and JUnit 4 or `junit-platform-launcher`";
@@ -118,15 +102,15 @@ fn compiler(
     javac: &Path,
     class_path: &str,
     directory: &Path,
-    classes: &[Class],
+    classes: &[Source],
 ) -> Result<Command, Diagnostic> {
     // The `java` of a version manager has no compiler beside it.
     let mut compiler = Command::new(if javac.exists() { javac } else { Path::new("javac") });
     compiler.args(["-J-XX:TieredStopAtLevel=1", "-proc:none", "-cp", class_path]);
     compiler.arg("-d").arg(directory);
-    for Class { name, source } in SHARED.iter().chain(classes) {
-        let file = directory.join(format!("{name}.java"));
-        fs::write(&file, source).map_err(cache_error)?;
+    for Source { name, text } in JUNIT_SHARED.iter().chain(classes) {
+        let file = directory.join(name);
+        fs::write(&file, text).map_err(cache_error)?;
         compiler.arg(file);
     }
     Ok(compiler)

@@ -13,10 +13,11 @@ use std::process::Command;
 use protosim_config::HostEnvironment;
 use protosim_diagnostic::Diagnostic;
 use protosim_engine::engine::process::identity_of_text;
+use protosim_plugins::{JUNIT_PLATFORM, JUNIT4};
 use protosim_workloads::suite::Reporting;
 use tempfile::TempDir;
 
-use super::java::{self, JUNIT4, PLATFORM};
+use super::java;
 use crate::test_command::build::{BuildDirectory, Built, cache_error};
 use crate::test_command::mirror::Mirror;
 use crate::test_command::plan::{GUEST_DIRECTORY, Plan, Process};
@@ -129,7 +130,7 @@ fn add_fork(plan: &mut Plan, fork: Process) -> Result<(), Diagnostic> {
     let class_path = class_path.concat().join(":");
     let provider = tests.lines().find_map(|line| line.strip_prefix("providerConfiguration="));
     let main = match provider {
-        Some(provider) if provider.contains("JUnitPlatform") => PLATFORM,
+        Some(provider) if provider.contains("JUnitPlatform") => JUNIT_PLATFORM,
         Some(provider) if provider.contains("JUnit4") || provider.contains("JUnitCore") => JUNIT4,
         Some(_) | None => {
             let provider = provider.unwrap_or("an unknown provider");
@@ -147,7 +148,7 @@ fn add_fork(plan: &mut Plan, fork: Process) -> Result<(), Diagnostic> {
     let is_option = |word: &&String| *word != "-jar" && !word.ends_with(".ForkedBooter");
     words.extend(fork.words[2..].iter().take_while(is_option).cloned());
     words.extend(["-cp".to_owned(), java::with_plugin(java.as_ref(), &class_path, main)?]);
-    words.push(format!("protosim.{}", main.name));
+    words.push(format!("protosim.{}", main.name.trim_end_matches(".java")));
 
     let selects = |line: &&str| SELECTION_KEYS.iter().any(|key| line.starts_with(key));
     words.push(add_properties(plan, tests.lines().filter(selects).collect()));

@@ -14,18 +14,6 @@ use crate::test_command::plan::{GUEST_DIRECTORY, Plan, Process};
 
 pub(super) const RUNNER: Runner = Runner { recognizes, plan };
 
-const PLUGIN: [(&str, &str); 9] = [
-    ("jest.cjs", include_str!("../../../plugins/node/jest.cjs")),
-    ("mocha.cjs", include_str!("../../../plugins/node/mocha.cjs")),
-    ("node_test.cjs", include_str!("../../../plugins/node/node_test.cjs")),
-    ("order.cjs", include_str!("../../../plugins/node/order.cjs")),
-    ("patch.cjs", include_str!("../../../plugins/node/patch.cjs")),
-    ("register.cjs", include_str!("../../../plugins/node/register.cjs")),
-    ("reporter.cjs", include_str!("../../../plugins/node/reporter.cjs")),
-    ("uses.cjs", include_str!("../../../plugins/node/uses.cjs")),
-    ("vitest.cjs", include_str!("../../../plugins/node/vitest.cjs")),
-];
-
 const PROGRAMS: [&str; 8] =
     ["_mocha", "borp", "jest", "jest.js", "mocha", "mocha.js", "vitest", "vitest.mjs"];
 
@@ -83,7 +71,8 @@ fn plan(words: &[String], host: &HostEnvironment) -> Result<Plan, Diagnostic> {
         process.variables.insert("PROTOSIM_NODE_LINTERS".to_owned(), linters.join(" "));
     }
     let native = with_filter(&commands).map_or(NativeRunner::Unfiltered, NativeRunner::Node);
-    Ok(Plan::new(vec![process], Reporting::Plugin).with_plugin(&PLUGIN).with_native(native))
+    let plan = Plan::new(vec![process], Reporting::Plugin);
+    Ok(plan.with_plugin(protosim_plugins::NODE).with_native(native))
 }
 
 /// The first of the `commands` with the option that selects tests, if that would reach the runner.

@@ -13,7 +13,6 @@ pub(super) const RUNNER: Runner =
 fn plan(words: &[String], host: &HostEnvironment) -> Result<Plan, Diagnostic> {
     let variables = pytest::variables(&host.variables);
     let process = Process { variables, ..Process::of(words, host) };
-    let plan =
-        Plan { files: pytest::files().into(), ..Plan::new(vec![process], Reporting::Plugin) };
+    let plan = Plan::new(vec![process], Reporting::Plugin).with_plugin(&protosim_plugins::PYTEST);
     Ok(plan.with_native(NativeRunner::Pytest(words.to_vec())))
 }

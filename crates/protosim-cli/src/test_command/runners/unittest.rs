@@ -9,9 +9,6 @@ use crate::test_command::plan::{Plan, Process};
 
 pub(super) const RUNNER: Runner = Runner { recognizes: |words| position(words).is_some(), plan };
 
-const PLUGIN: (&str, &str) =
-    ("protosim_unittest.py", include_str!("../../../plugins/protosim_unittest.py"));
-
 fn position(words: &[String]) -> Option<usize> {
     words.windows(2).position(|pair| pair == ["-m", "unittest"])
 }
@@ -20,9 +17,8 @@ fn plan(words: &[String], host: &HostEnvironment) -> Result<Plan, Diagnostic> {
     let mut process = Process::of(words, host);
     let module = position(words).expect("it was recognized") + 1;
     "protosim_unittest".clone_into(&mut process.words[module]);
-    // The two plugins share their reporter.
+    // The plugins for Python are installed in the same directory.
     process.variables.extend(pytest::variables(&host.variables).remove_entry("PYTHONPATH"));
-    let plan =
-        Plan { files: pytest::files().into(), ..Plan::new(vec![process], Reporting::Plugin) };
-    Ok(plan.with_plugin(&[PLUGIN]).with_native(NativeRunner::Unittest(words.to_vec())))
+    let plan = Plan::new(vec![process], Reporting::Plugin).with_plugin(&protosim_plugins::UNITTEST);
+    Ok(plan.with_native(NativeRunner::Unittest(words.to_vec())))
 }

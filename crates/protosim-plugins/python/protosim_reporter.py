@@ -1,4 +1,4 @@
-"""Speaks the protocol of `plugin.rs`, for the plugins of pytest and unittest.
+"""Speaks the protocol of `docs/internals/plugins.md`, for the plugins of pytest and unittest.
 
 PYTEST_DONT_REWRITE
 """

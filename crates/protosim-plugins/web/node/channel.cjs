@@ -1,4 +1,4 @@
-// The reports to the simulator, and its commands. `in_process.rs` in protosim-traffic describes them.
+// The reports to the simulator, and its commands. `docs/internals/plugins.md` describes them.
 
 "use strict";
 

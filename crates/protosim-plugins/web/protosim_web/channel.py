@@ -1,4 +1,4 @@
-"""The reports to the simulator, and its commands. `in_process.rs` describes them."""
+"""The reports to the simulator, and its commands. `docs/internals/plugins.md` describes them."""
 
 from contextlib import suppress
 

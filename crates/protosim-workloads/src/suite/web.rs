@@ -1,7 +1,7 @@
 //! Loads the plugins for tests that call their web application in their own process.
 //!
 //! They need no help from the test runner: variables make every Python and Node.js process load
-//! them. [`protosim_traffic::in_process`] has their protocol.
+//! them. `docs/internals/plugins.md` describes their protocol.
 
 use std::sync::Arc;
 
@@ -13,28 +13,9 @@ use protosim_traffic::in_process::Report;
 const DIRECTORY: &str = "/run/protosim/web";
 const NODE_PLUGIN: &str = "node/register.cjs";
 
-const FILES: [(&str, &str); 15] = [
-    (NODE_PLUGIN, include_str!("node/register.cjs")),
-    ("node/channel.cjs", include_str!("node/channel.cjs")),
-    ("node/sqlite.cjs", include_str!("node/sqlite.cjs")),
-    ("sitecustomize.py", include_str!("sitecustomize.py")),
-    ("protosim_web/__init__.py", include_str!("protosim_web/__init__.py")),
-    ("protosim_web/asgi.py", include_str!("protosim_web/asgi.py")),
-    ("protosim_web/channel.py", include_str!("protosim_web/channel.py")),
-    ("protosim_web/django.py", include_str!("protosim_web/django.py")),
-    ("protosim_web/flask.py", include_str!("protosim_web/flask.py")),
-    ("protosim_web/origin.py", include_str!("protosim_web/origin.py")),
-    ("protosim_web/pytest.py", include_str!("protosim_web/pytest.py")),
-    ("protosim_web/runners.py", include_str!("protosim_web/runners.py")),
-    ("protosim_web/sqlalchemy.py", include_str!("protosim_web/sqlalchemy.py")),
-    ("protosim_web/sqlite.py", include_str!("protosim_web/sqlite.py")),
-    ("protosim_web/wsgi.py", include_str!("protosim_web/wsgi.py")),
-];
-
 /// Gives a machine the files of the plugins.
 pub(super) fn install(machine: &mut MachineConfig) {
-    let file = |(name, text): (&str, &str)| (format!("{DIRECTORY}/{name}"), text.to_owned());
-    machine.files.extend(FILES.map(file));
+    machine.files.extend(protosim_plugins::WEB.iter().map(|file| file.installed_in(DIRECTORY)));
 }
 
 /// Makes a program and its children load the plugins.

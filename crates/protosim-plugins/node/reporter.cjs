@@ -1,4 +1,4 @@
-// The protocol with the simulator: see `plugin.rs`.
+// The protocol with the simulator: see `docs/internals/plugins.md`.
 
 "use strict";
 
