@@ -21,7 +21,7 @@ use dyn_clone::DynClone;
 use protosim_diagnostic::Diagnostic;
 use protosim_engine::engine::{NodeIndex, Time};
 use protosim_engine::run::{
-    ExperimentCounts, Finding, Outcome, PropertyResult, Symptoms, TestCounts,
+    ExperimentCounts, Finding, Outcome, PropertyResult, Symptoms, TestCounts, UnattachedPlugin,
 };
 use protosim_engine::scenario::source_location::Path;
 use protosim_engine::scenario::validate::Validation;
@@ -32,7 +32,7 @@ use crate::calm_run::Tests;
 use crate::cluster::Cluster;
 use crate::config::{Config, FaultKind};
 use crate::history::{History, Operation};
-use crate::machine::{Agent, ClientSettings, Counters};
+use crate::machine::{Agent, ClientSettings, Counters, NodeCommand};
 use crate::observer::Observer;
 use crate::oracle::Property;
 use crate::scenario::{Order, Scenario};
@@ -70,6 +70,12 @@ pub trait Workload: Debug + Send + Sync {
     /// Is called repeatedly at the end of the boot, until it returns `None`. Otherwise it returns
     /// what it still waits for, which fails the boot after a timeout.
     fn prepare(&self, world: &mut World) -> Option<Finding> {
+        None
+    }
+
+    /// Is called when the boot has ended, even with a failure. If it returns a command, the boot
+    /// starts once more from scratch, and each client first gets that command.
+    fn second_boot(&self, world: &World) -> Option<NodeCommand> {
         None
     }
 
@@ -249,6 +255,8 @@ pub struct Judgement {
     pub skipped_tests: Vec<String>,
     /// The results of the other tests, if only the timing of the run can make them fail.
     pub tests: BTreeMap<String, TestCounts>,
+    /// The plugins that have failed to attach to their test runner or web framework.
+    pub unattached_plugins: Vec<UnattachedPlugin>,
     /// The places that were wrong along with each finding. A sweep groups signatures by them.
     pub symptoms: Symptoms,
     /// What its experiment has tried.

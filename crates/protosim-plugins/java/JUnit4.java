@@ -28,6 +28,7 @@ public final class JUnit4 extends RunListener {
     private final Set<Description> skipped = ConcurrentHashMap.newKeySet();
 
     public static void main(String[] arguments) throws Exception {
+        Reporter.hello("JUnit", junit.runner.Version.id());
         Selection selection = new Selection(arguments);
         List<Class<?>> classes = selection.classes();
         classes.removeIf(candidate -> !hasTests(candidate));

@@ -42,6 +42,7 @@ public final class Platform implements TestExecutionListener, PostDiscoveryFilte
     };
 
     static {
+        Reporter.hello("JUnit Platform", TestPlan.class.getPackage().getImplementationVersion());
         for (String key : PARALLEL) {
             System.setProperty(key, "false");
         }

@@ -29,6 +29,16 @@ final class Reporter {
     private static FileOutputStream reports;
     private static FileInputStream answers;
 
+    /** Names the test runner. The version is null if the runner's jar does not declare one. */
+    static void hello(String runner, String version) {
+        StringBuilder report = report("hello", "");
+        quote(report.append(",\"runner\":"), runner);
+        if (version != null) {
+            quote(report.append(",\"version\":"), version);
+        }
+        write(report);
+    }
+
     /** Returns the JSON array of the tests to run, or null for all in their own order. */
     static String collected() {
         if (send(report("collected", ""))) {
@@ -108,14 +118,22 @@ final class Reporter {
         return report;
     }
 
-    /** Returns whether the answer is `run N`, as opposed to `skip` or `order`. */
-    private static synchronized boolean send(StringBuilder report) {
+    private static synchronized void write(StringBuilder report) {
         try {
             if (reports == null) {
                 reports = new FileOutputStream(DEVICE);
                 answers = new FileInputStream(DEVICE);
             }
             reports.write(report.append("}\n").toString().getBytes(StandardCharsets.UTF_8));
+        } catch (IOException error) {
+            throw new UncheckedIOException(error);
+        }
+    }
+
+    /** Returns whether the answer is `run N`, as opposed to `skip` or `order`. */
+    private static synchronized boolean send(StringBuilder report) {
+        write(report);
+        try {
             byte[] answer = new byte[64];
             if (answers.read(answer) <= 0) {
                 throw new IOException("protosim did not answer");

@@ -2,6 +2,8 @@
 
 "use strict";
 
+const { unsupported } = require("./channel.cjs");
+const { runningPackage } = require("./package.cjs");
 const { afterLoad, wrap } = require("./patch.cjs");
 const reporter = require("./reporter.cjs");
 const { replaceRandom } = require("./uses.cjs");
@@ -17,9 +19,13 @@ const FORCED_OPTIONS = {
   watchman: false,
 };
 
+// Whether Jest has got those options. Otherwise it could run several files at once.
+let isConfigured = false;
+
 function install(silenceChildren) {
   afterLoad(/\/jest-config\/build\/index\.js$/, ({ exports }) => {
     wrap(exports, "readConfigs", (readConfigs, argv, ...rest) => {
+      isConfigured = true;
       silenceChildren();
       return readConfigs({ ...argv, ...FORCED_OPTIONS }, ...rest);
     });
@@ -36,6 +42,10 @@ function install(silenceChildren) {
 /** A framework is a function that runs one file in the environment that the user has chosen. */
 function wrapFramework(module, hook) {
   const runFile = module.exports.default ?? module.exports;
+  if (!isConfigured || typeof runFile !== "function") {
+    unsupported("Jest", runningPackage("jest").version);
+    return;
+  }
   module.exports = async (globalConfig, config, environment, runtime, file, ...rest) => {
     replaceRandom(environment.global.Math);
     hook(file, environment, runtime);

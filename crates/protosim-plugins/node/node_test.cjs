@@ -3,8 +3,11 @@
 "use strict";
 
 const { createHook } = require("async_hooks");
-const { wrap } = require("./patch.cjs");
+const { unsupported } = require("./channel.cjs");
+const { hasMethods, wrap } = require("./patch.cjs");
 const reporter = require("./reporter.cjs");
+
+const PRIVATE_METHODS = ["getRunArgs", "hasConcurrency", "postRun", "run", "runHook", "start"];
 
 const { setImmediate } = globalThis;
 const file = process.argv[1];
@@ -21,7 +24,8 @@ function install() {
     init(_id, type, _trigger, resource) {
       if (type !== "Test") return;
       hook.disable();
-      hookTests(resource.constructor);
+      if (hasMethods(resource, PRIVATE_METHODS)) hookTests(resource.constructor);
+      else unsupported("node --test", process.versions.node);
     },
   });
   hook.enable();

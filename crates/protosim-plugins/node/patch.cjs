@@ -10,6 +10,11 @@ function wrap(object, name, wrapper) {
   };
 }
 
+/** Whether an object has all of these methods. */
+function hasMethods(object, names) {
+  return names.every((name) => typeof object?.[name] === "function");
+}
+
 /** Calls `patch(module)` for each CommonJS file that matches, before others see its exports. */
 function afterLoad(pattern, patch) {
   wrap(require("module").prototype, "load", function (load, file, ...rest) {
@@ -18,4 +23,4 @@ function afterLoad(pattern, patch) {
   });
 }
 
-module.exports = { afterLoad, wrap };
+module.exports = { afterLoad, hasMethods, wrap };

@@ -2,6 +2,9 @@
 
 "use strict";
 
+const { hello } = require("./channel.cjs");
+const { runningPackage } = require("./package.cjs");
+
 // Inherited: "vitest" below Vitest's main process, and "tests" below a process that runs tests.
 const PARENT = "PROTOSIM_NODE_PARENT";
 
@@ -29,14 +32,21 @@ function register() {
   if (process.env.NODE_TEST_CONTEXT) {
     silenceChildren();
     require("./node_test.cjs").install();
-  } else if (process.execArgv.includes("--test") || /\/borp(\.js)?$/.test(script)) {
+  } else if (process.execArgv.includes("--test")) {
+    hello("node --test", process.versions.node);
     // This process only starts one child for each file, and has to do so one at a time.
     require("./node_test.cjs").install();
+  } else if (/\/borp(\.js)?$/.test(script)) {
+    hello("borp", runningPackage("borp").version);
+    require("./node_test.cjs").install();
   } else if (/\/jest(\.js)?$/.test(script)) {
+    hello("Jest", runningPackage("jest").version);
     require("./jest.cjs").install(silenceChildren);
   } else if (/\/(_?mocha|mocha\/lib\/cli(\/cli)?)(\.js)?$/.test(script)) {
+    hello("Mocha", runningPackage("mocha").version);
     require("./mocha.cjs").install(silenceChildren);
   } else if (/\/vitest(\.mjs|\/dist\/cli\.js)?$/.test(script)) {
+    hello("Vitest", runningPackage("vitest").version);
     process.env[PARENT] = "vitest";
     require("./vitest.cjs").rewriteArguments();
   } else if (LINTERS.includes(packageOf(script))) {

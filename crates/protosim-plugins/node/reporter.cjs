@@ -3,13 +3,14 @@
 "use strict";
 
 // Tests may mock any of these, or change the directory.
-const { openSync, readFileSync, readSync, writeSync } = require("fs");
+const { readFileSync } = require("fs");
 const { relative } = require("path");
 const { inspect } = require("util");
-const { parse, stringify } = JSON;
+const { parse } = JSON;
 const { Promise, setImmediate } = globalThis;
 const root = process.cwd();
 
+const { send } = require("./channel.cjs");
 const { Order, SEPARATOR } = require("./order.cjs");
 const { wrap } = require("./patch.cjs");
 const uses = require("./uses.cjs");
@@ -20,29 +21,15 @@ const COLOUR = /\x1b\[[0-9;]*m/g;
 const FRAME = /^\s+at /;
 const INTERNAL_FRAME = /[ (]node:|\((<anonymous>|index \d+)\)$/;
 
-const answer = Buffer.alloc(64);
 const names = new Set();
 const decisions = new WeakMap();
 let testsBegun = 1;
-let channel = null;
 let running = null;
 let order;
 // The test that the simulator expects next, until it is running.
 let announced = null;
 let hasRunAny = false;
 let hasSkipped = false;
-
-function send(report) {
-  channel ??= openSync("/dev/assertions", "r+");
-  writeSync(channel, `${stringify(report, replaceLoneSurrogates)}\n`);
-  const length = readSync(channel, answer, 0, answer.length, null);
-  return answer.toString("latin1", 0, length).trim();
-}
-
-/** Strict JSON parsers reject half a surrogate pair. */
-function replaceLoneSurrogates(_key, value) {
-  return typeof value === "string" ? value.replace(/[\ud800-\udfff]/gu, "\ufffd") : value;
-}
 
 /** Returns the `Order` of this run, or null. Runs of several tests are forked in the first call. */
 function collected() {

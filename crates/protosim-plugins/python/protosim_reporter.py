@@ -70,13 +70,27 @@ def listed_tests():
     return names
 
 
+def write_report(**report):
+    write(CHANNEL, dumps(report, ensure_ascii=False).encode(errors="replace") + b"\n")
+
+
+def hello(runner, version):
+    write_report(event="hello", runner=runner, version=version)
+
+
+def pytest_addoption():
+    """pytest calls this hook as soon as it loads this module, even if it never loads the plugin."""
+    import pytest
+
+    hello("pytest", pytest.__version__)
+
+
 def send(event, test="", **details):
     """Returns the random number in the answer, or None if that is not `run`."""
     # A forked child that falls back into the runner would take its parent's answers.
     if getpid() != PID:
         return 0
-    line = dumps({"event": event, "test": test, **details}, ensure_ascii=False)
-    write(CHANNEL, line.encode(errors="replace") + b"\n")
+    write_report(event=event, test=test, **details)
     if IS_TARGETED:
         return 0
     answer = read(CHANNEL, 64).split()

@@ -141,4 +141,5 @@ class Runner(unittest.TextTestRunner):
 
 
 if __name__ == "__main__":
+    reporter.hello("unittest", sys.version.split()[0])
     unittest.main(module=None, testRunner=Runner)

@@ -36,10 +36,12 @@ pub const UNITTEST: [Source; 2] = [embed!("python", "protosim_unittest.py"), PYT
 
 /// The plugins for Jest, Vitest, Mocha and `node --test`. Node.js must load `register.cjs`.
 pub const NODE: &[Source] = &[
+    embed!("node", "channel.cjs"),
     embed!("node", "jest.cjs"),
     embed!("node", "mocha.cjs"),
     embed!("node", "node_test.cjs"),
     embed!("node", "order.cjs"),
+    embed!("node", "package.cjs"),
     embed!("node", "patch.cjs"),
     embed!("node", "register.cjs"),
     embed!("node", "reporter.cjs"),

@@ -11,11 +11,23 @@ HOOKS = {
     "django.db.backends.base.base": ("django", "patch_connection"),
     "django.db.backends.utils": ("django", "patch_cursor"),
     "django.test.client": ("django", "patch_client"),
-    "flask.app": ("flask", "patch"),
-    "fastapi.applications": ("asgi", "patch_fastapi"),
+    "flask": ("flask", "patch"),
+    "fastapi": ("asgi", "patch_fastapi"),
     "starlette.applications": ("asgi", "patch_starlette"),
     "sqlalchemy.orm": ("sqlalchemy", "patch"),
     "sqlite3.dbapi2": ("sqlite", "patch"),
+}
+
+# The names of those modules' packages in the summary.
+PACKAGES = {
+    "_pytest": "pytest",
+    "django": "Django",
+    "fastapi": "FastAPI",
+    "flask": "Flask",
+    "sqlalchemy": "SQLAlchemy",
+    "sqlite3": "sqlite3",
+    "starlette": "Starlette",
+    "unittest": "unittest",
 }
 
 
@@ -41,8 +53,35 @@ class Loader:
 
     def exec_module(self, module):
         self.original.exec_module(module)
-        plugin, function = HOOKS[module.__name__]
+        attach(module)
+
+
+def attach(module):
+    """Patches a module. If that fails, the tests go on, and the summary names the package."""
+    plugin, function = HOOKS[module.__name__]
+    try:
         getattr(__import__(f"protosim_web.{plugin}", fromlist=[function]), function)(module)
+    except (AttributeError, ImportError):
+        from protosim_web import channel
+
+        package = module.__name__.partition(".")[0]
+        channel.send("unsupported", runner=PACKAGES[package], version=version_of(package))
+
+
+def version_of(package):
+    """Reads no attribute through `__getattr__`, with which Flask would print a warning."""
+    if package in ("sqlite3", "unittest"):
+        return sys.version.split()[0]
+    version = vars(sys.modules[package]).get("__version__")
+    if version is not None:
+        return str(version)
+    try:
+        from importlib import metadata
+
+        return metadata.version(package)
+    # This includes the error for a package without metadata.
+    except ImportError:
+        return None
 
 
 def run_hidden_sitecustomize():

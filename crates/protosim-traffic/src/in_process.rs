@@ -4,6 +4,7 @@
 //! `docs/internals/plugins.md` describes the protocol.
 
 use protosim_engine::engine::Span;
+use protosim_engine::run::RunnerVersion;
 use serde::{Deserialize, Serialize};
 
 /// Turns the test process into a server, if it exists at the end of a pause.
@@ -53,6 +54,8 @@ pub enum Report {
     Origin(Origin),
     /// The process has become a server.
     Serving,
+    /// The plugin cannot patch this library.
+    Unsupported(RunnerVersion),
     /// The plugin cannot record a request, or cannot become a server.
     Problem {
         /// A phrase for the user.

@@ -7,6 +7,7 @@ use std::{fs, io};
 
 use protosim_config::HostEnvironment;
 use protosim_diagnostic::Diagnostic;
+use protosim_engine::run::RunnerVersion;
 use protosim_plugins::Source;
 use protosim_workloads::suite::{Harness, Launch, NativeRunner, Reporting, Scope};
 use serde::{Deserialize, Serialize};
@@ -25,6 +26,8 @@ pub(super) struct Process {
     /// Its package or module, if the names of its tests lack that.
     pub(super) label: Option<String>,
     pub(super) harness: Option<Harness>,
+    /// The test runners that the command names. The summary needs them if no plugin says hello.
+    pub(super) runners: Vec<RunnerVersion>,
     /// The name of its test, if its runner starts a process for each.
     pub(super) test: Option<String>,
 }
@@ -111,6 +114,7 @@ impl Plan {
                 } else {
                     self.reporting
                 },
+                runners: process.runners.clone(),
                 harness: process.harness,
                 scope: process.test.clone().map_or(Scope::All, Scope::Test),
             });

@@ -203,10 +203,9 @@ fn simulate(
     let restored = checkpoints.as_mut().and_then(|checkpoints| checkpoints.restore(section));
     let (mut world, position) = match restored {
         Some(restored) => restored,
-        None => match world(cluster, host, accounts, section, tap) {
-            Ok(mut world) => {
-                let goal = if section.boot { Goal::Installed } else { Goal::Running };
-                result = run(&mut world, cluster, goal);
+        None => match from_scratch(cluster, host, accounts, section, tap) {
+            Ok((world, booted)) => {
+                result = booted;
                 (world, 0)
             }
             Err(error) => return Booted::failed(Verdict::Unknown(error.to_string())),
@@ -230,6 +229,35 @@ fn simulate(
         tap.end_boot(booted.age);
     }
     booted
+}
+
+/// Boots a new world, and returns it with the result. A workload may ask for a second boot.
+fn from_scratch(
+    cluster: &Arc<Cluster>,
+    host: &Rc<Host>,
+    accounts: &Accounts,
+    section: &Section,
+    tap: &mut Option<Box<dyn Tap>>,
+) -> Result<(Watched<Programs>, Result<(), Verdict>), Diagnostic> {
+    let goal = if section.boot { Goal::Installed } else { Goal::Running };
+    let mut first = world(cluster, host, accounts, section, tap)?;
+    let result = run(&mut first, cluster, goal);
+    let request = cluster.workloads.iter().find_map(|workload| workload.second_boot(&first));
+    let Some(command) = request else { return Ok((first, result)) };
+
+    *tap = first.monitor_mut().record.observers.tap.take();
+    drop(first);
+    if let Some(tap) = tap {
+        tap.restart();
+    }
+    let mut second = world(cluster, host, accounts, section, tap)?;
+    for (index, machine) in (0..).map(NodeIndex::new).zip(&cluster.config.machines) {
+        if machine.is_client() {
+            second.command(index, command.clone());
+        }
+    }
+    let result = run(&mut second, cluster, goal);
+    Ok((second, result))
 }
 
 fn world(

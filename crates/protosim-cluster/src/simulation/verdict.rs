@@ -83,11 +83,10 @@ impl Simulation {
         let mut outcome = Outcome { coverage: monitor.totals().coverage, further, ..outcome };
         let mut properties = properties::results(&cluster, &outcome, &extent);
         properties.extend(judgement.results);
-        let boot = monitor.run_context.age;
         let pauses = world.nodes().map(|node| world.view().latest(node).kernel().time_paused());
         let pause = if extent.has_booted { pauses.sum() } else { 0 };
         outcome.programs = Some(Box::new(ProgramDetails {
-            boot,
+            boot: monitor.run_context.age,
             search: scenario.cluster.search_name().to_owned(),
             found_by: monitor.meter.credit(&outcome, &judgement.findings),
             booted_at: Some(
@@ -100,6 +99,7 @@ impl Simulation {
             requests: request_counts(&world, &scenario),
             skipped_tests: judgement.skipped_tests,
             tests: judgement.tests,
+            unattached_plugins: judgement.unattached_plugins,
             test: scenario.cluster.test.clone(),
             varied: scenario.cluster.varied(),
             pause: Span::from_ns(pause),
@@ -137,6 +137,7 @@ impl Simulation {
                 results,
                 skipped_tests,
                 tests,
+                unattached_plugins,
                 symptoms,
                 experiments,
             } = coordinator.judge(self);
@@ -146,6 +147,7 @@ impl Simulation {
             combined.results.extend(results);
             combined.skipped_tests.extend(skipped_tests);
             combined.tests.extend(tests);
+            combined.unattached_plugins.extend(unattached_plugins);
             combined.symptoms.merge(&symptoms);
             combined.experiments.merge(&experiments);
         }

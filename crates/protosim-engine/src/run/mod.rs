@@ -64,6 +64,8 @@ pub use programs::{
     LostWrite, MachineFile, ProgramDetails, PropertyResult, PropertyStatus, RequestCounts,
     RunningProgram,
 };
-pub use suite::{CalmResult, Omission, TestCounts, TestProfile, Variation};
+pub use suite::{
+    CalmResult, Omission, RunnerVersion, TestCounts, TestProfile, UnattachedPlugin, Variation,
+};
 pub use symptoms::Symptoms;
 pub use watch::{RunObserver, Watch};

@@ -29,6 +29,8 @@ pub struct ProgramDetails {
     pub skipped_tests: Vec<String>,
     /// The results of the other tests, if only the timing of the run can make them fail.
     pub tests: BTreeMap<String, TestCounts>,
+    /// The plugins that have failed to attach during the run or its boot.
+    pub unattached_plugins: Vec<super::UnattachedPlugin>,
     /// The one test of a suite that the scenario has selected.
     pub test: Option<String>,
     /// What it has varied besides its schedule and its random numbers, such as `time zone`.

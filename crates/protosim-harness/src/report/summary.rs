@@ -13,7 +13,8 @@ use protosim_engine::engine::Seed;
 use protosim_engine::faults::Fault;
 use protosim_engine::run::{
     CalmResult, Cause, CauseClass, Coverage, Effects, FaultCounts, Finding, FindingKind, Outcome,
-    ProgramDetails, Purpose, RequestCounts, Symptoms, TestCounts, TestProfile, Verdict,
+    ProgramDetails, Purpose, RequestCounts, Symptoms, TestCounts, TestProfile, UnattachedPlugin,
+    Verdict,
 };
 use protosim_engine::scenario::Overrides;
 use serde::{Deserialize, Serialize};
@@ -179,6 +180,9 @@ pub struct Summary {
     /// The results of each test, if the runs differ only in their timing.
     #[serde(default, skip_serializing_if = "BTreeMap::is_empty")]
     pub tests: BTreeMap<String, TestCounts>,
+    /// The plugins that have failed to attach in any run.
+    #[serde(default, skip_serializing_if = "BTreeSet::is_empty")]
+    pub unattached_plugins: BTreeSet<UnattachedPlugin>,
     /// The runs of the whole suite after seed 0.
     #[serde(default)]
     pub whole_suite_runs: u64,
@@ -247,6 +251,7 @@ impl Summary {
             self.effects.merge(&details.effects);
             self.symptoms.merge(&details.symptoms);
             self.skipped_tests.extend(details.skipped_tests.iter().cloned());
+            self.unattached_plugins.extend(details.unattached_plugins.iter().cloned());
             self.add_silent_passes(&details.tests);
             self.add_tests(&details.tests);
             let is_whole_suite = !details.tests.is_empty() && details.test.is_none();
@@ -533,6 +538,7 @@ impl Summary {
         self.drawn_requests += other.drawn_requests;
         self.skipped_tests.extend(other.skipped_tests);
         self.add_tests(&other.tests);
+        self.unattached_plugins.extend(other.unattached_plugins);
         self.whole_suite_runs += other.whole_suite_runs;
         add_counts(&mut self.varied, other.varied);
         for (signature, tests) in other.tests_by_signature {

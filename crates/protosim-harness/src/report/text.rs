@@ -11,7 +11,7 @@ use protosim_engine::faults::Fault;
 use protosim_engine::format::{count, counted, seconds, signature, time, wall};
 use protosim_engine::run::{
     CauseClass, Costs, ERROR, FaultCounts, Finding, FindingKind, NOT_SIMULATED, Outcome, Purpose,
-    Verdict,
+    UnattachedPlugin, Verdict,
 };
 use protosim_engine::system::System;
 
@@ -642,6 +642,7 @@ pub(super) fn tested(summary: &Summary, context: &SweepContext) -> Vec<Row> {
         let text = "not recognized, so the whole command was searched as one test";
         rows.push(("test runner", text.to_owned()));
     }
+    rows.extend(unattached_plugins(summary));
     if !summary.skipped_tests.is_empty() {
         let names: Vec<_> = summary.skipped_tests.iter().map(String::as_str).collect();
         rows.push(("skipped tests", effects::list(&names, is_verbose)));
@@ -654,6 +655,26 @@ pub(super) fn tested(summary: &Summary, context: &SweepContext) -> Vec<Row> {
         && matches!(context.verdict(summary), SweepVerdict::Unknown)
     {
         rows.extend(effects::hint(&summary.effects));
+    }
+    rows
+}
+
+/// A row for each plugin that has failed to attach, which says what the search has lost.
+fn unattached_plugins(summary: &Summary) -> Vec<Row> {
+    let mut rows = Vec::new();
+    for plugin in &summary.unattached_plugins {
+        let (runner, loss) = match plugin {
+            UnattachedPlugin::Tests(runner) if summary.lists_tests() => {
+                (runner, "its tests were not searched one by one, or in other orders")
+            }
+            UnattachedPlugin::Tests(runner) => {
+                (runner, "the command was searched as one test, without other orders")
+            }
+            UnattachedPlugin::Requests(runner) => {
+                (runner, "races between requests may have been missed or misjudged")
+            }
+        };
+        rows.push(("plugin", format!("The plugin for {runner} did not attach, so {loss}.")));
     }
     rows
 }

@@ -144,7 +144,10 @@ impl Lab for RequestLab {
     fn stage(&mut self, scenario: &Scenario, may_reuse: bool) -> (Snapshot, Script) {
         match self.carry_out(scenario, may_reuse) {
             Ok(staged) => staged,
-            Err(conclusion) => (self.repetition.boot(), script(&self.config, &[], *conclusion)),
+            Err(mut conclusion) => {
+                conclusion.unattached_plugins.extend(self.recording.unattached_plugins.clone());
+                (self.repetition.boot(), script(&self.config, &[], *conclusion))
+            }
         }
     }
 }
@@ -209,6 +212,7 @@ impl RequestLab {
         };
         let mut conclusion = result.unwrap_or_else(|early| *early);
         conclusion.caveat = self.plan.caveat.or(conclusion.caveat);
+        conclusion.unattached_plugins.extend(self.recording.unattached_plugins.clone());
         let counts = &mut conclusion.counts;
         counts.runs = 1;
         counts.notes.extend(self.plan.notes.union(notes).cloned());

@@ -12,6 +12,7 @@ use std::rc::Rc;
 use protosim_cluster::machine::Event as MachineEvent;
 use protosim_cluster::observer::{Alert, Observer, PacketStage, RunEvent, Transit};
 use protosim_engine::engine::{NodeIndex, Span, Time};
+use protosim_engine::run::UnattachedPlugin;
 use protosim_traffic::http::{Conversation, Request, Response};
 use protosim_traffic::in_process::{self, Report};
 use protosim_traffic::wire::{Engine, Event, Kind, SqliteSessions, Statement};
@@ -93,6 +94,8 @@ pub(crate) struct Recording {
     pub(crate) web_servers: BTreeSet<NodeIndex>,
     /// What a plugin could not record.
     pub(crate) omissions: BTreeSet<String>,
+    /// The libraries that their plugin could not patch.
+    pub(crate) unattached_plugins: BTreeSet<UnattachedPlugin>,
     /// The wall clock during the suite, in seconds.
     pub(crate) unix_time: u64,
 }
@@ -148,6 +151,10 @@ impl Recorder {
             }
             Report::Problem { reason } => {
                 self.recording.omissions.insert(reason.clone());
+            }
+            Report::Unsupported(library) => {
+                let plugin = UnattachedPlugin::Requests(library.clone());
+                self.recording.unattached_plugins.insert(plugin);
             }
             Report::Error { .. } | Report::Origin(_) | Report::Serving => {}
         }

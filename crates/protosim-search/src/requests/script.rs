@@ -11,7 +11,7 @@ use protosim_cluster::property_names::REQUESTS_ANSWERED;
 use protosim_cluster::workload::{Coordinator, Due, Judgement};
 use protosim_cluster::{Run, Simulation, not_ready};
 use protosim_engine::engine::{Intervention, NodeIndex, Span, Time};
-use protosim_engine::run::{ExperimentCounts, Finding, FindingKind};
+use protosim_engine::run::{ExperimentCounts, Finding, FindingKind, UnattachedPlugin};
 
 use super::compare::Difference;
 use super::proxy::{Command, Release, TrialProxy};
@@ -69,6 +69,7 @@ pub(crate) struct Conclusion {
     pub(crate) unknown: Option<String>,
     pub(crate) caveat: Option<&'static str>,
     pub(crate) counts: ExperimentCounts,
+    pub(crate) unattached_plugins: Vec<UnattachedPlugin>,
 }
 
 impl Conclusion {
@@ -226,7 +227,8 @@ impl Coordinator for Player {
     }
 
     fn judge(&self, simulation: &mut Simulation) -> Judgement {
-        let Conclusion { findings, unknown, caveat, counts, .. } = self.conclusion.clone();
+        let Conclusion { findings, unknown, caveat, counts, unattached_plugins, .. } =
+            self.conclusion.clone();
         if let Some(caveat) = caveat {
             simulation.waive(caveat);
         }
@@ -236,6 +238,7 @@ impl Coordinator for Player {
             unknown,
             properties: report::properties(counts.race_runs > 0),
             experiments: counts,
+            unattached_plugins,
             ..Judgement::default()
         }
     }

@@ -18,7 +18,8 @@ use protosim_engine::engine::{Seed, Time};
 use protosim_kernel::{Exit, Job, Packet, Stream};
 
 use self::stepping::Mode;
-pub(super) use self::stepping::{Begin, OpenGate};
+pub(super) use self::stepping::{Begin, OpenGate, WithoutPlugins};
+use super::attachment::Attachments;
 use super::console;
 use super::contacts::Contacts;
 use super::control::Control;
@@ -74,6 +75,7 @@ pub(super) struct SuiteRunner {
     pub(super) exposure: Exposure,
     pub(super) control: Control,
     pub(super) contacts: Contacts,
+    pub(super) attachments: Attachments,
     /// What a plugin for web applications has reported in this step.
     web_events: Vec<Event>,
     /// How the [`COMMAND`] of the machine reports its tests.
@@ -101,10 +103,21 @@ impl SuiteRunner {
     }
 
     /// Why the suite has exited without running any test, if it has.
-    pub(super) fn why_no_test_ran(&self) -> Option<&str> {
-        let is_empty = self.running.is_none() && self.names_tests && !self.has_run_tests;
-        let by_choice = is_empty.then_some("the command selects none, or skips them all");
-        self.usage_error.as_deref().or(by_choice)
+    pub(super) fn why_no_test_ran(&self) -> Option<String> {
+        if self.usage_error.is_some() {
+            return self.usage_error.clone();
+        }
+        if self.running.is_some() || !self.names_tests || self.has_run_tests {
+            return None;
+        }
+        let mut reason = "the command selects none, or skips them all".to_owned();
+        // With an unusual output format, this is the only sign of a broken plugin.
+        if self.attachments.are_silent()
+            && let Some(runner) = self.attachments.silent().first()
+        {
+            reason += &format!(". If it does run tests, the plugin for {runner} cannot see them");
+        }
+        Some(reason)
     }
 
     /// The results so far. If the run `has_failed`, a launch that is still running is to blame.
@@ -228,6 +241,7 @@ impl Agent for SuiteRunner {
                 program: Arc::clone(program),
                 prefix: String::new(),
                 reporting: self.reporting,
+                runners: Vec::new(),
                 harness: None,
                 scope: Scope::All,
             });
@@ -251,6 +265,7 @@ impl Agent for SuiteRunner {
             environment.retain(|(other, _)| other != name);
             environment.push(((*name).to_owned(), value.clone()));
         }
+        self.attachments.expect(&launch.runners);
         self.running = Some(Running::new(launch, &machine.supervisor.config));
         machine.supervisor.start(&mut machine.kernel, Purpose::Main, program)
     }
@@ -307,6 +322,9 @@ impl Agent for SuiteRunner {
         if let Some(open) = message.downcast_ref() {
             self.open_gate(machine, *open);
         }
+        if message.is::<WithoutPlugins>() {
+            self.forgo_plugins();
+        }
         if let Some(SetVariables(variables)) = message.downcast_ref() {
             self.variables.clone_from(variables);
         }
@@ -323,18 +341,25 @@ impl Agent for SuiteRunner {
     }
 
     fn on_line(&mut self, machine: &mut Machine, job: Job, _: Stream, line: &str) -> bool {
-        if let Some(running) = &mut self.running
-            && running.launch.reporting != Reporting::Plugin
-            && machine.supervisor.job(Purpose::Main) == Some(job)
-        {
-            if running.launch.scope == Scope::Listing {
-                running.listing.push(line.to_owned());
-                return true;
-            }
+        let Some(running) = &mut self.running else { return false };
+        if machine.supervisor.job(Purpose::Main) != Some(job) {
+            return false;
+        }
+        if running.launch.scope == Scope::Listing {
+            running.listing.push(line.to_owned());
+            return true;
+        }
+        if !matches!(self.mode, Mode::Plain) {
+            self.attachments.read_output(line);
+        }
+        if running.launch.reporting != Reporting::Plugin {
             running.console.read(line);
             if let Some((test, status)) = console::progress(line.trim()) {
                 self.contacts.on_status(test, &status);
             }
+        } else if self.attachments.are_silent() {
+            // If the plugin never attaches, only the output names the tests.
+            running.console.read(line);
         }
         false
     }
@@ -342,9 +367,12 @@ impl Agent for SuiteRunner {
     fn on_assertion(&mut self, line: &str) {
         let Some(running) = &mut self.running else { return };
         let Some(report) = Report::parse(line) else {
-            self.web_events.extend(web::event(line));
+            if !self.attachments.read_greeting(line) {
+                self.web_events.extend(web::event(line));
+            }
             return;
         };
+        self.attachments.note_report();
         running.has_collected |= report.event == PluginEvent::Collected;
         if let Some(status) = report.status() {
             self.contacts.on_status(&report.test, &status);
@@ -356,7 +384,10 @@ impl Agent for SuiteRunner {
     }
 
     fn on_exit(&mut self, machine: &mut Machine, exited: &Exited) {
-        let Some(running) = self.running.take() else { return };
+        let Some(mut running) = self.running.take() else { return };
+        if self.attachments.have_all_failed() {
+            running.launch.reporting = Reporting::Unknown;
+        }
         match running.launch.scope {
             Scope::Listing => self.queue_listed(machine, &running, exited),
             Scope::Recheck => self.acquit(&running.tests()),

@@ -4,6 +4,7 @@ use std::sync::Arc;
 
 use protosim_cluster::config::{Program, Secrets};
 use protosim_cluster::scenario::Order;
+use protosim_engine::run::RunnerVersion;
 use serde::{Deserialize, Serialize};
 
 use super::harness::{Harness, UNSTABLE_OPTIONS};
@@ -31,6 +32,8 @@ pub struct Launch {
     pub prefix: String,
     /// How it reports them.
     pub reporting: Reporting,
+    /// The test runners that the command names, if it reports through their plugins.
+    pub runners: Vec<RunnerVersion>,
     /// How to list them and start one alone, if that is known.
     pub harness: Option<Harness>,
     /// Which of them it runs.

@@ -9,7 +9,7 @@
 //!
 //! `protosim test` also runs single tests: a plugin asks before each one, and a compiled `harness`
 //! starts it alone. The `inventory` notes what each test uses, and `native` has the commands with
-//! which a user runs some of them.
+//! which a user runs some of them. `attachment` notices a plugin that has failed to attach.
 //!
 //! The calm run shows which tests reach which servers, from their `contacts`. `targeting` uses
 //! that to choose the tests of a seed, through the plugin for `pytest`, and to time its faults.
@@ -20,6 +20,7 @@
 //! `control` is the HTTP server, and `injection` carries out each `fault_request`. `workload`
 //! connects these to the phases of a run, and `real_run` reads the results of one on Docker.
 
+mod attachment;
 mod client;
 mod console;
 mod contacts;

@@ -41,6 +41,7 @@ pub(super) fn event(line: &str) -> Option<Event> {
         Report::Response { .. } => "gets a response from its application",
         Report::Statement { .. } => "executes a statement in SQLite",
         Report::Problem { .. } => "cannot record a request",
+        Report::Unsupported(_) => "imports a library that its plugin cannot patch",
         Report::Error { .. } | Report::Origin(_) | Report::Serving => return None,
     };
     Some(Event::Reported { text: text.to_owned(), data: Arc::new(report) })

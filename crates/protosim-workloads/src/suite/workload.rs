@@ -16,13 +16,15 @@ use protosim_cluster::workload::{Coordinator, Due, Gate, Judgement, Workload};
 use protosim_cluster::{Cluster, Run, Simulation, World};
 use protosim_engine::engine::{NodeSet, Span, Time};
 use protosim_engine::run::{
-    Finding, FindingKind, Outcome, PropertyResult, PropertyStatus, TestCounts,
+    Finding, FindingKind, Outcome, PropertyResult, PropertyStatus, TestCounts, UnattachedPlugin,
 };
 use protosim_engine::scenario::source_location::Path;
 use protosim_engine::scenario::validate::Validation;
 use serde_json::Value;
 
-use super::client::{Begin, OpenGate, Resume, SUITE_PASSES, SetVariables, SuiteRunner};
+use super::client::{
+    Begin, OpenGate, Resume, SUITE_PASSES, SetVariables, SuiteRunner, WithoutPlugins,
+};
 use super::failure::Exposure;
 use super::injection::Injector;
 use super::launch::{Launch, Reporting};
@@ -88,6 +90,14 @@ impl Workload for Suite {
             runner.exposure = Exposure::Faults;
         }
         Some(Box::new(runner))
+    }
+
+    fn second_boot(&self, world: &World) -> Option<NodeCommand> {
+        let runner = runners(self.config.clients_of(NAME), world).next()?;
+        if self.config.load.boots_runner && runner.attachments.have_all_failed() {
+            return Some(NodeCommand::Message(Arc::new(WithoutPlugins)));
+        }
+        None
     }
 
     fn gate(&self, world: &World) -> Option<Gate> {
@@ -303,6 +313,8 @@ impl Coordinator for SuiteRun {
         let mut tests = Vec::new();
         for runner in runners(self.clients, simulation.world()) {
             tests.extend(runner.tests(simulation.has_violation()));
+            let unattached = runner.attachments.failed().into_iter().map(UnattachedPlugin::Tests);
+            judgement.unattached_plugins.extend(unattached);
             // A single test may skip itself under some schedules.
             if self.test.is_none()
                 && let Some(reason) = runner.why_no_test_ran()

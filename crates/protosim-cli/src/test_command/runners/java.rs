@@ -8,6 +8,7 @@ use std::process::Command;
 
 use protosim_config::HostEnvironment;
 use protosim_diagnostic::Diagnostic;
+use protosim_engine::run::RunnerVersion;
 use protosim_plugins::{JUNIT_PLATFORM, JUNIT_SHARED, JUPITER_WARMUP, Source};
 use protosim_workloads::suite::{NativeRunner, Reporting};
 
@@ -63,6 +64,7 @@ fn plan(words: &[String], host: &HostEnvironment) -> Result<Plan, Diagnostic> {
     // The last class path wins.
     words.splice(main..main, ["-cp".to_owned(), class_path]);
     words.splice(1..1, JVM_OPTIONS.map(str::to_owned));
+    process.runners.push(RunnerVersion::named("JUnit Platform"));
     process.label = Some("junit".to_owned());
     Ok(Plan::new(vec![process], Reporting::Plugin).with_native(NativeRunner::Unfiltered))
 }

@@ -3,8 +3,11 @@
 //! Every Node.js process of the command loads the plugin, which recognizes the runner itself. All that
 //! precedes the first test, such as npm or a compiler, is simulated only once.
 
+use std::path::Path;
+
 use protosim_config::HostEnvironment;
 use protosim_diagnostic::Diagnostic;
+use protosim_engine::run::RunnerVersion;
 use protosim_harness::cli::print_diagnostic;
 use protosim_workloads::suite::{NativeRunner, Reporting};
 use serde_json::Value;
@@ -14,8 +17,20 @@ use crate::test_command::plan::{GUEST_DIRECTORY, Plan, Process};
 
 pub(super) const RUNNER: Runner = Runner { recognizes, plan };
 
-const PROGRAMS: [&str; 8] =
-    ["_mocha", "borp", "jest", "jest.js", "mocha", "mocha.js", "vitest", "vitest.mjs"];
+/// A test runner from npm.
+struct Package {
+    /// The name with which the runner's plugin says hello.
+    runner: &'static str,
+    /// The programs that start the runner. The first is also the name of its package.
+    programs: &'static [&'static str],
+}
+
+const PACKAGES: [Package; 4] = [
+    Package { runner: "borp", programs: &["borp"] },
+    Package { runner: "Jest", programs: &["jest", "jest.js"] },
+    Package { runner: "Mocha", programs: &["mocha", "mocha.js", "_mocha"] },
+    Package { runner: "Vitest", programs: &["vitest", "vitest.mjs"] },
+];
 
 /// Linters that scripts run beside the tests. They would often cost more than the whole search.
 const LINTERS: [&str; 5] = ["eslint", "jshint", "standard", "tsd", "xo"];
@@ -27,15 +42,35 @@ const FILTERS: [&str; 6] = ["-f", "-g", "-t", "--fgrep", "--grep", "--testNamePa
 const MAX_DEPTH: usize = 4;
 
 fn recognizes(words: &[String]) -> bool {
-    commands(words, 0).iter().any(|words| runs_tests(words))
+    commands(words, 0).iter().any(|words| !runners(words).is_empty())
 }
 
-fn runs_tests(words: &[String]) -> bool {
-    let is_built_in = mentions(words, &["node", "nodejs", "tsx"]) && mentions(words, &["--test"]);
+/// The test runners that one command or script names.
+fn runners(words: &[String]) -> Vec<RunnerVersion> {
+    let mut runners = Vec::new();
     // With its permission model, Node.js could not open the simulator's files.
-    let is_confined =
-        words.iter().any(|word| word.starts_with("--") && word.ends_with("-permission"));
-    (is_built_in || mentions(words, &PROGRAMS)) && !is_confined
+    if words.iter().any(|word| word.starts_with("--") && word.ends_with("-permission")) {
+        return runners;
+    }
+    if mentions(words, &["node", "nodejs", "tsx"]) && mentions(words, &["--test"]) {
+        runners.push(RunnerVersion::named("node --test"));
+    }
+    for Package { runner, programs } in PACKAGES {
+        if mentions(words, programs) {
+            let version = installed_version(programs[0]);
+            runners.push(RunnerVersion { runner: runner.to_owned(), version });
+        }
+    }
+    runners
+}
+
+/// The version of the package that Node.js would load in the current directory.
+fn installed_version(package: &str) -> Option<String> {
+    let manifest = Path::new("node_modules").join(package).join("package.json");
+    let directory = std::env::current_dir().ok()?;
+    let text = directory.ancestors().find_map(|path| std::fs::read(path.join(&manifest)).ok())?;
+    let manifest: Value = serde_json::from_slice(&text).ok()?;
+    Some(manifest["version"].as_str()?.to_owned())
 }
 
 /// A command, and all scripts of `package.json` that it starts.
@@ -64,6 +99,7 @@ fn plan(words: &[String], host: &HostEnvironment) -> Result<Plan, Diagnostic> {
     // Its timers would keep npm busy beside the tests, while it waits for the network.
     process.variables.insert("npm_config_update_notifier".to_owned(), "false".to_owned());
     let commands = commands(words, 0);
+    process.runners = commands.iter().flat_map(|words| runners(words)).collect();
     let mut linters = LINTERS.to_vec();
     linters.retain(|linter| commands.iter().any(|words| mentions(words, &[linter])));
     if !linters.is_empty() {

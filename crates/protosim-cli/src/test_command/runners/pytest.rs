@@ -2,6 +2,7 @@
 
 use protosim_config::HostEnvironment;
 use protosim_diagnostic::Diagnostic;
+use protosim_engine::run::RunnerVersion;
 use protosim_workloads::suite::{NativeRunner, Reporting, pytest};
 
 use super::{Runner, mentions};
@@ -12,7 +13,8 @@ pub(super) const RUNNER: Runner =
 
 fn plan(words: &[String], host: &HostEnvironment) -> Result<Plan, Diagnostic> {
     let variables = pytest::variables(&host.variables);
-    let process = Process { variables, ..Process::of(words, host) };
+    let runners = vec![RunnerVersion::named("pytest")];
+    let process = Process { variables, runners, ..Process::of(words, host) };
     let plan = Plan::new(vec![process], Reporting::Plugin).with_plugin(&protosim_plugins::PYTEST);
     Ok(plan.with_native(NativeRunner::Pytest(words.to_vec())))
 }

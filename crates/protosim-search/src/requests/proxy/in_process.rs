@@ -59,7 +59,7 @@ impl TrialProxy {
                     query.reply = Some((now, Reply { statement: query.statement.number, result }));
                 }
             }
-            Report::Request { .. } | Report::Response { .. } => {}
+            Report::Request { .. } | Report::Response { .. } | Report::Unsupported(_) => {}
         }
         false
     }

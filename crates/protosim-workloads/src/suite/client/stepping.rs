@@ -26,6 +26,11 @@ pub(in crate::suite) struct OpenGate {
     pub(in crate::suite) is_selected: bool,
 }
 
+/// The message that makes a new boot stop before the suite starts, because no plugin has attached
+/// in the first boot. All tests would otherwise run during the boot, where nothing varies.
+#[derive(Debug)]
+pub(in crate::suite) struct WithoutPlugins;
+
 /// The message that begins a run at a gate.
 #[derive(Debug)]
 pub(in crate::suite) enum Begin {
@@ -71,6 +76,14 @@ impl SuiteRunner {
         let has_plugin = launches.first().is_some_and(|first| first.reporting == Reporting::Plugin);
         let gate = (!has_plugin).then_some(Gate::Start);
         Self { mode: Mode::Seeking, gate, ..Self::new(launches, Reporting::Unknown) }
+    }
+
+    /// Treats the suite like the command of an unknown test runner.
+    pub(super) fn forgo_plugins(&mut self) {
+        self.gate = Some(Gate::Start);
+        for launch in &mut self.waiting {
+            launch.reporting = Reporting::Unknown;
+        }
     }
 
     pub(in crate::suite) fn gate(&self) -> Option<Gate> {
@@ -131,7 +144,9 @@ impl SuiteRunner {
         self.gate = None;
         self.has_started = false;
         self.progress_ns = machine.now;
+        let is_opaque = self.waiting.iter().any(|launch| launch.reporting == Reporting::Unknown);
         self.mode = match (begin, std::mem::take(&mut self.mode)) {
+            _ if is_opaque => Mode::Whole,
             (_, Mode::Selected(test)) => Mode::Single(test),
             (Begin::Run, _) => Mode::Whole,
             (Begin::Ordered(order), _) => self.reorder(order),

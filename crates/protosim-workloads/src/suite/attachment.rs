@@ -1,0 +1,191 @@
+//! Finds the test runners to which their plugin has failed to attach.
+//!
+//! A silent plugin is not enough evidence, because its runner may have rejected its configuration,
+//! or may have found no tests. A plugin is only blamed if it gives up by itself, or if the output
+//! of its runner counts tests that the plugin has not seen.
+
+use std::collections::BTreeMap;
+use std::sync::LazyLock;
+
+use protosim_engine::control_codes::without_escapes;
+use protosim_engine::run::RunnerVersion;
+use regex::RegexSet;
+use serde::Deserialize;
+
+/// For each runner, the line of its summary that counts at least one test.
+///
+/// Node.js counts a file that it cannot load as a failed test, so only its passes are evidence.
+const SUMMARY_LINES: [(&str, &str); 8] = [
+    ("pytest", r"^[= ]*[1-9]\d* (passed|failed)\b.* in \d"),
+    ("unittest", r"^Ran [1-9]\d* tests? in \d"),
+    ("Jest", r"^Tests: .*\b[1-9]\d* (passed|failed)"),
+    ("Vitest", r"^ +Tests +[1-9]\d* (passed|failed)"),
+    ("Mocha", r"^ +[1-9]\d* (passing|failing)\b"),
+    ("node --test", r"^[#ℹ] pass [1-9]"),
+    ("borp", r"^[#ℹ] pass [1-9]"),
+    ("JUnit Platform", r"^\[ +[1-9]\d* tests (successful|failed) +\]"),
+];
+
+static SUMMARIES: LazyLock<RegexSet> = LazyLock::new(|| {
+    RegexSet::new(SUMMARY_LINES.map(|(_, pattern)| pattern)).expect("the patterns are valid")
+});
+
+/// A report in which a plugin describes itself. It gets no answer.
+#[derive(Deserialize)]
+#[serde(tag = "event", rename_all = "lowercase")]
+enum Greeting {
+    Hello(RunnerVersion),
+    Unsupported(RunnerVersion),
+}
+
+#[derive(Clone, Debug, Default)]
+struct RunnerState {
+    version: Option<String>,
+    has_reported: bool,
+    has_given_up: bool,
+    has_printed_summary: bool,
+}
+
+/// What the plugins of one machine have said so far, and what their runners have printed.
+#[derive(Clone, Debug, Default)]
+pub(super) struct Attachments {
+    runners: BTreeMap<String, RunnerState>,
+    /// The runner that has said hello last. Runners take turns, so all further reports are its own.
+    current: Option<String>,
+    has_any_report: bool,
+}
+
+impl Attachments {
+    /// Adds the runners that a command names. Their plugins may never be loaded.
+    pub(super) fn expect(&mut self, runners: &[RunnerVersion]) {
+        for RunnerVersion { runner, version } in runners {
+            let state = RunnerState { version: version.clone(), ..RunnerState::default() };
+            self.runners.entry(runner.clone()).or_insert(state);
+        }
+    }
+
+    /// Reads a line of a plugin. Returns whether it was a greeting.
+    pub(super) fn read_greeting(&mut self, line: &str) -> bool {
+        let (RunnerVersion { runner, version }, gives_up) = match serde_json::from_str(line) {
+            Ok(Greeting::Hello(runner)) => (runner, false),
+            Ok(Greeting::Unsupported(runner)) => (runner, true),
+            Err(_) => return false,
+        };
+        let state = self.runners.entry(runner.clone()).or_default();
+        state.has_given_up |= gives_up;
+        if version.is_some() {
+            state.version = version;
+        }
+        self.current = Some(runner);
+        true
+    }
+
+    /// Notes that a plugin has reported on its tests.
+    pub(super) fn note_report(&mut self) {
+        self.has_any_report = true;
+        if let Some(state) = self.current.as_ref().and_then(|name| self.runners.get_mut(name)) {
+            state.has_reported = true;
+        }
+    }
+
+    /// Reads a line of the command's output.
+    pub(super) fn read_output(&mut self, line: &str) {
+        if self.runners.values().all(|state| state.has_reported) {
+            return;
+        }
+        for index in SUMMARIES.matches(&without_escapes(line)) {
+            if let Some(state) = self.runners.get_mut(SUMMARY_LINES[index].0) {
+                state.has_printed_summary = true;
+            }
+        }
+    }
+
+    /// Whether no plugin has reported on any test so far.
+    pub(super) const fn are_silent(&self) -> bool {
+        !self.has_any_report
+    }
+
+    /// Whether the tests run without any plugin.
+    pub(super) fn have_all_failed(&self) -> bool {
+        self.are_silent() && !self.failed().is_empty()
+    }
+
+    /// The runners to which their plugin has certainly not attached.
+    pub(super) fn failed(&self) -> Vec<RunnerVersion> {
+        self.select(|state| state.has_given_up || state.has_printed_summary && !state.has_reported)
+    }
+
+    /// The runners whose plugin has not reported on any test, for whatever reason.
+    pub(super) fn silent(&self) -> Vec<RunnerVersion> {
+        self.select(|state| !state.has_reported)
+    }
+
+    fn select(&self, is_selected: fn(&RunnerState) -> bool) -> Vec<RunnerVersion> {
+        let mut selected = Vec::new();
+        for (runner, state) in &self.runners {
+            if is_selected(state) {
+                let version = state.version.clone();
+                selected.push(RunnerVersion { runner: runner.clone(), version });
+            }
+        }
+        selected
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    fn greet(attachments: &mut Attachments, event: &str, runner: &str) {
+        let line = format!(r#"{{"event": "{event}", "runner": "{runner}", "version": "1.2"}}"#);
+        assert!(attachments.read_greeting(&line));
+    }
+
+    fn blamed(attachments: &Attachments) -> Vec<String> {
+        attachments.failed().iter().map(ToString::to_string).collect()
+    }
+
+    #[test]
+    fn silent_plugin_is_blamed_only_if_its_runner_counts_tests() {
+        for (runner, without_tests, with_tests) in [
+            ("pytest", "=== 1 error in 0.01s ===", "=== 1 failed, 2 passed in 0.01s ==="),
+            ("unittest", "Ran 0 tests in 0.000s", "Ran 1 test in 0.000s"),
+            ("Jest", "Tests:       0 total", "Tests:       1 skipped, 10 passed, 11 total"),
+            ("Vitest", "      Tests  no tests", "\x1b[2m      Tests \x1b[22m 3 passed (3)"),
+            ("Mocha", "  0 passing (1ms)", "  2 failing"),
+            ("node --test", "# fail 1", "# pass 2"),
+            ("borp", "ℹ pass 0", "ℹ pass 2"),
+            ("JUnit Platform", "[   0 tests failed   ]", "[   3 tests successful   ]"),
+        ] {
+            let mut attachments = Attachments::default();
+            greet(&mut attachments, "hello", runner);
+            attachments.read_output(without_tests);
+            assert!(!attachments.have_all_failed(), "{without_tests}");
+            attachments.read_output(with_tests);
+            assert_eq!(blamed(&attachments), [format!("{runner} 1.2")]);
+        }
+    }
+
+    #[test]
+    fn plugin_that_gives_up_is_blamed_without_any_output() {
+        let mut attachments = Attachments::default();
+        greet(&mut attachments, "unsupported", "Mocha");
+        assert_eq!(blamed(&attachments), ["Mocha 1.2"]);
+    }
+
+    #[test]
+    fn reports_of_one_runner_do_not_excuse_another_one() {
+        let mut attachments = Attachments::default();
+        attachments.expect(&[RunnerVersion::named("Jest"), RunnerVersion::named("Mocha")]);
+        greet(&mut attachments, "hello", "Jest");
+        attachments.note_report();
+        attachments.read_output("Tests:       1 passed, 1 total");
+        // A test may print the output of any runner.
+        attachments.read_output("Ran 1 test in 0.000s");
+        assert!(blamed(&attachments).is_empty());
+
+        attachments.read_output("  1 passing (1ms)");
+        assert_eq!(blamed(&attachments), ["Mocha"]);
+        assert!(!attachments.have_all_failed());
+    }
+}
