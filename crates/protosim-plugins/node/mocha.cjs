@@ -1,75 +1,89 @@
-// Mocha.
+// Mocha loads this file through its option `--require`, in the process that runs the tests.
 
 "use strict";
 
-const { afterLoad, wrap } = require("./patch.cjs");
+const { unsupported } = require("./channel.cjs");
+const { runningPackage } = require("./package.cjs");
+const { hasMethods, wrap } = require("./patch.cjs");
+const { silenceChildren } = require("./register.cjs");
 const reporter = require("./reporter.cjs");
-
-const FORCED_OPTIONS = { bail: false, failZero: false, parallel: false, watch: false };
 
 // A test that a hook adds later cannot run without that hook, and so counts as a part of its group.
 const declared = new WeakSet();
 
-function install(silenceChildren) {
-  afterLoad(/\/mocha\/lib\/cli\/run\.js$/, ({ exports }) => {
-    wrap(exports, "handler", (handler, options) => handler(Object.assign(options, FORCED_OPTIONS)));
-  });
-  afterLoad(/\/mocha\/lib\/mocha\.js$/, ({ exports }) => {
-    hookRunner(exports);
-    // No earlier: given options for Node.js, `mocha` leaves the tests to a child process.
-    wrap(exports.prototype, "ui", (ui, ...args) => {
-      silenceChildren();
-      return ui(...args);
-    });
-  });
-}
+// For each runner, whether a title passes `--grep`, `--fgrep` and `--invert`.
+const titleFilters = new WeakMap();
 
-function hookRunner({ Runner, Suite, Test }) {
+function install() {
+  silenceChildren();
+  const { directory, version } = runningPackage("mocha");
+  const { Runner, Suite, Test } = require(directory);
+  const isSupported =
+    hasMethods(Runner?.prototype, ["grep", "on", "run"]) &&
+    hasMethods(Suite?.prototype, ["bail"]) &&
+    hasMethods(Test?.prototype, ["fullTitle", "isPending", "retries"]);
+  if (!isSupported) {
+    unsupported("Mocha", version);
+    return;
+  }
+
   // Suites and tests can ask for these themselves. Without an argument, they are getters.
   wrap(Suite.prototype, "bail", (bail, ...args) => (args.length > 0 ? bail(false) : false));
   wrap(Test.prototype, "retries", (retries, ...args) => (args.length > 0 ? retries(0) : 0));
 
-  wrap(Runner.prototype, "runSuite", function (runSuite, suite, done) {
-    // By now, Mocha has applied `only`.
-    if (suite === this.suite) select(this, suite);
-    return runSuite(suite, done);
+  wrap(Runner.prototype, "grep", function (grep, pattern, invert) {
+    titleFilters.set(this, (title) => pattern.test(title) !== Boolean(invert));
+    return grep(pattern, invert);
   });
-
-  // Runs all `beforeEach` hooks of a test.
-  wrap(Runner.prototype, "hookDown", function (hookDown, name, done) {
-    if (declared.has(this.test)) reporter.start(this.test, fileOf(this.test), titlesOf(this.test));
-    return hookDown(name, done);
-  });
-
-  // Runs all `afterEach` hooks, however the test ended.
-  wrap(Runner.prototype, "hookUp", function (hookUp, name, done) {
-    const skipped = this.test?.isPending();
-    hookUp(name, (...args) => {
-      reporter.finish({ skipped });
-      done(...args);
-    });
-  });
-
+  // Mocha has only one reporter, which must stay the user's. Any later runner belongs to a test.
+  let isListening = false;
   wrap(Runner.prototype, "run", function (run, ...args) {
-    this.on("fail", (runnable, error) => {
-      reporter.fail(fileOf(runnable), titlesOf(runnable.parent), [error]);
-    });
+    if (!isListening) listen(this);
+    isListening = true;
     return run(...args);
   });
 }
 
+/** Subscribes to the events that Mocha offers to reporters. */
+function listen(runner) {
+  // Mocha 5 applies `--bail` before it loads this file.
+  runner.suite.bail(false);
+
+  // `test end` precedes the `afterEach` hooks, so a test lasts until something else begins.
+  let current = null;
+  function finishCurrent() {
+    reporter.finish({ skipped: current?.isPending() });
+    current = null;
+  }
+
+  // By now, Mocha has applied `only`.
+  runner.on("start", () => select(runner.suite, titleFilters.get(runner) ?? (() => true)));
+  runner.on("test", (test) => {
+    finishCurrent();
+    current = test;
+    if (declared.has(test)) reporter.start(test, fileOf(test), titlesOf(test));
+  });
+  runner.on("hook", (hook) => {
+    if (hook.title.startsWith('"after all"')) finishCurrent();
+  });
+  for (const event of ["suite", "suite end", "end"]) runner.on(event, finishCurrent);
+  runner.on("fail", (runnable, error) => {
+    reporter.fail(fileOf(runnable), titlesOf(runnable.parent), [error]);
+  });
+}
+
 /** Sorts the tests, and removes the unwanted ones. A suite without any runs no hooks. */
-function select(runner, suite) {
+function select(suite, passesFilter) {
   for (const children of [suite.tests, suite.suites]) {
     reporter.collected()?.sort(children, (node) => reporter.nameOf(fileOf(node), titlesOf(node)));
   }
   suite.tests = suite.tests.filter((test) => {
-    if (runner._grep.test(test.fullTitle()) === Boolean(runner._invert)) return false;
+    if (!passesFilter(test.fullTitle())) return false;
     if (test.isPending()) return reporter.runsAll();
     declared.add(test);
     return reporter.wants(test, fileOf(test), titlesOf(test));
   });
-  for (const child of suite.suites) select(runner, child);
+  for (const child of suite.suites) select(child, passesFilter);
 }
 
 function titlesOf(node) {
@@ -81,4 +95,4 @@ function fileOf(node) {
   return node ? node.file || fileOf(node.parent) : process.cwd();
 }
 
-module.exports = { install };
+install();

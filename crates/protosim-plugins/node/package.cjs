@@ -3,12 +3,13 @@
 "use strict";
 
 const { existsSync, readFileSync, realpathSync } = require("fs");
-const { dirname, join } = require("path");
+const { dirname, join, resolve } = require("path");
 
 /** Returns the `directory` and the `version` of the main script's package, if it has this name. */
 function runningPackage(name) {
+  const path = resolve(process.argv[1]);
   // npm starts a link in `.bin`.
-  const script = existsSync(process.argv[1]) ? realpathSync(process.argv[1]) : process.argv[1];
+  const script = existsSync(path) ? realpathSync(path) : path;
   for (let directory = dirname(script); directory !== "/"; directory = dirname(directory)) {
     const file = join(directory, "package.json");
     if (!existsSync(file)) continue;

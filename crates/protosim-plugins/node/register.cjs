@@ -21,6 +21,17 @@ function packageOf(script) {
   return /.*\/node_modules\/(?:\.bin\/)?([^/]+)/.exec(script)?.[1];
 }
 
+/** The last value of an option wins, also over the configuration file. */
+function addMochaOptions(version) {
+  const options = ["--require", require.resolve("./mocha.cjs")];
+  // Older versions would reject these.
+  if (Number.parseInt(version, 10) >= 8) {
+    options.push("--no-fail-zero", "--no-parallel", "--no-watch");
+  }
+  const end = process.argv.indexOf("--");
+  process.argv.splice(end < 0 ? process.argv.length : end, 0, ...options);
+}
+
 function register() {
   if (process.env[PARENT] === "tests") return;
   if (process.env[PARENT] === "vitest") {
@@ -42,9 +53,11 @@ function register() {
   } else if (/\/jest(\.js)?$/.test(script)) {
     hello("Jest", runningPackage("jest").version);
     require("./jest.cjs").install(silenceChildren);
-  } else if (/\/(_?mocha|mocha\/lib\/cli(\/cli)?)(\.js)?$/.test(script)) {
-    hello("Mocha", runningPackage("mocha").version);
-    require("./mocha.cjs").install(silenceChildren);
+  } else if (/\/_?mocha(\.js)?$/.test(script)) {
+    const { version } = runningPackage("mocha");
+    hello("Mocha", version);
+    // A script of the project may have the same name, and other options.
+    if (version !== undefined) addMochaOptions(version);
   } else if (/\/vitest(\.mjs|\/dist\/cli\.js)?$/.test(script)) {
     hello("Vitest", runningPackage("vitest").version);
     process.env[PARENT] = "vitest";
@@ -55,3 +68,5 @@ function register() {
 }
 
 register();
+
+module.exports = { silenceChildren };
