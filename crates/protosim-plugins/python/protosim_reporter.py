@@ -74,15 +74,15 @@ def write_report(**report):
     write(CHANNEL, dumps(report, ensure_ascii=False).encode(errors="replace") + b"\n")
 
 
-def hello(runner, version):
-    write_report(event="hello", runner=runner, version=version)
+def greet(event, runner, version):
+    write_report(event=event, runner=runner, version=version)
 
 
 def pytest_addoption():
     """pytest calls this hook as soon as it loads this module, even if it never loads the plugin."""
     import pytest
 
-    hello("pytest", pytest.__version__)
+    greet("hello", "pytest", pytest.__version__)
 
 
 def send(event, test="", **details):

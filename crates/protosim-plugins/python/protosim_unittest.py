@@ -1,6 +1,12 @@
-"""Runs `unittest`, reports each test to protosim, and lets it choose which ones run."""
+"""Runs `unittest`, reports each test to protosim, and lets it choose which ones run.
+
+The arguments are those that Python would have got: `-m unittest ...`, or else `-m MODULE ...` or
+`SCRIPT ...` for a module that calls `unittest.main()`.
+"""
 
 import gc
+import os
+import runpy
 import sys
 import unittest
 from collections import Counter
@@ -8,10 +14,17 @@ from copy import copy
 
 import protosim_reporter as reporter
 
+VERSION = sys.version.split()[0]
+
+# The exit code with which Python 3.12 and later report that no test has run.
+NO_TESTS = 5
+
 # By `id`, because a class that two modules import yields tests that are equal.
 names = {}
 listed_names = {}
 occurrences = Counter()
+
+is_first_program = True
 
 
 def unique_name(test):
@@ -111,7 +124,8 @@ class Result(unittest.TextTestResult):
     def addSubTest(self, test, subtest, error):
         super().addSubTest(test, subtest, error)
         if error is not None:
-            self.fail(test, self._exc_info_to_string(error, test))
+            is_failure = issubclass(error[0], test.failureException)
+            self.fail(test, (self.failures if is_failure else self.errors)[-1][1])
 
     def addUnexpectedSuccess(self, test):
         super().addUnexpectedSuccess(test)
@@ -140,6 +154,46 @@ class Runner(unittest.TextTestRunner):
             return super().run(suite)
 
 
+class Program(unittest.TestProgram):
+    """Takes the place of `unittest.main`."""
+
+    def runTests(self):
+        global is_first_program
+        # A later call may come from a test, which expects its failures.
+        if not is_first_program:
+            return super().runTests()
+        is_first_program = False
+        has_own_runner = self.testRunner not in (None, unittest.TextTestRunner)
+        if has_own_runner or not hasattr(unittest.TestSuite(), "_tests"):
+            reporter.greet("unsupported", "unittest", VERSION)
+            return super().runTests()
+
+        self.testRunner = Runner
+        try:
+            super().runTests()
+        except SystemExit as error:
+            # The simulator gives such a run no verdict, which is more accurate than a failure.
+            if error.code == NO_TESTS:
+                sys.exit(0)
+            raise
+
+
+def main():
+    reporter.greet("hello", "unittest", VERSION)
+    unittest.main = Program
+    if sys.argv[1:3] == ["-m", "unittest"]:
+        sys.argv = ["python -m unittest", *sys.argv[3:]]
+        Program(module=None)
+    elif sys.argv[1] == "-m":
+        del sys.argv[:2]
+        runpy.run_module(sys.argv[0], run_name="__main__", alter_sys=True)
+    else:
+        del sys.argv[0]
+        # A script imports from its own directory, and not from the current one.
+        if not getattr(sys.flags, "safe_path", False):
+            sys.path[0] = os.path.dirname(os.path.realpath(sys.argv[0]))
+        runpy.run_path(os.path.abspath(sys.argv[0]), run_name="__main__")
+
+
 if __name__ == "__main__":
-    reporter.hello("unittest", sys.version.split()[0])
-    unittest.main(module=None, testRunner=Runner)
+    main()

@@ -20,6 +20,8 @@ pub enum NativeRunner {
     Pytest(Vec<String>),
     /// `python -m unittest`.
     Unittest(Vec<String>),
+    /// A module that calls `unittest.main()`. The words end with that module.
+    UnittestMain(Vec<String>),
     /// `go test`.
     Go(Vec<String>),
     /// An executable with GoogleTest.
@@ -37,7 +39,7 @@ pub enum NativeRunner {
 impl NativeRunner {
     pub(super) const fn reordering(&self) -> Reordering {
         match self {
-            Self::Pytest(_) | Self::Unittest(_) => Reordering::Listed,
+            Self::Pytest(_) | Self::Unittest(_) | Self::UnittestMain(_) => Reordering::Listed,
             Self::Go(_) | Self::GoogleTest(_) => Reordering::Shuffled,
             Self::Cargo(_) => Reordering::Reshuffled,
             Self::Node(_) | Self::Maven(_) | Self::Unfiltered => Reordering::Grouped,
@@ -50,6 +52,7 @@ impl NativeRunner {
         let words = match self {
             Self::Pytest(words) => pytest(words, order, &|path| Path::new(path).exists())?,
             Self::Unittest(words) => unittest(words, order)?,
+            Self::UnittestMain(words) => unittest_main(words, order)?,
             Self::Go(words) => go(words, order),
             Self::GoogleTest(words) => {
                 let mut words = words.clone();
@@ -107,6 +110,15 @@ fn unittest(words: &[String], order: &Order) -> Option<Vec<String>> {
         return None;
     }
     Some([&words[..=module], &sequence(order)].concat())
+}
+
+/// Such a module finds only its own tests, by their names within it.
+fn unittest_main(words: &[String], order: &Order) -> Option<Vec<String>> {
+    let mut command = words.to_vec();
+    for test in sequence(order) {
+        command.push(test.strip_prefix("__main__.")?.to_owned());
+    }
+    Some(command)
 }
 
 fn go(words: &[String], order: &Order) -> Vec<String> {

@@ -1,4 +1,9 @@
-//! `python -m unittest`: the plugin takes the place of that module, and calls it.
+//! `python -m unittest`, and a script or module that calls `unittest.main()`.
+//!
+//! Python runs the plugin instead, which replaces `unittest.main` and then runs the user's program.
+
+use std::fs;
+use std::ops::Range;
 
 use protosim_config::HostEnvironment;
 use protosim_diagnostic::Diagnostic;
@@ -6,21 +11,58 @@ use protosim_engine::run::RunnerVersion;
 use protosim_workloads::suite::{NativeRunner, Reporting, pytest};
 
 use super::Runner;
-use crate::test_command::plan::{Plan, Process};
+use crate::test_command::plan::{Plan, Process, file_name};
 
-pub(super) const RUNNER: Runner = Runner { recognizes: |words| position(words).is_some(), plan };
+pub(super) const RUNNER: Runner = Runner { recognizes: |words| program(words).is_some(), plan };
 
-fn position(words: &[String]) -> Option<usize> {
-    words.windows(2).position(|pair| pair == ["-m", "unittest"])
+/// The options of Python whose value is the next word.
+const TAKES_VALUE: [&str; 2] = ["-W", "-X"];
+
+/// The words that name the program which starts `unittest`: a script, or `-m` and a module.
+fn program(words: &[String]) -> Option<Range<usize>> {
+    if let Some(start) = words.windows(2).position(|pair| pair == ["-m", "unittest"]) {
+        return Some(start..start + 2);
+    }
+
+    let python = words.iter().position(|word| file_name(word).starts_with("python"))?;
+    let mut start = python + 1;
+    while let Some(option) = words.get(start).filter(|word| word.starts_with('-') && *word != "-m")
+    {
+        // With `-E` or `-I`, Python would ignore the variable that lets it find the plugin.
+        if option == "-E" || option == "-I" {
+            return None;
+        }
+        start += if TAKES_VALUE.contains(&option.as_str()) { 2 } else { 1 };
+    }
+    let (file, length) = match words.get(start..)? {
+        [option, module, ..] if option == "-m" => (format!("{}.py", module.replace('.', "/")), 2),
+        [script, ..] => (script.clone(), 1),
+        [] => return None,
+    };
+    let source = fs::read_to_string(file).ok()?;
+    calls_main(&source).then_some(start..start + length)
+}
+
+fn calls_main(source: &str) -> bool {
+    source.lines().any(|line| {
+        let code = line.split('#').next().unwrap_or_default();
+        let imported = code.strip_prefix("from unittest import ").unwrap_or_default();
+        code.contains("unittest.main(") || imported.split(',').any(|name| name.trim() == "main")
+    })
 }
 
 fn plan(words: &[String], host: &HostEnvironment) -> Result<Plan, Diagnostic> {
+    let Range { start, end } = program(words).expect("it was recognized");
     let mut process = Process::of(words, host);
-    let module = position(words).expect("it was recognized") + 1;
-    "protosim_unittest".clone_into(&mut process.words[module]);
+    process.words.splice(start..start, ["-m", "protosim_unittest"].map(str::to_owned));
     process.runners.push(RunnerVersion::named("unittest"));
     // The plugins for Python are installed in the same directory.
     process.variables.extend(pytest::variables(&host.variables).remove_entry("PYTHONPATH"));
+    let native = if words[end - 1] == "unittest" {
+        NativeRunner::Unittest(words.to_vec())
+    } else {
+        NativeRunner::UnittestMain(words[..end].to_vec())
+    };
     let plan = Plan::new(vec![process], Reporting::Plugin).with_plugin(&protosim_plugins::UNITTEST);
-    Ok(plan.with_native(NativeRunner::Unittest(words.to_vec())))
+    Ok(plan.with_native(native))
 }
