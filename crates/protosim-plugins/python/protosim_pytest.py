@@ -44,12 +44,26 @@ def statement_range(line, source, assertion=False, astnode=None):
     """Goes by indentation. Parsing each file of a traceback would take most of a failing run."""
     if line >= len(source.lines):
         raise SyntaxError("the source is shorter than its code")
+    indentation = indentation_of(source.lines[line])
     end = line + 1
-    deeper = " " * (len(source.lines[line]) - len(source.lines[line].lstrip()) + 1)
-    if not source.lines[line].endswith(":"):
-        while end < len(source.lines) and source.lines[end].startswith(deeper):
-            end += 1
+    while end < len(source.lines) and continues(*source.lines[end - 1 : end + 1], indentation):
+        indentation = min(indentation, indentation_of(source.lines[end]))
+        end += 1
     return astnode, line, end
+
+
+def continues(previous, line, indentation):
+    """Whether a line belongs to the same statement as the previous one."""
+    previous = previous.rstrip()
+    # A colon begins a block. In a dictionary or a lambda, it rarely ends a line.
+    if previous.endswith(":") or not line.strip():
+        return False
+    closes_bracket = line.lstrip().startswith((")", "]", "}"))
+    return closes_bracket or previous.endswith((",", "\\")) or indentation_of(line) > indentation
+
+
+def indentation_of(line):
+    return len(line) - len(line.lstrip())
 
 
 with suppress(KeyError):
