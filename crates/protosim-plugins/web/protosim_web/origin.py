@@ -68,7 +68,10 @@ def is_plumbing(frame):
     """Whether it only passes the call on."""
     path = frame.f_code.co_filename
     is_standard = path.startswith(STANDARD_LIBRARY) and "-packages/" not in path
-    is_library = is_standard or path.startswith("<") or any(f"/{name}/" in path for name in PLUMBING)
+    # The project's own directory, or one above it, may have the name of such a package.
+    inner = path[len(PROJECT) - 1 :] if path.startswith(PROJECT) else path
+    is_listed = any(f"/{name}/" in inner for name in PLUMBING)
+    is_library = is_standard or path.startswith("<") or is_listed
     return is_library or "super(" in code_of(frame)
 
 
