@@ -41,6 +41,7 @@ mod maelstrom;
 mod mocks;
 mod only_faults;
 mod places;
+mod plugins;
 mod properties;
 mod pulls;
 mod questions;
