@@ -1,10 +1,10 @@
 #!/usr/bin/env python3
-"""Generates the reference of keys, commands, faults and properties in docs/reference.
+"""Generates the reference of keys, commands, faults, properties and test runners in docs/reference.
 
 Keys and faults come from `protosim schema`, and commands from `--help`. Properties come from the
-string constants whose doc comment starts with "Violated when". The pages are committed so that they
-can be read on GitHub, and CI fails if they are out of date. Whatever stability.md does not list is
-marked as experimental.
+string constants whose doc comment starts with "Violated when". Test runners come from
+supported.toml. The pages are committed so that they can be read on GitHub, and CI fails if they are
+out of date. Whatever stability.md does not list is marked as experimental.
 """
 
 import argparse
@@ -12,6 +12,7 @@ import json
 import re
 import subprocess
 import sys
+import tomllib
 from collections import Counter, defaultdict
 from pathlib import Path
 from typing import NamedTuple
@@ -179,6 +180,29 @@ The first line of a failure names the property that was violated. You can also
         yield table(("Property", "Violated when"), declared)
 
 
+def supported():
+    sections = tomllib.loads((ROOT / "crates/protosim-plugins/supported.toml").read_text())
+    tests = (ROOT / "crates/protosim-cli/tests/programs/supported.rs").read_text()
+    yield "# Supported runners and frameworks"
+    yield """\
+These tables come from [`supported.toml`](../../crates/protosim-plugins/supported.toml). A nightly
+job tests the oldest and the newest version in each row, and also the latest release that it can
+install. Other versions often work too. If one does not,
+[the summary says so](../guides/flaky-tests.md#if-a-plugin-does-not-attach)."""
+    headings = {
+        "runners": "Test runners, for [`protosim test`](../guides/flaky-tests.md)",
+        "frameworks": "Web frameworks, for [`--web-races`](../guides/web-races.md)",
+    }
+    for section, entries in sections.items():
+        rows = []
+        for key, entry in entries.items():
+            if f")]\nfn {key}() {{" not in tests:
+                sys.exit(f"supported.toml promises `{key}`, but supported.rs has no such test")
+            rows.append((entry["name"], entry["oldest"], entry["newest"]))
+        yield f"## {headings[section]}"
+        yield table(("Name", "Oldest", "Newest"), rows)
+
+
 class Help(NamedTuple):
     command: str
     about: str
@@ -256,6 +280,7 @@ def main():
         "commands.md": commands(protosim),
         "faults.md": faults(schema),
         "properties.md": properties(),
+        "supported.md": supported(),
     }
     for name, (title, *blocks) in pages.items():
         page = ROOT / "docs/reference" / name

@@ -59,6 +59,7 @@ mod starts;
 mod store;
 mod suites;
 mod support;
+mod supported;
 mod targeting;
 mod templates;
 mod test_command;

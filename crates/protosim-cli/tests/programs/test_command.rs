@@ -212,36 +212,6 @@ fn mistakes_in_the_command_have_a_remedy() {
     project.run("sweep --within 1s").has(exit::BAD_INPUT, &["only to `protosim test`"]);
 }
 
-/// Checks a project with a stable test, a `broken` one, and one that tosses a `coin`. With the
-/// arguments `nothing`, its command selects no test.
-#[track_caller]
-fn check_runner(project: &Project, command: &str, [broken, coin]: [&str; 2], nothing: &str) {
-    let list = "find . -type f ! -path './target/cache/*' ! -path './target/protosim/*' ! -path './target/debug/*' ! -path './target/.*' ! -name '.p*'";
-    let files = project.shell(list).text;
-    let broken = format!("always fails   {broken}: ");
-    let coin = format!("randomness     {coin} fails");
-    test(project, 12, command)
-        .has(exit::SAFETY, &["without delays", "searched  ", &broken, &coin])
-        .lacks("another process");
-    project.run("replay latest --exact").has(exit::SAFETY, &["as recorded"]);
-    test(project, 1, &format!("{command} {nothing}")).has(exit::UNKNOWN, &["no test ran"]);
-    assert_eq!(project.shell(list).text, files);
-}
-
-#[test_kind::needs(pytest)]
-fn runner_pytest() {
-    let project = Project::empty("project");
-    project.write(
-        "test_a.py",
-        "import random\ndef test_fine(): pass\ndef test_broken(): assert False\n\
-         def test_coin(): assert random.random() < 0.5",
-    );
-    let names = ["test_a.py::test_broken", "test_a.py::test_coin"];
-    check_runner(&project, "/usr/bin/python3 -m pytest -q", names, "-k nothing");
-    test(&project, 1, "/usr/bin/python3 -m pytest --typo")
-        .has(exit::UNKNOWN, &["no test ran", "unrecognized arguments: --typo"]);
-}
-
 #[test_kind::needs(pytest)]
 fn pytest_always_runs_its_exit_handlers_and_sometimes_its_destructors() {
     let failures = |at_exit: &str| {
@@ -279,18 +249,6 @@ fn attempt_that_pytest_reruns_is_a_failure() {
     test(&project, 1, "/usr/bin/python3 -m pytest -q").has(exit::SAFETY, &["test_retried` fails"]);
 }
 
-#[test_kind::slow]
-fn runner_unittest() {
-    let project = Project::empty("project");
-    project.write(
-        "test_a.py",
-        "import random, unittest\nclass A(unittest.TestCase):\n def test_fine(self): pass\n \
-         def test_broken(self): assert False\n def test_coin(self): assert random.random() < 0.5",
-    );
-    let names = ["test_a.A.test_broken", "test_a.A.test_coin"];
-    check_runner(&project, "/usr/bin/python3 -m unittest", names, "-k nothing");
-}
-
 #[test_kind::needs(pytest)]
 fn report_shows_the_exception_that_has_ended_a_thread() {
     let project = Project::empty("project");
@@ -303,91 +261,6 @@ fn report_shows_the_exception_that_has_ended_a_thread() {
         .has(exit::SAFETY, &["a thread has died", "ZeroDivisionError"]);
 }
 
-#[test_kind::needs(gtest)]
-fn runner_google_test() {
-    let project = Project::empty("project");
-    project.write(
-        "a.cc",
-        "#include <gtest/gtest.h>\n#include <sys/random.h>
-        TEST(A, Fine) {} TEST(A, Broken) { FAIL(); }
-        TEST(A, Coin) { char byte; getrandom(&byte, 1, 0); EXPECT_TRUE(byte & 1); }",
-    );
-    project.shell("c++ a.cc -lgtest -lgtest_main").exits(exit::OK);
-    check_runner(&project, "./a.out", ["A.Broken", "A.Coin"], "--gtest_filter=nothing");
-}
-
-#[test_kind::needs(cmake)]
-fn runner_ctest() {
-    let project = Project::empty("project");
-    project.write("coin", "test $(od -An -N1 -tu1 /dev/urandom) -lt $LIMIT");
-    project.write(
-        "CTestTestfile.cmake",
-        "add_test(fine.1 false)\nset_tests_properties(fine.1 PROPERTIES WILL_FAIL ON)\n\
-         add_test(broken false)\n\
-         add_test(coin sh coin)\nset_tests_properties(coin PROPERTIES ENVIRONMENT LIMIT=128)",
-    );
-    test(&project, 8, "ctest")
-        .has(exit::SAFETY, &["always fails   broken: ", "randomness     coin fails"])
-        .lacks("fine.1: failed");
-}
-
-#[test_kind::slow]
-fn runner_cargo() {
-    let project = Project::empty("project");
-    project.write("Cargo.toml", "package = { name = 'a', edition = '2021' }\n[workspace]");
-    project.write(
-        "src/lib.rs",
-        r#"#![cfg(test)]
-        use std::hash::*;
-        #[test] fn fine() { assert_eq!(std::env::var("CARGO_PKG_NAME").unwrap(), "a"); }
-        #[test] fn broken() { panic!(); }
-        #[test] fn coin() { assert!(RandomState::new().hash_one(0) % 2 == 0); }"#,
-    );
-    project.shell("cargo generate-lockfile --offline").exits(exit::OK);
-    check_runner(&project, "cargo test -q", ["broken", "coin"], "nothing");
-    test(&project, 12, "cargo nextest run --no-fail-fast -j 2")
-        .has(exit::SAFETY, &["always fails   broken: ", "randomness     coin fails"])
-        .lacks("fine: failed");
-
-    project.write("src/lib.rs", "no Rust");
-    test(&project, 1, "cargo test").has(exit::BAD_INPUT, &["do not build"]);
-}
-
-#[test_kind::needs(go)]
-fn runner_go() {
-    let project = Project::empty("project");
-    project.write("go.mod", "module example\n");
-    project.write(
-        "a/a_test.go",
-        r#"package a; import "testing"
-        func TestBroken(t *testing.T) { t.Run("sub", func(t *testing.T) { t.Fatal("no") }) }"#,
-    );
-    project.write(
-        "b/b_test.go",
-        r#"package b; import ("crypto/rand"; "os"; "testing")
-        func TestFine(t *testing.T) { if _, e := os.Stat("b_test.go"); e != nil { t.Fatal(e) } }
-        func TestCoin(t *testing.T) { b := []byte{0}; rand.Read(b); if b[0] < 128 { t.Fail() } }"#,
-    );
-    check_runner(
-        &project,
-        "go test ./...",
-        ["a TestBroken/sub", "b TestCoin"],
-        "-run TestBroken/typo",
-    );
-}
-
-#[test_kind::needs(node)]
-fn runner_node() {
-    let project = Project::empty("project");
-    project.write(
-        "a.test.js",
-        "const test = require('node:test'), assert = require('node:assert');
-        test('fine', () => {}); test('broken', () => assert(false));
-        test('coin', () => assert(Math.random() < 0.5));",
-    );
-    check_runner(&project, "node --test", NODE_TESTS, "--test-name-pattern=nothing");
-}
-
 #[test_kind::needs(npm)]
 fn linters_of_npm_scripts_are_skipped_with_a_note() {
     let project = Project::empty("project");
@@ -395,66 +268,6 @@ fn linters_of_npm_scripts_are_skipped_with_a_note() {
     project.write_executable("node_modules/.bin/eslint", "#!/usr/bin/env node\nprocess.exit(1)");
     project.write("a.test.js", "require('node:test')('fine', () => {});");
     test(&project, 1, "npm test").has(exit::OK, &["linters are not run: eslint", "1 test passed"]);
-}
-
-const NODE_TESTS: [&str; 2] = ["a.test.js > broken", "a.test.js > coin"];
-
-/// Installs a runner from npm, and starts it through `npm test`.
-fn check_npm_runner(package: &str, script: &str) {
-    let project = Project::empty("project");
-    project.write("package.json", format!(r#"{{"scripts": {{"test": "{script}"}}}}"#));
-    project.write(
-        "a.test.js",
-        // Vitest itself reads the clock during its first test.
-        "it('first', () => { Date.now(); Date.now(); });
-        it('fine', () => {}); it('broken', () => { throw Error('always'); });
-        it('coin', () => { if (Math.random() < 0.5) throw Error('tails'); });",
-    );
-    project.shell(&format!("npm install --no-audit --no-fund {package}")).exits(exit::OK);
-    let [broken, coin] = NODE_TESTS;
-    let rows = [format!("always fails   {broken}: "), format!("randomness     {coin} fails")];
-    project
-        .run("test --jobs 1 --seeds 16..26 --shrink-limit 0s -- npm test")
-        .has(exit::SAFETY, &["1 test with nothing to vary", &rows[0], &rows[1]])
-        .lacks("another process");
-}
-
-#[test_kind::needs(npm)]
-fn runner_jest() {
-    check_npm_runner("jest@29.7.0", "jest");
-}
-
-#[test_kind::needs(npm)]
-fn runner_mocha() {
-    check_npm_runner("mocha@9.2.2", "mocha a.test.js");
-}
-
-#[test_kind::needs(npm)]
-fn runner_vitest() {
-    check_npm_runner("vitest@3.2.4", "vitest --globals");
-}
-
-const JAVA_TESTS: [&str; 2] = ["ShopTest#broken", "ShopTest#coin"];
-
-/// A project whose tests use this annotation.
-fn java_project(annotation: &str) -> Project {
-    let project = Project::empty("project");
-    let class = "public class ShopTest {
-        @Test public void fine() {}
-        @Test public void broken() { assert false; }
-        @Test public void coin() { assert new java.security.SecureRandom().nextBoolean(); }
-    }";
-    project.write("src/test/java/ShopTest.java", format!("import {annotation}; {class}"));
-    project
-}
-
-#[test_kind::needs(java, junit5)]
-fn runner_junit_console() {
-    let project = java_project("org.junit.jupiter.api.Test");
-    let jar = "/usr/share/java/junit-platform-console-standalone.jar";
-    project.shell(&format!("javac -cp {jar} -d classes src/test/java/*")).exits(exit::OK);
-    let command = format!("java -ea -jar {jar} -cp classes -c ShopTest");
-    check_runner(&project, &command, JAVA_TESTS, "-t nothing");
 }
 
 #[test_kind::needs(java, junit5)]
@@ -480,21 +293,4 @@ fn junit_tests_may_spin_and_leave_an_idle_pool_behind() {
     output
         .has(exit::OK, &["3 tests passed", "1  nothing to vary  PoolTest#cDoesNot"])
         .lacks("loop");
-}
-
-#[test_kind::needs(maven, junit4)]
-fn runner_maven() {
-    let project = java_project("org.junit.Test");
-    project.write(
-        "pom.xml",
-        "<project><modelVersion>4.0.0</modelVersion>
-        <groupId>example</groupId><artifactId>shop</artifactId><version>1</version>
-        <dependencies><dependency>
-            <groupId>junit</groupId><artifactId>junit</artifactId><version>4.x</version>
-        </dependency></dependencies></project>",
-    );
-    project.shell("mkdir -p target/cache; cp -rs /usr/share/maven-repo target/cache/m2");
-    let repository = project.directory.join("target/cache/m2");
-    let command = format!("mvn -o -Dmaven.repo.local={} test", repository.display());
-    check_runner(&project, &command, JAVA_TESTS, "-Dtest=ShopTest#nothing");
 }

@@ -47,3 +47,31 @@ def test_fastapi(session):
     app = FastAPI()
     app.post("/fastapi/{key}")(lambda key: like(session, int(key)))
     assert TestClient(app).post("/fastapi/1").json() == {"likes": 1}
+
+
+def starlette_app(session, name):
+    from starlette.applications import Starlette
+    from starlette.responses import JSONResponse
+    from starlette.routing import Route
+
+    def endpoint(request):
+        return JSONResponse(like(session, int(request.path_params["key"])))
+
+    return Starlette(routes=[Route(f"/{name}/{{key}}", endpoint, methods=["POST"])])
+
+
+def test_starlette(session):
+    from starlette.testclient import TestClient
+
+    client = TestClient(starlette_app(session, "starlette"))
+    assert client.post("/starlette/1").json() == {"likes": 1}
+
+
+def test_httpx(session):
+    import asyncio
+
+    from httpx import ASGITransport, AsyncClient
+
+    transport = ASGITransport(app=starlette_app(session, "httpx"))
+    client = AsyncClient(transport=transport, base_url="http://test")
+    assert asyncio.run(client.post("/httpx/1")).json() == {"likes": 1}

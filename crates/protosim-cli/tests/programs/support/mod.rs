@@ -1,6 +1,7 @@
 //! Helpers for all tests: a [`Project`] is a directory in which a test runs `protosim`, and an
 //! [`Output`] is the result of one command.
 
+mod install;
 mod output;
 mod project;
 

@@ -15,6 +15,8 @@ const PROTOSIM: &str = env!("CARGO_BIN_EXE_protosim");
 /// A directory below `target/tmp`. It stays after the test, so that a failure can be inspected.
 pub(crate) struct Project {
     pub(crate) directory: PathBuf,
+    /// The directories that precede the usual `PATH` of its commands.
+    pub(super) programs: Vec<PathBuf>,
 }
 
 impl Project {
@@ -25,7 +27,7 @@ impl Project {
             Path::new(env!("CARGO_TARGET_TMPDIR")).join("programs").join(test).join(name);
         fs::remove_dir_all(&directory).ok();
         fs::create_dir_all(&directory).unwrap();
-        Self { directory }
+        Self { directory, programs: Vec::new() }
     }
 
     pub(crate) fn new(name: &str, config: &str) -> Self {
@@ -157,8 +159,11 @@ impl Project {
 
     /// A command that keeps its caches and results in the project, and prints the same in any CI.
     fn command(&self, program: &str) -> Command {
+        let usual = std::env::var_os("PATH").unwrap();
+        let path = self.programs.iter().cloned().chain(std::env::split_paths(&usual));
         let mut command = Command::new(program);
         command
+            .env("PATH", std::env::join_paths(path).unwrap())
             .current_dir(&self.directory)
             .env("XDG_CACHE_HOME", self.directory.join("target/cache"))
             // Preparing in-process calls takes most of a short command of an unoptimized build.
