@@ -30,12 +30,12 @@ use crate::calm_run::Tests;
 use crate::cluster::Cluster;
 use crate::config::{Config, FaultKind};
 use crate::history::{History, Operation};
-use crate::machine::{Agent, ClientSettings, Counters};
+use crate::machine::{Agent, ClientSettings, Counters, NodeCommand};
 use crate::observer::Observer;
 use crate::oracle::Property;
 use crate::scenario::Scenario;
 use crate::simulation::{Run, Simulation, World};
-use crate::suite::TestCounts;
+use crate::suite::{TestCounts, UnattachedPlugin};
 
 /// A source of load for a cluster.
 #[expect(unused_variables, reason = "the names document the arguments")]
@@ -69,6 +69,12 @@ pub trait Workload: Debug + Send + Sync {
     /// Is called repeatedly at the end of the boot, until it returns `None`. Otherwise it returns
     /// what it still waits for, which fails the boot after a timeout.
     fn prepare(&self, world: &mut World) -> Option<Finding> {
+        None
+    }
+
+    /// Is called when the boot has ended, even with a failure. If it returns a command, the boot
+    /// starts once more from scratch, and each client first gets that command.
+    fn second_boot(&self, world: &World) -> Option<NodeCommand> {
         None
     }
 
@@ -243,6 +249,8 @@ pub struct Judgement {
     pub skipped_tests: Vec<String>,
     /// The results of the other tests, if only the timing of the run can make them fail.
     pub tests: BTreeMap<String, TestCounts>,
+    /// The plugins that have failed to attach to their test runner or web framework.
+    pub unattached_plugins: Vec<UnattachedPlugin>,
     /// The places that were wrong along with each finding. A sweep groups signatures by them.
     pub symptoms: Symptoms,
     /// What its experiment has tried.

@@ -5,7 +5,7 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use protosim_cluster::suite::{CalmResult, TestCounts, TestProfile, TestResults};
+use protosim_cluster::suite::{CalmResult, TestCounts, TestProfile, TestResults, UnattachedPlugin};
 use protosim_engine::engine::Seed;
 use protosim_engine::run::{Finding, FindingKind, Outcome};
 use protosim_harness::report::summary::{Failure, Summary};
@@ -26,6 +26,8 @@ pub(crate) struct TestSummary {
     pub(crate) tests: BTreeMap<String, TestCounts>,
     /// The tests that their runner has skipped in any run.
     pub(crate) skipped: BTreeSet<String>,
+    /// The plugins that have failed to attach in any run.
+    pub(crate) unattached_plugins: BTreeSet<UnattachedPlugin>,
     /// The runs of the whole suite after seed 0.
     pub(crate) whole_suite_runs: u64,
     /// How many runs have varied each thing, such as the time zone.
@@ -73,6 +75,7 @@ impl TestSummary {
     pub(crate) fn add(&mut self, outcome: &Outcome) {
         let Some(results) = TestResults::of(outcome) else { return };
         self.skipped.extend(results.skipped.iter().cloned());
+        self.unattached_plugins.extend(results.unattached_plugins.iter().cloned());
         self.add_silent_passes(&results.tests);
         self.add_tests(&results.tests);
         let is_whole_suite = !results.tests.is_empty() && results.selected.is_none();
@@ -116,6 +119,7 @@ impl TestSummary {
     pub(crate) fn merge(&mut self, other: Self) {
         self.add_tests(&other.tests);
         self.skipped.extend(other.skipped);
+        self.unattached_plugins.extend(other.unattached_plugins);
         self.whole_suite_runs += other.whole_suite_runs;
         for (name, runs) in other.varied {
             *self.varied.entry(name).or_default() += runs;

@@ -1,14 +1,7 @@
-//! The protocol of the plugins for tests that call their web application without a network.
+//! The reports and commands of the plugins for tests that call their web application without a
+//! network.
 //!
-//! A plugin writes each [`Report`] to `/dev/assertions`, as a line of JSON. After a request, it sleeps
-//! for [`PAUSE`], and then looks for [`SERVE_FILE`]. Usually that does not exist, and the test goes on
-//! as if nothing had happened.
-//!
-//! If it exists, the process is a fork that will never return to its test. The plugin commits the
-//! test's transaction, and becomes a server: it reads each [`Command`] from the same device, and
-//! handles the requests concurrently.
-//!
-//! Requests and responses are whole HTTP messages, with one character for each byte.
+//! `docs/internals/plugins.md` describes the protocol.
 
 use protosim_engine::engine::Span;
 use serde::{Deserialize, Serialize};
@@ -60,6 +53,13 @@ pub enum Report {
     Origin(Origin),
     /// The process has become a server.
     Serving,
+    /// The plugin cannot patch this library.
+    Unsupported {
+        /// The name of the library.
+        runner: String,
+        /// The version of the library, if it is known.
+        version: Option<String>,
+    },
     /// The plugin cannot record a request, or cannot become a server.
     Problem {
         /// A phrase for the user.

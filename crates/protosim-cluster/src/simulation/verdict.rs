@@ -89,9 +89,8 @@ impl Simulation {
         let tests = take_test_results(&mut judgement, &scenario, pause);
         let mut properties = properties::results(&cluster, &outcome, &extent);
         properties.extend(judgement.results);
-        let boot = monitor.run_context.age;
         outcome.programs = Some(Box::new(ProgramDetails {
-            boot,
+            boot: monitor.run_context.age,
             search: scenario.cluster.search_name().to_owned(),
             found_by: monitor.meter.credit(&outcome, &judgement.findings),
             booted_at: Some(
@@ -137,6 +136,7 @@ impl Simulation {
                 results,
                 skipped_tests,
                 tests,
+                unattached_plugins,
                 symptoms,
                 experiments,
             } = coordinator.judge(self);
@@ -146,6 +146,7 @@ impl Simulation {
             combined.results.extend(results);
             combined.skipped_tests.extend(skipped_tests);
             combined.tests.extend(tests);
+            combined.unattached_plugins.extend(unattached_plugins);
             combined.symptoms.merge(&symptoms);
             combined.experiments.merge(&experiments);
         }
@@ -160,6 +161,7 @@ fn take_test_results(judgement: &mut Judgement, scenario: &Scenario, pause: Span
     TestResults {
         tests,
         skipped: judgement.skipped_tests.drain(..).collect(),
+        unattached_plugins: std::mem::take(&mut judgement.unattached_plugins),
         selected: scenario.cluster.test.clone(),
         varied: scenario.cluster.varied(),
         pause,

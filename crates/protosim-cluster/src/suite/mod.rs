@@ -7,11 +7,13 @@
 //! The crate `protosim-suite` takes the inventory, and decides which of those seeds run.
 
 mod inventory;
+mod plugins;
 mod profile;
 mod results;
 mod single_test;
 
 pub use self::inventory::{Inventory, TakeInventory, assign_seeds, is_part_of};
+pub use self::plugins::{RunnerVersion, UnattachedPlugin};
 pub use self::profile::{CalmResult, Omission, TestCounts, TestProfile, Variation};
 pub use self::results::{TEST_ORDER, TestResults};
 pub(crate) use self::single_test::TestStudy;

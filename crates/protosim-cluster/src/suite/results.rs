@@ -5,7 +5,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use protosim_engine::engine::Span;
 use protosim_engine::run::Outcome;
 
-use super::TestCounts;
+use super::{TestCounts, UnattachedPlugin};
 
 /// The name of the order of the tests in [`TestResults::varied`].
 pub const TEST_ORDER: &str = "test order";
@@ -17,6 +17,8 @@ pub struct TestResults {
     pub tests: BTreeMap<String, TestCounts>,
     /// The names of the tests that their runner has skipped.
     pub skipped: BTreeSet<String>,
+    /// The plugins that have failed to attach during the run or its boot.
+    pub unattached_plugins: Vec<UnattachedPlugin>,
     /// The test that the scenario has selected, if it runs only one.
     pub selected: Option<String>,
     /// What the run has varied besides its schedule and its random numbers, such as `time zone`.

@@ -5,8 +5,10 @@ use std::path::Path;
 use std::sync::Arc;
 use std::{fs, io};
 
+use protosim_cluster::suite::RunnerVersion;
 use protosim_config::HostEnvironment;
 use protosim_diagnostic::Diagnostic;
+use protosim_plugins::Source;
 use protosim_workloads::suite::{Harness, Launch, NativeRunner, Reporting, Scope};
 use serde::{Deserialize, Serialize};
 use tempfile::{NamedTempFile, TempPath};
@@ -24,6 +26,8 @@ pub(super) struct Process {
     /// Its package or module, if the names of its tests lack that.
     pub(super) label: Option<String>,
     pub(super) harness: Option<Harness>,
+    /// The test runners that the command names. The summary needs them if no plugin says hello.
+    pub(super) runners: Vec<RunnerVersion>,
     /// The name of its test, if its runner starts a process for each.
     pub(super) test: Option<String>,
 }
@@ -54,11 +58,9 @@ impl Plan {
         Self { processes, reporting, native: None, files: Vec::new(), inherited: BTreeMap::new() }
     }
 
-    /// Adds the files of a plugin, by their names in [`GUEST_DIRECTORY`].
-    pub(super) fn with_plugin(mut self, files: &[(&str, &str)]) -> Self {
-        for (name, text) in files {
-            self.files.push((format!("{GUEST_DIRECTORY}/{name}"), (*text).to_owned()));
-        }
+    /// Installs the files of a plugin in [`GUEST_DIRECTORY`].
+    pub(super) fn with_plugin(mut self, files: &[Source]) -> Self {
+        self.files.extend(files.iter().map(|file| file.installed_in(GUEST_DIRECTORY)));
         self
     }
 
@@ -112,6 +114,7 @@ impl Plan {
                 } else {
                     self.reporting
                 },
+                runners: process.runners.clone(),
                 harness: process.harness,
                 scope: process.test.clone().map_or(Scope::All, Scope::Test),
             });

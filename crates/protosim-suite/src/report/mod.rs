@@ -16,6 +16,7 @@ mod tests;
 
 use clap::ValueEnum as _;
 use protosim_cluster::Cluster;
+use protosim_cluster::suite::UnattachedPlugin;
 use protosim_engine::format::{count, counted};
 use protosim_engine::run::Outcome;
 use protosim_harness::cli::junit::Test;
@@ -76,11 +77,28 @@ impl SuiteResults {
             let text = "not recognized, so the whole command was searched as one test";
             rows.push(("test runner", text.to_owned()));
         }
+        rows.extend(summary.unattached_plugins.iter().map(|plugin| self.plugin_row(plugin)));
         if !summary.skipped.is_empty() {
             let names: Vec<_> = summary.skipped.iter().map(String::as_str).collect();
             rows.push(("skipped tests", effects::list(&names, context.is_verbose)));
         }
         rows
+    }
+
+    /// Names a plugin that has failed to attach, and says what the search has lost.
+    fn plugin_row(&self, plugin: &UnattachedPlugin) -> Row {
+        let (runner, loss) = match plugin {
+            UnattachedPlugin::Tests(runner) if self.summary.lists_tests() => {
+                (runner, "its tests were not searched one by one, or in other orders")
+            }
+            UnattachedPlugin::Tests(runner) => {
+                (runner, "the command was searched as one test, without other orders")
+            }
+            UnattachedPlugin::Requests(runner) => {
+                (runner, "races between requests may have been missed or misjudged")
+            }
+        };
+        ("plugin", format!("The plugin for {runner} did not attach, so {loss}."))
     }
 
     /// A row for each test on the web page. Its name links to the report of its first failure.

@@ -2,7 +2,7 @@
 
 use std::collections::BTreeMap;
 
-use protosim_cluster::suite::TestCounts;
+use protosim_cluster::suite::{TestCounts, UnattachedPlugin};
 use protosim_harness::cli::schema::RecordSchema;
 use protosim_harness::report::additions::Fields;
 use schemars::JsonSchema;
@@ -24,6 +24,9 @@ struct SweepFields {
     /// The results of each test of a suite, if the runs differ only in their timing.
     #[serde(default, skip_serializing_if = "BTreeMap::is_empty")]
     tests: BTreeMap<String, TestCounts>,
+    /// The test runners and web frameworks to which protosim's plugin has failed to attach.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    unattached_plugins: Vec<UnattachedPlugin>,
 }
 
 #[derive(Serialize, JsonSchema)]
@@ -34,7 +37,11 @@ struct FindingFields {
 }
 
 pub(super) fn of_sweep(summary: &TestSummary) -> Fields {
-    fields(&SweepFields { varied: summary.varied.clone(), tests: summary.tests.clone() })
+    fields(&SweepFields {
+        varied: summary.varied.clone(),
+        tests: summary.tests.clone(),
+        unattached_plugins: summary.unattached_plugins.iter().cloned().collect(),
+    })
 }
 
 pub(super) fn of_finding(cause: Option<&Cause>) -> Fields {

@@ -12,7 +12,7 @@ use protosim_cluster::config::{Config, FaultKind};
 use protosim_cluster::machine::{Agent, ClientSettings, NodeCommand};
 use protosim_cluster::oracle::{Checked, Property};
 use protosim_cluster::scenario::Scenario;
-use protosim_cluster::suite::TestCounts;
+use protosim_cluster::suite::{TestCounts, UnattachedPlugin};
 use protosim_cluster::workload::{Coordinator, Due, Gate, Judgement, Workload};
 use protosim_cluster::{Cluster, Run, Simulation, World};
 use protosim_engine::engine::{NodeSet, Span, Time};
@@ -21,7 +21,9 @@ use protosim_engine::scenario::source_location::Path;
 use protosim_engine::scenario::validate::Validation;
 use serde_json::Value;
 
-use super::client::{Begin, OpenGate, Resume, SUITE_PASSES, SetVariables, SuiteRunner};
+use super::client::{
+    Begin, OpenGate, Resume, SUITE_PASSES, SetVariables, SuiteRunner, WithoutPlugins,
+};
 use super::failure::Exposure;
 use super::injection::Injector;
 use super::launch::{Launch, Reporting};
@@ -84,6 +86,14 @@ impl Workload for Suite {
             runner.exposure = Exposure::Faults;
         }
         Some(Box::new(runner))
+    }
+
+    fn second_boot(&self, world: &World) -> Option<NodeCommand> {
+        let runner = runners(self.config.clients_of(NAME), world).next()?;
+        if self.config.load.boots_runner && runner.attachments.have_all_failed() {
+            return Some(NodeCommand::Message(Arc::new(WithoutPlugins)));
+        }
+        None
     }
 
     fn gate(&self, world: &World) -> Option<Gate> {
@@ -289,6 +299,8 @@ impl Coordinator for SuiteRun {
         let mut tests = Vec::new();
         for runner in runners(self.clients, simulation.world()) {
             tests.extend(runner.tests(simulation.has_violation()));
+            let unattached = runner.attachments.failed().into_iter().map(UnattachedPlugin::Tests);
+            judgement.unattached_plugins.extend(unattached);
             // A single test may skip itself under some schedules.
             if self.test.is_none()
                 && let Some(reason) = runner.why_no_test_ran()

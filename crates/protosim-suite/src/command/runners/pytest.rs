@@ -1,5 +1,6 @@
 //! pytest, also through `python -m` or a wrapper: variables make it load the plugin.
 
+use protosim_cluster::suite::RunnerVersion;
 use protosim_config::HostEnvironment;
 use protosim_diagnostic::Diagnostic;
 use protosim_workloads::suite::{NativeRunner, Reporting, pytest};
@@ -12,8 +13,8 @@ pub(super) const RUNNER: Runner =
 
 fn plan(words: &[String], host: &HostEnvironment) -> Result<Plan, Diagnostic> {
     let variables = pytest::variables(&host.variables);
-    let process = Process { variables, ..Process::of(words, host) };
-    let plan =
-        Plan { files: pytest::files().into(), ..Plan::new(vec![process], Reporting::Plugin) };
+    let runners = vec![RunnerVersion::named("pytest")];
+    let process = Process { variables, runners, ..Process::of(words, host) };
+    let plan = Plan::new(vec![process], Reporting::Plugin).with_plugin(&protosim_plugins::PYTEST);
     Ok(plan.with_native(NativeRunner::Pytest(words.to_vec())))
 }

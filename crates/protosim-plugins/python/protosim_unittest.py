@@ -1,0 +1,199 @@
+"""Runs `unittest`, reports each test to protosim, and lets it choose which ones run.
+
+The arguments are those that Python would have got: `-m unittest ...`, or else `-m MODULE ...` or
+`SCRIPT ...` for a module that calls `unittest.main()`.
+"""
+
+import gc
+import os
+import runpy
+import sys
+import unittest
+from collections import Counter
+from copy import copy
+
+import protosim_reporter as reporter
+
+VERSION = sys.version.split()[0]
+
+# The exit code with which Python 3.12 and later report that no test has run.
+NO_TESTS = 5
+
+# By `id`, because a class that two modules import yields tests that are equal.
+names = {}
+listed_names = {}
+occurrences = Counter()
+
+is_first_program = True
+
+
+def unique_name(test):
+    name = test.id()
+    occurrences[name] += 1
+    return name if occurrences[name] == 1 else f"{name} #{occurrences[name]}"
+
+
+def start(test):
+    """Returns whether the test must run."""
+    name = listed_names.pop(id(test), None) or unique_name(test)
+    module = sys.modules.get(type(test).__module__)
+    runs = reporter.started(name, getattr(module, "__file__", None))
+    if runs:
+        names[id(test)] = name
+    return runs
+
+
+def skip_to_first_test(suite):
+    """Removes the skipped tests, so that their classes are not set up. Returns whether any is left."""
+    for index, test in enumerate(suite):
+        is_suite = isinstance(test, unittest.BaseTestSuite)
+        if skip_to_first_test(test) if is_suite else start(test):
+            del suite._tests[:index]
+            return True
+    suite._tests.clear()
+    return False
+
+
+def flatten(suite):
+    for test in suite:
+        if isinstance(test, unittest.BaseTestSuite):
+            yield from flatten(test)
+        else:
+            yield test
+
+
+def reorder(suite):
+    """Returns a suite of the listed tests. One that runs twice gets a second instance."""
+    tests = {unique_name(test): test for test in flatten(suite)}
+    ordered = unittest.TestSuite()
+    seen = set()
+    for name in reporter.listed_tests():
+        if name in tests:
+            test = copy(tests[name]) if name in seen else tests[name]
+            if name in seen:
+                test._cleanups = []
+            seen.add(name)
+            listed_names[id(test)] = name
+            ordered.addTest(test)
+    return ordered
+
+
+class Result(unittest.TextTestResult):
+    current = None
+
+    def startTest(self, test):
+        if id(test) not in names:
+            self.abandon_first_test()
+            start(test)
+        self.current = names.pop(id(test))
+        self.event = "passed"
+        self.text = ""
+        super().startTest(test)
+        reporter.ready(self.current)
+
+    def stopTest(self, test):
+        super().stopTest(test)
+        if self.current is not None:
+            reporter.finished(self.event, self.current, self.text)
+        self.current = None
+
+    def stopTestRun(self):
+        super().stopTestRun()
+        self.abandon_first_test()
+
+    def abandon_first_test(self):
+        """It has started before the setup of its class, which may have failed or skipped it."""
+        while names:
+            reporter.finished("skipped", names.popitem()[1])
+
+    def fail(self, test, text):
+        if self.current is None:
+            reporter.finished("failed", test.id(), text)
+        elif self.event != "failed":
+            self.event = "failed"
+            self.text = text
+
+    def addError(self, test, error):
+        super().addError(test, error)
+        self.fail(test, self.errors[-1][1])
+
+    def addFailure(self, test, error):
+        super().addFailure(test, error)
+        self.fail(test, self.failures[-1][1])
+
+    def addSubTest(self, test, subtest, error):
+        super().addSubTest(test, subtest, error)
+        if error is not None:
+            is_failure = issubclass(error[0], test.failureException)
+            self.fail(test, (self.failures if is_failure else self.errors)[-1][1])
+
+    def addUnexpectedSuccess(self, test):
+        super().addUnexpectedSuccess(test)
+        self.fail(test, "unexpected success")
+
+    def addSkip(self, test, reason):
+        super().addSkip(test, reason)
+        is_subtest = hasattr(test, "test_case")
+        if self.current is not None and self.event == "passed" and not is_subtest:
+            self.event = "skipped"
+
+
+class Runner(unittest.TextTestRunner):
+    resultclass = Result
+
+    def run(self, suite):
+        # A broken test must not hide the later ones.
+        self.failfast = False
+        # Otherwise each run would inherit a collection that is nearly due.
+        gc.collect()
+        if reporter.collected():
+            suite = reorder(suite)
+        else:
+            skip_to_first_test(suite)
+        with reporter.watching_threads():
+            return super().run(suite)
+
+
+class Program(unittest.TestProgram):
+    """Takes the place of `unittest.main`."""
+
+    def runTests(self):
+        global is_first_program
+        # A later call may come from a test, which expects its failures.
+        if not is_first_program:
+            return super().runTests()
+        is_first_program = False
+        has_own_runner = self.testRunner not in (None, unittest.TextTestRunner)
+        if has_own_runner or not hasattr(unittest.TestSuite(), "_tests"):
+            reporter.greet("unsupported", "unittest", VERSION)
+            return super().runTests()
+
+        self.testRunner = Runner
+        try:
+            super().runTests()
+        except SystemExit as error:
+            # The simulator gives such a run no verdict, which is more accurate than a failure.
+            if error.code == NO_TESTS:
+                sys.exit(0)
+            raise
+
+
+def main():
+    reporter.greet("hello", "unittest", VERSION)
+    unittest.main = Program
+    if sys.argv[1:3] == ["-m", "unittest"]:
+        sys.argv = ["python -m unittest", *sys.argv[3:]]
+        Program(module=None)
+    elif sys.argv[1] == "-m":
+        del sys.argv[:2]
+        runpy.run_module(sys.argv[0], run_name="__main__", alter_sys=True)
+    else:
+        del sys.argv[0]
+        # A script imports from its own directory, and not from the current one.
+        if not getattr(sys.flags, "safe_path", False):
+            sys.path[0] = os.path.dirname(os.path.realpath(sys.argv[0]))
+        runpy.run_path(os.path.abspath(sys.argv[0]), run_name="__main__")
+
+
+if __name__ == "__main__":
+    main()
