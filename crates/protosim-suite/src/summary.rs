@@ -166,12 +166,14 @@ impl TestSummary {
     /// Whether this is the signature of a test that has failed in most runs, none of which has
     /// passed. Such a failure must not crowd out those of flaky tests.
     pub(crate) fn is_persistent(&self, runs: &Summary, signature: u64) -> bool {
+        let names = self.tests_by_signature.get(&signature).into_iter().flatten();
+        let tests = names.filter_map(|name| self.tests.get(name));
         if self.lists_tests() {
-            let names = self.tests_by_signature.get(&signature).into_iter().flatten();
-            let passes = names.filter_map(|name| self.tests.get(name)).map(|test| test.passed);
-            return passes.max() == Some(0);
+            return tests.map(|test| test.passed).max() == Some(0);
         }
-        let failures = runs.failures_by_signature.get(&signature).copied().unwrap_or_default();
+        // A test that always fails may do so with several errors, such as two exit codes.
+        let with_signature = runs.failures_by_signature.get(&signature).copied();
+        let failures = tests.map(|test| test.failed).chain(with_signature).max().unwrap_or(0);
         !self.tests.is_empty() && runs.passed == 0 && 10 * failures >= 9 * runs.failed
     }
 
@@ -285,6 +287,19 @@ mod tests {
         assert!(searched.summary.is_persistent(&searched.runs, signature("a")));
         searched.add(Run::new(1).passes("a"));
         assert!(!searched.summary.is_persistent(&searched.runs, signature("a")));
+    }
+
+    #[test]
+    fn command_that_never_passes_is_persistent_whatever_its_errors() {
+        let mut searched = Searched::default();
+        for seed in 0..6 {
+            let mut run = Run::new(seed).fails("sh");
+            run.findings[0].place = format!("exit code {}", 1 + seed % 2);
+            searched.add(run);
+        }
+        let Searched { runs, summary } = &searched;
+        assert_eq!(runs.failures.len(), 2);
+        assert!(runs.failures.keys().all(|signature| summary.is_persistent(runs, *signature)));
     }
 
     #[test]
