@@ -4,13 +4,16 @@ The arguments are those that Python would have got: `-m unittest ...`, or else `
 `SCRIPT ...` for a module that calls `unittest.main()`.
 """
 
+import builtins
 import gc
 import os
-import runpy
 import sys
 import unittest
 from collections import Counter
 from copy import copy
+from importlib.machinery import SourceFileLoader
+from importlib.util import find_spec, module_from_spec
+from types import ModuleType
 
 import protosim_reporter as reporter
 
@@ -24,7 +27,8 @@ names = {}
 listed_names = {}
 occurrences = Counter()
 
-is_first_program = True
+has_run_program = False
+is_program_running = False
 
 
 def unique_name(test):
@@ -158,11 +162,19 @@ class Program(unittest.TestProgram):
     """Takes the place of `unittest.main`."""
 
     def runTests(self):
-        global is_first_program
-        # A later call may come from a test, which expects its failures.
-        if not is_first_program:
+        global has_run_program, is_program_running
+        # Such a call comes from a test, which may expect its failures.
+        if is_program_running:
             return super().runTests()
-        is_first_program = False
+        if has_run_program:
+            reporter.greet("hello", "unittest", VERSION)
+        has_run_program = is_program_running = True
+        try:
+            self.run_with_plugin()
+        finally:
+            is_program_running = False
+
+    def run_with_plugin(self):
         has_own_runner = self.testRunner not in (None, unittest.TextTestRunner)
         if has_own_runner or not hasattr(unittest.TestSuite(), "_tests"):
             reporter.greet("unsupported", "unittest", VERSION)
@@ -178,6 +190,45 @@ class Program(unittest.TestProgram):
             raise
 
 
+def load_script(path):
+    """The module and the code of a script, as `python SCRIPT` prepares them."""
+    # A script imports from its own directory, and not from the current one.
+    if not getattr(sys.flags, "safe_path", False):
+        sys.path[0] = os.path.dirname(os.path.realpath(path))
+    module = ModuleType("__main__")
+    module.__file__ = os.path.abspath(path)
+    module.__loader__ = SourceFileLoader("__main__", module.__file__)
+    source = module.__loader__.get_data(module.__file__)
+    return module, module.__loader__.source_to_code(source, module.__file__)
+
+
+def load_module(name):
+    """The module and its code, as `python -m NAME` prepares them."""
+    spec = find_spec(name)
+    module = module_from_spec(spec)
+    module.__name__ = "__main__"
+    sys.argv[0] = spec.origin
+    return module, spec.loader.get_code(name)
+
+
+def run_as_main(module, code):
+    """Unlike `runpy`, this leaves `__builtins__` and `sys.argv` as Python would set them."""
+    module.__builtins__ = builtins
+    sys.modules["__main__"] = module
+    try:
+        exec(code, vars(module))
+    except SystemExit:
+        give_up_without_program()
+        raise
+    give_up_without_program()
+
+
+def give_up_without_program():
+    """The source mentions `unittest.main()`, but this command may not reach that call."""
+    if not has_run_program:
+        reporter.greet("unsupported", "unittest", VERSION)
+
+
 def main():
     reporter.greet("hello", "unittest", VERSION)
     unittest.main = Program
@@ -186,13 +237,10 @@ def main():
         Program(module=None)
     elif sys.argv[1] == "-m":
         del sys.argv[:2]
-        runpy.run_module(sys.argv[0], run_name="__main__", alter_sys=True)
+        run_as_main(*load_module(sys.argv[0]))
     else:
         del sys.argv[0]
-        # A script imports from its own directory, and not from the current one.
-        if not getattr(sys.flags, "safe_path", False):
-            sys.path[0] = os.path.dirname(os.path.realpath(sys.argv[0]))
-        runpy.run_path(os.path.abspath(sys.argv[0]), run_name="__main__")
+        run_as_main(*load_script(sys.argv[0]))
 
 
 if __name__ == "__main__":

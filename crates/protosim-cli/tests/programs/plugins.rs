@@ -46,6 +46,34 @@ fn module_that_calls_unittest_main_runs_in_other_orders() {
 }
 
 #[test]
+fn script_runs_as_it_would_natively_and_may_call_unittest_main_twice() {
+    let project = Project::empty("project");
+    project.write(
+        "a.py",
+        "import sys, unittest
+class First(unittest.TestCase):
+    def test_is_main(self): assert __builtins__.len and sys.argv == ['a.py', '--own']
+class Second(unittest.TestCase):
+    def test_1_is_clean(self): assert not hasattr(sys, 'is_dirty')
+    def test_2_pollutes(self): sys.is_dirty = True
+unittest.main(argv=['a.py', 'First'], exit=False)
+unittest.main(argv=['a.py', 'Second'])",
+    );
+    test(&project, 2, "/usr/bin/python3 a.py --own")
+        .has(exit::OK, &["3 tests passed", "test_1_is_clean fails after"])
+        .lacks("did not attach")
+        // No command would be right, because only the script knows what its arguments mean.
+        .lacks("$ /usr/bin/python3");
+}
+
+#[test]
+fn script_that_never_reaches_unittest_main_is_searched_as_one_test() {
+    let project = Project::empty("project");
+    project.write("a.py", "import sys, unittest\nif '--test' in sys.argv: unittest.main()");
+    test(&project, 1, "/usr/bin/python3 a.py").has(exit::OK, &[AS_ONE_TEST]);
+}
+
+#[test]
 fn command_is_searched_as_one_test_if_its_plugin_gives_up() {
     let project = Project::empty("project");
     project.write(

@@ -20,8 +20,13 @@ pub enum NativeRunner {
     Pytest(Vec<String>),
     /// `python -m unittest`.
     Unittest(Vec<String>),
-    /// A module that calls `unittest.main()`. The words end with that module.
-    UnittestMain(Vec<String>),
+    /// A module that calls `unittest.main()`.
+    UnittestMain {
+        /// The command, up to the name of the module.
+        words: Vec<String>,
+        /// Whether further arguments follow, which the module may need or may take for tests.
+        has_own_arguments: bool,
+    },
     /// `go test`.
     Go(Vec<String>),
     /// An executable with GoogleTest.
@@ -39,7 +44,7 @@ pub enum NativeRunner {
 impl NativeRunner {
     pub(super) const fn reordering(&self) -> Reordering {
         match self {
-            Self::Pytest(_) | Self::Unittest(_) | Self::UnittestMain(_) => Reordering::Listed,
+            Self::Pytest(_) | Self::Unittest(_) | Self::UnittestMain { .. } => Reordering::Listed,
             Self::Go(_) | Self::GoogleTest(_) => Reordering::Shuffled,
             Self::Cargo(_) => Reordering::Reshuffled,
             Self::Node(_) | Self::Maven(_) | Self::Unfiltered => Reordering::Grouped,
@@ -52,7 +57,8 @@ impl NativeRunner {
         let words = match self {
             Self::Pytest(words) => pytest(words, order, &|path| Path::new(path).exists())?,
             Self::Unittest(words) => unittest(words, order)?,
-            Self::UnittestMain(words) => unittest_main(words, order)?,
+            Self::UnittestMain { has_own_arguments: true, .. } => return None,
+            Self::UnittestMain { words, .. } => unittest_main(words, order)?,
             Self::Go(words) => go(words, order),
             Self::GoogleTest(words) => {
                 let mut words = words.clone();

@@ -122,7 +122,9 @@ impl Standalone {
         config.load.has_python_runner = matches!(
             self.native,
             Some(
-                NativeRunner::Pytest(_) | NativeRunner::Unittest(_) | NativeRunner::UnittestMain(_)
+                NativeRunner::Pytest(_)
+                    | NativeRunner::Unittest(_)
+                    | NativeRunner::UnittestMain { .. }
             )
         );
         config.load.bypasses_libc = matches!(self.native, Some(NativeRunner::Go(_)));

@@ -18,6 +18,10 @@ pub(super) const RUNNER: Runner = Runner { recognizes: |words| program(words).is
 /// The options of Python whose value is the next word.
 const TAKES_VALUE: [&str; 2] = ["-W", "-X"];
 
+/// The options of `unittest` that a command for a few tests can do without.
+const REPORTING_OPTIONS: [&str; 8] =
+    ["-b", "--buffer", "-f", "--failfast", "-q", "--quiet", "-v", "--verbose"];
+
 /// The words that name the program which starts `unittest`: a script, or `-m` and a module.
 fn program(words: &[String]) -> Option<Range<usize>> {
     if let Some(start) = words.windows(2).position(|pair| pair == ["-m", "unittest"]) {
@@ -29,7 +33,8 @@ fn program(words: &[String]) -> Option<Range<usize>> {
     while let Some(option) = words.get(start).filter(|word| word.starts_with('-') && *word != "-m")
     {
         // With `-E` or `-I`, Python would ignore the variable that lets it find the plugin.
-        if option == "-E" || option == "-I" {
+        let has_value = TAKES_VALUE.iter().any(|name| option.starts_with(name));
+        if !has_value && !option.starts_with("--") && option.contains(['E', 'I']) {
             return None;
         }
         start += if TAKES_VALUE.contains(&option.as_str()) { 2 } else { 1 };
@@ -61,8 +66,29 @@ fn plan(words: &[String], host: &HostEnvironment) -> Result<Plan, Diagnostic> {
     let native = if words[end - 1] == "unittest" {
         NativeRunner::Unittest(words.to_vec())
     } else {
-        NativeRunner::UnittestMain(words[..end].to_vec())
+        let is_of_unittest = |word: &String| REPORTING_OPTIONS.contains(&word.as_str());
+        NativeRunner::UnittestMain {
+            words: words[..end].to_vec(),
+            has_own_arguments: !words[end..].iter().all(is_of_unittest),
+        }
     };
     let plan = Plan::new(vec![process], Reporting::Plugin).with_plugin(&protosim_plugins::UNITTEST);
     Ok(plan.with_native(native))
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn script_is_not_recognized_if_python_would_ignore_the_plugin() {
+        let script = tempfile::NamedTempFile::new().unwrap();
+        fs::write(&script, "unittest.main()").unwrap();
+        for (option, is_recognized) in
+            [("-u", true), ("-Werror::ImportWarning", true), ("-I", false), ("-sE", false)]
+        {
+            let words = ["python3", option, script.path().to_str().unwrap()].map(str::to_owned);
+            assert_eq!(program(&words).is_some(), is_recognized, "{option}");
+        }
+    }
 }
