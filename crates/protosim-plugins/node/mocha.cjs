@@ -5,7 +5,7 @@
 const { unsupported } = require("./channel.cjs");
 const { runningPackage } = require("./package.cjs");
 const { hasMethods, wrap } = require("./patch.cjs");
-const { silenceChildren } = require("./register.cjs");
+const { removeMochaOptions, silenceChildren } = require("./register.cjs");
 const reporter = require("./reporter.cjs");
 
 // A test that a hook adds later cannot run without that hook, and so counts as a part of its group.
@@ -16,6 +16,7 @@ const titleFilters = new WeakMap();
 
 function install() {
   silenceChildren();
+  removeMochaOptions();
   const { directory, version } = runningPackage("mocha");
   const { Runner, Suite, Test } = require(directory);
   const isSupported =

@@ -21,15 +21,25 @@ function packageOf(script) {
   return /.*\/node_modules\/(?:\.bin\/)?([^/]+)/.exec(script)?.[1];
 }
 
+let addedOptions = { start: 0, count: 0 };
+
 /** The last value of an option wins, also over the configuration file. */
 function addMochaOptions(version) {
   const options = ["--require", require.resolve("./mocha.cjs")];
   // Older versions would reject these.
   if (Number.parseInt(version, 10) >= 8) {
-    options.push("--no-fail-zero", "--no-parallel", "--no-watch");
+    // Mocha would take `--no-watch` for an option of Node, and start a second process for it.
+    options.push("--no-fail-zero", "--no-parallel", "--watch=false");
   }
   const end = process.argv.indexOf("--");
-  process.argv.splice(end < 0 ? process.argv.length : end, 0, ...options);
+  const start = end < 0 ? process.argv.length : end;
+  process.argv.splice(start, 0, ...options);
+  addedOptions = { start, count: options.length };
+}
+
+/** Tests may parse `process.argv` too. Mocha has read it by the time that it loads the plugin. */
+function removeMochaOptions() {
+  process.argv.splice(addedOptions.start, addedOptions.count);
 }
 
 function register() {
@@ -69,4 +79,4 @@ function register() {
 
 register();
 
-module.exports = { silenceChildren };
+module.exports = { removeMochaOptions, silenceChildren };

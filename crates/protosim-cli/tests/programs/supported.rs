@@ -162,6 +162,10 @@ fn jest_jasmine2() {
 fn mocha() {
     let project = check_npm_runner("mocha", "mocha --bail --retries 3 a.test.js", "");
 
+    // Tests must not see the options that load the plugin.
+    project.write("a.test.js", "it('a', () => { if (process.argv.length > 6) throw Error(); });");
+    test(&project, 1, "npm test").exits(exit::OK);
+
     // A failed hook belongs to its test only if it runs for each test.
     project.write(
         "a.test.js",
