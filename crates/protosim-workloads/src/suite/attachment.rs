@@ -12,6 +12,8 @@ use protosim_engine::control_codes::without_escapes;
 use regex::RegexSet;
 use serde::Deserialize;
 
+use super::plugin::PluginEvent;
+
 /// For each runner, the line of its summary that counts at least one test.
 ///
 /// Node.js counts a file that it cannot load as a failed test, so only its passes are evidence.
@@ -25,6 +27,9 @@ const SUMMARY_LINES: [(&str, &str); 8] = [
     ("borp", r"^[#ℹ] pass [1-9]"),
     ("JUnit Platform", r"^\[ +[1-9]\d* tests (successful|failed) +\]"),
 ];
+
+/// Mocha and JUnit count their failures in a second line of the same summary.
+const SECOND_LINES: [&str; 2] = [" failing", " tests failed"];
 
 static SUMMARIES: LazyLock<RegexSet> = LazyLock::new(|| {
     RegexSet::new(SUMMARY_LINES.map(|(_, pattern)| pattern)).expect("the patterns are valid")
@@ -44,6 +49,18 @@ struct RunnerState {
     has_reported: bool,
     has_given_up: bool,
     has_printed_summary: bool,
+    hellos: u32,
+    /// The summaries that were printed outside of any test.
+    summaries: u32,
+}
+
+impl RunnerState {
+    fn has_failed_to_attach(&self) -> bool {
+        // A command may start one runner twice, and lose the plugin in only one of its processes.
+        self.has_given_up
+            || self.has_printed_summary && !self.has_reported
+            || self.summaries > self.hellos
+    }
 }
 
 /// What the plugins of one machine have said so far, and what their runners have printed.
@@ -53,6 +70,7 @@ pub(super) struct Attachments {
     /// The runner that has said hello last. Runners take turns, so all further reports are its own.
     current: Option<String>,
     has_any_report: bool,
+    is_in_test: bool,
 }
 
 impl Attachments {
@@ -73,6 +91,7 @@ impl Attachments {
         };
         let state = self.runners.entry(runner.clone()).or_default();
         state.has_given_up |= gives_up;
+        state.hellos += u32::from(!gives_up);
         if version.is_some() {
             state.version = version;
         }
@@ -81,7 +100,8 @@ impl Attachments {
     }
 
     /// Notes that a plugin has reported on its tests.
-    pub(super) fn note_report(&mut self) {
+    pub(super) fn note_report(&mut self, event: PluginEvent) {
+        self.is_in_test = event == PluginEvent::Ready;
         self.has_any_report = true;
         if let Some(state) = self.current.as_ref().and_then(|name| self.runners.get_mut(name)) {
             state.has_reported = true;
@@ -90,12 +110,14 @@ impl Attachments {
 
     /// Reads a line of the command's output.
     pub(super) fn read_output(&mut self, line: &str) {
-        if self.runners.values().all(|state| state.has_reported) {
+        // A test may print the summary of any runner.
+        if self.is_in_test || self.runners.is_empty() {
             return;
         }
         for index in SUMMARIES.matches(&without_escapes(line)) {
             if let Some(state) = self.runners.get_mut(SUMMARY_LINES[index].0) {
                 state.has_printed_summary = true;
+                state.summaries += u32::from(!SECOND_LINES.iter().any(|end| line.contains(end)));
             }
         }
     }
@@ -112,7 +134,7 @@ impl Attachments {
 
     /// The runners to which their plugin has certainly not attached.
     pub(super) fn failed(&self) -> Vec<RunnerVersion> {
-        self.select(|state| state.has_given_up || state.has_printed_summary && !state.has_reported)
+        self.select(RunnerState::has_failed_to_attach)
     }
 
     /// The runners whose plugin has not reported on any test, for whatever reason.
@@ -174,11 +196,26 @@ mod tests {
     }
 
     #[test]
+    fn runner_that_starts_twice_is_blamed_if_only_one_process_has_the_plugin() {
+        let mut attachments = Attachments::default();
+        greet(&mut attachments, "hello", "Mocha");
+        attachments.note_report(PluginEvent::Ready);
+        attachments.read_output("  7 passing (1ms)");
+        attachments.note_report(PluginEvent::Failed);
+        attachments.read_output("  1 passing (1ms)");
+        attachments.read_output("  1 failing");
+        assert!(blamed(&attachments).is_empty());
+
+        attachments.read_output("  2 passing (1ms)");
+        assert_eq!(blamed(&attachments), ["Mocha 1.2"]);
+    }
+
+    #[test]
     fn reports_of_one_runner_do_not_excuse_another_one() {
         let mut attachments = Attachments::default();
         attachments.expect(&[RunnerVersion::named("Jest"), RunnerVersion::named("Mocha")]);
         greet(&mut attachments, "hello", "Jest");
-        attachments.note_report();
+        attachments.note_report(PluginEvent::Passed);
         attachments.read_output("Tests:       1 passed, 1 total");
         // A test may print the output of any runner.
         attachments.read_output("Ran 1 test in 0.000s");

@@ -372,7 +372,7 @@ impl Agent for SuiteRunner {
             }
             return;
         };
-        self.attachments.note_report();
+        self.attachments.note_report(report.event);
         running.has_collected |= report.event == PluginEvent::Collected;
         if let Some(status) = report.status() {
             self.contacts.on_status(&report.test, &status);
