@@ -1,21 +1,20 @@
 //! Runs the scenarios of a protocol.
 //!
 //! First, clients send requests while faults happen. Then the faults stop: a random majority of the
-//! servers is healed, or all of them if the test demands it. The others stay broken and cut off.
-//! Within a bounded time, the healed servers must answer every request. Finally, the history is
-//! judged.
+//! servers is healed, or all of them if the test demands it. The others stay cut off, in one
+//! direction or in both. Within a bounded time, the healed servers must answer every request.
+//! Finally, the history is judged.
 
 use std::fmt::Write as _;
 use std::sync::Arc;
 
 use protosim_engine::engine::{NodeIndex, NodeSet, Span, Time, World};
-use protosim_engine::format;
 use protosim_engine::model::HistoryVerdict;
 use protosim_engine::run::panics::{self, RunGuard};
 use protosim_engine::run::watchdog::Watchdog;
 use protosim_engine::run::{
-    self, Controls, Driver, Ended, FindingKind, Notice, Outcome, RunObserver, Verdict, Watch,
-    Watched,
+    self, Controls, CoreDraw, Driver, Ended, FindingKind, Healing, Notice, Outcome, RunObserver,
+    Verdict, Watch, Watched,
 };
 use protosim_engine::scenario::Scenario as AnyScenario;
 use protosim_engine::sut;
@@ -23,6 +22,7 @@ use protosim_engine::sut;
 use crate::client::Client;
 use crate::monitor::Monitor;
 use crate::node::{Config, Node};
+use crate::spec::Liveness;
 use crate::{Fields, Protocol, Simple, Spec};
 
 type Scenario<P> = AnyScenario<Simple<P>>;
@@ -39,6 +39,11 @@ const LATE_REQUESTS: u32 = 2;
 /// How long a run without clients goes on after the last property was judged, in multiples of
 /// [`Protocol::TIMEOUT`]. Invariants can check that the cluster stays stable.
 const REST_TIMEOUTS: u64 = 20;
+
+/// Ends the report of a liveness failure in which a server is deaf or mute.
+const ONE_WAY_HINT: &str = "\n\nA server outside the healed majority can only send, or only \
+    receive. If your protocol does not\npromise progress in that case, add \
+    `.isolate_unhealed_servers()` to the test.";
 
 /// Runs the scenarios of a protocol.
 #[derive(Debug)]
@@ -72,7 +77,7 @@ impl<P: Protocol> sut::Runner<Simple<P>> for Runner<P> {
 
         let check_steps = self.controls.check_steps.unwrap_or(CHECK_STEPS).min(CHECK_STEPS);
         let verdict = panics::catch(|| {
-            let ended = run_phases(&mut driver, self.spec.rules().heals_all);
+            let ended = run_phases(&mut driver, self.spec.rules().liveness);
             verdict(&mut driver, ended, check_steps)
         });
         let verdict = verdict.unwrap_or_else(|panic| panic.verdict(driver.world.now()));
@@ -111,23 +116,51 @@ impl<P: Protocol> Runner<P> {
 
 type SimpleDriver<'a, P> = Driver<'a, Simple<P>>;
 
-fn run_phases<P: Protocol>(driver: &mut SimpleDriver<'_, P>, heals_all: bool) -> Result<(), Ended> {
+fn run_phases<P: Protocol>(
+    driver: &mut SimpleDriver<'_, P>,
+    liveness: Liveness,
+) -> Result<(), Ended> {
     driver.boot()?;
     while driver.has_faults_left() {
         driver.run_faults()?;
     }
     driver.refuse_unfired()?;
 
-    let cut_off = heal(driver, heals_all);
+    let healing = draw_healing(driver, liveness);
+    check_liveness(driver, &healing)
+}
+
+/// Chooses the servers that are healed, and the outages of the others.
+fn draw_healing<P: Protocol>(driver: &SimpleDriver<'_, P>, liveness: Liveness) -> Healing {
+    let servers = driver.scenario.cluster.replicas;
+    let majority = CoreDraw::new(driver.seed(), servers, usize::from(servers) / 2 + 1).core();
+    match liveness {
+        Liveness::DespiteOneWayCuts => {
+            Healing::new(servers, majority).with_one_way_cuts(driver.scenario.seed)
+        }
+        Liveness::DespiteIsolation => Healing::new(servers, majority),
+        Liveness::WithAllServers => Healing::new(servers, NodeSet::first(servers)),
+    }
+}
+
+/// Stops the faults. The healed servers must answer all requests, and then converge.
+fn check_liveness<P: Protocol>(
+    driver: &mut SimpleDriver<'_, P>,
+    healing: &Healing,
+) -> Result<(), Ended> {
+    driver.heal(healing);
+    let title = healing.describe("the faults stop", driver.scenario.names());
+    driver.notify(Notice::PhaseBegins(&title));
     let healed = driver.world.now();
     driver.world.monitor_mut().healed = Some(healed);
-    check_progress(driver, cut_off)?;
-    check_convergence(driver, healed)
+    check_progress(driver, healing)?;
+    check_convergence(driver, healing, healed)
 }
 
 /// Judges each property that must hold by now.
 fn check_convergence<P: Protocol>(
     driver: &mut SimpleDriver<'_, P>,
+    healing: &Healing,
     healed: Time,
 ) -> Result<(), Ended> {
     let spec = driver.world.blueprint().spec.clone();
@@ -137,7 +170,10 @@ fn check_convergence<P: Protocol>(
         driver.run_until(healed.plus(property.within))?;
         let servers = driver.world.monitor().servers(driver.world.now(), driver.world.view());
         if let Err(error) = (property.check)(&servers) {
-            let message = format!("{} after the faults stopped: {error}", property.within);
+            let mut message = format!("{} after the faults stopped: {error}", property.within);
+            if healing.has_one_way_cuts() {
+                message.push_str(ONE_WAY_HINT);
+            }
             return driver.fail(FindingKind::NoProgress, property.name, String::new(), message);
         }
     }
@@ -147,30 +183,10 @@ fn check_convergence<P: Protocol>(
     Ok(())
 }
 
-/// Heals all servers or a random majority. Returns the others, which stay broken and cut off.
-fn heal<P: Protocol>(driver: &mut SimpleDriver<'_, P>, heals_all: bool) -> NodeSet {
-    let servers = driver.scenario.cluster.replicas;
-    let mut stream = driver.seed().stream("core");
-    let mut order: Vec<NodeIndex> = NodeIndex::first(servers).collect();
-    stream.shuffle(&mut order);
-    let majority = usize::from(servers) / 2 + 1;
-    let size = majority + stream.place(order.len() - majority + 1);
-    let healed = if heals_all { order.len() } else { size };
-    let cut_off: NodeSet = order.into_iter().skip(healed).collect();
-    driver.stop_faults(NodeSet::first(driver.world.setup().nodes).difference(cut_off));
-
-    let mut text = "the faults stop".to_owned();
-    if !cut_off.is_empty() {
-        text += &format!("; still cut off: {}", format::nodes(cut_off, driver.scenario.names()));
-    }
-    driver.notify(Notice::PhaseBegins(&text));
-    cut_off
-}
-
 /// All requests must be answered, among them some new ones.
 fn check_progress<P: Protocol>(
     driver: &mut SimpleDriver<'_, P>,
-    cut_off: NodeSet,
+    healing: &Healing,
 ) -> Result<(), Ended> {
     let has_workload = driver.scenario.workload.is_some();
     driver.assign_late(if has_workload { LATE_REQUESTS } else { 0 });
@@ -181,8 +197,8 @@ fn check_progress<P: Protocol>(
             driver.run_on()?;
             if driver.world.now() >= end {
                 let kind = FindingKind::NoProgress;
-                let place = describe_leaders(driver, cut_off).to_owned();
-                let message = describe_stall(driver, cut_off);
+                let place = describe_leaders(driver, healing).to_owned();
+                let message = describe_stall(driver, healing);
                 return driver.fail(kind, "requests-answered", place, message);
             }
         }
@@ -195,10 +211,10 @@ fn check_progress<P: Protocol>(
 }
 
 /// How many of the healed servers lead.
-fn describe_leaders<P: Protocol>(driver: &SimpleDriver<'_, P>, cut_off: NodeSet) -> &'static str {
+fn describe_leaders<P: Protocol>(driver: &SimpleDriver<'_, P>, healing: &Healing) -> &'static str {
     let leads = |node: &NodeIndex| {
         let server = driver.world.process(*node).and_then(Node::server);
-        !cut_off.contains(*node) && server.is_some_and(super::leads)
+        healing.outage(*node).is_none() && server.is_some_and(super::leads)
     };
     match NodeIndex::first(driver.scenario.cluster.replicas).filter(leads).count() {
         0 => "no server leads",
@@ -208,7 +224,7 @@ fn describe_leaders<P: Protocol>(driver: &SimpleDriver<'_, P>, cut_off: NodeSet)
 }
 
 /// Describes a cluster that does not answer: the open requests, and the state of each server.
-fn describe_stall<P: Protocol>(driver: &SimpleDriver<'_, P>, cut_off: NodeSet) -> String {
+fn describe_stall<P: Protocol>(driver: &SimpleDriver<'_, P>, healing: &Healing) -> String {
     let span = driver.world.blueprint().spec.rules().progress;
     let mut text = format!("Requests are not answered {span} after the faults stopped.\n");
     for (_, node) in driver.clients() {
@@ -223,7 +239,10 @@ fn describe_stall<P: Protocol>(driver: &SimpleDriver<'_, P>, cut_off: NodeSet) -
     }
     for node in NodeIndex::first(driver.scenario.cluster.replicas) {
         let name = driver.roles.names.name(node);
-        let cut = if cut_off.contains(node) { " (still cut off)" } else { "" };
+        let cut = match healing.outage(node) {
+            Some(outage) => format!(" ({})", outage.description()),
+            None => String::new(),
+        };
         let mut fields = Fields::default();
         match driver.world.process(node).and_then(Node::server) {
             None => write!(text, "\n{name}{cut} is down"),
@@ -234,6 +253,9 @@ fn describe_stall<P: Protocol>(driver: &SimpleDriver<'_, P>, cut_off: NodeSet) -
             }
         }
         .ok();
+    }
+    if healing.has_one_way_cuts() {
+        text.push_str(ONE_WAY_HINT);
     }
     text
 }

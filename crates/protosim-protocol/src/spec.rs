@@ -48,6 +48,17 @@ type EventualCheck<P> = dyn Fn(&Servers<'_, P>) -> Result<(), String> + Send + S
 /// Starts a server, given its number and the number of servers: see [`Protocol::boot`].
 pub(crate) type BootServer<P> = dyn Fn(u8, u8, &Boot) -> P + Send + Sync;
 
+/// The conditions under which a protocol promises progress after the faults have stopped.
+#[derive(Clone, Copy, Debug)]
+pub(crate) enum Liveness {
+    /// A majority is healed. Each other server is isolated, or can only send or only receive.
+    DespiteOneWayCuts,
+    /// A majority is healed, and all other servers are isolated.
+    DespiteIsolation,
+    /// All servers are healed.
+    WithAllServers,
+}
+
 /// Everything that a run needs besides the scenario.
 pub(crate) struct Rules<P: Protocol> {
     pub(crate) boot: Box<BootServer<P>>,
@@ -58,8 +69,7 @@ pub(crate) struct Rules<P: Protocol> {
     pub(crate) eventually: Vec<Eventual<P>>,
     /// The coverage marks, with their names.
     pub(crate) sometimes: Vec<(&'static str, Box<Mark<P>>)>,
-    /// Whether all servers are healed when the faults stop, instead of a random majority.
-    pub(crate) heals_all: bool,
+    pub(crate) liveness: Liveness,
     /// Whether faults may stop and restart a node.
     pub(crate) has_crashes: bool,
     /// The highest latency of a packet, if the test limits it.

@@ -13,7 +13,7 @@ use protosim_harness::report::summary::Summary;
 use protosim_harness::search::review::Review;
 use protosim_harness::testing::{Failed, Judge, Options, Sweep, Unmodelled};
 
-use crate::spec::{BootServer, DrawOperation, Eventual, Invariant, Rules};
+use crate::spec::{BootServer, DrawOperation, Eventual, Invariant, Liveness, Rules};
 use crate::{Draw, Protocol, Servers, Simple, Spec};
 
 /// Tests a protocol. [`operations`](Untested::operations) comes next.
@@ -66,7 +66,7 @@ impl<P: Protocol> Untested<P> {
             retry: P::TIMEOUT.percent(50).max(Span::from_ns(1)),
             give_up: None,
             progress: P::TIMEOUT.times(200),
-            heals_all: false,
+            liveness: Liveness::DespiteOneWayCuts,
             fixed: Overrides::default(),
             regressions: OnceLock::new(),
         };
@@ -104,7 +104,8 @@ impl<P: Protocol> Test<P> {
     }
 
     /// Adds a property that must hold when the faults have been over for a time of `within`. Some
-    /// servers may still be down or cut off then: see [`Servers::connected`].
+    /// servers may still be down then, or cut off in one or both directions: see
+    /// [`Servers::connected`].
     pub fn eventually<E: fmt::Display>(
         mut self,
         name: &'static str,
@@ -131,9 +132,21 @@ impl<P: Protocol> Test<P> {
     /// Heals all servers when the faults stop.
     ///
     /// By default, only a random majority is healed. It must answer all requests while the other
-    /// servers stay cut off. A protocol that needs a particular server cannot do that.
+    /// servers stay cut off, in one direction or in both. A protocol that needs a particular server
+    /// cannot do that.
     pub fn heal_all_servers(mut self) -> Self {
-        self.rules.heals_all = true;
+        self.rules.liveness = Liveness::WithAllServers;
+        self
+    }
+
+    /// Heals a random majority when the faults stop, and cuts the other servers off in both
+    /// directions. This replaces an earlier [`Self::heal_all_servers`].
+    ///
+    /// By default, some of the other servers can send but not receive, or receive but not send.
+    /// Use this method if your protocol does not promise progress in that case. The test then
+    /// misses, for example, a leader that hears no replies but keeps sending heartbeats.
+    pub fn isolate_unhealed_servers(mut self) -> Self {
+        self.rules.liveness = Liveness::DespiteIsolation;
         self
     }
 

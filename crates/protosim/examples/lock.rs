@@ -11,7 +11,7 @@
 #![expect(clippy::wildcard_enum_match_arm, reason = "a server ignores what is no longer relevant")]
 #![expect(clippy::disallowed_methods, reason = "the environment chooses the planted bug")]
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 use std::process::ExitCode;
 
 use protosim::{
@@ -52,12 +52,19 @@ enum Message {
     Copy(u64, State, LocalTime),
     /// The version is durable. The time is that of the copy.
     Copied(u64, (u64, u64), LocalTime),
+    /// Asks whether the receiver would vote. A server that can send but not receive gets no reply,
+    /// so it never begins an election that would hold up the others.
+    PreVote,
+    /// The sender would vote.
+    PreVoted,
 }
 
 #[derive(Debug)]
 enum Role {
     Booting,
     Follower,
+    /// The servers that would vote.
+    PreCandidate(BTreeSet<u8>),
     /// The states of the voters.
     Candidate(BTreeMap<u8, State>),
     Leader {
@@ -67,6 +74,10 @@ enum Role {
         open: Vec<Request>,
         /// The holder in the last version that a majority has.
         holder: Option<u64>,
+        /// The followers that have replied since the last quorum check.
+        heard: BTreeSet<u8>,
+        /// The time of the next quorum check.
+        check_at: LocalTime,
     },
 }
 
@@ -89,6 +100,8 @@ struct Lock {
 const DISK: u32 = 4096;
 const HEARTBEAT: Span = Span::from_ms(30);
 const HOLD: Span = Span::from_ms(400);
+/// A leader must hear from a majority within this time.
+const QUORUM_CHECK: Span = Lock::TIMEOUT.times(2);
 
 impl Lock {
     fn majority(&self) -> usize {
@@ -107,6 +120,28 @@ impl Lock {
         out.send_all(&Message::Copy(self.term, self.state.clone(), now));
     }
 
+    /// Sends signs of life, or steps down. A leader that can send but not receive would otherwise
+    /// keep its followers from electing another one.
+    fn heartbeat(&mut self, now: LocalTime, out: &mut Output<'_, '_, Self>) {
+        let majority = self.majority();
+        let Role::Leader { heard, check_at, .. } = &mut self.role else { return };
+        if now >= *check_at {
+            if heard.len() + 1 < majority {
+                return self.follow(now, self.term);
+            }
+            heard.clear();
+            *check_at = now.plus(QUORUM_CHECK);
+        }
+        self.copy(now, out);
+    }
+
+    fn start_election(&mut self, now: LocalTime, out: &mut Output<'_, '_, Self>) {
+        self.follow(now, self.term + 1);
+        self.role = Role::Candidate(BTreeMap::from([(self.me, self.state.clone())]));
+        self.save(out);
+        out.send_all(&Message::Vote(self.term));
+    }
+
     fn follow(&mut self, now: LocalTime, term: u64) {
         (self.term, self.role) = (term, Role::Follower);
         self.deadline = now.plus(Self::TIMEOUT.percent(100 + 40 * u64::from(self.me)));
@@ -120,7 +155,7 @@ impl Lock {
         out: &mut Output<'_, '_, Self>,
     ) {
         let majority = self.majority();
-        let Role::Leader { copied, open, holder } = &mut self.role else { return };
+        let Role::Leader { copied, open, holder, .. } = &mut self.role else { return };
         let mut times: Vec<LocalTime> = copied.values().map(|(_, sent)| *sent).collect();
         times.sort_unstable();
         // With its own, this is a majority.
@@ -161,6 +196,14 @@ impl Lock {
     ) {
         let majority = self.majority();
         match message {
+            Message::PreVote if now >= self.promised => out.send(from, Message::PreVoted),
+            Message::PreVoted => {
+                let Role::PreCandidate(voters) = &mut self.role else { return };
+                voters.insert(from);
+                if voters.len() >= majority {
+                    self.start_election(now, out);
+                }
+            }
             Message::Vote(term) if term > self.term && now >= self.promised => {
                 self.follow(now, term);
                 self.save(out);
@@ -178,6 +221,8 @@ impl Lock {
                         copied: BTreeMap::new(),
                         open: Vec::new(),
                         holder: self.state.holder,
+                        heard: BTreeSet::new(),
+                        check_at: now.plus(QUORUM_CHECK),
                     };
                     self.save(out);
                     self.copy(now, out);
@@ -193,7 +238,10 @@ impl Lock {
                 out.send(from, Message::Copied(term, self.state.version, sent));
             }
             Message::Copied(term, version, sent) if term == self.term => {
-                let Role::Leader { copied, open, holder } = &mut self.role else { return };
+                let Role::Leader { copied, open, holder, heard, .. } = &mut self.role else {
+                    return;
+                };
+                heard.insert(from);
                 let known = copied.entry(from).or_insert((version, sent));
                 *known = (known.0.max(version), known.1.max(sent));
                 let copies = copied.values().filter(|(copy, _)| *copy == self.state.version);
@@ -220,7 +268,8 @@ impl Protocol for Lock {
     const NAME: &'static str = "lock";
     const COMMAND: &'static str = "cargo run -p protosim --example lock --";
     const VARIABLES: &'static [&'static str] = &["BUG"];
-    const MESSAGES: &'static [&'static str] = &["Vote", "Voted", "Copy", "Copied"];
+    const MESSAGES: &'static [&'static str] =
+        &["Vote", "Voted", "Copy", "Copied", "PreVote", "PreVoted"];
     const IS_LEADER: Option<fn(&Self) -> bool> =
         Some(|server| matches!(server.role, Role::Leader { .. }));
 
@@ -250,13 +299,12 @@ impl Protocol for Lock {
             _ if matches!(self.role, Role::Booting) => {}
             Input::Request { request, operation } => self.request(now, request, operation, out),
             Input::Message { from, message } => self.message(now, from, message, out),
-            Input::Deadline if matches!(self.role, Role::Leader { .. }) => self.copy(now, out),
+            Input::Deadline if matches!(self.role, Role::Leader { .. }) => self.heartbeat(now, out),
             Input::Deadline if now < self.promised => self.deadline = self.promised,
             Input::Deadline => {
-                self.follow(now, self.term + 1);
-                self.role = Role::Candidate(BTreeMap::from([(self.me, self.state.clone())]));
-                self.save(out);
-                out.send_all(&Message::Vote(self.term));
+                self.follow(now, self.term);
+                self.role = Role::PreCandidate(BTreeSet::from([self.me]));
+                out.send_all(&Message::PreVote);
             }
             _ => {}
         }
@@ -272,6 +320,8 @@ impl Protocol for Lock {
             Message::Voted(..) => 1,
             Message::Copy(..) => 2,
             Message::Copied(..) => 3,
+            Message::PreVote => 4,
+            Message::PreVoted => 5,
         }
     }
 

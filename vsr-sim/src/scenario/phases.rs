@@ -15,9 +15,8 @@ use crate::cluster::node::{Node, node_of};
 use crate::cluster::replica::ReplicaNode;
 use crate::cluster::service::AnyService;
 use protosim_engine::engine::node::{NodeIndex, NodeSet};
-use protosim_engine::engine::random::Keyed;
 use protosim_engine::engine::time::Time;
-use protosim_engine::run::{Driver, Ended, FindingKind, Notice, QUIET_TIMEOUTS};
+use protosim_engine::run::{CoreDraw, Driver, Ended, FindingKind, Healing, Notice, QUIET_TIMEOUTS};
 
 /// Operations that each client requests after the faults have stopped.
 pub const LATE_REQUESTS: u32 = 2;
@@ -68,7 +67,7 @@ impl<'a> Run<'a> {
         self.salvage(service, "salvage after faults")?;
         self.check_gauges(service)?;
         let has_votes = self.vouch_for_disks();
-        self.heal();
+        let healing = self.heal();
         if !self.driver.scenario.budget.is_within() {
             return self.run_without_progress(
                 "progress: the disk faults may be more than a cluster can survive",
@@ -78,7 +77,7 @@ impl<'a> Run<'a> {
             return self.run_without_progress("progress: too many disks had lost their votes");
         }
         self.load()?;
-        self.liveness()?;
+        self.liveness(&healing)?;
         self.idle()?;
         self.compare_cost()?;
         self.salvage(service, "salvage")?;
@@ -115,47 +114,24 @@ impl<'a> Run<'a> {
         self.refuse_needless_view_changes()
     }
 
-    /// Stops the faults and heals a random quorum of replicas. All other nodes stay broken:
+    /// Stops the faults and heals a random quorum of replicas. All other replicas stay broken:
     /// isolated, unable to receive, or unable to send.
-    fn heal(&mut self) {
+    fn heal(&mut self) -> Healing {
+        let Scenario { cluster, seed, .. } = self.driver.scenario;
         self.is_healed = true;
-        self.choose_core();
-        let all = NodeSet::first(self.driver.world.setup().nodes);
-        let outside = NodeSet::first(self.driver.scenario.cluster.replicas).difference(self.core);
-        let keyed = Keyed::new(self.driver.scenario.seed, "outside");
-        let (mut deaf, mut mute) = (NodeSet::EMPTY, NodeSet::EMPTY);
-        for node in outside.iter() {
-            match keyed.dice(u64::from(node.number()), 0).up_to(0, 3) {
-                0 => deaf.insert(node),
-                1 => mute.insert(node),
-                _ => {}
-            }
-        }
-        let healed = all.difference(outside).union(deaf).union(mute);
-        self.driver.stop_faults(healed);
-        let network = self.driver.world.network_mut();
-        for node in deaf.iter() {
-            network.cut(all.iter().map(|other| (other, node)));
-        }
-        for node in mute.iter() {
-            network.cut(all.iter().map(|other| (node, other)));
-        }
+        self.core = self.draw_core();
+        let healing = Healing::new(cluster.replicas, self.core).with_one_way_cuts(*seed);
+        self.driver.heal(&healing);
+        healing
     }
 
-    fn choose_core(&mut self) {
-        let mut stream = self.driver.seed().stream("core");
-        let mut order: Vec<NodeIndex> =
-            NodeIndex::first(self.driver.scenario.cluster.replicas).collect();
-        stream.shuffle(&mut order);
-        let quorums = self.driver.scenario.cluster.configuration().quorums();
+    fn draw_core(&self) -> NodeSet {
+        let cluster = &self.driver.scenario.cluster;
+        let quorums = cluster.configuration().quorums();
         let quorum = usize::from(quorums.view_change().max(quorums.replication()));
-        let least = (quorum + self.spares()).min(order.len());
-        let size = if stream.chance_ppm(500_000) {
-            least
-        } else {
-            least + stream.place(order.len() - least + 1)
-        };
-        self.core = self.core_of(&order, size, stream.chance_ppm(500_000));
+        let mut draw = CoreDraw::new(self.driver.seed(), cluster.replicas, quorum + self.spares());
+        let heals_learners = draw.stream.chance_ppm(500_000);
+        self.core_of(&draw.order, draw.size, heals_learners)
     }
 
     /// The replicas of the core.
@@ -188,17 +164,8 @@ impl<'a> Run<'a> {
     }
 
     /// The core must answer all outstanding requests and some new ones, and agree on a view.
-    fn liveness(&mut self) -> Result<(), Ended> {
-        let replicas = self.driver.scenario.cluster.replicas;
-        let outside = NodeSet::first(replicas).difference(self.core);
-        let rest = format!(
-            "; not healed: {}",
-            protosim_engine::format::nodes(outside, self.driver.scenario.names())
-        );
-        self.begin_phase(&format!(
-            "faults have stopped{}",
-            if outside.is_empty() { "" } else { &rest }
-        ));
+    fn liveness(&mut self, healing: &Healing) -> Result<(), Ended> {
+        self.begin_phase(&healing.describe("faults have stopped", self.driver.scenario.names()));
         let (now, core, environment) =
             (self.driver.world.now(), self.core_replicas(), self.environment());
         self.monitor_mut().checkers_mut().begin_liveness(now, core, &environment);
@@ -304,9 +271,8 @@ impl<'a> Run<'a> {
 
     /// Begins another idle phase, in which the core reaches `others`.
     pub(super) fn heal_too(&mut self, others: NodeSet, phase: &str) {
-        let all = NodeSet::first(self.driver.world.setup().nodes);
-        let replicas = NodeSet::first(self.driver.scenario.cluster.replicas);
-        self.driver.stop_faults(all.difference(replicas).union(self.core).union(others));
+        let replicas = self.driver.scenario.cluster.replicas;
+        self.driver.heal(&Healing::new(replicas, self.core.union(others)));
         self.begin_phase(phase);
         let (now, core, environment) =
             (self.driver.world.now(), self.core_replicas(), self.environment());

@@ -10,8 +10,8 @@ use std::fmt;
 
 use super::driven::{Driven, Monitor as _, Totals, Watched, Work};
 use super::{
-    Controls, Description, FaultCounts, Finding, FindingKind, Notice, Outcome, Part, Unfired,
-    Verdict, Watch, flood, panics,
+    Controls, Description, FaultCounts, Finding, FindingKind, Healing, Notice, Outage, Outcome,
+    Part, Unfired, Verdict, Watch, flood, panics,
 };
 use crate::engine::{
     Incarnation, NodeIndex, NodeSet, NodeState, Panicked, Seed, Span, Stop, Stream, Time,
@@ -236,6 +236,21 @@ impl<'a, G: Driven> Driver<'a, G> {
         self.progress.active.fill(None);
         self.progress.injector.heal(self.world, healed);
         self.notify(Notice::FaultsStop(healed));
+    }
+
+    /// Stops the faults, and leaves each server as `healing` says. This works at any moment of a
+    /// run, and a later call replaces the cuts of an earlier one.
+    pub fn heal(&mut self, healing: &Healing) {
+        let all = NodeSet::first(self.world.setup().nodes);
+        // Deaf and mute servers lose their other faults, because they must run to disturb the core.
+        self.stop_faults(all.difference(healing.servers_with(Outage::Isolated)));
+        let network = self.world.network_mut();
+        for server in healing.servers_with(Outage::Deaf).iter() {
+            network.cut(all.iter().map(|other| (other, server)));
+        }
+        for server in healing.servers_with(Outage::Mute).iter() {
+            network.cut(all.iter().map(|other| (server, other)));
+        }
     }
 
     /// Frees a fork from the remaining steps and the limits of its run. It may have `events` more.

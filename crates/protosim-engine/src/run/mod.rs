@@ -8,6 +8,7 @@
 //!
 //! - `controls`, `prepare`: the settings outside a scenario, and a new world for it.
 //! - `driver`, `driven`: the execution of the scenario's steps, and what that needs of a system.
+//! - `healing`: the servers that are healed when the faults stop, and the outages of the others.
 //! - `watch`, `listener`, `event`, `history`: pass what happens on to reports.
 //! - `panics`, `flood`, `watchdog`: catch code that panics, multiplies its work, or never returns.
 //! - `cancellation`: ends runs at a time limit.
@@ -26,6 +27,7 @@ mod effects;
 mod event;
 mod finding;
 mod flood;
+mod healing;
 pub mod history;
 mod host_changes;
 mod listener;
@@ -51,6 +53,7 @@ pub use driver::{Driver, Ended, Progress, QUIET_TIMEOUTS};
 pub use effects::{Effects, ExperimentCounts, Hits, LapProgress, RouteProgress};
 pub use event::{ClientEvent, Relevance};
 pub use finding::{Finding, FindingKind, STEP};
+pub use healing::{CoreDraw, Healing, Outage};
 pub use host_changes::HostChanges;
 pub(crate) use listener::downcast;
 pub use listener::{EventView, Listener, MessageView, NodeView, Notice, PacketView, Stimulus};

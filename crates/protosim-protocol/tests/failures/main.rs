@@ -11,6 +11,7 @@ mod late_request;
 mod lost_write;
 mod mutations;
 mod needed_servers;
+mod one_way;
 mod output;
 mod redact;
 mod repeated_request;

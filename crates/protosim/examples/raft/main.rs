@@ -123,10 +123,10 @@ mod tests {
         test(&[]).seeds(40..500).run();
     }
 
-    /// About one seed in 1,500 shows this bug. The range is short, so that the test is fast.
+    /// One seed in a few thousand shows this bug. The range is short, so that the test is fast.
     #[test]
     fn a_vote_is_durable_before_it_is_sent() {
-        let test = test(&[Bug::EarlyVote]).seeds(1_130..1_140).shrink_runs(2_000);
+        let test = test(&[Bug::EarlyVote]).seeds(3_160..3_170).shrink_runs(2_000);
         let failed = test.outcome().unwrap_err();
         assert!(failed.text.contains("one-leader-per-term"), "{failed}");
         // The report has the vote that left together with its write, and the loss of that write.
@@ -136,11 +136,11 @@ mod tests {
         }
     }
 
-    /// About one seed in 300 shows this bug. In that of the README, a client loses a write.
+    /// About one seed in 400 shows this bug. In seed 576, a client loses a write.
     #[test_kind::slow]
     fn entries_of_earlier_terms_are_not_committed_by_counting() {
-        let failed = test(&[Bug::OldTerm]).seeds(1_780..1_790).outcome().unwrap_err();
-        assert!(failed.text.contains("seed 1785  committed-writes-stay"), "{failed}");
+        let failed = test(&[Bug::OldTerm]).seeds(570..580).outcome().unwrap_err();
+        assert!(failed.text.contains("seed 576  committed-writes-stay"), "{failed}");
     }
 
     #[test_kind::slow]

@@ -1,7 +1,12 @@
 //! A replicated key-value store on Raft, without snapshots and membership changes.
 //!
 //! Reads go through the log. A test can plant a bug, which the simulator must find.
+//!
+//! Two additions from Ongaro's thesis keep a server that can send but not receive from blocking the
+//! others. A leader steps down when it does not hear from a majority (section 6.2), and a server
+//! asks for pre-votes (section 9.6), although here only before it repeats a failed election.
 
+use std::collections::BTreeSet;
 use std::fmt;
 
 use protosim::{Boot, Fields, Input, LocalTime, Output, Protocol, Request, Span, Stream};
@@ -34,6 +39,11 @@ enum Body {
         matched: Option<usize>,
         start: usize,
     },
+    /// Asks whether the receiver would vote for a log that ends with `last`.
+    RequestPreVote {
+        last: (u64, usize),
+    },
+    PreVote,
 }
 
 // Reports show the `Debug` texts, so short ones pay.
@@ -70,13 +80,22 @@ enum Role {
     /// Reads its disk.
     Booting,
     Follower,
+    /// Asks for pre-votes after a failed election, and has not raised its term again.
+    PreCandidate {
+        votes: BTreeSet<u8>,
+    },
     Candidate {
         votes: Vec<u8>,
     },
-    /// For each server: how many entries it has, and the start of the next entries to send.
     Leader {
+        /// For each server: how many entries it has.
         matched: Vec<usize>,
+        /// For each server: the start of the next entries to send.
         next: Vec<usize>,
+        /// The followers that have replied since the last quorum check.
+        heard: BTreeSet<u8>,
+        /// The time of the next quorum check.
+        check_at: LocalTime,
     },
 }
 
@@ -101,6 +120,9 @@ pub struct Raft {
 
 const HEARTBEAT: Span = Span::from_ms(30);
 
+/// A leader must hear from a majority within this time.
+const QUORUM_CHECK: Span = Raft::TIMEOUT.times(2);
+
 impl Protocol for Raft {
     type Message = Message;
     type Operation = Operation;
@@ -109,7 +131,8 @@ impl Protocol for Raft {
     const NAME: &'static str = "raft";
     const COMMAND: &'static str = "cargo run -p protosim --example raft --";
     const VARIABLES: &'static [&'static str] = &["BUG"];
-    const MESSAGES: &'static [&'static str] = &["RequestVote", "Vote", "Append", "Appended"];
+    const MESSAGES: &'static [&'static str] =
+        &["RequestVote", "Vote", "Append", "Appended", "RequestPreVote", "PreVote"];
     const IS_LEADER: Option<fn(&Self) -> bool> = Some(Self::is_leader);
 
     fn boot(me: u8, servers: u8, boot: &Boot) -> Self {
@@ -143,11 +166,9 @@ impl Protocol for Raft {
             },
             _ if matches!(self.role, Role::Booting) => {}
             Input::Written { result, .. } => self.disk.written(result.is_ok()),
-            Input::Deadline if matches!(self.role, Role::Leader { .. }) => {
-                self.deadline = now.plus(HEARTBEAT);
-                self.append_all();
-            }
-            Input::Deadline => self.start_election(now),
+            Input::Deadline if self.is_leader() => self.heartbeat(now),
+            Input::Deadline if matches!(self.role, Role::Follower) => self.start_election(now),
+            Input::Deadline => self.request_pre_votes(now),
             Input::Request { request, operation } => self.request(request, operation, out),
             Input::Message { from, message } => self.message(now, from, message),
             Input::Drain
@@ -180,6 +201,8 @@ impl Protocol for Raft {
             Body::Vote => 1,
             Body::Append { .. } => 2,
             Body::Appended { .. } => 3,
+            Body::RequestPreVote { .. } => 4,
+            Body::PreVote => 5,
         }
     }
 
@@ -230,6 +253,24 @@ impl Raft {
         (log.last().map_or(0, |entry| entry.term), log.len())
     }
 
+    /// A server that receives nothing gets no further than this. Otherwise it would raise its term
+    /// again and again, and depose each leader.
+    fn request_pre_votes(&mut self, now: LocalTime) {
+        self.role = Role::PreCandidate { votes: BTreeSet::new() };
+        self.wait(now);
+        let last = self.last();
+        self.others().for_each(|to| self.send(to, Body::RequestPreVote { last }));
+        self.count_pre_vote(now, self.me);
+    }
+
+    fn count_pre_vote(&mut self, now: LocalTime, from: u8) {
+        let Role::PreCandidate { votes } = &mut self.role else { return };
+        votes.insert(from);
+        if votes.len() > usize::from(self.servers / 2) {
+            self.start_election(now);
+        }
+    }
+
     fn start_election(&mut self, now: LocalTime) {
         self.durable.term += 1;
         self.durable.vote = Some(self.me);
@@ -247,12 +288,33 @@ impl Raft {
         }
         let servers = usize::from(self.servers);
         let next = vec![self.durable.log.len(); servers];
-        self.role = Role::Leader { matched: vec![0; servers], next };
+        self.role = Role::Leader {
+            matched: vec![0; servers],
+            next,
+            heard: BTreeSet::new(),
+            check_at: now.plus(QUORUM_CHECK),
+        };
         self.deadline = now.plus(HEARTBEAT);
         // Entries of earlier terms are committed together with the first one of this term.
         if !self.has(Bug::OldTerm) {
             self.durable.log.push(Entry { term: self.durable.term, request: None });
         }
+        self.append_all();
+    }
+
+    /// Sends heartbeats, or steps down. The heartbeats of a leader that can send but not receive
+    /// would otherwise keep the followers from electing another leader.
+    fn heartbeat(&mut self, now: LocalTime) {
+        let Role::Leader { heard, check_at, .. } = &mut self.role else { return };
+        if now >= *check_at {
+            if heard.len() < usize::from(self.servers / 2) {
+                self.role = Role::Follower;
+                return self.wait(now);
+            }
+            heard.clear();
+            *check_at = now.plus(QUORUM_CHECK);
+        }
+        self.deadline = now.plus(HEARTBEAT);
         self.append_all();
     }
 
@@ -294,6 +356,8 @@ impl Raft {
         }
         let is_current = message.term == self.durable.term;
         match message.body {
+            Body::RequestPreVote { last } if last >= self.last() => self.send(from, Body::PreVote),
+            Body::PreVote if is_current => self.count_pre_vote(now, from),
             Body::RequestVote { last } => {
                 let is_free = self.durable.vote.is_none_or(|vote| vote == from);
                 if is_current && is_free && last >= self.last() {
@@ -319,7 +383,8 @@ impl Raft {
                 self.send(from, Body::Appended { matched, start });
             }
             Body::Appended { matched: theirs, start } if is_current => {
-                let Role::Leader { matched, next } = &mut self.role else { return };
+                let Role::Leader { matched, next, heard, .. } = &mut self.role else { return };
+                heard.insert(from);
                 let (matched, next) =
                     (&mut matched[usize::from(from)], &mut next[usize::from(from)]);
                 if let Some(theirs) = theirs {
@@ -330,7 +395,10 @@ impl Raft {
                     self.append(from);
                 }
             }
-            Body::Append { .. } | Body::Appended { .. } => {}
+            Body::RequestPreVote { .. }
+            | Body::PreVote
+            | Body::Append { .. }
+            | Body::Appended { .. } => {}
         }
     }
 
