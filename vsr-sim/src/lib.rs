@@ -26,7 +26,9 @@
 //! single disk, with all its damage, and restores it.
 //!
 //! Within the fault budget, a cluster must lose nothing and recover. Beyond it
-//! (`--profile harsh-disk-beyond`), replicas may halt, but must not reply wrongly.
+//! (`--profile harsh-disk-beyond`), replicas must never reply wrongly, and the actual damage
+//! decides whether they must recover. They must if a quorum still has its disks, and can repair or
+//! discard every entry.
 //!
 //! The simulator decides from ground truth whether to inject a fault and whether an outcome is
 //! allowed. A run in which a property does not apply passes with a caveat. A fault is *withheld* if

@@ -38,8 +38,10 @@ impl<S: StateMachine> Replica<S> {
         effects.event(Event::HeadUncertain { op: reach });
     }
 
-    /// The last entry that this replica may have acknowledged in its log view.
-    pub(super) fn reach(&self) -> OpNumber {
+    /// The last entry that this replica may have acknowledged in its log view. It is after
+    /// [`Self::op`] while corruption hides the end of the log.
+    #[must_use]
+    pub fn reach(&self) -> OpNumber {
         let op = self.journal.op();
         self.uncertain_head.map_or(op, |head| head.reach.max(op))
     }

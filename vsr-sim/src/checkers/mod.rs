@@ -58,6 +58,7 @@ pub use contract::Breach;
 pub use coverage::{Coverage, CoverageMark};
 pub use observer::{Checkers, Delivery, DiskBytes};
 pub use protosim_engine::run::{Finding, FindingKind};
+pub use recoverable::LogEnd;
 pub use steps::StepRules;
 pub use time_bounds::{Bounds, Environment, TRIES};
 

@@ -457,15 +457,15 @@ impl<S: StateMachine> Checkers<S> {
     /// Whether `core` can recover or discard every log entry without the other replicas.
     ///
     /// `is_header_corrupt` states for a replica and a slot whether the redundant header is
-    /// unreadable. `promised_head` is where a replica's log would end in a view change now.
+    /// unreadable. `log_end` returns `None` for a replica that is down or still reads its disk.
     #[must_use]
     pub fn is_recoverable(
         &self,
         core: ReplicaSet,
-        promised_head: impl Fn(ReplicaIndex) -> Option<OpNumber>,
+        log_end: impl Fn(ReplicaIndex) -> Option<recoverable::LogEnd>,
         is_header_corrupt: impl Fn(ReplicaIndex, u64) -> bool,
     ) -> bool {
-        recoverable::is_recoverable(&self.facts, core, promised_head, is_header_corrupt)
+        recoverable::is_recoverable(&self.facts, core, log_end, is_header_corrupt)
     }
 
     /// Begins the liveness phase: faults have stopped, the replicas of `core` are healed, the

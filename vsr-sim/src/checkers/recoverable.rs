@@ -6,11 +6,23 @@
 //! intact checkpoint must make progress. The answer follows from the disks and from the rules of a
 //! view change.
 
+use std::ops::Range;
+
 use vsr_core::checksum::Checksum;
 use vsr_core::number::{OpNumber, ReplicaIndex, ViewNumber};
 use vsr_core::quorum::ReplicaSet;
 
 use super::ground_truth::{Disk, GroundTruth};
+
+/// Where the log of a running replica would end in a view change now. Its disk may have more.
+#[derive(Clone, Copy, Debug)]
+pub struct LogEnd {
+    /// The last entry that the replica would offer.
+    pub head: OpNumber,
+    /// The last entry for which the replica can send no nack. It is after `head` if corruption
+    /// hides the end of the log.
+    pub reach: OpNumber,
+}
 
 /// An entry of the log as one member of the core has it.
 enum Copy {
@@ -26,11 +38,11 @@ enum Copy {
 /// Whether `core` can recover or discard every entry if all its members restart now.
 ///
 /// `is_header_corrupt` states for a replica and a slot whether the redundant header is unreadable.
-/// `promised_head` is where a replica's log would end in a view change now. Its disk may have more.
+/// `log_end` returns `None` for a replica that is down or still reads its disk.
 pub(super) fn is_recoverable(
     facts: &GroundTruth,
     core: ReplicaSet,
-    promised_head: impl Fn(ReplicaIndex) -> Option<OpNumber>,
+    log_end: impl Fn(ReplicaIndex) -> Option<LogEnd>,
     is_header_corrupt: impl Fn(ReplicaIndex, u64) -> bool,
 ) -> bool {
     let slots = u64::from(facts.configuration.slots);
@@ -40,19 +52,49 @@ pub(super) fn is_recoverable(
     let named = members().map(|member| disk(facts, member).superblock().checkpoint_op()).max();
     let end = named.unwrap_or_default().max(base).get() + slots;
     let ops = (base.next().get()..=end).map(OpNumber::new);
+    let hidden: Vec<Range<u64>> = members()
+        .map(|member| {
+            hidden_ops(disk(facts, member), slots, |op| is_header_corrupt(member, op % slots))
+        })
+        .collect();
     ops.filter(|op| facts.log.has_room(*op)).all(|op| {
-        let copy = |member| {
+        let copy = |(member, hidden): (ReplicaIndex, &Range<u64>)| {
             let is_corrupt = is_header_corrupt(member, op.get() % slots);
-            let mut copy = copy_of(facts, member, op, is_corrupt);
-            if matches!(copy, Copy::Intact(_))
-                && promised_head(member).is_some_and(|head| head < op)
-            {
-                copy = Copy::Nack;
-            }
+            let passed_end = log_end(member).filter(|end| end.head < op);
+            let is_hidden =
+                hidden.contains(&op.get()) || passed_end.is_some_and(|end| op <= end.reach);
+            let copy = match copy_of(facts, member, op, is_corrupt) {
+                Copy::Intact(_) | Copy::Nack if is_hidden => Copy::Lost(None),
+                Copy::Intact(_) if passed_end.is_some() => Copy::Nack,
+                copy @ (Copy::Intact(_) | Copy::Nack | Copy::Lost(_)) => copy,
+            };
             (disk(facts, member).superblock().log_view, copy)
         };
-        is_settled(facts, op, &members().map(copy).collect::<Vec<_>>())
+        is_settled(facts, op, &members().zip(&hidden).map(copy).collect::<Vec<_>>())
     })
+}
+
+/// The operations that a start can neither offer nor nack, even if their entries are intact.
+///
+/// A start follows the chain of checksums from the head in the superblock. A slot that is corrupt
+/// in both rings breaks the chain, so the log ends there, although later entries may have been
+/// acknowledged.
+fn hidden_ops(disk: &Disk, slots: u64, is_header_corrupt: impl Fn(u64) -> bool) -> Range<u64> {
+    let superblock = disk.superblock();
+    if superblock.view > superblock.log_view {
+        // The promise of the view change has recorded these operations.
+        return superblock.op.next().get()..superblock.reach.next().get();
+    }
+    let head = superblock.op.max(superblock.checkpoint_op());
+    let end = superblock.checkpoint_op().next().get() + slots;
+    let continues_chain = |op: u64| match disk.intact_and_lost(OpNumber::new(op)) {
+        (_, Some(_)) => !is_header_corrupt(op),
+        (intact, None) => intact.is_some(),
+    };
+    let first = (head.next().get()..end).find(|op| !continues_chain(*op)).unwrap_or(end);
+    let is_unused =
+        |op: u64| disk.intact_and_lost(OpNumber::new(op)) == (None, None) && !is_header_corrupt(op);
+    first..(first..end).find(|op| is_unused(*op)).unwrap_or(end)
 }
 
 fn disk(facts: &GroundTruth, replica: ReplicaIndex) -> &Disk {
@@ -121,7 +163,11 @@ fn is_settled(facts: &GroundTruth, op: OpNumber, copies: &[(ViewNumber, Copy)]) 
 mod tests {
     use std::sync::Arc;
 
-    use crate::checkers::test_support::{TestCluster, core};
+    use vsr_core::header::Entry;
+    use vsr_core::number::OpNumber;
+
+    use super::LogEnd;
+    use crate::checkers::test_support::{TestCluster, core, r};
 
     /// r1 has an intact entry of view 0 as op 2. r2 has lost the entry that view 2 has there.
     #[test]
@@ -142,5 +188,41 @@ mod tests {
         assert!(!is_recoverable(&cluster, &[1, 2]));
         cluster.store(0, &Arc::clone(&new));
         assert!(is_recoverable(&cluster, &[0, 2]));
+    }
+
+    /// r0 and r1 have two entries, and r0 has lost the second. r2 has none.
+    fn second_entry_only_on_r1() -> (TestCluster, Arc<Entry>) {
+        let mut cluster = TestCluster::of(3);
+        let (one, two) = (cluster.request(1, b"one"), cluster.request(2, b"two"));
+        let first = cluster.entry_after(0, 1, cluster.head(), &one);
+        let second = cluster.entry_after(0, 2, first.header().checksum, &two);
+        for replica in [0, 1] {
+            cluster.store(replica, &first);
+            cluster.store(replica, &second);
+        }
+        cluster.corrupt(0, &second);
+        (cluster, first)
+    }
+
+    #[test]
+    fn slot_that_is_corrupt_in_both_rings_hides_later_entries() {
+        let (mut cluster, first) = second_entry_only_on_r1();
+        cluster.corrupt(1, &first);
+        assert!(cluster.checkers.is_recoverable(core(&[0, 1, 2]), |_| None, |_, _| false));
+        let is_header_corrupt = |replica, slot| replica == r(1) && slot == 1;
+        assert!(!cluster.checkers.is_recoverable(core(&[0, 1, 2]), |_| None, is_header_corrupt));
+    }
+
+    /// r1 has fetched the first entry again, but still does not know where its log ends.
+    #[test]
+    fn running_replica_sends_no_nack_for_a_hidden_entry() {
+        let (cluster, _) = second_entry_only_on_r1();
+        let is_recoverable = |reach| {
+            let end = LogEnd { head: OpNumber::new(1), reach: OpNumber::new(reach) };
+            let log_end = |replica| (replica == r(1)).then_some(end);
+            cluster.checkers.is_recoverable(core(&[0, 1, 2]), log_end, |_, _| false)
+        };
+        assert!(is_recoverable(1));
+        assert!(!is_recoverable(2));
     }
 }

@@ -42,8 +42,8 @@ pub enum Budget {
     Scattered,
     /// As `Scattered`, and one replica may lose its whole disk.
     Wiped,
-    /// Every copy, by any fault that a checksum detects. The cluster may halt, but must not return
-    /// wrong results.
+    /// Every copy, by any fault that a checksum detects. The cluster must not return wrong results,
+    /// and may halt only if the faults have destroyed data that it needs.
     Beyond,
 }
 

@@ -35,9 +35,12 @@ impl Run<'_> {
                 self.driver.waive("recovery without an operator: too few replicas had a vote");
             }
         }
-        self.are_enough(|replica| {
-            self.monitor().checkers().has_named_disk(replica) && self.can_learn_of_join(replica)
-        })
+        self.are_enough(|replica| self.can_vote(replica))
+    }
+
+    /// Whether the vote of `replica` counts, or will count without a decision of a quorum.
+    pub(super) fn can_vote(&self, replica: ReplicaIndex) -> bool {
+        self.monitor().checkers().has_named_disk(replica) && self.can_learn_of_join(replica)
     }
 
     /// Whether `replica` knows that its disk is accepted, or another replica can tell it. A restart

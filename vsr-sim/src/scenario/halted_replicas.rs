@@ -6,6 +6,7 @@ use vsr_core::io::{Halt, Status, Zone};
 use vsr_core::quorum::ReplicaSet;
 
 use super::phases::Run;
+use crate::checkers::LogEnd;
 use crate::cluster::budget::SLOTS_PER_HEADER_SECTOR;
 use crate::cluster::node::{node_of, replica_at};
 use crate::cluster::replica::zone_of;
@@ -179,16 +180,21 @@ impl Run<'_> {
         let configuration = self.driver.scenario.cluster.configuration();
         let replicas = ReplicaSet::of(|replica| core.contains(node_of(replica)));
         let (disk, slots) = (self.driver.world.disk(), u64::from(configuration.slots));
-        let promised_head = |replica| {
-            let replica = self.replica(node_of(replica))?.replica();
-            match replica.status() {
-                Status::ViewChange => Some(replica.op()),
+        let log_end = |replica| {
+            let node = node_of(replica);
+            let replica = self.replica(node)?.replica();
+            let head = match replica.status() {
+                Status::ViewChange => replica.op(),
                 // A view change may begin before the writes of later entries are complete.
-                Status::Normal => Some(replica.durable()),
-                Status::Recovering => None,
-            }
+                Status::Normal => replica.durable(),
+                Status::Recovering => return None,
+            };
+            // A replica may doubt the end of its log only if a fault has damaged that log.
+            let is_damaged = self.monitor().disk_health().damaged_log().contains(node);
+            let is_hidden = is_damaged && replica.reach() > replica.op();
+            Some(LogEnd { head, reach: if is_hidden { replica.reach() } else { head } })
         };
-        self.monitor().checkers().is_recoverable(replicas, promised_head, |replica, slot| {
+        self.monitor().checkers().is_recoverable(replicas, log_end, |replica, slot| {
             let (node, zone) = (node_of(replica), zone_of(Zone::Headers));
             let sector = slot / SLOTS_PER_HEADER_SECTOR * SECTOR_SIZE as u64;
             // A replica that could not read a sector of headers marks them as unknown on disk.
@@ -198,6 +204,28 @@ impl Run<'_> {
                 || Header::decode(&bytes).is_some_and(|header| header.op.get() % slots == slot);
             !is_known || disk.is_corrupt(node, zone, sector, SECTOR_SIZE)
         })
+    }
+
+    /// Why the disk faults of this run excuse the core from making progress, if they do.
+    pub(super) fn fatal_damage(&self) -> Option<&'static str> {
+        // A budget promises that the cluster survives. The oracle must not excuse a replica that
+        // has destroyed more than the faults did.
+        if self.driver.scenario.budget.is_within() {
+            return None;
+        }
+        let configuration = self.driver.scenario.cluster.configuration();
+        let quorums = configuration.quorums();
+        // A replica with a new disk has lost its promises. Its empty log proves nothing, and only a
+        // quorum of the others can accept it.
+        let voters = self.core_replicas().iter().filter(|replica| self.can_vote(*replica));
+        let voters: NodeSet = voters.map(node_of).collect();
+        if voters.count() < quorums.view_change().max(quorums.replication()).into() {
+            return Some("progress: too many disks were lost");
+        }
+        if !self.can_make_progress(voters) {
+            return Some("progress: disk faults have destroyed data that the cluster needs");
+        }
+        None
     }
 
     /// Continues a run in which the cluster may stop. It must not return wrong results.

@@ -68,10 +68,8 @@ impl<'a> Run<'a> {
         self.check_gauges(service)?;
         let has_votes = self.vouch_for_disks();
         let healing = self.heal();
-        if !self.driver.scenario.budget.is_within() {
-            return self.run_without_progress(
-                "progress: the disk faults may be more than a cluster can survive",
-            );
+        if let Some(damage) = self.fatal_damage() {
+            return self.run_without_progress(damage);
         }
         if !has_votes {
             return self.run_without_progress("progress: too many disks had lost their votes");

@@ -42,6 +42,8 @@ pub(in super::super) struct SuperblockState {
     pub(in super::super) log_view: ViewNumber,
     /// The head of the log when the version was written.
     pub(in super::super) op: OpNumber,
+    /// The last entry that the replica may have acknowledged by then.
+    pub(in super::super) reach: OpNumber,
     pub(in super::super) checkpoint: Option<CheckpointRecord>,
     /// The identity of the disk.
     pub(in super::super) disk: DiskId,
@@ -429,7 +431,7 @@ impl Disk {
             return (found == index as u64).then_some(self.decoded.1);
         }
         let superblock = Superblock::decode(u32::try_from(index).ok()?, bytes)?;
-        let Superblock { sequence, parent, view, log_view, op, checkpoint, .. } = superblock;
+        let Superblock { sequence, parent, view, log_view, op, reach, checkpoint, .. } = superblock;
         let Superblock { disk, is_new, is_joining, root, .. } = superblock;
         // A lost write leaves an older version in its copy, which may have another root.
         if !root.cluster.is_none() && sequence >= self.superblock.sequence {
@@ -444,6 +446,7 @@ impl Disk {
             view,
             log_view,
             op,
+            reach,
             checkpoint,
             disk,
             is_new,
