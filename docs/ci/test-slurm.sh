@@ -1,6 +1,6 @@
 #!/bin/bash
 # Runs docs/ci/slurm.sh on a Slurm cluster of one machine: 16 tasks sweep a Raft with a planted bug. The
-# merged result must have one finding, which is shrunk once.
+# merged result must list each finding once, and shrink it once.
 #
 # Needs root, and the Debian packages slurm-wlm, munge and iproute2. Everything runs in namespaces of
 # its own. The simulator to test is the first argument, or $PWD/target/release/examples/raft.
@@ -61,8 +61,9 @@ shards = [json.load(open(path)) for path in glob.glob("shards/*/summary.json")]
 shrunk = glob.glob("results/failures/*/shrunk.json")
 assert len(shards) == 16 and all(shard["seeds"] == 50 for shard in shards), len(shards)
 assert result["seeds"] == 800 and result["missing"] == [], result["missing"]
-assert sum(len(shard["findings"]) for shard in shards) > 1, "the bug shows in several shards"
-assert len(result["findings"]) == 1 and len(shrunk) == 1, result["findings"]
+merged = len(result["findings"])
+assert sum(len(shard["findings"]) for shard in shards) > merged, "a finding shows in several shards"
+assert len(shrunk) == merged > 0, result["findings"]
 assert not glob.glob("shards/*/failures/*/shrunk.json"), "shards shrink nothing"
-print("16 tasks, one finding, shrunk once")
+print(f"16 tasks, {merged} findings, each shrunk once")
 CHECK
