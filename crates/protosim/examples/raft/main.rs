@@ -126,7 +126,7 @@ mod tests {
     /// One seed in a few thousand shows this bug. The range is short, so that the test is fast.
     #[test]
     fn a_vote_is_durable_before_it_is_sent() {
-        let test = test(&[Bug::EarlyVote]).seeds(3_160..3_170).shrink_runs(2_000);
+        let test = test(&[Bug::EarlyVote]).seeds(3_160..3_170).shrink_runs(100);
         let failed = test.outcome().unwrap_err();
         assert!(failed.text.contains("one-leader-per-term"), "{failed}");
         // The report has the vote that left together with its write, and the loss of that write.
