@@ -57,7 +57,7 @@ impl NativeRunner {
         let words = match self {
             Self::Pytest(words) => pytest(words, order, &|path| Path::new(path).exists())?,
             Self::Unittest(words) => unittest(words, order)?,
-            Self::UnittestMain { has_own_arguments: true, .. } => return None,
+            Self::Unfiltered | Self::UnittestMain { has_own_arguments: true, .. } => return None,
             Self::UnittestMain { words, .. } => unittest_main(words, order)?,
             Self::Go(words) => go(words, order),
             Self::GoogleTest(words) => {
@@ -72,7 +72,6 @@ impl NativeRunner {
                 let lenient = "-Dsurefire.failIfNoSpecifiedTests=false".to_owned();
                 [words, &[format!("-Dtest={}", only_test(order)?), lenient][..]].concat()
             }
-            Self::Unfiltered => return None,
         };
         Some(Vec::from_iter(words.iter().map(|word| argument(word.as_ref()))).join(" "))
     }
