@@ -66,6 +66,8 @@ function register() {
   } else if (/\/_?mocha(\.js)?$/.test(script)) {
     const { version } = runningPackage("mocha");
     hello("Mocha", version);
+    // Before version 6, `mocha` only starts `_mocha`, which gets the options itself.
+    if (Number.parseInt(version, 10) < 6 && !script.endsWith("/_mocha")) return;
     // A script of the project may have the same name, and other options.
     if (version !== undefined) addMochaOptions(version);
   } else if (/\/vitest(\.mjs|\/dist\/cli\.js)?$/.test(script)) {
