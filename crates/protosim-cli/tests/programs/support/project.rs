@@ -168,6 +168,8 @@ impl Project {
             .env("XDG_CACHE_HOME", self.directory.join("target/cache"))
             // Preparing in-process calls takes most of a short command of an unoptimized build.
             .env("PROTOSIM_IN_PROCESS", quick_or_full("0", "1"))
+            // nextest would run our Cargo, and not the one that the test has installed.
+            .env_remove("CARGO")
             .env_remove("CARGO_TARGET_DIR")
             .env_remove("CLICOLOR_FORCE")
             .env_remove("GITHUB_ACTIONS");
