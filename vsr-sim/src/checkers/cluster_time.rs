@@ -6,7 +6,8 @@
 //! and the real delay of messages.
 //!
 //! A primary that has heard from no other member has only its own clock. That is so if it is alone,
-//! and at the first start of a cluster whose disks were formatted with their root.
+//! if its cluster has just grown from one member, and at the first start of a cluster whose disks
+//! were formatted with their root. Later entries may continue from such a timestamp.
 //!
 //! A read without the log gets a time too, by which a service decides whether a lease or a key has
 //! expired. That time has the same lower bound, and is not before the last executed operation. A
@@ -14,10 +15,10 @@
 
 use vsr_core::header::Header;
 use vsr_core::message::{Command, Message};
-use vsr_core::number::{OpNumber, ViewNumber};
+use vsr_core::number::ReplicaIndex;
 use vsr_core::quorum::ReplicaSet;
 
-use super::checker::{Checker, Delivered, Judgement, StepEnded};
+use super::checker::{Checker, Delivered, EntryWrite, Judgement, StepEnded};
 use super::ground_truth::GroundTruth;
 use super::property::Property;
 use crate::cluster::recorded::ReadTime;
@@ -59,8 +60,6 @@ pub(super) struct ClusterTime {
     machines: [Machine; 7],
     /// The greatest offset of a timestamp whose primary had only its own clock.
     unchecked: Option<i128>,
-    /// Whether the primary of the first view has heard another replica before its first restart.
-    has_first_primary_heard: bool,
     /// The replicas that any log has removed. A primary may ignore their clocks.
     removed: ReplicaSet,
 }
@@ -100,28 +99,26 @@ impl ClusterTime {
         Some(facts.finding(&READ_TIME, what, &evidence))
     }
 
-    /// Whether the time comes from an entry whose primary had only its own clock. A crash may have
-    /// kept that primary from sending it. Since then, the time has stood still. Or, if that was at the
-    /// first start, it has kept its pace, and so gained no more than the length of the run.
-    fn inherits<'a>(&self, facts: &'a GroundTruth, mut header: &'a Header) -> bool {
-        let earliest = i128::from(header.timestamp) - i128::from(facts.now.as_ns()) - self.drift();
-        let mut stands_still = true;
-        while let Some(known) = facts.log.get(header.op.minus(1))
-            && let Some(parent) = known.header(header.parent)
-            && parent.op > OpNumber::ZERO
-            && i128::from(parent.timestamp) >= earliest
-        {
-            stands_still &= header.timestamp == parent.timestamp + 1;
-            let is_first = parent.view == ViewNumber::ZERO && !self.has_first_primary_heard;
-            let is_alone = members_around(facts, parent).count() == 1;
-            let is_inherited = if is_alone { stands_still } else { is_first };
-            if is_inherited {
-                return true;
-            }
-            header = parent;
+    /// Notes a new entry of `primary`. Returns whether that primary had more than its own clock.
+    fn note_stamp(&mut self, facts: &GroundTruth, primary: ReplicaIndex, header: &Header) -> bool {
+        let machine = &self.machines[primary.index()];
+        let is_heard = |member: ReplicaIndex| {
+            let heard = machine.heard[member.index()];
+            // The machine is reset only at the end of the first step after a start.
+            heard.is_some_and(|at| at >= facts.replica(primary).booted_at)
+        };
+        if members_around(facts, header).iter().any(is_heard) {
+            return true;
         }
+        let offset = i128::from(header.timestamp) - i128::from(facts.now.as_ns());
+        self.unchecked = self.unchecked.max(Some(offset));
         false
     }
+}
+
+/// Whether no message and no disk has shown the entry. An entry that is sent again keeps its timestamp.
+fn is_new(facts: &GroundTruth, header: &Header) -> bool {
+    facts.log.get(header.op).is_none_or(|known| known.header(header.checksum).is_none())
 }
 
 /// The replicas that are members before and after the entry.
@@ -140,7 +137,6 @@ impl Checker for ClusterTime {
             facts.replica(to).disk.root().is_some_and(|it| it.cluster == message.cluster);
         if facts.replica(to).has_sent && has_root && message.cluster == facts.root.0.cluster {
             machine.heard[message.from.index()] = Some(facts.now);
-            self.has_first_primary_heard |= to.get() == 0 && machine.booted_at == Time::ZERO;
         }
         None
     }
@@ -153,16 +149,18 @@ impl Checker for ClusterTime {
         let Command::Prepare(prepare) = &message.command else { return None };
         let header = prepare.entry.header();
         self.removed = self.removed.either(header.removed);
-        // An entry that is sent again keeps its timestamp.
-        if facts.log.get(header.op).is_none_or(|known| known.header(header.checksum).is_none()) {
-            let stays = members_around(facts, header);
-            let machine = &mut self.machines[message.from.index()];
-            if stays.iter().any(|it| machine.heard[it.index()].is_some()) {
-                machine.stamped.get_or_insert(*header);
-            } else {
-                let offset = i128::from(header.timestamp) - i128::from(facts.now.as_ns());
-                self.unchecked = self.unchecked.max(Some(offset));
-            }
+        if is_new(facts, header) && self.note_stamp(facts, message.from, header) {
+            self.machines[message.from.index()].stamped.get_or_insert(*header);
+        }
+        None
+    }
+
+    /// A crash may keep a primary from sending an entry that it has begun to write. The time of the
+    /// log still continues from that entry.
+    fn entry_write_started(&mut self, facts: &GroundTruth, write: &EntryWrite<'_>) -> Judgement {
+        let EntryWrite { replica, header } = *write;
+        if facts.configuration.primary(header.view) == replica && is_new(facts, header) {
+            self.note_stamp(facts, replica, header);
         }
         None
     }
@@ -192,15 +190,9 @@ impl Checker for ClusterTime {
         let header = stamped?;
         let (op, offset) = (header.op, i128::from(header.timestamp) - now);
         let (least, drift) = (self.least(step, members_around(facts, &header)), self.drift());
-        let highs = least_two(self.walls().map(|(_, high)| -high));
-        let (highest, second_highest) = (-highs.0, -highs.1);
+        let second_highest = -least_two(self.walls().map(|(_, high)| -high)).1;
         let most = self.unchecked.unwrap_or(i128::MIN).max(second_highest) + drift;
         if (least..=most).contains(&offset) {
-            return None;
-        }
-        // That primary had its own clock, so even this time is not ahead of all of them.
-        if offset > most && offset <= highest + drift && self.inherits(facts, &header) {
-            self.unchecked = Some(offset);
             return None;
         }
         let ms = |ns: i128| (ns - wall) / 1_000_000;

@@ -434,7 +434,9 @@ impl Observer<Node> for Monitor {
                 (&mut self.disk_use[replica.index()], (zone_at(write.zone), write.offset));
             let used = disk.write(&self.configuration, place, &write.bytes);
             self.judge_disk_use(now, replica, used);
-            self.checkers.write_started(replica);
+            let (zone, offset) = place;
+            let started = DiskBytes { replica, zone, offset, bytes: &write.bytes };
+            self.checkers.write_started(now, &started);
         }
     }
 
