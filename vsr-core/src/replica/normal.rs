@@ -60,7 +60,7 @@ impl<S: StateMachine> Replica<S> {
         if op == self.journal.op().next() {
             self.append_ahead(entry, effects);
             if self.journal.op() >= op {
-                self.log_source = None;
+                self.note_caught_up();
             }
         } else {
             self.keep_ahead(from, entry, effects);

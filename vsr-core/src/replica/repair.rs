@@ -27,6 +27,8 @@ const UNANSWERED_MAX: u32 = 6;
 #[derive(Clone, Copy, Debug)]
 pub(super) struct LogSource {
     replica: ReplicaIndex,
+    /// The operation of that checkpoint.
+    checkpoint: OpNumber,
     /// The number of requests since its last reply.
     unanswered: u32,
     /// Whether this replica has asked for a later checkpoint since.
@@ -34,8 +36,8 @@ pub(super) struct LogSource {
 }
 
 impl LogSource {
-    pub(super) const fn new(replica: ReplicaIndex) -> Self {
-        Self { replica, unanswered: 0, is_insufficient: false }
+    pub(super) const fn new(replica: ReplicaIndex, checkpoint: OpNumber) -> Self {
+        Self { replica, checkpoint, unanswered: 0, is_insufficient: false }
     }
 }
 
@@ -61,6 +63,13 @@ impl<S: StateMachine> Replica<S> {
             self.log_source = None;
         }
         self.log_source.map(|source| source.replica)
+    }
+
+    /// Forgets the source of the log, because the log has just grown and nothing is known to be
+    /// missing. Late entries from before its checkpoint do not show that the replica has caught up.
+    pub(super) fn note_caught_up(&mut self) {
+        let head = self.journal.op();
+        self.log_source.take_if(|source| head > source.checkpoint);
     }
 
     /// Gives up the primary of a view that ends as the source of the log, if it has left a request
@@ -255,7 +264,7 @@ impl<S: StateMachine> Replica<S> {
             self.timers.start(Timeout::Repair, self.now);
             return;
         }
-        self.log_source = None;
+        self.note_caught_up();
         if !self.suspects_primary() && !self.is_incomplete() {
             self.timers.stop(Timeout::Repair);
         }

@@ -459,7 +459,7 @@ impl<S: StateMachine> Replica<S> {
             return;
         };
         if transfer.source != self.me {
-            self.log_source = Some(LogSource::new(transfer.source));
+            self.log_source = Some(LogSource::new(transfer.source, transfer.header.op));
         }
         let Some(checkpoint) = transfer.checkpoint.and_then(Incomplete::finish) else { return };
         if self.timelines.contradicts(&checkpoint.timelines()) {
