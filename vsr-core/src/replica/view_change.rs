@@ -607,18 +607,18 @@ impl<S: StateMachine> Replica<S> {
     }
 
     /// Requests the log of a view from its primary and one other replica, or from all.
+    ///
+    /// The newest view that this replica has heard of may never start, while the others settle in an
+    /// earlier one. So it asks for the oldest view that would help, and gets that one or a later one.
     pub(super) fn on_get_view_timeout(&mut self, effects: &mut Effects) {
-        let view = match self.newer_view {
-            Some(newer) if newer > self.view() => newer,
-            Some(_) | None if self.status() == Status::ViewChange || self.must_request_head() => {
-                self.view()
-            }
-            Some(_) | None => return,
-        };
-        if view == self.view() && self.install.is_some() {
+        let needs_own_view = (self.status() == Status::ViewChange || self.must_request_head())
+            && self.install.is_none();
+        let newer = self.newer_view.filter(|newer| *newer > self.view());
+        if !needs_own_view && newer.is_none() {
             return;
         }
-        let primary = self.configuration.primary(view);
+        let view = if needs_own_view { self.view() } else { self.view().next() };
+        let primary = self.configuration.primary(newer.unwrap_or(view));
         if primary != self.me {
             self.request_view(primary, view, effects);
         }
