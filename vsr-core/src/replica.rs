@@ -453,7 +453,7 @@ impl<S: StateMachine> Replica<S> {
     /// Dispatches messages. Each handler starts with a gate that may ignore the message. Rare
     /// handlers are `#[cold]`, so that the frequent ones stay in the instruction cache.
     fn on_message(&mut self, message: Message, effects: &mut Effects) {
-        let Message { from, disk, view, .. } = message;
+        let Message { cluster, from, disk, view, .. } = message;
         if let Some(reason) = self.ignores(&message) {
             ignore(from, reason, effects);
             if reason == Ignored::OtherCluster {
@@ -462,7 +462,7 @@ impl<S: StateMachine> Replica<S> {
             return;
         }
         // A replica with an empty log also accepts some messages of other clusters.
-        if message.cluster == self.cluster() {
+        if cluster == self.cluster() {
             self.read_clock(from, message.clock);
         }
         if self.refuses_fork(&message, effects) {
@@ -481,7 +481,7 @@ impl<S: StateMachine> Replica<S> {
                 self.on_commit_ok(from, view, commit_ok, effects);
                 self.name_initial_member(from, disk, effects);
             }
-            Command::Join(join) => self.on_join((from, disk), view, join, effects),
+            Command::Join(join) => self.on_join((from, disk), (cluster, view), join, effects),
             Command::Joined(header) => self.on_joined(&header, effects),
             Command::Recovery(nonce) => self.on_recovery((from, disk), nonce, effects),
             Command::RecoveryResponse(reply) => self.on_recovery_response(from, reply, effects),

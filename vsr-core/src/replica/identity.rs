@@ -51,9 +51,19 @@ impl<S: StateMachine> Replica<S> {
 
     /// The cluster in the envelope of `command`.
     pub(super) fn cluster_for(&self, command: &Command) -> ClusterId {
-        let asks_any_cluster =
-            matches!(command, Command::GetView(_) | Command::Join(_) | Command::Recovery(_));
-        if asks_any_cluster && self.is_log_empty() { ClusterId::NONE } else { self.cluster() }
+        let asks_any_cluster = if matches!(command, Command::Join(_)) {
+            !self.has_stored_cluster()
+        } else {
+            matches!(command, Command::GetView(_) | Command::Recovery(_)) && self.is_log_empty()
+        };
+        if asks_any_cluster { ClusterId::NONE } else { self.cluster() }
+    }
+
+    /// Whether this replica will still know its cluster after a restart, and has no reason to doubt
+    /// it. During its first view change, it has the root only in memory.
+    fn has_stored_cluster(&self) -> bool {
+        let stored = &self.superblock.as_ref().expect("the superblock was read").durable().root;
+        stored == self.journal.root() && (self.status() == Status::Normal || !self.is_log_empty())
     }
 
     /// Whether this replica may tell a client its cluster. A client without a cluster waits for a

@@ -6,10 +6,10 @@
 //! with a new disk joins like this:
 //!
 //! 1. It fetches the log and the state, and votes for nothing. Instead it sends `Join`.
-//! 2. When it has almost the whole log, the primary prepares an entry that names the new disk, if
-//!    the log still names the disk that it replaces. From this entry on, no vote of the old disk
-//!    counts. As the new one does not vote yet, a quorum of the other replicas must acknowledge the
-//!    entry, and with it all earlier ones.
+//! 2. When it has stored the root and almost the whole log, the primary prepares an entry that
+//!    names the new disk, if the log still names the disk that it replaces. From this entry on, no
+//!    vote of the old disk counts. As the new one does not vote yet, a quorum of the other replicas
+//!    must acknowledge the entry, and with it all earlier ones.
 //! 3. When the replica has executed this entry, or another replica that has executed it replies
 //!    with `Joined`, it notes in its superblock that it is a member.
 //!
@@ -33,7 +33,7 @@ use super::{Primary, Replica, ignore};
 use crate::header::{Header, Operation};
 use crate::io::{Effects, Event, Halt, Ignored, Status};
 use crate::message::{Command, Join, Removal};
-use crate::number::{DiskId, OpNumber, ReplicaIndex, ViewNumber};
+use crate::number::{ClusterId, DiskId, OpNumber, ReplicaIndex, ViewNumber};
 use crate::quorum::{Quorums, ReplicaSet};
 use crate::state_machine::StateMachine;
 use crate::superblock::SuperblockWriter;
@@ -135,7 +135,7 @@ impl<S: StateMachine> Replica<S> {
     pub(super) fn on_join(
         &mut self,
         (from, disk): (ReplicaIndex, DiskId),
-        view: ViewNumber,
+        (cluster, view): (ClusterId, ViewNumber),
         join: Join,
         effects: &mut Effects,
     ) {
@@ -151,7 +151,7 @@ impl<S: StateMachine> Replica<S> {
             self.transition_to_view_change(self.view_after(view), effects);
             return;
         }
-        if let Some(reason) = self.ignores_join((from, disk), view, join) {
+        if let Some(reason) = self.ignores_join((from, disk), (cluster, view), join) {
             ignore(from, reason, effects);
             return;
         }
@@ -189,7 +189,7 @@ impl<S: StateMachine> Replica<S> {
     fn ignores_join(
         &self,
         (from, disk): (ReplicaIndex, DiskId),
-        view: ViewNumber,
+        (cluster, view): (ClusterId, ViewNumber),
         join: Join,
     ) -> Option<Ignored> {
         if let Some(reason) = self.ignores_unless_normal_in(view) {
@@ -201,6 +201,11 @@ impl<S: StateMachine> Replica<S> {
         let named = self.journal.head().disks[from.index()];
         if named != join.replaces || named == disk {
             return Some(Ignored::OtherDisk);
+        }
+        // After a restart, a disk without the root would ignore the members that need its vote, and
+        // only a replica in normal operation sends the root.
+        if cluster.is_none() {
+            return Some(Ignored::Gap);
         }
         // The cluster needs the new replica soon, and not only after a long state transfer.
         if self.known_committed(self.commit_max) > join.op {
