@@ -123,10 +123,10 @@ impl ClientNode {
         }
     }
 
-    /// Whether the client knows the cluster that it talks to.
+    /// The cluster that the client believes in, or `NONE`.
     #[must_use]
-    pub const fn knows_cluster(&self) -> bool {
-        !self.client.cluster().is_none()
+    pub const fn known_cluster(&self) -> ClusterId {
+        self.client.cluster()
     }
 
     /// Whether the user has named the cluster because too few addresses confirmed it.

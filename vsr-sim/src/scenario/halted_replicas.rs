@@ -153,8 +153,8 @@ impl Run<'_> {
         replica_at(&configuration, node).is_some_and(|it| checkers.has_wrong_checkpoint(it))
     }
 
-    /// Whether the replica cannot take part: it was removed or is foreign, its memory is faulty, or
-    /// its disk was lost and not replaced.
+    /// Whether the replica cannot take part: it was removed or is foreign, its memory is faulty, it
+    /// has halted because of damaged data, or its disk was lost and not replaced.
     pub(super) fn is_out(&self, node: NodeIndex) -> bool {
         let takes_part = self.replica(node).is_some_and(|replica| {
             let replica = replica.replica();
@@ -165,7 +165,10 @@ impl Run<'_> {
         let was_removed = replica_at(&configuration, node)
             .is_some_and(|replica| checkers.is_removed(replica) && !checkers.is_joining(replica));
         let wrong_state = self.driver.scenario.cluster.wrong_state;
+        // `handle_halted` has checked that the faults justify these halts.
+        let halt = self.replica(node).and_then(|replica| replica.replica().halted());
         was_removed
+            || matches!(halt, Some(Halt::LogLost | Halt::LogDamaged | Halt::CheckpointDamaged))
             || self.driver.scenario.cluster.foreign == Some(node.number())
             || wrong_state.is_some_and(|wrong| wrong.replica == node.number())
             || !takes_part

@@ -10,11 +10,13 @@ use crate::checkers::{Bounds, CoverageMark};
 use crate::cluster::client::ClientNode;
 use crate::cluster::load::{LastingFailure, Load};
 use crate::cluster::node::{Node, replica_at};
+use protosim_disk::RECOVERY_MAX;
 use protosim_engine::engine::disk::{HUNG, ORDINARY};
 use protosim_engine::engine::{NodeIndex, NodeSet, NodeState, Process as _, Span, Time, Zone};
 use protosim_engine::faults::{Fault, FaultId, Skipped, TriggerContext};
 use protosim_engine::format;
 use protosim_engine::run::{Ended, FindingKind, Monitor as _, Notice};
+use vsr_core::number::{ClusterId, OpNumber};
 
 /// How often the driver checks the progress, in hundredths of the suspicion timeout.
 const LOOK_PERCENT: u64 = 5;
@@ -78,6 +80,9 @@ impl Run<'_> {
         let load = self.driver.scenario.workload.and_then(|workload| workload.load);
         let Some(Load { requests, failure }) = load else { return Ok(()) };
         self.begin_phase("faults have stopped, and clients continue");
+        if matches!(failure, Some(LastingFailure::SlowDisk { .. })) {
+            self.await_slow_requests()?;
+        }
         let mut failure =
             failure.map_or(Failure::None, |failure| Failure::Pending(failure.fault()));
         let mut progress = self.progress();
@@ -108,6 +113,17 @@ impl Run<'_> {
             self.end_failure(fault, *id);
         }
         Ok(())
+    }
+
+    /// Lets the reads and writes complete that a fault has made very slow. If their disk became slow
+    /// again before that, they would take their whole time, which may be hours.
+    fn await_slow_requests(&mut self) -> Result<(), Ended> {
+        let end = self.requests_end();
+        if end < self.driver.world.now().plus(RECOVERY_MAX) {
+            return Ok(());
+        }
+        self.driver.run_until(end)?;
+        self.handle_halted()
     }
 
     /// Gives each client one more operation. The rate is limited, so that a run stays short
@@ -202,11 +218,9 @@ impl Run<'_> {
         let quorum = quorums.view_change().max(quorums.replication()).into();
         let is_linked = |one, other| !network.is_cut(one, other) && !network.is_cut(other, one);
         let working: NodeSet = self.core.iter().filter(works).collect();
-        // A new client asks a quorum for the name of the cluster.
         let may_register = |client: &NodeIndex| {
-            let process = world.process(*client).and_then(Node::client);
-            process.is_some_and(ClientNode::knows_cluster)
-                || working.iter().filter(|it| is_linked(*it, *client)).count() >= quorum as usize
+            let linked: NodeSet = working.iter().filter(|it| is_linked(*it, *client)).collect();
+            self.can_find_cluster(*client, linked, working, quorum)
         };
         let achievable = Achievable::of(
             working,
@@ -217,6 +231,29 @@ impl Run<'_> {
         );
         let replicas = achievable.replicas.iter().filter(is_fast).collect();
         Achievable { replicas, ..achievable }
+    }
+
+    /// Whether `client` knows the name of the cluster, or can learn it from the replicas that are
+    /// `linked` to it.
+    fn can_find_cluster(
+        &self,
+        client: NodeIndex,
+        linked: NodeSet,
+        working: NodeSet,
+        quorum: u32,
+    ) -> bool {
+        let process = self.driver.world.process(client).and_then(Node::client);
+        let known = process.map_or(ClusterId::NONE, ClientNode::known_cluster);
+        let mut replicas = working.iter().filter_map(|node| self.replica(node));
+        if !known.is_none() && replicas.any(|replica| replica.replica().cluster() == known) {
+            return true;
+        }
+        // While the log is empty, only the primary is sure enough of its root to contradict a client
+        // that remembers another cluster.
+        if !known.is_none() && self.monitor().checkers().committed() == OpNumber::ZERO {
+            return linked == working;
+        }
+        linked.count() >= quorum
     }
 
     fn progress(&self) -> Progress {

@@ -171,6 +171,8 @@ pub fn crashes_if_healthy(scenario: &Scenario) -> Option<u64> {
         && cluster.distrust.is_none()
         && cluster.foreign.is_none()
         && cluster.restored.is_none()
+        // A replica without room for a checkpoint halts, and then restarts with more.
+        && cluster.upgrade.is_none_or(|upgrade| upgrade.snapshot_size.is_none())
         && scenario.packet_faults.is_empty()
         && network.loss_ppm == 0
         && network.tail_ppm == 0
