@@ -46,6 +46,7 @@ jobs:
       options: --init --privileged
     env:
       FUZZ_SECONDS: 600
+      SEARCH_SECONDS: 3600
     steps:
       - uses: actions/checkout@v4
       - run: git config --global --add safe.directory "$PWD"
@@ -54,7 +55,13 @@ jobs:
         with: { init-shell: none }
       - uses: Swatinem/rust-cache@v2
         with: { key: "${{ matrix.job }}" }
+      - uses: actions/cache@v4
+        if: matrix.job == 'vsr-guided'
+        with: { path: target/vsr-sim/corpus, key: "corpus-${{ github.run_id }}", restore-keys: corpus- }
       - run: .ci/jobs/${{ matrix.job }}
+      - uses: actions/upload-artifact@v4
+        if: failure() && matrix.job == 'vsr-guided'
+        with: { name: vsr-guided, path: target/vsr-sim/runs }
       - uses: actions/upload-artifact@v4
         if: failure() && matrix.job == 'fuzz'
         with: { name: fuzz-artifacts, path: fuzz/artifacts }

@@ -1,7 +1,7 @@
 # GitHub Actions: copy this file to .github/workflows/simulate.yml.
 #
 # Each push gets five minutes, which are divided among all kinds of faults. Each night, eight
-# machines run new seeds. A failure becomes an annotation with its shrunk scenario. Commit scenarios
+# machines continue a guided search. A failure becomes an annotation with its shrunk scenario. Commit scenarios
 # that you want to keep: each sweep replays them first. A report names their directory after `keep`.
 #
 # `SIMULATE` runs your program that ends with `.main()`. In a workspace, add its `-p` or
@@ -69,12 +69,13 @@ jobs:
       - uses: actions/checkout@v4
       - run: rustup update --no-self-update stable
       - uses: Swatinem/rust-cache@v2
+      # The search continues from the corpus of the last night.
+      - uses: actions/cache/restore@v4
+        with: { path: corpus, key: "corpus-${{ github.run_id }}", restore-keys: corpus- }
       # Exit codes from 10 on are findings, which the next job reports.
       - run: |
-          night=$GITHUB_RUN_NUMBER
-          $SIMULATE sweep --seeds ${night}000000000..$((night + 1))000000000 --profile mixed \
-            --partition slice:${{ matrix.shard }}/${{ strategy.job-total }} \
-            --duration 5h --out results || test $? -ge 10
+          $SIMULATE sweep --partition slice:${{ matrix.shard }}/${{ strategy.job-total }} \
+            --duration 5h --corpus corpus --out results || test $? -ge 10
       - uses: actions/upload-artifact@v4
         if: always()
         with: { name: "shard-${{ matrix.shard }}", path: results }
@@ -90,7 +91,10 @@ jobs:
       - uses: Swatinem/rust-cache@v2
       - uses: actions/download-artifact@v4
         with: { pattern: "shard-*", path: shards }
-      - run: $SIMULATE merge shards/* --out results
+      - run: $SIMULATE merge shards/* --corpus corpus --out results
+      - uses: actions/cache/save@v4
+        if: always()
+        with: { path: corpus, key: "corpus-${{ github.run_id }}" }
       - uses: actions/upload-artifact@v4
         if: always()
         with: { name: results, path: results }

@@ -174,3 +174,26 @@ fn a_sweep_that_is_interrupted_finishes_what_is_under_way_and_says_so() {
     assert_eq!(summary["passed"], seeds, "what is counted is finished");
     // An interrupted sweep must keep its results.
 }
+
+#[test]
+fn sweep_with_only_a_duration_is_guided_and_merge_joins_the_corpora_of_its_slices() {
+    let directory = tempfile::tempdir().unwrap();
+    let files = |corpus: &str| {
+        let corpus = directory.path().join(corpus).join("profile-mixed");
+        fs::read_dir(corpus).map_or(0, Iterator::count)
+    };
+    for (slice, out) in [("slice:1/2", "one"), ("slice:2/2", "two")] {
+        let options = ["--duration", "1s", "--jobs", "1", "--partition", slice, "--out", out];
+        let done = run_in(directory.path(), &[&["sweep"], &options[..]].concat());
+        assert_eq!(done.code, 0, "{}{}", done.printed, done.said);
+        assert!(done.printed.contains("of them new in the last quarter"), "{}", done.printed);
+    }
+    let done = run_in(directory.path(), &["merge", "one", "two", "--corpus", "kept"]);
+    assert_eq!(done.code, 0, "{}{}", done.printed, done.said);
+    assert!(files("one/corpus") > 0 && files("two/corpus") > 0);
+    assert_eq!(files("kept"), files("one/corpus") + files("two/corpus"));
+
+    let done = sweep(directory.path(), &["--corpus", "kept"]);
+    assert_eq!(done.code, 2);
+    assert!(done.said.contains("`--duration` without `--seeds`"), "{}", done.said);
+}

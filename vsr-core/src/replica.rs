@@ -432,6 +432,32 @@ impl<S: StateMachine> Replica<S> {
         self.timers.running()
     }
 
+    /// The unusual conditions of the replica, and whether each holds. Simulators use them to tell
+    /// rare states from common ones.
+    #[must_use]
+    #[doc(hidden)]
+    pub fn conditions(&self) -> [(&'static str, bool); 16] {
+        let head = self.journal.head();
+        [
+            ("has no vote", !self.is_member()),
+            ("distrusts its disk", self.distrust.is_some()),
+            ("installs a log", self.install.is_some()),
+            ("fetches a checkpoint", self.transfer.is_some()),
+            ("fetches the log after a checkpoint", self.log_source.is_some()),
+            ("writes a fetched checkpoint", self.checkpoints.is_writing_fetched()),
+            ("has a corrupt checkpoint", self.checkpoints.is_corrupt()),
+            ("has an uncertain head", self.uncertain_head.is_some()),
+            ("misses entries", self.journal.has_missing()),
+            ("has an empty log", self.is_log_empty()),
+            ("has a full log", self.journal.is_full()),
+            ("knows a newer view", self.newer_view.is_some()),
+            ("will stop", self.will_stop),
+            ("changes the members", head.changes_members()),
+            ("has removed members", head.removed != ReplicaSet::EMPTY),
+            ("has halted", self.halted.is_some()),
+        ]
+    }
+
     /// The reason why the replica has halted, if it has.
     #[must_use]
     pub const fn halted(&self) -> Option<Halt> {

@@ -14,7 +14,7 @@ const PROFILES: &str = "The faults to inject: swarm (a random subset, the defaul
 const EXAMPLES: &str = "\
 Examples:
   vsr-sim --seed 42 --replicas 5   Run one cluster under faults
-  vsr-sim sweep --duration 1m      Search for a failure
+  vsr-sim sweep --duration 1m      Search for a failure, guided by rare states
   vsr-sim replay latest            Run the latest failure again
 
 `vsr-sim COMMAND --help` lists the options. docs/vsr/README.md describes the other commands.";

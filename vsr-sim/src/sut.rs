@@ -4,7 +4,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::sync::{Arc, mpsc};
 
 use protosim_engine::engine::{Mutation, NodeIndex, Seed, Span};
-use protosim_engine::faults::TriggerContext;
+use protosim_engine::faults::{Fault, TriggerContext};
 use protosim_engine::fields::Fields;
 use protosim_engine::format::numbers_in;
 use protosim_engine::model::HistoryVerdict;
@@ -90,6 +90,10 @@ impl Search for Vsr {
 impl ScenarioRules for Vsr {
     fn validate(_: &Self::Service, scenario: &Scenario, validation: &mut Validation<'_>) {
         survivable::validate(scenario, validation);
+    }
+
+    fn survives(cluster: &Cluster, budget: &Budget, fault: &Fault) -> bool {
+        survivable::survives(cluster, *budget, fault)
     }
 
     fn ends_of(kind: u8) -> (Party, Party) {
@@ -314,6 +318,19 @@ impl NodeView for Node {
         fields.add("sessions", u64::from(replica.sessions()));
         let timers: Vec<String> = replica.timers().map(|timer| format!("{timer:?}")).collect();
         fields.add("timers", timers.join(" "));
+    }
+
+    fn abstract_state(&self, fields: &mut Fields) {
+        let Some(replica) = self.replica().map(ReplicaNode::replica) else { return };
+        fields.add("view", replica.view().get());
+        fields.add("op", replica.op().get());
+        fields.add("commit", replica.commit().get());
+        fields.add("checkpoint", replica.checkpoint().get());
+        fields.add("is normal", replica.status() == Status::Normal);
+        fields.add("is recovering", replica.status() == Status::Recovering);
+        for (name, holds) in replica.conditions() {
+            fields.add(name, holds);
+        }
     }
 
     fn is_leader(&self) -> bool {

@@ -25,6 +25,7 @@ pub const DEFAULT_RUN_LIMIT: Span = Span::from_secs(300);
 const FRONTEND: Frontend = Frontend {
     lists_advanced_options: true,
     lists_replicas: false,
+    lists_corpus: false,
     profile_help: Some(
         "The faults to inject: swarm (the default), calm (none), or harsh-disk (also disk errors \
          and corruption)",

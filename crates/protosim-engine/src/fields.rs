@@ -64,8 +64,14 @@ pub struct Fields(Vec<(&'static str, Value)>);
 
 impl Fields {
     /// Adds a field.
+    #[inline]
     pub fn add(&mut self, name: &'static str, value: impl Into<Value>) {
         self.0.push((name, value.into()));
+    }
+
+    /// Removes all fields, and keeps their memory.
+    pub fn clear(&mut self) {
+        self.0.clear();
     }
 
     /// The value of a field.

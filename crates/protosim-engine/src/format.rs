@@ -258,6 +258,13 @@ pub fn abridged(text: &str, max_chars: usize) -> String {
     start.iter().chain(&['…']).chain(end).collect()
 }
 
+/// The name of a run: `seed 42`, or `a branch of seed 42` if it has left the course of that seed.
+#[must_use]
+pub fn run(seed: crate::engine::Seed, is_branch: bool) -> String {
+    let branch = if is_branch { "a branch of " } else { "" };
+    format!("{branch}seed {}", seed.number())
+}
+
 #[cfg(test)]
 mod tests {
     use super::*;

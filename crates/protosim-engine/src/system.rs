@@ -220,6 +220,13 @@ impl System {
         self.run_cost > 1
     }
 
+    /// Whether its scenarios may have [branches](crate::scenario::Branch), so that a search can be
+    /// guided. That needs many cheap runs, and servers whose state is visible.
+    #[must_use]
+    pub const fn can_branch(&self) -> bool {
+        !self.has_costly_runs()
+    }
+
     /// Whether the test has clients.
     #[must_use]
     pub fn has_clients(&self) -> bool {
@@ -272,6 +279,9 @@ pub trait Interface: Debug + Send + Sync {
 
     /// Whether the test allows a search to add this fault to a scenario.
     fn allows(&self, fault: &Fault) -> bool;
+
+    /// Whether a correct cluster survives this fault in addition to any others of `scenario`.
+    fn survives(&self, scenario: &Scenario, fault: &Fault) -> bool;
 
     /// Why the options of this command rule out a stored scenario, if they do.
     fn exclusion(&self, scenario: &Scenario) -> Option<String>;
@@ -443,6 +453,10 @@ impl<G: Search + ScenarioRules + Reporting> Interface for Typed<G> {
 
     fn allows(&self, fault: &Fault) -> bool {
         G::allows(&self.service, fault)
+    }
+
+    fn survives(&self, scenario: &Scenario, fault: &Fault) -> bool {
+        G::survives(scenario.cluster.get(), scenario.budget.get(), fault)
     }
 
     fn exclusion(&self, scenario: &Scenario) -> Option<String> {

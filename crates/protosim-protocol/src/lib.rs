@@ -130,6 +130,16 @@ pub trait Protocol: Debug + Sized + 'static {
 
     /// Names the interesting parts of the state, for traces, reports and scenario files.
     fn inspect(&self, fields: &mut Fields) {}
+
+    /// Names the parts of the state by which a guided search tells situations apart. By default, these
+    /// are the fields of [`Self::inspect`].
+    ///
+    /// Add a truth value for each unusual condition, such as "installs a snapshot". A number counts
+    /// only as less than, equal to or greater than that of another server, and the term or view should
+    /// be the first one. This is called after each step, so avoid formatting.
+    fn abstract_state(&self, fields: &mut Fields) {
+        self.inspect(fields);
+    }
 }
 
 /// Whether a server leads.

@@ -59,6 +59,8 @@ pub struct Monitor<P: Protocol> {
     marks: [u64; MARKS.len()],
     /// How often each mark of the test was reached.
     sometimes: Vec<u64>,
+    /// A bit for each of those marks that holds now.
+    holding: u64,
     leader_changes: u64,
     requests: u64,
     /// When a leader changed, or a request was sent or answered.
@@ -92,6 +94,7 @@ impl<P: Protocol> Monitor<P> {
             memories: rules.always.iter().map(|invariant| (invariant.memory)()).collect(),
             marks: [0; MARKS.len()],
             sometimes: vec![0; rules.sometimes.len()],
+            holding: 0,
             leader_changes: 0,
             requests: 0,
             changed: Time::ZERO,
@@ -184,6 +187,10 @@ impl<P: Protocol> protosim_engine::run::Monitor<Simple<P>> for Monitor<P> {
 
     fn changed(&self) -> Time {
         self.changed
+    }
+
+    fn marks(&self) -> u64 {
+        self.holding
     }
 
     fn totals(&self) -> Totals {
@@ -279,8 +286,12 @@ impl<P: Protocol> Observer<Node<P>> for Monitor<P> {
         self.latest = node;
         let servers = self.servers(now, nodes);
         self.check_invariants(&servers, step);
-        for ((_, mark), count) in self.spec.rules().sometimes.iter().zip(&mut self.sometimes) {
-            *count += u64::from(mark(&servers));
+        self.holding = 0;
+        for (index, (_, mark)) in self.spec.rules().sometimes.iter().enumerate() {
+            if mark(&servers) {
+                self.sometimes[index] += 1;
+                self.holding |= 1 << (index % 64);
+            }
         }
     }
 

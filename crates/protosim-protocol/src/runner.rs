@@ -136,7 +136,7 @@ fn draw_healing<P: Protocol>(driver: &SimpleDriver<'_, P>, liveness: Liveness) -
     let majority = CoreDraw::new(driver.seed(), servers, usize::from(servers) / 2 + 1).core();
     match liveness {
         Liveness::DespiteOneWayCuts => {
-            Healing::new(servers, majority).with_one_way_cuts(driver.scenario.seed)
+            Healing::new(servers, majority).with_one_way_cuts(driver.seed())
         }
         Liveness::DespiteIsolation => Healing::new(servers, majority),
         Liveness::WithAllServers => Healing::new(servers, NodeSet::first(servers)),

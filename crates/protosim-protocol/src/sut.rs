@@ -291,6 +291,12 @@ impl<P: Protocol> NodeView for Node<P> {
         }
     }
 
+    fn abstract_state(&self, fields: &mut Fields) {
+        if let Some(server) = self.server() {
+            server.abstract_state(fields);
+        }
+    }
+
     fn is_leader(&self) -> bool {
         self.server().is_some_and(leads)
     }

@@ -12,8 +12,8 @@ use protosim_engine::command::argument;
 use protosim_engine::engine::Span;
 use protosim_engine::sut::SystemUnderTest as _;
 use protosim_harness::cli::{
-    self, ConclusionArgs, FailOn, Jobs, KnownArgs, Output, SearchArgs, Slice, SweepArgs,
-    parse_duration, parse_seeds, parse_slice,
+    self, ConclusionArgs, CorpusArgs, FailOn, Jobs, KnownArgs, Output, SearchArgs, Slice,
+    SweepArgs, parse_duration, parse_seeds, parse_slice,
 };
 use protosim_harness::search::artefacts::{self, SCENARIO, SHRUNK};
 use protosim_harness::search::regressions::tested_command;
@@ -153,6 +153,7 @@ impl TestArgs {
                 out: self.out.clone(),
                 resume: false,
             },
+            corpus: CorpusArgs::default(),
             conclusion: ConclusionArgs {
                 known: KnownArgs::new(self.known.clone()),
                 update_known: self.update_known,

@@ -120,6 +120,7 @@ impl Run {
             verdict,
             further: findings.collect(),
             is_cut_short: false,
+            is_branch: false,
             trace_hash: self.seed.into(),
             counters: Counters::default(),
             requests: 0,

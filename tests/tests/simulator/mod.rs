@@ -7,6 +7,7 @@ mod action;
 mod damage;
 mod drawing;
 mod embed;
+mod guided;
 mod history;
 mod lasting_failures;
 mod packet_faults;

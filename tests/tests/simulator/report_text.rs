@@ -19,6 +19,7 @@ fn outcome(verdict: Verdict) -> Outcome {
     Outcome {
         programs: None,
         is_cut_short: false,
+        is_branch: false,
         seed: Seed::new(42),
         verdict,
         further: Vec::new(),

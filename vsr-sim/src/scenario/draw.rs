@@ -108,6 +108,7 @@ pub(super) fn ordinary(seed: Seed, overrides: &Overrides) -> Scenario {
         clock: draw_clocks(&mut seed.stream("clock"), swarm.uptime),
         workload: Some(workload),
         steps,
+        branches: Vec::new(),
         packet_faults: Vec::new(),
         expect: Expect::default(),
     };

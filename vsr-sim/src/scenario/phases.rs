@@ -115,10 +115,10 @@ impl<'a> Run<'a> {
     /// Stops the faults and heals a random quorum of replicas. All other replicas stay broken:
     /// isolated, unable to receive, or unable to send.
     fn heal(&mut self) -> Healing {
-        let Scenario { cluster, seed, .. } = self.driver.scenario;
+        let (replicas, seed) = (self.driver.scenario.cluster.replicas, self.driver.seed());
         self.is_healed = true;
         self.core = self.draw_core();
-        let healing = Healing::new(cluster.replicas, self.core).with_one_way_cuts(*seed);
+        let healing = Healing::new(replicas, self.core).with_one_way_cuts(seed);
         self.driver.heal(&healing);
         healing
     }

@@ -39,7 +39,7 @@ impl Run<'_> {
     /// Salvages a random disk, if the stream called `moment` says so. The run goes on unchanged.
     pub(super) fn salvage(&mut self, service: &AnyService, moment: &str) -> Result<(), Ended> {
         let (scenario, disk) = (self.driver.scenario, self.driver.world.disk());
-        let stream = &mut scenario.seed.stream(moment);
+        let stream = &mut self.driver.seed().stream(moment);
         if !stream.chance_ppm(SALVAGED_PPM) {
             return Ok(());
         }

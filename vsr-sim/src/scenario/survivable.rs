@@ -9,7 +9,8 @@ use protosim_engine::names::NodeNames;
 use protosim_engine::scenario::source_location::Path;
 use protosim_engine::scenario::validate::Validation;
 
-use super::Scenario;
+use super::{Cluster, Scenario};
+use crate::cluster::budget::Budget;
 use crate::cluster::node::node_of;
 
 const REMEDY: &str = "which no cluster survives. Add a budget, such as \"budget\": \"scattered\"";
@@ -56,6 +57,25 @@ pub(crate) fn validate(scenario: &Scenario, validation: &mut Validation<'_>) {
             return;
         }
     }
+}
+
+/// Whether a correct cluster survives `fault` in addition to any others within `budget`.
+pub(crate) fn survives(cluster: &Cluster, budget: Budget, fault: &Fault) -> bool {
+    // A replica that restarts may fetch the wrong state.
+    if cluster.wrong_state.is_some() {
+        return false;
+    }
+    let corrupts = fault.corrupts_disk() || matches!(fault, Fault::Misread { .. });
+    let erases = matches!(
+        fault,
+        Fault::WipeDisk { .. } | Fault::ReplaceDisk { .. } | Fault::RestoreDisk { .. }
+    );
+    // Only a budget keeps such faults from reaching all copies of an entry.
+    if budget.is_by_hand() {
+        return !corrupts && !erases;
+    }
+    // A budget counts on the disks of all replicas.
+    !corrupts || cluster.removal.is_none()
 }
 
 /// Reports disks that may go back to old copies, although their replicas trust them.

@@ -265,7 +265,7 @@ impl Dice {
 
 /// The finaliser of splitmix64: a bijection in which each input bit changes half of the output on
 /// average.
-const fn mix(value: u64) -> u64 {
+pub(crate) const fn mix(value: u64) -> u64 {
     let value = (value ^ (value >> 30)).wrapping_mul(0xbf58_476d_1ce4_e5b9);
     let value = (value ^ (value >> 27)).wrapping_mul(0x94d0_49bb_1331_11eb);
     value ^ (value >> 31)

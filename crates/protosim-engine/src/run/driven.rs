@@ -66,6 +66,11 @@ pub trait Monitor<G: SystemUnderTest>: Observer<G::Node> {
     /// The counts of the run so far.
     fn totals(&self) -> Totals;
 
+    /// A bit for each of the test's own coverage marks that holds after the last step of a server.
+    fn marks(&self) -> u64 {
+        0
+    }
+
     /// Called when `fault` strikes these nodes. It has an `id` unless it is instant.
     fn fault_begins(&mut self, now: Time, fault: &Fault, nodes: NodeSet, id: Option<FaultId>) {
         let _ = (now, fault, nodes, id);

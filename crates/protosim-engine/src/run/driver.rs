@@ -21,7 +21,7 @@ use crate::faults::{
     TriggerContext,
 };
 use crate::scenario::untyped::HasSelectors as _;
-use crate::scenario::{Action, Redraw, Request, Scenario};
+use crate::scenario::{Action, Branch, Redraw, Request, Scenario};
 use crate::sut::{Cluster as _, Expectation as _, Workload as _};
 
 /// How often clients get new work and the driver checks whether a phase is over, in hundredths of
@@ -99,6 +99,10 @@ pub struct Progress<O> {
     suspicion: Span,
     /// The time at which the run is interrupted.
     until: Option<Time>,
+    /// The branches that are still to come, the next one last.
+    branches: Vec<Branch>,
+    /// Whether a branch has replaced the rest of the workload.
+    is_workload_replaced: bool,
     /// The change of the seed that is still to come.
     redraw: Option<Redraw>,
     /// After that change: decides which faults are left out.
@@ -153,6 +157,8 @@ impl<'a, G: Driven> Driver<'a, G> {
             assignments: (0..scenario.cluster.clients()).map(assignment).collect(),
             suspicion: G::suspicion(&scenario.cluster),
             until,
+            branches: scenario.branches.iter().rev().copied().collect(),
+            is_workload_replaced: false,
             redraw: scenario.redraw,
             omissions: None,
         };
@@ -177,7 +183,7 @@ impl<'a, G: Driven> Driver<'a, G> {
             .map(move |client| (client, NodeIndex::new(servers + client)))
     }
 
-    /// The source of the randomness that is drawn now: see [`Redraw`].
+    /// The source of the randomness that is drawn now: see [`Branch`] and [`Redraw`].
     #[must_use]
     pub const fn seed(&self) -> Seed {
         self.world.seed()
@@ -192,11 +198,14 @@ impl<'a, G: Driven> Driver<'a, G> {
         self.advance(Time::ZERO)
     }
 
-    /// Whether the fault phase continues: there is time left, and work or steps to wait for.
+    /// Whether the fault phase continues: there is time left, and work or steps to wait for. A run
+    /// with a [`Branch`] uses all its time, because a search has chosen the moment of its recovery.
     #[must_use]
     pub fn has_faults_left(&self) -> bool {
-        self.world.now() < Time::ZERO.plus(self.scenario.duration)
-            && !(self.clients_are_done() && self.steps_are_done())
+        if self.world.now() >= Time::ZERO.plus(self.scenario.duration) {
+            return false;
+        }
+        !self.scenario.branches.is_empty() || !self.clients_are_done() || !self.steps_are_done()
     }
 
     /// Whether a fault has begun that will end after some time.
@@ -257,6 +266,7 @@ impl<'a, G: Driven> Driver<'a, G> {
     pub fn leave_scenario(&mut self, events: u64) {
         self.progress.scheduler.disarm(self.world);
         self.progress.until = None;
+        self.progress.branches.clear();
         self.progress.redraw = None;
         self.world.allow_events(events);
     }
@@ -357,9 +367,27 @@ impl<'a, G: Driven> Driver<'a, G> {
     ///
     /// When the run ends.
     pub fn advance(&mut self, limit: Time) -> Result<(), Ended> {
+        while let Some(branch) = self.progress.branches.pop_if(|branch| branch.at <= limit) {
+            self.advance_in_branch(branch.at)?;
+            self.begin_branch(branch);
+        }
+        self.advance_in_branch(limit)
+    }
+
+    #[cold]
+    fn begin_branch(&mut self, branch: Branch) {
+        self.world.reseed(self.seed().derive("branch", branch.seed.number()));
+        if let Some(requests) = branch.requests {
+            self.progress.is_workload_replaced = true;
+            self.assign_late(requests);
+        }
+    }
+
+    /// As [`Self::advance`], if no branch begins before `limit`.
+    fn advance_in_branch(&mut self, limit: Time) -> Result<(), Ended> {
         // If the seed changes within this slice, run up to that moment first.
         if let Some(redraw) = self.progress.redraw.take_if(|redraw| redraw.after < limit) {
-            self.advance(redraw.after)?;
+            self.advance_in_branch(redraw.after)?;
             self.apply_redraw(redraw);
         }
 
@@ -397,6 +425,7 @@ impl<'a, G: Driven> Driver<'a, G> {
     fn apply_redraw(&mut self, Redraw { after, seed }: Redraw) {
         let seed = self.scenario.seed.derive("redraw", seed.number());
         self.world.reseed(seed);
+        self.world.network_mut().omit_packet_faults(seed);
         let is_fault = |step: usize| matches!(self.scenario.steps[step].action, Action::Fault(_));
         self.progress.scheduler.reseed(after, seed, &is_fault);
         self.progress.omissions = Some(seed.stream("omitted faults"));
@@ -482,6 +511,11 @@ impl<'a, G: Driven> Driver<'a, G> {
         if selected.is_empty() {
             let message =
                 format!("{request}, but `{}` is not a client at this moment", request.from);
+            return self.fail_step(step, "unfired-step", &message);
+        }
+
+        if self.progress.is_workload_replaced {
+            let message = format!("{request}, but the `requests` of a branch have come before");
             return self.fail_step(step, "unfired-step", &message);
         }
 
@@ -624,6 +658,7 @@ impl<'a, G: Driven> Driver<'a, G> {
             further: Vec::new(),
             programs: None,
             is_cut_short: false,
+            is_branch: !self.scenario.branches.is_empty(),
             trace_hash: self.world.trace_hash(),
             counters: *self.world.counters(),
             requests,

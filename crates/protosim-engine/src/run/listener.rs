@@ -42,6 +42,9 @@ pub struct PacketView<'a> {
 
 /// An event of a node, as its system describes it.
 pub trait EventView {
+    /// Its index among the system's kinds of events.
+    fn kind(&self) -> u8;
+
     /// The text, which follows the name of the node.
     fn text(&self) -> String;
 
@@ -80,6 +83,12 @@ pub trait NodeView {
 
     /// Adds the interesting parts of a server's state, the most important ones first.
     fn inspect(&self, _fields: &mut Fields) {}
+
+    /// Adds the fields by which a guided search tells the states of a server apart: see
+    /// [`AbstractStates`](super::AbstractStates). This is called after each step, so it must be fast.
+    fn abstract_state(&self, fields: &mut Fields) {
+        self.inspect(fields);
+    }
 
     /// The fields that [`Self::inspect`] adds.
     fn fields(&self) -> Fields {
@@ -163,6 +172,8 @@ pub enum Notice<'a> {
     NodeBooted(NodeIndex, Incarnation),
     /// A process reported an event.
     Event(NodeIndex, &'a dyn EventView),
+    /// The [marks](super::Monitor::marks) that hold after the step which is about to end, if any do.
+    Marks(u64),
     /// All effects of a step were carried out. A step that a crash interrupts has no such notice.
     AfterStep(NodeIndex, &'a dyn NodeView),
     /// A process panicked with this message. The world has stopped for good.

@@ -10,12 +10,14 @@
 //! - `driver`, `driven`: the execution of the scenario's steps, and what that needs of a system.
 //! - `healing`: the servers that are healed when the faults stop, and the outages of the others.
 //! - `watch`, `listener`, `event`, `history`: pass what happens on to reports.
+//! - `abstract_states`: the listener by which a guided search sees what is new in a run.
 //! - `panics`, `flood`, `watchdog`: catch code that panics, multiplies its work, or never returns.
 //! - `cancellation`: ends runs at a time limit.
 //! - `outcome`, `finding`, `coverage`, `programs`: the result, with its violations, the situations
 //!   that it reached, and the details of real programs. `name` interns their names.
 //! - `description`: the headline and the evidence of a finding.
 
+mod abstract_states;
 mod cancellation;
 mod controls;
 mod costs;
@@ -40,6 +42,7 @@ mod symptoms;
 mod watch;
 pub mod watchdog;
 
+pub use abstract_states::{AbstractStates, StateId, Visit, Visits};
 pub use cancellation::{CancelGuard, Cancellation, Runs};
 pub use controls::Controls;
 pub use costs::{Cost, Costs, Purpose};

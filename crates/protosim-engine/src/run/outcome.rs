@@ -120,6 +120,9 @@ pub struct Outcome {
     /// Whether something outside the simulation, such as a real-time limit, may have ended the run.
     /// Such a run has no verdict, and need not repeat.
     pub is_cut_short: bool,
+    /// Whether the scenario has [branches](crate::scenario::Branch). Its seed alone does not repeat
+    /// such a run.
+    pub is_branch: bool,
     /// The hash of everything that happened.
     pub trace_hash: u128,
     /// Counters of the engine.
@@ -158,6 +161,12 @@ impl Outcome {
             (mine, theirs) => mine == theirs,
         };
         is_judged_alike && self.trace_hash == other.trace_hash && self.coverage == other.coverage
+    }
+
+    /// The name of the run in reports: `seed 42`, or `a branch of seed 42`.
+    #[must_use]
+    pub fn name(&self) -> String {
+        crate::format::run(self.seed, self.is_branch)
     }
 
     /// The properties that did not apply. A pass with caveats says less than a plain one.

@@ -13,8 +13,9 @@ use std::fmt;
 
 use super::history::History;
 use super::listener::{EventView, MessageView, Notice, PacketView, Stimulus};
-use super::{ClientEvent, Driven, Listener, Relevance};
+use super::{ClientEvent, Driven, Listener, Monitor as _, Relevance};
 use crate::engine::disk::{DiskContent, DiskIncident, Resolution, Write};
+use crate::engine::process::Event as _;
 use crate::engine::{
     Dropped, Incarnation, Input, NodeIndex, Nodes, Observer, Packet, Process, Time, Trace, Zone,
 };
@@ -139,6 +140,11 @@ impl<G: Operations + Describe> MessageView for View<'_, G, MessageOf<G>> {
 }
 
 impl<G: Operations + Describe> EventView for View<'_, G, EventOf<G>> {
+    fn kind(&self) -> u8 {
+        let (kind, _digest) = self.value.describe();
+        kind
+    }
+
     fn text(&self) -> String {
         G::event_text(self.service, self.value)
     }
@@ -311,6 +317,9 @@ impl<G: Driven> Observer<G::Node> for RunObserver<G> {
 
     fn after_step(&mut self, now: Time, node: NodeIndex, nodes: Nodes<'_, G::Node>) {
         self.monitor.after_step(now, node, nodes);
+        if self.monitor.marks() != 0 {
+            self.watch.notify(now, Notice::Marks(self.monitor.marks()));
+        }
         self.watch.notify(now, Notice::AfterStep(node, nodes.latest(node)));
     }
 

@@ -14,7 +14,7 @@ use super::validate::{DURATION_MAX, Problem, Validation};
 use super::{Scenario, UntypedStep};
 use crate::engine::clock::SKEW_PPM_MAX;
 use crate::engine::random::MILLION;
-use crate::engine::{Kinds, Span};
+use crate::engine::{Kinds, Span, Time};
 use crate::faults::plan::{CRASH_POINT, REACHED, REPLY, REPORTED, REQUEST, number_of};
 use crate::faults::{Fault, Gate, PlanError, Selector, StepDuration, Trigger, WorldEventName};
 use crate::names::{NodeNames, Party};
@@ -23,18 +23,13 @@ use crate::system::System;
 /// The longest uptime: a century. A clock can't reach the end of its range from there.
 const UPTIME_MAX: Span = Span::from_secs(100 * 365 * 24 * 3_600);
 
+/// The most operations that a branch gives each client.
+const BRANCH_REQUESTS_MAX: u32 = 10_000;
+
 /// All invalid values in `scenario`.
 pub fn problems(scenario: &Scenario, system: &System) -> Vec<Problem> {
     let mut problems = Vec::new();
-    let mut check = Check {
-        scenario,
-        system,
-        validation: Validation {
-            names: scenario.names(),
-            has_clients: system.has_clients(),
-            problems: &mut problems,
-        },
-    };
+    let mut check = Check::new(scenario, system, &mut problems);
 
     let root = Path::default();
     scenario.cluster.validate(&mut check.validation, &root.field("cluster"));
@@ -45,16 +40,22 @@ pub fn problems(scenario: &Scenario, system: &System) -> Vec<Problem> {
     for (index, fault) in scenario.packet_faults.iter().enumerate() {
         check.packet_fault(&root.field("packet_faults").item(index), fault);
     }
-    for (index, step) in scenario.steps.iter().enumerate() {
-        check.step(&root.field("steps").item(index), step);
-    }
+    check.steps(&root);
+    check.branches(&root.field("branches"));
     check.expect(&root.field("expect"));
-
-    // The system may rely on everything above, such as that all nodes exist.
-    if check.validation.problems.is_empty() {
-        system.validate(scenario, &mut check.validation);
-    }
+    check.rules_of_system();
     problems
+}
+
+/// Whether a valid scenario is still valid after its steps have changed. This is much faster than
+/// [`problems`].
+#[must_use]
+pub fn has_valid_steps(scenario: &Scenario, system: &System) -> bool {
+    let mut problems = Vec::new();
+    let mut check = Check::new(scenario, system, &mut problems);
+    check.steps(&Path::default());
+    check.rules_of_system();
+    problems.is_empty()
 }
 
 struct Check<'a> {
@@ -63,7 +64,49 @@ struct Check<'a> {
     validation: Validation<'a>,
 }
 
-impl Check<'_> {
+impl<'a> Check<'a> {
+    fn new(scenario: &'a Scenario, system: &'a System, problems: &'a mut Vec<Problem>) -> Self {
+        let validation =
+            Validation { names: scenario.names(), has_clients: system.has_clients(), problems };
+        Self { scenario, system, validation }
+    }
+
+    /// The system may rely on all other checks, such as that all nodes exist.
+    fn rules_of_system(&mut self) {
+        if self.validation.problems.is_empty() {
+            self.system.validate(self.scenario, &mut self.validation);
+        }
+    }
+
+    fn steps(&mut self, root: &Path) {
+        for (index, step) in self.scenario.steps.iter().enumerate() {
+            self.step(&root.field("steps").item(index), step);
+        }
+    }
+
+    fn branches(&mut self, path: &Path) {
+        let Scenario { branches, duration, .. } = self.scenario;
+        if !branches.is_empty() && !self.system.can_branch() {
+            let message = "`branches` apply only to state machines, not to real programs";
+            return self.validation.refuse_field(path, message);
+        }
+        let mut previous = Time::ZERO;
+        for (index, branch) in branches.iter().enumerate() {
+            let path = path.item(index);
+            if branch.at < previous {
+                self.refuse(&path.field("at"), "the branches must be in the order of their times");
+            } else if branch.at > Time::ZERO.plus(*duration) {
+                let message = format!("never happens: the faults stop after {duration}");
+                self.refuse(&path.field("at"), message);
+            }
+            if branch.requests.is_some_and(|requests| requests > BRANCH_REQUESTS_MAX) {
+                let message = format!("a branch has at most {BRANCH_REQUESTS_MAX} requests");
+                self.refuse(&path.field("requests"), message);
+            }
+            previous = branch.at;
+        }
+    }
+
     fn kinds(&self) -> Kinds {
         self.system.names().kinds
     }

@@ -110,12 +110,34 @@ pub struct Scenario<S: Sections = Untyped> {
     /// Faults, requests and expectations, each with its trigger.
     #[serde(default)]
     pub steps: Vec<Step<Action<S::Expectation>>>,
+    /// The moments at which the run leaves the course that its seed gives it, in their order. A
+    /// guided search adds them.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub branches: Vec<Branch>,
     /// The expected result.
     #[serde(default)]
     pub expect: Expect<S::Expectation>,
     /// Reseeds the run at some time, to find when a failure became inevitable. It is never saved.
     #[serde(skip)]
     pub redraw: Option<Redraw>,
+}
+
+/// A moment from which a run continues with other randomness. Up to that moment, the run is the
+/// same as without the branch.
+///
+/// Later packets and disk requests get other delays and losses, and other servers may be healed when
+/// the faults stop. In a run with a branch, the faults stop only at the end of its `duration`.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
+#[serde(deny_unknown_fields)]
+pub struct Branch {
+    /// The last moment that is unchanged.
+    pub at: Time,
+    /// Selects the randomness after that moment.
+    pub seed: Seed,
+    /// The number of further operations of each client. They replace the rest of the workload, and
+    /// no step may request an operation after them.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub requests: Option<u32>,
 }
 
 /// A run is the same up to a moment, and then its randomness comes from another seed.
@@ -245,6 +267,7 @@ impl<S: Sections<Cluster: Default, Budget: Default>> Scenario<S> {
             packet_faults: Vec::new(),
             duration: default_duration(),
             steps: Vec::new(),
+            branches: Vec::new(),
             expect: Expect::default(),
             redraw: None,
         }

@@ -81,6 +81,7 @@ impl<S: Sections> Scenario<S> {
             packet_faults: self.packet_faults,
             duration: self.duration,
             steps: self.steps.into_iter().map(|step| step.map(action)).collect(),
+            branches: self.branches,
             expect: Expect { verdict, property, signature, states, may_skip_requests },
         }
     }

@@ -36,6 +36,12 @@ pub trait ScenarioRules: SystemUnderTest {
         true
     }
 
+    /// Whether a correct cluster survives this fault in addition to any others that it has. A guided
+    /// search moves faults from one drawn scenario to another, and leaves out those that fail this.
+    fn survives(cluster: &Self::Cluster, budget: &Self::Budget, fault: &Fault) -> bool {
+        true
+    }
+
     /// Why the options of this command rule out a stored scenario, if they do.
     fn exclusion(service: &Self::Service, scenario: &Scenario<Self>) -> Option<String> {
         None

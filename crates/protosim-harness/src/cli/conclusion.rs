@@ -7,7 +7,7 @@ use std::collections::BTreeMap;
 
 use clap::Args;
 use protosim_engine::engine::Span;
-use protosim_engine::format::{counted, signature};
+use protosim_engine::format::{self, counted, signature};
 use protosim_engine::run::{Finding, FindingKind, Outcome, Purpose, Verdict};
 use protosim_engine::scenario::Scenario;
 use protosim_engine::system::System;
@@ -150,6 +150,7 @@ impl Conclusion<'_> {
             context.costs.merge(&shard.costs);
         }
         context.regressions = results.regressions();
+        context.growth = results.shards.iter().filter_map(|shard| shard.growth.clone()).collect();
         context.host_change = system.host_changes().stop_reason();
         context.warnings = self.extension.warnings();
         self.extension.amend(&summary, &mut context);
@@ -373,17 +374,17 @@ impl Conclusion<'_> {
         let is_minimal =
             shrunk.is_some() || system.is_experiment(&scenario, failure.finding.property);
         if !is_minimal && limit > Span::ZERO && !is_interrupted() {
-            let seed = failure.seed.number();
+            let run = format::run(failure.seed, failure.is_branch);
             let property = failure.finding.property;
             print_diagnostic(&format!(
-                "seed {seed} violates {property}: shrinking it for up to {limit}, or until Ctrl-C"
+                "{run} violates {property}: shrinking it for up to {limit}, or until Ctrl-C"
             ));
             let stopwatch = Stopwatch::start();
             let out = &failure_directory.join(SHRUNK);
             let shrinking = Shrinking { system, jobs: self.jobs, limit, runs_max: u64::MAX, out };
             if let Ok(shrunk) = shrinking.run(&scenario, &is_same) {
                 let mut report = super::shrink::report(system, &shrunk, stopwatch.ns());
-                report.context.next_steps.push(self.by_seed(failure));
+                report.context.next_steps.extend(self.by_seed(failure));
                 directory.warn(report.write_file(out));
                 report.mention_page(&out.with_extension("html"));
                 return report;
@@ -410,7 +411,7 @@ impl Conclusion<'_> {
         } else {
             self.unconfirmed(failure, scenario, outcome)
         };
-        report.context.next_steps.push(self.by_seed(failure));
+        report.context.next_steps.extend(self.by_seed(failure));
         if path.exists() {
             report.add_file(&path);
             if needs_page {
@@ -438,8 +439,11 @@ impl Conclusion<'_> {
         report
     }
 
-    /// The command that reproduces a failure from its seed.
-    fn by_seed(&self, failure: &Failure) -> text::NextStep {
+    /// The command that reproduces a failure from its seed. A branch has none.
+    fn by_seed(&self, failure: &Failure) -> Option<text::NextStep> {
+        if failure.is_branch {
+            return None;
+        }
         let mut command = self.system.by_seed(failure.seed, &failure.overrides);
         // Options such as `--focus` change what a seed draws, and `merge` is not given them. The
         // directory of the failure records how its sweep was started.
@@ -447,7 +451,7 @@ impl Conclusion<'_> {
         if let Ok(launcher) = std::fs::read_to_string(directory.join(PROGRAM)) {
             command = command.replacen(self.system.names().command, launcher.trim_end(), 1);
         }
-        text::NextStep::new("by seed", command)
+        Some(text::NextStep::new("by seed", command))
     }
 }
 

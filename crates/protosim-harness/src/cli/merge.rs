@@ -1,7 +1,7 @@
 //! `merge`: combines the results of several sweeps, such as the slices of a CI matrix.
 //!
-//! Each input directory holds shards. The command joins them, copies the files of their failures,
-//! and then ends like a sweep.
+//! Each input directory holds shards. The command joins them, copies the files of their failures
+//! and their corpora, and then ends like a sweep.
 
 use std::fs;
 use std::io;
@@ -14,9 +14,11 @@ use protosim_engine::system::System;
 use super::conclusion::{Conclusion, ConclusionArgs};
 use super::directory::Directory;
 use super::extension::{self, Extension};
-use super::{CliError, accounting, interrupt};
+use super::options::CorpusArgs;
+use super::{CliError, accounting, interrupt, print_diagnostic};
 use crate::report::text::SweepContext;
 use crate::search::artefacts::{self, README, SCENARIO};
+use crate::search::guided::store;
 use crate::search::parallel::cores;
 use crate::search::shards::{RESULTS, Results};
 
@@ -34,6 +36,8 @@ pub(super) struct MergeArgs {
     /// `target`.
     #[arg(long, value_name = "DIR")]
     out: Option<PathBuf>,
+    #[command(flatten)]
+    corpus: CorpusArgs,
     #[command(flatten)]
     conclusion: ConclusionArgs,
 }
@@ -63,6 +67,11 @@ pub(super) fn run(
     interrupt::listen_and_cancel(&system.cancellation)?;
     let directory = Directory::create(system, args.out.as_deref(), "merge");
     directory.warn(collect_failures(&results, &args.directories, &directory.path));
+    let corpus = args.corpus.root(system);
+    if let Err(error) = store::merge(&args.directories, &corpus) {
+        let corpus = corpus.display();
+        print_diagnostic(&format!("warning: the corpus in {corpus} was not updated: {error}"));
+    }
     let written = directory.write_record(RESULTS, &results);
     written.ok_or_else(|| CliError::internal("cannot write the results"))?;
 

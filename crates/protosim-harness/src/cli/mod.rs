@@ -12,8 +12,8 @@
 //!   options.
 //! - `output`, `error`, `directory`, `interrupt`: printing, exit codes, output files and Ctrl-C.
 //! - `replay`, `questions`: the parts of `run` for scenario files, `--at` and `--without`.
-//! - `seed_loop`, `recorder`, `resume`, `conclusion`: how a sweep runs its seeds, saves their
-//!   results, continues after a kill, and ends. `junit` and `github` report to CI.
+//! - `seed_loop`, `guided_loop`, `recorder`, `resume`, `conclusion`: how a sweep makes its runs,
+//!   saves their results, continues after a kill, and ends. `junit` and `github` report to CI.
 //!
 //! A command with a loop of its own, such as `protosim test`, uses the [`Recorder`] too. It adds
 //! its own results to the reports as an [`Extension`].
@@ -29,6 +29,7 @@ mod explore;
 mod extension;
 mod fail_on;
 mod github;
+mod guided_loop;
 mod hashes;
 pub mod interrupt;
 pub mod junit;
@@ -69,7 +70,7 @@ pub use self::fail_on::{Class, FailOn};
 pub use self::hashes::OtherProcess;
 pub use self::known::KnownArgs;
 use self::options::{ADVANCED, find_scenario};
-pub use self::options::{Jobs, SearchArgs};
+pub use self::options::{CorpusArgs, Jobs, SearchArgs};
 pub use self::output::{Output, print, print_diagnostic};
 use self::overrides::{OverrideArgs, ProfileName};
 pub use self::parse::parse;
@@ -84,6 +85,7 @@ pub use crate::search::shards::Slice;
 
 /// How an executable presents the shared subcommands.
 #[derive(Clone, Copy, Debug)]
+#[expect(clippy::struct_excessive_bools, reason = "independent choices")]
 pub struct Frontend {
     /// Whether `--help` lists the options for CI and for the authors of tests. They work either
     /// way.
@@ -91,6 +93,8 @@ pub struct Frontend {
     /// Whether `--help` lists `--replicas`. A system with a fixed size refuses it with an
     /// explanation.
     pub lists_replicas: bool,
+    /// Whether `--help` lists `--corpus`. A system whose sweeps cannot be guided refuses it.
+    pub lists_corpus: bool,
     /// The help of `--profile`, in place of the list of all profiles.
     pub profile_help: Option<&'static str>,
     /// Whether a sweep needs neither seeds nor a duration. It is then short, and ends at the first
@@ -103,6 +107,7 @@ impl Frontend {
     pub const STANDARD: Self = Self {
         lists_advanced_options: true,
         lists_replicas: true,
+        lists_corpus: true,
         profile_help: None,
         has_default_sweep: false,
     };
@@ -182,12 +187,11 @@ impl Subcommand {
             Self::Scenario => scenario::ScenarioArgs::augment_args(command),
             Self::Hashes => hashes::HashesArgs::augment_args(command).args(overrides).hide(true),
         };
-        if frontend.lists_advanced_options {
-            return command;
-        }
-        command.mut_args(|option| match option.get_help_heading() {
-            Some(ADVANCED) => option.hide(true),
-            _ => option,
+        command.mut_args(|option| {
+            let is_advanced = option.get_help_heading() == Some(ADVANCED);
+            let is_unlisted = is_advanced && !frontend.lists_advanced_options
+                || option.get_id() == "corpus" && !frontend.lists_corpus;
+            if is_unlisted { option.hide(true) } else { option }
         })
     }
 

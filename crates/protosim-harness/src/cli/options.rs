@@ -10,6 +10,7 @@ use clap::Args;
 use protosim_engine::system::System;
 
 use super::{CliError, interrupt, seeds};
+use crate::search::guided::store;
 use crate::search::{artefacts, parallel};
 
 /// The help heading of the options for CI and for the authors of tests. An executable may omit them
@@ -116,4 +117,25 @@ pub(super) fn find_scenario(
         CliError::usage(format!("{}: no scenario found", path.display()))
             .hint("pass a scenario file, or `latest` for the most recent failure")
     })
+}
+
+/// Where guided sweeps keep what they have learned.
+#[derive(Debug, Default, Args)]
+pub struct CorpusArgs {
+    /// The directory in which a sweep with only a duration keeps the runs that reach rare states, and
+    /// from which the next one continues. Defaults to `corpus` in the system's directory in `target`.
+    #[arg(long, value_name = "DIR")]
+    corpus: Option<PathBuf>,
+}
+
+impl CorpusArgs {
+    /// Whether the user has named a directory.
+    pub(super) const fn is_given(&self) -> bool {
+        self.corpus.is_some()
+    }
+
+    /// The directory of all corpora of `system`.
+    pub(super) fn root(&self, system: &System) -> PathBuf {
+        self.corpus.clone().unwrap_or_else(|| store::default_root(system))
+    }
 }

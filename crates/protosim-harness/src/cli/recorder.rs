@@ -35,6 +35,7 @@ use crate::report::summary::{Failure, Summary};
 use crate::report::text::SweepContext;
 use crate::search::artefacts::{self, FAILURES, SHRUNK};
 use crate::search::clock::Stopwatch;
+use crate::search::guided::Growth;
 use crate::search::regressions;
 use crate::search::report::{Launcher as _, Report};
 use crate::search::shards::{RESULTS, Shard, Slice, build_of, build_of_run};
@@ -244,6 +245,18 @@ impl<'a, E: Extension> Recorder<'a, E> {
         self.extension.add(outcome);
     }
 
+    /// Notes that the runs are those of a guided search, which begins now.
+    pub(super) fn begin_growth(&mut self) {
+        self.shards.current.growth = Some(Growth::default());
+    }
+
+    /// Notes how many abstract states the search has seen after `elapsed_ns`.
+    pub(super) fn add_states(&mut self, elapsed_ns: u64, states: u64) -> &Growth {
+        let growth = self.shards.current.growth.get_or_insert_default();
+        growth.record(elapsed_ns, states);
+        growth
+    }
+
     /// Gives a failure that has been counted another [rank](Failure::rank).
     pub fn rerank(&mut self, failure: Failure) {
         self.shards.current.summary.rerank(failure);
@@ -382,12 +395,18 @@ impl<'a, E: Extension> Recorder<'a, E> {
         let outcome = outcome.led_by(is_new)?;
         let seed = outcome.seed;
         let finding = outcome.finding()?;
+        let system = self.setup.system;
+        let command = if outcome.is_branch {
+            let directory = artefacts::failure_directory(seed, finding, &settings.of(seed));
+            system.by_file(&self.directory.path.join(directory), None)
+        } else {
+            system.by_seed(seed, &settings.of(seed))
+        };
         let mut text = format!(
-            "found: seed {} violates {}\n  {}\n  {}",
-            seed.number(),
+            "found: {} violates {}\n  {}\n  {command}",
+            outcome.name(),
             finding.property,
-            Explanation::brief(self.setup.system, &outcome).title,
-            self.setup.system.by_seed(seed, &settings.of(seed)),
+            Explanation::brief(system, &outcome).title,
         );
         // The run gets only one report, so its other properties would be easy to overlook.
         let mut properties = BTreeSet::from([finding.property]);

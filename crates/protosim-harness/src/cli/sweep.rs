@@ -1,7 +1,8 @@
 //! `sweep`: replays the stored regressions, and then runs many seeds on all cores.
 //!
-//! This file has the options and the order of the phases. `seed_loop.rs` runs the seeds,
-//! `recorder.rs` saves their results, and `conclusion.rs` shrinks and reports the failures.
+//! This file has the options and the order of the phases. `seed_loop.rs` runs the seeds, or
+//! `guided_loop.rs` a guided search. `recorder.rs` saves the results, and `conclusion.rs` shrinks and
+//! reports the failures.
 
 use std::ops::Range;
 use std::path::{Path, PathBuf};
@@ -16,13 +17,13 @@ use super::conclusion::ConclusionArgs;
 use super::cpu_time::cpu_ns;
 use super::extension::Extension;
 use super::interrupt::{self, is_interrupted};
-use super::options::Destination;
+use super::options::{CorpusArgs, Destination};
 use super::progress::Progress;
 use super::recorder::{Recorder, SearchClock, Setup};
 use super::seeds::{Seeds, parse_seeds, parse_slice, seed_count};
 use super::{
     ADVANCED, CliError, Frontend, OverrideArgs, ProfileName, SearchArgs, accounting, arguments,
-    deadline, print_diagnostic, seed_loop,
+    deadline, guided_loop, print_diagnostic, seed_loop,
 };
 use crate::report::color::Palette;
 use crate::report::json::{FailureRecord, SweepRecord};
@@ -56,6 +57,9 @@ pub struct SweepArgs {
     /// The duration, the threads and the output directory.
     #[command(flatten)]
     pub search: SearchArgs,
+    /// The corpus of a guided search.
+    #[command(flatten)]
+    pub corpus: CorpusArgs,
     /// How to report the results.
     #[command(flatten)]
     pub conclusion: ConclusionArgs,
@@ -166,6 +170,24 @@ impl SweepArgs {
         self.seeds.is_none() && self.search.duration.is_some()
     }
 
+    /// Whether the sweep chooses its runs by what earlier ones have shown.
+    ///
+    /// # Errors
+    ///
+    /// If it does not, but has a corpus.
+    fn is_guided(&self, system: &System) -> Result<bool, CliError> {
+        let is_guided = self.has_only_duration() && system.can_branch() && !self.count_failures;
+        if is_guided || !self.corpus.is_given() {
+            return Ok(is_guided);
+        }
+        let remedy = if system.can_branch() {
+            "give `--duration` without `--seeds`"
+        } else {
+            "remove it: sweeps of real programs are not guided"
+        };
+        Err(CliError::usage("`--corpus` applies only to a guided sweep").hint(remedy))
+    }
+
     /// A sweep with only a duration mixes all profiles by default, if the system supports them.
     fn settings(&self, overrides: OverrideArgs, system: &System) -> Settings {
         let mixed = overrides.settings(ProfileName::Mixed);
@@ -214,6 +236,7 @@ pub(super) fn run(
     extension: impl Extension,
 ) -> Result<u8, CliError> {
     let settings = args.settings(overrides, system);
+    let is_guided = args.is_guided(system)?;
     let start = args.start(system)?;
     let (whole, runs_up_to) = args.planned_seeds(settings, system);
     let seeds = match args.partition {
@@ -251,7 +274,11 @@ pub(super) fn run(
         runs_seed_zero: plan.seeds.start == 0,
     };
     let mut recorder = Recorder::new(setup, &start, whole, extension)?;
-    seed_loop::search(&mut recorder)?;
+    if is_guided {
+        guided_loop::search(&mut recorder);
+    } else {
+        seed_loop::search(&mut recorder)?;
+    }
     let exit_code = recorder.conclude()?;
 
     if exit_code == 0 && args.seed_range() == FIRST_SEEDS && args.partition.is_none() {

@@ -415,7 +415,10 @@ impl Listener for CausalTrace {
                 let index = self.push(now, None, EntryKind::Fault, text.to_owned());
                 self.healed = self.healed.or(index);
             }
-            Notice::WriteCompleted(..) | Notice::FaultEnds(_) | Notice::FaultsStop(_) => {}
+            Notice::WriteCompleted(..)
+            | Notice::FaultEnds(_)
+            | Notice::FaultsStop(_)
+            | Notice::Marks(_) => {}
         }
     }
 }

@@ -20,6 +20,7 @@ use super::summary::Summary;
 use super::text::{FailureContext, SweepContext};
 use crate::explain::Cause;
 use crate::explain::decision::Decision;
+use crate::search::guided::Growth;
 
 /// The version of the records. Fields are added within a version, never changed.
 pub const FORMAT: u32 = 1;
@@ -182,8 +183,11 @@ pub struct FailureRecord {
     /// What distinguishes its signature from others of that property.
     #[serde(default, skip_serializing_if = "String::is_empty")]
     place: String,
-    /// The flags with which `run --seed` repeats it.
+    /// The flags with which `run --seed` repeats it, unless it is a branch.
     flags: String,
+    /// Whether the run is a branch of the seed, which only the scenario in its directory repeats.
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    branch: bool,
 }
 
 /// All failures of a sweep that have one signature.
@@ -252,6 +256,7 @@ impl FailureRecord {
             signature: signature(finding.signature()),
             place: finding.place.clone(),
             flags: overrides.flags().trim_start().to_owned(),
+            branch: false,
         }
     }
 }
@@ -262,7 +267,14 @@ pub struct SweepRecord {
     format: u32,
     #[schemars(extend("enum" = ["sweep", "merge"]))]
     kind: &'static str,
+    /// The number of runs, including the branches.
     seeds: u64,
+    /// The runs of a guided search that have branched off from earlier ones.
+    branches: u64,
+    /// For each guided search: the milliseconds since its start, and the number of abstract states
+    /// that it had seen by then.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    states: Vec<Growth>,
     passed: u64,
     /// The passed seeds in which a property did not apply.
     with_caveats: u64,
@@ -398,12 +410,16 @@ impl SweepRecord {
         let regressions = context.regressions.clone().unwrap_or_default();
         let unmet = regressions.unmet.iter();
         let kept = summary.failures.values().flatten();
-        let failures =
-            kept.map(|kept| FailureRecord::new(kept.seed, &kept.finding, &kept.overrides));
+        let failures = kept.map(|kept| FailureRecord {
+            branch: kept.is_branch,
+            ..FailureRecord::new(kept.seed, &kept.finding, &kept.overrides)
+        });
         let record = Self {
             format: FORMAT,
             kind,
             seeds: summary.seeds,
+            branches: summary.branches,
+            states: context.growth.clone(),
             passed: summary.passed,
             with_caveats: summary.with_caveats,
             caveats: summary.caveats.clone(),

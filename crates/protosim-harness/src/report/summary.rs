@@ -36,6 +36,9 @@ pub type Known = BTreeMap<u64, String>;
 pub struct Failure {
     /// Repeats the run, together with the overrides.
     pub seed: Seed,
+    /// Whether the run is a branch of that seed, which only its scenario repeats.
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    pub is_branch: bool,
     /// The number of events of its run.
     pub events: u64,
     /// The violation.
@@ -59,6 +62,7 @@ impl Failure {
     pub fn of(outcome: &Outcome, finding: &Finding) -> Self {
         Self {
             seed: outcome.seed,
+            is_branch: outcome.is_branch,
             events: outcome.counters.events,
             finding: finding.clone(),
             earlier: Vec::new(),
@@ -137,6 +141,9 @@ impl Regressions {
 pub struct Summary {
     /// The number of seeds.
     pub seeds: u64,
+    /// Those of them that are branches of a guided search.
+    #[serde(default)]
+    pub branches: u64,
     /// Seeds that passed.
     pub passed: u64,
     /// Those of them that passed with a caveat: see [`Outcome::caveats`].
@@ -218,6 +225,7 @@ impl Summary {
     /// Adds a run that took `wall_ns`, and whose failures have this [rank](Failure::rank).
     pub fn add_ranked(&mut self, outcome: &Outcome, wall_ns: u64, rank: &[u64]) {
         self.seeds += 1;
+        self.branches += u64::from(outcome.is_branch);
         self.events += outcome.counters.events;
         self.messages += outcome.counters.sent;
         self.requests += outcome.requests;
@@ -241,7 +249,9 @@ impl Summary {
         let microseconds = (wall_ns / 1_000).max(1);
         let bucket = (microseconds.ilog2() as usize).min(self.durations.len() - 1);
         self.durations[bucket] += 1;
-        self.slowest.insert((wall_ns, outcome.seed));
+        if !outcome.is_branch {
+            self.slowest.insert((wall_ns, outcome.seed));
+        }
 
         match &outcome.verdict {
             Verdict::Pass => {
@@ -330,6 +340,12 @@ impl Summary {
         }
     }
 
+    /// What reports call the things that it counts: `seed`, or `run` if some are branches.
+    #[must_use]
+    pub const fn unit(&self) -> &'static str {
+        if self.branches > 0 { "run" } else { "seed" }
+    }
+
     /// Whether seeds have passed, but prove nothing because no fault had an effect.
     #[must_use]
     pub const fn is_vacuous(&self) -> bool {
@@ -362,6 +378,7 @@ impl Summary {
     /// Adds another part of the sweep. The order of the parts does not matter.
     pub fn merge(&mut self, other: Self) {
         self.seeds += other.seeds;
+        self.branches += other.branches;
         self.passed += other.passed;
         self.with_caveats += other.with_caveats;
         add_counts(&mut self.caveats, other.caveats);

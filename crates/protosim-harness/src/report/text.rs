@@ -8,7 +8,7 @@ use std::collections::BTreeMap;
 
 use protosim_engine::engine::{Seed, Time};
 use protosim_engine::faults::Fault;
-use protosim_engine::format::{count, counted, seconds, signature, time, wall};
+use protosim_engine::format::{self, count, counted, seconds, signature, time, wall};
 use protosim_engine::run::{
     Costs, ERROR, FaultCounts, Finding, FindingKind, NOT_SIMULATED, Outcome, Purpose, Verdict,
 };
@@ -21,6 +21,7 @@ use super::json::worse;
 use super::summary::{Known, Regressions, Summary, Unmet};
 use crate::explain::{Cause, Explanation};
 use crate::report::color::{Palette, Tone};
+use crate::search::guided::Growth;
 
 /// The exit code of an interrupted command.
 pub const INTERRUPTED: u8 = 130;
@@ -79,9 +80,9 @@ fn passed(system: &System, outcome: &Outcome, wall_ns: u64, palette: Palette) ->
     let took = if wall_ns > 0 { format!(", in {}", wall(wall_ns)) } else { String::new() };
     let but = if outcome.waived.is_empty() { "" } else { ", with caveats" };
     let mut text = format!(
-        "{}  seed {}  after {} of virtual time, {}{took}{but}\n\n",
+        "{}  {}  after {} of virtual time, {}{took}{but}\n\n",
         palette.verdict(Tone::Success, "PASS"),
-        outcome.seed.number(),
+        outcome.name(),
         seconds(outcome.virtual_time),
         counted(counters.events, "event"),
     );
@@ -197,15 +198,14 @@ pub fn run(
     context: &FailureContext,
     palette: Palette,
 ) -> String {
-    let seed = outcome.seed.number();
+    let name = outcome.name();
     let mut text = match &outcome.verdict {
         Verdict::Pass => return passed(system, outcome, wall_ns, palette),
-        Verdict::Unknown(reason) => format!(
-            "{}  seed {seed}  no verdict: {reason}\n",
-            palette.verdict(Tone::Warning, "UNKNOWN")
-        ),
+        Verdict::Unknown(reason) => {
+            format!("{}  {name}  no verdict: {reason}\n", palette.verdict(Tone::Warning, "UNKNOWN"))
+        }
         Verdict::Fail(finding) => format!(
-            "{}  seed {seed}  {}  after {} of virtual time, {}\n",
+            "{}  {name}  {}  after {} of virtual time, {}\n",
             palette.verdict(Tone::Alarm, "FAIL"),
             finding.property,
             seconds(finding.at.since(Time::ZERO)),
@@ -338,6 +338,10 @@ pub struct SweepContext {
     pub is_too_short: bool,
     /// Whether no run was compared with one in another process.
     pub lacks_cross_check: bool,
+    /// The abstract states of each guided search over time.
+    pub growth: Vec<Growth>,
+    /// The size and the directory of the corpus that a guided search has saved.
+    pub corpus: Option<String>,
     /// The directory of all reports, if some new failures were only listed.
     pub more_reports: Option<String>,
 }
@@ -460,10 +464,13 @@ pub fn sweep(summary: &Summary, context: &SweepContext, palette: Palette) -> Str
     let [passed, failed, unknown] = [summary.passed, summary.failed, summary.unknown].map(count);
     line("verdicts", format!("{passed} passed · {failed} failed{known} · {unknown} unknown"));
     if summary.with_caveats > 0 {
-        line("caveats", format!("{} of the passed seeds", count(summary.with_caveats)));
+        line(
+            "caveats",
+            format!("{} of the passed {}s", count(summary.with_caveats), summary.unit()),
+        );
     }
     for (what, seeds) in &summary.caveats {
-        line("", format!("{} {what}", counted(*seeds, "seed")));
+        line("", format!("{} {what}", counted(*seeds, summary.unit())));
     }
     if summary.withheld > 0 {
         line("withheld", withheld(summary.withheld));
@@ -512,6 +519,22 @@ pub fn sweep(summary: &Summary, context: &SweepContext, palette: Palette) -> Str
     format!("{}\n\n{text}", headline(summary, context, palette))
 }
 
+/// How a guided search has spent its runs, and whether it still finds new states.
+fn guidance(summary: &Summary, context: &SweepContext) -> Vec<Row> {
+    let Some(growth) = context.growth.iter().max_by_key(|growth| growth.states()) else {
+        return Vec::new();
+    };
+    let seeds = counted(summary.seeds - summary.branches, "seed");
+    let branches = count(summary.branches);
+    let which = if context.growth.len() > 1 { ", in the largest search" } else { "" };
+    let mut rows = vec![
+        ("guided", format!("{seeds}, and {branches} branches from rare states")),
+        ("states", format!("{}{which}", growth.text())),
+    ];
+    rows.extend(context.corpus.clone().map(|corpus| ("corpus", corpus)));
+    rows
+}
+
 /// What a sweep has left undone.
 fn omissions(summary: &Summary, context: &SweepContext) -> Vec<Row> {
     let mut rows = Vec::new();
@@ -547,9 +570,9 @@ fn is_shallow(summary: &Summary, additions: &Additions) -> bool {
 /// The verdict of a sweep, and its speed.
 fn headline(summary: &Summary, context: &SweepContext, palette: Palette) -> String {
     let SweepContext { wall_ns, jobs, .. } = *context;
-    let rate = seed_rate(summary.seeds, wall_ns);
+    let rate = seed_rate(summary.seeds, wall_ns).replace("seed", summary.unit());
     let verdict = context.verdict(summary);
-    let seeds = counted(summary.seeds, "seed");
+    let seeds = counted(summary.seeds, summary.unit());
     let speed = match jobs {
         0 => " of all sweeps".to_owned(),
         _ => format!(" on {} ({rate})", counted(jobs as u64, "thread")),
@@ -637,6 +660,7 @@ pub(super) fn tested(summary: &Summary, context: &SweepContext) -> Vec<Row> {
         Some(searched) => searched.clone(),
         None => effects::rows(&summary.effects, summary.seeds, context.is_verbose),
     };
+    rows.extend(guidance(summary, context));
     rows.extend(effects::lap(&summary.effects.lap, search_time(context)));
     rows.extend(context.additions.notes.clone());
     if summary.drawn_requests.falls_short {
@@ -737,7 +761,11 @@ fn failure(summary: &Summary, group: u64) -> String {
     let Finding { property, place, .. } = &kept[0].finding;
     let place = if place.is_empty() { String::new() } else { format!(" ({place})") };
     let seeds = match summary.failures_by_signature[&group] {
-        1 => format!("seed {}", seeds[0]),
+        1 => format::run(kept[0].seed, kept[0].is_branch),
+        all if summary.branches > 0 => {
+            let shortest = format::run(kept[0].seed, kept[0].is_branch);
+            format!("{} runs, such as {shortest}", count(all))
+        }
         all => format!("{} seeds, such as {}", count(all), seeds.join(" ")),
     };
     format!("{property} {}{place}: {seeds}", signature(group))

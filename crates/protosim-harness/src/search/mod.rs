@@ -1,7 +1,9 @@
 //! Decides which runs to make. The command line and `cargo test` share all of this.
 //!
-//! - [`sweep`] runs random seeds, [`explore`] enumerates fault schedules, [`regressions`] replays
-//!   old failures, and [`mutate`] checks that a test notices deliberate mistakes.
+//! - [`sweep`] runs random seeds, [`guided`] returns to the rare states that they reach, and
+//!   [`explore`] enumerates fault schedules.
+//! - [`regressions`] replays old failures, and [`mutate`] checks that a test notices deliberate
+//!   mistakes.
 //! - [`shrink`] minimizes a failure, and [`report`] writes its files.
 //! - [`parallel`] spreads the runs over threads without changing any result.
 //!
@@ -13,6 +15,7 @@
 pub mod artefacts;
 pub mod clock;
 pub mod explore;
+pub mod guided;
 pub mod moments;
 pub mod mutate;
 pub mod parallel;

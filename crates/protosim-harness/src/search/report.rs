@@ -166,8 +166,11 @@ impl<'a> Report<'a> {
         Self { system, launcher, scenario, outcome, context, note }
     }
 
-    /// Adds the command that draws the scenario again, with these overrides.
+    /// Adds the command that draws the scenario again, with these overrides. A branch has none.
     pub fn add_seed(&mut self, overrides: &Overrides) {
+        if self.outcome.is_branch {
+            return;
+        }
         let command = self.launcher.by_seed(self.outcome.seed, overrides);
         self.context.next_steps.push(NextStep::new("by seed", command));
     }

@@ -15,6 +15,7 @@ use protosim_engine::system::System;
 use serde::{Deserialize, Serialize};
 use serde_json::Value;
 
+use super::guided::Growth;
 use super::settings::Settings;
 use crate::report::summary::{Regressions, Summary};
 
@@ -58,6 +59,10 @@ pub struct Shard {
     pub regressions: Option<Regressions>,
     /// The summary of the first seeds, without a gap.
     pub summary: Summary,
+    /// The abstract states over time, if the search was guided. Its seeds then only number its runs,
+    /// and two such searches make different ones.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub growth: Option<Growth>,
     /// What the command has counted besides the summary, in a format of its own.
     #[serde(default, skip_serializing_if = "Value::is_null")]
     pub extension: Value,
@@ -134,8 +139,9 @@ impl Results {
             order.then(longer_first).then(finished_first).then(times)
         });
 
-        // Shares of other work are repetitions only if all their runs are equal.
-        let mut shares: Vec<_> = shards.extract_if(.., |shard| shard.share.is_some()).collect();
+        // Guided searches and shares of other work are repetitions only if all their runs are equal.
+        let has_own_runs = |shard: &mut Shard| shard.share.is_some() || shard.growth.is_some();
+        let mut shares: Vec<_> = shards.extract_if(.., has_own_runs).collect();
         let identity = |shard: &Shard| (shard.share, shard.summary.trace_hash);
         shares.sort_by_key(identity);
         shares.dedup_by_key(|shard| identity(shard));
@@ -214,8 +220,9 @@ impl Results {
     /// The flags with which `run --seed` repeats a seed, each after a space.
     #[must_use]
     pub fn flags_of(&self, seed: Seed) -> String {
-        let mut shards = self.shards.iter();
-        let shard = shards.find(|shard| shard.done().contains(&seed.number()));
+        let sweep = self.shards.iter().find(|shard| shard.done().contains(&seed.number()));
+        // A guided search also draws seeds far beyond its range.
+        let shard = sweep.or_else(|| self.shards.iter().find(|shard| shard.growth.is_some()));
         shard.map_or_else(String::new, |shard| shard.settings.of(seed).flags())
     }
 
@@ -297,6 +304,7 @@ mod tests {
             seeds: start..end,
             whole: 0..100,
             share: None,
+            growth: None,
             is_finished: start + done == end,
             wall_ns: 7,
             cpu_ns: 7,

@@ -1,7 +1,7 @@
 //! Reads the environment variables of a test.
 //!
-//! A test has no command line of its own. So `PREFIX_SEED`, `PREFIX_SCENARIO` and `PREFIX_TRACE`
-//! select what it runs, and its reports recommend `cargo test` commands that set them. The prefix
+//! A test has no command line of its own. So `PREFIX_SEED`, `PREFIX_SCENARIO`, `PREFIX_DURATION`
+//! and `PREFIX_TRACE` select what it runs, and its reports recommend `cargo test` commands that set them. The prefix
 //! is the name of the system, such as `PROTOSIM` or `VSR_SIM`.
 
 use std::env;
@@ -9,8 +9,8 @@ use std::ops::Range;
 use std::path::{Path, PathBuf};
 use std::thread;
 
-use protosim_engine::engine::Seed;
 use protosim_engine::engine::random::NoSeed;
+use protosim_engine::engine::{Seed, Span};
 use protosim_engine::run::Outcome;
 use protosim_engine::scenario::Overrides;
 
@@ -22,6 +22,8 @@ use crate::search::report::Launcher;
 pub(super) struct Environment {
     /// The seeds or the scenario that replace the test's own seeds.
     pub(super) selection: Option<Selection>,
+    /// The wall time that replaces the test's own seeds or duration.
+    pub(super) duration: Option<Span>,
     /// Whether to print the run.
     pub(super) is_traced: bool,
     /// The prefix of all variables.
@@ -71,8 +73,8 @@ impl Environment {
         executable: Option<&Path>,
     ) -> Result<Self, String> {
         let prefix = name.to_uppercase().replace('-', "_");
-        let [seed, scenario, trace] =
-            ["SEED", "SCENARIO", "TRACE"].map(|name| format!("{prefix}_{name}"));
+        let [seed, scenario, duration, trace] =
+            ["SEED", "SCENARIO", "DURATION", "TRACE"].map(|name| format!("{prefix}_{name}"));
         let parse =
             |text: String| parse_seeds(&text).map_err(|why| format!("{seed}={text}: {why}"));
         let selection = match (variable(&seed).map(parse).transpose()?, variable(&scenario)) {
@@ -83,6 +85,8 @@ impl Environment {
             }
             (Some(_), Some(_)) => return Err(format!("with {scenario}, {seed} must be one seed")),
         };
+        let parse = |text: String| text.parse().map_err(|why| format!("{duration}={text}: {why}"));
+        let duration = variable(&duration).map(parse).transpose()?;
         let is_traced = match variable(&trace).as_deref() {
             None => false,
             Some("grid") => true,
@@ -103,7 +107,7 @@ impl Environment {
         let mut out = target.join(name);
         out.extend(executable.and_then(Path::file_stem));
         out.extend(test.iter().flat_map(|test| test.split("::")));
-        Ok(Self { selection, is_traced, prefix, command, out })
+        Ok(Self { selection, duration, is_traced, prefix, command, out })
     }
 
     /// The command that runs this test with some variables, named without their prefix.

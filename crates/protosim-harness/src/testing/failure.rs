@@ -93,7 +93,7 @@ impl Reporter<'_> {
         let mut smallest = self.report(runs.remove(0), &is_over);
         for run in runs {
             let property = run.outcome.finding().map_or("no verdict", |finding| finding.property);
-            let name = format!("seed {} ({property})", run.scenario.seed.number());
+            let name = format!("{} ({property})", run.outcome.name());
             smallest.text += &text::row("also fails", &name);
         }
         smallest
@@ -106,18 +106,18 @@ impl Reporter<'_> {
         outcome: Outcome,
         is_over: &(dyn Fn() -> bool + Sync),
     ) -> FailedRun {
-        let Sweep { system, options, overrides, .. } = self.sweep;
+        let Sweep { system, options, .. } = self.sweep;
         let Some(finding) = outcome.finding() else {
             return FailedRun { scenario, outcome, shrunk: None, shrinking_ns: 0 };
         };
 
-        // A test that is killed while it shrinks has at least named its seed.
+        // A test that is killed while it shrinks has at least said how to repeat the run.
         let announcement = format!(
-            "seed {} violates {}: shrinking\n  {}\n  {}",
-            scenario.seed.number(),
+            "{} violates {}: shrinking\n  {}\n  {}",
+            outcome.name(),
             finding.property,
             Explanation::brief(system, &outcome).title,
-            self.environment.by_seed(scenario.seed, overrides),
+            self.first_command(&scenario, &outcome),
         );
         say(&announcement);
         let stopwatch = Stopwatch::start();
@@ -136,14 +136,29 @@ impl Reporter<'_> {
         FailedRun { scenario, outcome, shrunk, shrinking_ns: stopwatch.ns() }
     }
 
+    /// The command that repeats a run as it was found. A branch is written to a file for that.
+    fn first_command(&self, scenario: &Scenario, outcome: &Outcome) -> String {
+        if !outcome.is_branch {
+            return self.environment.by_seed(scenario.seed, &self.sweep.overrides);
+        }
+        let path = self.environment.out.join(format!("branch-{:032x}.json", outcome.trace_hash));
+        match file::write(&path, scenario) {
+            Ok(()) => self.environment.by_file(&path, None),
+            Err(error) => format!("the scenario was not written: {error}"),
+        }
+    }
+
     /// Writes down a run that did not pass, and reports it.
     fn report(&self, run: FailedRun, is_over: &dyn Fn() -> bool) -> Failed {
         let Sweep { system, overrides, .. } = self.sweep;
         let FailedRun { scenario, outcome, shrunk, shrinking_ns } = run;
         let trace = self.trace(&scenario);
+        let is_branch = outcome.is_branch;
         let Some(finding) = outcome.finding().cloned() else {
+            let label = if is_branch { "reproduce" } else { "by seed" };
+            let step = NextStep::new(label, self.first_command(&scenario, &outcome));
             let mut report = Report::new(system, self.environment, scenario, outcome);
-            report.add_seed(overrides);
+            report.context.next_steps.push(step);
             return Failed::because(format!("\n{trace}{}", self.text(report)));
         };
         let directory =
@@ -168,7 +183,10 @@ impl Reporter<'_> {
             (report, SCENARIO)
         };
 
-        report.add_seed(overrides);
+        // Shrinking may have removed the branches, but the seed still does not repeat the failure.
+        if !is_branch {
+            report.add_seed(overrides);
+        }
         let page = match report.write_file(&directory.join(name)) {
             Ok(()) => format!("open {} beside that file", name.replace(".json", ".html")),
             Err(error) => format!("not written: {}: {error}", directory.display()),

@@ -9,6 +9,7 @@
 //! | `..._SEED=500..2000` | runs these seeds |
 //! | `..._SEED=random` | runs as many seeds as usual, from a random start, which is printed |
 //! | `..._SCENARIO=FILE` | runs this scenario alone, under its own seed or that of `..._SEED` |
+//! | `..._DURATION=60s` | searches for this long, as [`Sweep::duration`] does |
 //! | `..._TRACE=grid` | with a single seed or scenario: prints the run, with a column for each replica |
 //!
 //! The builders of tests share `options`, `draw` (the randomness of one operation), `unmodelled`
@@ -28,6 +29,8 @@ use std::path::Path;
 use std::thread;
 
 use protosim_engine::engine::Seed;
+#[doc(hidden)]
+pub use protosim_engine::engine::Span;
 use protosim_engine::format::{count, counted};
 use protosim_engine::run::{Effects, NOT_SIMULATED, Outcome, Verdict, panics};
 use protosim_engine::scenario::{Overrides, Profile, Scenario};
@@ -46,6 +49,7 @@ use crate::report::text;
 use crate::scenario::file;
 use crate::search::clock::{PROGRESS, Stopwatch};
 use crate::search::explore::{ExplorePlan, Explored, drawn_bases, explore};
+use crate::search::guided::{GuidedRun, GuidedSearch, store};
 use crate::search::moments::Granularity;
 use crate::search::mutate::mutate;
 use crate::search::regressions;
@@ -127,7 +131,9 @@ impl Sweep {
         match environment.selection {
             // A single run has reported itself.
             Some(Selection::Seed(_) | Selection::Scenario(..)) => return,
-            None if summary.seeds <= Options::default().seeds.end => {
+            None if summary.seeds <= Options::default().seeds.end
+                && self.duration_in(&environment).is_none() =>
+            {
                 let start = self.options.seeds.end;
                 let seeds = format!("{start}..{}", start.saturating_add(RECOMMENDED_SEEDS));
                 text += &text::search_longer(&environment.command_with(&[("SEED", &seeds)]));
@@ -234,8 +240,16 @@ impl Sweep {
             Some(Selection::From(first)) => {
                 self.run_all(&reporter, *first..first.saturating_add(end.saturating_sub(start)))
             }
+            None if self.duration_in(environment).is_some() => {
+                self.run_all(&reporter, start..u64::MAX)
+            }
             None => self.run_all(&reporter, start..end),
         }
+    }
+
+    /// The wall time of the search, if it has no last seed.
+    fn duration_in(&self, environment: &Environment) -> Option<Span> {
+        environment.duration.or(self.options.duration).filter(|_| environment.selection.is_none())
     }
 
     /// Runs the scenario that the environment selects. `path` is its file, unless it was drawn.
@@ -267,32 +281,35 @@ impl Sweep {
         // Invalid settings are reported before any seed runs.
         self.drawn(Seed::new(seeds.start))?;
 
+        let duration = self.duration_in(reporter.environment);
+        let is_guided = duration.is_some() && self.system.can_branch();
+        let stopwatch = Stopwatch::start();
         let plan = SweepPlan {
             runs_up_to: 0,
             seeds,
             settings: self.overrides.into(),
             jobs: self.options.jobs,
-            failures_max: FAILURES_MAX.div_ceil(self.system.run_cost),
+            // The next failure of a guided search would only be another branch of the first one.
+            failures_max: if is_guided { 1 } else { FAILURES_MAX.div_ceil(self.system.run_cost) },
             known: &Known::new(),
-            is_over: &|| false,
+            is_over: &|| duration.is_some_and(|duration| stopwatch.ns() >= duration.as_ns()),
             repeats_first: true,
             is_final: false,
             judge: &require_answers,
         };
-        let mut summary = Summary::default();
-        let mut progress = Progress::start();
-        let mut failed = Vec::new();
-        let mut unknown = None;
-        sweep(&self.system, &plan, &mut |outcome, wall_ns| {
-            progress.count(|| format!("seed {} of {:?}", outcome.seed.number(), plan.seeds));
-            summary.add(&outcome, wall_ns);
-            match outcome.verdict {
-                Verdict::Fail(_) => failed.push(outcome),
-                Verdict::Unknown(_) if unknown.is_none() => unknown = Some(outcome),
-                Verdict::Unknown(_) | Verdict::Pass => {}
-            }
-        });
+        let mut results = Results::default();
+        if is_guided {
+            self.search_guided(&plan, &reporter.environment.out, &mut results);
+        } else {
+            let mut progress = Progress::start();
+            sweep(&self.system, &plan, &mut |outcome, wall_ns| {
+                let seed = outcome.seed;
+                progress.count(|| format!("seed {} of {:?}", seed.number(), plan.seeds));
+                results.add(outcome, wall_ns, || self.system.draw(seed, &self.overrides));
+            });
+        }
 
+        let Results { summary, mut failed, unknown } = results;
         // An earlier seed without a verdict must not hide a failure.
         if failed.is_empty() {
             failed.extend(unknown);
@@ -300,8 +317,21 @@ impl Sweep {
         if failed.is_empty() {
             return self.check_coverage(summary);
         }
-        let with_scenario = |run: Outcome| (self.system.draw(run.seed, &self.overrides), run);
-        Err(reporter.smallest(failed.into_iter().map(with_scenario).collect()))
+        Err(reporter.smallest(failed))
+    }
+
+    /// Runs a guided search, whose corpus is in the directory `out` of this test.
+    fn search_guided(&self, plan: &SweepPlan<'_>, out: &Path, results: &mut Results) {
+        let corpus = store::directory(&out.join(store::CORPUS), plan.settings);
+        let search = GuidedSearch::new(&self.system, plan, &corpus);
+        let mut progress = Progress::start();
+        search.run(&mut |GuidedRun { scenario, outcome, wall_ns, states }| {
+            progress.count(|| counted(states, "abstract state"));
+            results.add(outcome, wall_ns, || scenario);
+        });
+        if let Err(error) = search.save(&corpus) {
+            say(&format!("warning: the corpus in {} was not saved: {error}", corpus.display()));
+        }
     }
 
     fn replay_regressions(&self, environment: &Environment) -> Result<(), Failed> {
@@ -351,6 +381,28 @@ impl Sweep {
     }
 }
 
+/// The runs of a search so far.
+#[derive(Default)]
+struct Results {
+    summary: Summary,
+    failed: Vec<(Scenario, Outcome)>,
+    /// The first run without a verdict.
+    unknown: Option<(Scenario, Outcome)>,
+}
+
+impl Results {
+    fn add(&mut self, outcome: Outcome, wall_ns: u64, scenario: impl FnOnce() -> Scenario) {
+        self.summary.add(&outcome, wall_ns);
+        match outcome.verdict {
+            Verdict::Fail(_) => self.failed.push((scenario(), outcome)),
+            Verdict::Unknown(_) if self.unknown.is_none() => {
+                self.unknown = Some((scenario(), outcome));
+            }
+            Verdict::Unknown(_) | Verdict::Pass => {}
+        }
+    }
+}
+
 /// Turns a pass into an unknown verdict if the run has clients, but none of them got an answer.
 fn require_answers(mut outcome: Outcome) -> Outcome {
     if outcome.verdict == Verdict::Pass && outcome.requests == 0 && outcome.clients > 0 {
@@ -364,7 +416,7 @@ fn require_answers(mut outcome: Outcome) -> Outcome {
 fn passed(summary: &Summary) -> String {
     let mut text = format!(
         "PASS  {}, {} answered",
-        counted(summary.seeds, "seed"),
+        counted(summary.seeds, summary.unit()),
         counted(summary.requests, "request"),
     );
     if summary.effects.is_empty() {

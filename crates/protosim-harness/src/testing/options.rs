@@ -15,6 +15,8 @@ use crate::search::parallel::cores;
 pub struct Options {
     /// The seeds, without the end.
     pub seeds: Range<u64>,
+    /// The wall time of a search that replaces the seeds.
+    pub duration: Option<Span>,
     /// The largest number of runs for shrinking one failure.
     pub shrink_runs: u64,
     /// The wall time after which shrinking ends anyway. An unoptimized build would take many minutes.
@@ -29,6 +31,7 @@ impl Default for Options {
     fn default() -> Self {
         Self {
             seeds: 0..200,
+            duration: None,
             shrink_runs: 2_000,
             shrink_limit: Some(Span::from_secs(30)),
             jobs: cores(),
@@ -46,6 +49,16 @@ macro_rules! option_setters {
         #[doc = concat!("The seeds, without the end. The default is 0 to ", $seeds, ".")]
         pub const fn seeds(mut self, seeds: std::ops::Range<u64>) -> Self {
             self.options.seeds = seeds;
+            self
+        }
+
+        /// Searches for this long, instead of running a fixed range of seeds.
+        ///
+        /// The search of a state machine is guided: it returns to the rare states that its runs
+        /// reach. It keeps those runs in `target`, and the next `cargo test` continues from them. So
+        /// unlike a range of seeds, it may find a new bug in code that has not changed.
+        pub const fn duration(mut self, duration: $crate::testing::Span) -> Self {
+            self.options.duration = Some(duration);
             self
         }
 

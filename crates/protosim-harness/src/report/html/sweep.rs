@@ -6,7 +6,7 @@ use std::cmp::Reverse;
 
 use protosim_engine::engine::Seed;
 use protosim_engine::faults::Fault;
-use protosim_engine::format::signature;
+use protosim_engine::format::{self, signature};
 use protosim_engine::system::System;
 use serde_json::{Value, json};
 
@@ -37,8 +37,10 @@ pub fn sweep(
     let command = |seed| {
         format!("{} run --seed {}{}", system.names().command, seed_string(seed), flags(seed))
     };
-    let unknown =
-        summary.unknowns.iter().map(|(seed, why)| (seed_string(*seed), why, command(*seed)));
+    // The reason of a branch has its command.
+    let unknown = summary.unknowns.iter().map(|(seed, why)| {
+        (seed_string(*seed), why, (summary.branches == 0).then(|| command(*seed)))
+    });
     let slowest = summary.slowest.iter().map(|(ns, seed)| (seed_string(*seed), ns, command(*seed)));
 
     let table = context.additions.table.as_ref().map(|own| table(own, summary, link));
@@ -51,6 +53,9 @@ pub fn sweep(
         "jobs": context.jobs,
         "interrupted": context.is_interrupted,
         "seeds": summary.seeds,
+        "unit": summary.unit(),
+        // For each guided search: milliseconds, and the number of abstract states by then.
+        "growth": context.growth,
         "passed": summary.passed,
         "failed": summary.failed,
         // Seed, the budget that ran out, and the command that runs the seed again.
@@ -100,14 +105,15 @@ fn group(
     link: &dyn Fn(&Failure) -> String,
 ) -> Value {
     let Failure { finding, replicas, .. } = &kept[0];
-    let seeds =
-        kept.iter().map(|failure| (seed_string(failure.seed), failure.events, link(failure)));
+    let seeds = kept.iter().map(|failure| {
+        (format::run(failure.seed, failure.is_branch), failure.events, link(failure))
+    });
     json!({
         "property": finding.property,
         "signature": signature(finding.signature()),
         "count": count,
         "headline": system.readable(&finding.message, *replicas).headline,
-        // The shortest runs: seed, events, and the path of the report.
+        // The shortest runs: name, events, and the path of the report.
         "seeds": seeds.collect::<Vec<_>>(),
     })
 }

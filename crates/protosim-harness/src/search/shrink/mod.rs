@@ -321,6 +321,7 @@ fn passes_with_random_faults(system: &System) -> Vec<Pass<'_>> {
     vec![
         simplify(|scenario| recorded::fired(system, scenario)),
         steps(),
+        simplify(remove::branches),
         simplify(simplify::calm),
         servers(system),
         clients(system),
@@ -348,6 +349,7 @@ fn passes_with_listed_faults(system: &System) -> Vec<Pass<'_>> {
         requests(system),
         packet_faults(),
         steps(),
+        simplify(remove::branches),
         clients(system),
         thin(client_count, |scenario, part| renumber::without_clients(system, scenario, part))
             .unless_fixed(system.fixed.clients),

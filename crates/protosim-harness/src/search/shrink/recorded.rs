@@ -10,6 +10,7 @@ use protosim_engine::engine::{DiskRates, NodeIndex, NodeSet, Span, Time};
 use protosim_engine::faults::{Fault, Gate, Selector, Step, StepDuration};
 use protosim_engine::model::HistoryVerdict;
 use protosim_engine::run::{ClientEvent, Listener, Notice};
+use protosim_engine::scenario::untyped::{AnyWorkload, Opaque};
 use protosim_engine::scenario::{Action, Request, Scenario, UntypedStep};
 use protosim_engine::system::System;
 
@@ -199,8 +200,9 @@ impl Listener for Requests {
 ///
 /// The first candidate lists all requests, the second one only those before the faults stopped.
 pub(super) fn requests<'a>(system: &System, scenario: &'a Scenario) -> Candidates<'a, Scenario> {
-    let Some(workload) = scenario.workload.as_ref().filter(|workload| workload.requests() > 0)
-    else {
+    let is_extended = scenario.branches.iter().any(|branch| branch.requests.is_some());
+    let has_requests = |workload: &&Opaque<dyn AnyWorkload>| workload.requests() > 0 || is_extended;
+    let Some(workload) = scenario.workload.as_ref().filter(has_requests) else {
         return Box::new(std::iter::empty());
     };
     let (_, requests) = system.runner().run_watched(scenario, Requests::default);
@@ -260,6 +262,8 @@ pub(super) fn evidence<'a>(system: &System, scenario: &'a Scenario) -> Candidate
 fn with_requests(scenario: &Scenario, requests: &[SentRequest]) -> Scenario {
     let mut scenario = scenario.clone();
     scenario.workload = None;
+    // The list includes the requests of the branches.
+    scenario.branches.iter_mut().for_each(|branch| branch.requests = None);
     for request in requests {
         let from = scenario.names().name(request.client);
         let operation = request.operation.clone();

@@ -15,6 +15,9 @@ use super::search::Candidates;
 /// How many other seeds to try where removing a node changes all randomness anyway.
 const SEEDS: u64 = 48;
 
+/// How many other seeds to try without the last branch.
+const BRANCH_SEEDS: u64 = 12;
+
 /// The scenario with a change.
 pub(super) fn modified(scenario: &Scenario, change: impl FnOnce(&mut Scenario)) -> Scenario {
     let mut scenario = scenario.clone();
@@ -50,6 +53,27 @@ pub(super) fn steps(scenario: &Scenario, part: Range<usize>) -> Option<Scenario>
 /// The scenario without some of its faults. The requests between them stay.
 pub(super) fn faults(scenario: &Scenario, part: Range<usize>) -> Option<Scenario> {
     Some(without(scenario, fault_indexes(scenario).get(part)?))
+}
+
+/// The scenario without one of its branches, or with fewer requests in it.
+///
+/// The last branch decides which servers are healed. So a scenario that loses it is also tried under
+/// other seeds.
+pub(super) fn branches(scenario: &Scenario) -> Candidates<'_, Scenario> {
+    let indexes = || 0..scenario.branches.len();
+    let removed = indexes().flat_map(move |index| {
+        let fewer = modified(scenario, |fewer| {
+            fewer.branches.remove(index);
+        });
+        reseeded(fewer, if index + 1 == scenario.branches.len() { BRANCH_SEEDS } else { 0 })
+    });
+    let halved = indexes().map(move |index| {
+        modified(scenario, |fewer| {
+            let requests = &mut fewer.branches[index].requests;
+            *requests = requests.map(|count| count / 2);
+        })
+    });
+    Box::new(removed.chain(halved))
 }
 
 /// The steps in *chains*, each of which is a step with all that follow it.

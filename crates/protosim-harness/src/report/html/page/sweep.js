@@ -3,10 +3,10 @@ function sweepPage(data) {
   const verdict = data.verdict;
   const faults = data.faults.filter(([, times]) => times > 0);
   const perSecond = (data.seeds * 1e9) / Math.max(data.wall_ns, 1);
-  const rate = perSecond < 10 ? `${count(perSecond * 60)} seeds/min` : `${count(perSecond)} seeds/s`;
+  const rate = perSecond < 10 ? `${count(perSecond * 60)} ${data.unit}s/min` : `${count(perSecond)} ${data.unit}s/s`;
   // Joined sweeps had threads of their own.
   const speed = data.jobs === 0 ? "of all sweeps" : `on ${counted(data.jobs, "thread")} · ${rate}`;
-  const facts = `${data.subject} sweep · ${counted(data.seeds, "seed")} in ${span(data.wall_ns)} ${speed}`;
+  const facts = `${data.subject} sweep · ${counted(data.seeds, data.unit)} in ${span(data.wall_ns)} ${speed}`;
   return [
     make(
       "header", {}, make("span", { class: `verdict ${verdict === "PASS" ? "pass" : verdict === "FAIL" ? "fail" : "unknown"}` }, verdict),
@@ -15,9 +15,10 @@ function sweepPage(data) {
     ),
     figures(data),
     data.tested.length > 0 && make("section", {}, make("h2", {}, "What was tested"), tested(data.tested)),
+    data.growth.length > 0 && make("section", {}, make("h2", {}, "Abstract states over time"), data.growth.map(growth)),
     data.groups.length > 0 && make("section", { class: "groups" }, make("h2", {}, "Failures by signature"), data.groups.map((group) => failureGroup(group, data))),
     data.table && make("section", { class: "added-table" }, make("h2", {}, data.table.title), addedTable(data.table)),
-    data.unknown.length > 0 && make("section", {}, make("h2", {}, "Seeds without a verdict"), data.unknown.map(([seed, budget, command]) => make("p", {}, `seed ${seed}: ${budget} `, copyButton(command)))),
+    data.unknown.length > 0 && make("section", {}, make("h2", {}, "Seeds without a verdict"), data.unknown.map(([seed, budget, command]) => make("p", {}, `seed ${seed}: ${budget} `, command && copyButton(command)))),
     make(
       "div", { class: "columns" },
       data.coverage.length > 0 && make("section", {}, make("h2", {}, coverageTitle(data.coverage)), bars(data.coverage), rarest(data.rarest)),
@@ -44,6 +45,23 @@ function tested(rows) {
   return make("pre", {}, rows.map(([label, value]) => label.padEnd(15) + value).join("\n"));
 }
 
+/** The states that one guided search had seen at the end of each part of its time. */
+function growth(samples) {
+  if (samples.length === 0) return null;
+  const parts = 16;
+  const [endMs, most] = samples.at(-1);
+  return make("div", { class: "histogram growth" }, Array.from({ length: parts }, (_, index) => {
+    const ms = (endMs * (index + 1)) / parts;
+    const [, states] = samples.findLast(([at]) => at <= ms) ?? [0, 0];
+    return make(
+      "div", { title: `${counted(states, "state")} after ${span(ms * 1e6)}` },
+      make("b", {}, count(states)),
+      make("i", { style: `height:${(states / Math.max(most, 1)) * 90}px` }),
+      make("span", {}, span(ms * 1e6)),
+    );
+  }));
+}
+
 /** The table that a command has added. A cell may link to the report of a failure. */
 function addedTable({ columns, rows }) {
   const cell = ([text, report]) => make("td", {}, report ? make("a", { href: report }, text) : text);
@@ -59,11 +77,11 @@ function rarest(marks) {
 
 /** One way to fail: the headline, and the shortest runs. */
 function failureGroup(group, data) {
-  const seeds = group.seeds.map(([seed, events, path]) => make("li", {}, make("a", { href: path }, `seed ${seed}`), ` ${counted(events, "event")}`));
+  const seeds = group.seeds.map(([name, events, path]) => make("li", {}, make("a", { href: path }, name), ` ${counted(events, "event")}`));
   const share = data.failed > 0 ? (group.count / data.failed) * 100 : 0;
   return make(
     "article", {},
-    make("h3", {}, group.property, make("span", {}, ` ${counted(group.count, "seed")} · ${group.signature}`)),
+    make("h3", {}, group.property, make("span", {}, ` ${counted(group.count, data.unit)} · ${group.signature}`)),
     make("div", { class: "bar" }, make("i", { style: `width:${share}%` })),
     make("p", {}, withCode(shorten(group.headline, 300))),
     make("ul", {}, seeds),

@@ -1,0 +1,255 @@
+//! A search that is guided by novelty: it spends its time in the states that runs rarely reach.
+//!
+//! Seeds are independent, so a sweep reaches a rare state by luck, and then tries one continuation.
+//! This search reduces each run to its [abstract states](AbstractStates), and remembers a run for
+//! each. It returns to the rarest states again and again, and *branches* there: it repeats the run up
+//! to that moment, and then adds other faults, or stops the faults and demands a recovery. A branch
+//! is an ordinary scenario, so it replays and shrinks like any other.
+//!
+//! - `planner` chooses between a new seed, a branch and a saved run.
+//! - `features` finds seeds with rare features.
+//! - `corpus` and `parent` keep a way to each state, and `store` keeps those on disk.
+//! - `branching` draws a branch, with faults from `pool`.
+//! - `growth` shows whether the search still finds new states.
+//!
+//! On one thread, the runs are a function of the seeds and of the saved corpus. On several, they also
+//! depend on which runs end first.
+
+#![expect(clippy::disallowed_types, reason = "all threads learn from each other's runs")]
+
+mod branching;
+mod corpus;
+mod features;
+mod growth;
+mod parent;
+mod planner;
+mod pool;
+pub mod store;
+
+use std::collections::BTreeSet;
+use std::fs;
+use std::io;
+use std::ops::Range;
+use std::path::{Path, PathBuf};
+use std::sync::atomic::{AtomicU64, Ordering};
+use std::sync::{Mutex, MutexGuard, PoisonError};
+
+use protosim_engine::engine::{Seed, Time};
+use protosim_engine::run::{AbstractStates, Outcome, Purpose, Verdict};
+use protosim_engine::scenario::{Branch, Expect, Scenario};
+use protosim_engine::system::{Runner, System};
+use xxhash_rust::xxh3::xxh3_64_with_seed;
+
+use self::features::{Effort, Features};
+pub use self::growth::Growth;
+use self::planner::{Job, Planner};
+use super::clock::Stopwatch;
+use super::parallel::unordered;
+use super::sweep::{CHECK_EVERY, SweepPlan, run_again};
+use super::thread_meter::ThreadMeter;
+
+/// The distance between the seeds from which one run chooses. They all have the same profile.
+const SEED_STRIDE: u64 = 1_000_000_000_000;
+
+/// How many different sets of seeds the searches that continue a corpus can have.
+const SEED_SETS: u64 = 100_000;
+
+/// The distance between those sets, in strides.
+const SEED_SET_STRIDES: u64 = 100;
+
+/// A run of a guided search.
+#[derive(Debug)]
+pub struct GuidedRun {
+    /// What was run. Its seed alone does not repeat a branch.
+    pub scenario: Scenario,
+    /// The result.
+    pub outcome: Outcome,
+    /// The wall time of the run.
+    pub wall_ns: u64,
+    /// The number of abstract states that the search has seen, including this run.
+    pub states: u64,
+}
+
+/// A guided search over the runs of a [`SweepPlan`]. The seeds of the plan number the runs.
+#[expect(missing_debug_implementations, reason = "its plan has functions")]
+pub struct GuidedSearch<'a> {
+    system: &'a System,
+    plan: &'a SweepPlan<'a>,
+    /// Makes a search that continues a corpus draw other seeds than the one that has saved it.
+    seed_offset: u64,
+    shared: Mutex<Shared>,
+}
+
+struct Shared {
+    planner: Planner,
+    numbers: Range<u64>,
+    /// The files that the corpus has had since the start, and that a save may delete.
+    files: Vec<PathBuf>,
+    /// The saved runs that must stay although they are no parents: they fail, or could not be read.
+    unusable: Vec<PathBuf>,
+    /// How many of those could not be read.
+    skipped: u64,
+}
+
+impl<'a> GuidedSearch<'a> {
+    /// Continues the corpus in `directory`, which need not exist.
+    #[must_use]
+    pub fn new(system: &'a System, plan: &'a SweepPlan<'a>, directory: &Path) -> Self {
+        let files = store::files(directory);
+        let names = files.iter().filter_map(|path| path.file_name());
+        let hash = names.fold(0, |hash, name| xxh3_64_with_seed(name.as_encoded_bytes(), hash));
+        let seed_offset = hash % SEED_SETS * SEED_SET_STRIDES * SEED_STRIDE;
+        let first = Seed::new(plan.seeds.start.wrapping_add(seed_offset));
+        let shared = Shared {
+            planner: Planner::new(first, files.clone()),
+            numbers: plan.seeds.clone(),
+            files,
+            unusable: Vec::new(),
+            skipped: 0,
+        };
+        Self { system, plan, seed_offset, shared: Mutex::new(shared) }
+    }
+
+    fn shared(&self) -> MutexGuard<'_, Shared> {
+        self.shared.lock().unwrap_or_else(PoisonError::into_inner)
+    }
+
+    /// Runs until the plan is over, and passes each run to `done`. Returns the number of runs with a
+    /// new failure.
+    pub fn run(&self, done: &mut dyn FnMut(GuidedRun)) -> u64 {
+        let plan = self.plan;
+        let failures = AtomicU64::new(0);
+        let work = |runner: &mut Runner| {
+            if failures.load(Ordering::Relaxed) >= plan.failures_max {
+                return None;
+            }
+            let run = self.run_next(runner)?;
+            if run.outcome.findings().any(|found| !plan.known.contains_key(&found.signature())) {
+                failures.fetch_add(1, Ordering::Relaxed);
+            }
+            Some(run)
+        };
+        unordered(plan.jobs, || self.system.runner(), work, done);
+        failures.into_inner()
+    }
+
+    fn run_next(&self, runner: &mut Runner) -> Option<GuidedRun> {
+        let _meter = ThreadMeter::start(self.system, Purpose::Search);
+        let number = self.shared().numbers.start;
+        if number != self.plan.seeds.start && (self.plan.is_over)() {
+            return None;
+        }
+        let number = self.shared().numbers.next()?;
+        let stopwatch = Stopwatch::start();
+        let (scenario, file) = self.draw(Seed::new(number.wrapping_add(self.seed_offset)));
+
+        let has_random_faults = scenario.network != scenario.network.without_faults()
+            || scenario.disk != scenario.disk.without_faults();
+        let listener = || AbstractStates::new(scenario.cluster.servers(), has_random_faults);
+        let (mut outcome, states) = runner.run_watched(&scenario, listener);
+        if number.is_multiple_of(CHECK_EVERY) {
+            outcome = run_again(self.system, &scenario, outcome);
+        }
+        let outcome = (self.plan.judge)(outcome);
+        let features = (!outcome.is_branch).then(|| Features::of(&scenario));
+
+        let mut shared = self.shared();
+        if let Some(features) = &features {
+            shared.planner.add_seed(&scenario, features, outcome.counters.events);
+        }
+        if outcome.verdict != Verdict::Pass {
+            shared.unusable.extend(file.clone());
+        }
+        shared.planner.add_run(&scenario, file, &outcome, &states.into_visits());
+        let states = shared.planner.corpus.states();
+        drop(shared);
+        Some(GuidedRun { scenario, outcome, wall_ns: stopwatch.ns(), states })
+    }
+
+    /// The next scenario, and its file if an earlier search has saved it.
+    fn draw(&self, seed: Seed) -> (Scenario, Option<PathBuf>) {
+        loop {
+            let job = self.shared().planner.next();
+            match job {
+                Job::Seed { candidates, effort } => {
+                    return (self.rarest(seed, candidates, &effort), None);
+                }
+                Job::Branch { point, chains } => {
+                    return (branching::draw(self.system, &point, &chains, seed), None);
+                }
+                Job::Stored(path) => {
+                    if let Some(scenario) = store::read(self.system, self.plan.settings, &path) {
+                        return (with_new_recovery(scenario, seed), Some(path));
+                    }
+                    let mut shared = self.shared();
+                    shared.unusable.push(path);
+                    shared.skipped += 1;
+                }
+            }
+        }
+    }
+
+    /// The scenario with the rarest features among those of several seeds, from `first` on.
+    fn rarest(&self, first: Seed, candidates: u64, effort: &Effort) -> Scenario {
+        let draw = |index: u64| {
+            let seed = Seed::new(first.number().wrapping_add(index * SEED_STRIDE));
+            self.system.draw(seed, &self.plan.settings.of(seed))
+        };
+        if candidates == 1 {
+            return draw(0);
+        }
+        let rarity = |scenario: &Scenario| effort.rarity(&Features::of(scenario));
+        (0..candidates).map(draw).max_by_key(rarity).expect("there are candidates")
+    }
+
+    /// The number of saved runs that were invalid, or that the test no longer allows.
+    #[must_use]
+    pub fn skipped(&self) -> u64 {
+        self.shared().skipped
+    }
+
+    /// Writes the corpus to `directory`, and deletes the earlier runs there that it no longer needs.
+    /// Returns the number of files.
+    ///
+    /// # Errors
+    ///
+    /// When a file cannot be written. Nothing is deleted then.
+    pub fn save(&self, directory: &Path) -> io::Result<u64> {
+        let shared = self.shared();
+        let parents = shared.planner.corpus.parents();
+        let mut needed = [&shared.planner.stored[..], &shared.unusable[..]].concat();
+        let mut old = shared.files.clone();
+        drop(shared);
+
+        fs::create_dir_all(directory)?;
+        let mut kept = BTreeSet::new();
+        for parent in parents {
+            match &parent.file {
+                Some(path) => needed.push(path.clone()),
+                None => {
+                    kept.insert(store::write(directory, &parent.text())?);
+                }
+            }
+        }
+        for path in needed {
+            if path.parent() == Some(directory) {
+                kept.insert(path);
+            } else if let Ok(text) = fs::read(&path) {
+                kept.insert(store::write(directory, &text)?);
+            }
+        }
+
+        old.retain(|path| path.parent() == Some(directory));
+        store::remove(&old, &kept);
+        self.shared().files = kept.iter().cloned().collect();
+        Ok(kept.len() as u64)
+    }
+}
+
+/// A saved run that ends with another recovery. The branch also shows that its seed does not repeat it.
+fn with_new_recovery(mut scenario: Scenario, seed: Seed) -> Scenario {
+    let at = Time::ZERO.plus(scenario.duration);
+    scenario.branches.push(Branch { at, seed, requests: None });
+    scenario.expect = Expect { may_skip_requests: true, ..Expect::default() };
+    scenario
+}

@@ -1,0 +1,106 @@
+//! A run from which others branch off, and its beginning as a scenario.
+
+use std::path::PathBuf;
+use std::sync::Arc;
+
+use protosim_engine::engine::Time;
+use protosim_engine::faults::Gate;
+use protosim_engine::scenario::{Branch, Expect, Scenario, UntypedStep};
+
+use super::pool::chains;
+
+/// A run up to the last moment at which a branch may begin.
+#[derive(Debug)]
+pub(super) struct Parent {
+    /// Its faults stop at that moment.
+    pub(super) scenario: Scenario,
+    /// By step: when it began, if it did.
+    begun: Vec<Option<Time>>,
+    /// The file from which it was read.
+    pub(super) file: Option<PathBuf>,
+    _counter: Arc<()>,
+}
+
+impl Parent {
+    /// Keeps a run up to `end`. `begun` has the index and the time of each step that has begun.
+    pub(super) fn new(
+        scenario: &Scenario,
+        begun: &[(usize, Time)],
+        end: Time,
+        file: Option<PathBuf>,
+        counter: Arc<()>,
+    ) -> Self {
+        let mut times = vec![None; scenario.steps.len()];
+        for (step, at) in begun {
+            times[*step] = Some(*at);
+        }
+        let (steps, begun) = steps_until(&scenario.steps, &times, end).into_iter().unzip();
+        let mut kept = Scenario {
+            steps,
+            duration: end.since(Time::ZERO),
+            expect: Expect { may_skip_requests: true, ..Expect::default() },
+            ..scenario.clone()
+        };
+        kept.branches.retain(|branch| branch.at < end);
+        Self { scenario: kept, begun, file, _counter: counter }
+    }
+
+    /// The content of its file in a corpus.
+    pub(super) fn text(&self) -> Vec<u8> {
+        let mut scenario = self.scenario.clone();
+        drop_late_steps(&mut scenario);
+        serde_json::to_vec(&scenario.spelled()).expect("a scenario can be written")
+    }
+
+    /// The scenario that repeats this run up to `branch`, and whose faults stop at `end`.
+    pub(super) fn branch(&self, branch: Branch, end: Time) -> Scenario {
+        let mut scenario = self.scenario.clone();
+        let kept = steps_until(&self.scenario.steps, &self.begun, branch.at);
+        scenario.steps = kept.into_iter().map(|(step, _)| step).collect();
+        scenario.branches.retain(|earlier| earlier.at < branch.at);
+        scenario.branches.push(branch);
+        scenario.duration = end.since(Time::ZERO);
+        drop_late_steps(&mut scenario);
+        scenario
+    }
+}
+
+/// The chains that have begun by `end`, with the times of their steps. A chain keeps its later
+/// faults, which often complete the first one, but not its later requests.
+///
+/// The other steps have had no effect yet, so the run up to `end` is the same without them.
+fn steps_until(
+    steps: &[UntypedStep],
+    times: &[Option<Time>],
+    end: Time,
+) -> Vec<(UntypedStep, Option<Time>)> {
+    let mut kept = Vec::new();
+    let mut first = 0;
+    for chain in chains(steps) {
+        let times = &times[first..first + chain.len()];
+        first += chain.len();
+        // A step without an effect has no time, but a later one may have waited for it.
+        let Some(last) = times.iter().rposition(|at| at.is_some_and(|at| at <= end)) else {
+            continue;
+        };
+        let later = chain[last + 1..].iter().take_while(|step| step.action.fault().is_some());
+        let length = last + 1 + later.count();
+        kept.extend(chain[..length].iter().cloned().zip(times.iter().copied()));
+    }
+    kept
+}
+
+/// Removes the steps whose time is after the end of the faults, and those that wait for them.
+pub(super) fn drop_late_steps(scenario: &mut Scenario) {
+    let duration = scenario.duration;
+    let mut is_late = false;
+    scenario.steps.retain(|step| {
+        is_late = match step.gate {
+            Gate::Start => false,
+            Gate::At(time) => time.since(Time::ZERO) > duration,
+            Gate::After(gap) => is_late || gap > duration,
+            Gate::Settled(_) => is_late,
+        };
+        !is_late
+    });
+}
