@@ -44,7 +44,7 @@ def is_find(line, suite):
 
     A mere warning does not count, unless it matches the `condition` that the suite expects.
     """
-    subject, *rest = re.split(" (?:fails|hangs)", line, maxsplit=1)
+    subject, *rest = re.split(" (?:fails|hangs|crashes)", line, maxsplit=1)
     if not rest:
         return False
     if "condition" in suite:

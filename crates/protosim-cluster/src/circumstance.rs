@@ -20,6 +20,8 @@ pub enum Circumstance {
     /// The wall clock begins its next second after this time. Its milliseconds then also begin at
     /// other moments than those of the monotonic clock.
     Phase(Span),
+    /// The monotonic clock is ahead by this time, so that it ticks at other moments of a test.
+    Uptime(Span),
     /// The value of `TZ`.
     TimeZone(String),
     /// The value of `PYTHONHASHSEED`.
@@ -41,6 +43,7 @@ impl Circumstance {
         match self {
             Self::Date(_) => "date",
             Self::Phase(_) => "timer phase",
+            Self::Uptime(_) => "uptime",
             Self::TimeZone(_) => "time zone",
             Self::HashSeed(_) => "hash seed",
             Self::Processors(_) => "CPUs",
@@ -62,6 +65,7 @@ impl Circumstance {
             Self::HashSeed(seed) => Some(("PYTHONHASHSEED", seed.to_string())),
             Self::Date(_)
             | Self::Phase(_)
+            | Self::Uptime(_)
             | Self::Processors(_)
             | Self::CoarseFileTimes
             | Self::ReusedPorts
@@ -76,11 +80,15 @@ impl Circumstance {
                 Some("expected a time in UTC from 2026 on, such as \"2026-01-31T23:59:59Z\"")
             }
             Self::Phase(span) if span.as_ns() > SECOND => Some("`phase` exceeds the maximum of 1s"),
+            Self::Uptime(span) if span.as_ns() > SECOND => {
+                Some("`uptime` exceeds the maximum of 1s")
+            }
             Self::Processors(count) if !(1..=64).contains(count) => {
                 Some("expected 1 to 64 processors")
             }
             Self::Date(_)
             | Self::Phase(_)
+            | Self::Uptime(_)
             | Self::TimeZone(_)
             | Self::HashSeed(_)
             | Self::Processors(_)
@@ -93,7 +101,11 @@ impl Circumstance {
     /// Does the kernel's part. Clocks and variables are set elsewhere.
     pub(crate) fn apply(&self, kernel: &mut Machine, seed: Seed) {
         match self {
-            Self::Date(_) | Self::Phase(_) | Self::TimeZone(_) | Self::HashSeed(_) => {}
+            Self::Date(_)
+            | Self::Phase(_)
+            | Self::Uptime(_)
+            | Self::TimeZone(_)
+            | Self::HashSeed(_) => {}
             Self::Processors(count) => kernel.config_mut().processors = *count,
             Self::CoarseFileTimes => kernel.config_mut().has_coarse_file_times = true,
             Self::ReusedPorts => kernel.config_mut().reuses_ports = true,
@@ -118,6 +130,17 @@ pub(crate) fn clock_offset(circumstances: &[Circumstance], usual: WallTime) -> S
         }
     }
     WallTime::from_ns(start).since(usual)
+}
+
+/// How far these circumstances advance the monotonic clock.
+pub(crate) fn uptime_offset(circumstances: &[Circumstance]) -> Span {
+    let mut offset = Span::ZERO;
+    for circumstance in circumstances {
+        if let Circumstance::Uptime(span) = circumstance {
+            offset = *span;
+        }
+    }
+    offset
 }
 
 #[cfg(test)]

@@ -35,7 +35,7 @@ use crate::observer::Observer;
 use crate::oracle::Property;
 use crate::scenario::Scenario;
 use crate::simulation::{Run, Simulation, World};
-use crate::suite::{TestCounts, UnattachedPlugin};
+use crate::suite::{TestCounts, Timeline, UnattachedPlugin};
 
 /// A source of load for a cluster.
 #[expect(unused_variables, reason = "the names document the arguments")]
@@ -249,6 +249,10 @@ pub struct Judgement {
     pub skipped_tests: Vec<String>,
     /// The results of the other tests, if only the timing of the run can make them fail.
     pub tests: BTreeMap<String, TestCounts>,
+    /// The test during which a test command has crashed or hung.
+    pub culprit: Option<String>,
+    /// How a test command has spent its time.
+    pub timeline: Option<Timeline>,
     /// The plugins that have failed to attach to their test runner or web framework.
     pub unattached_plugins: Vec<UnattachedPlugin>,
     /// The places that were wrong along with each finding. A sweep groups signatures by them.

@@ -7,7 +7,7 @@ use std::collections::{BTreeMap, BTreeSet};
 
 use protosim_cluster::suite::{CalmResult, TestCounts, TestProfile, TestResults, UnattachedPlugin};
 use protosim_engine::engine::Seed;
-use protosim_engine::run::{Finding, FindingKind, Outcome};
+use protosim_engine::run::{Finding, Outcome};
 use protosim_harness::report::summary::{Failure, Summary};
 use serde::{Deserialize, Serialize};
 
@@ -39,8 +39,6 @@ pub(crate) struct TestSummary {
     causes: BTreeMap<u64, BTreeSet<(Cause, Seed)>>,
     /// The signatures with a failure that none of these causes explains.
     unexplained: BTreeSet<u64>,
-    /// The signatures of crashes.
-    crashes: BTreeSet<u64>,
 }
 
 /// The test to blame for a finding: the one that it names, or the only one that has failed.
@@ -54,7 +52,7 @@ pub(crate) fn blamed_test<'a>(outcome: &'a Outcome, finding: &Finding) -> Option
     if let Some(named) = failed.iter().find(|test| names(finding, test)) {
         return Some(named);
     }
-    // A crash names no test, but the other failures of its run do.
+    // A crash may name no test, but the other failures of its run do.
     failed.retain(|test| !outcome.findings().any(|other| names(other, test)));
     let [only] = failed[..] else { return None };
     Some(only)
@@ -89,9 +87,6 @@ impl TestSummary {
             if let Some(test) = blamed_test(outcome, finding) {
                 let tests = self.tests_by_signature.entry(finding.signature()).or_default();
                 tests.insert(test.clone());
-            }
-            if finding.kind == FindingKind::Panic {
-                self.crashes.insert(finding.signature());
             }
         }
     }
@@ -131,7 +126,6 @@ impl TestSummary {
             self.causes.entry(signature).or_default().extend(causes);
         }
         self.unexplained.extend(other.unexplained);
-        self.crashes.extend(other.crashes);
     }
 
     fn profiles(&self) -> impl Iterator<Item = &TestProfile> {
@@ -238,8 +232,6 @@ impl TestSummary {
             Some("the suite fails in its own order")
         } else if !tolerated.contains(&self.cause(signature)?.class) {
             None
-        } else if self.crashes.contains(&signature) {
-            Some("it is a crash")
         } else if self.causes_of(signature).any(|cause| !tolerated.contains(&cause.class)) {
             Some("it has a second cause, whose class is in --fail-on")
         } else {
@@ -333,10 +325,6 @@ mod tests {
         assert_eq!(
             reason(&|searched| add(searched, cause(CauseClass::Randomness, &[]))),
             "it has a second cause, whose class is in --fail-on"
-        );
-        assert_eq!(
-            reason(&|searched| drop(searched.add(Run::new(2).crashes("a")))),
-            "it is a crash"
         );
         assert_eq!(
             reason(&|searched| searched.summary.set_unexplained(signature("a"), true)),

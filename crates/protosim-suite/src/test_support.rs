@@ -76,7 +76,8 @@ impl Run {
     /// A test ends the process. That finding names no test.
     pub(crate) fn crashes(mut self, test: &str) -> Self {
         self.counts(test).failed = 1;
-        let crash = Finding { kind: FindingKind::Panic, test: None, ..finding(test) };
+        let place = "the program is killed by SIGSEGV".to_owned();
+        let crash = Finding { kind: FindingKind::Panic, test: None, place, ..finding(test) };
         self.findings.push(crash);
         self
     }

@@ -121,7 +121,7 @@ fn margin_is_a_warning_until_it_is_chosen_or_known() {
     test("").has(exit::OK, &["margin         a.out fails if a thread pauses for 20 ms ("]);
     project.run("replay latest --exact").has(exit::SAFETY, &["as recorded"]);
     test(" --fail-on race,margin").has(exit::SAFETY, &["cause       margin: if a thread"]);
-    test(" --fail-on slowness").has(exit::BAD_INPUT, &["race, hang, margin"]);
+    test(" --fail-on slowness").has(exit::BAD_INPUT, &["crash, hang, race, margin"]);
 
     test(" --fail-on margin --known list --update-known").exits(exit::OK);
     assert!(project.read("list").contains("  margin: a.out fails if"));
@@ -136,12 +136,71 @@ fn margin_does_not_hide_a_race_with_the_same_signature() {
         .has(exit::SAFETY, &["warning: margin: a.out", "race           a.out fails under some"]);
 }
 
+/// A worker has 20 ms for its job. `WORKER` is what a late one does, and `CHECK` how the test ends.
+const DEADLINE: &str = "#include <assert.h>
+    #include <pthread.h>
+    #include <stdlib.h>
+    #include <unistd.h>
+    _Atomic int is_expired, is_done;
+    void *work(void *unused) { WORKER; is_done = 1; return unused; }
+    int main(void) {
+        pthread_t thread;
+        pthread_create(&thread, 0, work, 0);
+        usleep(20000);
+        is_expired = 1;
+        CHECK;
+    }";
+
+#[test]
+fn same_pause_is_classed_by_its_consequence() {
+    let search = |worker: &str, check: &str| {
+        let project = with_program(&DEADLINE.replace("WORKER", worker).replace("CHECK", check));
+        test(&project, "--seeds 0..21", "./a.out")
+    };
+    let gives_up = "if (is_expired) return 0";
+    search("", "assert(is_done)").has(exit::OK, &["with 1 warning", "Assertion `is_done' failed"]);
+    search("assert(!is_expired)", "pthread_join(thread, 0)")
+        .has(exit::CRASH, &["crash          a.out crashes"]);
+    search(gives_up, "if (!is_done) sleep(3); return !is_done")
+        .has(exit::SAFETY, &["hang           a.out hangs if a thread pauses for"]);
+    search(gives_up, "for (int n = 0; n < 50 && !is_done; n++) usleep(10000); return !is_done")
+        .has(exit::SAFETY, &["race           a.out fails if a thread pauses for"]);
+}
+
+#[test]
+fn phase_of_the_monotonic_clock_is_neither_an_order_nor_a_race() {
+    let project = with_file(
+        "test_a.py",
+        "import time, unittest\nclass A(unittest.TestCase):\n def test_a(self):\n  \
+         start = time.monotonic_ns() // 10**6; time.sleep(0.0024)\n  \
+         assert time.monotonic_ns() // 10**6 == start + 2\n test_b = test_a",
+    );
+    test(&project, "--seeds 0..8", "/usr/bin/python3 -m unittest").has(
+        exit::OK,
+        &["clock          test_a.A.test_a fails if a", "clock          test_a.A.test_b fails if a"],
+    );
+}
+
+#[test]
+fn attempt_to_reach_the_internet_is_named_whatever_the_error() {
+    let project = with_file(
+        "suite",
+        "getent hosts example.org; echo 'not ok 1 - a_looks_up'
+        echo 'not ok 2 - b_is_broken'
+        (echo >/dev/tcp/192.0.2.1/80) 2>/dev/null; echo 'not ok 3 - c_connects'; exit 1",
+    );
+    let output = test(&project, "--seeds 0..8", "bash suite");
+    let rows = Vec::from_iter(output.text.split("  always fails   ").skip(1));
+    let are_named = Vec::from_iter(rows.iter().map(|row| row.contains("no internet access")));
+    assert_eq!(are_named, [true, false, true], "{}", output.text);
+}
+
 #[test]
 fn hang_and_crash_are_errors_whatever_they_need() {
     let project = with_file("hangs", "[ $(nproc) != 1 ] || sleep 9999");
     test(&project, "--seeds 0..20", "sh hangs").has(exit::NO_PROGRESS, &["hangs with one CPU"]);
     project.write("crashes", "[ $(nproc) != 1 ] || kill -SEGV $$");
-    test(&project, "--seeds 0..20", "sh crashes").has(exit::CRASH, &["because it is a crash"]);
+    test(&project, "--seeds 0..20", "sh crashes").has(exit::CRASH, &["crashes with one CPU"]);
 }
 
 #[test]

@@ -17,6 +17,8 @@ depends() { sleep 0.001; test "$is_prepared"; }
 unprepared() { test -z "$is_prepared"; }
 counts() { count=$((count + 1)); test $count = 1; }
 hangs() { test -z "$is_prepared" || sleep 999; }
+blocks() { races || sleep 9999; }
+blocks_too() { blocks; }
 computes() { while :; do : </dev/null; done; }
 
 exec 3<>/dev/assertions
@@ -31,7 +33,7 @@ run() {
   done
 }
 report collected
-[ "$answer" = order ] && set -- $(tr -c a-z ' ' </run/protosim/resume)
+[ "$answer" = order ] && set -- $(tr -c a-z_ ' ' </run/protosim/resume)
 run ${*:-waits plain}
 "#;
 
@@ -68,6 +70,21 @@ fn each_test_gets_its_own_verdict() {
     assert_eq!([&tests["plain"]["schedules"], &tests["waits"]["schedules"]], [0, 14]);
     let junit = project.read("target/protosim/latest/junit.xml");
     assert!(junit.contains(r#"tests="8" skipped="2" failures="2""#), "{junit}");
+}
+
+#[test]
+fn tests_that_hang_in_one_place_have_a_line_and_a_report_each() {
+    let project = project();
+    search(&project, "--seeds 0..14", "blocks blocks_too").has(
+        exit::NO_PROGRESS,
+        &["hang           blocks hangs", "hang           blocks_too hangs"],
+    );
+    let junit = project.read("target/protosim/latest/junit.xml");
+    for test in ["blocks", "blocks_too"] {
+        let (_, rest) = junit.split_once(&format!("<testcase name=\"{test}\"")).unwrap();
+        let (entry, _) = rest.split_once("</testcase>").unwrap();
+        assert!(entry.contains(&format!("The test `{test}` has not finished")), "{junit}");
+    }
 }
 
 #[test]

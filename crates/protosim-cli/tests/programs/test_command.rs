@@ -67,7 +67,8 @@ fn broken_tests_do_not_hide_a_flaky_one() {
         &[
             "the whole command was searched as one test",
             "stable         1 test never failed",
-            "always fails   broken: failed in 24 of 24 runs\n  always fails   installs",
+            "always fails   broken: failed in 24 of 24 runs (",
+            "always fails   installs",
             "probably due to the simulator: /usr",
             "margin         races fails if",
             // It leads a report of its own.

@@ -26,7 +26,7 @@ use super::monitor::{Monitor, Record};
 use super::phases::{Pause, Phases};
 use super::{held, observer_set};
 use crate::accounts::Accounts;
-use crate::circumstance::clock_offset;
+use crate::circumstance::{clock_offset, uptime_offset};
 use crate::cluster::Cluster;
 use crate::history::Operation;
 use crate::machine::{Blueprint, ClientSettings, Execution, Node, RunContext};
@@ -153,6 +153,7 @@ impl Simulation {
             age,
             date,
             clock_offset: time_of_day.plus(clock_offset(&scenario.cluster.circumstances, usual)),
+            uptime_offset: uptime_offset(&scenario.cluster.circumstances),
             splits_segments: scenario.cluster.split,
             keeps: scenario.cluster.keeps.clone(),
             mutation: controls.mutation,
@@ -430,6 +431,7 @@ fn prepare(
     let Controls { mutation, sole_property, wait_max, .. } = *controls;
     let kernel = &mut node.machine.kernel;
     kernel.set_strict(section.strict);
+    kernel.reset_silence();
     for circumstance in &section.circumstances {
         circumstance.apply(kernel, scenario.seed);
     }

@@ -136,6 +136,8 @@ impl Simulation {
                 results,
                 skipped_tests,
                 tests,
+                culprit,
+                timeline,
                 unattached_plugins,
                 symptoms,
                 experiments,
@@ -146,6 +148,8 @@ impl Simulation {
             combined.results.extend(results);
             combined.skipped_tests.extend(skipped_tests);
             combined.tests.extend(tests);
+            combined.culprit = combined.culprit.or(culprit);
+            combined.timeline = combined.timeline.or(timeline);
             combined.unattached_plugins.extend(unattached_plugins);
             combined.symptoms.merge(&symptoms);
             combined.experiments.merge(&experiments);
@@ -165,6 +169,7 @@ fn take_test_results(judgement: &mut Judgement, scenario: &Scenario, pause: Span
         selected: scenario.cluster.test.clone(),
         varied: scenario.cluster.varied(),
         pause,
+        timeline: judgement.timeline.take().unwrap_or_default(),
     }
 }
 
@@ -266,10 +271,30 @@ fn judge(
     {
         hang::explain(run.world, stuck);
     }
+    if let Some(test) = &judgement.culprit {
+        blame(test, &mut findings);
+    }
     let mut findings = findings.into_iter();
     match findings.next() {
         Some(first) => (Verdict::Fail(Box::new(first)), findings.collect()),
         None => (unknown.map_or(Verdict::Pass, Verdict::Unknown), Vec::new()),
+    }
+}
+
+/// Attributes a crash, a hang or a sanitizer's report to the test during which it has occurred. Two
+/// tests that reach the same bug then have a signature each, and so a report each.
+fn blame(test: &str, findings: &mut Vec<Finding>) {
+    if findings.iter().all(|finding| finding.test.is_some()) {
+        return;
+    }
+    // The test's runner reports the same failure once more, and knows less about it.
+    findings.retain(|finding| finding.test.as_deref() != Some(test));
+    for finding in findings.iter_mut().filter(|finding| finding.test.is_none()) {
+        finding.test = Some(test.to_owned());
+        finding.place = match finding.place.as_str() {
+            "" => format!("`{test}`"),
+            place => format!("`{test}`: {place}"),
+        };
     }
 }
 

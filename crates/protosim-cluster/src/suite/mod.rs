@@ -15,5 +15,5 @@ mod single_test;
 pub use self::inventory::{Inventory, TakeInventory, assign_seeds, is_part_of};
 pub use self::plugins::{RunnerVersion, UnattachedPlugin};
 pub use self::profile::{CalmResult, Omission, TestCounts, TestProfile, Variation};
-pub use self::results::{TEST_ORDER, TestResults};
+pub use self::results::{TEST_ORDER, TestResults, Timeline};
 pub(crate) use self::single_test::TestStudy;

@@ -86,6 +86,13 @@ impl TestProfile {
         !self.uses.is_empty() || self.result != CalmResult::Passed
     }
 
+    /// Whether it has a second thread, a process or a connection, with which it could race.
+    #[must_use]
+    pub fn has_rivals(&self) -> bool {
+        let rivals = [Variation::Threads, Variation::Processes, Variation::Sockets];
+        rivals.iter().any(|rival| self.uses.contains(rival))
+    }
+
     /// Whether its result may depend on timing.
     #[must_use]
     pub fn is_concurrent(&self) -> bool {

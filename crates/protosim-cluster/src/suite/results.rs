@@ -25,6 +25,21 @@ pub struct TestResults {
     pub varied: BTreeSet<String>,
     /// How long stalls have held threads while no other thread of their machine had work.
     pub pause: Span,
+    /// How the run has spent the rest of its time.
+    pub timeline: Timeline,
+}
+
+/// How a run of a test command has spent its time. It shows whether a test has failed as soon as a
+/// thread was late, or has gone on waiting for something that never came.
+#[derive(Clone, Debug, Default)]
+pub struct Timeline {
+    /// When the tests have ended.
+    pub duration: Span,
+    /// The longest time for which all threads have waited, although none was held.
+    pub silence: Span,
+    /// For each failed test, the time from the end of the last stall until it has reported its
+    /// failure.
+    pub failed_after: BTreeMap<String, Span>,
 }
 
 impl TestResults {

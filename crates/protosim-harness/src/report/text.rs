@@ -600,7 +600,7 @@ fn reservations(summary: &Summary, context: &SweepContext) -> String {
     let warnings = context.additions.warning_count;
     if warnings > 0 {
         text += &format!(", with {}", counted(warnings, "warning"));
-    } else if summary.failed > 0 {
+    } else if summary.failures.keys().any(|signature| context.known.contains_key(signature)) {
         text += ", apart from known failures";
     }
 

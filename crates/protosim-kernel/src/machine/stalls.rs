@@ -159,6 +159,29 @@ impl Machine {
         self.kernel.scheduler.time_paused
     }
 
+    /// The nanoseconds since the last stall has released its thread. Zero while a thread is
+    /// stalled, and before the first stall.
+    #[must_use]
+    pub const fn time_since_stall(&self) -> u64 {
+        match self.kernel.scheduler.stalls_end {
+            0 => 0,
+            end => self.kernel.clocks.monotonic.saturating_sub(end),
+        }
+    }
+
+    /// The longest time in nanoseconds for which all threads have waited, although no fault has
+    /// held any of them. A wait counts once a thread has woken up from it.
+    #[must_use]
+    pub const fn longest_silence(&self) -> u64 {
+        self.kernel.scheduler.longest_silence
+    }
+
+    /// Makes [`Self::longest_silence`] ignore all that has happened so far.
+    pub const fn reset_silence(&mut self) {
+        self.kernel.scheduler.last_turn_at = None;
+        self.kernel.scheduler.longest_silence = 0;
+    }
+
     /// One line for each function of a stack.
     #[must_use]
     pub fn describe(&self, stack: &[Location]) -> Vec<String> {

@@ -14,6 +14,8 @@ pub struct Totals {
     pub processes: u64,
     /// Their calls of `bind`.
     pub binds: u64,
+    /// Their attempts to open a TCP connection to a network that has no route.
+    pub unroutable_connects: u64,
     /// Their requests for random bytes.
     pub entropy_reads: u64,
     /// Their readings of the wall clock.

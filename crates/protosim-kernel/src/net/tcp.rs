@@ -507,7 +507,11 @@ fn start(kernel: &mut Kernel, key: Key, name: &[u8]) -> Result<(), Errno> {
     let Socket { common, local, .. } = &kernel.net.tcp.sockets[key];
     let to = address::decode(common.family, name)?;
     let port = local.port();
-    let (source, peer) = ip::route(&kernel.config, common, local.ip(), to)?;
+    let route = ip::route(&kernel.config, common, local.ip(), to);
+    if route == Err(Errno::ENETUNREACH) {
+        kernel.scheduler.totals.unroutable_connects += 1;
+    }
+    let (source, peer) = route?;
     if ip::is_group(&kernel.config, peer.ip()) {
         return Err(Errno::ENETUNREACH);
     }

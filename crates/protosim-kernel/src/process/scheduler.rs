@@ -95,6 +95,10 @@ pub(crate) struct Scheduler {
     pub(crate) stalls_end: Nanos,
     /// The time during which a thread was stalled, and no other one had a turn.
     pub(crate) time_paused: Nanos,
+    /// When a thread has last had a turn, unless that was before the run.
+    pub(crate) last_turn_at: Option<Nanos>,
+    /// The longest time in which no thread has had a turn, although none was held.
+    pub(crate) longest_silence: Nanos,
     /// The last holds, if they are recorded.
     pub(crate) held: Option<Vec<HeldThread>>,
     /// Present if a report needs the interleaving.
@@ -127,6 +131,14 @@ pub(crate) struct Scheduler {
 impl Scheduler {
     pub(crate) const fn busy_time(&self) -> Nanos {
         self.turns * CALL_TIME + self.throttled
+    }
+
+    /// Notes that a thread takes a turn.
+    fn end_silence(&mut self, now: Nanos) {
+        if let Some(previous) = self.last_turn_at.replace(now) {
+            let silence = now.saturating_sub(previous.max(self.holds_end));
+            self.longest_silence = self.longest_silence.max(silence);
+        }
     }
 
     /// Slows down a thread that polls or spins.
@@ -343,6 +355,8 @@ pub(super) fn step(call: &mut Call<'_>) {
 
 /// Advances the clocks, and accounts the time to the caller as CPU time.
 fn charge(call: &mut Call<'_>, span: Nanos) {
+    let now = call.kernel.now();
+    call.kernel.scheduler.end_silence(now);
     call.kernel.clocks.advance(span);
     call.process().cpu_time += span;
     call.thread().cpu_time += span;

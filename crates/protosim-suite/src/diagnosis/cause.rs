@@ -29,11 +29,18 @@ const SAME_MARGIN_PERCENT: u64 = 80;
 )]
 #[serde(rename_all = "kebab-case")]
 pub enum CauseClass {
-    /// The test fails if its threads or processes are merely reordered.
-    Race,
-    /// Under some schedules, the test never ends.
+    /// The test dies of a signal or a panic, or a sanitizer reports an error. This always fails the
+    /// command.
+    Crash,
+    /// The test never ends, or waits in vain until a timeout ends it.
     Hang,
-    /// A thread must pause for long enough to miss a sleep or a timeout.
+    /// The test fails if its threads or processes are merely reordered, or never recovers from a
+    /// pause.
+    Race,
+    /// No experiment has shown that the failure is harmless. This always fails the command.
+    #[value(skip)]
+    Unknown,
+    /// A thread pauses for long enough to miss a sleep or a timeout, and nothing worse follows.
     Margin,
     /// The test depends on the tests that have run before.
     Order,
@@ -44,19 +51,24 @@ pub enum CauseClass {
     /// The test depends on the number of CPUs, the resolution of file times, or the choice of
     /// ports.
     Environment,
+    /// A pause has used up the test runner's default timeout, as it would for any test. This never
+    /// fails the command.
+    #[value(skip)]
+    RunnerTimeout,
 }
 
 impl Class for CauseClass {
-    const FAILING: &'static str = "race,hang";
+    const FAILING: &'static str = "crash,hang,race";
 }
 
 impl CauseClass {
     /// The class of a failure that needs this circumstance.
     pub(super) const fn of(circumstance: &Circumstance) -> Self {
         match circumstance {
-            Circumstance::Date(_) | Circumstance::Phase(_) | Circumstance::TimeZone(_) => {
-                Self::Clock
-            }
+            Circumstance::Date(_)
+            | Circumstance::Phase(_)
+            | Circumstance::Uptime(_)
+            | Circumstance::TimeZone(_) => Self::Clock,
             Circumstance::HashSeed(_) => Self::Randomness,
             Circumstance::Processors(_)
             | Circumstance::CoarseFileTimes
@@ -65,22 +77,34 @@ impl CauseClass {
         }
     }
 
+    /// Whether the class means a bug, or may mean one.
+    pub(super) fn is_serious(self) -> bool {
+        self <= Self::Unknown
+    }
+
     /// Its name in reports and options.
     pub(crate) const fn name(self) -> &'static str {
         match self {
-            Self::Race => "race",
+            Self::Crash => "crash",
             Self::Hang => "hang",
+            Self::Race => "race",
+            Self::Unknown => "unknown cause",
             Self::Margin => "margin",
             Self::Order => "order",
             Self::Clock => "clock",
             Self::Randomness => "randomness",
             Self::Environment => "environment",
+            Self::RunnerTimeout => "runner timeout",
         }
     }
 
     /// What usually fixes such a test.
     pub(crate) const fn remedy(self) -> &'static str {
         match self {
+            Self::Crash => {
+                "Find the state that the code does not expect, and how a run gets there."
+            }
+            Self::Unknown => "Replay the failure to see whether the test or the code is wrong.",
             Self::Race => "Guard the shared state with a lock, or wait for the other thread.",
             Self::Hang => {
                 "For a deadlock, take locks in one order. Otherwise, see why the wait never ends."
@@ -94,6 +118,7 @@ impl CauseClass {
             Self::Environment => {
                 "Set what the test relies on, instead of assuming it of the machine."
             }
+            Self::RunnerTimeout => "None is needed.",
         }
     }
 }
@@ -145,9 +170,25 @@ impl Cause {
     }
 
     /// Such as "`TestA` fails after `TestB`".
-    pub(crate) fn sentence(&self) -> String {
-        let verb = if self.class == CauseClass::Hang { "hangs" } else { "fails" };
-        format!("{} {verb} {}", self.test.as_deref().unwrap_or("the command"), self.condition)
+    fn sentence(&self) -> String {
+        self.sentence_about(self.test.as_deref())
+    }
+
+    /// The [sentence](Self::sentence) for one of the tests that have this failure.
+    pub(crate) fn sentence_about(&self, test: Option<&str>) -> String {
+        let verb = match self.class {
+            CauseClass::Crash => "crashes",
+            CauseClass::Hang => "hangs",
+            CauseClass::Race
+            | CauseClass::Unknown
+            | CauseClass::Margin
+            | CauseClass::Order
+            | CauseClass::Clock
+            | CauseClass::Randomness
+            | CauseClass::Environment
+            | CauseClass::RunnerTimeout => "fails",
+        };
+        format!("{} {verb} {}", test.unwrap_or("the command"), self.condition)
     }
 
     /// The [sentence](Self::sentence), after the name of the class.
@@ -168,6 +209,7 @@ fn condition_of(circumstance: &Circumstance) -> String {
     match circumstance {
         Circumstance::Date(time) => format!("at {time}"),
         Circumstance::Phase(_) => "if the wall clock ticks at the wrong moment".to_owned(),
+        Circumstance::Uptime(_) => "if the monotonic clock ticks at the wrong moment".to_owned(),
         Circumstance::TimeZone(zone) => format!("in the time zone {zone}"),
         Circumstance::HashSeed(seed) => format!("with the hash seed {seed}"),
         Circumstance::Processors(1) => "with one CPU".to_owned(),
@@ -182,7 +224,7 @@ fn condition_of(circumstance: &Circumstance) -> String {
 #[derive(Clone, Debug, Default, PartialEq, Eq, PartialOrd, Ord)]
 pub(crate) struct Exposure {
     varied: BTreeSet<String>,
-    pause: Span,
+    pub(super) pause: Span,
 }
 
 impl Exposure {

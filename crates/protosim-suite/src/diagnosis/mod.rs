@@ -5,20 +5,27 @@
 //!
 //! | what remains | class |
 //! |---|---|
-//! | a schedule or stalls | a race, a hang or a margin: see `timing` |
+//! | only the phase of the clocks | clock: see `phase` |
+//! | a schedule or stalls | a race or a margin: see `timing` |
 //! | other tests, or their absence | order: see `order` |
 //! | a [`Circumstance`] | the class of that |
 //! | only the seed | a race if another interleaving passes, and otherwise randomness |
+//!
+//! That is only the trigger of the failure, and its consequence takes precedence. A `symptom` such
+//! as a panic makes it a crash, and the `aftermath` of a pause may show a hang or a race.
 //!
 //! `triage` chooses the failures that get experiments, and `simulator` makes their runs.
 //!
 //! The caller ends the experiments by cancelling their runs. A function returns `None` if that
 //! leaves its question open.
 
+mod aftermath;
 mod cause;
 mod native;
 mod order;
+mod phase;
 mod simulator;
+mod symptom;
 #[cfg(test)]
 mod tests;
 mod timing;
@@ -26,16 +33,18 @@ mod triage;
 
 use protosim_cluster::circumstance::{Circumstance, SECOND};
 use protosim_cluster::config::{Config, Reordering};
-use protosim_cluster::property_names::SANITIZER;
 use protosim_cluster::scenario::{Order, Scenario};
 use protosim_cluster::suite::{CalmResult, Inventory, TestProfile, TestResults, Variation};
 use protosim_engine::engine::Span;
-use protosim_engine::run::{Finding, FindingKind, Outcome, Verdict};
+use protosim_engine::run::{Finding, Outcome, Verdict};
 
+use self::aftermath::{Aftermath, CHANCE_SLACK, TICK_SLACK, Timing};
 pub(crate) use self::cause::Cause;
 pub use self::cause::CauseClass;
 pub(crate) use self::simulator::ClusterSimulator;
 use self::simulator::Simulator;
+pub(crate) use self::symptom::{Symptom, error_line};
+pub(crate) use self::timing::below_margin;
 pub(crate) use self::triage::{Attempt, Candidate, Triage};
 use crate::queue::BASIC_SCHEDULES;
 
@@ -50,9 +59,6 @@ const INTERLEAVINGS: u32 = 8;
 
 /// The hash seeds that are compared with a suspect one.
 const HASH_SEEDS: std::ops::RangeInclusive<u32> = 1..=5;
-
-/// What Go prints instead of hanging.
-const GO_DEADLOCK: &str = "all goroutines are asleep";
 
 /// Finds the causes of the failures in one suite.
 pub(crate) struct Diagnoser<'a> {
@@ -84,22 +90,20 @@ impl<'a> Diagnoser<'a> {
             culprits: &mut self.culprits,
             simulator,
             finding,
+            symptom: Symptom::of(finding),
+            name: test,
             test: test.and_then(|name| self.inventory.find(name)).cloned(),
             suite: affordable.map(|(name, _)| name.clone()).collect(),
             best: scenario.clone(),
             pause: Span::ZERO,
+            last_failure: None,
+            last_pass: None,
             fails_alone: false,
             seed_matters: false,
         };
         let cause = diagnosis.find_cause().or_else(|| diagnosis.evident_order())?;
-        let mut cause = Cause { test: test.map(str::to_owned), ..cause };
-        if diagnosis.is_hang() {
-            cause.class = CauseClass::Hang;
-        }
-        // What a sanitizer reports is a defect under any circumstances.
-        if finding.property == SANITIZER && cause.class > CauseClass::Hang {
-            return None;
-        }
+        let class = diagnosis.class_by_consequence(cause.class);
+        let cause = Cause { class, test: test.map(str::to_owned), ..cause };
         // The files of a failure are named after its seed.
         let reduced = if diagnosis.best.seed == scenario.seed { diagnosis.best } else { scenario };
         Some((cause, reduced))
@@ -113,6 +117,9 @@ struct Diagnosis<'a> {
     culprits: &'a mut Vec<String>,
     simulator: &'a mut dyn Simulator,
     finding: &'a Finding,
+    symptom: Symptom,
+    /// The name of the failing test or subtest, if it is known.
+    name: Option<&'a str>,
     /// The failing test, if it can run on its own.
     test: Option<(String, TestProfile)>,
     /// The tests that are not too costly, in the suite's own order.
@@ -121,6 +128,9 @@ struct Diagnosis<'a> {
     best: Scenario,
     /// Its pause, once an experiment has measured that.
     pause: Span,
+    /// The latest experiment with the finding, and the latest one in which the test has passed.
+    last_failure: Option<Timing>,
+    last_pass: Option<Timing>,
     /// Whether the test has failed whenever it ran alone, although with another error.
     fails_alone: bool,
     /// Whether another seed has made it pass.
@@ -129,6 +139,9 @@ struct Diagnosis<'a> {
 
 impl Diagnosis<'_> {
     fn find_cause(&mut self) -> Option<Cause> {
+        if let Some(cause) = self.phase() {
+            return Some(cause);
+        }
         if self.needs_delays()? {
             return self.timing();
         }
@@ -164,7 +177,63 @@ impl Diagnosis<'_> {
 
     fn run(&mut self, scenario: &Scenario) -> Option<Outcome> {
         let outcome = self.simulator.run(scenario);
-        (!outcome.verdict.is_unfinished()).then_some(outcome)
+        if outcome.verdict.is_unfinished() {
+            return None;
+        }
+        let timing = TestResults::of(&outcome).map(|results| Timing::of(results, self.name));
+        if self.has_finding(&outcome) {
+            self.last_failure = timing;
+        } else if self.has_passed(&outcome) {
+            self.last_pass = timing;
+        }
+        Some(outcome)
+    }
+
+    /// Whether the failing test has passed. Some runners name only the tests that fail.
+    fn has_passed(&self, outcome: &Outcome) -> bool {
+        let name = self.test.as_ref().map(|(name, _)| name.as_str()).or(self.name);
+        let counts = name.and_then(|name| TestResults::of(outcome)?.tests.get(name));
+        match counts {
+            Some(counts) => counts.passed > 0,
+            None => self.test.is_none() && outcome.verdict == Verdict::Pass,
+        }
+    }
+
+    /// What the latest failing experiment has done that the latest passing one has not.
+    fn aftermath(&self, slack: Span) -> Option<Aftermath> {
+        self.last_failure?.aftermath(self.last_pass.as_ref(), slack)
+    }
+
+    /// The class of a failure whose trigger has the class `trigger`.
+    fn class_by_consequence(&self, trigger: CauseClass) -> CauseClass {
+        // A test that lacks the state of another one often panics, or waits for that state.
+        let is_order = trigger == CauseClass::Order;
+        match self.symptom {
+            Symptom::Hang => return CauseClass::Hang,
+            Symptom::Crash => return CauseClass::Crash,
+            Symptom::Panic if !is_order => return CauseClass::Crash,
+            Symptom::Panic | Symptom::Mistake | Symptom::FailedCheck => {}
+        }
+
+        // `timing` has judged the aftermath of a pause. And a date can change any duration.
+        let has_date = self.best.cluster.circumstances.iter().any(|circumstance| {
+            matches!(circumstance, Circumstance::Date(_) | Circumstance::TimeZone(_))
+        });
+        let is_exempt = matches!(trigger, CauseClass::Margin | CauseClass::RunnerTimeout)
+            || is_order
+            || trigger == CauseClass::Clock && has_date;
+        if is_exempt {
+            return trigger;
+        }
+        let slack = if trigger == CauseClass::Clock { TICK_SLACK } else { CHANCE_SLACK };
+        match self.aftermath(slack) {
+            Some(Aftermath::Stuck(_)) => CauseClass::Hang,
+            Some(Aftermath::Overdue(wait)) if wait >= self.config.drain_timeout() => {
+                CauseClass::Hang
+            }
+            _ if trigger == CauseClass::Race && !self.has_rivals() => CauseClass::Unknown,
+            _ => trigger,
+        }
     }
 
     fn has_finding(&self, outcome: &Outcome) -> bool {
@@ -382,24 +451,18 @@ impl Diagnosis<'_> {
         self.test.as_ref().is_none_or(is_random)
     }
 
+    /// Whether the test may have a second thread, a process or a connection. The threads of its
+    /// runner do not count.
+    fn has_rivals(&self) -> bool {
+        self.test.as_ref().is_none_or(|(_, profile)| profile.has_rivals())
+    }
+
     /// Whether timing can matter to the test.
     fn may_race(&self) -> bool {
         let section = &self.best.cluster;
         let has_others = self.selection().is_none_or(|order| order.tests.len() != 1);
         has_others && section.test.is_none()
             || self.test.as_ref().is_none_or(|(_, profile)| profile.is_concurrent())
-    }
-
-    /// Whether the finding is neither a hang, nor a crash, nor the report of a sanitizer.
-    fn is_assertion(&self) -> bool {
-        self.finding.kind == FindingKind::Safety
-            && self.finding.property != SANITIZER
-            && !self.is_hang()
-    }
-
-    fn is_hang(&self) -> bool {
-        self.finding.kind == FindingKind::NoProgress
-            || self.finding.message.to_string().contains(GO_DEADLOCK)
     }
 
     /// Whether the failure needs the wall clock to tick at about this moment.
@@ -431,7 +494,8 @@ impl Diagnosis<'_> {
         let needed = self.plain_circumstances();
         // A race needs only a reordering, and no special moment.
         let has_date = needed.iter().any(|other| matches!(other, Circumstance::Date(_)));
-        let needs_tick = self.is_assertion() && self.needs_tick();
+        let is_survived = matches!(self.symptom, Symptom::FailedCheck | Symptom::Mistake);
+        let needs_tick = is_survived && self.needs_tick();
         let class = if has_date || needs_tick { CauseClass::Clock } else { CauseClass::Race };
         Cause::new(class, Some("under some thread schedules".to_owned()), &needed)
     }

@@ -6,8 +6,7 @@
 use protosim_cluster::config::Reordering;
 use protosim_cluster::property_names::TEST;
 use protosim_cluster::scenario::{Order, Scenario};
-use protosim_cluster::suite::{CalmResult, TEST_ORDER, TestProfile, TestResults, Variation};
-use protosim_engine::run::Outcome;
+use protosim_cluster::suite::{CalmResult, TEST_ORDER, TestProfile, Variation};
 
 use super::{ALONE_SEEDS, Cause, CauseClass, Diagnosis};
 
@@ -30,7 +29,7 @@ impl Diagnosis<'_> {
     }
 
     /// The best scenario with only the failing test, if that is possible.
-    fn alone(&self) -> Option<Scenario> {
+    pub(super) fn alone(&self) -> Option<Scenario> {
         let (name, _) = self.test.clone()?;
         let mut scenario = self.changed(|scenario| scenario.cluster.inventory = None);
         if self.can_reorder() {
@@ -96,6 +95,9 @@ impl Diagnosis<'_> {
         // Any other test may change which random numbers this one gets.
         if !self.is_deterministic(&profile) && self.fails_with_any_seed() == Some(false) {
             return None;
+        }
+        if let Some(cause) = self.shifted_phase() {
+            return Some(cause);
         }
         let mut cause = self.order_cause(condition, self.selection());
         cause.needs.insert(TEST_ORDER.to_owned());
@@ -235,13 +237,6 @@ impl Diagnosis<'_> {
     pub(super) fn is_deterministic(&self, profile: &TestProfile) -> bool {
         profile.uses.iter().all(|used| *used == Variation::Clock)
             && self.reordering() == Reordering::Listed
-    }
-
-    fn has_passed(&self, outcome: &Outcome) -> bool {
-        let (Some((name, _)), Some(results)) = (&self.test, TestResults::of(outcome)) else {
-            return false;
-        };
-        results.tests.get(name).is_some_and(|counts| counts.passed > 0)
     }
 
     /// `failing` has the tests of its native command.

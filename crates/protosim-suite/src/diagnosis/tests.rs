@@ -3,8 +3,10 @@
 use std::collections::BTreeSet;
 
 use protosim_cluster::config::{MachineConfig, Remedies};
+use protosim_cluster::suite::Timeline;
 use protosim_engine::engine::{Seed, Time};
 use protosim_engine::faults::{Fault, Selector, Step};
+use protosim_engine::run::Part;
 use protosim_engine::scenario::Action;
 
 use super::*;
@@ -18,6 +20,9 @@ const SEED: Seed = Seed::new(7);
 /// A suite whose [`TEST`] fails in the scenarios that a function picks.
 struct Model<F> {
     fails: F,
+    finding: Finding,
+    /// How a failing run spends its time. A passing one takes none.
+    timeline: Timeline,
     /// Further runs are cancelled, as by a time limit.
     runs_left: u32,
 }
@@ -34,7 +39,11 @@ impl<F: Fn(&Scenario) -> bool> Simulator for Model<F> {
         }
         self.runs_left -= 1;
         run.results.pause = hold(scenario);
-        if (self.fails)(scenario) { run.fails(TEST) } else { run.passes(TEST) }.outcome()
+        if !(self.fails)(scenario) {
+            return run.passes(TEST).outcome();
+        }
+        run.results.timeline = self.timeline.clone();
+        Run { findings: vec![self.finding.clone()], ..run.fails(TEST) }.outcome()
     }
 
     fn has_interpreter(&self, _: Option<&str>) -> bool {
@@ -58,7 +67,16 @@ fn diagnose_within(
     scenario: Scenario,
     fails: impl Fn(&Scenario) -> bool,
 ) -> Option<Cause> {
-    assert!(fails(&scenario));
+    let model = Model { fails, finding: finding(TEST), timeline: Timeline::default(), runs_left };
+    diagnose_model(model, uses, scenario)
+}
+
+fn diagnose_model(
+    mut model: Model<impl Fn(&Scenario) -> bool>,
+    uses: &[Variation],
+    scenario: Scenario,
+) -> Option<Cause> {
+    assert!((model.fails)(&scenario));
     let remedies = Remedies { server_count: "", client_count: "", has_command_line: true };
     let machine = MachineConfig::client("suite", 0, 0);
     let mut config = Config::new(remedies, vec![machine], Span::from_secs(1));
@@ -66,9 +84,9 @@ fn diagnose_within(
     let tests = suite().into_iter().map(|name| (name, profile(uses))).collect();
     let inventory = Inventory { tests, ..Inventory::default() };
 
-    let mut model = Model { fails, runs_left };
+    let finding = model.finding.clone();
     let mut diagnoser = Diagnoser::new(&config, &inventory);
-    let (cause, reduced) = diagnoser.diagnose(&mut model, scenario, &finding(TEST), Some(TEST))?;
+    let (cause, reduced) = diagnoser.diagnose(&mut model, scenario, &finding, Some(TEST))?;
     assert!((model.fails)(&reduced), "the saved scenario must still fail");
     Some(cause)
 }
@@ -129,6 +147,86 @@ fn failure_that_any_hold_causes_is_a_race() {
 fn failure_that_needs_a_long_hold_is_a_margin_of_that_length() {
     let cause = diagnose(&[Variation::Threads], with_hold(), |run| hold(run) >= Span::from_ms(20));
     assert_eq!(cause.description(), "margin: test fails if a thread pauses for 20 ms");
+}
+
+/// The cause of a failure with this error and timeline, which needs a hold of `margin_ms`.
+fn after_pause(margin_ms: u64, error: &str, timeline: Timeline) -> Cause {
+    let mut finding = Finding { place: format!("`{TEST}`: {error}"), ..finding(TEST) };
+    finding.message.push(Part::log([error]));
+    let fails = |run: &Scenario| hold(run) >= Span::from_ms(margin_ms);
+    let model = Model { fails, finding, timeline, runs_left: 50 };
+    diagnose_model(model, &[Variation::Threads], with_hold()).unwrap()
+}
+
+#[test]
+fn pause_does_not_excuse_what_follows_it() {
+    let minute = Span::from_secs(60);
+    let prompt = Timeline::default;
+    let class = |error, timeline| after_pause(20, error, timeline).class;
+    assert_eq!(class("gave up", prompt()), CauseClass::Margin);
+    let overdue = Timeline { duration: Span::from_ms(500), ..prompt() };
+    assert_eq!(class("gave up", overdue), CauseClass::Race);
+    let stuck = Timeline { duration: minute, silence: minute, ..prompt() };
+    assert_eq!(class("gave up", stuck), CauseClass::Hang);
+    let delayed = Timeline { failed_after: [(TEST.to_owned(), minute)].into(), ..prompt() };
+    assert_eq!(class("gave up", delayed), CauseClass::Unknown);
+    assert_eq!(class("panic: send on closed channel", prompt()), CauseClass::Crash);
+    assert_eq!(class("NullPointerException", prompt()), CauseClass::Race);
+}
+
+#[test]
+fn default_timeout_of_a_runner_is_a_margin_only_if_the_test_needs_most_of_it() {
+    let class =
+        |ms| after_pause(ms, "Error: Timeout of 2000ms exceeded.", Timeline::default()).class;
+    assert_eq!(class(1_000), CauseClass::RunnerTimeout);
+    assert_eq!(class(100), CauseClass::Margin);
+}
+
+#[test]
+fn failure_that_a_longer_pause_cures_is_a_race() {
+    let window = Span::from_ms(900)..Span::from_ms(1_100);
+    let cause = diagnose(&[Variation::Threads], with_hold(), |run| window.contains(&hold(run)));
+    assert_eq!(cause.class, CauseClass::Race);
+    assert!(cause.condition.ends_with("but not for longer"), "{cause:?}");
+}
+
+#[test]
+fn test_without_a_second_thread_has_no_race() {
+    let cause = diagnose(&[Variation::Timers], with_hold(), |run| hold(run) > Span::ZERO);
+    assert_eq!(cause.class, CauseClass::Unknown);
+}
+
+/// The microseconds between a tick of the monotonic clock and the start of the test.
+fn phase_us(scenario: &Scenario) -> u64 {
+    let mut start = hold(scenario);
+    for circumstance in &scenario.cluster.circumstances {
+        if let Circumstance::Uptime(offset) = circumstance {
+            start = start.plus(*offset);
+        }
+    }
+    let earlier_tests = if runs_after(scenario, "other_37") { 700 } else { 0 };
+    (start.as_ns() / 1_000 + earlier_tests) % 1_000
+}
+
+#[test]
+fn other_test_is_not_blamed_for_shifting_the_phase_of_a_clock() {
+    // No experiment on the test alone meets the second range.
+    for unlucky in [600..1_000, 699..701] {
+        let fails = |run: &Scenario| unlucky.contains(&phase_us(run));
+        let cause = diagnose_within(100, &[Variation::Timers], in_order(suite()), fails).unwrap();
+        assert_eq!(cause.description(), "clock: test fails if a clock ticks at the wrong moment");
+    }
+}
+
+#[test]
+fn native_command_is_left_out_unless_its_own_settings_make_the_test_fail() {
+    // Natively, the clocks have any phase.
+    let has_phase =
+        |run: &Scenario| run.cluster.circumstances.iter().any(|each| each.name() == "timer phase");
+    let cause =
+        diagnose(&[], in_order(suite()), |run| runs_after(run, "other_37") && !has_phase(run));
+    assert_eq!(cause.class, CauseClass::Order);
+    assert_eq!(cause.native_command, None);
 }
 
 #[test]

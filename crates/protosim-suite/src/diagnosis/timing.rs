@@ -4,11 +4,19 @@
 //! While those threads have work, it only reorders them. The rest of it is a *pause*, in which
 //! nothing happens except that timers expire. A race needs next to no pause, and a margin needs a
 //! certain one.
+//!
+//! But so do many bugs. A failure is a margin only if longer pauses cause it too, and if its
+//! shortest pause has no `aftermath`.
 
 use protosim_cluster::scenario::Scenario;
 use protosim_engine::engine::Span;
 use protosim_engine::faults::Fault;
+use protosim_engine::format::wall;
+use protosim_engine::run::Finding;
 
+use super::aftermath::{Aftermath, TICK_SLACK};
+use super::simulator::Simulator;
+use super::symptom::{Symptom, exceeded_default_timeout};
 use super::{Cause, CauseClass, Diagnosis, OTHER_SEEDS};
 
 /// Linux may wake any thread this late, so holds of this length never count as a pause.
@@ -23,16 +31,33 @@ const INTERPRETER_NAP: Span = Span::from_ms(8);
 /// How exactly the length of the shortest hold is determined.
 const PRECISION_PERCENT: u64 = 102;
 
+/// A hold is multiplied by these to see whether longer ones fail too. One try is not enough: if
+/// both a result and a timeout are ready, Go's `select` takes either.
+const LONGER_HOLDS: std::ops::RangeInclusive<u64> = 2..=7;
+
+/// The `scenario` with its holds cut to `percent` of their length, if it still has the `finding`.
+/// A known margin then does not explain that failure.
+pub(crate) fn below_margin(
+    simulator: &mut dyn Simulator,
+    mut scenario: Scenario,
+    finding: &Finding,
+    percent: u64,
+) -> Option<Scenario> {
+    change_holds(&mut scenario, |span| span.percent(percent).max(SHORTEST_HOLD));
+    let outcome = simulator.run(&scenario);
+    outcome.findings().any(|found| found.is_form_of(finding)).then_some(scenario)
+}
+
 impl Diagnosis<'_> {
     pub(super) fn timing(&mut self) -> Option<Cause> {
         self.remove_circumstances()?;
         // No timeout excuses the other kinds of failures.
-        if !self.is_assertion() {
+        if self.symptom != Symptom::FailedCheck {
             return Some(self.race());
         }
         let longest = longest_hold(&self.best);
         if longest <= SHORTEST_HOLD || self.try_holds(SHORTEST_HOLD)? {
-            return Some(if self.may_race() { self.race() } else { self.randomness() });
+            return Some(if self.may_race() { self.reordering_only() } else { self.randomness() });
         }
 
         // From here on, there is an answer even if the time runs out.
@@ -43,13 +68,58 @@ impl Diagnosis<'_> {
         if self.pause > nap {
             self.shorten_pause();
         }
-        let has_short_holds = longest_hold(&self.best) <= nap;
-        if self.pause <= nap || has_short_holds && self.fails_with_longer_holds() == Some(false) {
-            return Some(self.race());
+        // The latest experiments are the two closest ones on either side of the margin.
+        let aftermath = self.aftermath(Span::ZERO);
+        let is_within_tick = self.aftermath(TICK_SLACK).is_none();
+        let hold = longest_hold(&self.best);
+        if self.pause <= nap || hold <= nap && self.fails_with_longer_holds() == Some(false) {
+            return Some(self.reordering_only());
         }
-        let condition = condition(longest_hold(&self.best), self.pause);
-        let cause = Cause::new(CauseClass::Margin, Some(condition), &self.plain_circumstances());
-        Some(Cause { pause: Some(self.pause), ..cause })
+
+        let trigger = condition(hold, self.pause);
+        let (class, consequence) = if let Some(aftermath) = aftermath {
+            consequence(aftermath)
+        } else if longest < hold.times(2) && self.needs_exact_hold() == Some(true) {
+            if let Some(cause) = self.shifted_phase() {
+                return Some(cause);
+            }
+            (CauseClass::Race, "but not for longer".to_owned())
+        } else {
+            return Some(self.margin(trigger));
+        };
+        let mut cause = Cause::new(class, Some(trigger), &self.plain_circumstances());
+        if is_within_tick && self.needs_tick() {
+            return Some(Cause { class: CauseClass::Clock, ..cause });
+        }
+        cause.condition += &format!(", {consequence}");
+        Some(cause)
+    }
+
+    /// The cause of a failure that needs next to no pause.
+    fn reordering_only(&mut self) -> Cause {
+        self.shifted_phase().unwrap_or_else(|| self.race())
+    }
+
+    fn margin(&self, condition: String) -> Cause {
+        // A test that needs most of that timeout by itself does have a narrow margin.
+        let timeout = exceeded_default_timeout(self.finding);
+        let fails_any_test = timeout.is_some_and(|timeout| self.pause.times(2) >= timeout);
+        let class = if fails_any_test { CauseClass::RunnerTimeout } else { CauseClass::Margin };
+        let cause = Cause::new(class, Some(condition), &self.plain_circumstances());
+        Cause { pause: Some(self.pause), ..cause }
+    }
+
+    /// Whether the test passes again if the holds are longer. A deadline would still be missed, so
+    /// the failure then needs two events to coincide.
+    fn needs_exact_hold(&mut self) -> Option<bool> {
+        for factor in LONGER_HOLDS {
+            let longer = self.changed(|scenario| change_holds(scenario, |span| span.times(factor)));
+            let outcome = self.run(&longer)?;
+            if !self.has_passed(&outcome) {
+                return Some(false);
+            }
+        }
+        Some(true)
     }
 
     /// Short holds that add up to a pause may only have shifted the schedule. If their sum
@@ -72,6 +142,9 @@ impl Diagnosis<'_> {
 
     /// The longest pause that a mere reordering may need.
     fn nap(&self) -> Span {
+        if !self.has_rivals() {
+            return SHORTEST_HOLD;
+        }
         let has_interpreter = self.simulator.has_interpreter(self.best.cluster.test.as_deref());
         if has_interpreter { INTERPRETER_NAP } else { RUNTIME_NAP }
     }
@@ -90,6 +163,16 @@ impl Diagnosis<'_> {
         }
         bisect(SHORTEST_HOLD, longest_hold(&self.best), |limit| self.try_holds(limit))
     }
+}
+
+/// The class of a failure whose pause has an aftermath, and the end of its sentence.
+fn consequence(aftermath: Aftermath) -> (CauseClass, String) {
+    let (class, text, span) = match aftermath {
+        Aftermath::Stuck(span) => (CauseClass::Hang, "all threads then wait for at least", span),
+        Aftermath::Overdue(span) => (CauseClass::Race, "it then goes on in vain for", span),
+        Aftermath::Delayed(span) => (CauseClass::Unknown, "the error follows only after", span),
+    };
+    (class, format!("and {text} {}", wall(span.as_ns())))
 }
 
 /// Several short holds may add up to the pause, or one hold may also cover some work.

@@ -4,19 +4,26 @@
 //! and a race can fail the same assertion. So a later failure gets its own experiments if its run
 //! has lacked something that each known cause needs. Until these have found a cause for it, its
 //! signature is no warning.
+//!
+//! A long pause hides what a short one would have shown: it breaks a deadline whether or not there
+//! is also a deadlock. So a failure that a known margin explains gets one run with a shorter pause.
 
 use std::collections::{BTreeMap, BTreeSet, VecDeque};
 
 use protosim_cluster::scenario::Scenario;
 use protosim_cluster::suite::TestResults;
+use protosim_engine::engine::Span;
 use protosim_engine::run::Outcome;
 use protosim_harness::report::summary::{Failure, Known, Summary};
 
 use super::cause::{Cause, CauseClass, Exposure};
-use crate::summary::{TestSummary, blamed_test};
+use crate::summary::{TestSummary, blamed_test, is_single_test};
 
 /// How many failures of a signature wait for its test to pass once.
 const WAITING: usize = 32;
+
+/// The share of a known margin with which a failure is tried again.
+const SHORTER_PAUSE_PERCENT: u64 = 50;
 
 /// A failure that waits for its experiments.
 pub(crate) struct Candidate {
@@ -24,13 +31,20 @@ pub(crate) struct Candidate {
     pub(crate) test: Option<String>,
     /// The real time of its run, in nanoseconds.
     pub(crate) wall_ns: u64,
+    /// Set if a known margin explains it. It then needs experiments only if it also occurs with its
+    /// holds cut to this share, in percent.
+    pub(crate) shorter_holds: Option<u64>,
     exposure: Exposure,
+    /// Whether its run has had many tests that can also run alone. Repeating it would be too slow.
+    is_whole_suite: bool,
 }
 
 /// The result of the experiments on one failure.
 pub(crate) enum Attempt {
     /// They have found this cause, and a scenario with little else.
     Found(Cause, Box<Scenario>),
+    /// They were not needed, because a known cause explains the failure.
+    Explained,
     /// They have proven no cause.
     Inconclusive,
     /// They have used up their time without proving one.
@@ -78,6 +92,8 @@ impl Triage {
                     test: blamed_test(outcome, finding).cloned(),
                     exposure: TestResults::of(outcome).map(Exposure::of).unwrap_or_default(),
                     wall_ns,
+                    shorter_holds: None,
+                    is_whole_suite: summary.lists_tests() && !is_single_test(outcome),
                 });
             }
         }
@@ -95,22 +111,34 @@ impl Triage {
     ) -> Option<(Failure, Scenario)> {
         let mut found = None;
         while found.is_none() {
-            let candidate = self.ready.pop_front()?;
+            let mut candidate = self.ready.pop_front()?;
             let signature = candidate.failure.finding.signature();
             let doubts = self.doubts.entry(signature).or_default();
             let attempt = if doubts.deserves_experiments(summary, signature, &candidate.exposure) {
+                diagnose(&candidate)
+            } else if let Some(margin) = explaining_margin(summary, signature, &candidate)
+                && !doubts.has_timed_out
+            {
+                let pause = margin.percent(SHORTER_PAUSE_PERCENT);
+                let longer = std::mem::replace(&mut candidate.exposure.pause, pause);
+                candidate.shorter_holds = Some(100 * pause.as_ns() / longer.as_ns().max(1));
                 diagnose(&candidate)
             } else {
                 Attempt::Inconclusive
             };
             doubts.has_timed_out |= matches!(attempt, Attempt::TimedOut);
 
-            if let Attempt::Found(cause, scenario) = attempt
-                && !repeats_known_cause(summary, signature, &cause)
-            {
-                found = summary.add_cause(candidate.failure, cause).map(|best| (best, *scenario));
-            } else {
-                doubts.unexplained.insert(candidate.exposure);
+            match attempt {
+                Attempt::Found(cause, scenario)
+                    if !repeats_known_cause(summary, signature, &cause) =>
+                {
+                    let best = summary.add_cause(candidate.failure, cause);
+                    found = best.map(|best| (best, *scenario));
+                }
+                Attempt::Explained => {}
+                Attempt::Found(..) | Attempt::Inconclusive | Attempt::TimedOut => {
+                    doubts.unexplained.insert(candidate.exposure);
+                }
             }
             let unexplained = &mut doubts.unexplained;
             unexplained.retain(|run| !summary.causes_of(signature).any(|own| own.is_in(run)));
@@ -118,6 +146,15 @@ impl Triage {
         }
         found
     }
+}
+
+/// The shortest known margin that explains a failure, if that is worth a run with a shorter pause.
+fn explaining_margin(summary: &TestSummary, signature: u64, candidate: &Candidate) -> Option<Span> {
+    if candidate.is_whole_suite || summary.cause(signature)?.class.is_serious() {
+        return None;
+    }
+    let explaining = summary.causes_of(signature).filter(|cause| cause.is_in(&candidate.exposure));
+    explaining.filter_map(|cause| cause.pause).min()
 }
 
 /// Whether a `new` cause is probably only another way to meet a known one.
@@ -142,11 +179,11 @@ impl Doubts {
         let mut is_explained = false;
         for cause in summary.causes_of(signature) {
             // Nothing would be more serious.
-            if cause.class <= CauseClass::Hang || !cause.usually_passes {
+            if cause.class.is_serious() || !cause.usually_passes {
                 return false;
             }
             // Most runs have what the lesser classes need, so that proves little.
-            if cause.is_in(run) && cause.class <= CauseClass::Order {
+            if cause.is_in(run) && (cause.pause.is_some() || cause.class == CauseClass::Order) {
                 return false;
             }
             is_explained |= cause.is_in(run);
@@ -173,6 +210,7 @@ mod tests {
         triage: Triage,
         known: Known,
         diagnosed: Vec<u64>,
+        shorter_holds: Vec<Option<u64>>,
     }
 
     impl Search {
@@ -190,6 +228,7 @@ mod tests {
             self.triage.add(&self.known, runs, summary, &outcome, 1);
             let mut diagnose = |candidate: &Candidate| {
                 self.diagnosed.push(candidate.failure.seed.number());
+                self.shorter_holds.push(candidate.shorter_holds);
                 attempt()
             };
             while self.triage.find_next(summary, &mut diagnose).is_some() {}
@@ -235,6 +274,24 @@ mod tests {
         assert!(search.is_warning());
         search.add(Run::new(3).fails("a"), || Attempt::Inconclusive);
         assert_eq!(search.diagnosed, [1, 3]);
+        assert!(!search.is_warning());
+    }
+
+    #[test]
+    fn failure_that_a_margin_explains_is_tried_with_half_of_that_pause() {
+        let paused = |seed| {
+            let mut run = Run::new(seed).fails("a").selects("a");
+            run.results.pause = Span::from_ms(1_000);
+            run
+        };
+        let mut search = Search::of_flaky_test();
+        let margin = Cause { pause: Some(Span::from_ms(400)), ..cause(CauseClass::Margin, &[]) };
+        search.searched.add_with_cause(paused(1), margin);
+        search.add(paused(2), || Attempt::Explained);
+        assert_eq!(search.shorter_holds, [Some(20)]);
+        assert!(search.is_warning());
+        // It fails even so, and the experiments cannot say why.
+        search.add(paused(3), || Attempt::Inconclusive);
         assert!(!search.is_warning());
     }
 

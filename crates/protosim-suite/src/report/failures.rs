@@ -8,8 +8,7 @@ use protosim_harness::report::text::SweepContext;
 use protosim_harness::search::clock::Stopwatch;
 
 use super::shown::Shown;
-use super::{causes, record};
-use crate::summary::TestSummary;
+use super::{SuiteResults, causes, record, verdicts};
 
 /// The time for shrinking the first flaky test, and each further one. A single test shrinks fast.
 const FIRST_TEST_LIMIT: Span = Span::from_secs(8);
@@ -19,21 +18,27 @@ const FURTHER_TEST_LIMIT: Span = Span::from_secs(3);
 const QUICK_REPORTS_MAX: usize = 3;
 const QUICK_REPORTS_LIMIT: Span = Span::from_secs(8);
 
-/// Prints the first few reports, and returns a record for each group of signatures. The `earlier`
-/// records have their reports already.
+/// Prints the reports of the worst few failures, and returns a record for each group of signatures.
+/// The `earlier` records have their reports already.
 pub(super) fn report(
     conclusion: &Conclusion<'_>,
-    summary: &TestSummary,
+    results: &SuiteResults,
     runs: &Summary,
     context: &SweepContext,
     earlier: Vec<FindingRecord>,
 ) -> Result<Vec<FindingRecord>, CliError> {
+    let summary = &results.summary;
     let stopwatch = Stopwatch::start();
     let is_quick = summary.lists_tests() && conclusion.args.shrink_limit.is_none();
     let mut shown = Shown::of(summary, runs, &earlier);
     let mut reports = earlier.len();
     let mut records = Vec::new();
-    for mut entry in conclusion.entries(runs, context, earlier) {
+    let mut entries = conclusion.entries(runs, context, earlier);
+    // Other kinds of runs have their own order of importance.
+    if !summary.tests.is_empty() {
+        entries.sort_by_key(|entry| verdicts::severity(results, runs, entry.signature));
+    }
+    for mut entry in entries {
         let has_room = if is_quick {
             reports < QUICK_REPORTS_MAX && stopwatch.ns() <= QUICK_REPORTS_LIMIT.as_ns()
         } else {

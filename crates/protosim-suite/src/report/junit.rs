@@ -3,43 +3,70 @@
 use protosim_engine::format::signature;
 use protosim_harness::cli::junit::Test;
 use protosim_harness::report::json::FindingRecord;
+use protosim_harness::report::summary::Summary;
 
-use super::test_table::{TestRow, TestStatus};
+use super::SuiteResults;
+use super::test_table::{self, TestRow, TestStatus};
+use super::verdicts::severity;
 
 /// An entry for each test, and one for each finding that belongs to no test.
-pub(super) fn tests(rows: &[TestRow<'_>], found: &[FindingRecord]) -> Vec<Test> {
+pub(super) fn tests(results: &SuiteResults, runs: &Summary, found: &[FindingRecord]) -> Vec<Test> {
+    let rows = test_table::all(&results.summary, runs);
     let mut tests = Vec::new();
-    for row in rows {
-        tests.push(of_row(row, found).with_output(row.details.clone()));
+    for row in &rows {
+        let name = row.name.to_owned();
+        let test = match row.status {
+            TestStatus::Passes => Test::passed(&name),
+            TestStatus::Skipped => Test::skipped(name, row.details.clone()),
+            TestStatus::NotSearched => {
+                Test::skipped(name, format!("not searched: {}", row.details))
+            }
+            TestStatus::Flaky | TestStatus::Fails => of_failing_test(results, runs, row, found),
+        };
+        tests.push(test.with_output(row.details.clone()));
     }
-    let others = found.iter().filter(|record| !rows.iter().any(|row| is_about(record, row)));
-    tests.extend(others.map(Test::of_finding));
+    for record in found {
+        if !rows.iter().flat_map(|row| &row.signatures).any(|own| covers(record, *own)) {
+            tests.push(Test::of_finding(record));
+        }
+    }
     tests
 }
 
-fn is_about(record: &FindingRecord, row: &TestRow<'_>) -> bool {
-    let mut own = row.signatures.iter().copied().map(signature);
-    own.any(|own| record.signature == own || record.also.contains(&own))
+/// Whether a signature belongs to the group of this record.
+fn covers(record: &FindingRecord, own: u64) -> bool {
+    let own = signature(own);
+    record.signature == own || record.also.contains(&own)
 }
 
-fn of_row(row: &TestRow<'_>, found: &[FindingRecord]) -> Test {
+/// The entry of a test with its worst failure.
+fn of_failing_test(
+    results: &SuiteResults,
+    runs: &Summary,
+    row: &TestRow<'_>,
+    found: &[FindingRecord],
+) -> Test {
     let name = row.name.to_owned();
-    match row.status {
-        TestStatus::Passes => Test::passed(&name),
-        TestStatus::Skipped => Test::skipped(name, row.details.clone()),
-        TestStatus::NotSearched => Test::skipped(name, format!("not searched: {}", row.details)),
-        TestStatus::Flaky | TestStatus::Fails => {
-            // An error matters more than a warning, and one with a report says more.
-            let records = found.iter().filter(|record| is_about(record, row));
-            let worst =
-                records.min_by_key(|record| (record.excuse().is_some(), record.report.is_none()));
-            let Some(record) = worst else {
-                return Test::failed(name, &row.details.clone().into(), None);
-            };
-            match record.excuse() {
-                Some(excuse) => Test::skipped(name, excuse),
-                None => Test::failed(name, &record.message.description, record.report.as_deref()),
-            }
+    let failures = row
+        .signatures
+        .iter()
+        .filter_map(|own| Some((*own, found.iter().find(|record| covers(record, *own))?)));
+    // Among equals, one with a report says more.
+    let worst = failures.min_by_key(|(own, record)| {
+        (record.excuse().is_some(), severity(results, runs, *own), record.report.is_none())
+    });
+    let Some((own, record)) = worst else {
+        return Test::failed(name, &row.details.clone().into(), None);
+    };
+    if results.is_ignored(own) {
+        return Test::passed(&name);
+    }
+    match record.excuse() {
+        Some(excuse) => Test::skipped(name, excuse),
+        None if record.signature == signature(own) => {
+            Test::failed(name, &record.message.description, record.report.as_deref())
         }
+        // The report of its group may be about another test.
+        None => Test::failed(name, &runs.failures[&own][0].finding.message, None),
     }
 }

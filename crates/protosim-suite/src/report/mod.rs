@@ -1,18 +1,18 @@
 //! Adds the results of each test to the reports of a sweep.
 //!
-//! `test_table` says how far each test was searched, `flakiness` which ones fail, and `causes` why.
+//! `test_table` says how far each test was searched, `verdicts` which ones fail, and `causes` why.
 //! `failures` prints the full reports, of which `shown` leaves out repetitions. `record` and
 //! `junit` write the same results for programs.
 
 mod causes;
 mod failures;
-mod flakiness;
 mod junit;
 mod record;
 mod shown;
 mod test_table;
 #[cfg(test)]
 mod tests;
+mod verdicts;
 
 use clap::ValueEnum as _;
 use protosim_cluster::Cluster;
@@ -29,9 +29,9 @@ use protosim_harness::report::text::{SweepContext, search_time};
 use serde::Deserialize as _;
 use serde_json::Value;
 
-pub(crate) use self::flakiness::MIN_FAILURES;
 pub use self::record::RECORD_FIELDS;
 pub(crate) use self::test_table::inventory_table;
+pub(crate) use self::verdicts::MIN_FAILURES;
 use crate::diagnosis::{Cause, CauseClass};
 use crate::summary::{TestSummary, rank_of_run};
 
@@ -50,8 +50,12 @@ impl SuiteResults {
     /// No results yet. A command without `fail_on` has no warnings.
     #[must_use]
     pub fn new(cluster: &Cluster, fail_on: Option<&FailOn<CauseClass>>) -> Self {
-        let mut tolerated = CauseClass::value_variants().to_vec();
-        tolerated.retain(|class| fail_on.is_some_and(|failing| !failing.includes(*class)));
+        let mut tolerated = Vec::new();
+        if let Some(failing) = fail_on {
+            tolerated.extend(CauseClass::value_variants());
+            tolerated.retain(|class| !failing.includes(*class) && *class != CauseClass::Crash);
+            tolerated.push(CauseClass::RunnerTimeout);
+        }
         let config = &cluster.config;
         Self {
             summary: TestSummary::default(),
@@ -63,6 +67,12 @@ impl SuiteResults {
     /// Whether the failures with this signature do not fail the command, because of their cause.
     pub(crate) fn is_warning(&self, signature: u64) -> bool {
         self.summary.is_warning(signature, &self.tolerated)
+    }
+
+    /// Whether the failures with this signature are not even worth a warning.
+    pub(crate) fn is_ignored(&self, signature: u64) -> bool {
+        let class = self.summary.cause(signature).map(|cause| cause.class);
+        class == Some(CauseClass::RunnerTimeout) && self.is_warning(signature)
     }
 
     /// What the search has varied, and what it has left out.
@@ -165,7 +175,7 @@ impl Extension for SuiteResults {
         context: &SweepContext,
         earlier: Vec<FindingRecord>,
     ) -> Result<Vec<FindingRecord>, CliError> {
-        failures::report(conclusion, &self.summary, runs, context, earlier)
+        failures::report(conclusion, self, runs, context, earlier)
     }
 
     fn amend(&self, runs: &Summary, context: &mut SweepContext) {
@@ -174,14 +184,16 @@ impl Extension for SuiteResults {
         // the verdict, on which the notes depend.
         context.additions.needs_no_effects = summary.is_sequential();
         context.additions.notes = self.notes(runs, context);
-        context.additions.results = flakiness::rows(self, runs, context);
-        context.additions.warning_count = causes::warning_count(self, context);
+        context.additions.results = verdicts::rows(self, runs, context);
+        context.additions.warning_count = verdicts::warning_count(self, runs, context);
 
         let additions = &mut context.additions;
         additions.listed = summary.causes().map(|(signature, _)| signature).collect();
+        if summary.lists_tests() || self.has_unknown_runner {
+            additions.listed.extend(summary.tests_by_signature.keys());
+        }
         if summary.lists_tests() {
             additions.searched = Some(test_table::rows(summary, context.is_verbose));
-            additions.listed.extend(summary.tests_by_signature.keys());
         } else {
             additions.has_strategies = !summary.tests.is_empty();
         }
@@ -194,6 +206,6 @@ impl Extension for SuiteResults {
     }
 
     fn junit_tests(&self, runs: &Summary, found: &[FindingRecord]) -> Vec<Test> {
-        junit::tests(&test_table::all(&self.summary, runs), found)
+        junit::tests(self, runs, found)
     }
 }

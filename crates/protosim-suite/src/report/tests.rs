@@ -24,7 +24,7 @@ fn search_of(tests: &[&str]) -> Searched {
 fn concluded(searched: &Searched, known: &[&str]) -> SweepContext {
     let results = SuiteResults {
         summary: searched.summary.clone(),
-        tolerated: vec![CauseClass::Order],
+        tolerated: vec![CauseClass::Order, CauseClass::RunnerTimeout],
         has_unknown_runner: false,
     };
     let mut context = SweepContext {
@@ -42,11 +42,15 @@ fn summary_text(searched: &Searched, known: &[&str]) -> String {
 
 #[test]
 fn each_failing_test_has_one_row_under_its_kind() {
-    let mut searched = search_of(&["races", "pollutes", "puzzles", "waits", "stable"]);
+    let mut searched = search_of(&["races", "pollutes", "puzzles", "waits", "stable", "dies"]);
     searched.add_with_cause(Run::new(2).fails("races"), cause(CauseClass::Race, &[]));
     let order = cause(CauseClass::Order, &["test order"]);
     let order = Cause { native_command: Some("run stable pollutes".to_owned()), ..order };
     searched.add_with_cause(Run::new(3).fails("pollutes").varies("test order"), order);
+    let mut second_error = Run::new(6).fails("races");
+    second_error.findings[0].place = "`races`: KeyError".to_owned();
+    searched.add_with_cause(second_error, cause(CauseClass::Order, &[]));
+    searched.add(Run::new(7).crashes("dies"));
     searched.add(Run::new(4).fails("puzzles"));
     searched.add(Run::new(5).fails("waits"));
     for seed in 10..10 + MIN_FAILURES {
@@ -68,6 +72,17 @@ fn warning_and_test_without_schedules_qualify_a_pass() {
     assert!(headline.starts_with("PASS"), "{text}");
     assert!(headline.ends_with(", with 1 warning, but 1 test not searched"), "{text}");
     assert!(text.contains("not searched   1 test: too costly\n                   slow"), "{text}");
+}
+
+#[test]
+fn pause_that_uses_up_the_default_timeout_is_not_even_a_warning() {
+    let mut searched = search_of(&["starves"]);
+    searched.add_with_cause(Run::new(2).fails("starves"), cause(CauseClass::RunnerTimeout, &[]));
+    let context = concluded(&searched, &[]);
+    assert_eq!(context.exit_code(&searched.runs), 0);
+    assert_eq!(context.additions.warning_count, 0);
+    let text = summary_text(&searched, &[]);
+    assert!(text.contains("ignored        1 test") && !text.contains("known failures"), "{text}");
 }
 
 #[test]

@@ -12,7 +12,7 @@ use protosim_harness::cli::{Setup, deadline};
 use protosim_harness::search::clock::Stopwatch;
 
 use crate::command::TestCommand;
-use crate::diagnosis::{Attempt, Candidate, Cause, ClusterSimulator, Diagnoser};
+use crate::diagnosis::{Attempt, Candidate, Cause, ClusterSimulator, Diagnoser, below_margin};
 
 /// The time for the experiments on one failure, unless `--shrink-limit` or this many of its runs
 /// take longer.
@@ -66,18 +66,25 @@ impl<'a> Experiments<'a> {
     }
 
     pub(super) fn diagnose(&mut self, candidate: &Candidate) -> Attempt {
-        if is_interrupted() {
+        if is_interrupted() && candidate.shorter_holds.is_none() {
             return Attempt::Inconclusive;
         }
-        let Candidate { failure, test, wall_ns, .. } = candidate;
+        let Candidate { failure, test, wall_ns, shorter_holds, .. } = candidate;
         let overtime = &self.overtime;
         let stopwatch = Stopwatch::start();
-        let scenario = self.cluster.draw(failure.seed, &Overrides::default());
+        let mut scenario = self.cluster.draw(failure.seed, &Overrides::default());
         let limit = LIMIT.max(overtime.length).max(Span::from_ns(*wall_ns).times(LIMIT_RUNS));
         let is_over = || stopwatch.ns() >= limit.as_ns() || overtime.is_over();
 
         let simulator = &mut ClusterSimulator::new(self.cluster, self.command);
         let cancellation = &overtime.setup.system.cancellation;
+        if let Some(percent) = *shorter_holds {
+            let shorter = deadline::enforce(cancellation, Runs::Trials, &is_over, || {
+                below_margin(simulator, scenario, &failure.finding, percent)
+            });
+            let Some(shorter) = shorter else { return Attempt::Explained };
+            scenario = shorter;
+        }
         let result = deadline::enforce(cancellation, Runs::Trials, &is_over, || {
             self.diagnoser.diagnose(simulator, scenario, &failure.finding, test.as_deref())
         });

@@ -17,7 +17,7 @@ use std::sync::Arc;
 use protosim_cluster::Cluster;
 use protosim_cluster::scenario::Scenario;
 use protosim_cluster::suite::{Inventory, TestProfile};
-use protosim_engine::run::{FindingKind, Outcome, Purpose};
+use protosim_engine::run::{Outcome, Purpose};
 use protosim_engine::system::System;
 use protosim_harness::cli::{
     CliError, OPEN_SEEDS, Progress, Recorder, SearchClock, Setup, SweepArgs,
@@ -30,7 +30,7 @@ use protosim_harness::search::thread_meter::ThreadMeter;
 use self::experiments::Experiments;
 use self::stop_rule::StopRule;
 use crate::command::TestCommand;
-use crate::diagnosis::Triage;
+use crate::diagnosis::{Symptom, Triage};
 use crate::report::SuiteResults;
 use crate::summary::{blamed_test, is_single_test};
 
@@ -149,7 +149,7 @@ impl Search<'_> {
         };
         self.recorder.add(outcome, wall_ns);
         // No cause excuses a crash, so its announcement need not wait for the experiments.
-        let is_crash = outcome.findings().all(|finding| finding.kind == FindingKind::Panic);
+        let is_crash = outcome.findings().all(|finding| Symptom::of(finding) == Symptom::Crash);
         if is_crash && let Some((_, line)) = news.first() {
             progress.print(line);
         }
@@ -227,6 +227,7 @@ impl Search<'_> {
             let signature = failure.finding.signature();
             let is_warning = self.is_excused(signature);
             let is_early = is_warning
+                && !self.recorder.extension.is_ignored(signature)
                 && self.warnings.insert(signature)
                 && self.warnings.len() <= WARNINGS_ANNOUNCED;
             if (is_early || self.recorder.context.is_verbose)

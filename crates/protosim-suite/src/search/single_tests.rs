@@ -3,6 +3,7 @@
 use std::sync::Arc;
 
 use protosim_cluster::Cluster;
+use protosim_cluster::property_names::TEST;
 use protosim_cluster::suite::{CalmResult, Inventory, Omission, TestProfile};
 use protosim_engine::engine::Span;
 use protosim_engine::run::{Outcome, Purpose};
@@ -57,7 +58,7 @@ impl Search<'_> {
         print_diagnostic(report::inventory_table(self.inventory, inventory_ns).trim_end());
         // The finding of a test waits for the other tests. Any other one, such as a sanitizer's
         // report, ends the run at once.
-        if outcome.findings().any(|finding| finding.test.is_none()) {
+        if outcome.findings().any(|finding| finding.property != TEST) {
             let missing = "of any tests after the failure that has ended seed 0";
             self.recorder.context.missing.push(missing.to_owned());
         }

@@ -28,6 +28,7 @@ use super::launch::{Launch, Reporting, Scope};
 use super::plugin::{PluginEvent, RESUME_FILE, Report};
 use super::results::{self, Test, TestStatus};
 use super::running::Running;
+use super::witness::Witness;
 use super::{junit, pytest, web};
 
 /// The name of the suite among the commands of its machine.
@@ -76,6 +77,9 @@ pub(super) struct SuiteRunner {
     pub(super) control: Control,
     pub(super) contacts: Contacts,
     pub(super) attachments: Attachments,
+    pub(super) witness: Witness,
+    /// The test during which the latest launch has exited.
+    last_culprit: Option<String>,
     /// What a plugin for web applications has reported in this step.
     web_events: Vec<Event>,
     /// How the [`COMMAND`] of the machine reports its tests.
@@ -130,6 +134,14 @@ impl SuiteRunner {
             }
         }
         tests
+    }
+
+    /// The test to blame if the run has crashed or hung. `None` if it may be any of several.
+    pub(super) fn culprit(&self) -> Option<String> {
+        match &self.running {
+            Some(running) => running.current_test(),
+            None => self.last_culprit.clone(),
+        }
     }
 
     fn judge(&mut self, machine: &mut Machine, running: &Running, exited: &Exited) {
@@ -231,6 +243,9 @@ impl Agent for SuiteRunner {
         for event in self.web_events.drain(..) {
             machine.emit(event);
         }
+        if self.running.is_some() {
+            self.witness.note_time(machine);
+        }
         if machine.now < START_NS || self.gate.is_some() || !machine.supervisor.is_ready() {
             return false;
         }
@@ -266,6 +281,7 @@ impl Agent for SuiteRunner {
             environment.push(((*name).to_owned(), value.clone()));
         }
         self.attachments.expect(&launch.runners);
+        self.witness.note_progress(machine);
         self.running = Some(Running::new(launch, &machine.supervisor.config));
         machine.supervisor.start(&mut machine.kernel, Purpose::Main, program)
     }
@@ -338,6 +354,7 @@ impl Agent for SuiteRunner {
 
     fn on_sent(&mut self, now: u64, packet: &Packet) {
         self.contacts.on_sent(Time::from_ns(now), packet);
+        self.witness.note_packet();
     }
 
     fn on_line(&mut self, machine: &mut Machine, job: Job, _: Stream, line: &str) -> bool {
@@ -353,8 +370,11 @@ impl Agent for SuiteRunner {
             self.attachments.read_output(line);
         }
         if running.launch.reporting != Reporting::Plugin {
-            running.console.read(line);
+            if let Some(test) = running.console.read(line) {
+                self.witness.note_failure(machine, running.qualify(&test));
+            }
             if let Some((test, status)) = console::progress(line.trim()) {
+                self.witness.note_progress(machine);
                 self.contacts.on_status(test, &status);
             }
         } else if self.attachments.are_silent() {
@@ -385,6 +405,11 @@ impl Agent for SuiteRunner {
 
     fn on_exit(&mut self, machine: &mut Machine, exited: &Exited) {
         let Some(mut running) = self.running.take() else { return };
+        self.witness.note_time(machine);
+        self.last_culprit = running.current_test();
+        if let Some(test) = running.only_test() {
+            self.witness.note_exit(test);
+        }
         if self.attachments.have_all_failed() {
             running.launch.reporting = Reporting::Unknown;
         }

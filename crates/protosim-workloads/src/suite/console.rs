@@ -49,7 +49,10 @@ pub(super) struct Console {
 }
 
 impl Console {
-    pub(super) fn read(&mut self, line: &str) {
+    /// Takes a line. Returns the name of a test if the line may be the one that reports its
+    /// failure. Go and GoogleTest print a failed check at once, and the result only when the test
+    /// has ended.
+    pub(super) fn read(&mut self, line: &str) -> Option<String> {
         let line = plain(line);
         let line = line.trim_end();
         self.has_aborted |= ABORTS.iter().any(|abort| line.contains(abort));
@@ -69,7 +72,9 @@ impl Console {
             }
             // GoogleTest prints the output before the result.
             self.heading = google_test(line).is_none().then(|| name.to_owned());
-        } else if let Some(name) = heading(line) {
+            return (!self.sections.contains_key(name)).then(|| name.to_owned());
+        }
+        if let Some(name) = heading(line) {
             self.is_captured = true;
             self.heading = Some(name.to_owned());
         } else if ends_section(line) {
@@ -81,13 +86,15 @@ impl Console {
             {
                 self.heading = Some(thread.to_owned());
             }
-            let Some(heading) = &self.heading else { return };
+            let heading = self.heading.as_ref()?;
             let section = self.sections.entry(heading.clone()).or_default();
             if section.len() == MAX_LINES {
                 section.remove(MAX_LINES / 2);
             }
             section.push(line.into());
+            return (!self.failed.contains(heading)).then(|| heading.clone());
         }
+        None
     }
 
     /// Notes the tests that begin, pass or are skipped.

@@ -1,10 +1,13 @@
 //! Recognizes the errors of tests that need something which a simulated machine lacks.
 
+/// The limitation behind the failure of a test that has tried to reach another machine.
+pub(super) const NO_INTERNET: &str = "there is no internet access";
+
 /// Each limitation, with the messages that common runtimes print when they run into it.
 const LIMITATIONS: &[(&str, &[&str])] = &[
     ("it needs a system call that is not simulated", &["function not implemented", "enosys"]),
     (
-        "there is no internet access",
+        NO_INTERNET,
         &[
             "eai_again",
             "ehostunreach",

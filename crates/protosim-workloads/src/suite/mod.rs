@@ -5,7 +5,8 @@
 //!
 //! `table` reads the keys in `protosim.toml`, and `standalone` builds a cluster without that file.
 //! `client` starts each `launch`. `junit`, `console` and `plugin` read the `results`, which
-//! `failure` and `limitation` explain. `summaries` tells whether any test has run.
+//! `failure` and `limitation` explain. `summaries` tells whether any test has run, and `witness`
+//! what the kernel has seen when one failed.
 //!
 //! `protosim test` also runs single tests: a plugin asks before each one, and a compiled `harness`
 //! starts it alone. The `inventory` notes what each test uses, and `native` has the commands with
@@ -47,6 +48,7 @@ mod summaries;
 mod table;
 mod targeting;
 mod web;
+mod witness;
 mod workload;
 
 pub use self::databases::{DatabaseSource, DatabaseUrl};

@@ -65,12 +65,17 @@ impl Running {
         tests
     }
 
+    /// The test that is running, unless there are several or none.
+    pub(super) fn current_test(&self) -> Option<String> {
+        match results::running(&self.tests())[..] {
+            [only] => Some(only.to_owned()),
+            _ => self.only_test(),
+        }
+    }
+
     /// Blames a crash or a hang on the only running test, or else on the whole program.
     pub(super) fn culprit(&self, output: String) -> Test {
-        let name = match results::running(&self.tests())[..] {
-            [only] => only.to_owned(),
-            _ => self.only_test().unwrap_or_else(|| self.launch.program.name.clone()),
-        };
+        let name = self.current_test().unwrap_or_else(|| self.launch.program.name.clone());
         Test { name, status: TestStatus::Failed(output) }
     }
 }

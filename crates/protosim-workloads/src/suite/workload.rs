@@ -232,6 +232,26 @@ fn counts(tests: &[Test]) -> BTreeMap<String, TestCounts> {
     counts
 }
 
+impl SuiteRun {
+    /// Adds what the machine of a test command has seen of the failures in the `judgement`.
+    fn add_evidence(&self, world: &World, judgement: &mut Judgement) {
+        // With servers, a crash may be theirs, and a packet has somewhere to go.
+        if self.config.command.is_none() || self.config.names.servers > 0 {
+            return;
+        }
+        let Some(runner) = runners(self.clients, world).next() else { return };
+        judgement.culprit = runner.culprit();
+        let mut failed = Vec::new();
+        for (name, test) in judgement.tests.iter_mut().filter(|(_, test)| test.failed > 0) {
+            if runner.witness.has_called_out(name) {
+                test.limitation = Some(limitation::NO_INTERNET.to_owned());
+            }
+            failed.push(name);
+        }
+        judgement.timeline = Some(runner.witness.timeline(failed.into_iter()));
+    }
+}
+
 impl Coordinator for SuiteRun {
     fn during_faults(&mut self, run: &mut Run<'_>) -> Due {
         for message in self.messages.drain(..) {
@@ -311,6 +331,7 @@ impl Coordinator for SuiteRun {
         // A test that fails under any other fault is not flaky.
         if self.config.faults.kinds == [FaultKind::Delay] {
             judgement.tests = counts(&tests);
+            self.add_evidence(simulation.world(), &mut judgement);
         }
         for runner in runners(self.clients, simulation.world()) {
             for (test, profile) in runner.profiles(simulation.has_violation()) {

@@ -43,6 +43,8 @@ pub(crate) struct RunContext {
     pub(crate) age: Span,
     /// How far the time of day and the circumstances of the scenario advance the wall clock.
     pub(crate) clock_offset: Span,
+    /// How far the circumstances of the scenario advance the monotonic clock.
+    pub(crate) uptime_offset: Span,
     /// The sum of all `skip-time` faults so far.
     pub(crate) skipped: Cell<Span>,
     /// Whether each segment with data travels in two parts.
@@ -95,6 +97,7 @@ impl RunContext {
             date: Date::default(),
             age: Span::ZERO,
             clock_offset: config.load.time_of_day,
+            uptime_offset: Span::ZERO,
             skipped: Cell::default(),
             http_faults: RefCell::default(),
             splits_segments: false,

@@ -177,6 +177,11 @@ impl SuiteRunner {
         {
             let test = running.qualify(&report.test);
             let is_result = report.status().is_some_and(|status| status != TestStatus::Running);
+            if report.event == PluginEvent::Failed {
+                self.witness.note_failure(machine, test.clone());
+            } else {
+                self.witness.note_progress(machine);
+            }
             let mut answer = Answer::Run;
             match (&mut self.mode, report.event) {
                 (Mode::Seeking, PluginEvent::Started) => self.gate = Some(Gate::Before(test)),

@@ -1,0 +1,220 @@
+//! What a failure looks like, before any experiment: a failed check, a crash or a hang.
+//!
+//! A symptom can only rule out an excuse. Whether a failed check is a mere margin depends on the
+//! experiments in `timing` and `aftermath`.
+
+use protosim_cluster::machine::reason;
+use protosim_cluster::property_names::{SANITIZER, TEST};
+use protosim_engine::engine::Span;
+use protosim_engine::format::abridged;
+use protosim_engine::run::{Finding, FindingKind, Part};
+
+/// What Go prints instead of hanging.
+const GO_DEADLOCK: &str = "all goroutines are asleep";
+
+/// Go's test runner reports its own timeout as a panic.
+const GO_ALARM: &str = "test timed out";
+
+/// The errors that the runtimes of Python, JavaScript, Java and Rust raise for a programming
+/// mistake, as they appear in a signature.
+const MISTAKES: [&str; 15] = [
+    "AttributeError",
+    "IndexError",
+    "InvalidStateError",
+    "KeyError",
+    "TypeError",
+    "UnboundLocalError",
+    "ZeroDivisionError",
+    "changed size during iteration",
+    "ConcurrentModificationException",
+    "IndexOutOfBoundsException",
+    "NullPointerException",
+    "Option unwrap on a None",
+    "entered unreachable code",
+    "index out of bounds",
+    "with overflow",
+];
+
+/// How Mocha, Jest and Vitest say that a test has exceeded their default timeout.
+const DEFAULT_TIMEOUTS: [(&str, Span); 5] = [
+    ("Timeout of 2000ms exceeded", Span::from_secs(2)),
+    ("Exceeded timeout of 5000 ms", Span::from_secs(5)),
+    ("not invoked within the 5000", Span::from_secs(5)),
+    ("Test timed out in 5000ms", Span::from_secs(5)),
+    ("Hook timed out in 10000ms", Span::from_secs(10)),
+];
+
+/// The longest error that a line of the summary shows in full.
+const ERROR_CHARS: usize = 120;
+
+/// How a test has failed.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(crate) enum Symptom {
+    /// One of its assertions or timeouts has failed, or it has only exited with an error.
+    FailedCheck,
+    /// It has raised an exception that indicates a programming mistake, such as a null pointer.
+    Mistake,
+    /// Go has panicked.
+    Panic,
+    /// A process has died of a signal, or a sanitizer has reported an error.
+    Crash,
+    /// It has never ended.
+    Hang,
+}
+
+impl Symptom {
+    pub(crate) fn of(finding: &Finding) -> Self {
+        let error = without_test(finding);
+        let is_panic = |line: &str| {
+            (line.starts_with("panic: ") || line.starts_with("fatal error: "))
+                && !line.contains(GO_ALARM)
+        };
+        if finding.kind == FindingKind::NoProgress
+            || output(finding).any(|line| line.contains(GO_DEADLOCK))
+        {
+            Self::Hang
+        } else if finding.kind == FindingKind::Panic && is_assertion_of_test(finding) {
+            Self::FailedCheck
+        } else if finding.kind != FindingKind::Safety || finding.property == SANITIZER {
+            Self::Crash
+        } else if output(finding).any(is_panic)
+            || error.starts_with("panic ") && !error.contains(GO_ALARM)
+        {
+            Self::Panic
+        } else if is_mistake(error) {
+            Self::Mistake
+        } else {
+            Self::FailedCheck
+        }
+    }
+}
+
+/// An assertion may quote a mistake, as in "`AssertionError`: `KeyError` not raised".
+fn is_mistake(error: &str) -> bool {
+    let error = error.to_ascii_lowercase();
+    let is_quoted = ["assert", "expect", "did not raise"].iter().any(|word| error.contains(word));
+    !is_quoted && MISTAKES.iter().any(|mistake| error.contains(&mistake.to_ascii_lowercase()))
+}
+
+/// Whether a process has died because an assertion in its own executable has called `abort` on the
+/// main thread.
+///
+/// That is how tests in C fail. An assertion on another thread, or in a shared library, probably
+/// belongs to the code under test.
+fn is_assertion_of_test(finding: &Finding) -> bool {
+    let stack = finding.message.parts.iter().find_map(|part| {
+        let Part::Stack { frames, .. } = part else { return None };
+        Some(frames)
+    });
+    let Some(frames) = stack else { return false };
+    let in_libc = frames.iter().take_while(|frame| frame.contains("/libc.")).count();
+    let ([.., called], [caller, ..]) = frames.split_at(in_libc) else { return false };
+
+    let is_assertion = called.starts_with("__assert_fail ")
+        || called.starts_with("abort ") && finding.place.to_ascii_lowercase().contains("assert");
+    let is_main_thread = frames.iter().any(|frame| frame.starts_with("__libc_start_main"));
+    is_assertion && is_main_thread && !caller.contains(".so")
+}
+
+/// The default timeout of the test runner, if the failure is that a test has exceeded it.
+pub(super) fn exceeded_default_timeout(finding: &Finding) -> Option<Span> {
+    let is_reported = |text| output(finding).any(|line| line.contains(text));
+    DEFAULT_TIMEOUTS.into_iter().find(|(text, _)| is_reported(*text)).map(|(_, timeout)| timeout)
+}
+
+/// The error of a failure in one line.
+pub(crate) fn error_line(finding: &Finding) -> String {
+    let words = without_test(finding);
+    if words.is_empty() {
+        return finding.message.headline.clone();
+    }
+    // A signature has only the words of an error. The output has its values too.
+    let error = match words.split_once(": ") {
+        // It begins with the program, and how that has ended.
+        Some((_, last_words)) if finding.property != TEST => last_words,
+        Some(_) | None => words,
+    };
+    let has_words = |line: &&str| error.split(' ').all(|word| line.contains(word));
+    // pytest marks the lines of an error with an `E`, and then repeats its class after a path.
+    let mut line = output(finding).filter(has_words).max_by_key(|line| line.starts_with("E "));
+    if line.is_none() && finding.property == TEST {
+        line = output(finding).find(|line| reason::is_of_network(line));
+    }
+    abridged(line.unwrap_or(words).trim_start_matches("E ").trim_start(), ERROR_CHARS)
+}
+
+/// The place of a finding without the name of its test.
+fn without_test(finding: &Finding) -> &str {
+    let Some(test) = &finding.test else { return &finding.place };
+    let rest = finding.place.strip_prefix(&format!("`{test}`")).unwrap_or(&finding.place);
+    rest.trim_start_matches(": ")
+}
+
+/// The lines that the failing test has printed.
+fn output(finding: &Finding) -> impl Iterator<Item = &str> {
+    let logs = finding.message.parts.iter().filter_map(|part| {
+        let Part::Log { lines } = part else { return None };
+        Some(lines)
+    });
+    logs.flatten().map(|line| line.trim())
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use crate::test_support::finding;
+
+    fn failure(line: &str) -> Finding {
+        let mut failure = Finding { place: format!("`a`: {}", reason::of(line)), ..finding("a") };
+        failure.message.push(Part::log(["some output", line]));
+        failure
+    }
+
+    /// The death of a process whose stack has these functions. Those with `*` are in the C library.
+    fn abort(functions: &str) -> Finding {
+        let mut frames = Vec::new();
+        for function in functions.split(' ') {
+            frames.push(match function.strip_prefix('*') {
+                Some(name) => format!("{name} (/lib/libc.so.6+0x1)"),
+                None => format!("{function} (/src/a.out+0x1)"),
+            });
+        }
+        let mut death = Finding { kind: FindingKind::Panic, ..failure("killed by SIGABRT") };
+        death.message.push(Part::Stack { title: String::new(), frames });
+        death
+    }
+
+    #[test]
+    fn errors_of_a_runtime_are_told_from_those_of_a_check() {
+        for (line, symptom) in [
+            ("AssertionError: KeyError not raised", Symptom::FailedCheck),
+            ("TimeoutError", Symptom::FailedCheck),
+            ("panic: test timed out after 10m0s", Symptom::FailedCheck),
+            ("KeyError: 'job'", Symptom::Mistake),
+            ("called `Option::unwrap()` on a `None` value", Symptom::Mistake),
+            ("panic: send on closed channel", Symptom::Panic),
+            ("fatal error: concurrent map writes", Symptom::Panic),
+            ("fatal error: all goroutines are asleep - deadlock!", Symptom::Hang),
+        ] {
+            assert_eq!(Symptom::of(&failure(line)), symptom, "{line}");
+        }
+    }
+
+    #[test]
+    fn abort_is_a_failed_check_only_for_an_assertion_on_the_main_thread() {
+        for (stack, symptom) in [
+            ("*abort *__assert_fail check main *__libc_start_main", Symptom::FailedCheck),
+            ("*abort *__assert_fail worker *clone", Symptom::Crash),
+            ("*abort *free main *__libc_start_main", Symptom::Crash),
+            ("*abort main *__libc_start_main", Symptom::Crash),
+            ("main *__libc_start_main", Symptom::Crash),
+        ] {
+            assert_eq!(Symptom::of(&abort(stack)), symptom, "{stack}");
+        }
+    }
+
+    #[test]
+    fn error_line_has_the_values_that_the_signature_lacks() {
+        assert_eq!(error_line(&failure("E   AssertionError: 4 != 5")), "AssertionError: 4 != 5");
+    }
+}

@@ -1,0 +1,94 @@
+//! Notes what the simulated kernel has seen when a test fails or a launch ends.
+//!
+//! The text of an error seldom says whether the test has waited in vain, or has tried to reach the
+//! internet. The kernel knows both.
+
+use std::collections::BTreeMap;
+
+use protosim_cluster::machine::Machine;
+use protosim_cluster::suite::Timeline;
+use protosim_engine::engine::Span;
+
+/// What was true when a test reported its failure.
+#[derive(Clone, Copy, Debug, Default)]
+struct Moment {
+    since_stall: Span,
+    /// Whether the test had tried to reach another machine.
+    has_called_out: bool,
+}
+
+#[derive(Clone, Debug, Default)]
+pub(super) struct Witness {
+    /// The packets that have left the machine, including queries to the name server.
+    packets: u64,
+    /// The attempts to reach another machine that belong to earlier tests.
+    earlier_attempts: u64,
+    failures: BTreeMap<String, Moment>,
+    /// The end of the latest launch.
+    end: Moment,
+    duration: Span,
+    silence: Span,
+}
+
+impl Witness {
+    pub(super) const fn note_packet(&mut self) {
+        self.packets += 1;
+    }
+
+    /// A launch or a test begins, or a test passes. Later attempts belong to the next failure.
+    pub(super) const fn note_progress(&mut self, machine: &Machine) {
+        self.earlier_attempts = self.attempts(machine);
+    }
+
+    /// A test reports a failure, or prints what may turn out to be one. The last call counts.
+    pub(super) fn note_failure(&mut self, machine: &Machine, test: String) {
+        let now = self.moment(machine);
+        let failure = self.failures.entry(test).or_default();
+        failure.since_stall = now.since_stall;
+        failure.has_called_out |= now.has_called_out;
+        self.note_progress(machine);
+    }
+
+    /// A launch is still running, or has just exited. The last call marks the end of the tests.
+    pub(super) const fn note_time(&mut self, machine: &Machine) {
+        self.end = self.moment(machine);
+        self.duration = Span::from_ns(machine.now);
+        self.silence = Span::from_ns(machine.kernel.longest_silence());
+    }
+
+    /// A launch with only this test has exited. Its exit code may be the only sign of a failure.
+    pub(super) fn note_exit(&mut self, test: String) {
+        self.failures.entry(test).or_insert(self.end).has_called_out |= self.end.has_called_out;
+    }
+
+    /// Whether a failed test has tried to reach another machine.
+    pub(super) fn has_called_out(&self, test: &str) -> bool {
+        self.failure(test).has_called_out
+    }
+
+    /// The timeline of a run in which these tests have failed.
+    pub(super) fn timeline<'a>(&self, failed: impl Iterator<Item = &'a String>) -> Timeline {
+        let failed_after = failed.map(|test| (test.clone(), self.failure(test).since_stall));
+        Timeline {
+            duration: self.duration,
+            silence: self.silence,
+            failed_after: failed_after.collect(),
+        }
+    }
+
+    /// A test that has never reported its failure has failed with the end of its launch.
+    fn failure(&self, test: &str) -> Moment {
+        self.failures.get(test).copied().unwrap_or(self.end)
+    }
+
+    const fn attempts(&self, machine: &Machine) -> u64 {
+        self.packets + machine.kernel.totals().unroutable_connects
+    }
+
+    const fn moment(&self, machine: &Machine) -> Moment {
+        Moment {
+            since_stall: Span::from_ns(machine.kernel.time_since_stall()),
+            has_called_out: self.attempts(machine) > self.earlier_attempts,
+        }
+    }
+}
