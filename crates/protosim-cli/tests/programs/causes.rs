@@ -322,7 +322,7 @@ fn panic_is_blamed_on_its_test_although_another_has_failed() {
         func TestPanics(t *testing.T) { if isDirty { go panic("dirty"); time.Sleep(time.Second) } }"#,
     );
     test(&project, "--seeds 0..2", "go test a_test.go")
-        .has(exit::SAFETY, &["TestPanics fails after TestBroken ("]);
+        .has(exit::SAFETY, &["TestPanics crashes after TestBroken ("]);
 }
 
 #[test_kind::needs(gtest)]

@@ -206,22 +206,20 @@ impl Diagnosis<'_> {
 
     /// The class of a failure whose trigger has the class `trigger`.
     fn class_by_consequence(&self, trigger: CauseClass) -> CauseClass {
-        // A test that lacks the state of another one often panics, or waits for that state.
-        let is_order = trigger == CauseClass::Order;
         match self.symptom {
             Symptom::Hang => return CauseClass::Hang,
             Symptom::Crash => return CauseClass::Crash,
-            Symptom::Panic if !is_order => return CauseClass::Crash,
-            Symptom::Panic | Symptom::Mistake | Symptom::FailedCheck => {}
+            Symptom::Mistake | Symptom::FailedCheck => {}
         }
 
-        // `timing` has judged the aftermath of a pause. And a date can change any duration.
+        // `timing` has judged the aftermath of a pause. Runs with other tests, or on another date,
+        // may take any time.
         let has_date = self.best.cluster.circumstances.iter().any(|circumstance| {
             matches!(circumstance, Circumstance::Date(_) | Circumstance::TimeZone(_))
         });
-        let is_exempt = matches!(trigger, CauseClass::Margin | CauseClass::RunnerTimeout)
-            || is_order
-            || trigger == CauseClass::Clock && has_date;
+        let is_exempt =
+            matches!(trigger, CauseClass::Margin | CauseClass::RunnerTimeout | CauseClass::Order)
+                || trigger == CauseClass::Clock && has_date;
         if is_exempt {
             return trigger;
         }

@@ -15,9 +15,30 @@ const GO_DEADLOCK: &str = "all goroutines are asleep";
 /// Go's test runner reports its own timeout as a panic.
 const GO_ALARM: &str = "test timed out";
 
-/// The errors that the runtimes of Python, JavaScript, Java and Rust raise for a programming
-/// mistake, as they appear in a signature.
-const MISTAKES: [&str; 15] = [
+/// How the panics that Rust itself raises begin in a signature. `Result::unwrap` and `expect` are
+/// missing, because tests use them as assertions, as in `recv_timeout(..).unwrap()`.
+const RUST_ERRORS: [&str; 13] = [
+    "RefCell already",
+    "already borrowed",
+    "already mutably borrowed",
+    "attempt to add with overflow",
+    "attempt to divide by zero",
+    "attempt to multiply with overflow",
+    "attempt to subtract with overflow",
+    "called Option unwrap",
+    "index out of bounds",
+    "internal error entered unreachable code",
+    "overflow when",
+    "range end index",
+    "range start index",
+];
+
+/// A panic with one of these words may report a deadline of the test, whichever file raises it.
+const DEADLINE_WORDS: [&str; 4] = ["deadline", "elapsed", "timed out", "timeout"];
+
+/// The errors that the runtimes of Python, JavaScript and Java raise for a programming mistake, as
+/// they appear in a signature.
+const MISTAKES: [&str; 11] = [
     "AttributeError",
     "IndexError",
     "InvalidStateError",
@@ -29,10 +50,6 @@ const MISTAKES: [&str; 15] = [
     "ConcurrentModificationException",
     "IndexOutOfBoundsException",
     "NullPointerException",
-    "Option unwrap on a None",
-    "entered unreachable code",
-    "index out of bounds",
-    "with overflow",
 ];
 
 /// How Mocha, Jest and Vitest say that a test has exceeded their default timeout.
@@ -54,9 +71,8 @@ pub(crate) enum Symptom {
     FailedCheck,
     /// It has raised an exception that indicates a programming mistake, such as a null pointer.
     Mistake,
-    /// Go has panicked.
-    Panic,
-    /// A process has died of a signal, or a sanitizer has reported an error.
+    /// A process has died of a signal, a sanitizer has reported an error, or Go or Rust has
+    /// panicked, other than in a check of the test.
     Crash,
     /// It has never ended.
     Hang,
@@ -64,29 +80,76 @@ pub(crate) enum Symptom {
 
 impl Symptom {
     pub(crate) fn of(finding: &Finding) -> Self {
-        let error = without_test(finding);
-        let is_panic = |line: &str| {
-            (line.starts_with("panic: ") || line.starts_with("fatal error: "))
-                && !line.contains(GO_ALARM)
-        };
         if finding.kind == FindingKind::NoProgress
             || output(finding).any(|line| line.contains(GO_DEADLOCK))
         {
             Self::Hang
         } else if finding.kind == FindingKind::Panic && is_assertion_of_test(finding) {
             Self::FailedCheck
-        } else if finding.kind != FindingKind::Safety || finding.property == SANITIZER {
-            Self::Crash
-        } else if output(finding).any(is_panic)
-            || error.starts_with("panic ") && !error.contains(GO_ALARM)
+        } else if finding.kind != FindingKind::Safety
+            || finding.property == SANITIZER
+            || is_go_panic(finding)
+            || is_rust_crash(finding)
         {
-            Self::Panic
-        } else if is_mistake(error) {
+            Self::Crash
+        } else if is_mistake(without_test(finding)) {
             Self::Mistake
         } else {
             Self::FailedCheck
         }
     }
+}
+
+fn is_go_panic(finding: &Finding) -> bool {
+    let is_panic = |line: &str| {
+        (line.starts_with("panic: ") || line.starts_with("fatal error: "))
+            && !line.contains(GO_ALARM)
+    };
+    if output(finding).any(is_panic) {
+        return true;
+    }
+    // A long output keeps only its ends, so the signature and the stack may be all that is left.
+    let error = without_test(finding);
+    let has_stack = output(finding).any(|line| line.contains(".go:") && line.contains(" +0x"));
+    has_stack && error.starts_with("panic ") && !error.contains(GO_ALARM)
+}
+
+/// Whether a panic comes from Rust itself or from the code under test, and so from no check.
+///
+/// Only the first panic counts. The later ones often follow from the end of a failed test.
+fn is_rust_crash(finding: &Finding) -> bool {
+    let is_rust_error = |words: &str| RUST_ERRORS.iter().any(|error| words.starts_with(error));
+    // A long output may have lost the lines of the panic.
+    if is_rust_error(without_test(finding)) {
+        return true;
+    }
+    let mut lines = output(finding);
+    let Some((_, location)) = lines.find_map(|line| line.split_once(" panicked at ")) else {
+        return false;
+    };
+    let message = lines.next().unwrap_or_default();
+    if is_rust_error(&reason::of(message)) {
+        return true;
+    }
+    let message = message.to_ascii_lowercase();
+    if DEADLINE_WORDS.iter().any(|word| message.contains(word)) {
+        return false;
+    }
+    let Some((file, _)) = location.split_once(".rs:") else { return false };
+    finding.test.as_ref().is_some_and(|test| is_outside_of_test(file, test))
+}
+
+/// Whether a Rust `file`, without its extension, belongs to the project but cannot contain `test`.
+fn is_outside_of_test(file: &str, test: &str) -> bool {
+    // Dependencies have absolute paths, and some of them provide assertions.
+    let is_source = !file.starts_with('/') && file.split('/').any(|part| part == "src");
+    if !is_source || file.contains("test") {
+        return false;
+    }
+    // Unit tests share the file of their module, and any name may be that of a test in the root.
+    let module = file.trim_end_matches("/mod").rsplit('/').next().unwrap_or_default();
+    let is_root = module == "lib" || module == "main" || file.contains("src/bin/");
+    !is_root && test.split([' ', ':']).all(|part| part != module)
 }
 
 /// An assertion may quote a mistake, as in "`AssertionError`: `KeyError` not raised".
@@ -191,12 +254,45 @@ mod tests {
             ("TimeoutError", Symptom::FailedCheck),
             ("panic: test timed out after 10m0s", Symptom::FailedCheck),
             ("KeyError: 'job'", Symptom::Mistake),
-            ("called `Option::unwrap()` on a `None` value", Symptom::Mistake),
-            ("panic: send on closed channel", Symptom::Panic),
-            ("fatal error: concurrent map writes", Symptom::Panic),
+            ("panic handler was not called", Symptom::FailedCheck),
+            ("called `Option::unwrap()` on a `None` value", Symptom::Crash),
+            ("panic: send on closed channel", Symptom::Crash),
+            ("fatal error: concurrent map writes", Symptom::Crash),
             ("fatal error: all goroutines are asleep - deadlock!", Symptom::Hang),
         ] {
             assert_eq!(Symptom::of(&failure(line)), symptom, "{line}");
+        }
+    }
+
+    #[test]
+    fn panic_of_go_is_recognized_if_the_output_has_lost_its_line() {
+        let mut panic = Finding { place: "`a`: panic boom".to_owned(), ..finding("a") };
+        panic.message.push(Part::log(["...", "/src/pool.go:12 +0x1d"]));
+        assert_eq!(Symptom::of(&panic), Symptom::Crash);
+    }
+
+    #[test]
+    fn panic_of_rust_is_a_crash_unless_it_may_be_a_check_of_the_test() {
+        let timeout = "called `Result::unwrap()` on an `Err` value: Timeout";
+        let assertion = "assertion failed: is_done";
+        for (file, message, symptom) in [
+            ("tests/all.rs", timeout, Symptom::FailedCheck),
+            ("src/wait.rs", timeout, Symptom::FailedCheck),
+            ("tests/all.rs", assertion, Symptom::FailedCheck),
+            ("src/pool.rs", assertion, Symptom::FailedCheck),
+            ("src/pool/mod.rs", assertion, Symptom::FailedCheck),
+            ("src/lib.rs", assertion, Symptom::FailedCheck),
+            ("src/test_support.rs", assertion, Symptom::FailedCheck),
+            ("/cargo/insta/src/runtime.rs", assertion, Symptom::FailedCheck),
+            ("src/queue.rs", assertion, Symptom::Crash),
+            ("core/src/queue/mod.rs", "the queue is closed", Symptom::Crash),
+            ("tests/all.rs", "index out of bounds: the len is 0", Symptom::Crash),
+            ("src/pool.rs", "attempt to subtract with overflow", Symptom::Crash),
+        ] {
+            let mut panic = finding("pool::tests::closes");
+            let heading = format!("thread 'worker' panicked at {file}:3:5:");
+            panic.message.push(Part::log([heading.as_str(), message]));
+            assert_eq!(Symptom::of(&panic), symptom, "{file}: {message}");
         }
     }
 

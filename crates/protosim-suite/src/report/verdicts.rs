@@ -43,7 +43,7 @@ pub(super) fn severity(results: &SuiteResults, runs: &Summary, found: u64) -> Se
         Some(cause) => Severity::Error(cause.class),
         None if results.summary.is_persistent(runs, found) => Severity::Broken,
         None => Severity::Error(match Symptom::of(&runs.failures[&found][0].finding) {
-            Symptom::Crash | Symptom::Panic => CauseClass::Crash,
+            Symptom::Crash => CauseClass::Crash,
             Symptom::Hang => CauseClass::Hang,
             Symptom::FailedCheck | Symptom::Mistake => CauseClass::Unknown,
         }),
