@@ -104,7 +104,9 @@ impl CauseClass {
             Self::Crash => {
                 "Find the state that the code does not expect, and how a run gets there."
             }
-            Self::Unknown => "Replay the failure to see whether the test or the code is wrong.",
+            Self::Unknown => {
+                "Replay the failure. If the experiments were too slow, raise --shrink-limit."
+            }
             Self::Race => "Guard the shared state with a lock, or wait for the other thread.",
             Self::Hang => {
                 "For a deadlock, take locks in one order. Otherwise, see why the wait never ends."

@@ -93,8 +93,13 @@ impl Diagnosis<'_> {
         };
 
         // Any other test may change which random numbers this one gets.
-        if !self.is_deterministic(&profile) && self.fails_with_any_seed() == Some(false) {
-            return None;
+        if !self.is_deterministic(&profile) {
+            // It may also change the schedule, so a test that can race gets no benefit of the doubt
+            // when the time runs out.
+            let is_order = self.fails_with_any_seed().unwrap_or_else(|| !profile.has_rivals());
+            if !is_order {
+                return None;
+            }
         }
         if let Some(cause) = self.shifted_phase() {
             return Some(cause);

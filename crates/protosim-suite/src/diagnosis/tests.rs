@@ -267,3 +267,27 @@ fn experiments_that_are_cancelled_early_prove_no_cause() {
     let fails = |run: &Scenario| hold(run) >= Span::from_ms(20);
     assert_eq!(diagnose_within(2, &[Variation::Threads], with_hold(), fails), None);
 }
+
+#[test]
+fn margin_is_stated_only_if_the_time_suffices_to_come_near_it() {
+    let fails = |run: &Scenario| hold(run) >= Span::from_ms(20);
+    let mut rough_margins = 0;
+    for runs in 0..40 {
+        let Some(cause) = diagnose_within(runs, &[Variation::Threads], with_hold(), fails) else {
+            continue;
+        };
+        let pause = cause.pause.unwrap();
+        assert!(pause <= Span::from_ms(40), "{runs} runs: {cause:?}");
+        rough_margins += u32::from(pause > Span::from_ms(21));
+    }
+    assert!(rough_margins > 0);
+}
+
+#[test]
+fn race_is_never_called_an_order_for_lack_of_time() {
+    let fails = |run: &Scenario| run.seed == SEED && runs_after(run, "other_37");
+    for runs in 0..40 {
+        let cause = diagnose_within(runs, &[Variation::Threads], in_order(suite()), fails);
+        assert_ne!(cause.map(|cause| cause.class), Some(CauseClass::Order), "{runs} runs");
+    }
+}

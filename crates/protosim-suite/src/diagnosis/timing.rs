@@ -60,32 +60,32 @@ impl Diagnosis<'_> {
             return Some(if self.may_race() { self.reordering_only() } else { self.randomness() });
         }
 
-        // From here on, there is an answer even if the time runs out.
         let nap = self.nap();
         if !self.try_holds(nap)? && !self.try_holds(longest)? {
             return None;
         }
-        if self.pause > nap {
-            self.shorten_pause();
-        }
+        let passing_hold = if self.pause > nap { self.shorten_pause() } else { None };
         // The latest experiments are the two closest ones on either side of the margin.
         let aftermath = self.aftermath(Span::ZERO);
         let is_within_tick = self.aftermath(TICK_SLACK).is_none();
         let hold = longest_hold(&self.best);
-        if self.pause <= nap || hold <= nap && self.fails_with_longer_holds() == Some(false) {
+        if self.pause <= nap || hold <= nap && !self.fails_with_longer_holds()? {
             return Some(self.reordering_only());
         }
 
         let trigger = condition(hold, self.pause);
         let (class, consequence) = if let Some(aftermath) = aftermath {
             consequence(aftermath)
-        } else if longest < hold.times(2) && self.needs_exact_hold() == Some(true) {
+        } else if longest < hold.times(2) && self.needs_exact_hold()? {
             if let Some(cause) = self.shifted_phase() {
                 return Some(cause);
             }
             (CauseClass::Race, "but not for longer".to_owned())
         } else {
-            return Some(self.margin(trigger));
+            // A long pause breaks a deadline even if a much shorter one would show a bug. So if the
+            // time has run out far from the margin, the cause is unknown.
+            let is_near_margin = passing_hold?.times(2) >= hold;
+            return is_near_margin.then(|| self.margin(trigger));
         };
         let mut cause = Cause::new(class, Some(trigger), &self.plain_circumstances());
         if is_within_tick && self.needs_tick() {
@@ -154,14 +154,15 @@ impl Diagnosis<'_> {
         self.try_change(|scenario| change_holds(scenario, |span| span.min(limit)))
     }
 
-    /// Removes the stalls that the failure does not need, and shortens the others.
-    fn shorten_pause(&mut self) -> Option<()> {
+    /// Removes the stalls that the failure does not need, and shortens the others. Returns the
+    /// longest hold that is known to be too short for the failure.
+    fn shorten_pause(&mut self) -> Option<Span> {
         for index in (0..self.best.steps.len()).rev() {
             if matches!(self.best.steps[index].action.fault(), Some(Fault::Stall { .. })) {
                 self.try_change(|scenario| drop(scenario.steps.remove(index)))?;
             }
         }
-        bisect(SHORTEST_HOLD, longest_hold(&self.best), |limit| self.try_holds(limit))
+        Some(bisect(SHORTEST_HOLD, longest_hold(&self.best), |limit| self.try_holds(limit)))
     }
 }
 
@@ -202,24 +203,25 @@ fn longest_hold(scenario: &Scenario) -> Span {
 }
 
 /// Closes in on the shortest span that `fails`. The limits differ by orders of magnitude, so each
-/// step takes their geometric mean.
+/// step takes their geometric mean. Returns the longest span that has passed, even if the time has
+/// run out.
 fn bisect(
     mut passing: Span,
     mut failing: Span,
     mut fails: impl FnMut(Span) -> Option<bool>,
-) -> Option<()> {
+) -> Span {
     while failing > passing.percent(PRECISION_PERCENT) {
         let middle = Span::from_ns(passing.as_ns().isqrt() * failing.as_ns().isqrt());
         if middle <= passing {
             break;
         }
-        if fails(middle)? {
-            failing = middle;
-        } else {
-            passing = middle;
+        match fails(middle) {
+            Some(true) => failing = middle,
+            Some(false) => passing = middle,
+            None => break,
         }
     }
-    Some(())
+    passing
 }
 
 /// A span with two significant digits, or at least to a tenth of a millisecond.

@@ -58,8 +58,8 @@ struct Doubts {
     unexplained: BTreeSet<Exposure>,
     /// The number of failures that might have had a new cause.
     count: u64,
-    /// Whether experiments have used up their time in vain, as the next ones probably would.
-    has_timed_out: bool,
+    /// The real time of the quickest run whose experiments have used up their time in vain.
+    timed_out_ns: Option<u64>,
 }
 
 /// The failures that wait for their experiments.
@@ -114,10 +114,10 @@ impl Triage {
             let mut candidate = self.ready.pop_front()?;
             let signature = candidate.failure.finding.signature();
             let doubts = self.doubts.entry(signature).or_default();
-            let attempt = if doubts.deserves_experiments(summary, signature, &candidate.exposure) {
+            let attempt = if doubts.deserves_experiments(summary, signature, &candidate) {
                 diagnose(&candidate)
             } else if let Some(margin) = explaining_margin(summary, signature, &candidate)
-                && !doubts.has_timed_out
+                && !doubts.would_time_out(&candidate)
             {
                 let pause = margin.percent(SHORTER_PAUSE_PERCENT);
                 let longer = std::mem::replace(&mut candidate.exposure.pause, pause);
@@ -126,7 +126,10 @@ impl Triage {
             } else {
                 Attempt::Inconclusive
             };
-            doubts.has_timed_out |= matches!(attempt, Attempt::TimedOut);
+            if matches!(attempt, Attempt::TimedOut) {
+                let earlier = doubts.timed_out_ns.unwrap_or(u64::MAX);
+                doubts.timed_out_ns = Some(earlier.min(candidate.wall_ns));
+            }
 
             match attempt {
                 Attempt::Found(cause, scenario)
@@ -169,13 +172,20 @@ fn repeats_known_cause(summary: &TestSummary, signature: u64, new: &Cause) -> bo
 }
 
 impl Doubts {
-    /// Counts a failure whose run has had this exposure.
+    /// Whether the experiments on a failure would probably time out as earlier ones have. A much
+    /// quicker run, such as that of a single test, gets another try.
+    fn would_time_out(&self, candidate: &Candidate) -> bool {
+        self.timed_out_ns.is_some_and(|slow| 2 * candidate.wall_ns >= slow)
+    }
+
+    /// Counts a failure.
     fn deserves_experiments(
         &mut self,
         summary: &TestSummary,
         signature: u64,
-        run: &Exposure,
+        candidate: &Candidate,
     ) -> bool {
+        let run = &candidate.exposure;
         let mut is_explained = false;
         for cause in summary.causes_of(signature) {
             // Nothing would be more serious.
@@ -190,7 +200,8 @@ impl Doubts {
         }
         self.count += 1;
         // Experiments that keep finding nothing new become rarer.
-        let is_due = !self.has_timed_out && (self.count <= 4 || self.count.is_power_of_two());
+        let is_due =
+            !self.would_time_out(candidate) && (self.count <= 4 || self.count.is_power_of_two());
         is_due || !is_explained && self.unexplained.is_empty()
     }
 }
@@ -211,6 +222,8 @@ mod tests {
         known: Known,
         diagnosed: Vec<u64>,
         shorter_holds: Vec<Option<u64>>,
+        /// The real time of the next run.
+        wall_ns: u64,
     }
 
     impl Search {
@@ -225,7 +238,7 @@ mod tests {
         fn add(&mut self, run: Run, attempt: impl Fn() -> Attempt) {
             let outcome = self.searched.add(run);
             let Searched { runs, summary } = &mut self.searched;
-            self.triage.add(&self.known, runs, summary, &outcome, 1);
+            self.triage.add(&self.known, runs, summary, &outcome, self.wall_ns);
             let mut diagnose = |candidate: &Candidate| {
                 self.diagnosed.push(candidate.failure.seed.number());
                 self.shorter_holds.push(candidate.shorter_holds);
@@ -308,6 +321,18 @@ mod tests {
             search.add(Run::new(seed).fails("a"), || Attempt::TimedOut);
         }
         assert_eq!(search.diagnosed, [1]);
+    }
+
+    #[test]
+    fn much_quicker_run_gets_experiments_after_a_timeout() {
+        let mut search = Search::of_flaky_test();
+        search.wall_ns = 1_000;
+        search.add(Run::new(1).fails("a"), || Attempt::TimedOut);
+        search.add(Run::new(2).fails("a"), || Attempt::TimedOut);
+        search.wall_ns = 100;
+        search.add(Run::new(3).fails("a"), || found(CauseClass::Margin, &[]));
+        assert_eq!(search.diagnosed, [1, 3]);
+        assert!(search.is_warning());
     }
 
     #[test]

@@ -15,9 +15,9 @@ use crate::command::TestCommand;
 use crate::diagnosis::{Attempt, Candidate, Cause, ClusterSimulator, Diagnoser, below_margin};
 
 /// The time for the experiments on one failure, unless `--shrink-limit` or this many of its runs
-/// take longer.
+/// take longer. The proof of a margin needs about twenty runs.
 const LIMIT: Span = Span::from_secs(15);
-const LIMIT_RUNS: u64 = 12;
+const LIMIT_RUNS: u64 = 30;
 
 /// Without `--shrink-limit`, all experiments end this long after the search. A failure without a
 /// cause fails the command, so stopping on time would turn the last warnings into errors.
