@@ -43,6 +43,7 @@ pub(crate) use self::cause::Cause;
 pub use self::cause::CauseClass;
 pub(crate) use self::simulator::ClusterSimulator;
 use self::simulator::Simulator;
+use self::symptom::has_crashed_or_hung;
 pub(crate) use self::symptom::{Symptom, error_line};
 pub(crate) use self::timing::below_margin;
 pub(crate) use self::triage::{Attempt, Candidate, Triage};
@@ -98,6 +99,7 @@ impl<'a> Diagnoser<'a> {
             pause: Span::ZERO,
             last_failure: None,
             last_pass: None,
+            has_seen_worse: false,
             fails_alone: false,
             seed_matters: false,
         };
@@ -131,6 +133,8 @@ struct Diagnosis<'a> {
     /// The latest experiment with the finding, and the latest one in which the test has passed.
     last_failure: Option<Timing>,
     last_pass: Option<Timing>,
+    /// Whether the test has crashed or hung in an experiment that has lacked the finding.
+    has_seen_worse: bool,
     /// Whether the test has failed whenever it ran alone, although with another error.
     fails_alone: bool,
     /// Whether another seed has made it pass.
@@ -185,6 +189,8 @@ impl Diagnosis<'_> {
             self.last_failure = timing;
         } else if self.has_passed(&outcome) {
             self.last_pass = timing;
+        } else {
+            self.has_seen_worse |= has_crashed_or_hung(&outcome, self.finding);
         }
         Some(outcome)
     }

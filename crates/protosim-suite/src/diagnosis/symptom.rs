@@ -7,7 +7,7 @@ use protosim_cluster::machine::reason;
 use protosim_cluster::property_names::{SANITIZER, TEST};
 use protosim_engine::engine::Span;
 use protosim_engine::format::abridged;
-use protosim_engine::run::{Finding, FindingKind, Part};
+use protosim_engine::run::{Finding, FindingKind, Outcome, Part};
 
 /// What Go prints instead of hanging.
 const GO_DEADLOCK: &str = "all goroutines are asleep";
@@ -98,6 +98,12 @@ impl Symptom {
             Self::FailedCheck
         }
     }
+}
+
+/// Whether the test of a `finding` has crashed or hung in an `outcome`.
+pub(super) fn has_crashed_or_hung(outcome: &Outcome, finding: &Finding) -> bool {
+    let mut own = outcome.findings().filter(|other| other.test == finding.test);
+    own.any(|other| matches!(Symptom::of(other), Symptom::Crash | Symptom::Hang))
 }
 
 fn is_go_panic(finding: &Finding) -> bool {

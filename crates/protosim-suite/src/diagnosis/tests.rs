@@ -6,7 +6,7 @@ use protosim_cluster::config::{MachineConfig, Remedies};
 use protosim_cluster::suite::Timeline;
 use protosim_engine::engine::{Seed, Time};
 use protosim_engine::faults::{Fault, Selector, Step};
-use protosim_engine::run::Part;
+use protosim_engine::run::{FindingKind, Part};
 use protosim_engine::scenario::Action;
 
 use super::*;
@@ -23,8 +23,17 @@ struct Model<F> {
     finding: Finding,
     /// How a failing run spends its time. A passing one takes none.
     timeline: Timeline,
+    /// The test hangs instead of passing if a hold is at least this long.
+    hangs_from: Option<Span>,
     /// Further runs are cancelled, as by a time limit.
     runs_left: u32,
+}
+
+impl<F> Model<F> {
+    fn new(fails: F) -> Self {
+        let timeline = Timeline::default();
+        Self { fails, finding: finding(TEST), timeline, hangs_from: None, runs_left: 50 }
+    }
 }
 
 impl<F: Fn(&Scenario) -> bool> Simulator for Model<F> {
@@ -40,6 +49,11 @@ impl<F: Fn(&Scenario) -> bool> Simulator for Model<F> {
         self.runs_left -= 1;
         run.results.pause = hold(scenario);
         if !(self.fails)(scenario) {
+            if self.hangs_from.is_some_and(|shortest| hold(scenario) >= shortest) {
+                let place = format!("`{TEST}`");
+                let hang = Finding { kind: FindingKind::NoProgress, place, ..finding(TEST) };
+                return Run { findings: vec![hang], ..run.fails(TEST) }.outcome();
+            }
             return run.passes(TEST).outcome();
         }
         run.results.timeline = self.timeline.clone();
@@ -67,8 +81,7 @@ fn diagnose_within(
     scenario: Scenario,
     fails: impl Fn(&Scenario) -> bool,
 ) -> Option<Cause> {
-    let model = Model { fails, finding: finding(TEST), timeline: Timeline::default(), runs_left };
-    diagnose_model(model, uses, scenario)
+    diagnose_model(Model { runs_left, ..Model::new(fails) }, uses, scenario)
 }
 
 fn diagnose_model(
@@ -154,7 +167,7 @@ fn after_pause(margin_ms: u64, error: &str, timeline: Timeline) -> Cause {
     let mut finding = Finding { place: format!("`{TEST}`: {error}"), ..finding(TEST) };
     finding.message.push(Part::log([error]));
     let fails = |run: &Scenario| hold(run) >= Span::from_ms(margin_ms);
-    let model = Model { fails, finding, timeline, runs_left: 50 };
+    let model = Model { finding, timeline, ..Model::new(fails) };
     diagnose_model(model, &[Variation::Threads], with_hold()).unwrap()
 }
 
@@ -172,6 +185,17 @@ fn pause_does_not_excuse_what_follows_it() {
     assert_eq!(class("gave up", delayed), CauseClass::Unknown);
     assert_eq!(class("panic: send on closed channel", prompt()), CauseClass::Crash);
     assert_eq!(class("NullPointerException", prompt()), CauseClass::Race);
+}
+
+#[test]
+fn hang_that_only_an_experiment_meets_is_not_discarded() {
+    let fails = |run: &Scenario| hold(run) >= Span::from_ms(200);
+    let hangs_from = Some(Span::from_ms(20));
+    let mut model = Model { hangs_from, ..Model::new(fails) };
+    assert!(below_margin(&mut model, with_hold(), &finding(TEST), 10).is_some());
+    assert!(below_margin(&mut model, with_hold(), &finding(TEST), 1).is_none());
+    let cause = diagnose_model(model, &[Variation::Threads], with_hold()).unwrap();
+    assert_eq!(cause.class, CauseClass::Unknown);
 }
 
 #[test]

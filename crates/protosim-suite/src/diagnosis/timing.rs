@@ -16,7 +16,7 @@ use protosim_engine::run::Finding;
 
 use super::aftermath::{Aftermath, TICK_SLACK};
 use super::simulator::Simulator;
-use super::symptom::{Symptom, exceeded_default_timeout};
+use super::symptom::{Symptom, exceeded_default_timeout, has_crashed_or_hung};
 use super::{Cause, CauseClass, Diagnosis, OTHER_SEEDS};
 
 /// Linux may wake any thread this late, so holds of this length never count as a pause.
@@ -35,8 +35,8 @@ const PRECISION_PERCENT: u64 = 102;
 /// both a result and a timeout are ready, Go's `select` takes either.
 const LONGER_HOLDS: std::ops::RangeInclusive<u64> = 2..=7;
 
-/// The `scenario` with its holds cut to `percent` of their length, if it still has the `finding`.
-/// A known margin then does not explain that failure.
+/// The `scenario` with its holds cut to `percent` of their length, if it still has the `finding`,
+/// or a worse one. A known margin then does not explain that failure.
 pub(crate) fn below_margin(
     simulator: &mut dyn Simulator,
     mut scenario: Scenario,
@@ -45,7 +45,8 @@ pub(crate) fn below_margin(
 ) -> Option<Scenario> {
     change_holds(&mut scenario, |span| span.percent(percent).max(SHORTEST_HOLD));
     let outcome = simulator.run(&scenario);
-    outcome.findings().any(|found| found.is_form_of(finding)).then_some(scenario)
+    let has_finding = outcome.findings().any(|found| found.is_form_of(finding));
+    (has_finding || has_crashed_or_hung(&outcome, finding)).then_some(scenario)
 }
 
 impl Diagnosis<'_> {
@@ -76,6 +77,10 @@ impl Diagnosis<'_> {
         let trigger = condition(hold, self.pause);
         let (class, consequence) = if let Some(aftermath) = aftermath {
             consequence(aftermath)
+        } else if self.has_seen_worse {
+            let condition = format!("{trigger}, and crashes or hangs in a similar run");
+            let needed = self.plain_circumstances();
+            return Some(Cause::new(CauseClass::Unknown, Some(condition), &needed));
         } else if longest < hold.times(2) && self.needs_exact_hold()? {
             if let Some(cause) = self.shifted_phase() {
                 return Some(cause);
