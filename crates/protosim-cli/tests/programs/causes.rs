@@ -155,7 +155,8 @@ const DEADLINE: &str = "#include <assert.h>
 fn same_pause_is_classed_by_its_consequence() {
     let search = |worker: &str, check: &str| {
         let project = with_program(&DEADLINE.replace("WORKER", worker).replace("CHECK", check));
-        test(&project, "--seeds 0..21", "./a.out")
+        // About one seed in fifteen holds the worker, and which ones depends on the environment.
+        test(&project, "--seeds 0..126", "./a.out")
     };
     let gives_up = "if (is_expired) return 0";
     search("", "assert(is_done)").has(exit::OK, &["with 1 warning", "Assertion `is_done' failed"]);
@@ -388,6 +389,30 @@ fn native_command_of_cargo_fails() {
     let output = test(&project, "--seeds 0..9", "cargo test --offline");
     output.has(exit::OK, &["order          a_victim fails after polluter ("]);
     check_native_commands(&project, &output, 1);
+}
+
+#[test_kind::slow]
+fn panic_of_rust_is_a_margin_only_in_a_check_of_the_test() {
+    let project =
+        with_file("Cargo.toml", "package = { name = 'a', edition = '2021' }\n[workspace]");
+    project.write(
+        "src/lib.rs",
+        "use std::{sync::mpsc, thread, time::Duration};
+        fn receive() -> Result<(), mpsc::RecvTimeoutError> {
+            let (sender, receiver) = mpsc::channel();
+            thread::spawn(move || sender.send(()));
+            receiver.recv_timeout(Duration::from_millis(20))
+        }
+        #[test] fn waits() { for _ in 0..20 { receive().unwrap() } }
+        #[test] fn indexes() { for _ in 0..20 { Vec::from_iter(receive())[0] } }",
+    );
+    // Printing a backtrace takes much longer than the pause.
+    let backtrace = [("RUST_BACKTRACE", Path::new("1"))];
+    let command = "test --jobs 1 --shrink-limit 5m --seeds 0..42 -- cargo test --offline";
+    project.run_with(&backtrace, command).has(
+        exit::SAFETY,
+        &["crash          indexes crashes", "margin         waits fails if a thread pauses"],
+    );
 }
 
 #[test_kind::slow]

@@ -35,6 +35,8 @@ pub struct TestResults {
 pub struct Timeline {
     /// When the tests have ended.
     pub duration: Span,
+    /// How long threads have worked, as opposed to waiting or polling.
+    pub work: Span,
     /// The longest time for which all threads have waited, although none was held.
     pub silence: Span,
     /// For each failed test, the time from the end of the last stall until it has reported its

@@ -44,6 +44,12 @@ impl Machine {
         self.kernel.scheduler.busy_time()
     }
 
+    /// How many nanoseconds threads have spent on syscalls and on computing, but not on polling.
+    #[must_use]
+    pub const fn work_time(&self) -> u64 {
+        self.kernel.scheduler.work_time()
+    }
+
     /// How many nanoseconds have passed without a turn of any thread.
     #[must_use]
     pub const fn idle_time(&self) -> u64 {

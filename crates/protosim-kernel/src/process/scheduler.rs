@@ -99,6 +99,8 @@ pub(crate) struct Scheduler {
     pub(crate) last_turn_at: Option<Nanos>,
     /// The longest time in which no thread has had a turn, although none was held.
     pub(crate) longest_silence: Nanos,
+    /// The time by which threads were delayed for repeating a local call.
+    repeated: Nanos,
     /// The last holds, if they are recorded.
     pub(crate) held: Option<Vec<HeldThread>>,
     /// Present if a report needs the interleaving.
@@ -131,6 +133,10 @@ pub(crate) struct Scheduler {
 impl Scheduler {
     pub(crate) const fn busy_time(&self) -> Nanos {
         self.turns * CALL_TIME + self.throttled
+    }
+
+    pub(crate) const fn work_time(&self) -> Nanos {
+        self.turns * CALL_TIME + self.repeated
     }
 
     /// Notes that a thread takes a turn.
@@ -559,6 +565,7 @@ fn serve(call: &mut Call<'_>) {
         thread.repeats = Repeats { syscall: call.number, count: repeats };
         if repeats > REPEATS_WITHOUT_DELAY && table::is_local(call.number) {
             thread.state = State::Running { from: now + REPEAT_TIME };
+            call.kernel.scheduler.repeated += REPEAT_TIME;
         }
     }
 

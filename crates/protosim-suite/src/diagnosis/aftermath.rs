@@ -13,6 +13,10 @@ use protosim_engine::engine::Span;
 const TOLERANCE_MIN: Span = Span::from_ms(50);
 const TOLERANCE_MAX: Span = Span::from_ms(500);
 
+/// A failing run may do this much more work, because it must report its error. Rust needs over
+/// 100 ms to print a backtrace, for example.
+const REPORTING_MAX: Span = Span::from_secs(1);
+
 /// Two runs of a long command also differ by this share of their duration.
 const NOISE_PERCENT: u64 = 10;
 
@@ -35,6 +39,7 @@ const DELAY_FACTOR: u64 = 25;
 pub(super) struct Timing {
     pause: Span,
     duration: Span,
+    work: Span,
     silence: Span,
     /// The time from the end of the pause until the failure. Zero for a pass.
     failed_after: Span,
@@ -60,6 +65,7 @@ impl Timing {
         Self {
             pause: results.pause,
             duration: timeline.duration,
+            work: timeline.work,
             silence: timeline.silence,
             failed_after: failed_after.copied().unwrap_or_default(),
         }
@@ -70,7 +76,8 @@ impl Timing {
     pub(super) fn aftermath(&self, passing: Option<&Self>, slack: Span) -> Option<Aftermath> {
         if let Some(passing) = passing {
             let tolerance = self.pause.clamp(TOLERANCE_MIN, TOLERANCE_MAX).plus(slack);
-            let expected = passing.duration.plus(excess(self.pause, passing.pause));
+            let reporting = excess(self.work, passing.work).min(REPORTING_MAX);
+            let expected = passing.duration.plus(excess(self.pause, passing.pause)).plus(reporting);
             let overdue = excess(self.duration, expected);
             // The naps of a test that polls for a long time are no hang.
             let is_mostly_silent = self.silence >= LONG_WAIT || self.silence.times(2) >= overdue;
@@ -100,7 +107,7 @@ mod tests {
     fn aftermath(failing: [u64; 4], passing: [u64; 4]) -> Option<Aftermath> {
         let timing = |times: [u64; 4]| {
             let [pause, duration, silence, failed_after] = times.map(Span::from_ms);
-            Timing { pause, duration, silence, failed_after }
+            Timing { pause, duration, silence, failed_after, work: Span::ZERO }
         };
         timing(failing).aftermath(Some(&timing(passing)), Span::ZERO)
     }
@@ -124,6 +131,17 @@ mod tests {
     fn test_that_polls_in_vain_is_overdue() {
         let overdue = Some(Aftermath::Overdue(Span::from_ms(299)));
         assert_eq!(aftermath([65, 500, 100, 400], [64, 200, 30, 0]), overdue);
+    }
+
+    #[test]
+    fn work_of_reporting_an_error_is_not_overdue_unless_it_takes_seconds() {
+        let after_work = |ms| {
+            let work = Span::from_ms(ms);
+            let failing = Timing { duration: work, work, ..Timing::default() };
+            failing.aftermath(Some(&Timing::default()), Span::ZERO)
+        };
+        assert_eq!(after_work(130), None);
+        assert_eq!(after_work(5_000), Some(Aftermath::Overdue(Span::from_secs(4))));
     }
 
     #[test]

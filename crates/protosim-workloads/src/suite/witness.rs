@@ -27,6 +27,7 @@ pub(super) struct Witness {
     /// The end of the latest launch.
     end: Moment,
     duration: Span,
+    work: Span,
     silence: Span,
 }
 
@@ -53,6 +54,7 @@ impl Witness {
     pub(super) const fn note_time(&mut self, machine: &Machine) {
         self.end = self.moment(machine);
         self.duration = Span::from_ns(machine.now);
+        self.work = Span::from_ns(machine.kernel.work_time());
         self.silence = Span::from_ns(machine.kernel.longest_silence());
     }
 
@@ -71,6 +73,7 @@ impl Witness {
         let failed_after = failed.map(|test| (test.clone(), self.failure(test).since_stall));
         Timeline {
             duration: self.duration,
+            work: self.work,
             silence: self.silence,
             failed_after: failed_after.collect(),
         }
