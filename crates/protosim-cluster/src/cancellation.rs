@@ -8,6 +8,8 @@ use protosim_engine::engine::Span;
 use protosim_engine::run::{Cancellation, Runs};
 use protosim_linux::{Cancel, coarse_time};
 
+use crate::suspicion::Watchlist;
+
 /// The real time at which the work that has a limit began. `None` while there is no such work.
 pub(crate) type Timer = Rc<Cell<Option<Duration>>>;
 
@@ -17,6 +19,8 @@ pub(crate) struct TaskCancellation {
     task: Cell<Runs>,
     limit: RefCell<Option<(Timer, Span)>>,
     has_struck: Cell<bool>,
+    /// Set if the task is a run of a search.
+    watchlist: RefCell<Option<Rc<Watchlist>>>,
 }
 
 impl TaskCancellation {
@@ -26,12 +30,32 @@ impl TaskCancellation {
             task: Cell::new(Runs::All),
             limit: RefCell::new(None),
             has_struck: Cell::new(false),
+            watchlist: RefCell::new(None),
         }
     }
 
     pub(crate) fn begin(&self, task: Runs) {
         self.task.set(task);
         self.has_struck.set(false);
+        self.watchlist.take();
+    }
+
+    /// Spares the present task for as long as this watchlist finds it suspicious, if time allows.
+    pub(crate) fn watch(&self, watchlist: Watchlist) {
+        self.watchlist.replace(Some(Rc::new(watchlist)));
+    }
+
+    pub(crate) fn watchlist(&self) -> Option<Rc<Watchlist>> {
+        self.watchlist.borrow().clone()
+    }
+
+    /// Ends the watch, and returns its watchlist.
+    pub(crate) fn take_watchlist(&self) -> Option<Rc<Watchlist>> {
+        self.watchlist.take()
+    }
+
+    fn is_suspicious(&self) -> bool {
+        self.watchlist.borrow().as_ref().is_some_and(|watchlist| watchlist.is_suspicious())
     }
 
     /// Also ends the task when a timer shows this much, until another call lifts the limit.
@@ -46,7 +70,11 @@ impl TaskCancellation {
 
     /// Whether all tasks of its kind must end.
     pub(crate) fn is_shared(&self) -> bool {
-        self.shared.covers(self.task.get())
+        let task = self.task.get();
+        self.shared.covers(task)
+            || task == Runs::Search
+                && self.shared.covers(Runs::Unsuspected)
+                && !self.is_suspicious()
     }
 
     /// Whether any part of the task has been told to end. Nothing that it has found counts then: a
@@ -58,8 +86,12 @@ impl TaskCancellation {
 
 impl Cancel for TaskCancellation {
     fn is_cancelled(&self) -> bool {
-        if self.is_shared() || self.is_late() {
+        if !self.has_struck() && (self.is_shared() || self.is_late() && !self.is_suspicious()) {
             self.has_struck.set(true);
+            // Later signs could be effects of the cancellation itself.
+            if let Some(suspicion) = self.take_watchlist().and_then(|watched| watched.suspicion()) {
+                self.shared.add_suspicion(suspicion);
+            }
         }
         self.has_struck()
     }

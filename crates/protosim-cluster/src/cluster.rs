@@ -27,6 +27,7 @@ use crate::round_trips::RoundTrip;
 use crate::scenario::{self, Scenario, Settings};
 use crate::search::Searches;
 use crate::suite::{Inventory, TakeInventory};
+use crate::suspicion::Experience;
 use crate::tap::Tap;
 use crate::workload::Workload;
 
@@ -106,6 +107,8 @@ pub(crate) struct Learned {
     pub(crate) slowest_reported: Duration,
     /// What auditors have found, by the seed and the trace hash of the run, and by their property.
     pub(crate) audits: BTreeMap<(u64, u128, HealthProperty), Vec<Finding>>,
+    /// Decides which warning signs of a run are suspicious.
+    pub(crate) experience: Experience,
     pub(crate) test_surveys: BTreeMap<String, Arc<Survey>>,
     /// The debugging tools for the next run.
     pub(crate) tap: Option<Box<dyn Tap>>,

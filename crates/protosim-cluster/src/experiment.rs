@@ -11,6 +11,7 @@ use std::fmt::Debug;
 
 use dyn_clone::DynClone;
 use protosim_engine::engine::NodeIndex;
+use protosim_engine::run::Finding;
 use protosim_engine::sut::SeedPlan;
 use serde_json::Value;
 
@@ -44,7 +45,13 @@ pub trait Lab {
     fn plan(&self) -> Vec<Value>;
 
     /// Carries out the experiment of a scenario. If it `may_reuse` work, an earlier result will do.
-    fn stage(&mut self, scenario: &Scenario, may_reuse: bool) -> (Snapshot, Script);
+    /// `on_finding` learns of each violation at once, because the experiment may be cancelled.
+    fn stage(
+        &mut self,
+        scenario: &Scenario,
+        may_reuse: bool,
+        on_finding: &dyn Fn(&Finding),
+    ) -> (Snapshot, Script);
 }
 
 /// What acts in a run from a snapshot.

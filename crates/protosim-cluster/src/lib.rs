@@ -107,6 +107,7 @@ pub mod search;
 mod seeds;
 mod simulation;
 pub mod suite;
+mod suspicion;
 mod syscall_log;
 mod system;
 pub mod tap;
@@ -119,3 +120,4 @@ pub use simulation::{
     Branch, Monitor, Roles, Run, Screen, Simulation, SimulationError, Wait, World, not_ready,
     unfinished_clients,
 };
+pub use suspicion::WarningSign;

@@ -15,7 +15,7 @@ use std::thread;
 use protosim_diagnostic::Diagnostic;
 use protosim_engine::engine::Span;
 use protosim_engine::format::wall;
-use protosim_engine::run::{Controls, Outcome, Purpose, Runs, Verdict, Watch};
+use protosim_engine::run::{Controls, Finding, Outcome, Purpose, Runs, Verdict, Watch};
 use protosim_engine::sut::{self, Cluster as _};
 use protosim_harness::report::event_at::SharedText;
 use protosim_harness::search::clock::Stopwatch;
@@ -35,6 +35,7 @@ use crate::scenario::{Programs, Scenario, Section, Settings};
 use crate::search::Study;
 use crate::simulation::{self, Booted, Checkpoints, Observers, Simulation};
 use crate::suite::TestProfile;
+use crate::suspicion::{WarningSign, Watchlist};
 use crate::syscall_log::SyscallLog;
 use crate::tap::Tap;
 
@@ -164,10 +165,20 @@ impl Worker {
         lock(&cluster.learned).add_spin_loops(listed);
         self.cancellation.begin(Runs::of(controls));
         let purpose = controls.purpose;
+        let is_search = purpose == Purpose::Search && !controls.is_trial;
+        // An inventory stops its costly tests on purpose, and reports the failures of the others.
+        if is_search && scenario.cluster.inventory.is_none() {
+            self.cancellation.watch(Watchlist::new(cluster, scenario.reported_seed()));
+        }
         let attempt = |worker: &mut Self, booted, observers: &mut Observers| {
             worker.run_once(cluster, booted, scenario, controls, observers)
         };
         let mut outcome = self.retry(cluster, &scenario.cluster, purpose, &mut observers, attempt);
+        if let Some(watchlist) = self.cancellation.take_watchlist()
+            && outcome.verdict == Verdict::Pass
+        {
+            watchlist.acquit();
+        }
         if self.cancellation.has_struck() {
             let details = outcome.programs.take();
             withdraw_verdict(&mut outcome, Verdict::unfinished());
@@ -177,6 +188,9 @@ impl Worker {
         } else if !outcome.is_cut_short && has_lasting_spin_loops(cluster, scenario) {
             // A computation that was mistaken for a spin loop would hardly have got this far.
             cluster.save_new_spin_loops();
+        }
+        if is_search {
+            lock(&cluster.learned).experience.add_failures(&outcome);
         }
         if controls.needs_new_listener && observers.tap.is_some() {
             lock(&cluster.learned).tap = observers.tap;
@@ -193,6 +207,9 @@ impl Worker {
         controls: &mut Controls,
         observers: &mut Observers,
     ) -> Option<Outcome> {
+        if let Some(watchlist) = self.cancellation.watchlist() {
+            watchlist.restart();
+        }
         let tap = observers.tap.as_deref();
         let (booted, script) = self.stage(cluster, booted, scenario, controls, tap);
         if self.new_spin_loop().is_some() {
@@ -204,6 +221,7 @@ impl Worker {
         let is_retried = observers.watch.is_repeatable() && observers.tap.is_none();
         let lent = std::mem::take(observers);
         let mut run = Simulation::start(cluster, &self.host, booted, scenario, controls, lent);
+        run.report_warning_signs_to(self.cancellation.watchlist());
         if is_retried {
             run.end_at_new_spin_loop();
         }
@@ -268,7 +286,13 @@ impl Worker {
             self.calm_run(cluster, booted, &scenario.cluster);
         }
         let (_, lab) = self.lab.as_mut().expect("scenarios are validated");
-        let (snapshot, script) = lab.stage(scenario, controls.may_reuse);
+        let watchlist = self.cancellation.watchlist();
+        let on_finding = |finding: &Finding| {
+            if let Some(watchlist) = &watchlist {
+                watchlist.add(WarningSign::of(finding));
+            }
+        };
+        let (snapshot, script) = lab.stage(scenario, controls.may_reuse, &on_finding);
         (snapshot.booted, Some(script))
     }
 

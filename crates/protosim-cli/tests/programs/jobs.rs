@@ -71,6 +71,20 @@ fn each_way_to_go_wrong_is_its_own_property() {
 }
 
 #[test]
+fn missing_job_is_announced_and_named_if_the_sweep_ends_first() {
+    let project = queue("suspicion", "[ $id = 7700002 ] || echo $id >>done", "");
+    // This server keeps the run from ever reaching the end of `within`.
+    project.edit_config("sleep 100000", "while sleep 1; do :; done");
+    project.edit_config("'1m'", "'1h'");
+    let sweep = "sweep --seeds 0..1 --profile calm --jobs 1 --out target/out";
+    let announcement = "grep -q 'seed 0 is still waiting for job 7700002' target/log";
+    project
+        .run_and_meanwhile(sweep, announcement, "kill -INT $pid")
+        .has(exit::INTERRUPTED, &["unresolved     seed 0 was still waiting for job 7700002, for"]);
+    project.run("merge target/out").has(exit::UNKNOWN, &[": seed 0 was still waiting for job"]);
+}
+
+#[test]
 fn job_that_outlasts_the_new_job_that_woke_it_is_late_and_not_lost() {
     let project = queue("slow", ":", "");
     project.write("done", "test -e woken && cat queue; grep ^779 queue && : >woken; :");

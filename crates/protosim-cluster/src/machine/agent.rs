@@ -19,6 +19,7 @@ use protosim_kernel::{Job, Packet, Stream};
 use super::event::Event;
 use super::supervisor::{Exited, Supervisor};
 use crate::history::Operation;
+use crate::suspicion::WarningSign;
 
 /// A client, or whatever else a workload needs beside the programs of a machine.
 ///
@@ -112,6 +113,8 @@ pub struct Machine {
     pub cause: u64,
     /// The packets that the agent sends.
     pub outbox: Vec<Packet>,
+    /// What its agents have noticed in this step. Unlike an event, it does not enter the trace.
+    pub warning_signs: Vec<WarningSign>,
     /// The statistics of its agents.
     pub counters: Counters,
 }

@@ -30,6 +30,7 @@ use crate::machine::{Event, Message, Node, NodeCommand, RunContext, is_assertion
 use crate::observer::{Alert, PacketStage, RunEvent, Transit};
 use crate::oracle::{Facts, Memory, Servers};
 use crate::scenario::Programs;
+use crate::suspicion::WarningSign;
 
 /// The machines and the network of a run, with a [`Monitor`] as their observer.
 pub type World = run::Watched<Programs>;
@@ -224,6 +225,11 @@ impl Monitor {
         self.run_context.faults_end(id);
     }
 
+    /// Notes something that may turn out to be a failure, in case the run is cancelled.
+    pub fn warn(&self, sign: WarningSign) {
+        self.run_context.warn(sign);
+    }
+
     /// Counts a coverage mark.
     pub fn mark(&mut self, name: &'static str) {
         *self.notes.marks.entry(name).or_default() += 1;
@@ -243,7 +249,7 @@ impl Monitor {
         let servers = Servers { facts: &facts, now };
         for (oracle, memory) in self.cluster.oracles.iter().zip(&mut self.memories) {
             if let Some(finding) = oracle.watch(memory, servers) {
-                self.record.report(finding);
+                self.record.report(finding, &self.run_context);
             }
         }
         for (name, mark) in &self.cluster.marks {
@@ -305,7 +311,7 @@ impl Monitor {
     fn notify(&mut self, now: Time, event: &RunEvent<'_>) {
         for alert in self.record.observers.notify(now, event) {
             match alert {
-                Alert::Violation(finding) => self.record.report(*finding),
+                Alert::Violation(finding) => self.record.report(*finding, &self.run_context),
                 Alert::Throttled(what) => self.mark(intern(&format!("{NOT_SIMULATED}{what}"))),
             }
         }
@@ -331,7 +337,9 @@ impl Monitor {
 }
 
 impl Record {
-    fn report(&mut self, finding: Finding) {
+    fn report(&mut self, finding: Finding, run_context: &RunContext) {
+        // The search may end while forks of the run explain the finding.
+        run_context.warn(WarningSign::of(&finding));
         if self.findings.iter().all(|earlier| earlier.signature() != finding.signature()) {
             self.findings.push(finding);
         }
@@ -340,7 +348,7 @@ impl Record {
 
 impl run::Monitor<Programs> for Monitor {
     fn report(&mut self, finding: Finding) {
-        self.record.report(finding);
+        self.record.report(finding, &self.run_context);
     }
 
     fn next_operation(&self, client: u8) -> u32 {
@@ -469,7 +477,7 @@ impl engine::Observer<Node> for Monitor {
             }
             Event::Violated(violation) => {
                 self.notes.core = self.notes.core.take().or_else(|| self.run_context.core.take());
-                self.record.report(violation.clone().at(now));
+                self.record.report(violation.clone().at(now), &self.run_context);
             }
             Event::Shown(_, facts) => self.update_facts(now, node, facts),
             Event::Aborted(reason) => {
@@ -515,6 +523,9 @@ impl engine::Observer<Node> for Monitor {
         let elapsed = self.profile.sample(nodes.latest(node));
         if let Some(seed) = self.seed {
             self.profile.report_if_slow(&self.cluster, seed, now, elapsed);
+        }
+        if let Some(watchlist) = &*self.run_context.watchlist.borrow() {
+            watchlist.advance(now);
         }
         let is_doomed = self.is_retried && self.run_context.has_new_spin_loop();
         if is_doomed || self.run_context.host.is_cancelled() {

@@ -236,6 +236,8 @@ impl Phases {
         let late = boot::start_machines(run.world, config, Goal::Running);
         let when = format!("{} after the faults have stopped", config.recovery_timeout());
         let missing = late.first().map(|node| boot::not_ready(run.world, *node, &when));
+        let name = late.first().map(|node| config.name(node.number()));
+        wait.warn(run, "recovery", name.map(|name| format!("{name} to become ready")));
         self.due = wait.poll(run, missing).map_err(|finding| fail(run, *finding))?;
         self.phase = match self.due {
             Some(_) => Phase::Recover(wait),
@@ -284,6 +286,14 @@ impl Phases {
         }
 
         let missing = unfinished_clients(run);
+        // A client with a pace of its own, such as a test suite, may simply have more to do.
+        if !config.load.is_self_paced {
+            wait.warn(
+                run,
+                "clients",
+                missing.is_some().then(|| "its clients to finish".to_owned()),
+            );
+        }
         self.due = wait.poll(run, missing).map_err(|finding| fail(run, *finding))?;
         if self.due.is_some() {
             self.phase = Phase::Drain(wait);
@@ -311,8 +321,10 @@ impl Phases {
             |node: &NodeIndex| run.world.view().latest(*node).supervisor().is_in_final_check();
         let when =
             format!("{} after the faults and the workload have ended", health_timeout(config));
-        let missing =
-            run.world.nodes().find(is_late).map(|node| boot::not_ready(run.world, node, &when));
+        let late = run.world.nodes().find(is_late);
+        let missing = late.map(|node| boot::not_ready(run.world, node, &when));
+        let name = late.map(|node| config.name(node.number()));
+        wait.warn(run, "health", name.map(|name| format!("{name} to become healthy")));
         self.due = wait.poll(run, missing).map_err(|finding| fail(run, *finding))?;
         if self.due.is_some() {
             self.phase = Phase::CheckHealth(wait);

@@ -32,6 +32,7 @@ use crate::history::Operation;
 use crate::machine::{Blueprint, ClientSettings, Execution, Node, RunContext};
 use crate::round_trips::awaited_by;
 use crate::scenario::{self, Programs, Scenario, Section};
+use crate::suspicion::Watchlist;
 use crate::tap::Tap;
 
 /// A run with more events has no verdict.
@@ -208,6 +209,10 @@ impl Simulation {
     /// Lets the run and its forks end at a new spin loop, for a caller that then starts again.
     pub(crate) fn end_at_new_spin_loop(&mut self) {
         self.world.monitor_mut().is_retried = true;
+    }
+
+    pub(crate) fn report_warning_signs_to(&self, watchlist: Option<Rc<Watchlist>>) {
+        self.world.monitor().run_context.watchlist.replace(watchlist);
     }
 
     /// The simulated time since the end of the boot.
@@ -387,6 +392,7 @@ pub(super) fn fork_world(
 ) -> Watched<Programs> {
     let monitor = world.monitor();
     let run_context = Rc::new((*monitor.run_context).clone());
+    run_context.watchlist.take();
     let notes = monitor.notes.clone();
     let record = monitor.record.clone();
     let meter = monitor.meter.fork();

@@ -5,6 +5,7 @@ use protosim_engine::run::{Description, Finding, FindingKind, Part};
 
 use super::monitor::Run;
 use crate::property_names::REQUESTS_ANSWERED;
+use crate::suspicion::WarningSign;
 use crate::workload::Due;
 
 /// The first and the longest pause between two polls, in percent of the cluster's timeout.
@@ -14,6 +15,7 @@ const MAX_INTERVAL_PERCENT: u64 = 20;
 /// Polls a condition with exponential backoff, until a deadline.
 #[derive(Clone, Copy, Debug)]
 pub struct Wait {
+    began: Time,
     deadline: Time,
     interval: Span,
     max_interval: Span,
@@ -24,6 +26,7 @@ impl Wait {
     pub fn until(run: &Run<'_>, deadline: Time) -> Self {
         let timeout = run.world.monitor().cluster.config.timeout;
         Self {
+            began: run.world.now(),
             deadline,
             interval: timeout.percent(FIRST_INTERVAL_PERCENT),
             max_interval: timeout.percent(MAX_INTERVAL_PERCENT),
@@ -34,6 +37,14 @@ impl Wait {
     pub fn at_most(run: &Run<'_>, limit: Span) -> Self {
         let limit = run.world.monitor().run_context.wait_max.map_or(limit, |most| limit.min(most));
         Self::until(run, run.world.now().plus(limit))
+    }
+
+    /// Tells the search `what` this wait still lacks, if anything, in case the run is cancelled.
+    pub(super) fn warn(&self, run: &Run<'_>, kind: &'static str, what: Option<String>) {
+        run.world.monitor().warn(match what {
+            Some(what) => WarningSign::Waiting { kind, what, since: self.began },
+            None => WarningSign::WaitEnded(kind),
+        });
     }
 
     /// Takes the result of a poll: what is still `missing`, if anything. Returns the time of the

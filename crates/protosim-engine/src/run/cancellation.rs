@@ -1,11 +1,26 @@
 //! Ends runs from another thread, when a time limit expires or the user presses Ctrl-C.
 //!
-//! Only a system with costly runs needs to look at this. Its cancelled runs have no verdict.
+//! Only a system with costly runs needs to look at this. Its cancelled runs have no verdict, so a
+//! run that already looks wrong leaves a [`Suspicion`] behind.
 
-use std::sync::Arc;
+#![expect(clippy::disallowed_types, reason = "the threads of a search share its suspicions")]
+
 use std::sync::atomic::{AtomicU32, Ordering};
+use std::sync::{Arc, Mutex, PoisonError};
+
+use schemars::JsonSchema;
+use serde::{Deserialize, Serialize};
 
 use super::{Controls, Purpose};
+
+/// What looked wrong in a run that was cancelled before its verdict.
+#[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize, JsonSchema)]
+pub struct Suspicion {
+    /// The seed of the run.
+    pub seed: u64,
+    /// A sentence about the run, such as `seed 1 was still waiting for job 7700003, for 74 s`.
+    pub text: String,
+}
 
 /// The runs that are cancelled together.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -13,6 +28,8 @@ pub enum Runs {
     /// Seeds, with their surveys and repetitions. A survey is not made again, so a seed that had not
     /// ended by then must never be drawn afterwards.
     Search,
+    /// The part of [`Self::Search`] in which nothing looks wrong so far.
+    Unsuspected,
     /// The [trials](Controls::is_trial) that shrink and explain a failure.
     Trials,
     /// All of them, including the first boot and the runs that write a report.
@@ -42,7 +59,8 @@ impl Runs {
 #[derive(Clone, Debug, Default)]
 pub struct Cancellation {
     /// The number of guards for each variant of [`Runs`].
-    guards: Arc<[AtomicU32; 3]>,
+    guards: Arc<[AtomicU32; 4]>,
+    suspicions: Arc<Mutex<Vec<Suspicion>>>,
 }
 
 impl Cancellation {
@@ -56,7 +74,22 @@ impl Cancellation {
     #[must_use]
     pub fn covers(&self, runs: Runs) -> bool {
         let has_guard = |runs: Runs| self.guards[runs as usize].load(Ordering::SeqCst) > 0;
-        has_guard(runs) || has_guard(Runs::All)
+        has_guard(runs)
+            || has_guard(Runs::All)
+            || runs == Runs::Unsuspected && has_guard(Runs::Search)
+    }
+
+    /// Notes that a cancelled run has left this suspicion unresolved.
+    pub fn add_suspicion(&self, suspicion: Suspicion) {
+        self.suspicions.lock().unwrap_or_else(PoisonError::into_inner).push(suspicion);
+    }
+
+    /// The unresolved suspicions so far, by their seeds.
+    #[must_use]
+    pub fn suspicions(&self) -> Vec<Suspicion> {
+        let mut all = self.suspicions.lock().unwrap_or_else(PoisonError::into_inner).clone();
+        all.sort();
+        all
     }
 }
 

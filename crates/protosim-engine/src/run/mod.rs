@@ -40,7 +40,7 @@ mod symptoms;
 mod watch;
 pub mod watchdog;
 
-pub use cancellation::{CancelGuard, Cancellation, Runs};
+pub use cancellation::{CancelGuard, Cancellation, Runs, Suspicion};
 pub use controls::Controls;
 pub use costs::{Cost, Costs, Purpose};
 pub use coverage::{Coverage, ERROR, NOT_SIMULATED};

@@ -148,6 +148,7 @@ impl Conclusion<'_> {
         context.cpu_ns = (cpu_ns > 0).then_some(cpu_ns);
         for shard in &results.shards {
             context.costs.merge(&shard.costs);
+            context.suspicions.extend_from_slice(&shard.suspicions);
         }
         context.regressions = results.regressions();
         context.host_change = system.host_changes().stop_reason();

@@ -180,7 +180,7 @@ impl<'a> OtherProcess<'a> {
     /// Ctrl-C reaches the other process too, and perhaps earlier.
     fn is_cancelled(&self) -> bool {
         is_interrupted()
-            || self.system.has_costly_runs() && self.system.cancellation.covers(Runs::Search)
+            || self.system.has_costly_runs() && self.system.cancellation.covers(Runs::Unsuspected)
     }
 
     fn repeat(&self, options: &[&str]) -> Repetition {

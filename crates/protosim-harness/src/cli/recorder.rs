@@ -9,6 +9,7 @@ use std::collections::BTreeSet;
 use std::ops::Range;
 use std::path::{Path, PathBuf};
 use std::slice;
+use std::sync::OnceLock;
 use std::sync::atomic::{AtomicU64, Ordering};
 
 use protosim_engine::engine::{Seed, Span};
@@ -43,6 +44,9 @@ use crate::search::thread_meter::ThreadMeter;
 
 /// How often to write the results. A killed sweep loses no more than this.
 const SAVE_INTERVAL: Span = Span::from_secs(2);
+
+/// A run that looks wrong may outlast its search by one part in this many of the search's time.
+const OVERTIME_SHARE: u64 = 4;
 
 /// Measures the time that counts towards `--duration`. That includes the regressions, but neither
 /// the boot nor a report.
@@ -91,9 +95,18 @@ pub struct Setup<'a> {
 }
 
 impl Setup<'_> {
-    /// Does `work`, whose runs end with the duration of the search.
+    /// Does `work`, whose runs end with the duration of the search. A run in which something looks
+    /// wrong gets some overtime to reach its verdict.
     pub fn in_time<T>(&self, work: impl FnOnce() -> T) -> T {
-        deadline::enforce(&self.system.cancellation, Runs::Search, self.plan.is_over, work)
+        let Self { system, plan, clock, .. } = *self;
+        let overtime_ends = OnceLock::new();
+        let is_overtime_over = || {
+            let now = clock.ns();
+            (plan.is_over)() && now >= *overtime_ends.get_or_init(|| now + now / OVERTIME_SHARE)
+        };
+        deadline::enforce(&system.cancellation, Runs::Search, &is_overtime_over, || {
+            deadline::enforce(&system.cancellation, Runs::Unsuspected, plan.is_over, work)
+        })
     }
 
     /// Identifies the build, unless the first seed of this process will.
@@ -336,6 +349,10 @@ impl<'a, E: Extension> Recorder<'a, E> {
             print_diagnostic(&format!(
                 "note: {sentence} during the sweep. All runs saw the earlier state"
             ));
+        }
+        // The last failure that the user has asked for cancels the other runs on purpose.
+        if self.failures_left > 0 {
+            self.shards.current.suspicions = system.cancellation.suspicions();
         }
         self.save();
         let is_stuck = self.context.unfinished.is_some_and(|(_, ns)| self.looks_stuck(ns));

@@ -40,6 +40,10 @@ impl Shards {
             );
         }
 
+        for other in &mut earlier {
+            // The cancelled seeds come next, and resolve these.
+            other.suspicions.clear();
+        }
         let next = earlier.iter().map(|other| other.done().end).max().unwrap_or(shard.seeds.start);
         let can_continue = |other: &Shard| other.build == shard.build && other.done().end == next;
         match earlier.iter().position(can_continue) {

@@ -10,7 +10,8 @@ use protosim_engine::engine::{Seed, Time};
 use protosim_engine::faults::Fault;
 use protosim_engine::format::{count, counted, seconds, signature, time, wall};
 use protosim_engine::run::{
-    Costs, ERROR, FaultCounts, Finding, FindingKind, NOT_SIMULATED, Outcome, Purpose, Verdict,
+    Costs, ERROR, FaultCounts, Finding, FindingKind, NOT_SIMULATED, Outcome, Purpose, Suspicion,
+    Verdict,
 };
 use protosim_engine::system::System;
 
@@ -334,6 +335,8 @@ pub struct SweepContext {
     pub nondeterministic: Option<Seed>,
     /// The first seed that a time limit or Ctrl-C has ended, and its wall time in nanoseconds.
     pub unfinished: Option<(Seed, u64)>,
+    /// What looked wrong in the runs that were cancelled.
+    pub suspicions: Vec<Suspicion>,
     /// Whether the time ran out before the regressions and a seed with faults had ended.
     pub is_too_short: bool,
     /// Whether no run was compared with one in another process.
@@ -415,6 +418,7 @@ impl SweepContext {
             || self.is_vacuous(summary)
             || self.is_too_short
             || self.has_stuck_seed(summary)
+            || !self.suspicions.is_empty()
     }
 
     fn has_stuck_seed(&self, summary: &Summary) -> bool {
@@ -522,6 +526,12 @@ fn omissions(summary: &Summary, context: &SweepContext) -> Vec<Row> {
     if let Some((seed, ns)) = context.unfinished {
         line("unfinished", format!("seed {} was stopped after {}", seed.number(), wall(ns)));
     }
+    for suspicion in &context.suspicions {
+        line("unresolved", suspicion.text.clone());
+    }
+    if let Some(Suspicion { seed, .. }) = context.suspicions.first() {
+        line("", format!("for a verdict, use `run --seed {seed}`, or a longer `--duration`"));
+    }
     if context.lacks_cross_check && summary.passed > 0 {
         let is_later = context.additions.searched.is_some() || summary.effects.experiments.runs > 0;
         let need = if is_later { "a longer search" } else { "16 seeds" };
@@ -556,6 +566,9 @@ fn headline(summary: &Summary, context: &SweepContext, palette: Palette) -> Stri
     };
     let but = match verdict {
         SweepVerdict::Unknown if context.host_change.is_some() => ": the host changed",
+        SweepVerdict::Unknown if !context.suspicions.is_empty() => {
+            &format!(": {}", context.suspicions[0].text)
+        }
         SweepVerdict::Unknown if context.is_too_short => ": it needs a longer --duration",
         SweepVerdict::Unknown if context.has_stuck_seed(summary) => {
             ": the unfinished seed may hang"
@@ -758,5 +771,17 @@ mod tests {
         assert_eq!(exit_code(50, 100), 0);
         assert_eq!(exit_code(500, 100_000), 0);
         assert_eq!(exit_code(500, 600), Verdict::UNKNOWN);
+    }
+
+    #[test]
+    fn unresolved_suspicion_spoils_a_pass() {
+        let summary = Summary { seeds: 9, passed: 9, ..Summary::default() };
+        let suspicions = vec![Suspicion { seed: 9, text: "seed 9 was still waiting".to_owned() }];
+        let context = SweepContext { suspicions, ..SweepContext::default() };
+        assert_eq!(context.exit_code(&summary), Verdict::UNKNOWN);
+        let headline = headline(&summary, &context, Palette::Plain);
+        assert!(
+            headline.starts_with("UNKNOWN") && headline.ends_with(": seed 9 was still waiting")
+        );
     }
 }

@@ -9,7 +9,7 @@ use std::ops::Range;
 use std::path::{Path, PathBuf};
 
 use protosim_engine::engine::Seed;
-use protosim_engine::run::{Costs, Outcome, Purpose};
+use protosim_engine::run::{Costs, Outcome, Purpose, Suspicion};
 use protosim_engine::scenario::Overrides;
 use protosim_engine::system::System;
 use serde::{Deserialize, Serialize};
@@ -58,6 +58,9 @@ pub struct Shard {
     pub regressions: Option<Regressions>,
     /// The summary of the first seeds, without a gap.
     pub summary: Summary,
+    /// What looked wrong in the runs that the end of the search has cancelled.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub suspicions: Vec<Suspicion>,
     /// What the command has counted besides the summary, in a format of its own.
     #[serde(default, skip_serializing_if = "Value::is_null")]
     pub extension: Value,
@@ -303,6 +306,7 @@ mod tests {
             costs: Costs::default(),
             regressions: (start == 0).then(Regressions::default),
             summary,
+            suspicions: Vec::new(),
             extension: Value::Null,
         }
     }

@@ -143,6 +143,7 @@ impl Interruptions<'_, '_> {
         } else if let Some((reference, mut difference)) = self.damage(&trial)? {
             report::sort_rows(&mut difference, trial.call(0));
             let finding = report::interruption(&trial, reference, &difference);
+            (self.bench.on_finding)(&finding);
             self.conclusion.report(finding, &trial.steps);
         }
         Ok(())

@@ -12,7 +12,7 @@ use protosim_cluster::config::Config;
 use protosim_cluster::experiment::{Lab, Script, Snapshot};
 use protosim_cluster::scenario::Scenario;
 use protosim_engine::engine::{NodeIndex, NodeSet, Time};
-use protosim_engine::run::RouteProgress;
+use protosim_engine::run::{Finding, RouteProgress};
 use protosim_traffic::state::{Database, State};
 use serde::Deserialize as _;
 use serde_json::{Value, json};
@@ -141,8 +141,13 @@ impl Lab for RequestLab {
         self.plan.cases.iter().map(|case| json!(case)).collect()
     }
 
-    fn stage(&mut self, scenario: &Scenario, may_reuse: bool) -> (Snapshot, Script) {
-        match self.carry_out(scenario, may_reuse) {
+    fn stage(
+        &mut self,
+        scenario: &Scenario,
+        may_reuse: bool,
+        on_finding: &dyn Fn(&Finding),
+    ) -> (Snapshot, Script) {
+        match self.carry_out(scenario, may_reuse, on_finding) {
             Ok(staged) => staged,
             Err(mut conclusion) => {
                 conclusion.unattached_plugins.extend(self.recording.unattached_plugins.clone());
@@ -171,7 +176,12 @@ impl RequestLab {
         index.ok_or_else(|| Conclusion::unknown(format!("the suite does not send `{name}`")).into())
     }
 
-    fn carry_out(&mut self, scenario: &Scenario, may_reuse: bool) -> Result<(Snapshot, Script)> {
+    fn carry_out(
+        &mut self,
+        scenario: &Scenario,
+        may_reuse: bool,
+        on_finding: &dyn Fn(&Finding),
+    ) -> Result<(Snapshot, Script)> {
         if let Some(reason) = self.obstacle() {
             return Err(Conclusion::unknown(reason).into());
         }
@@ -201,6 +211,7 @@ impl RequestLab {
             snapshot: &mut snapshot,
             before,
             targets: &targets,
+            on_finding,
             comparer: Comparer::new(before, requests.collect(), self.recording.unix_time),
         };
         bench.comparer.noisy_tables.clone_from(&self.bookkeeping.routine_tables);

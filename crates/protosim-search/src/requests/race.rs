@@ -264,6 +264,7 @@ impl Race<'_, '_> {
             self.conclusion.count("schedules", "overlapped");
         }
         if let Some(finding) = finding {
+            (self.bench.on_finding)(&finding);
             self.conclusion.report(finding, &trial.steps);
         }
         Ok(())

@@ -5,6 +5,7 @@ use protosim_cluster::config::Config;
 use protosim_cluster::experiment::{Script, Snapshot};
 use protosim_cluster::scenario::Scenario;
 use protosim_engine::engine::{NodeIndex, Span, Time};
+use protosim_engine::run::Finding;
 use protosim_kernel::Exit;
 use protosim_traffic::state::{Database, State, Table};
 use serde_json::{Value, json};
@@ -110,6 +111,8 @@ pub(crate) struct Bench<'a> {
     /// The data in that snapshot.
     pub(crate) before: &'a State,
     pub(crate) targets: &'a [Target],
+    /// Learns of each violation before the case has ended.
+    pub(crate) on_finding: &'a dyn Fn(&Finding),
     pub(crate) comparer: Comparer<'a>,
 }
 

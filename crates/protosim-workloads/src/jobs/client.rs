@@ -10,6 +10,7 @@ use std::any::Any;
 use std::collections::VecDeque;
 use std::sync::Arc;
 
+use protosim_cluster::WarningSign;
 use protosim_cluster::config::Program;
 use protosim_cluster::history::{Answer, Operation, Output};
 use protosim_cluster::machine::{
@@ -19,14 +20,14 @@ use protosim_cluster::observer::Observer;
 use protosim_cluster::property_names::REQUESTS_ANSWERED;
 use protosim_cluster::scenario::Scenario;
 use protosim_cluster::workload::{Coordinator, Workload};
-use protosim_engine::engine::{NodeIndex, Span};
+use protosim_engine::engine::{NodeIndex, Span, Time};
 use protosim_engine::run::{Description, FindingKind, Outcome, Part};
 use protosim_engine::scenario::Action;
 use protosim_kernel::{Job, Packet, Stream};
 
 use super::coordinator::WorkerTest;
 use super::id::JobId;
-use super::ledger::{self, DONE, FAILED, Ledger, OVERDUE, STATE, SUBMIT};
+use super::ledger::{self, DONE, FAILED, Ledger, OVERDUE, Problem, STATE, SUBMIT};
 use super::pacing::submission_time;
 use super::promise::{Delivery, JOB_ID, Jobs, NAME};
 use super::recorder::{JobRecorder, ProbeDone};
@@ -174,6 +175,8 @@ struct Ending {
     failing: Option<u64>,
     /// Whether the last listing has begun after the time of the stage.
     is_overdue: bool,
+    /// What it is waiting for, in words.
+    awaited: Option<String>,
 }
 
 #[derive(Clone, Copy, Debug)]
@@ -217,7 +220,9 @@ impl Agent for Client {
 
     fn on_message(&mut self, machine: &mut Machine, message: &dyn Any) {
         if let Some(Conclude { entries }) = message.downcast_ref() {
-            self.ending = Some(self.ending_at(machine.now, Ledger::of(entries)));
+            let mut ending = self.ending_at(machine.now, Ledger::of(entries));
+            ending.warn(&self.jobs, machine);
+            self.ending = Some(ending);
             self.deadline = Some(machine.now);
         }
     }
@@ -277,6 +282,7 @@ impl Client {
             began: now,
             failing: None,
             is_overdue: false,
+            awaited: None,
         }
     }
 
@@ -330,11 +336,56 @@ impl Client {
             }
             Ok(_) | Err(_) => ending.advance(&self.jobs, machine),
         };
+        ending.warn(&self.jobs, machine);
         self.deadline = pause.map(|pause| machine.now + pause.as_ns());
     }
 }
 
 impl Ending {
+    /// Tells the search what looks wrong so far, because the verdict may be minutes away.
+    fn warn(&mut self, jobs: &Jobs, machine: &mut Machine) {
+        let awaited = self.describe_wait(jobs);
+        // Any job that gets done changes the words, and so begins a new wait.
+        if awaited != self.awaited {
+            let since = Time::from_ns(machine.now);
+            machine.warning_signs.push(match awaited.clone() {
+                Some(what) => WarningSign::Waiting { kind: NAME, what, since },
+                None => WarningSign::WaitEnded(NAME),
+            });
+            self.awaited = awaited;
+        }
+        // Stopping a worker during the probes may well repeat a job.
+        let is_repeated = match self.stage {
+            Stage::Draining => {
+                jobs.delivery != Delivery::AtLeastOnce && self.ledger.has_duplicates()
+            }
+            Stage::Probing { .. } | Stage::Explaining => {
+                let problems = self.ledger.problems(jobs.delivery);
+                problems.iter().any(|(problem, _)| *problem == Problem::Duplicated)
+            }
+        };
+        if is_repeated {
+            let text = "A job was done more than once.".to_owned();
+            machine.warning_signs.push(WarningSign::Wrong { subject: NO_DUPLICATE.into(), text });
+        }
+    }
+
+    fn describe_wait(&self, jobs: &Jobs) -> Option<String> {
+        let missing =
+            if jobs.delivery == Delivery::AtMostOnce { Vec::new() } else { self.ledger.missing() };
+        match (&missing[..], self.stage) {
+            ([job], _) => Some(format!("job {job}")),
+            ([job, others @ ..], _) => Some(format!("job {job} and {} more", others.len())),
+            ([], _) if self.failing.is_some() => {
+                Some(format!("`{}` to succeed", self.queue.front()?.function()))
+            }
+            ([], Stage::Probing { round, .. }) if self.ledger.served(round).is_none() => {
+                Some(format!("new job {}", JobId::probe(round, 0)))
+            }
+            ([], Stage::Draining | Stage::Probing { .. } | Stage::Explaining) => None,
+        }
+    }
+
     /// The next command. If no other one is due, that is a listing.
     fn next(&mut self, now: u64, lists_failed: bool) -> Operation {
         if self.queue.is_empty() {

@@ -166,9 +166,13 @@ impl Ledger {
         !self.duplicated(&self.latest).is_empty()
     }
 
-    /// The number of accepted jobs that are still missing.
+    /// The accepted jobs that are still missing.
+    pub(super) fn missing(&self) -> Vec<JobId> {
+        self.open(&self.latest)
+    }
+
     pub(super) fn open_count(&self) -> u64 {
-        self.open(&self.latest).len() as u64
+        self.missing().len() as u64
     }
 
     pub(super) fn is_drained(&self) -> bool {

@@ -12,6 +12,7 @@ use std::collections::VecDeque;
 use std::sync::Arc;
 use std::time::Duration;
 
+use protosim_cluster::WarningSign;
 use protosim_cluster::machine::{Agent, Event, Exited, Machine, Purpose};
 use protosim_cluster::workload::Gate;
 use protosim_engine::engine::{Seed, Time};
@@ -78,6 +79,8 @@ pub(super) struct SuiteRunner {
     pub(super) attachments: Attachments,
     /// What a plugin for web applications has reported in this step.
     web_events: Vec<Event>,
+    /// The tests that have failed in this step.
+    newly_failed: Vec<String>,
     /// How the [`COMMAND`] of the machine reports its tests.
     reporting: Reporting,
     mode: Mode,
@@ -199,7 +202,10 @@ impl SuiteRunner {
     fn add_violations(&mut self, tests: &[Test], all: &[Test]) {
         for test in tests {
             let violation = violation(test, all, self.exposure);
-            self.violations.extend(violation.map(|event| (test.name.clone(), event)));
+            if let Some(event) = violation {
+                self.newly_failed.push(test.name.clone());
+                self.violations.push((test.name.clone(), event));
+            }
         }
     }
 
@@ -230,6 +236,11 @@ impl Agent for SuiteRunner {
     fn poll(&mut self, machine: &mut Machine) -> bool {
         for event in self.web_events.drain(..) {
             machine.emit(event);
+        }
+        // The violation waits for the other tests, and the search may end first.
+        for test in self.newly_failed.drain(..) {
+            let text = format!("The test `{test}` has failed.");
+            machine.warning_signs.push(WarningSign::Wrong { subject: test, text });
         }
         if machine.now < START_NS || self.gate.is_some() || !machine.supervisor.is_ready() {
             return false;
@@ -357,6 +368,11 @@ impl Agent for SuiteRunner {
             if let Some((test, status)) = console::progress(line.trim()) {
                 self.contacts.on_status(test, &status);
             }
+            // Collecting the results after each line would take too long.
+            if line.contains("FAIL") || line.contains("not ok") {
+                let failed = running.tests().into_iter().filter(Test::has_failed);
+                self.newly_failed.extend(failed.map(|test| test.name));
+            }
         } else if self.attachments.are_silent() {
             // If the plugin never attaches, only the output names the tests.
             running.console.read(line);
@@ -376,6 +392,9 @@ impl Agent for SuiteRunner {
         running.has_collected |= report.event == PluginEvent::Collected;
         if let Some(status) = report.status() {
             self.contacts.on_status(&report.test, &status);
+            if let TestStatus::Failed(_) = status {
+                self.newly_failed.push(running.qualify(&report.test));
+            }
             running.reported.record(&report.test, status);
         }
         if !matches!(self.mode, Mode::Plain) {

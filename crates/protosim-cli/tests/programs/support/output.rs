@@ -12,7 +12,7 @@ use super::exit;
 /// Another build of `sh` or Python makes other system calls, which changes the hashes, the times
 /// and the number of events.
 const REDACTIONS: &[(&str, &str)] = &[
-    (r"(?m)^(note: seed \d+ has taken|shrinking for \d).*\n", ""),
+    (r"(?m)^(note: seed \d+ (has taken|is still)|shrinking for \d).*\n", ""),
     (r"(?m)^note: (the run violates|this run is too slow).*\n", ""),
     (r"(?m)^booting for \d.*\n(  .*\n)*", ""),
     (r"\b([0-9a-f]{16}){1,2}\b", "[HASH]"),

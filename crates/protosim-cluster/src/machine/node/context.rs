@@ -26,6 +26,7 @@ use crate::http_faults::HttpFaults;
 use crate::machine::provision;
 use crate::round_trips::RoundTripTracker;
 use crate::scenario::Keeps;
+use crate::suspicion::{WarningSign, Watchlist};
 use crate::time_skip;
 
 /// What all nodes of one world share.
@@ -59,6 +60,8 @@ pub(crate) struct RunContext {
     pub(crate) failpoints: Vec<&'static str>,
     /// Set in the runs of an experiment.
     pub(crate) proxy: RefCell<Option<Box<dyn Proxy>>>,
+    /// Set in the runs of a search, but not in their forks.
+    pub(crate) watchlist: RefCell<Option<Rc<Watchlist>>>,
     /// The machines without power. The monitor keeps it up to date.
     pub(crate) off: Cell<NodeSet>,
     /// The machines with an outage. Each keeps its own entry up to date.
@@ -79,6 +82,12 @@ pub(crate) struct RunContext {
 }
 
 impl RunContext {
+    pub(crate) fn warn(&self, sign: WarningSign) {
+        if let Some(watchlist) = &*self.watchlist.borrow() {
+            watchlist.add(sign);
+        }
+    }
+
     /// The context of a boot: all machines take part, and nothing goes wrong.
     pub(crate) fn new(host: &Rc<Host>, accounts: &Accounts, config: &Arc<Config>) -> Self {
         let sharing = (0..).map(NodeIndex::new).zip(&config.machines).filter(|(_, machine)| {
@@ -104,6 +113,7 @@ impl RunContext {
             may_reuse: false,
             failpoints: Vec::new(),
             proxy: RefCell::default(),
+            watchlist: RefCell::default(),
             off: Cell::default(),
             outages: Cell::default(),
             core: RefCell::default(),

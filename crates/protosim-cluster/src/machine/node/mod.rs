@@ -112,6 +112,7 @@ impl Node {
             uptime: 0,
             cause: 0,
             outbox: Vec::new(),
+            warning_signs: Vec::new(),
             counters: Counters::new(),
         };
         Ok(Self {
@@ -148,6 +149,7 @@ impl Node {
             kernel: self.machine.kernel.fork(),
             supervisor: self.machine.supervisor.clone(),
             outbox: self.machine.outbox.clone(),
+            warning_signs: Vec::new(),
             counters: self.machine.counters.clone(),
             ..self.machine
         };

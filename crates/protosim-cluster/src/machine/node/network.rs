@@ -61,6 +61,9 @@ impl Node {
         packets: impl IntoIterator<Item = Packet>,
         context: &mut Context<'_, Self>,
     ) {
+        for sign in self.machine.warning_signs.drain(..) {
+            self.run_context.warn(sign);
+        }
         for event in self.machine.supervisor.events.drain(..) {
             context.event(event);
         }

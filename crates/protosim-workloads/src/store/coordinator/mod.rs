@@ -17,7 +17,7 @@ use protosim_cluster::machine::{Execution, NodeCommand, output};
 use protosim_cluster::property_names::REQUESTS_ANSWERED;
 use protosim_cluster::scenario::Scenario;
 use protosim_cluster::workload::Due;
-use protosim_cluster::{Run, not_ready};
+use protosim_cluster::{Run, WarningSign, not_ready};
 use protosim_engine::engine::{Intervention, Span, Time};
 use protosim_engine::run::{Description, ERROR, Finding, FindingKind, Notice, Part, intern};
 use protosim_kernel::Exit;
@@ -545,6 +545,7 @@ impl StoreCoordinator {
             is_done = dump.is_empty();
         }
 
+        self.warn_of_dump(run, task, is_done);
         if !is_done && !self.is_overdue(now) {
             // Exponential backoff, with a last attempt at about the deadline.
             let waited = now.since(self.waiting_since);
@@ -587,6 +588,22 @@ impl StoreCoordinator {
         let pauses = now.since(stopped).as_ns().div_ceil(pause.as_ns());
         self.shift = self.shift.plus(pause.times(pauses));
         Ok(())
+    }
+
+    /// Tells the search whether a dump must be repeated although the faults have stopped.
+    fn warn_of_dump(&self, run: &Run<'_>, task: Task, is_done: bool) {
+        let Some(healed) = self.healed else { return };
+        let what = if let Task::Compare(Cause::Replica(replica), _) = task {
+            format!("{} to catch up", self.config.name(replica))
+        } else {
+            "a complete dump".to_owned()
+        };
+        let since = healed.max(self.waiting_since);
+        run.world.monitor().warn(if is_done {
+            WarningSign::WaitEnded("dump")
+        } else {
+            WarningSign::Waiting { kind: "dump", what, since }
+        });
     }
 
     /// Records the outcomes of a batch. Each distinct error becomes a coverage mark.
