@@ -20,7 +20,9 @@ use std::sync::Arc;
 use dyn_clone::DynClone;
 use protosim_diagnostic::Diagnostic;
 use protosim_engine::engine::{NodeIndex, Time};
-use protosim_engine::run::{ExperimentCounts, Finding, Outcome, PropertyResult, Symptoms};
+use protosim_engine::run::{
+    ExperimentCounts, Finding, Outcome, PropertyResult, Reservations, Symptoms,
+};
 use protosim_engine::scenario::source_location::Path;
 use protosim_engine::scenario::validate::Validation;
 use protosim_kernel::Packet;
@@ -253,6 +255,8 @@ pub struct Judgement {
     pub unattached_plugins: Vec<UnattachedPlugin>,
     /// The places that were wrong along with each finding. A sweep groups signatures by them.
     pub symptoms: Symptoms,
+    /// What it has turned off, and what it has excused.
+    pub reservations: Reservations,
     /// What its experiment has tried.
     pub experiments: ExperimentCounts,
 }

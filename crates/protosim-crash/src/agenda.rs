@@ -7,6 +7,7 @@
 use std::collections::{BTreeMap, BTreeSet, VecDeque};
 
 use protosim_harness::cli::Slice;
+use protosim_harness::report::searched::{Share, ShareUnit};
 use protosim_kernel::CrashPoint;
 use schemars::JsonSchema;
 use serde::Serialize;
@@ -229,6 +230,16 @@ impl Agenda {
             coverage.tried += usize::from(self.done.contains_key(task));
         }
         rounds.into_values().collect()
+    }
+
+    /// How many crash points have had the faults of all rounds.
+    pub(crate) fn share(&self) -> Share {
+        let mut moments = BTreeMap::new();
+        for (task, _) in self.entries.iter().filter(|(_, entry)| entry.is_own) {
+            *moments.entry(task.moment).or_insert(true) &= self.done.contains_key(task);
+        }
+        let reached = moments.values().filter(|is_complete| **is_complete).count() as u64;
+        Share { unit: ShareUnit::CrashPoints, reached, total: moments.len() as u64 }
     }
 
     /// The rest of the first pass, or else of all passes. A task costs as much as the finished ones

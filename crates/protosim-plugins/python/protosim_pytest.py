@@ -83,6 +83,8 @@ def pytest_load_initial_conftests(early_config, args):
 def pytest_cmdline_main(config):
     # The workers of pytest-xdist would run all tests, and what they do could not be told apart.
     if hasattr(config.option, "numprocesses"):
+        if config.option.numprocesses:
+            reporter.greet("serialized", "pytest", pytest.__version__)
         config.option.numprocesses = 0
         config.option.dist = "no"
     if not reporter.IS_TARGETED:

@@ -9,7 +9,7 @@ use protosim_engine::engine::world::Counters;
 use protosim_engine::engine::{Seed, Span, Time};
 use protosim_engine::run::{
     Coverage, Effects, FaultCounts, Finding, FindingKind, Outcome, ProgramDetails, RequestCounts,
-    Symptoms, Verdict,
+    Reservations, Symptoms, Verdict,
 };
 use protosim_harness::report::summary::{Failure, Summary};
 
@@ -108,6 +108,7 @@ impl Run {
             search: "delays".to_owned(),
             found_by: BTreeMap::new(),
             effects: Effects::default(),
+            reservations: Reservations::default(),
             requests: RequestCounts::default(),
             extension: Arc::new(self.results),
             symptoms: Symptoms::default(),

@@ -95,7 +95,7 @@ fn stopped_sweep_does_not_blame_its_workload() {
     let has_results = "grep -Eqs 'fault_runs.: *[1-9]' target/out/results.json";
     project
         .run_and_meanwhile(LONG_SWEEP, has_results, "echo more >>input")
-        .has(exit::UNKNOWN, &["): the host changed", "/input changed on the host"])
+        .has(exit::UNKNOWN, &[": the host changed", "/input changed on the host"])
         .lacks("never contacted");
 }
 

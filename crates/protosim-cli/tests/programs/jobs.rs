@@ -47,7 +47,9 @@ fn each_way_to_go_wrong_is_its_own_property() {
     let parts = ["no-lost-jobs", "Job 7700002 was accepted", "no row for 7700002"];
     let lost = queue("lost", lose, state).run(CALM);
     assert_snapshot!("report_of_a_lost_job", lost.has(exit::SAFETY, &parts).redacted());
-    queue("may-lose", lose, "expect = 'at-most-once'").run(CALM).exits(exit::OK);
+    queue("may-lose", lose, "expect = 'at-most-once'")
+        .run(CALM)
+        .has(exit::OK, &["missed a job 1 time, as `at-most-once` allows"]);
     let given_up = format!("{lose}; [ $id != 7700002 ] || echo $id >>failed");
     queue("given-up", &given_up, "failed = 'cat failed'").run(CALM).exits(exit::OK);
 
@@ -55,7 +57,9 @@ fn each_way_to_go_wrong_is_its_own_property() {
     queue("twice", repeat, "")
         .run(CALM)
         .has(exit::SAFETY, &["no-duplicate-jobs", "Job 7700001 was done more"]);
-    queue("may-repeat", repeat, "expect = 'at-least-once'").run(CALM).exits(exit::OK);
+    queue("may-repeat", repeat, "expect = 'at-least-once'")
+        .run(CALM)
+        .has(exit::OK, &["excused    the workers repeated a job"]);
     queue("columns", "echo row $id with key $id >>done", "").run(CALM).exits(exit::OK);
 
     let both = queue("both", ":", "failed = 'cat queue'");

@@ -1,13 +1,15 @@
 //! The ways in which a run can pass without testing what its user meant it to.
 //!
 //! When the last phase ends, each text from here is added to the outcome as something that was not
-//! checked. The run still passes.
+//! checked. The run still passes. Its *reservations* name what did not vary, and what was excused.
 
 use protosim_engine::faults::Fault;
-use protosim_engine::run::Driver;
+use protosim_engine::run::{Driver, Excuse, Reservations, Unvaried};
 use protosim_linux::CodeLocation;
 
+use super::monitor::World;
 use crate::cluster::Cluster;
+use crate::config::FaultKind;
 use crate::scenario::Programs;
 
 /// Without a fault, this many equal exits of a container are no accident.
@@ -42,4 +44,38 @@ pub(super) fn of(run: &Driver<'_, Programs>, cluster: &Cluster) -> Vec<&'static 
         caveats.push("one of the scenario's stalls: no thread reached its code location");
     }
     caveats
+}
+
+/// The restarts and the runtimes of all machines.
+pub(super) fn reservations(world: &World) -> Reservations {
+    let config = &world.monitor().cluster.config;
+    let mut reservations = Reservations::default();
+    for index in world.nodes() {
+        let node = world.view().latest(index);
+        for (how, times) in &node.supervisor().excused_exits {
+            reservations.excuse(Excuse {
+                kind: "restart".to_owned(),
+                event: format!("{} exited by itself", node.supervisor().config.group),
+                detail: how.clone(),
+                times: *times,
+            });
+        }
+
+        // The search for web races holds requests, and does not rely on the order of threads.
+        let is_scheduled = config.allows_on(FaultKind::Stall, index)
+            || config.scheduled_clients().any(|client| client == index);
+        if !is_scheduled || config.load.races.as_ref().is_some_and(|races| !races.mixes_with_faults)
+        {
+            continue;
+        }
+        for runtime in node.kernel().unpreempted_runtimes() {
+            reservations.not_varied.insert(Unvaried {
+                name: format!("{runtime} threads"),
+                reason: format!(
+                    "{runtime} threads switch only at system calls, so races in memory may be missed"
+                ),
+            });
+        }
+    }
+    reservations
 }

@@ -434,6 +434,8 @@ fn prepare(
 ) {
     let section = &scenario.cluster;
     let Controls { mutation, sole_property, wait_max, .. } = *controls;
+    // Services often exit during a boot, until their dependencies are up.
+    node.machine.supervisor.excused_exits.clear();
     let kernel = &mut node.machine.kernel;
     kernel.set_strict(section.strict);
     for circumstance in &section.circumstances {

@@ -21,7 +21,7 @@ use super::monitor::Monitor;
 use super::monitor::World;
 use super::properties::{self, Extent};
 use super::run::{Observers, Simulation};
-use super::{effects, hang, held, interleaving, transcript};
+use super::{caveats, effects, hang, held, interleaving, transcript};
 use crate::config::Config;
 use crate::machine::Counters;
 use crate::property_names::SANITIZER;
@@ -100,6 +100,7 @@ impl Simulation {
                 experiments: judgement.experiments,
                 ..effects::of(monitor, &scenario, &outcome.unfired)
             },
+            reservations: judgement.reservations,
             requests: request_counts(&world, &scenario),
             extension: Arc::new(tests),
             symptoms: judgement.symptoms,
@@ -122,7 +123,7 @@ impl Simulation {
         (outcome, Observers { watch, tap })
     }
 
-    /// The combined judgement of all workloads.
+    /// The combined judgement of all workloads, with the reservations of the machines.
     fn judge_workloads(&mut self) -> Judgement {
         let mut combined = Judgement::default();
         if !self.has_booted() {
@@ -138,6 +139,7 @@ impl Simulation {
                 tests,
                 unattached_plugins,
                 symptoms,
+                reservations,
                 experiments,
             } = coordinator.judge(self);
             combined.findings.extend(findings);
@@ -148,8 +150,10 @@ impl Simulation {
             combined.tests.extend(tests);
             combined.unattached_plugins.extend(unattached_plugins);
             combined.symptoms.merge(&symptoms);
+            combined.reservations.merge(&reservations);
             combined.experiments.merge(&experiments);
         }
+        combined.reservations.merge(&caveats::reservations(&self.world));
         combined
     }
 }

@@ -25,6 +25,7 @@ impl CrashRecord {
             return;
         }
         let directory = Directory::create_below(root, out, "crash");
+        let verdict_line = self.searched.line(&self.effort(), Palette::Plain);
         for (finding, number) in self.findings.iter_mut().zip(1..) {
             // With the number first, `replay latest` takes the most severe finding.
             let name = format!("{FAILURES}/{number:02}-{}", finding.signatures[0]);
@@ -33,7 +34,8 @@ impl CrashRecord {
             fs::create_dir_all(&path).ok();
             if directory.write_record(&format!("{name}/{SCENARIO}"), &finding.scenario).is_some() {
                 finding.directory = Some(path.display().to_string());
-                directory.write(&format!("{name}/{REPORT}"), &finding.page(self.points));
+                directory
+                    .write(&format!("{name}/{REPORT}"), &finding.page(self.points, &verdict_line));
             }
         }
         directory.write_record(SUMMARY, self);
@@ -43,13 +45,14 @@ impl CrashRecord {
     /// One test stands for the search, and one for each finding.
     fn tests(&self) -> Vec<junit::Test> {
         let name = "crash points";
-        let mut tests = vec![match self.incomplete.first() {
+        let search = match self.incomplete.first() {
             Some(reason) => junit::Test::incomplete(name, reason.clone()),
             None if self.exit_code == super::INTERRUPTED => {
                 junit::Test::incomplete(name, "the search was interrupted".to_owned())
             }
             None => junit::Test::passed(name),
-        }];
+        };
+        let mut tests = vec![search.with_output(self.searched.plain_text(&self.effort()))];
         for finding in &self.findings {
             let name = format!("{} {}", name_of(&finding.class), finding.signatures[0]);
             let headline = finding.headline();
@@ -73,8 +76,8 @@ impl CrashFinding {
         Some(format!("protosim replay {}", argument(Path::new(self.directory.as_ref()?))))
     }
 
-    /// `points` is the number of all crash points.
-    fn page(&self, points: usize) -> String {
+    /// `points` is the number of all crash points, and `verdict_line` that of the whole search.
+    fn page(&self, points: usize, verdict_line: &str) -> String {
         let replay = self.replay_command().unwrap_or_default();
         let file = Path::new(self.directory.as_deref().unwrap_or_default()).join(SCENARIO);
         let keep =
@@ -86,6 +89,7 @@ impl CrashFinding {
             "headline": self.headline(),
             "command": words.collect::<Vec<_>>().join(" "),
             "points": points,
+            "verdict_line": verdict_line,
             "finding": self,
             "commands": [
                 ["replay", replay],

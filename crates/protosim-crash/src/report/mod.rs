@@ -11,6 +11,7 @@ use std::collections::BTreeMap;
 use protosim_engine::run::{FindingKind, Verdict};
 use protosim_harness::cli::interrupt;
 use protosim_harness::report::json::FORMAT;
+use protosim_harness::report::searched::{SearchVerdict, Searched};
 use protosim_harness::report::summary::Known;
 use protosim_harness::report::text::INTERRUPTED;
 use schemars::JsonSchema;
@@ -34,6 +35,8 @@ pub struct CrashRecord {
     format: u32,
     #[schemars(extend("const" = "crash"))]
     kind: &'static str,
+    /// The verdict, and what it covers.
+    searched: Searched,
     /// The exit code of `protosim`.
     pub exit_code: u8,
     /// The number of crash points, including the exit.
@@ -68,16 +71,23 @@ impl CrashRecord {
     }
 
     pub(crate) fn concluded(self, wall_ns: u64) -> Self {
-        let exit_code = if self.findings.iter().any(|finding| finding.status == Status::Fail) {
-            FindingKind::Safety.exit_code()
+        let count = |status| self.findings.iter().filter(|found| found.status == status).count();
+        let (verdict, exit_code) = if count(Status::Fail) > 0 {
+            (SearchVerdict::Fail, FindingKind::Safety.exit_code())
         } else if interrupt::is_interrupted() {
-            INTERRUPTED
+            (SearchVerdict::Interrupted, INTERRUPTED)
         } else if self.incomplete.is_empty() {
-            0
+            (SearchVerdict::of_clean_search(&self.searched.shares), 0)
         } else {
-            Verdict::UNKNOWN
+            (SearchVerdict::Unknown, Verdict::UNKNOWN)
         };
-        Self { format: FORMAT, kind: "crash", exit_code, wall_ns, ..self }
+        let searched = Searched {
+            verdict,
+            warnings: count(Status::Warning) as u64,
+            has_known_failures: count(Status::Known) > 0,
+            ..self.searched
+        };
+        Self { format: FORMAT, kind: "crash", searched, exit_code, wall_ns, ..self }
     }
 
     /// The lines that quote programs, which may print secrets.
@@ -96,6 +106,7 @@ pub(crate) fn compile(
 ) -> Result<CrashRecord, Abort> {
     let mut tester = tester.restarted(&Start::Cold(None));
     let mut record = CrashRecord {
+        searched: Searched { shares: vec![ledger.agenda.share()], ..Searched::default() },
         points: tester.cursor.exit(),
         disks: verdicts.disks(),
         slice: args.partition.map(|slice| format!("{}/{}", slice.index, slice.total)),
@@ -164,7 +175,19 @@ fn shortcoming(tester: &Tester, ledger: &Ledger) -> Option<String> {
 
 #[cfg(test)]
 mod tests {
+    use protosim_harness::report::searched::{Share, ShareUnit};
+
     use super::*;
+
+    #[test]
+    fn small_sample_is_partial() {
+        let share = Share { unit: ShareUnit::CrashPoints, reached: 9, total: 90 };
+        let searched = Searched { shares: vec![share], ..Searched::default() };
+        let record = CrashRecord { searched, ..CrashRecord::default() }.concluded(0);
+        assert_eq!(record.exit_code, 0);
+        let text = record.text();
+        assert!(text.contains("PARTIAL") && text.contains("completed 9 of 90 crash"), "{text}");
+    }
 
     #[test]
     fn incomplete_search_does_not_pass() {

@@ -2,7 +2,7 @@
 
 use protosim_engine::format::{count, counted, wall};
 use protosim_harness::report::color::{Palette, Tone};
-use protosim_harness::report::text::{INTERRUPTED, row};
+use protosim_harness::report::text::row;
 use protosim_harness::search::artefacts::REPORT;
 
 use super::CrashRecord;
@@ -17,28 +17,24 @@ const CALL_WIDTH_MAX: usize = 48;
 const PATHS_MAX: usize = 5;
 
 impl CrashRecord {
+    /// The number of trials, and their time.
+    pub(super) fn effort(&self) -> String {
+        format!(
+            "{} left {} in {}",
+            counted(self.trials.values().sum(), "fault"),
+            counted(self.disks, "distinct disk"),
+            wall(self.wall_ns),
+        )
+    }
+
     /// The report, with colors.
     #[must_use]
     pub fn text(&self) -> String {
         let findings = self.findings.iter().map(|finding| finding.text(Palette::Ansi) + "\n");
         let mut text: String = findings.collect();
         let has_failed = self.findings.iter().any(|finding| finding.status == Status::Fail);
-        let (tone, verdict) = match self.exit_code {
-            _ if has_failed => (Tone::Alarm, "FAIL"),
-            0 => (Tone::Success, "PASS"),
-            INTERRUPTED => (Tone::Warning, "INTERRUPTED"),
-            _ => (Tone::Warning, "UNKNOWN"),
-        };
-        let sample =
-            if self.forecast.is_some() || self.slice.is_some() { "a sample of the " } else { "" };
-        text += &format!(
-            "{}  {} at {sample}{} left {}, in {}\n\n",
-            Palette::Ansi.verdict(tone, verdict),
-            counted(self.trials.values().sum(), "fault"),
-            counted(self.points as u64, "crash point"),
-            counted(self.disks, "distinct disk"),
-            wall(self.wall_ns),
-        );
+        text += &self.searched.line(&self.effort(), Palette::Ansi);
+        text += "\n\n";
 
         let trials = self.trials.iter();
         let trials = trials.map(|(kind, number)| format!("{} {}", name_of(kind), count(*number)));

@@ -119,10 +119,18 @@ impl ExperimentCounts {
         self.runs == 0
     }
 
-    /// Whether requests were meant to race, and none did.
+    /// The number of routes with a race that could be judged.
     #[must_use]
-    pub const fn is_vacuous(&self) -> bool {
-        self.race_runs > 0 && self.overlapping_runs == 0
+    pub fn raced_routes(&self) -> u64 {
+        self.routes.values().filter(|progress| **progress == RouteProgress::Raced).count() as u64
+    }
+
+    /// Whether requests were meant to race, and no race could be judged.
+    #[must_use]
+    pub fn is_vacuous(&self) -> bool {
+        let races =
+            if self.routes.is_empty() { self.overlapping_runs } else { self.raced_routes() };
+        self.race_runs > 0 && races == 0
     }
 
     /// One line for each subject.
@@ -152,12 +160,21 @@ impl Effects {
         self.experiments.merge(&other.experiments);
     }
 
+    /// Each kind of fault that the test allows, and whether it has hit anything.
+    #[must_use]
+    pub fn kinds(&self) -> BTreeMap<&str, bool> {
+        let mut kinds = BTreeMap::new();
+        for (kind, runs) in self.machines.values().chain(self.connections.values()).flatten() {
+            *kinds.entry(kind.as_str()).or_default() |= *runs > 0;
+        }
+        kinds
+    }
+
     /// The requested kinds of faults that have never hit anything.
     #[must_use]
     pub fn missing_kinds(&self) -> Vec<&str> {
-        let targets = || self.machines.values().chain(self.connections.values());
-        let has_hit =
-            |kind: &str| targets().any(|hits| hits.get(kind).is_some_and(|runs| *runs > 0));
+        let kinds = self.kinds();
+        let has_hit = |kind: &str| kinds.get(kind) == Some(&true);
         self.requested_kinds.iter().map(String::as_str).filter(|kind| !has_hit(kind)).collect()
     }
 
@@ -181,7 +198,7 @@ impl Effects {
 
     /// Whether faults were asked for and none had an effect, so that a pass would prove nothing.
     #[must_use]
-    pub const fn is_vacuous(&self) -> bool {
+    pub fn is_vacuous(&self) -> bool {
         let wants_faults = self.fault_runs + self.schedule_runs > 0;
         wants_faults && self.effective_runs == 0 && !self.has_one_schedule()
             || self.experiments.is_vacuous()

@@ -14,6 +14,7 @@
 //! - `cancellation`: ends runs at a time limit.
 //! - `outcome`, `finding`, `coverage`, `programs`: the result, with its violations, the situations
 //!   that it reached, and the details of real programs. `name` interns their names.
+//! - `reservations`: what did not vary in a run, and what it has excused.
 //! - `description`: the headline and the evidence of a finding.
 
 mod cancellation;
@@ -36,6 +37,7 @@ mod outcome;
 pub mod panics;
 mod prepare;
 mod programs;
+mod reservations;
 mod symptoms;
 mod watch;
 pub mod watchdog;
@@ -64,5 +66,6 @@ pub use programs::{
     LostWrite, MachineFile, ProgramDetails, PropertyResult, PropertyStatus, RequestCounts,
     RunningProgram,
 };
+pub use reservations::{Excuse, Reservations, Unvaried};
 pub use symptoms::Symptoms;
 pub use watch::{RunObserver, Watch};

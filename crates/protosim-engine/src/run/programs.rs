@@ -25,6 +25,8 @@ pub struct ProgramDetails {
     pub found_by: BTreeMap<u64, super::Purpose>,
     /// What its faults have hit.
     pub effects: Effects,
+    /// What did not vary, and what was excused.
+    pub reservations: super::Reservations,
     /// How much of the planned load it had.
     pub requests: RequestCounts,
     /// Further results, whose type only the system and the commands built on it know.

@@ -12,10 +12,9 @@ use protosim_engine::run::Description;
 use quick_xml::Writer;
 use quick_xml::events::{BytesDecl, BytesText, Event};
 
-use crate::report::effects::vacuity;
 use crate::report::json::FindingRecord;
 use crate::report::summary::Summary;
-use crate::report::text::SweepContext;
+use crate::report::text::{SweepContext, effort};
 
 /// A test and its result.
 #[derive(Debug)]
@@ -106,11 +105,9 @@ pub(super) fn report(
         }
     }
 
-    let reason = if context.is_vacuous(summary) {
-        vacuity(&summary.effects)
-    } else {
-        "some seeds were not run, or have no verdict"
-    };
+    let searched = context.searched(summary);
+    let reason =
+        context.why_unknown(summary).unwrap_or("some seeds were not run, or have no verdict");
     let incomplete = Problem {
         element: ERROR,
         message: reason.to_owned(),
@@ -123,7 +120,7 @@ pub(super) fn report(
     tests.push(Test {
         name: "seeds".to_owned(),
         problem: context.is_incomplete(summary).then_some(incomplete),
-        output: Some(format!("{} seeds, {} passed", summary.seeds, summary.passed)),
+        output: Some(searched.plain_text(&effort(summary, context))),
     });
 
     tests.extend(findings);
@@ -177,7 +174,9 @@ fn write_test(writer: &mut Writer<Vec<u8>>, test: &Test) -> io::Result<()> {
             problem.write_text_content(BytesText::new(&printable(details)))?;
         }
         if let Some(output) = &test.output {
-            writer.create_element("system-out").write_text_content(BytesText::new(output))?;
+            writer
+                .create_element("system-out")
+                .write_text_content(BytesText::new(&printable(output)))?;
         }
         Ok(())
     })?;

@@ -21,7 +21,7 @@ use crate::report::moment::MomentRecord;
 /// may add fields.
 #[derive(JsonSchema)]
 #[schemars(untagged, rename = "record")]
-#[expect(dead_code, reason = "only its schema is used")]
+#[expect(dead_code, clippy::large_enum_variant, reason = "only its schema is used")]
 enum Record {
     Run(RunRecord),
     Sweep(SweepRecord),

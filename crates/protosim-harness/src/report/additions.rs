@@ -8,6 +8,7 @@ use std::collections::BTreeSet;
 use serde_json::{Map, Value};
 
 use super::effects::Row;
+use super::searched::Share;
 
 /// Further fields of a JSON record, by their names.
 pub type Fields = Map<String, Value>;
@@ -26,8 +27,10 @@ pub struct Additions {
     pub listed: BTreeSet<u64>,
     /// The number of warnings in those rows. One warning may have several signatures.
     pub warning_count: u64,
-    /// What a pass has left out, such as `3 tests not searched`.
-    pub gap: Option<String>,
+    /// How much of its own plan the command has searched. This replaces the share of the faults.
+    pub share: Option<Share>,
+    /// Whether the runs have judged nothing of what the command was meant to search.
+    pub has_judged_nothing: bool,
     /// Whether a pass counts although no fault had an effect, because none could have had one.
     pub needs_no_effects: bool,
     /// Whether the seeds take turns among strategies, so that a short sweep says little.

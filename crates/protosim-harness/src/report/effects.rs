@@ -66,8 +66,19 @@ fn route_rows(routes: &BTreeMap<String, RouteProgress>, is_verbose: bool) -> Vec
 
 /// Why a [vacuous](Effects::is_vacuous) search has no verdict.
 #[must_use]
-pub const fn vacuity(effects: &Effects) -> &'static str {
-    if effects.experiments.is_vacuous() { "no two requests raced" } else { VACUOUS }
+pub fn vacuity(effects: &Effects) -> &'static str {
+    if has_only_unjudged_races(effects) {
+        "no race could be judged"
+    } else if effects.experiments.is_vacuous() {
+        "no two requests raced"
+    } else {
+        VACUOUS
+    }
+}
+
+fn has_only_unjudged_races(Effects { experiments, .. }: &Effects) -> bool {
+    experiments.is_vacuous()
+        && experiments.routes.values().any(|progress| *progress == RouteProgress::NotJudged)
 }
 
 fn fault_rows(effects: &Effects, runs: u64, is_verbose: bool) -> Vec<Row> {
@@ -185,14 +196,16 @@ pub fn list(names: &[&str], is_verbose: bool) -> String {
     format!("{} and {} more", names[..NAMES_SHOWN].join(", "), names.len() - NAMES_SHOWN)
 }
 
-fn labeled(label: &'static str, lines: impl IntoIterator<Item = String>) -> Vec<Row> {
+pub(super) fn labeled(label: &'static str, lines: impl IntoIterator<Item = String>) -> Vec<Row> {
     std::iter::once(label).chain(std::iter::repeat("")).zip(lines).collect()
 }
 
 /// What the user can do about a [vacuous](Effects::is_vacuous) search.
 #[must_use]
 pub fn hint(effects: &Effects) -> Vec<Row> {
-    let text = if effects.experiments.is_vacuous() {
+    let text = if has_only_unjudged_races(effects) {
+        "The caveats above say what has kept the races from being judged."
+    } else if effects.experiments.is_vacuous() {
         "If the server takes one request at a time, give it several threads or workers.\n\
          If the requests changed no data, set `dump` to a command that prints your state."
     } else if effects.fault_runs == 0 {

@@ -8,7 +8,7 @@ use std::collections::BTreeMap;
 use protosim_engine::engine::random::Seed;
 use protosim_engine::faults::Fault;
 use protosim_engine::format::signature;
-use protosim_engine::run::{Costs, Description, Effects, Finding, Outcome, Verdict};
+use protosim_engine::run::{Costs, Description, Effects, Excuse, Finding, Outcome, Verdict};
 use protosim_engine::scenario::{Overrides, Scenario};
 use protosim_engine::system::System;
 use schemars::JsonSchema;
@@ -16,6 +16,7 @@ use serde::{Serialize, Serializer};
 
 use super::additions::Fields;
 use super::costs::CostsRecord;
+use super::searched::Searched;
 use super::summary::Summary;
 use super::text::{FailureContext, SweepContext};
 use crate::explain::Cause;
@@ -45,6 +46,9 @@ pub struct RunRecord {
     costs: Option<CostsRecord>,
     /// The properties that did not apply.
     caveats: Vec<String>,
+    /// The events that the test allows, although they often are a sign of a bug.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    excused: Vec<Excuse>,
     /// How many faults were due, but not permitted.
     withheld: u64,
     /// How many other steps did nothing, for each reason.
@@ -262,6 +266,8 @@ pub struct SweepRecord {
     format: u32,
     #[schemars(extend("enum" = ["sweep", "merge"]))]
     kind: &'static str,
+    /// The verdict, and what it covers.
+    searched: Searched,
     seeds: u64,
     passed: u64,
     /// The passed seeds in which a property did not apply.
@@ -358,6 +364,11 @@ impl RunRecord {
             messages: outcome.counters.sent,
             requests: outcome.requests,
             caveats: outcome.caveats().collect(),
+            excused: outcome
+                .programs
+                .iter()
+                .flat_map(|run| run.reservations.excused.clone())
+                .collect(),
             withheld: outcome.withheld(),
             skipped: outcome.skipped(),
             virtual_ns: outcome.virtual_time.as_ns(),
@@ -403,6 +414,7 @@ impl SweepRecord {
         let record = Self {
             format: FORMAT,
             kind,
+            searched: context.searched(summary),
             seeds: summary.seeds,
             passed: summary.passed,
             with_caveats: summary.with_caveats,

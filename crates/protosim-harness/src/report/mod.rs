@@ -2,7 +2,8 @@
 //!
 //! The result of a run, or the [`summary`] of a sweep, is rendered as [`text`] for a terminal, as
 //! [`json`] for tools, or as an [`html`] page. [`grid`], [`transcript`], [`moment`] and [`event_at`]
-//! listen to a replay, and show what happens in it. [`sentences`] describes a scenario.
+//! listen to a replay, and show what happens in it. [`sentences`] describes a scenario, and
+//! [`searched`] says how far a search has got.
 
 pub mod additions;
 pub mod color;
@@ -15,6 +16,7 @@ pub mod html;
 pub mod json;
 pub mod moment;
 mod profile;
+pub mod searched;
 pub mod sentences;
 pub mod summary;
 pub mod text;

@@ -13,7 +13,7 @@ use protosim_engine::engine::Seed;
 use protosim_engine::faults::Fault;
 use protosim_engine::run::{
     Coverage, Effects, FaultCounts, Finding, FindingKind, Outcome, ProgramDetails, Purpose,
-    RequestCounts, Symptoms, Verdict,
+    RequestCounts, Reservations, Symptoms, Verdict,
 };
 use protosim_engine::scenario::Overrides;
 use serde::{Deserialize, Serialize};
@@ -171,6 +171,9 @@ pub struct Summary {
     /// What those faults have hit, if real programs have run.
     #[serde(default)]
     pub effects: Effects,
+    /// What did not vary and what was excused, if real programs have run.
+    #[serde(default)]
+    pub reservations: Reservations,
     /// The drawn requests of the passed seeds, if real programs have run.
     #[serde(default)]
     pub drawn_requests: RequestCounts,
@@ -230,6 +233,7 @@ impl Summary {
 
         if let Some(details) = &outcome.programs {
             self.effects.merge(&details.effects);
+            self.reservations.merge(&details.reservations);
             self.symptoms.merge(&details.symptoms);
             self.credit_search(outcome, details);
             // Any other run has ended early for a reason that it reports itself.
@@ -332,7 +336,7 @@ impl Summary {
 
     /// Whether seeds have passed, but prove nothing because no fault had an effect.
     #[must_use]
-    pub const fn is_vacuous(&self) -> bool {
+    pub fn is_vacuous(&self) -> bool {
         self.passed > 0 && self.effects.is_vacuous()
     }
 
@@ -377,6 +381,7 @@ impl Summary {
         self.trace_hash = self.trace_hash.wrapping_add(other.trace_hash);
         self.add_faults(&other.faults);
         self.effects.merge(&other.effects);
+        self.reservations.merge(&other.reservations);
         self.drawn_requests += other.drawn_requests;
         self.coverage.merge(&other.coverage);
         self.seeds_by_mark.merge(&other.seeds_by_mark);

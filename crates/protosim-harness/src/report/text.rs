@@ -19,6 +19,7 @@ use super::additions::Additions;
 use super::costs::CostsRecord;
 use super::effects::{self, Row};
 use super::json::worse;
+use super::searched::{SearchVerdict, Searched, Share, reservation_rows};
 use super::summary::{Known, Regressions, Summary, Unmet};
 use crate::explain::{Cause, Explanation};
 use crate::report::color::{Palette, Tone};
@@ -100,6 +101,9 @@ fn passed(system: &System, outcome: &Outcome, wall_ns: u64, palette: Palette) ->
         }
         if details.requests.falls_short {
             line("not sent", effects::unsent(details.requests));
+        }
+        for (label, value) in reservation_rows(&details.reservations) {
+            line(label, value);
         }
     }
     if counters.crashes > 0 && counters.writes > 0 {
@@ -345,36 +349,6 @@ pub struct SweepContext {
     pub more_reports: Option<String>,
 }
 
-#[derive(Clone, Copy, Debug)]
-pub(super) enum SweepVerdict {
-    Pass,
-    Fail,
-    /// Each run has only known failures.
-    Known,
-    Unknown,
-    Interrupted,
-}
-
-impl SweepVerdict {
-    pub(super) const fn word(self) -> &'static str {
-        match self {
-            Self::Pass => "PASS",
-            Self::Fail => "FAIL",
-            Self::Known => "KNOWN",
-            Self::Unknown => "UNKNOWN",
-            Self::Interrupted => "INTERRUPTED",
-        }
-    }
-
-    const fn tone(self) -> Tone {
-        match self {
-            Self::Pass => Tone::Success,
-            Self::Fail => Tone::Alarm,
-            Self::Known | Self::Unknown | Self::Interrupted => Tone::Warning,
-        }
-    }
-}
-
 impl SweepContext {
     /// The regressions with another result than expected.
     #[must_use]
@@ -390,14 +364,14 @@ impl SweepContext {
 
     /// Whether seeds have passed, but prove nothing because no fault had an effect.
     #[must_use]
-    pub const fn is_vacuous(&self, summary: &Summary) -> bool {
+    pub fn is_vacuous(&self, summary: &Summary) -> bool {
         summary.is_vacuous() && !self.additions.needs_no_effects
     }
 
-    /// Whether the verdict of the sweep is `PASS`.
+    /// Whether the verdict of the sweep is `PASS` or `PARTIAL`.
     #[must_use]
     pub fn is_pass(&self, summary: &Summary) -> bool {
-        matches!(self.verdict(summary), SweepVerdict::Pass)
+        matches!(self.verdict(summary), SearchVerdict::Pass | SearchVerdict::Partial)
     }
 
     /// The exit codes of the regressions and the findings that fail the sweep.
@@ -419,6 +393,7 @@ impl SweepContext {
             || self.is_too_short
             || self.has_stuck_seed(summary)
             || !self.suspicions.is_empty()
+            || self.additions.has_judged_nothing
     }
 
     fn has_stuck_seed(&self, summary: &Summary) -> bool {
@@ -437,17 +412,64 @@ impl SweepContext {
     }
 
     /// The verdict of the sweep as a whole.
-    pub(super) fn verdict(&self, summary: &Summary) -> SweepVerdict {
+    fn verdict(&self, summary: &Summary) -> SearchVerdict {
         if self.failures(summary).next().is_some() {
-            SweepVerdict::Fail
+            SearchVerdict::Fail
         } else if self.is_interrupted {
-            SweepVerdict::Interrupted
+            SearchVerdict::Interrupted
         } else if self.is_incomplete(summary) {
-            SweepVerdict::Unknown
+            SearchVerdict::Unknown
         } else if summary.passed == 0 && summary.failed > 0 {
-            SweepVerdict::Known
+            SearchVerdict::Known
         } else {
-            SweepVerdict::Pass
+            SearchVerdict::of_clean_search(&self.shares(summary))
+        }
+    }
+
+    fn shares(&self, summary: &Summary) -> Vec<Share> {
+        self.additions.share.map_or_else(|| Share::of_effects(&summary.effects), |own| vec![own])
+    }
+
+    /// The main reason why the sweep has no verdict.
+    pub(crate) fn why_unknown(&self, summary: &Summary) -> Option<&str> {
+        if self.host_change.is_some() {
+            Some("the host changed")
+        } else if let Some(suspicion) = self.suspicions.first() {
+            Some(&suspicion.text)
+        } else if self.is_too_short {
+            Some("it needs a longer --duration")
+        } else if self.has_stuck_seed(summary) {
+            Some("the unfinished seed may hang")
+        } else if self.is_vacuous(summary) {
+            Some(effects::vacuity(&summary.effects))
+        } else if self.additions.has_judged_nothing {
+            Some("nothing was judged")
+        } else {
+            None
+        }
+    }
+
+    /// What the sweep has covered, and what it has left out.
+    #[must_use]
+    pub fn searched(&self, summary: &Summary) -> Searched {
+        let verdict = self.verdict(summary);
+        let reason = match verdict {
+            SearchVerdict::Unknown => self.why_unknown(summary),
+            SearchVerdict::Known => Some("no seed passed, but no failure is new"),
+            SearchVerdict::Pass
+            | SearchVerdict::Partial
+            | SearchVerdict::Fail
+            | SearchVerdict::Interrupted => None,
+        };
+        Searched {
+            verdict,
+            reason: reason.map(str::to_owned),
+            shares: self.shares(summary),
+            warnings: self.additions.warning_count,
+            has_known_failures: summary.failures.keys().any(|found| self.known.contains_key(found)),
+            never_hit: summary.effects.missing_kinds().into_iter().map(str::to_owned).collect(),
+            reservations: summary.reservations.clone(),
+            unresolved: self.suspicions.clone(),
         }
     }
 }
@@ -526,12 +548,6 @@ fn omissions(summary: &Summary, context: &SweepContext) -> Vec<Row> {
     if let Some((seed, ns)) = context.unfinished {
         line("unfinished", format!("seed {} was stopped after {}", seed.number(), wall(ns)));
     }
-    for suspicion in &context.suspicions {
-        line("unresolved", suspicion.text.clone());
-    }
-    if let Some(Suspicion { seed, .. }) = context.suspicions.first() {
-        line("", format!("for a verdict, use `run --seed {seed}`, or a longer `--duration`"));
-    }
     if context.lacks_cross_check && summary.passed > 0 {
         let is_later = context.additions.searched.is_some() || summary.effects.experiments.runs > 0;
         let need = if is_later { "a longer search" } else { "16 seeds" };
@@ -554,53 +570,20 @@ fn is_shallow(summary: &Summary, additions: &Additions) -> bool {
     has_strategies && summary.seeds < SHALLOW_SEEDS && !summary.effects.has_one_schedule()
 }
 
-/// The verdict of a sweep, and its speed.
+/// The verdict of a sweep, its speed, and what it has searched.
 fn headline(summary: &Summary, context: &SweepContext, palette: Palette) -> String {
-    let SweepContext { wall_ns, jobs, .. } = *context;
-    let rate = seed_rate(summary.seeds, wall_ns);
-    let verdict = context.verdict(summary);
-    let seeds = counted(summary.seeds, "seed");
-    let speed = match jobs {
-        0 => " of all sweeps".to_owned(),
-        _ => format!(" on {} ({rate})", counted(jobs as u64, "thread")),
-    };
-    let but = match verdict {
-        SweepVerdict::Unknown if context.host_change.is_some() => ": the host changed",
-        SweepVerdict::Unknown if !context.suspicions.is_empty() => {
-            &format!(": {}", context.suspicions[0].text)
-        }
-        SweepVerdict::Unknown if context.is_too_short => ": it needs a longer --duration",
-        SweepVerdict::Unknown if context.has_stuck_seed(summary) => {
-            ": the unfinished seed may hang"
-        }
-        SweepVerdict::Unknown if context.is_vacuous(summary) => {
-            &format!(": {}", effects::vacuity(&summary.effects))
-        }
-        SweepVerdict::Known => ": no seed passed, but no failure is new",
-        SweepVerdict::Pass => &reservations(summary, context),
-        SweepVerdict::Fail | SweepVerdict::Unknown | SweepVerdict::Interrupted => "",
-    };
-    let verdict = palette.verdict(verdict.tone(), verdict.word());
-    format!("{verdict}  {seeds} in {}{speed}{but}", wall(wall_ns))
+    context.searched(summary).line(&effort(summary, context), palette)
 }
 
-/// The clauses that qualify a pass.
-fn reservations(summary: &Summary, context: &SweepContext) -> String {
-    let mut text = String::new();
-    let warnings = context.additions.warning_count;
-    if warnings > 0 {
-        text += &format!(", with {}", counted(warnings, "warning"));
-    } else if summary.failed > 0 {
-        text += ", apart from known failures";
-    }
-
-    let missing_kinds = summary.effects.missing_kinds();
-    if let Some(gap) = &context.additions.gap {
-        text += &format!(", but {gap}");
-    } else if !missing_kinds.is_empty() {
-        text += &format!(", but never hit by {}", missing_kinds.join(", "));
-    }
-    text
+/// The number of seeds, and their speed.
+pub(crate) fn effort(summary: &Summary, context: &SweepContext) -> String {
+    let SweepContext { wall_ns, jobs, .. } = *context;
+    let rate = seed_rate(summary.seeds, wall_ns);
+    let speed = match jobs {
+        0 => "of all sweeps".to_owned(),
+        _ => format!("on {} ({rate})", counted(jobs as u64, "thread")),
+    };
+    format!("{} in {} {speed}", counted(summary.seeds, "seed"), wall(wall_ns))
 }
 
 fn seed_rate(seeds: u64, wall_ns: u64) -> String {
@@ -652,12 +635,13 @@ pub(super) fn tested(summary: &Summary, context: &SweepContext) -> Vec<Row> {
     };
     rows.extend(effects::lap(&summary.effects.lap, search_time(context)));
     rows.extend(context.additions.notes.clone());
+    rows.extend(context.searched(summary).rows());
     if summary.drawn_requests.falls_short {
         rows.push(("not sent", effects::unsent(summary.drawn_requests)));
     }
     if context.is_vacuous(summary)
         && context.host_change.is_none()
-        && matches!(context.verdict(summary), SweepVerdict::Unknown)
+        && matches!(context.verdict(summary), SearchVerdict::Unknown)
     {
         rows.extend(effects::hint(&summary.effects));
     }

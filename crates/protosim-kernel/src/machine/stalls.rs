@@ -111,6 +111,12 @@ impl Machine {
         self.kernel.scheduler.switches
     }
 
+    /// The runtimes that have had several threads here, and that switch between them only at system
+    /// calls and in native libraries.
+    pub fn unpreempted_runtimes(&self) -> impl Iterator<Item = &'static str> {
+        self.kernel.scheduler.unpreempted_runtimes.iter().copied()
+    }
+
     /// Holds no further thread. A power loss has the same effect.
     pub fn end_holds(&mut self) {
         self.kernel.scheduler.holds = Holds::default();

@@ -146,6 +146,12 @@ impl Packet {
         matches!(&self.body, Body::Segment(segment) if segment.control != Control::Syn)
     }
 
+    /// Whether it aborts or refuses a TCP connection.
+    #[must_use]
+    pub fn is_reset(&self) -> bool {
+        matches!(&self.body, Body::Segment(segment) if segment.control == Control::Reset)
+    }
+
     /// An index into [`Self::KINDS`].
     #[must_use]
     pub fn kind(&self) -> u8 {

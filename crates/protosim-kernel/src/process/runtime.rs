@@ -23,16 +23,35 @@ use self::go::Go;
 use self::java::Jvm;
 use self::python::Python;
 use super::{State, holds, interleaving, linking, warm_start};
+use crate::abi::PROT_EXEC;
 use crate::call::Call;
 use crate::clock::Nanos;
 use crate::event::HeldAt;
-use crate::platform::{Frame, Runtime, Trap, Turn};
+use crate::fs;
+use crate::platform::{Frame, MACHINE, Runtime, Trap, Turn};
+
+/// The runtimes whose programs have no preemption points, by the file that has their engine.
+const UNPREEMPTED: [(&str, &str); 11] = [
+    ("libcoreclr", ".NET"),
+    ("mono-sgen", ".NET"),
+    ("node", "Node.js"),
+    ("libnode", "Node.js"),
+    ("deno", "Deno"),
+    ("bun", "Bun"),
+    ("beam", "Erlang"),
+    ("ruby", "Ruby"),
+    ("libruby", "Ruby"),
+    ("libpypy", "PyPy"),
+    ("libjvm", "Java"),
+];
 
 /// What the kernel knows about the runtime in one address space.
 #[derive(Clone, Debug, Default)]
 pub(super) struct RuntimeState {
     /// A runtime is recognized only after it has started a thread.
     has_new_thread: bool,
+    /// Whether its files have been compared with [`UNPREEMPTED`].
+    is_classified: bool,
     driver: Option<Box<Driver>>,
     budget: Budget,
 }
@@ -82,6 +101,30 @@ fn with_driver<T>(
 pub(super) fn note_new_thread(call: &mut Call<'_>) {
     state(call).has_new_thread = true;
     budget(call).add_thread();
+    if std::mem::replace(&mut state(call).is_classified, true) {
+        return;
+    }
+    let areas = call.kernel.tasks.memory(call.space).areas();
+    let code = areas.filter(|area| area.protection & PROT_EXEC != 0);
+    for file in Vec::from_iter(code.filter_map(|area| area.file)) {
+        let runtime = unpreempted_runtime(&fs::path_of(call.kernel, file.id));
+        call.kernel.scheduler.unpreempted_runtimes.extend(runtime);
+    }
+}
+
+fn unpreempted_runtime(path: &str) -> Option<&'static str> {
+    let name = path.rsplit('/').next()?;
+    // A version or an extension may follow, as in `libruby-3.1.so.3.1` and `beam.smp`.
+    let matches = |file: &str| {
+        name.strip_prefix(file).is_some_and(|rest| {
+            let is_version =
+                rest.trim_start_matches('-').starts_with(|next: char| next.is_ascii_digit());
+            rest.is_empty() || rest.starts_with('.') || is_version
+        })
+    };
+    let (_, runtime) = UNPREEMPTED.iter().find(|(file, _)| matches(file))?;
+    let has_driver = *runtime == "Java" && MACHINE == "x86_64";
+    (!has_driver).then_some(runtime)
 }
 
 fn attach(call: &mut Call<'_>) -> Option<Driver> {
@@ -181,4 +224,23 @@ pub(super) fn stack(call: &mut Call<'_>) -> Vec<Frame> {
         Driver::Python(_) => None,
     });
     frames.unwrap_or_else(|| super::python::stack(call))
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn runtime_is_recognized_by_its_file_with_any_version() {
+        for (path, runtime) in [
+            ("/usr/share/dotnet/libcoreclr.so", Some(".NET")),
+            ("/usr/lib/libruby-3.1.so.3.1", Some("Ruby")),
+            ("/opt/libpypy3.10-c.so", Some("PyPy")),
+            ("/usr/bin/node", Some("Node.js")),
+            ("/usr/bin/node-exporter", None),
+            ("/node/bundler", None),
+        ] {
+            assert_eq!(unpreempted_runtime(path), runtime, "{path}");
+        }
+    }
 }

@@ -11,7 +11,7 @@
 //! that makes progress notifies [`Channel::Anything`].
 
 use std::cell::RefCell;
-use std::collections::VecDeque;
+use std::collections::{BTreeSet, VecDeque};
 use std::num::NonZero;
 use std::rc::Rc;
 
@@ -101,6 +101,8 @@ pub(crate) struct Scheduler {
     pub(crate) recorder: Option<Recorder>,
     /// Present if the platform samples the machine's memory accesses.
     pub(crate) survey: Option<Census>,
+    /// The runtimes that have started a thread, but whose programs have no preemption points.
+    pub(crate) unpreempted_runtimes: BTreeSet<&'static str>,
     /// Whether each finished syscall is reported as an event.
     pub(crate) is_tracing: bool,
     /// The running hash of all syscalls, which reveals nondeterminism.

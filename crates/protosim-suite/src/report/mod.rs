@@ -17,7 +17,7 @@ mod tests;
 use clap::ValueEnum as _;
 use protosim_cluster::Cluster;
 use protosim_cluster::suite::UnattachedPlugin;
-use protosim_engine::format::{count, counted};
+use protosim_engine::format::count;
 use protosim_engine::run::Outcome;
 use protosim_harness::cli::junit::Test;
 use protosim_harness::cli::{CliError, Conclusion, Extension, FailOn};
@@ -185,9 +185,11 @@ impl Extension for SuiteResults {
         } else {
             additions.has_strategies = !summary.tests.is_empty();
         }
-        let not_searched = test_table::not_searched(summary);
-        if not_searched > 0 {
-            additions.gap = Some(format!("{} not searched", counted(not_searched, "test")));
+        if summary.lists_tests() {
+            let share = test_table::share(summary);
+            additions.has_judged_nothing =
+                share.total > 0 && share.reached == 0 && summary.whole_suite_runs == 0;
+            additions.share = Some(share);
         }
         additions.table = self.table(runs);
         additions.fields = record::of_sweep(summary);

@@ -7,6 +7,7 @@ use protosim_cluster::suite::{CalmResult, Inventory, Omission, TestCounts, TestP
 use protosim_engine::engine::Span;
 use protosim_engine::format::{count, counted, wall};
 use protosim_harness::report::effects::Row;
+use protosim_harness::report::searched::{Share, ShareUnit};
 use protosim_harness::report::summary::Summary;
 
 use crate::queue::BASIC_SCHEDULES;
@@ -77,10 +78,31 @@ fn why_not_searched(test: &TestCounts) -> Option<&'static str> {
     test.omission.as_ref().map(reason).or_else(|| needs_search.then_some("does not run on its own"))
 }
 
-/// The number of tests that should have had a schedule here, and have not.
-pub(super) fn not_searched(summary: &TestSummary) -> u64 {
-    let own = summary.tests.values().filter(|test| test.omission != Some(Omission::OtherSlice));
-    own.filter_map(why_not_searched).count() as u64
+/// How many of the tests that should have had a schedule here have had one. Sequential tests would
+/// flatter that share, so they count only if there are no others.
+pub(super) fn share(summary: &TestSummary) -> Share {
+    let mut searched = 0;
+    let mut omitted = 0;
+    let mut sequential = 0;
+    for (_, test, profile) in profiles(summary) {
+        if test.omission == Some(Omission::OtherSlice) {
+            continue;
+        }
+        if why_not_searched(test).is_some() {
+            omitted += 1;
+        } else if is_sequential(test, profile) {
+            sequential += 1;
+        } else {
+            searched += 1;
+        }
+    }
+    let has_other_tests = profiles(summary).any(|(.., profile)| profile.needs_search());
+    let reached = if has_other_tests { searched } else { searched + sequential };
+    Share { unit: ShareUnit::Tests, reached, total: reached + omitted }
+}
+
+fn is_sequential(test: &TestCounts, profile: &TestProfile) -> bool {
+    test.schedules <= 1 && !profile.needs_search()
 }
 
 /// How many tests were searched with how many schedules, and which were not.
@@ -94,7 +116,7 @@ pub(super) fn rows(summary: &TestSummary, is_verbose: bool) -> Vec<Row> {
     for (name, test, profile) in profiles(summary) {
         if let Some(reason) = why_not_searched(test) {
             omitted.entry(reason).or_default().push(name);
-        } else if test.schedules <= 1 && !profile.needs_search() {
+        } else if is_sequential(test, profile) {
             plain += 1;
             never_alone += u64::from(test.schedules == 0 && profile.follows_others);
         } else {

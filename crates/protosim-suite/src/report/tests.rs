@@ -66,8 +66,24 @@ fn warning_and_test_without_schedules_qualify_a_pass() {
     let text = summary_text(&searched, &[]);
     let headline = text.lines().next().unwrap();
     assert!(headline.starts_with("PASS"), "{text}");
-    assert!(headline.ends_with(", with 1 warning, but 1 test not searched"), "{text}");
+    assert!(headline.ends_with(", searched 1 of 2 tests, with 1 warning"), "{text}");
     assert!(text.contains("not searched   1 test: too costly\n                   slow"), "{text}");
+}
+
+#[test]
+fn search_of_few_tests_is_partial_and_of_none_is_unknown() {
+    let verdict = |searched_tests: &[&str]| {
+        let mut searched = search_of(searched_tests);
+        for test in ["slow", "slower"] {
+            searched.add(Run::new(0).passes(test).lists(test, profile(&[Variation::Threads])));
+        }
+        searched.add(Run::new(0).passes("plain").lists("plain", profile(&[])));
+        let context = concluded(&searched, &[]);
+        (context.searched(&searched.runs).verdict.word(), context.exit_code(&searched.runs))
+    };
+    assert_eq!(verdict(&["a", "b"]), ("PASS", 0));
+    assert_eq!(verdict(&["a"]), ("PARTIAL", 0));
+    assert_eq!(verdict(&[]), ("UNKNOWN", 20));
 }
 
 #[test]

@@ -74,8 +74,10 @@ impl Coordinator for WorkerTest {
     fn judge(&self, simulation: &mut Simulation) -> Judgement {
         let monitor = simulation.world().monitor();
         let trail = &monitor.observer::<JobRecorder>().trail;
+        let history = monitor.history();
         let mut judgement = Judgement {
-            findings: self.jobs.findings(&monitor.history(), trail),
+            findings: self.jobs.findings(&history, trail),
+            reservations: self.jobs.reservations(&history),
             properties: self.jobs.properties(),
             ..Judgement::default()
         };

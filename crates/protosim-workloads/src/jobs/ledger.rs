@@ -193,6 +193,16 @@ impl Ledger {
         !self.latest.done.is_empty()
     }
 
+    /// The numbers of duplicated and of lost jobs that `delivery` allows.
+    pub(super) fn allowed(&self, delivery: Delivery) -> (u64, u64) {
+        let Some(drained) = &self.drained else { return (0, 0) };
+        match delivery {
+            Delivery::ExactlyOnce => (0, 0),
+            Delivery::AtLeastOnce => (self.duplicated(drained).len() as u64, 0),
+            Delivery::AtMostOnce => (0, self.open_count()),
+        }
+    }
+
     /// The problems that are certain by now, each with its jobs.
     pub(super) fn problems(&self, delivery: Delivery) -> Vec<(Problem, Vec<JobId>)> {
         let Some(drained) = &self.drained else { return Vec::new() };

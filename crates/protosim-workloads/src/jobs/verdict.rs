@@ -11,7 +11,7 @@ use protosim_cluster::machine::reason;
 use protosim_cluster::oracle::{Checked, Property};
 use protosim_engine::engine::{NodeSet, Time};
 use protosim_engine::format;
-use protosim_engine::run::{Finding, FindingKind, Part};
+use protosim_engine::run::{Excuse, Finding, FindingKind, Part, Reservations};
 
 use super::id::JobId;
 use super::ledger::{FAILED, Ledger, Problem, STATE, SUBMIT, about};
@@ -42,6 +42,20 @@ impl Jobs {
         ];
         let checked = all.into_iter().filter(|(applies, ..)| *applies);
         checked.map(|(_, name, meaning)| Property::new(name, meaning, Checked::AtEnd)).collect()
+    }
+
+    /// The duplicates and losses that the promised delivery allows.
+    pub(super) fn reservations(&self, history: &History) -> Reservations {
+        let (duplicated, lost) = Ledger::of(&history.entries).allowed(self.delivery);
+        let mut reservations = Reservations::default();
+        for (kind, event, delivery, times) in [
+            ("duplicate job", "the workers repeated a job", "at-least-once", duplicated),
+            ("lost job", "the workers missed a job", "at-most-once", lost),
+        ] {
+            let detail = format!("as `{delivery}` allows");
+            reservations.excuse(Excuse { kind: kind.into(), event: event.into(), detail, times });
+        }
+        reservations
     }
 
     /// One finding for each signature, with the trace of its first job.

@@ -31,6 +31,11 @@ const SUMMARY_LINES: [(&str, &str); 8] = [
 /// Mocha and JUnit count their failures in a second line of the same summary.
 const SECOND_LINES: [&str; 2] = [" failing", " tests failed"];
 
+/// The plugins of these runners turn off parallel tests, and cannot see whether the user has asked for
+/// them. Most have them by default.
+const ALWAYS_SERIALIZED: [&str; 6] =
+    ["Jest", "Vitest", "Mocha", "node --test", "borp", "JUnit Platform"];
+
 static SUMMARIES: LazyLock<RegexSet> = LazyLock::new(|| {
     RegexSet::new(SUMMARY_LINES.map(|(_, pattern)| pattern)).expect("the patterns are valid")
 });
@@ -41,10 +46,15 @@ static SUMMARIES: LazyLock<RegexSet> = LazyLock::new(|| {
 enum Greeting {
     Hello(RunnerVersion),
     Unsupported(RunnerVersion),
+    /// The plugin has turned off the parallel workers that the user has configured.
+    Serialized(RunnerVersion),
 }
 
 #[derive(Clone, Debug, Default)]
+#[expect(clippy::struct_excessive_bools, reason = "independent facts")]
 struct RunnerState {
+    /// Whether the plugin has said that it has turned off parallel workers.
+    had_workers: bool,
     version: Option<String>,
     has_reported: bool,
     has_given_up: bool,
@@ -87,6 +97,10 @@ impl Attachments {
         let (RunnerVersion { runner, version }, gives_up) = match serde_json::from_str(line) {
             Ok(Greeting::Hello(runner)) => (runner, false),
             Ok(Greeting::Unsupported(runner)) => (runner, true),
+            Ok(Greeting::Serialized(RunnerVersion { runner, .. })) => {
+                self.runners.entry(runner).or_default().had_workers = true;
+                return true;
+            }
             Err(_) => return false,
         };
         let state = self.runners.entry(runner.clone()).or_default();
@@ -142,6 +156,14 @@ impl Attachments {
         self.select(|state| !state.has_reported)
     }
 
+    /// The runners whose tests run one at a time here, although they may not on the host.
+    pub(super) fn serialized(&self) -> impl Iterator<Item = &str> {
+        let serialized = self.runners.iter().filter(|(runner, state)| {
+            state.had_workers || state.has_reported && ALWAYS_SERIALIZED.contains(&runner.as_str())
+        });
+        serialized.map(|(runner, _)| runner.as_str())
+    }
+
     fn select(&self, is_selected: fn(&RunnerState) -> bool) -> Vec<RunnerVersion> {
         let mut selected = Vec::new();
         for (runner, state) in &self.runners {
@@ -186,6 +208,18 @@ mod tests {
             attachments.read_output(with_tests);
             assert_eq!(blamed(&attachments), [format!("{runner} 1.2")]);
         }
+    }
+
+    #[test]
+    fn pytest_has_lost_its_workers_only_if_its_plugin_says_so() {
+        let mut attachments = Attachments::default();
+        for runner in ["pytest", "Jest"] {
+            greet(&mut attachments, "hello", runner);
+            attachments.note_report(PluginEvent::Collected);
+        }
+        assert_eq!(Vec::from_iter(attachments.serialized()), ["Jest"]);
+        greet(&mut attachments, "serialized", "pytest");
+        assert_eq!(Vec::from_iter(attachments.serialized()), ["Jest", "pytest"]);
     }
 
     #[test]

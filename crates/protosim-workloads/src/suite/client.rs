@@ -60,6 +60,7 @@ pub(super) struct Resume {
 pub(super) struct SetVariables(pub(super) Vec<(&'static str, String)>);
 
 #[derive(Clone, Debug, Default)]
+#[expect(clippy::struct_excessive_bools, reason = "independent facts")]
 pub(super) struct SuiteRunner {
     has_started: bool,
     waiting: VecDeque<Launch>,
@@ -73,6 +74,8 @@ pub(super) struct SuiteRunner {
     has_run_tests: bool,
     /// Why the test runner has rejected its command line.
     usage_error: Option<String>,
+    /// Whether its runner would start a process for each test, and perhaps several at once.
+    pub(super) has_process_per_test: bool,
     pub(super) exposure: Exposure,
     pub(super) control: Control,
     pub(super) contacts: Contacts,
@@ -96,7 +99,13 @@ pub(super) struct SuiteRunner {
 impl SuiteRunner {
     /// Without `launches`, it runs the [`COMMAND`] of its machine.
     pub(super) fn new(launches: &[Launch], reporting: Reporting) -> Self {
-        Self { waiting: launches.iter().cloned().collect(), reporting, ..Self::default() }
+        let single = launches.iter().filter(|launch| matches!(launch.scope, Scope::Test(_)));
+        Self {
+            waiting: launches.iter().cloned().collect(),
+            has_process_per_test: single.count() > 1,
+            reporting,
+            ..Self::default()
+        }
     }
 
     /// Whether the suite has yet to reach its first test.

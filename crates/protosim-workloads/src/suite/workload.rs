@@ -16,7 +16,9 @@ use protosim_cluster::suite::{TestCounts, UnattachedPlugin};
 use protosim_cluster::workload::{Coordinator, Due, Gate, Judgement, Workload};
 use protosim_cluster::{Cluster, Run, Simulation, World};
 use protosim_engine::engine::{NodeSet, Span, Time};
-use protosim_engine::run::{Finding, FindingKind, Outcome, PropertyResult, PropertyStatus};
+use protosim_engine::run::{
+    Finding, FindingKind, Outcome, PropertyResult, PropertyStatus, Unvaried,
+};
 use protosim_engine::scenario::source_location::Path;
 use protosim_engine::scenario::validate::Validation;
 use serde_json::Value;
@@ -301,6 +303,11 @@ impl Coordinator for SuiteRun {
             tests.extend(runner.tests(simulation.has_violation()));
             let unattached = runner.attachments.failed().into_iter().map(UnattachedPlugin::Tests);
             judgement.unattached_plugins.extend(unattached);
+            let not_varied = &mut judgement.reservations.not_varied;
+            not_varied.extend(runner.attachments.serialized().map(without_workers));
+            if runner.has_process_per_test {
+                not_varied.insert(without_workers("the test runner"));
+            }
             // A single test may skip itself under some schedules.
             if self.test.is_none()
                 && let Some(reason) = runner.why_no_test_ran()
@@ -339,5 +346,14 @@ impl Coordinator for SuiteRun {
             });
         }
         judgement
+    }
+}
+
+fn without_workers(runner: &str) -> Unvaried {
+    Unvaried {
+        name: "parallel workers".to_owned(),
+        reason: format!(
+            "{runner} ran one test at a time, so clashes of parallel tests may be missed"
+        ),
     }
 }

@@ -51,6 +51,9 @@ impl Node {
             if let Some(tracker) = &mut *self.run_context.round_trips.borrow_mut() {
                 tracker.on_receive(&self.run_context, own, &message, &self.machine.kernel);
             }
+            if message.packet.is_reset() {
+                self.machine.supervisor.last_reset = Some(self.machine.uptime);
+            }
             self.machine.kernel.receive(message.packet);
         }
     }

@@ -18,6 +18,7 @@ use crate::machine::output::{self, Tail};
 use crate::property_names::{NO_CRASH, SETUP};
 
 const SIGABRT: Signal = Signal(6);
+const SIGKILL: Signal = Signal(9);
 
 /// A process that has died of a fault, or has aborted.
 pub(crate) struct Crash {
@@ -106,6 +107,7 @@ impl Supervisor {
             }
             Purpose::Service(_) if task.may_exit || self.is_catching_up() => {
                 self.was_excused |= self.is_catching_up();
+                self.count_excused_exit(now, exit);
                 self.awaits_ready_line |= task.has_logged_ready;
                 let stage = std::mem::replace(&mut self.stage, Stage::Stopped);
                 self.wait_until = Some(now + self.backoff.on_exit(now).as_ns());
@@ -140,6 +142,20 @@ impl Supervisor {
             return false;
         }
         self.lifecycle.as_mut().is_some_and(|lifecycle| lifecycle.exit(is_success, self.was_ready))
+    }
+
+    fn count_excused_exit(&mut self, now: u64, exit: Exit) {
+        let mut how = match exit {
+            Exit::Code(code) => format!("with code {code}"),
+            // Only a fault sends it.
+            Exit::Signal(SIGKILL) => return,
+            Exit::Signal(signal) => format!("with {signal}"),
+        };
+        let recent = now.saturating_sub(self.timeout.as_ns())..=now;
+        if self.last_reset.is_some_and(|time| recent.contains(&time)) {
+            how += ", after a reset";
+        }
+        *self.excused_exits.entry(how).or_default() += 1;
     }
 
     fn count_failure(&mut self, failure: ServiceFailure) {

@@ -144,6 +144,11 @@ pub struct Supervisor {
     pub(crate) catches_up_until: Option<u64>,
     /// Whether an exit, an abort or a forbidden line was tolerated during such a period.
     pub(crate) was_excused: bool,
+    /// How often a service has exited by itself in this run, and was allowed to start again. The
+    /// keys say how it has exited.
+    pub(crate) excused_exits: BTreeMap<String, u64>,
+    /// When a connection was last reset or refused.
+    pub(crate) last_reset: Option<u64>,
     /// The named values that its programs have published for invariants.
     pub(crate) facts: Facts,
     /// `None` unless it is a server with an image.
@@ -200,6 +205,8 @@ impl Supervisor {
             has_seen_disk_error: false,
             catches_up_until: None,
             was_excused: false,
+            excused_exits: BTreeMap::new(),
+            last_reset: None,
             facts: Facts::new(),
             held_at: BTreeSet::new(),
             encountered: Vec::new(),

@@ -11,6 +11,7 @@ use protosim_engine::system::System;
 use serde_json::{Value, json};
 
 use crate::report::additions::{Cell, Table};
+use crate::report::color::Palette;
 use crate::report::summary::{Failure, Regressions, Summary};
 use crate::report::text::{self, SweepContext};
 
@@ -43,9 +44,11 @@ pub fn sweep(
 
     let table = context.additions.table.as_ref().map(|own| table(own, summary, link));
 
+    let searched = context.searched(summary);
     let sweep = json!({
         "kind": "sweep",
-        "verdict": context.verdict(summary).word(),
+        "verdict": searched.verdict.word(),
+        "verdict_line": searched.line(&text::effort(summary, context), Palette::Plain),
         "subject": system.names().name,
         "wall_ns": context.wall_ns,
         "jobs": context.jobs,

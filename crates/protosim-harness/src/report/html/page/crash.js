@@ -21,6 +21,7 @@ function crashPage(data) {
       ),
     ),
     make("section", { class: "window" }, make("h2", {}, "The unsafe window"), unsafePoints(finding.calls, data.points), windowCalls(finding.window)),
+    make("section", {}, make("h2", {}, "What was tested"), make("p", {}, data.verdict_line)),
     commands(data),
   ];
 }

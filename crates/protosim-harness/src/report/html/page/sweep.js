@@ -14,7 +14,7 @@ function sweepPage(data) {
       make("button", { class: "theme", title: "Light or dark", click: changeTheme }, "◐"),
     ),
     figures(data),
-    data.tested.length > 0 && make("section", {}, make("h2", {}, "What was tested"), tested(data.tested)),
+    make("section", {}, make("h2", {}, "What was tested"), make("p", {}, data.verdict_line), data.tested.length > 0 && tested(data.tested)),
     data.groups.length > 0 && make("section", { class: "groups" }, make("h2", {}, "Failures by signature"), data.groups.map((group) => failureGroup(group, data))),
     data.table && make("section", { class: "added-table" }, make("h2", {}, data.table.title), addedTable(data.table)),
     data.unknown.length > 0 && make("section", {}, make("h2", {}, "Seeds without a verdict"), data.unknown.map(([seed, budget, command]) => make("p", {}, `seed ${seed}: ${budget} `, copyButton(command)))),
