@@ -17,7 +17,7 @@ use crate::container::Definition;
 use crate::faults::FaultsTable;
 use crate::mock::MockTable;
 use crate::properties::PropertiesTable;
-use crate::value::{OneOrMany, Several, Spanned, Table, Text, Word};
+use crate::value::{OneOrMany, RestartKey, Several, Spanned, Table, Text, Word};
 use crate::workload::Entry;
 
 /// A cluster of programs, and how to test it.
@@ -93,7 +93,6 @@ pub(crate) struct Manifest {
 /// A group of equal machines.
 #[derive(Debug, Default, Deserialize, JsonSchema)]
 #[serde(deny_unknown_fields)]
-#[expect(clippy::struct_excessive_bools, reason = "these are keys of the file")]
 pub(crate) struct Group {
     /// A container image: a name, `oci:DIRECTORY`, `oci-archive:FILE` or `docker-archive:FILE`.
     pub(crate) image: Option<Text>,
@@ -143,9 +142,9 @@ pub(crate) struct Group {
     #[serde(default)]
     pub(crate) ready: Ready,
     /// Restarts a program that exits, aborts or panics, after `timeout`, instead of failing the
-    /// run.
+    /// run. With `"on-failure"`, an exit with code 0 leaves it down. Summaries count the restarts.
     #[serde(default)]
-    pub(crate) restart: bool,
+    pub(crate) restart: RestartKey,
     /// Lets child processes crash without failing the run.
     #[serde(default)]
     pub(crate) children_may_crash: bool,

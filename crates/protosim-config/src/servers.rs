@@ -8,7 +8,7 @@
 use std::collections::BTreeSet;
 use std::sync::Arc;
 
-use protosim_cluster::config::{FaultMix, MachineConfig, Program, Readiness, address};
+use protosim_cluster::config::{FaultMix, MachineConfig, Program, Readiness, Restart, address};
 use protosim_containers::compose::Condition;
 use protosim_diagnostic::Diagnostic;
 use protosim_engine::engine::{NodeIndex, NodeSet, Span};
@@ -77,8 +77,8 @@ impl<'a> Builder<'a> {
             upgrade: scope.programs(table.upgrade.as_ref())?,
             ready: readiness(table, &scope)?,
             starts_warm: table.warm_start,
-            restarts: table.restart,
-            may_panic: table.restart,
+            restart: table.restart.0,
+            may_panic: table.restart.0 != Restart::Never,
             children_may_crash: table.children_may_crash,
             rolls_back: table.rollback.as_ref().is_some_and(|rollback| *rollback.get_ref()),
             leader: table.leader.as_ref().map(|text| text.pattern(&scope.values)).transpose()?,

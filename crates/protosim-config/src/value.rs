@@ -7,6 +7,7 @@ use std::fmt::{self, Display};
 use std::marker::PhantomData;
 use std::ops::{Deref, DerefMut, RangeInclusive};
 
+use protosim_cluster::config::Restart;
 use protosim_diagnostic::Diagnostic;
 use protosim_engine::engine::Span;
 use regex::Regex;
@@ -158,6 +159,45 @@ impl<'de> Deserialize<'de> for Word {
         Ok(Self(match Written::deserialize(deserializer)? {
             Written::Text(text) => text,
             Written::Number(number) => number.to_string(),
+        }))
+    }
+}
+
+/// The value of the key `restart`: a boolean, or `"on-failure"`.
+#[derive(Clone, Copy, Debug, Default)]
+pub(crate) struct RestartKey(pub(crate) Restart);
+
+impl JsonSchema for RestartKey {
+    fn inline_schema() -> bool {
+        true
+    }
+
+    fn schema_name() -> Cow<'static, str> {
+        std::any::type_name::<Self>().into()
+    }
+
+    fn json_schema(_: &mut SchemaGenerator) -> Schema {
+        json_schema!({ "anyOf": [{ "type": "boolean" }, { "type": "string", "enum": ["on-failure"] }] })
+    }
+}
+
+impl<'de> Deserialize<'de> for RestartKey {
+    fn deserialize<D: Deserializer<'de>>(deserializer: D) -> Result<Self, D::Error> {
+        #[derive(Deserialize)]
+        #[serde(rename_all = "kebab-case")]
+        enum Policy {
+            OnFailure,
+        }
+        #[derive(Deserialize)]
+        #[serde(untagged, expecting = "expected true, false or \"on-failure\"")]
+        enum Written {
+            Flag(bool),
+            Named(Policy),
+        }
+        Ok(Self(match Written::deserialize(deserializer)? {
+            Written::Flag(false) => Restart::Never,
+            Written::Flag(true) => Restart::Always,
+            Written::Named(Policy::OnFailure) => Restart::OnFailure(u32::MAX),
         }))
     }
 }

@@ -99,9 +99,8 @@ impl ComposeFile<'_> {
         program: &Program,
     ) -> Value {
         let service = &container.service;
-        let restart = match container.restart {
+        let restart = match machine.restart_policy() {
             _ if machine.is_client() => "no".to_owned(),
-            _ if machine.restarts => "always".to_owned(),
             Restart::Never => "no".to_owned(),
             Restart::OnFailure(u32::MAX) => "on-failure".to_owned(),
             Restart::OnFailure(count) => format!("on-failure:{count}"),

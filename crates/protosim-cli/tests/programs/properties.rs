@@ -261,3 +261,20 @@ fn result_names_the_files_of_proc_that_only_linux_has() {
     let output = server("proc", script, "").run(CALM);
     output.has(exit::OK, &["not simulated: /proc/N/pagemap\n"]);
 }
+
+#[test]
+fn restarts_are_counted_and_on_failure_does_not_excuse_a_clean_exit() {
+    let sweep = |code: u8, restart: &str| {
+        let file = format!(
+            "[machines.worker]\nrestart = {restart}\n\
+             run = 'test -e ran && exec sleep inf; sleep 3; : >ran; exit {code}'\n\
+             [workload.suite]\ncommand = 'sleep 9'"
+        );
+        Project::new("restart", &file).run("sweep --seeds 0..2 --jobs 1 --profile calm")
+    };
+    sweep(0, "true")
+        .has(exit::OK, &["; excused: 2 restarts", "worker exited by itself 2 times, with code 0"]);
+    sweep(3, "'on-failure'").has(exit::OK, &["2 times, with code 3"]);
+    sweep(0, "'on-failure'").has(exit::CRASH, &["exits with 0 stays down"]);
+    sweep(0, "'sometimes'").has(exit::BAD_INPUT, &["expected true, false or \"on-failure\""]);
+}

@@ -10,6 +10,7 @@ use std::net::Ipv4Addr;
 use std::sync::Arc;
 
 use protosim_containers::compose::Ownership;
+use protosim_containers::compose::Restart;
 use protosim_engine::engine::{NodeIndex, Span};
 use protosim_kernel::{Command, Mount};
 use regex::Regex;
@@ -79,8 +80,9 @@ pub struct MachineConfig {
     pub agent_host: Option<&'static str>,
     /// The commands that workloads may start on it, by name.
     pub commands: BTreeMap<String, Arc<Program>>,
-    /// Whether programs that exit are started again.
-    pub restarts: bool,
+    /// Which exits of its programs are followed by another start. This takes precedence over the
+    /// policy of its container, and has no limit.
+    pub restart: Restart,
     /// Whether a Rust panic is tolerated, as long as the program survives it.
     pub may_panic: bool,
     /// Whether the crash of a process is left to its parent, if it has one.
@@ -96,6 +98,15 @@ pub struct MachineConfig {
 }
 
 impl MachineConfig {
+    /// The restart policy that its container would need on Docker.
+    #[must_use]
+    pub fn restart_policy(&self) -> Restart {
+        match (self.restart, &self.container) {
+            (Restart::Never, Some(container)) => container.restart,
+            (own, _) => own,
+        }
+    }
+
     /// Its interfaces in Compose networks. Only a Compose service has any.
     pub fn endpoints(&self) -> &[Endpoint] {
         self.container.as_ref().map_or(&[], |container| &container.endpoints)

@@ -46,6 +46,7 @@ pub use self::health::HealthProperty;
 pub use self::load::{Background, IdleRequests, Load, RaceSettings, Reordering};
 pub use self::machine::{Check, HISTORY_FILE, Holds, MachineConfig, Program, Readiness, address};
 pub use self::secrets::Secrets;
+pub use protosim_containers::compose::Restart;
 
 /// The maximum number of machines in a cluster, including those of clients.
 pub const MACHINES_MAX: u8 = protosim_engine::names::MACHINE_COUNT_MAX;

@@ -31,8 +31,7 @@ fn is_excused(machine: &MachineConfig, code: u8, failures: u32) -> bool {
     if FATAL_SIGNALS.contains(&code.wrapping_sub(SIGNALLED)) {
         return false;
     }
-    match machine.container.as_ref().map(|container| container.restart).unwrap_or_default() {
-        _ if machine.restarts => true,
+    match machine.restart_policy() {
         Restart::Always => true,
         Restart::OnFailure(limit) => failures <= limit,
         Restart::Never => false,

@@ -20,8 +20,7 @@ const LISTEN: &str = "0A";
 /// Whether it has exited with 0 by itself, and stays stopped.
 pub(super) fn has_completed(project: &Project<'_>, node: NodeIndex) -> bool {
     let machine = &project.machines[node.index()];
-    let restarts = machine.restarts
-        || machine.container.as_ref().is_some_and(|container| container.restart == Restart::Always);
+    let restarts = machine.restart_policy() == Restart::Always;
     let mut live = project.live.lock();
     !restarts
         && live.run.life(node).is_some_and(|life| life.exit_code == Some(0) && !life.is_signalled)

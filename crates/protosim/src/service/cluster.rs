@@ -10,7 +10,7 @@ use std::path::{Path, PathBuf};
 use std::sync::Arc;
 
 use protosim_cluster::config::{
-    Config, FaultKind, FaultMix, Flags, MACHINES_MAX, MachineConfig, Program, Remedies,
+    Config, FaultKind, FaultMix, Flags, MACHINES_MAX, MachineConfig, Program, Remedies, Restart,
 };
 use protosim_cluster::oracle::Oracle;
 use protosim_cluster::{Cluster, Mark};
@@ -161,7 +161,7 @@ impl Service {
                 run,
                 upgrade,
                 rolls_back: true,
-                restarts: self.restarts,
+                restart: if self.restarts { Restart::Always } else { Restart::Never },
                 faults: self.faults.clone(),
                 ..MachineConfig::server(&format!("r{number}"), "a server")
             });

@@ -12,7 +12,7 @@ use protosim_engine::run::{Description, FindingKind, Part};
 use protosim_kernel::{Exit, Job, Machine, Signal};
 
 use super::{AFTER_KILL, CRASH_LOOP, Goal, Purpose, ServiceFailure, Stage, Supervisor, Task};
-use crate::config::Program;
+use crate::config::{Program, Restart};
 use crate::machine::event::Event;
 use crate::machine::output::{self, Tail};
 use crate::property_names::{NO_CRASH, SETUP};
@@ -105,7 +105,7 @@ impl Supervisor {
             Purpose::Service(_) if self.completes_container(is_success) => {
                 self.events.push(Event::Ready);
             }
-            Purpose::Service(_) if task.may_exit || self.is_catching_up() => {
+            Purpose::Service(_) if self.may_restart(&task, is_success) || self.is_catching_up() => {
                 self.was_excused |= self.is_catching_up();
                 self.count_excused_exit(now, exit);
                 self.awaits_ready_line |= task.has_logged_ready;
@@ -134,11 +134,15 @@ impl Supervisor {
         None
     }
 
+    fn may_restart(&self, task: &Task, is_success: bool) -> bool {
+        task.may_exit || !is_success && matches!(self.config.restart, Restart::OnFailure(_))
+    }
+
     /// Tells the container, if there is one, that its command has exited. Returns whether it is
     /// done.
     fn completes_container(&mut self, is_success: bool) -> bool {
         // The key `restart` overrides the container's own policy.
-        if self.config.restarts || self.is_catching_up() {
+        if self.config.restart == Restart::Always || self.is_catching_up() {
             return false;
         }
         self.lifecycle.as_mut().is_some_and(|lifecycle| lifecycle.exit(is_success, self.was_ready))
@@ -179,6 +183,8 @@ impl Supervisor {
         let is_early = now < self.backoff.last_start + CRASH_LOOP.as_ns();
         if self.config.ready.handshake.is_some() {
             ""
+        } else if let Restart::OnFailure(_) = self.config.restart {
+            "With `restart = \"on-failure\"`, a program that exits with 0 stays down."
         } else if let Some(hint) =
             self.lifecycle.as_ref().and_then(|lifecycle| lifecycle.exit_hint(is_success, is_early))
         {
@@ -209,7 +215,7 @@ impl Supervisor {
             return false;
         }
         // Servers that rely on a restart often abort on purpose.
-        let may_abort = task.may_exit && task.panic.is_none();
+        let may_abort = self.may_restart(&task, false) && task.panic.is_none();
         if may_abort && signal == SIGABRT || task.purpose == Purpose::Exec || self.has_failed {
             return false;
         }

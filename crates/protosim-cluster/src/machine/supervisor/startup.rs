@@ -12,6 +12,7 @@ use protosim_kernel::{Job, Machine};
 
 use super::{AFTER_KILL, CRASH_LOOP, Goal, Purpose, Stage, Supervisor, Task};
 use crate::config::Program;
+use crate::config::Restart;
 use crate::machine::event::Event;
 use crate::machine::lifecycle::{FinalCheck, Lifecycle};
 use crate::machine::output::{Panic, Tail};
@@ -198,7 +199,8 @@ impl Supervisor {
             kernel.close_input(job);
         }
 
-        let has_restart_policy = self.lifecycle.as_ref().is_some_and(Lifecycle::restarts);
+        let has_restart_policy = self.config.restart == Restart::Never
+            && self.lifecycle.as_ref().is_some_and(Lifecycle::restarts);
         let is_excused = self.has_corrupt_file || has_restart_policy;
         let must_not_panic =
             matches!(purpose, Purpose::Service(_)) && !self.config.may_panic && !is_excused;
@@ -213,7 +215,7 @@ impl Supervisor {
             program,
             tail: Tail::default(),
             has_logged_ready: false,
-            may_exit: self.config.restarts || is_excused,
+            may_exit: self.config.restart == Restart::Always || is_excused,
             panic: must_not_panic.then(Panic::default),
             killed_at,
         };
