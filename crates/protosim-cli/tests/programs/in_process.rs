@@ -42,6 +42,17 @@ fn requests_get_their_own_sessions_in_place_of_the_one_of_their_test() {
     project.run("test --web-races -- /usr/bin/python3 -m pytest").has(exit::BAD_HISTORY, &findings);
 }
 
+#[test_kind::needs(flask)]
+fn read_before_a_transaction_of_sqlite_is_raced_and_one_inside_it_has_no_verdict() {
+    let project = Project::empty("stock");
+    project.write("test_stock.py", include_str!("in_process/test_stock.py"));
+    let test = "$PROTOSIM test --web-races --jobs 1 -- /usr/bin/python3 -m unittest";
+    project.shell(test).has(exit::BAD_HISTORY, &["(stock in POST /orders)"]);
+    project
+        .shell(&format!("INSIDE=1 {test}"))
+        .has(exit::UNKNOWN, &["raced 0 of 1 route: no race could be judged"]);
+}
+
 #[test_kind::needs(node, redis)]
 fn node_test_that_starts_its_own_server_is_raced() {
     let project = Project::empty("node");

@@ -79,6 +79,15 @@ pub(crate) fn between_reads(own: &Activity, other: &Activity) -> Vec<Point> {
     points
 }
 
+/// The points before the transactions of a request that has read something earlier. A transaction of
+/// SQLite keeps others from writing as soon as it has read, so the other request can only come here.
+pub(crate) fn before_transactions(own: &Activity) -> Vec<Point> {
+    let kind = |index: usize| own.queries[index].statement.kind;
+    let later = (0..own.queries.len()).skip_while(|index| kind(*index) != Kind::Read);
+    let beginnings = later.filter(|index| kind(*index) == Kind::Begin);
+    beginnings.map(|index| before(&own.queries, index)).collect()
+}
+
 /// Where to hold the `own` request for the `other` one. Both activities come from running alone.
 pub(crate) fn for_race(own: &Activity, other: &Activity, bookkeeping: &Bookkeeping) -> Vec<Point> {
     let footprint = Footprint::of(other.queries.iter().map(|query| &query.statement));

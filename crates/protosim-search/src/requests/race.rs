@@ -156,6 +156,9 @@ impl Race<'_, '_> {
         if self.has_conflicted && self.wrong_results() == 0 {
             self.try_holds(points::between_reads)?;
         }
+        if self.has_skipped && self.wrong_results() == 0 {
+            self.try_holds(|own, _| points::before_transactions(own))?;
+        }
         if is_repeated || self.conclusion.counts.overlapping_runs == 0 {
             self.try_without_hold()?;
         }
