@@ -117,7 +117,7 @@ pub mod workload;
 pub use cluster::{Cluster, Mark, Parameters};
 pub use runner::Runner;
 pub use simulation::{
-    Branch, Monitor, Roles, Run, Screen, Simulation, SimulationError, Wait, World, not_ready,
-    unfinished_clients,
+    Branch, Grace, Monitor, Roles, Run, Screen, Simulation, SimulationError, Wait, World,
+    not_ready, unfinished_clients,
 };
 pub use suspicion::WarningSign;

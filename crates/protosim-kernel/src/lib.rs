@@ -63,7 +63,9 @@ pub use machine::{Census, Hold, Machine, Stall, Totals};
 pub use net::SocketChange;
 pub use net::listening::{ListenAddress, Listener};
 pub use net::resource::Resource;
-pub use net::{ConnectionStatus, Control, Header, Packet, TcpClient, Transport};
+pub use net::{
+    ConnectionStatus, Control, Header, Packet, SlowTimer, SlowTimerKind, TcpClient, Transport,
+};
 pub use platform::Platform;
 pub use process::call_stacks::CallStack;
 pub use process::inspection::Inspection;

@@ -53,7 +53,7 @@ use socket::{Common, Type};
 use table::{Key, Table};
 
 pub use client::TcpClient;
-pub use connection::ConnectionStatus;
+pub use connection::{ConnectionStatus, SlowTimer, SlowTimerKind};
 pub use header::{Header, Transport};
 pub(crate) use ip::receive;
 pub use packet::{Control, Packet};

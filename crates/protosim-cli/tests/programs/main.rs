@@ -36,6 +36,7 @@ mod init;
 mod interruptions;
 mod jobs;
 mod kill_process;
+mod late;
 mod life_cycle;
 mod maelstrom;
 mod mocks;

@@ -21,10 +21,10 @@ use super::monitor::Monitor;
 use super::monitor::World;
 use super::properties::{self, Extent};
 use super::run::{Observers, Simulation};
-use super::{caveats, effects, hang, held, interleaving, transcript};
+use super::{caveats, effects, hang, held, interleaving, late, transcript};
 use crate::config::Config;
 use crate::machine::Counters;
-use crate::property_names::SANITIZER;
+use crate::property_names::{RECOVERS_IN_TIME, SANITIZER};
 use crate::scenario::{self, Programs, Scenario};
 use crate::suite::{TestResults, assign_seeds};
 use crate::tap::warn_incomplete;
@@ -267,8 +267,10 @@ fn judge(
         }
     }
     if let Some(stuck) = findings.iter_mut().find(|finding| finding.kind == FindingKind::NoProgress)
+        && stuck.property != RECOVERS_IN_TIME
     {
         hang::explain(run.world, stuck);
+        stuck.message.extend(late::pending_timer(run.world));
     }
     let mut findings = findings.into_iter();
     match findings.next() {

@@ -3,8 +3,9 @@
 use protosim_engine::engine::{Span, Time};
 use protosim_engine::run::{Description, Finding, FindingKind, Part};
 
+use super::late::Grace;
 use super::monitor::Run;
-use crate::property_names::REQUESTS_ANSWERED;
+use crate::property_names::{BECOMES_READY, REQUESTS_ANSWERED};
 use crate::suspicion::WarningSign;
 use crate::workload::Due;
 
@@ -19,6 +20,8 @@ pub struct Wait {
     deadline: Time,
     interval: Span,
     max_interval: Span,
+    /// Set once the deadline has passed, with the property that was not met then.
+    overdue: Option<(Grace, &'static str)>,
 }
 
 impl Wait {
@@ -30,6 +33,7 @@ impl Wait {
             deadline,
             interval: timeout.percent(FIRST_INTERVAL_PERCENT),
             max_interval: timeout.percent(MAX_INTERVAL_PERCENT),
+            overdue: None,
         }
     }
 
@@ -52,9 +56,10 @@ impl Wait {
     ///
     /// # Errors
     ///
-    /// `missing` itself, once the deadline has passed.
+    /// `missing` itself, once the deadline has passed and no timer of a connection is worth waiting
+    /// for. If such a wait succeeds, a finding that says how late it is.
     pub fn poll(&mut self, run: &mut Run<'_>, missing: Option<Finding>) -> Due {
-        let Some(finding) = missing else { return Ok(None) };
+        let Some(finding) = missing else { return self.end(run) };
         let now = run.world.now();
         if now < self.deadline {
             // A client that has restarted meanwhile must get its work again.
@@ -67,7 +72,21 @@ impl Wait {
         if has_corrupt_file(run) {
             return Ok(None);
         }
-        Err(Box::new(finding))
+        let (grace, _) =
+            self.overdue.get_or_insert_with(|| (Grace::new(self.deadline), finding.property));
+        let Some(due) = grace.next_poll(run.world) else { return Err(Box::new(finding)) };
+        run.assign();
+        Ok(Some(due))
+    }
+
+    fn end(&self, run: &Run<'_>) -> Due {
+        let Some((grace, property)) = &self.overdue else { return Ok(None) };
+        let has_within = run.world.monitor().cluster.config.load.drain_timeout.is_some();
+        let (event, key) = match *property {
+            BECOMES_READY => ("All machines become ready", "recovery"),
+            _ => ("The clients finish", if has_within { "within" } else { "recovery" }),
+        };
+        Err(grace.finding(run.world, event, key))
     }
 }
 

@@ -1,7 +1,7 @@
 //! The methods that explain a hang. None of them changes a run.
 
 use super::Machine;
-use crate::net::{ConnectionStatus, Packet, resource};
+use crate::net::{ConnectionStatus, Packet, SlowTimer, resource};
 use crate::process::inspection::Inspection;
 use crate::process::waits::{self, ProcessStatus};
 
@@ -16,6 +16,12 @@ impl Machine {
     #[must_use]
     pub fn connections(&self) -> Vec<ConnectionStatus> {
         resource::connections(&self.kernel)
+    }
+
+    /// The keepalives and the backed-off retransmissions of its TCP connections.
+    #[must_use]
+    pub fn slow_timers(&self) -> Vec<SlowTimer> {
+        resource::slow_timers(&self.kernel)
     }
 
     /// The timeout in nanoseconds of the call that waits for the connection of an incoming TCP

@@ -28,6 +28,7 @@ use crate::random::Seed;
 
 pub use status::ConnectionStatus;
 pub(super) use timers::TIME_WAIT_LENGTH;
+pub use timers::{SlowTimer, SlowTimerKind};
 
 /// The largest TCP payload of an IPv4 packet. With segmentation offload, Linux sends as much.
 const SEGMENT_MAX: usize = 65_483;

@@ -1,6 +1,6 @@
 //! Describes what is behind a file descriptor, for the report of a hang.
 
-use super::{ConnectionStatus, SocketId};
+use super::{ConnectionStatus, SlowTimer, SocketId};
 use crate::descriptors::{FileId, Object};
 use crate::kernel::Kernel;
 
@@ -60,4 +60,11 @@ pub(crate) fn describe(kernel: &Kernel, file: FileId) -> Resource {
 pub(crate) fn connections(kernel: &Kernel) -> Vec<ConnectionStatus> {
     let all = kernel.net.tcp.sockets.iter().filter_map(|(_, socket)| socket.connection.as_ref());
     all.filter(|connection| !connection.is_over()).map(|connection| connection.status()).collect()
+}
+
+pub(crate) fn slow_timers(kernel: &Kernel) -> Vec<SlowTimer> {
+    let sockets = kernel.net.tcp.sockets.iter();
+    sockets
+        .filter_map(|(_, socket)| socket.connection.as_ref()?.slow_timer(&socket.common.options))
+        .collect()
 }

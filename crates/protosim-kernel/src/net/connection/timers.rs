@@ -4,7 +4,7 @@
 //! The socket layer calls [`Connection::expire`] at the [`Connection::deadline`]. The constants are
 //! the defaults of the settings in `tcp(7)`.
 
-use super::{Connection, Probes, Retry, State};
+use super::{Connection, ConnectionStatus, Probes, Retry, State};
 use crate::abi::*;
 use crate::clock::{MILLISECOND, Nanos, SECOND};
 use crate::net::options::{
@@ -18,6 +18,8 @@ const TIMEOUT_MIN: Nanos = 200 * MILLISECOND;
 const TIMEOUT_MAX: Nanos = 120 * SECOND;
 /// `tcp_syn_linear_timeouts`: the number of SYNs that are retransmitted without backoff.
 const LINEAR_TIMEOUTS: u32 = 4;
+/// After this many retransmissions, the next one is more than a second away.
+const BACKED_OFF: u32 = 3;
 /// `tcp_synack_retries`.
 const SYN_ACK_RETRIES: u32 = 5;
 /// `tcp_retries2`, and the time that Linux derives from it.
@@ -27,6 +29,26 @@ const RETRIES_TIMEOUT: Nanos = 924_600 * MILLISECOND;
 const ORPHAN_RETRIES_TIMEOUT: Nanos = 102_200 * MILLISECOND;
 /// How long `TIME_WAIT` lasts, and how long a closed socket waits for the end of its peer.
 pub(in crate::net) const TIME_WAIT_LENGTH: Nanos = 60 * SECOND;
+
+/// A timer of a connection, on the monotonic clock.
+#[derive(Clone, Copy, Debug)]
+pub struct SlowTimer {
+    /// The end that has it.
+    pub connection: ConnectionStatus,
+    /// What it does.
+    pub kind: SlowTimerKind,
+    /// When it expires.
+    pub at: u64,
+}
+
+/// What a [`SlowTimer`] does.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum SlowTimerKind {
+    /// It probes an idle connection.
+    Keepalive,
+    /// It sends data again that has been lost several times.
+    Retransmission,
+}
 
 impl Connection {
     /// The time until the next retransmission, after `count` of them.
@@ -63,6 +85,21 @@ impl Connection {
             return None;
         }
         Some(orphaned_at.max(self.heard_at) + TIME_WAIT_LENGTH)
+    }
+
+    /// The timer for which a program may be waiting, and which can take minutes.
+    pub(in crate::net) fn slow_timer(&self, options: &Options) -> Option<SlowTimer> {
+        if self.is_over() || self.is_opening() || self.orphaned_at.is_some() {
+            return None;
+        }
+        let timer = |kind, at| SlowTimer { connection: self.status(), kind, at };
+        let Some(retry) = self.sender.retry else {
+            return Some(timer(SlowTimerKind::Keepalive, self.keepalive_at(options)?));
+        };
+        // With nothing in flight, it only probes a window that the peer's program keeps closed.
+        let has_backed_off =
+            retry.count >= BACKED_OFF && self.sender.sent > self.sender.acknowledged;
+        has_backed_off.then_some(timer(SlowTimerKind::Retransmission, self.retry_at(options)?))
     }
 
     /// When [`Self::expire`] has work.

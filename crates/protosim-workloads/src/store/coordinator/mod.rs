@@ -17,7 +17,7 @@ use protosim_cluster::machine::{Execution, NodeCommand, output};
 use protosim_cluster::property_names::REQUESTS_ANSWERED;
 use protosim_cluster::scenario::Scenario;
 use protosim_cluster::workload::Due;
-use protosim_cluster::{Run, WarningSign, not_ready};
+use protosim_cluster::{Grace, Run, WarningSign, not_ready};
 use protosim_engine::engine::{Intervention, Span, Time};
 use protosim_engine::run::{Description, ERROR, Finding, FindingKind, Notice, Part, intern};
 use protosim_kernel::Exit;
@@ -141,6 +141,8 @@ pub(crate) struct StoreCoordinator {
     converged: Dump,
     /// When the faults have stopped.
     healed: Option<Time>,
+    /// Set if the present dump has missed its deadline.
+    grace: Option<Grace>,
 }
 
 impl StoreCoordinator {
@@ -169,6 +171,7 @@ impl StoreCoordinator {
             backup: None,
             converged: Dump::new(),
             healed: None,
+            grace: None,
         }
     }
 
@@ -546,14 +549,20 @@ impl StoreCoordinator {
         }
 
         self.warn_of_dump(run, task, is_done);
-        if !is_done && !self.is_overdue(now) {
-            // Exponential backoff, with a last attempt at about the deadline.
-            let waited = now.since(self.waiting_since);
-            let pause = waited.times(2).max(self.config.timeout.percent(20));
-            let left = Span::from_ns(limit.as_ns().saturating_sub(waited.as_ns()));
-            self.retry = now.plus(pause.min(left.max(self.config.timeout)));
+        if !is_done && let Some(retry) = self.next_attempt(run) {
+            self.retry = retry;
             self.tasks.push_front(task);
             return Ok(());
+        }
+        if let Some(grace) = self.grace.take()
+            && is_done
+        {
+            let event = if let Task::Compare(Cause::Replica(replica), _) = task {
+                format!("{} catches up", self.config.name(replica))
+            } else {
+                "The dump succeeds".to_owned()
+            };
+            return Err(grace.finding(run.world, &event, "recovery"));
         }
 
         let mut dump = dump.map_err(|reason| {
@@ -588,6 +597,21 @@ impl StoreCoordinator {
         let pauses = now.since(stopped).as_ns().div_ceil(pause.as_ns());
         self.shift = self.shift.plus(pause.times(pauses));
         Ok(())
+    }
+
+    /// When to repeat a dump that is incomplete or lags behind. `None` if its time is up.
+    fn next_attempt(&mut self, run: &Run<'_>) -> Option<Time> {
+        let now = run.world.now();
+        let limit = self.config.recovery_timeout();
+        if self.is_overdue(now) {
+            let deadline = self.healed?.max(self.waiting_since).plus(limit);
+            return self.grace.get_or_insert_with(|| Grace::new(deadline)).next_poll(run.world);
+        }
+        // Exponential backoff, with a last attempt at about the deadline.
+        let waited = now.since(self.waiting_since);
+        let pause = waited.times(2).max(self.config.timeout.percent(20));
+        let left = Span::from_ns(limit.as_ns().saturating_sub(waited.as_ns()));
+        Some(now.plus(pause.min(left.max(self.config.timeout))))
     }
 
     /// Tells the search whether a dump must be repeated although the faults have stopped.
