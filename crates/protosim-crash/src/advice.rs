@@ -7,7 +7,7 @@ use std::path::Path;
 
 use protosim_kernel::{CrashPoint, FileChange, Landed};
 
-use crate::diagnosis::{Cause, Diagnosis};
+use crate::diagnosis::{Cause, Diagnosis, new_path};
 use crate::fault::{Fault, is_output, is_store};
 use crate::groups::Group;
 use crate::options::Test;
@@ -21,6 +21,7 @@ pub(crate) fn explain(diagnosis: &Diagnosis, points: &[CrashPoint], scope: &Scop
     let path = scope.short(&diagnosis.path);
     let directory = directory(&diagnosis.path, scope);
     let [origin, opening] = [diagnosis.origin, diagnosis.opening].map(|index| call(points, index));
+    let number = diagnosis.opening + 1;
     let is_sync =
         points.get(diagnosis.opening).is_some_and(|point| point.change == FileChange::Sync);
     match diagnosis.cause {
@@ -48,6 +49,7 @@ pub(crate) fn explain(diagnosis: &Diagnosis, points: &[CrashPoint], scope: &Scop
              and finish a partial change."
                 .to_owned(),
         ],
+        Cause::WrongOrder => explain_order(diagnosis, points, scope),
         Cause::NoSyncBeforeRename => [
             format!("The name {path} can reach the disk before the file's contents do."),
             if diagnosis.origin == diagnosis.opening {
@@ -78,16 +80,26 @@ pub(crate) fn explain(diagnosis: &Diagnosis, points: &[CrashPoint], scope: &Scop
                 .to_owned(),
         ],
         Cause::AcknowledgedTooEarly => [
-            format!(
-                "The command prints a line (call {}) before it is true.",
-                diagnosis.opening + 1
-            ),
+            format!("The command prints a line (call {number}) before it is true."),
             format!("Flush all buffers to {path}, and `fsync` it, before acknowledging a write."),
         ],
         Cause::IgnoredError | Cause::AppendAfterError | Cause::MishandledError => {
             explain_error(diagnosis.cause, is_sync, &opening, path)
         }
     }
+}
+
+fn explain_order(diagnosis: &Diagnosis, points: &[CrashPoint], scope: &Scope) -> [String; 2] {
+    let closing = diagnosis.closing.expect("a call on another file has closed the window");
+    let first = scope.short(&diagnosis.path);
+    let second = scope.short(new_path(&points[closing]));
+    let closing = call(points, closing);
+    [
+        format!("{first} is written before {closing} changes {second}, and is wrong until then."),
+        format!(
+            "Change and sync {second} first, or let recovery check it before trusting {first}."
+        ),
+    ]
 }
 
 /// How advice names the directory of a file.
@@ -225,6 +237,7 @@ pub(crate) fn hint(group: &Group<'_>, test: &Test) -> Option<&'static str> {
             | Cause::TornWrite
             | Cause::TornRecord
             | Cause::SeveralSteps
+            | Cause::WrongOrder
             | Cause::NoFileSync
     ) && (has_sync || !is_emptied);
     (may_recover && !matches!(problem, Problem::SecondTryFails | Problem::OriginalLost)).then_some(
@@ -240,7 +253,8 @@ mod tests {
     use crate::test_support::{absolute, points, scope};
 
     fn fix(cause: Cause, calls: &str, path: &str) -> String {
-        let diagnosis = Diagnosis { cause, path: absolute(path), origin: 0, opening: 1 };
+        let diagnosis =
+            Diagnosis { cause, path: absolute(path), origin: 0, opening: 1, closing: None };
         let [_, fix] = explain(&diagnosis, &points(calls), &scope());
         fix
     }

@@ -26,6 +26,7 @@ pub(crate) enum Cause {
     IncompleteNewFile,
     Leftover,
     SeveralSteps,
+    WrongOrder,
     NoSyncBeforeRename,
     NoFileSync,
     NoDirectorySync,
@@ -47,6 +48,8 @@ pub(crate) struct Diagnosis {
     pub(crate) origin: usize,
     /// The call that opens the unsafe window.
     pub(crate) opening: usize,
+    /// If merely stopping the program is harmful: the call after which no failure is known.
+    pub(crate) closing: Option<usize>,
 }
 
 /// What the failures of one run say about each other.
@@ -228,7 +231,7 @@ impl<'a> FailedRun<'a> {
 
     fn at(&self, cause: Cause, call: usize) -> Diagnosis {
         let path = self.points.get(call).map(|point| point.path.clone()).unwrap_or_default();
-        Diagnosis { cause, path, origin: call, opening: call }
+        Diagnosis { cause, path, origin: call, opening: call, closing: None }
     }
 
     /// Classifies the call that has opened the window around `moment`.
@@ -236,9 +239,19 @@ impl<'a> FailedRun<'a> {
         let is_safe =
             |other: &usize| self.unsafe_stops.get(other) != self.unsafe_stops.get(&moment);
         let opening = (0..moment).rfind(is_safe).unwrap_or(0);
+        let closing = (moment..self.points.len()).find(|call| is_safe(&(call + 1)));
+        Diagnosis { closing, ..self.of_window(moment, opening, closing) }
+    }
+
+    fn of_window(&self, moment: usize, opening: usize, closing: Option<usize>) -> Diagnosis {
         let Some(point) = self.points.get(opening) else {
             return self.at(Cause::SeveralSteps, opening);
         };
+        // A record that was incomplete would be repaired by a later write to its own file.
+        let awaits_other_file = closing.map(|call| &self.points[call]).is_some_and(|last| {
+            last.inode != point.inode
+                && !matches!(last.change, FileChange::Sync | FileChange::Output)
+        });
         let later = &self.points[opening + 1..];
         let is_written_later =
             later.iter().any(|other| other.inode == point.inode && is_edit(other));
@@ -248,7 +261,13 @@ impl<'a> FailedRun<'a> {
         let is_old_file = self.is_old_file(point.inode, opening);
         let cause = match &point.change {
             FileChange::Output => return self.of_early_output(opening),
-            FileChange::Write(_) if self.is_log(point.inode) => Cause::TornRecord,
+            FileChange::Write(_) if self.is_log(point.inode) => {
+                if awaits_other_file {
+                    Cause::WrongOrder
+                } else {
+                    Cause::TornRecord
+                }
+            }
             FileChange::Write(_) | FileChange::Resize(_) | FileChange::Sync
                 if is_old_file && (is_written_later || !is_edit(point)) =>
             {
@@ -327,7 +346,7 @@ impl<'a> FailedRun<'a> {
                     return None;
                 }
                 let path = self.points.get(origin).map_or("", new_path).to_owned();
-                Some(Diagnosis { cause: Cause::NoDirectorySync, path, origin, opening: moment - 1 })
+                Some(Diagnosis { path, origin, ..self.at(Cause::NoDirectorySync, moment - 1) })
             }
             _ if self.single_losses.contains(&key) => None,
             // The oldest file is the most likely one, because it was not tried on its own.
@@ -358,7 +377,7 @@ impl<'a> FailedRun<'a> {
         let last_edit = own.iter().rfind(|(_, point)| is_edit(point)).map(|(index, _)| *index);
         let diagnosis = |cause, opening| {
             let origin = last_edit.unwrap_or(opening);
-            Some(Diagnosis { cause, path: path.to_owned(), origin, opening })
+            Some(Diagnosis { cause, path: path.to_owned(), origin, opening, closing: None })
         };
 
         let rename = own.iter().rfind(|(_, point)| {
@@ -464,7 +483,7 @@ const fn is_edit(point: &CrashPoint) -> bool {
 }
 
 /// The path that a call has changed. For a rename or a link, it is the new one.
-fn new_path(point: &CrashPoint) -> &str {
+pub(crate) fn new_path(point: &CrashPoint) -> &str {
     match &point.change {
         FileChange::Link(path) | FileChange::Rename(path) | FileChange::Remove(path) => path,
         FileChange::Create
@@ -507,7 +526,7 @@ mod tests {
     /// The command creates the file `new`.
     fn causes(failures: &[Failure]) -> Vec<String> {
         let describe = |group: &Group<'_>| {
-            let Diagnosis { cause, path, origin, opening } = &group.diagnosis;
+            let Diagnosis { cause, path, origin, opening, .. } = &group.diagnosis;
             format!("{cause:?} {} {}-{}", scope().short(path), origin + 1, opening + 1)
         };
         group(failures, &disk(&[("new", "-", "data")]), true).iter().map(describe).collect()
@@ -530,6 +549,8 @@ mod tests {
             ("create new, write new", 1..=1, "IncompleteNewFile new 1-1"),
             ("create lock, write f, remove lock", 1..=2, "Leftover lock 1-1"),
             ("rename a b, rename c d", 1..=1, "SeveralSteps b 1-1"),
+            ("append f, write g, append f", 1..=2, "TornRecord f 1-1"),
+            ("append f, sync f, rename t g", 1..=2, "WrongOrder f 1-1"),
         ] {
             let kills: Vec<_> = moments.map(|moment| (moment, Fault::Kill)).collect();
             assert_eq!(causes(&failures(calls, &kills)), [expected]);

@@ -15,7 +15,7 @@
 //! | `site`, `agenda` | which crash points are alike; which faults come next |
 //! | `tester`, `worker`, `session`, `search` | one trial; one thread; its host; all threads |
 //! | `failure`, `diagnosis`, `groups` | what went wrong; its cause; the failures that share one |
-//! | `advice`, `window` | the fix; the calls |
+//! | `proof`, `advice`, `window` | the test of a cause; the fix; the calls |
 //! | `report` | the result as text, JSON, JUnit and HTML |
 //! | `scenario`, `replay`, `capture`, `export` | a saved failure; repeating and inspecting it |
 //!
@@ -39,6 +39,7 @@ mod groups;
 mod options;
 mod oracle;
 mod precedents;
+mod proof;
 mod reference;
 mod replay;
 mod report;

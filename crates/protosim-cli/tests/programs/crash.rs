@@ -34,7 +34,7 @@ fn findings(options: &str, script: &str) -> Vec<String> {
 fn report_has_the_window_and_the_fix() {
     let output = crash(&project(), "--out out 2>/dev/null", "echo new >f");
     // The shell has another name on some systems.
-    let shell = regex::Regex::new(r"(?m)   in .*sh\)?$|, in .*s$").unwrap();
+    let shell = regex::Regex::new(r"(?m)   in .*sh\)?$| in [\d.]+ m?s").unwrap();
     insta::assert_snapshot!(shell.replace_all(&output.exits(exit::SAFETY).text, ""));
 }
 
@@ -150,6 +150,14 @@ fn state_must_not_fail_after_a_commit_or_show_half_a_record() {
     let script = "for n in 1 2; do printf \"%03000d\\n\" $n >>log; printf \"%03000d\\n\" $n; done";
     let found = findings("--only-faults full-disk --setup ': >log' --state 'cat log'", script);
     assert_eq!(found, ["neither-old-nor-new torn-record"]);
+}
+
+#[test]
+fn complete_record_that_comes_too_early_is_not_called_torn() {
+    let options = "--only-faults kill --setup ': >done' --state 'test ! -s done || grep -q new f'";
+    let output = crash(&project(), options, &format!("echo f >>done; {ATOMIC}"));
+    let parts = ["cause       done is written before `rename", "proof       A kill does no harm"];
+    output.has(exit::SAFETY, &parts).lacks("incomplete record");
 }
 
 #[test]

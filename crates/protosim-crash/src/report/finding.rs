@@ -16,6 +16,7 @@ use crate::failure::Failure;
 use crate::groups::Group;
 use crate::options::{Class, CrashArgs, FaultKind};
 use crate::oracle::Problem;
+use crate::proof;
 use crate::run::Abort;
 use crate::scenario::{Scenario, SecondStep, Step};
 use crate::site::pattern;
@@ -56,6 +57,9 @@ pub(super) struct CrashFinding {
     /// What was wrong after that fault.
     pub(super) evidence: Vec<String>,
     pub(super) explanation: String,
+    /// The experiments that confirm `cause` and `explanation`. Without any, both are a guess.
+    pub(super) proof: Option<String>,
+    /// The usual remedy for this cause. It has not been tested.
     pub(super) fix: String,
     pub(super) file_systems: &'static str,
     /// The option to use if the tool does not promise this.
@@ -113,6 +117,7 @@ impl CrashFinding {
             example: window::describe_faults(tester, recovery, &failure.trial)?,
             evidence: repeated.evidence,
             explanation,
+            proof: proof::confirm(tester, failure, &group.diagnosis)?,
             fix,
             file_systems: advice::file_systems(group),
             hint: advice::hint(group, &test),

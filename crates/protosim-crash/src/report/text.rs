@@ -130,12 +130,14 @@ impl CrashFinding {
     }
 
     fn details(&self) -> String {
+        let guess = if self.proof.is_some() { "" } else { "A guess: " };
         [
             rows("calls", &self.window_lines()),
             paragraph("example", &self.example),
             rows("result", &self.evidence),
-            paragraph("cause", &self.explanation),
-            paragraph("fix", &self.fix),
+            paragraph("cause", &format!("{guess}{}", self.explanation)),
+            paragraph("proof", self.proof.as_deref().unwrap_or_default()),
+            paragraph("likely fix", &self.fix),
             paragraph("also for", &some_of(&self.paths[1..])),
             paragraph("happens on", self.file_systems),
             paragraph("hint", self.hint.unwrap_or_default()),

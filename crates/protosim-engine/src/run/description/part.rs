@@ -80,7 +80,7 @@ pub enum Part {
         /// Each is labeled with its origin.
         values: [Labeled; 2],
     },
-    /// The usual remedy for this kind of bug.
+    /// The usual cause and remedy of this kind of bug. No experiment has tested them.
     Fix {
         /// Sentences, with code between backticks.
         text: String,

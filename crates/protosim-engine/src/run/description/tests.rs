@@ -62,7 +62,7 @@ seats/1
     before  taken
     after   free
 
-How to fix it
+Likely cause and fix (a guess, not tested)
   Lock the row.";
     assert_eq!(sample().to_string(), expected);
 }

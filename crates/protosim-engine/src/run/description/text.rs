@@ -66,7 +66,7 @@ impl fmt::Display for Part {
                 text.add(4, aligned(values));
             }
             Self::Fix { text: remedy } => {
-                text.add(0, ["How to fix it"]);
+                text.add(0, ["Likely cause and fix (a guess, not tested)"]);
                 text.add(2, wrap(remedy, COLUMNS - 2, 0));
             }
         }

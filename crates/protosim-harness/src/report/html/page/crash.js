@@ -16,7 +16,8 @@ function crashPage(data) {
         make("div", { class: "evidence" }, make("pre", {}, finding.evidence.join("\n"))),
       ),
       make(
-        "div", {}, part("Cause", finding.explanation), part("Fix", finding.fix, { "data-part": "fix" }),
+        "div", {}, part(finding.proof ? "Cause" : "Cause (a guess)", finding.explanation), part("Proof", finding.proof),
+        part("Likely fix (not tested)", finding.fix, { "data-part": "fix" }),
         part("Also for", finding.paths.slice(1).join(", ")), part("Happens on", finding.file_systems), part("Hint", finding.hint),
       ),
     ),

@@ -39,7 +39,7 @@ const PARTS = {
     omitted > 0 && make("p", {}, `and ${count(omitted)} more`),
   ],
   values: ({ path, values }) => [make("h2", {}, make("code", {}, path)), PARTS.table({ rows: values })],
-  fix: ({ text }) => [make("h2", {}, "How to fix it"), PARTS.prose({ text })],
+  fix: ({ text }) => [make("h2", {}, "Likely cause and fix (a guess, not tested)"), PARTS.prose({ text })],
 };
 
 /** One lane for each side, with time going down. A wait lasts until the next step in its lane. */
