@@ -21,8 +21,8 @@ pub const BECOMES_READY: &str = "becomes-ready";
 /// Violated when clients keep failing or do not finish after the faults have stopped.
 pub const REQUESTS_ANSWERED: &str = "requests-answered";
 
-/// Violated when a replica, a machine or a client makes progress only after its deadline, while the
-/// run waits for a TCP keepalive or retransmission.
+/// Violated when a replica, a machine, a client or a job makes progress only after its deadline,
+/// while the run waits for a TCP keepalive or retransmission.
 pub const RECOVERS_IN_TIME: &str = "recovers-in-time";
 
 /// Violated when a log line matches a pattern in `forbid`.

@@ -2,6 +2,7 @@
 
 use serde_json::{Value, json};
 
+use crate::jobs::queue;
 use crate::support::{Project, exit};
 use crate::templates::{run, store};
 
@@ -42,4 +43,29 @@ fn client_is_late_if_its_keepalive_is_near_and_otherwise_stuck() {
     wait(90).has(exit::NO_PROGRESS, &["recovers-in-time", "The clients finish, but late by"]);
     wait(7200)
         .has(exit::NO_PROGRESS, &["requests-answered", "has not waited for the TCP keepalive"]);
+}
+
+#[test]
+fn jobs_are_late_if_they_only_wait_for_a_keepalive() {
+    let work = |condition: &str| {
+        let project = queue("late", "echo $id >>done", "");
+        // `done` does the work, but only while the machine `db` serves.
+        let db = format!("{PROGRAM} client 150; {condition} && exec {PROGRAM} gate; sleep inf");
+        project.edit_config(
+            "machines.unused.run = 'sleep 100000'",
+            &format!(
+                "machines.gate = {{ run = '{PROGRAM} gate', ready.port = 7000 }}\n\
+                 machines.db = {{ run = '{db}', after = ['gate'] }}"
+            ),
+        );
+        project.write("late.py", include_str!("late.py"));
+        let is_down = "bash -c ': </dev/tcp/db/7000' || exec cat done";
+        project.write("done", format!("{is_down}; {}", project.read("done")));
+        let scenario = json!({"format": 1, "workload": {"requests": 2}, "steps": [power_loss()]});
+        project.write("steps.json", scenario.to_string());
+        project.run("run steps.json")
+    };
+    let parts = ["The workers finish their jobs, but late by", "because of a half-open connection"];
+    work("true").has(exit::NO_PROGRESS, &parts).lacks("jobs-complete");
+    work("false").has(exit::NO_PROGRESS, &["jobs-complete"]).lacks("late by");
 }

@@ -26,6 +26,7 @@ use protosim_engine::scenario::Action;
 use protosim_kernel::{Job, Packet, Stream};
 
 use super::coordinator::WorkerTest;
+use super::extension::{Extension, ExtensionMessage};
 use super::id::JobId;
 use super::ledger::{self, DONE, FAILED, Ledger, OVERDUE, Problem, STATE, SUBMIT};
 use super::pacing::submission_time;
@@ -136,7 +137,7 @@ fn report_arrival(machine: &mut Machine, data: &[u8]) {
 
 /// Times are nanoseconds since the start of the run.
 #[derive(Clone, Debug)]
-struct Client {
+pub(super) struct Client {
     index: u8,
     jobs: Arc<Jobs>,
     settings: ClientSettings,
@@ -177,6 +178,7 @@ struct Ending {
     is_overdue: bool,
     /// What it is waiting for, in words.
     awaited: Option<String>,
+    extension: Extension,
 }
 
 #[derive(Clone, Copy, Debug)]
@@ -225,6 +227,18 @@ impl Agent for Client {
             self.ending = Some(ending);
             self.deadline = Some(machine.now);
         }
+        if let Some(message) = message.downcast_ref()
+            && let Some(ending) = &mut self.ending
+        {
+            match message {
+                ExtensionMessage::Grant => ending.extension = Extension::Granted,
+                ExtensionMessage::ListJobs => {}
+                ExtensionMessage::GiveUp => ending.extension = Extension::Spent,
+            }
+            if self.open.is_none() && ending.extension != Extension::Granted {
+                self.deadline = Some(machine.now);
+            }
+        }
     }
 
     fn problem(&self) -> Option<String> {
@@ -261,6 +275,15 @@ impl Agent for Client {
 }
 
 impl Client {
+    /// The state of the present stage's deadline, and its time. `None` while that does not matter:
+    /// nothing is missing, or a listing is under way.
+    pub(super) fn extension(&self) -> Option<(Extension, Time)> {
+        let ending = self.ending.as_ref().filter(|_| self.open.is_none())?;
+        let deadline = Time::from_ns(ending.began).plus(ending.within);
+        let matters = ending.awaited.is_some() || ending.extension == Extension::CaughtUp;
+        (matters && ending.queue.is_empty()).then_some((ending.extension, deadline))
+    }
+
     /// An ending that begins `now`, and waits for the jobs in `ledger`.
     fn ending_at(&self, now: u64, ledger: Ledger) -> Ending {
         let ClientSettings { seed, linger, sole_property, wait_max, .. } = self.settings;
@@ -283,6 +306,7 @@ impl Client {
             failing: None,
             is_overdue: false,
             awaited: None,
+            extension: Extension::None,
         }
     }
 
@@ -435,6 +459,11 @@ impl Ending {
             return Some(Span::ZERO);
         }
 
+        if self.is_overdue && !has_submitted && self.uses_extension(jobs) {
+            // The coordinator says when to go on.
+            return Some(self.within);
+        }
+
         match self.stage {
             Stage::Draining if self.is_overdue || self.may_stop_draining(jobs, now) => {
                 self.begin_probes(now)
@@ -445,6 +474,16 @@ impl Ending {
             Stage::Draining | Stage::Probing { .. } => Some(self.backoff(jobs, now)),
             Stage::Explaining => None,
         }
+    }
+
+    /// Takes a listing after the deadline. Returns whether the stage goes on all the same.
+    fn uses_extension(&mut self, jobs: &Jobs) -> bool {
+        self.extension = match (self.extension, self.describe_wait(jobs).is_some()) {
+            (Extension::Granted | Extension::InUse, true) => Extension::InUse,
+            (Extension::InUse, false) => Extension::CaughtUp,
+            (other, _) => other,
+        };
+        matches!(self.extension, Extension::InUse | Extension::CaughtUp)
     }
 
     /// Whether waiting for the jobs of the run can no longer change the verdict.

@@ -14,6 +14,7 @@ use protosim_cluster::{Run, Simulation, World};
 use protosim_engine::engine::Intervention;
 use protosim_engine::run::Notice;
 
+use super::extension::Extender;
 use super::promise::Jobs;
 use super::recorder::JobRecorder;
 use super::time_skips;
@@ -23,11 +24,16 @@ use crate::shared::final_requests::FinalRequests;
 pub(super) struct WorkerTest {
     jobs: Arc<Jobs>,
     requests: FinalRequests,
+    extender: Extender,
 }
 
 impl WorkerTest {
     pub(super) fn new(jobs: Arc<Jobs>) -> Self {
-        Self { requests: FinalRequests::new(&jobs.config, None), jobs }
+        Self {
+            requests: FinalRequests::new(&jobs.config, None),
+            extender: Extender::default(),
+            jobs,
+        }
     }
 
     fn unfair_skip(&self, world: &World) -> Option<String> {
@@ -64,6 +70,7 @@ impl WorkerTest {
 impl Coordinator for WorkerTest {
     fn verify(&mut self, run: &mut Run<'_>) -> Due {
         self.retire_worker(run);
+        self.extender.poll(run, &self.jobs)?;
         self.requests.poll(run)
     }
 

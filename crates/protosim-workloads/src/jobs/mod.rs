@@ -10,6 +10,7 @@
 //! - `table`, `promise`: the keys in `protosim.toml`, and their checked form.
 //! - `client`, `coordinator`: run the user's commands, and stop one worker after the other.
 //! - `ledger`, `verdict`: compare submitted and finished jobs, and word the violations.
+//! - `extension`: waits beyond `within` for the timers of connections.
 //! - `pacing`: when clients submit their jobs.
 //! - `time_skips`: keeps a program from being blamed for a skip that strikes its work.
 //! - `id`, `scan`: the IDs of jobs, and a fast search for them.
@@ -18,6 +19,7 @@
 mod client;
 mod coordinator;
 mod excerpt;
+mod extension;
 mod id;
 mod ledger;
 mod pacing;
