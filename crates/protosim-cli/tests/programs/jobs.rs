@@ -47,7 +47,9 @@ fn each_way_to_go_wrong_is_its_own_property() {
     let parts = ["no-lost-jobs", "Job 7700002 was accepted", "no row for 7700002"];
     let lost = queue("lost", lose, state).run(CALM);
     assert_snapshot!("report_of_a_lost_job", lost.has(exit::SAFETY, &parts).redacted());
-    queue("may-lose", lose, "expect = 'at-most-once'").run(CALM).exits(exit::OK);
+    queue("may-lose", lose, "expect = 'at-most-once'")
+        .run(CALM)
+        .has(exit::OK, &["missed a job 1 time, as `at-most-once` allows"]);
     let given_up = format!("{lose}; [ $id != 7700002 ] || echo $id >>failed");
     queue("given-up", &given_up, "failed = 'cat failed'").run(CALM).exits(exit::OK);
 
@@ -55,7 +57,9 @@ fn each_way_to_go_wrong_is_its_own_property() {
     queue("twice", repeat, "")
         .run(CALM)
         .has(exit::SAFETY, &["no-duplicate-jobs", "Job 7700001 was done more"]);
-    queue("may-repeat", repeat, "expect = 'at-least-once'").run(CALM).exits(exit::OK);
+    queue("may-repeat", repeat, "expect = 'at-least-once'")
+        .run(CALM)
+        .has(exit::OK, &["excused    the workers repeated a job"]);
     queue("columns", "echo row $id with key $id >>done", "").run(CALM).exits(exit::OK);
 
     let both = queue("both", ":", "failed = 'cat queue'");
@@ -68,6 +72,20 @@ fn each_way_to_go_wrong_is_its_own_property() {
     queue("late", late, "")
         .run(CALM)
         .has(exit::NO_PROGRESS, &["jobs-complete", "only after another job is submitted"]);
+}
+
+#[test]
+fn missing_job_is_announced_and_named_if_the_sweep_ends_first() {
+    let project = queue("suspicion", "[ $id = 7700002 ] || echo $id >>done", "");
+    // This server keeps the run from ever reaching the end of `within`.
+    project.edit_config("sleep 100000", "while sleep 1; do :; done");
+    project.edit_config("'1m'", "'1h'");
+    let sweep = "sweep --seeds 0..1 --profile calm --jobs 1 --out target/out";
+    let announcement = "grep -q 'seed 0 is still waiting for job 7700002' target/log";
+    project
+        .run_and_meanwhile(sweep, announcement, "kill -INT $pid")
+        .has(exit::INTERRUPTED, &["unresolved     seed 0 was still waiting for job 7700002, for"]);
+    project.run("merge target/out").has(exit::UNKNOWN, &[": seed 0 was still waiting for job"]);
 }
 
 #[test]

@@ -32,6 +32,7 @@ use crate::history::Operation;
 use crate::machine::{Blueprint, ClientSettings, Execution, Node, RunContext};
 use crate::round_trips::awaited_by;
 use crate::scenario::{self, Programs, Scenario, Section};
+use crate::suspicion::Watchlist;
 use crate::tap::Tap;
 
 /// A run with more events has no verdict.
@@ -211,6 +212,10 @@ impl Simulation {
         self.world.monitor_mut().is_retried = true;
     }
 
+    pub(crate) fn report_warning_signs_to(&self, watchlist: Option<Rc<Watchlist>>) {
+        self.world.monitor().run_context.watchlist.replace(watchlist);
+    }
+
     /// The simulated time since the end of the boot.
     #[must_use]
     pub const fn now(&self) -> Time {
@@ -388,6 +393,7 @@ pub(super) fn fork_world(
 ) -> Watched<Programs> {
     let monitor = world.monitor();
     let run_context = Rc::new((*monitor.run_context).clone());
+    run_context.watchlist.take();
     let notes = monitor.notes.clone();
     let record = monitor.record.clone();
     let meter = monitor.meter.fork();
@@ -429,6 +435,8 @@ fn prepare(
 ) {
     let section = &scenario.cluster;
     let Controls { mutation, sole_property, wait_max, .. } = *controls;
+    // Services often exit during a boot, until their dependencies are up.
+    node.machine.supervisor.excused_exits.clear();
     let kernel = &mut node.machine.kernel;
     kernel.set_strict(section.strict);
     kernel.reset_silence();

@@ -21,10 +21,10 @@ use super::monitor::Monitor;
 use super::monitor::World;
 use super::properties::{self, Extent};
 use super::run::{Observers, Simulation};
-use super::{effects, hang, held, interleaving, transcript};
+use super::{caveats, effects, hang, held, interleaving, late, transcript};
 use crate::config::Config;
 use crate::machine::Counters;
-use crate::property_names::SANITIZER;
+use crate::property_names::{RECOVERS_IN_TIME, SANITIZER};
 use crate::scenario::{self, Programs, Scenario};
 use crate::suite::{TestResults, assign_seeds};
 use crate::tap::warn_incomplete;
@@ -100,6 +100,7 @@ impl Simulation {
                 experiments: judgement.experiments,
                 ..effects::of(monitor, &scenario, &outcome.unfired)
             },
+            reservations: judgement.reservations,
             requests: request_counts(&world, &scenario),
             extension: Arc::new(tests),
             symptoms: judgement.symptoms,
@@ -122,7 +123,7 @@ impl Simulation {
         (outcome, Observers { watch, tap })
     }
 
-    /// The combined judgement of all workloads.
+    /// The combined judgement of all workloads, with the reservations of the machines.
     fn judge_workloads(&mut self) -> Judgement {
         let mut combined = Judgement::default();
         if !self.has_booted() {
@@ -140,6 +141,7 @@ impl Simulation {
                 timeline,
                 unattached_plugins,
                 symptoms,
+                reservations,
                 experiments,
             } = coordinator.judge(self);
             combined.findings.extend(findings);
@@ -152,8 +154,10 @@ impl Simulation {
             combined.timeline = combined.timeline.or(timeline);
             combined.unattached_plugins.extend(unattached_plugins);
             combined.symptoms.merge(&symptoms);
+            combined.reservations.merge(&reservations);
             combined.experiments.merge(&experiments);
         }
+        combined.reservations.merge(&caveats::reservations(&self.world));
         combined
     }
 }
@@ -268,8 +272,10 @@ fn judge(
         }
     }
     if let Some(stuck) = findings.iter_mut().find(|finding| finding.kind == FindingKind::NoProgress)
+        && stuck.property != RECOVERS_IN_TIME
     {
         hang::explain(run.world, stuck);
+        stuck.message.extend(late::pending_timer(run.world));
     }
     if let Some(test) = &judgement.culprit {
         blame(test, &mut findings);

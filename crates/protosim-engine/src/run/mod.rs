@@ -15,6 +15,7 @@
 //! - `cancellation`: ends runs at a time limit.
 //! - `outcome`, `finding`, `coverage`, `programs`: the result, with its violations, the situations
 //!   that it reached, and the details of real programs. `name` interns their names.
+//! - `reservations`: what did not vary in a run, and what it has excused.
 //! - `description`: the headline and the evidence of a finding.
 
 mod abstract_states;
@@ -38,12 +39,13 @@ mod outcome;
 pub mod panics;
 mod prepare;
 mod programs;
+mod reservations;
 mod symptoms;
 mod watch;
 pub mod watchdog;
 
 pub use abstract_states::{AbstractStates, StateId, Visit, Visits};
-pub use cancellation::{CancelGuard, Cancellation, Runs};
+pub use cancellation::{CancelGuard, Cancellation, Runs, Suspicion};
 pub use controls::Controls;
 pub use costs::{Cost, Costs, Purpose};
 pub use coverage::{Coverage, ERROR, NOT_SIMULATED};
@@ -67,5 +69,6 @@ pub use programs::{
     LostWrite, MachineFile, ProgramDetails, PropertyResult, PropertyStatus, RequestCounts,
     RunningProgram,
 };
+pub use reservations::{Excuse, Reservations, Unvaried};
 pub use symptoms::Symptoms;
 pub use watch::{RunObserver, Watch};

@@ -166,9 +166,13 @@ impl Ledger {
         !self.duplicated(&self.latest).is_empty()
     }
 
-    /// The number of accepted jobs that are still missing.
+    /// The accepted jobs that are still missing.
+    pub(super) fn missing(&self) -> Vec<JobId> {
+        self.open(&self.latest)
+    }
+
     pub(super) fn open_count(&self) -> u64 {
-        self.open(&self.latest).len() as u64
+        self.missing().len() as u64
     }
 
     pub(super) fn is_drained(&self) -> bool {
@@ -187,6 +191,16 @@ impl Ledger {
     /// Whether `done` has ever listed a job.
     pub(super) fn has_results(&self) -> bool {
         !self.latest.done.is_empty()
+    }
+
+    /// The numbers of duplicated and of lost jobs that `delivery` allows.
+    pub(super) fn allowed(&self, delivery: Delivery) -> (u64, u64) {
+        let Some(drained) = &self.drained else { return (0, 0) };
+        match delivery {
+            Delivery::ExactlyOnce => (0, 0),
+            Delivery::AtLeastOnce => (self.duplicated(drained).len() as u64, 0),
+            Delivery::AtMostOnce => (0, self.open_count()),
+        }
     }
 
     /// The problems that are certain by now, each with its jobs.

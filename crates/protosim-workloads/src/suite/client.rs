@@ -12,6 +12,7 @@ use std::collections::VecDeque;
 use std::sync::Arc;
 use std::time::Duration;
 
+use protosim_cluster::WarningSign;
 use protosim_cluster::machine::{Agent, Event, Exited, Machine, Purpose};
 use protosim_cluster::workload::Gate;
 use protosim_engine::engine::{Seed, Time};
@@ -60,6 +61,7 @@ pub(super) struct Resume {
 pub(super) struct SetVariables(pub(super) Vec<(&'static str, String)>);
 
 #[derive(Clone, Debug, Default)]
+#[expect(clippy::struct_excessive_bools, reason = "independent facts")]
 pub(super) struct SuiteRunner {
     has_started: bool,
     waiting: VecDeque<Launch>,
@@ -73,6 +75,8 @@ pub(super) struct SuiteRunner {
     has_run_tests: bool,
     /// Why the test runner has rejected its command line.
     usage_error: Option<String>,
+    /// Whether its runner would start a process for each test, and perhaps several at once.
+    pub(super) has_process_per_test: bool,
     pub(super) exposure: Exposure,
     pub(super) control: Control,
     pub(super) contacts: Contacts,
@@ -82,6 +86,8 @@ pub(super) struct SuiteRunner {
     last_culprit: Option<String>,
     /// What a plugin for web applications has reported in this step.
     web_events: Vec<Event>,
+    /// The tests that have failed in this step.
+    newly_failed: Vec<String>,
     /// How the [`COMMAND`] of the machine reports its tests.
     reporting: Reporting,
     mode: Mode,
@@ -97,7 +103,13 @@ pub(super) struct SuiteRunner {
 impl SuiteRunner {
     /// Without `launches`, it runs the [`COMMAND`] of its machine.
     pub(super) fn new(launches: &[Launch], reporting: Reporting) -> Self {
-        Self { waiting: launches.iter().cloned().collect(), reporting, ..Self::default() }
+        let single = launches.iter().filter(|launch| matches!(launch.scope, Scope::Test(_)));
+        Self {
+            waiting: launches.iter().cloned().collect(),
+            has_process_per_test: single.count() > 1,
+            reporting,
+            ..Self::default()
+        }
     }
 
     /// Whether the suite has yet to reach its first test.
@@ -211,7 +223,10 @@ impl SuiteRunner {
     fn add_violations(&mut self, tests: &[Test], all: &[Test]) {
         for test in tests {
             let violation = violation(test, all, self.exposure);
-            self.violations.extend(violation.map(|event| (test.name.clone(), event)));
+            if let Some(event) = violation {
+                self.newly_failed.push(test.name.clone());
+                self.violations.push((test.name.clone(), event));
+            }
         }
     }
 
@@ -245,6 +260,11 @@ impl Agent for SuiteRunner {
         }
         if self.running.is_some() {
             self.witness.note_time(machine);
+        }
+        // The violation waits for the other tests, and the search may end first.
+        for test in self.newly_failed.drain(..) {
+            let text = format!("The test `{test}` has failed.");
+            machine.warning_signs.push(WarningSign::Wrong { subject: test, text });
         }
         if machine.now < START_NS || self.gate.is_some() || !machine.supervisor.is_ready() {
             return false;
@@ -377,6 +397,11 @@ impl Agent for SuiteRunner {
                 self.witness.note_progress(machine);
                 self.contacts.on_status(test, &status);
             }
+            // Collecting the results after each line would take too long.
+            if line.contains("FAIL") || line.contains("not ok") {
+                let failed = running.tests().into_iter().filter(Test::has_failed);
+                self.newly_failed.extend(failed.map(|test| test.name));
+            }
         } else if self.attachments.are_silent() {
             // If the plugin never attaches, only the output names the tests.
             running.console.read(line);
@@ -396,6 +421,9 @@ impl Agent for SuiteRunner {
         running.has_collected |= report.event == PluginEvent::Collected;
         if let Some(status) = report.status() {
             self.contacts.on_status(&report.test, &status);
+            if let TestStatus::Failed(_) = status {
+                self.newly_failed.push(running.qualify(&report.test));
+            }
             running.reported.record(&report.test, status);
         }
         if !matches!(self.mode, Mode::Plain) {

@@ -51,6 +51,9 @@ impl Node {
             if let Some(tracker) = &mut *self.run_context.round_trips.borrow_mut() {
                 tracker.on_receive(&self.run_context, own, &message, &self.machine.kernel);
             }
+            if message.packet.is_reset() {
+                self.machine.supervisor.last_reset = Some(self.machine.uptime);
+            }
             self.machine.kernel.receive(message.packet);
         }
     }
@@ -61,6 +64,9 @@ impl Node {
         packets: impl IntoIterator<Item = Packet>,
         context: &mut Context<'_, Self>,
     ) {
+        for sign in self.machine.warning_signs.drain(..) {
+            self.run_context.warn(sign);
+        }
         for event in self.machine.supervisor.events.drain(..) {
             context.event(event);
         }

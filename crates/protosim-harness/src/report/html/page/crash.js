@@ -16,11 +16,13 @@ function crashPage(data) {
         make("div", { class: "evidence" }, make("pre", {}, finding.evidence.join("\n"))),
       ),
       make(
-        "div", {}, part("Cause", finding.explanation), part("Fix", finding.fix, { "data-part": "fix" }),
+        "div", {}, part(finding.proof ? "Cause" : "Cause (a guess)", finding.explanation), part("Proof", finding.proof),
+        part("Likely fix (not tested)", finding.fix, { "data-part": "fix" }),
         part("Also for", finding.paths.slice(1).join(", ")), part("Happens on", finding.file_systems), part("Hint", finding.hint),
       ),
     ),
     make("section", { class: "window" }, make("h2", {}, "The unsafe window"), unsafePoints(finding.calls, data.points), windowCalls(finding.window)),
+    make("section", {}, make("h2", {}, "What was tested"), make("p", {}, data.verdict_line)),
     commands(data),
   ];
 }
