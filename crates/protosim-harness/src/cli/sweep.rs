@@ -317,6 +317,10 @@ fn count_failures(
     progress.bar.finish_and_clear();
 
     context.unfinished = swept.unfinished;
+    // The last failure that the user has asked for cancels the other runs on purpose.
+    if swept.failures < plan.failures_max {
+        context.suspicions = system.cancellation.suspicions();
+    }
     context.is_too_short = swept.unfinished.is_some() && summary.has_tested_nothing();
     context.wall_ns = stopwatch.ns();
     context.cpu_ns = cpu_ns();
