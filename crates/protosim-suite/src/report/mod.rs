@@ -194,14 +194,12 @@ impl Extension for SuiteResults {
         }
         if summary.lists_tests() {
             additions.searched = Some(test_table::rows(summary, context.is_verbose));
-        } else {
-            additions.has_strategies = !summary.tests.is_empty();
-        }
-        if summary.lists_tests() {
             let share = test_table::share(summary);
             additions.has_judged_nothing =
                 share.total > 0 && share.reached == 0 && summary.whole_suite_runs == 0;
             additions.share = Some(share);
+        } else {
+            additions.has_strategies = !summary.tests.is_empty();
         }
         additions.table = self.table(runs);
         additions.fields = record::of_sweep(summary);

@@ -84,10 +84,12 @@ pub(super) fn share(summary: &TestSummary) -> Share {
     let mut searched = 0;
     let mut omitted = 0;
     let mut sequential = 0;
+    let mut has_other_tests = false;
     for (_, test, profile) in profiles(summary) {
         if test.omission == Some(Omission::OtherSlice) {
             continue;
         }
+        has_other_tests |= profile.needs_search();
         if why_not_searched(test).is_some() {
             omitted += 1;
         } else if is_sequential(test, profile) {
@@ -96,7 +98,6 @@ pub(super) fn share(summary: &TestSummary) -> Share {
             searched += 1;
         }
     }
-    let has_other_tests = profiles(summary).any(|(.., profile)| profile.needs_search());
     let reached = if has_other_tests { searched } else { searched + sequential };
     Share { unit: ShareUnit::Tests, reached, total: reached + omitted }
 }
