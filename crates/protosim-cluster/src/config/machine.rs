@@ -9,8 +9,7 @@ use std::collections::BTreeMap;
 use std::net::Ipv4Addr;
 use std::sync::Arc;
 
-use protosim_containers::compose::Ownership;
-use protosim_containers::compose::Restart;
+use protosim_containers::compose::{Ownership, Restart};
 use protosim_engine::engine::{NodeIndex, Span};
 use protosim_kernel::{Command, Mount};
 use regex::Regex;

@@ -57,7 +57,7 @@ impl Wait {
     /// # Errors
     ///
     /// `missing` itself, once the deadline has passed and no timer of a connection is worth waiting
-    /// for. If such a wait succeeds, a finding that says how late it is.
+    /// for. If the wait succeeds only after its deadline, a finding that says how late it is.
     pub fn poll(&mut self, run: &mut Run<'_>, missing: Option<Finding>) -> Due {
         let Some(finding) = missing else { return self.end(run) };
         let now = run.world.now();

@@ -11,8 +11,7 @@ use protosim_engine::run::{FindingKind, NOT_SIMULATED};
 use protosim_kernel::{Job, Machine};
 
 use super::{AFTER_KILL, CRASH_LOOP, Goal, Purpose, Stage, Supervisor, Task};
-use crate::config::Program;
-use crate::config::Restart;
+use crate::config::{Program, Restart};
 use crate::machine::event::Event;
 use crate::machine::lifecycle::{FinalCheck, Lifecycle};
 use crate::machine::output::{Panic, Tail};
