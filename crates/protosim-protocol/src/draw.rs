@@ -156,7 +156,7 @@ fn stretch_workload(workload: &Workload, duration: Span, clients: u8) -> Workloa
 }
 
 /// Shortens all delays, and removes the faults that only delay packets.
-fn limit_latency<P: Protocol>(scenario: &mut Scenario<Simple<P>>, latency_max: Span) {
+pub(crate) fn limit_latency<P: Protocol>(scenario: &mut Scenario<Simple<P>>, latency_max: Span) {
     let links = &mut scenario.network;
     links.latency = links.latency.min(latency_max.percent(50));
     links.jitter = links.jitter.min(latency_max.percent(50));

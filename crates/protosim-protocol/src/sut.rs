@@ -112,6 +112,15 @@ impl<P: Protocol> Search for Simple<P> {
 }
 
 impl<P: Protocol> ScenarioRules for Simple<P> {
+    /// A corpus may have branches from before the test limited its latency.
+    fn exclusion(spec: &Spec<P>, scenario: &Scenario<Self>) -> Option<String> {
+        let latency_max = spec.rules().latency_max.filter(|_| !scenario.branches.is_empty())?;
+        let mut limited = scenario.clone();
+        draw::limit_latency(&mut limited, latency_max);
+        let is_slower = limited.network != scenario.network || limited.steps != scenario.steps;
+        is_slower.then(|| format!("it delays packets by more than {latency_max}"))
+    }
+
     fn allows(spec: &Spec<P>, fault: &Fault) -> bool {
         let stops = matches!(
             fault,

@@ -22,10 +22,10 @@ const SMALL: Overrides = Overrides {
     profile: protosim_engine::scenario::Profile::Swarm,
 };
 
-/// Makes 280 runs on one thread, and saves the corpus. Also returns the number of skipped files.
+/// Makes 130 runs on one thread, and saves the corpus. Also returns the number of skipped files.
 fn search(system: &System, corpus: &Path) -> (Vec<GuidedRun>, u64) {
     let plan = SweepPlan {
-        seeds: 0..280,
+        seeds: 0..130,
         settings: SMALL.into(),
         jobs: 1,
         failures_max: 1,
@@ -102,7 +102,7 @@ fn search_makes_ordinary_scenarios_and_a_later_one_continues_its_corpus() {
     let (second, skipped) = search(&system, corpus.path());
     assert_eq!(skipped, 1);
     assert!(outdated.exists(), "a search deletes only files that it has written");
-    assert_ne!(second[0].scenario.seed, first[0].scenario.seed, "it tries other seeds");
     let is_old = |run: &&GuidedRun| first.iter().any(|old| old.scenario.seed == run.scenario.seed);
+    assert!(second.iter().filter(is_old).all(|run| run.outcome.is_branch), "its seeds are new");
     assert!(second.iter().filter(is_old).count() >= 20, "it repeats the saved runs");
 }

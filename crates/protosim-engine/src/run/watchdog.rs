@@ -20,6 +20,7 @@ use std::{env, thread};
 use super::{Driven, FindingKind, Watched};
 use crate::engine::pulse::{MessageOrigin, OpenStep, Pulse};
 use crate::engine::{Process as _, Seed};
+use crate::format;
 use crate::names::NodeNames;
 use crate::scenario::Scenario;
 
@@ -29,18 +30,6 @@ const LIMIT_VARIABLE: &str = "PROTOSIM_STEP_SECONDS";
 /// The longest time of a step in seconds: ten, unless `PROTOSIM_STEP_SECONDS` is set.
 fn limit() -> u64 {
     env::var(LIMIT_VARIABLE).ok().and_then(|text| text.parse().ok()).unwrap_or(10)
-}
-
-/// Prints a failure that has no verdict, and how to repeat it. `what` says what has happened.
-fn print_failure(seed: Seed, what: &str) {
-    let seed = seed.number();
-    let text = format!(
-        "\nFAIL  seed {seed}  endless step\n\n  {what}\n\n  \
-         reproduce   PROTOSIM_SEED={seed} cargo test, or `run --seed {seed}` with the same flags\n  \
-         no loop?    {LIMIT_VARIABLE}=600 gives each step more time\n\n"
-    );
-    // `cargo test` would swallow the output of `eprint`.
-    stderr().write_all(text.as_bytes()).ok();
 }
 
 /// The runs of all threads.
@@ -54,6 +43,8 @@ fn runs() -> MutexGuard<'static, Vec<Run>> {
 struct Run {
     pulse: Arc<Pulse>,
     seed: Seed,
+    /// The scenario, if it is a branch. No seed repeats it, and it may exist only in memory.
+    branch: Option<Scenario>,
     /// The title of a scenario that was not drawn.
     title: String,
     names: NodeNames,
@@ -75,6 +66,7 @@ impl Watchdog {
         Self::watch(Run {
             pulse: world.pulse(),
             seed: scenario.reported_seed(),
+            branch: (!scenario.branches.is_empty()).then(|| scenario.clone().untyped()),
             title: scenario.title.clone(),
             names: scenario.names(),
             message_kinds: G::Node::MESSAGE_KINDS,
@@ -114,7 +106,7 @@ fn poll_forever() {
 
             run.stuck_seconds += 1;
             if run.stuck_seconds >= limit {
-                print_failure(run.seed, &run.describe(&step, run.stuck_seconds));
+                run.print_failure(&step);
                 std::process::exit(FindingKind::Panic.exit_code().into());
             }
         }
@@ -122,6 +114,33 @@ fn poll_forever() {
 }
 
 impl Run {
+    /// Prints a failure that has no verdict, and how to repeat it.
+    fn print_failure(&self, step: &OpenStep) {
+        let name = format::run(self.seed, self.branch.is_some());
+        let what = self.describe(step, self.stuck_seconds);
+        let text = format!(
+            "\nFAIL  {name}  endless step\n\n  {what}\n\n  reproduce   {}\n  \
+             no loop?    {LIMIT_VARIABLE}=600 gives each step more time\n\n",
+            self.reproduction()
+        );
+        // `cargo test` would swallow the output of `eprint`.
+        stderr().write_all(text.as_bytes()).ok();
+    }
+
+    fn reproduction(&self) -> String {
+        let Some(branch) = &self.branch else {
+            let seed = self.seed.number();
+            return format!(
+                "PROTOSIM_SEED={seed} cargo test, or `run --seed {seed}` with the same flags"
+            );
+        };
+        // The output is all that a CI job keeps of a process that ends in this way.
+        let json = serde_json::to_string(&branch.spelled()).expect("a scenario can be written");
+        format!(
+            "save the next line as a file, and pass it to `replay` or in PROTOSIM_SCENARIO\n{json}"
+        )
+    }
+
     fn describe(&self, step: &OpenStep, seconds: u64) -> String {
         let node = self.names.label(step.node);
         let time = step.time;

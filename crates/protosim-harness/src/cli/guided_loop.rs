@@ -21,9 +21,8 @@ use crate::search::sweep::SweepPlan;
 /// How often the corpus is written. A search that is killed loses no more than this.
 const SAVE_INTERVAL: Span = Span::from_secs(300);
 
-/// The directory of the branches without a verdict, and how many of them it gets.
+/// The directory of the branches without a verdict.
 const UNKNOWN: &str = "unknown";
-const UNKNOWNS_SAVED: u64 = 100;
 
 /// Searches until the time is up.
 pub(super) fn search(recorder: &mut Recorder<'_, impl Extension>) {
@@ -41,7 +40,9 @@ pub(super) fn search(recorder: &mut Recorder<'_, impl Extension>) {
         failures_max: recorder.failures_left,
         ..*plan
     };
-    let search = GuidedSearch::new(system, &plan, &source);
+    // A slice that is resumed has a corpus of its own.
+    let has_begun = !store::files(&target).is_empty();
+    let search = GuidedSearch::new(system, &plan, if has_begun { &target } else { &source });
     recorder.begin_growth();
     recorder.save();
     let mut progress = recorder.progress();
@@ -69,7 +70,6 @@ fn add(recorder: &mut Recorder<'_, impl Extension>, run: GuidedRun, progress: &P
     // No seed repeats a branch, so the reason must say where to find it.
     if outcome.is_branch
         && let Verdict::Unknown(reason) = &mut outcome.verdict
-        && recorder.summary().unknown < UNKNOWNS_SAVED
     {
         let name = format!("{:032x}.json", outcome.trace_hash);
         let path: PathBuf = recorder.directory.path.join(UNKNOWN).join(name);
@@ -91,6 +91,8 @@ fn add(recorder: &mut Recorder<'_, impl Extension>, run: GuidedRun, progress: &P
     }
     if let Some((_, text)) = &announcement {
         progress.print(text);
+        // The announcement has named the files of this run.
+        recorder.keep_files();
     }
     if announcement.is_some() || recorder.is_save_due() {
         recorder.save();

@@ -297,8 +297,13 @@ impl<'a, E: Extension> Recorder<'a, E> {
     /// The summary for an early report. The files of its failures stay, because that report will
     /// refer to them.
     pub fn summary_for_report(&mut self) -> Summary {
-        self.written.clear();
+        self.keep_files();
         self.shards.results().summary()
+    }
+
+    /// Keeps the files of all failures so far, even if shorter ones are found later.
+    pub(super) fn keep_files(&mut self) {
+        self.written.clear();
     }
 
     /// Reports the failures in `summary` before the search has ended.

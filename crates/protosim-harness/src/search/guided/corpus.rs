@@ -14,7 +14,7 @@ use protosim_engine::scenario::Scenario;
 use super::parent::Parent;
 
 /// The most parents that are kept. This bounds the memory of a long search.
-const PARENTS_MAX: usize = 20_000;
+pub(super) const PARENTS_MAX: usize = 20_000;
 
 /// A state with at most this many visits may change its parent for a longer one. Other parents
 /// differ in what the abstract state leaves out, and a bug may need that.

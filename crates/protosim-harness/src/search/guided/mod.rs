@@ -34,12 +34,13 @@ use std::path::{Path, PathBuf};
 use std::sync::atomic::{AtomicU64, Ordering};
 use std::sync::{Mutex, MutexGuard, PoisonError};
 
-use protosim_engine::engine::{Seed, Time};
+use protosim_engine::engine::Seed;
 use protosim_engine::run::{AbstractStates, Outcome, Purpose, Verdict};
-use protosim_engine::scenario::{Branch, Expect, Scenario};
+use protosim_engine::scenario::Scenario;
 use protosim_engine::system::{Runner, System};
 use xxhash_rust::xxh3::xxh3_64_with_seed;
 
+use self::corpus::PARENTS_MAX;
 use self::features::{Effort, Features};
 pub use self::growth::Growth;
 use self::planner::{Job, Planner};
@@ -51,11 +52,9 @@ use super::thread_meter::ThreadMeter;
 /// The distance between the seeds from which one run chooses. They all have the same profile.
 const SEED_STRIDE: u64 = 1_000_000_000_000;
 
-/// How many different sets of seeds the searches that continue a corpus can have.
-const SEED_SETS: u64 = 100_000;
-
-/// The distance between those sets, in strides.
-const SEED_SET_STRIDES: u64 = 100;
+/// A search that continues a corpus skips up to this many seeds. All seeds then stay below 2^53, which
+/// is the limit of many readers of JSON.
+const SEED_OFFSET_MAX: u64 = 4_000 * SEED_STRIDE;
 
 /// A run of a guided search.
 #[derive(Debug)]
@@ -98,7 +97,7 @@ impl<'a> GuidedSearch<'a> {
         let files = store::files(directory);
         let names = files.iter().filter_map(|path| path.file_name());
         let hash = names.fold(0, |hash, name| xxh3_64_with_seed(name.as_encoded_bytes(), hash));
-        let seed_offset = hash % SEED_SETS * SEED_SET_STRIDES * SEED_STRIDE;
+        let seed_offset = hash % SEED_OFFSET_MAX;
         let first = Seed::new(plan.seeds.start.wrapping_add(seed_offset));
         let shared = Shared {
             planner: Planner::new(first, files.clone()),
@@ -178,8 +177,9 @@ impl<'a> GuidedSearch<'a> {
                     return (branching::draw(self.system, &point, &chains, seed), None);
                 }
                 Job::Stored(path) => {
-                    if let Some(scenario) = store::read(self.system, self.plan.settings, &path) {
-                        return (with_new_recovery(scenario, seed), Some(path));
+                    let settings = self.plan.settings;
+                    if let Some(scenario) = store::read(self.system, settings, &path, seed) {
+                        return (scenario, Some(path));
                     }
                     let mut shared = self.shared();
                     shared.unusable.push(path);
@@ -217,18 +217,21 @@ impl<'a> GuidedSearch<'a> {
     pub fn save(&self, directory: &Path) -> io::Result<u64> {
         let shared = self.shared();
         let parents = shared.planner.corpus.parents();
-        let mut needed = [&shared.planner.stored[..], &shared.unusable[..]].concat();
+        // Short searches add more files than they repeat.
+        let room = PARENTS_MAX.saturating_sub(parents.len());
+        let unread = shared.planner.stored.iter().take(room);
+        let mut needed: Vec<PathBuf> = unread.chain(&shared.unusable).cloned().collect();
         let mut old = shared.files.clone();
         drop(shared);
 
         fs::create_dir_all(directory)?;
         let mut kept = BTreeSet::new();
         for parent in parents {
-            match &parent.file {
-                Some(path) => needed.push(path.clone()),
-                None => {
-                    kept.insert(store::write(directory, &parent.text())?);
-                }
+            // An earlier save may have deleted the file while its run was under way.
+            if let Some(path) = parent.file.as_ref().filter(|path| path.exists()) {
+                needed.push(path.clone());
+            } else {
+                kept.insert(store::write(directory, &parent.text())?);
             }
         }
         for path in needed {
@@ -244,12 +247,4 @@ impl<'a> GuidedSearch<'a> {
         self.shared().files = kept.iter().cloned().collect();
         Ok(kept.len() as u64)
     }
-}
-
-/// A saved run that ends with another recovery. The branch also shows that its seed does not repeat it.
-fn with_new_recovery(mut scenario: Scenario, seed: Seed) -> Scenario {
-    let at = Time::ZERO.plus(scenario.duration);
-    scenario.branches.push(Branch { at, seed, requests: None });
-    scenario.expect = Expect { may_skip_requests: true, ..Expect::default() };
-    scenario
 }

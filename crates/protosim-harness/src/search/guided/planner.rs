@@ -13,7 +13,7 @@ use super::features::{Effort, Features};
 use super::pool::{Chain, FaultPool};
 
 /// How many ordinary seeds come first. They find the easy bugs, and show which features are rare.
-const FIRST_SEEDS: u64 = 200;
+const FIRST_SEEDS: u64 = 50;
 
 /// The share of all events that goes to new seeds. Branches never change the cluster or the links of
 /// their parents, so only seeds bring new ones.
@@ -68,20 +68,22 @@ impl Planner {
     }
 
     pub(super) fn next(&mut self) -> Job {
+        if self.stream.below(2) == 0
+            && let Some(path) = self.stored.pop()
+        {
+            return Job::Stored(path);
+        }
         if self.seeds < FIRST_SEEDS {
             return self.seed(1);
         }
         // Chance keeps one long run from being followed by hundreds of the other kind.
         let has_too_few_seeds = self.seed_events * 100 <= self.events * SEEDS_PERCENT;
-        if !has_too_few_seeds || self.stream.below(2) == 0 {
-            if !self.stored.is_empty() && self.stream.below(3) > 0 {
-                return Job::Stored(self.stored.pop().expect("it is not empty"));
-            }
-            if let Some(point) = self.corpus.choose(&mut self.stream) {
-                // Some chains will not fit the cluster.
-                let chains = self.pool.draw(2 * CHAINS_MAX, &mut self.stream);
-                return Job::Branch { point, chains };
-            }
+        if (!has_too_few_seeds || self.stream.below(2) == 0)
+            && let Some(point) = self.corpus.choose(&mut self.stream)
+        {
+            // Some chains will not fit the cluster.
+            let chains = self.pool.draw(2 * CHAINS_MAX, &mut self.stream);
+            return Job::Branch { point, chains };
         }
         let candidates = self.stream.magnitude(2, CANDIDATES_MAX);
         self.seed(candidates)

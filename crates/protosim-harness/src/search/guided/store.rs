@@ -9,7 +9,8 @@ use std::fs;
 use std::io;
 use std::path::{Path, PathBuf};
 
-use protosim_engine::scenario::Scenario;
+use protosim_engine::engine::{Seed, Time};
+use protosim_engine::scenario::{Branch, Expect, Scenario};
 use protosim_engine::system::System;
 use xxhash_rust::xxh3::xxh3_64;
 
@@ -36,15 +37,26 @@ pub fn directory(root: &Path, settings: Settings) -> PathBuf {
 }
 
 /// The scenarios in a directory, sorted by name.
-pub(super) fn files(directory: &Path) -> Vec<PathBuf> {
+#[must_use]
+pub fn files(directory: &Path) -> Vec<PathBuf> {
     let mut files = entries(directory);
     files.retain(|path| path.extension().is_some_and(|extension| extension == "json"));
     files
 }
 
-/// Reads a saved run. `None` if it is invalid, or if the test no longer allows it.
-pub(super) fn read(system: &System, settings: Settings, path: &Path) -> Option<Scenario> {
-    let scenario = file::read(path, system).ok()?;
+/// Reads a saved run, and ends it with a branch, whose `seed` draws another recovery. `None` if the
+/// file is invalid, or if the test no longer allows its run.
+pub(super) fn read(
+    system: &System,
+    settings: Settings,
+    path: &Path,
+    seed: Seed,
+) -> Option<Scenario> {
+    let mut scenario = file::read(path, system).ok()?;
+    let at = Time::ZERO.plus(scenario.duration);
+    scenario.branches.push(Branch { at, seed, requests: None });
+    scenario.expect = Expect { may_skip_requests: true, ..Expect::default() };
+
     let has_size = |fixed: Option<u8>, size: u8| fixed.is_none_or(|fixed| fixed == size);
     let fits = [settings.overrides, system.fixed].iter().all(|fixed| {
         has_size(fixed.replicas, scenario.cluster.servers())
