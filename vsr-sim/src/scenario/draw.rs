@@ -4,10 +4,9 @@
 
 use super::draw_disks::{self, Size};
 use super::draw_size::Large;
-use super::{Action, Clocks, Cluster, Expect, FORMAT, Overrides, Profile, Scenario, TimeoutSpans};
+use super::{Action, Clocks, Cluster, Overrides, Profile, Scenario, TimeoutSpans};
 use super::{draw_around, draw_bootstrap, draw_degraded, draw_load, draw_newcomers};
 use super::{draw_foreign, draw_slow_return, fork, upgrade, wrong_disk};
-use crate::cluster::budget::Budget;
 use crate::cluster::workload::{Mix, Workload};
 use protosim_engine::engine::node::NodeIndex;
 use protosim_engine::engine::random::{Seed, Stream};
@@ -93,24 +92,14 @@ pub(super) fn ordinary(seed: Seed, overrides: &Overrides) -> Scenario {
         steps.extend(draw_late_checkpoints(&mut seed.stream("late checkpoints"), &mut cluster));
     }
     let mut scenario = Scenario {
-        format: FORMAT,
-        title: String::new(),
-        description: Vec::new(),
-        catches: Vec::new(),
-        seed,
-        shrunk_from: None,
-        redraw: None,
         duration,
         cluster,
         network: swarm.links,
         disk: swarm.disks,
-        budget: Budget::default(),
         clock: draw_clocks(&mut seed.stream("clock"), swarm.uptime),
         workload: Some(workload),
         steps,
-        branches: Vec::new(),
-        packet_faults: Vec::new(),
-        expect: Expect::default(),
+        ..Scenario::empty(seed)
     };
     draw_disks::apply(&mut scenario, overrides.profile, size);
     stretch(&mut scenario, workload.requests.div_ceil(size.requests).into());

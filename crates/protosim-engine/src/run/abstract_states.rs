@@ -46,8 +46,8 @@ enum Aspect {
     Pair,
     /// A message, and the numbers in which its receiver is behind or ahead of its sender.
     Lag,
-    /// For all servers: whether they run and lead, and the numbers in which they are behind.
-    Cluster,
+    /// The numbers in which a server is behind any other, and those in which the leaders are.
+    Standing,
 }
 
 /// The number of an abstract state.
@@ -56,7 +56,7 @@ pub struct StateId(usize);
 
 impl StateId {
     /// The number of aspects.
-    pub const ASPECTS: usize = Aspect::Cluster as usize + 1;
+    pub const ASPECTS: usize = Aspect::Standing as usize + 1;
 
     /// Each [`Self::index`] is below this one.
     pub const COUNT: usize = Self::ASPECTS * STATES_PER_ASPECT;
@@ -275,7 +275,15 @@ impl AbstractStates {
             }
         }
         if has_new_condition || changes != 0 {
-            collector.visit(Aspect::Cluster, &[standings(servers)]);
+            let leaders = || servers.iter().filter(|other| other.leads);
+            let standing = [
+                lags(server, servers),
+                server.leads.into(),
+                leaders().count().min(2) as u64,
+                leaders().fold(0, |all, leader| all | lags(leader, servers)),
+                servers.iter().any(|other| other.condition == DOWN).into(),
+            ];
+            collector.visit(Aspect::Standing, &standing);
         }
     }
 
@@ -332,21 +340,15 @@ impl Listener for AbstractStates {
     }
 }
 
-/// The hash of [`Aspect::Cluster`]. It does not depend on the order of the servers, and it leaves out
-/// how many of them have the same standing.
-fn standings(servers: &[Server]) -> u64 {
-    let mut standings = [0_u64; 4];
-    for server in servers {
-        let mut standing = u64::from(server.condition == DOWN) << 1 | u64::from(server.leads);
-        for (index, number) in server.numbers.iter().enumerate() {
-            let is_behind = servers.iter().any(|other| other.numbers.get(index) > Some(number));
-            standing = standing.rotate_left(1) ^ u64::from(is_behind);
+/// A bit for each number of `server` that is greater on one of the `servers`.
+fn lags(server: &Server, servers: &[Server]) -> u64 {
+    let mut lags = 0;
+    for (index, number) in server.numbers.iter().enumerate() {
+        if servers.iter().any(|other| other.numbers.get(index) > Some(number)) {
+            lags |= bit(index);
         }
-        // With up to five numbers, each standing has a bit of its own.
-        let position = usize::try_from(standing % 251).expect("a small number");
-        standings[position / 64] |= bit(position);
     }
-    standings.into_iter().fold(0, combine)
+    lags
 }
 
 /// A number for each kind of stimulus, above those of messages.
