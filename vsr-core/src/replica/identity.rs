@@ -103,11 +103,16 @@ impl<S: StateMachine> Replica<S> {
                     || self.journal.head().disks[message.from.index()] == message.disk
             }
             Command::RecoveryResponse(_) => self.is_log_empty(),
+            // The others may have removed an initial member before it has learned their root.
+            Command::Joined(committed) => {
+                let is_removed =
+                    committed.excludes(self.me) && committed.names(self.me, self.disk());
+                is_removed && self.is_log_empty() && self.is_related(committed)
+            }
             Command::Prepare(_)
             | Command::PrepareOk(_)
             | Command::Commit(_)
             | Command::CommitOk(_)
-            | Command::Joined(_)
             | Command::Remove(_)
             | Command::GetState(_)
             | Command::NewState(_)

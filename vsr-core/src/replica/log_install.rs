@@ -525,6 +525,8 @@ impl<S: StateMachine> Replica<S> {
     pub(super) fn on_install_repair_timeout(&mut self, effects: &mut Effects) {
         if self.transfer.is_some() || self.lacks_room_to_install() {
             self.request_checkpoint_again(effects);
+        }
+        if self.relies_on_transfer() || self.lacks_room_to_install() {
             self.timers.back_off(Timeout::Repair, self.now);
             return;
         }

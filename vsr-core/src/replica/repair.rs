@@ -127,10 +127,11 @@ impl<S: StateMachine> Replica<S> {
                 let is_behind = self.has_gap() || self.suspects_primary();
                 if self.transfer.is_some() {
                     self.request_checkpoint_again(effects);
-                } else if is_behind {
-                    self.request_state_again(effects);
-                } else if !self.is_incomplete() {
+                } else if !is_behind && !self.is_incomplete() {
                     return;
+                }
+                if is_behind && !self.relies_on_transfer() {
+                    self.request_state_again(effects);
                 }
                 if self.is_incomplete() {
                     // Only requests without a reply end the wait for a source.

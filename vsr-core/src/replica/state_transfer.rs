@@ -284,6 +284,12 @@ impl<S: StateMachine> Replica<S> {
         }
     }
 
+    /// Whether the replica relies on a transfer, and requests no log. A transfer that is stuck may
+    /// have begun with the remains of a corrupt checkpoint, while the logs still have all entries.
+    pub(super) fn relies_on_transfer(&self) -> bool {
+        self.transfer.as_ref().is_some_and(|transfer| !transfer.is_stuck())
+    }
+
     /// The first operation whose checkpoint helps this replica.
     fn least_useful_checkpoint(&self) -> OpNumber {
         let named = self.superblock_newest().checkpoint_op();
