@@ -127,6 +127,18 @@ fn unmet_expectation_fails_the_run_and_reports_the_actual_state() {
     assert_ne!(signature(&one), signature(&other));
 }
 
+#[test]
+fn request_after_the_requests_of_a_branch_is_skipped_only_if_that_is_allowed() {
+    for (may_skip, is_required) in [(false, true), (true, false)] {
+        let outcome = run(&format!(
+            r#""duration":"400ms","expect":{{"verdict":"pass","may_skip_requests":{may_skip}}},
+            "workload":{{"requests":0,"keys":1}},"branches":[{{"at":"100ms","seed":1,"requests":1}}],
+            "steps":[{{"at":"200ms","do":{{"request":{{"from":"c0","operation":"get k0"}}}}}}]"#
+        ));
+        assert_eq!(outcome.finding().is_some(), is_required, "{:?}", outcome.verdict);
+    }
+}
+
 /// A scenario relies on its requests and expectations. If one of them were silently skipped, the
 /// scenario would prove nothing.
 #[test]

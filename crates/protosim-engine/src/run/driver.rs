@@ -515,6 +515,10 @@ impl<'a, G: Driven> Driver<'a, G> {
         }
 
         if self.progress.is_workload_replaced {
+            // In a branch with another timing, a step that came before the branch may come later.
+            if self.scenario.expect.may_skip_requests {
+                return Ok(());
+            }
             let message = format!("{request}, but the `requests` of a branch have come before");
             return self.fail_step(step, "unfired-step", &message);
         }
