@@ -207,6 +207,7 @@ pub(super) struct BreakpointHits {
     by_state: BTreeMap<u64, u8>,
     /// The number of hits of spin hints.
     hints: u32,
+    total: u32,
 }
 
 impl BreakpointHits {
@@ -215,6 +216,10 @@ impl BreakpointHits {
 
     /// The same for spin hints in any state. A lock spins about a hundred times before it sleeps.
     const SPINNING_HINTS: u32 = 512;
+
+    /// The same for any hit. A loop may wait although no state repeats, for example if it draws
+    /// random numbers. The watchdog never sees such a turn, because each hit interrupts it.
+    const SPINNING_IN_ANY_STATE: u32 = 4096;
 
     /// Takes the state at a breakpoint, and the instruction under it. If the thread spins, returns
     /// the steps until it should stop.
@@ -226,9 +231,12 @@ impl BreakpointHits {
         clocks: Clocks,
     ) -> Option<u64> {
         self.hints += u32::from(arch::is_spin_hint(code));
+        self.total += 1;
         let count = self.by_state.entry(hashes(registers, rest, clocks).state).or_default();
         *count += 1;
-        let is_spinning = *count == Self::SPINNING || self.hints >= Self::SPINNING_HINTS;
+        let is_spinning = *count == Self::SPINNING
+            || self.hints >= Self::SPINNING_HINTS
+            || self.total >= Self::SPINNING_IN_ANY_STATE;
         is_spinning.then(|| shift(clocks))
     }
 }
@@ -267,6 +275,14 @@ mod tests {
         for start in 1..7 {
             assert_eq!(decide((50..50 + start).chain((0..7).cycle().skip(start as usize))), first);
         }
+    }
+
+    #[test]
+    fn known_loop_ends_the_turn_even_if_no_state_repeats() {
+        let mut hits = BreakpointHits::default();
+        let mut stops = |state: &u64| hits.add(&Registers([*state; _]), 0, &[], Clocks::default());
+        let last = (1..100_000).find(|state| stops(state).is_some());
+        assert_eq!(last, Some(BreakpointHits::SPINNING_IN_ANY_STATE.into()));
     }
 
     #[test]
