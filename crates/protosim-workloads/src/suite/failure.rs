@@ -97,7 +97,13 @@ fn error(lines: &[&str]) -> Option<String> {
     let go = || lines.iter().rev().find_map(|line| Some(line.split_once("_test.go:")?.1));
     let line =
         pytest().or_else(|| tap_error(lines)).or_else(go_panic).or_else(exception).or_else(go);
-    line.or_else(|| lines.first().copied()).map(summary)
+    line.or_else(|| end_of_traceback(lines)).or_else(|| lines.first().copied()).map(summary)
+}
+
+/// The exception below the last frame of Python. Its class may have any name, such as `Empty`.
+fn end_of_traceback<'a>(lines: &[&'a str]) -> Option<&'a str> {
+    let last_frame = lines.iter().rposition(|line| line.starts_with("  File \""))?;
+    lines[last_frame..].iter().copied().find(|line| !line.starts_with(' '))
 }
 
 /// The first line of `error` in the YAML block that follows a failed test in TAP.
@@ -135,5 +141,12 @@ mod tests {
         assert_eq!(places(refused, Exposure::Faults), ["any test: a network error"; 2]);
         assert_eq!(places(refused, Exposure::Delays)[1], "`b`: a network error");
         assert_eq!(places("E   KeyError: 'x'", Exposure::Faults)[1], "`b`: KeyError");
+    }
+
+    #[test]
+    fn exception_of_python_is_the_error_whatever_its_name() {
+        let output = "Traceback (most recent call last):\n  File \"a.py\", line 3\n    get()\n\
+                      pool.Closed: no workers";
+        assert_eq!(place("a", output, Exposure::Delays), "`a`: pool.Closed no workers");
     }
 }
