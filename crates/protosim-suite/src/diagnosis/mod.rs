@@ -23,6 +23,7 @@ mod aftermath;
 mod cause;
 mod native;
 mod order;
+mod origin;
 mod phase;
 mod simulator;
 mod symptom;

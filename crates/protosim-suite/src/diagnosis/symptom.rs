@@ -9,6 +9,8 @@ use protosim_engine::engine::Span;
 use protosim_engine::format::abridged;
 use protosim_engine::run::{Finding, FindingKind, Outcome, Part};
 
+use super::origin;
+
 /// What Go prints instead of hanging.
 const GO_DEADLOCK: &str = "all goroutines are asleep";
 
@@ -35,6 +37,9 @@ const RUST_ERRORS: [&str; 13] = [
 
 /// A panic with one of these words may report a deadline of the test, whichever file raises it.
 const DEADLINE_WORDS: [&str; 4] = ["deadline", "elapsed", "timed out", "timeout"];
+
+/// So may an exception with one of these, such as `queue.Empty` after a wait for an item.
+const EXPIRY_WORDS: [&str; 4] = ["Empty", "Full", "Expire", "expire"];
 
 /// The errors that the runtimes of Python, JavaScript and Java raise for a programming mistake, as
 /// they appear in a signature.
@@ -69,7 +74,8 @@ const ERROR_CHARS: usize = 120;
 pub(crate) enum Symptom {
     /// One of its assertions or timeouts has failed, or it has only exited with an error.
     FailedCheck,
-    /// It has raised an exception that indicates a programming mistake, such as a null pointer.
+    /// It has raised an exception that indicates a programming mistake, such as a null pointer, or
+    /// the code under test has raised one that reports no deadline.
     Mistake,
     /// A process has died of a signal, a sanitizer has reported an error, or Go or Rust has
     /// panicked, other than in a check of the test.
@@ -92,7 +98,7 @@ impl Symptom {
             || is_rust_crash(finding)
         {
             Self::Crash
-        } else if is_mistake(without_test(finding)) {
+        } else if is_mistake(without_test(finding)) || is_exception_of_library(finding) {
             Self::Mistake
         } else {
             Self::FailedCheck
@@ -137,25 +143,30 @@ fn is_rust_crash(finding: &Finding) -> bool {
     if is_rust_error(&reason::of(message)) {
         return true;
     }
-    let message = message.to_ascii_lowercase();
-    if DEADLINE_WORDS.iter().any(|word| message.contains(word)) {
-        return false;
-    }
-    let Some((file, _)) = location.split_once(".rs:") else { return false };
-    finding.test.as_ref().is_some_and(|test| is_outside_of_test(file, test))
+    let test = finding.test.as_deref();
+    !names_deadline(message) && test.is_some_and(|test| origin::is_rust_library(location, test))
 }
 
-/// Whether a Rust `file`, without its extension, belongs to the project but cannot contain `test`.
-fn is_outside_of_test(file: &str, test: &str) -> bool {
-    // Dependencies have absolute paths, and some of them provide assertions.
-    let is_source = !file.starts_with('/') && file.split('/').any(|part| part == "src");
-    if !is_source || file.contains("test") {
+fn names_deadline(error: &str) -> bool {
+    let error = error.to_ascii_lowercase();
+    DEADLINE_WORDS.iter().any(|word| error.contains(word))
+}
+
+/// Whether the code under test has raised an exception in Python or JavaScript, other than to
+/// report a deadline or a broken connection. A late peer explains those.
+fn is_exception_of_library(finding: &Finding) -> bool {
+    let Some(test) = &finding.test else { return false };
+    let lines = Vec::from_iter(output(finding));
+    if !origin::raising_file(&lines).is_some_and(|file| origin::is_script_library(file, test)) {
         return false;
     }
-    // Unit tests share the file of their module, and any name may be that of a test in the root.
-    let module = file.trim_end_matches("/mod").rsplit('/').next().unwrap_or_default();
-    let is_root = module == "lib" || module == "main" || file.contains("src/bin/");
-    !is_root && test.split([' ', ':']).all(|part| part != module)
+    // The other lines quote source code, which often has a parameter named `timeout`.
+    let mut errors = lines.into_iter().filter(|line| origin::states_exception(line));
+    !errors.any(|error| {
+        names_deadline(error)
+            || reason::is_of_network(error)
+            || EXPIRY_WORDS.iter().any(|word| error.contains(word))
+    })
 }
 
 /// An assertion may quote a mistake, as in "`AssertionError`: `KeyError` not raised".
@@ -299,6 +310,37 @@ mod tests {
             let heading = format!("thread 'worker' panicked at {file}:3:5:");
             panic.message.push(Part::log([heading.as_str(), message]));
             assert_eq!(Symptom::of(&panic), symptom, "{file}: {message}");
+        }
+    }
+
+    #[test]
+    fn exception_of_the_code_under_test_is_a_mistake_unless_it_reports_a_deadline() {
+        let of_pytest = |file: &str, error: &str| {
+            format!("> pool.get(timeout=1)\nE   {error}\n{file}:7: Error")
+        };
+        let of_python = |file: &str, error: &str| {
+            format!("File \"/a/test_a.py\", line 3\nFile \"{file}\", line 7, in get\n{error}")
+        };
+        let of_node = |file: &str, error: &str| {
+            format!("{error}\nat Pool.get (file://{file}:7:3)\nat /a/test/a.js:3:1")
+        };
+        for (output, symptom) in [
+            (of_pytest("pool/core.py", "pool.Closed: no workers"), Symptom::Mistake),
+            (of_pytest("pool/core.py", "assert self.is_open"), Symptom::Mistake),
+            (of_pytest("pool/core.py", "pool.Failed: Read timed out."), Symptom::FailedCheck),
+            (of_pytest("tests/util.py", "RuntimeError: no result"), Symptom::FailedCheck),
+            (of_python("/a/pool.py", "RuntimeError: no workers"), Symptom::Mistake),
+            (of_python("/a/pool.py", "queue.Empty"), Symptom::FailedCheck),
+            (of_python("/a/pool.py", "ConnectionResetError: 104"), Symptom::FailedCheck),
+            (of_python("/usr/lib/python3/unittest/case.py", "Error: 1"), Symptom::FailedCheck),
+            (of_node("/a/lib/pool.js", "Error: no workers"), Symptom::Mistake),
+            (of_node("/a/lib/pool.js", "TokenExpiredError: no"), Symptom::FailedCheck),
+            (of_node("/a/lib/pool.spec.ts", "Error: no workers"), Symptom::FailedCheck),
+            (of_node("/a/node_modules/chai/index.js", "Error: 1"), Symptom::FailedCheck),
+        ] {
+            let mut failure = finding("gets a worker");
+            failure.message.push(Part::log(output.lines()));
+            assert_eq!(Symptom::of(&failure), symptom, "{output}");
         }
     }
 
