@@ -35,6 +35,9 @@ pub enum Circumstance {
     /// Threads take turns in another order, but get the same random numbers. Each number is another
     /// draw.
     Interleaving(u32),
+    /// Python's threads ask for the interpreter's lock as soon as its holder is held, instead of
+    /// after 5 ms. A schedule then reorders them in next to no time.
+    QuickSwitches,
 }
 
 impl Circumstance {
@@ -50,6 +53,7 @@ impl Circumstance {
             Self::CoarseFileTimes => "file times",
             Self::ReusedPorts => "ports",
             Self::Interleaving(_) => "interleaving",
+            Self::QuickSwitches => "quick switches",
         }
     }
 
@@ -69,7 +73,8 @@ impl Circumstance {
             | Self::Processors(_)
             | Self::CoarseFileTimes
             | Self::ReusedPorts
-            | Self::Interleaving(_) => None,
+            | Self::Interleaving(_)
+            | Self::QuickSwitches => None,
         }
     }
 
@@ -94,7 +99,8 @@ impl Circumstance {
             | Self::Processors(_)
             | Self::CoarseFileTimes
             | Self::ReusedPorts
-            | Self::Interleaving(_) => None,
+            | Self::Interleaving(_)
+            | Self::QuickSwitches => None,
         }
     }
 
@@ -109,6 +115,7 @@ impl Circumstance {
             Self::Processors(count) => kernel.config_mut().processors = *count,
             Self::CoarseFileTimes => kernel.config_mut().has_coarse_file_times = true,
             Self::ReusedPorts => kernel.config_mut().reuses_ports = true,
+            Self::QuickSwitches => kernel.config_mut().has_quick_switches = true,
             Self::Interleaving(draw) => {
                 kernel.reseed_scheduler(seed.derive("interleaving", (*draw).into()).number());
             }

@@ -54,6 +54,7 @@ pub(crate) mod priority;
 pub(crate) mod procfs;
 pub(crate) mod ptrace;
 mod python;
+mod quick_switches;
 mod run_queue;
 mod runtime;
 pub(crate) mod schedule;
@@ -183,6 +184,8 @@ pub(crate) struct Thread {
     /// Its entry in the queue of a futex.
     waiter: Option<Waiter>,
     futex_retries: Option<Retries>,
+    /// The end of the last hold during which it has asked early for an interpreter's lock.
+    asked_until: Nanos,
     /// How often in a row it has polled without progress.
     polls: u32,
     repeats: Repeats,
@@ -253,6 +256,7 @@ impl Thread {
             robust_list: 0,
             waiter: None,
             futex_retries: None,
+            asked_until: 0,
             polls: 0,
             repeats: Repeats { syscall: Sysno::execve, count: 0 },
             may_spin: false,

@@ -39,6 +39,8 @@ pub struct Timeline {
     pub work: Span,
     /// The longest time for which all threads have waited, although none was held.
     pub silence: Span,
+    /// How long a schedule has delayed threads to make Python switch between them.
+    pub preempted: Span,
     /// For each failed test, the time from the end of the last stall until it has reported its
     /// failure.
     pub failed_after: BTreeMap<String, Span>,

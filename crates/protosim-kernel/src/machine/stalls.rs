@@ -165,6 +165,12 @@ impl Machine {
         self.kernel.scheduler.time_paused
     }
 
+    /// The nanoseconds for which a schedule has delayed threads to make CPython switch between them.
+    #[must_use]
+    pub const fn time_preempted(&self) -> u64 {
+        self.kernel.scheduler.time_preempted
+    }
+
     /// The nanoseconds since the last stall has released its thread. Zero while a thread is
     /// stalled, and before the first stall.
     #[must_use]

@@ -3,7 +3,7 @@
 //! See `futex(2)`. Each waiting thread has a [`Waiter`], and a wakeup removes it. The thread's next
 //! attempt at its syscall then sees that it has been woken.
 
-use super::{Pid, Tasks};
+use super::{Pid, Tasks, quick_switches};
 use crate::abi::*;
 use crate::call::{Call, OnSignal, Outcome};
 use crate::clock::{ClockId, MILLISECOND, Nanos};
@@ -176,7 +176,8 @@ fn wait(call: &mut Call<'_>, key: Key, bits: u32, until: Option<u64>) -> Outcome
     if call.thread().waiter.is_none() {
         return Ok(0);
     }
-    if until.is_some_and(|until| until <= call.kernel.now()) {
+    let is_due = until.is_some_and(|until| until <= call.kernel.now());
+    if is_due || quick_switches::times_out_early(call, until) {
         return Err(Errno::ETIMEDOUT.into());
     }
     Err(call.sleep(until, if until.is_some() { OnSignal::Fail } else { OnSignal::Restart }))

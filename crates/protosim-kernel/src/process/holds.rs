@@ -8,9 +8,9 @@ use std::collections::BTreeMap;
 
 use xxhash_rust::xxh3::xxh3_64;
 
-use super::overtaking;
 use super::preemption::Preemption;
 use super::schedule::Schedule;
+use super::{overtaking, quick_switches};
 use crate::abi::*;
 use crate::call::Call;
 use crate::clock::Nanos;
@@ -102,4 +102,5 @@ pub(super) fn announce(call: &mut Call<'_>, at: HeldAt, span: Nanos) {
         scheduler.time_paused += end.saturating_sub(scheduler.stalls_end.max(now));
         scheduler.stalls_end = scheduler.stalls_end.max(end);
     }
+    quick_switches::wake_rivals(call);
 }

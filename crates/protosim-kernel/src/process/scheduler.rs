@@ -95,6 +95,8 @@ pub(crate) struct Scheduler {
     pub(crate) stalls_end: Nanos,
     /// The time during which a thread was stalled, and no other one had a turn.
     pub(crate) time_paused: Nanos,
+    /// The time for which a schedule has delayed threads to make CPython switch between them.
+    pub(crate) time_preempted: Nanos,
     /// When a thread has last had a turn, unless that was before the run.
     pub(crate) last_turn_at: Option<Nanos>,
     /// The longest time in which no thread has had a turn, although none was held.

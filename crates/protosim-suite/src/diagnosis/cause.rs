@@ -73,7 +73,7 @@ impl CauseClass {
             Circumstance::Processors(_)
             | Circumstance::CoarseFileTimes
             | Circumstance::ReusedPorts => Self::Environment,
-            Circumstance::Interleaving(_) => Self::Race,
+            Circumstance::Interleaving(_) | Circumstance::QuickSwitches => Self::Race,
         }
     }
 
@@ -219,6 +219,7 @@ fn condition_of(circumstance: &Circumstance) -> String {
         Circumstance::CoarseFileTimes => "if file times are as coarse as a timer tick".to_owned(),
         Circumstance::ReusedPorts => "if a port that was just free is handed out again".to_owned(),
         Circumstance::Interleaving(_) => "if its threads are reordered".to_owned(),
+        Circumstance::QuickSwitches => "with a short switch interval".to_owned(),
     }
 }
 
@@ -232,6 +233,9 @@ pub(crate) struct Exposure {
 impl Exposure {
     /// The exposure of the run with these results.
     pub(crate) fn of(run: &TestResults) -> Self {
-        Self { varied: run.varied.clone(), pause: run.pause }
+        // Python's preemptions break deadlines too. But those of a whole suite add up to more than
+        // most margins, and say little about one test.
+        let preempted = if run.selected.is_some() { run.timeline.preempted } else { Span::ZERO };
+        Self { varied: run.varied.clone(), pause: run.pause.plus(preempted) }
     }
 }

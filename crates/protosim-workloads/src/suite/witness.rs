@@ -29,6 +29,7 @@ pub(super) struct Witness {
     duration: Span,
     work: Span,
     silence: Span,
+    preempted: Span,
 }
 
 impl Witness {
@@ -56,6 +57,7 @@ impl Witness {
         self.duration = Span::from_ns(machine.now);
         self.work = Span::from_ns(machine.kernel.work_time());
         self.silence = Span::from_ns(machine.kernel.longest_silence());
+        self.preempted = Span::from_ns(machine.kernel.time_preempted());
     }
 
     /// A launch with only this test has exited. Its exit code may be the only sign of a failure.
@@ -75,6 +77,7 @@ impl Witness {
             duration: self.duration,
             work: self.work,
             silence: self.silence,
+            preempted: self.preempted,
             failed_after: failed_after.collect(),
         }
     }

@@ -19,10 +19,8 @@ use crate::abi::*;
 use crate::call::Call;
 use crate::clock::{MILLISECOND, Nanos};
 use crate::platform::{Dispatches, Registers, Trap, Tripwire, Turn};
+use crate::process::quick_switches::{self, SWITCH_INTERVAL};
 use crate::process::{Pid, interleaving};
-
-/// The default of `sys.setswitchinterval`.
-const SWITCH_INTERVAL: Nanos = 5 * MILLISECOND;
 
 /// The other thread may have yet to begin its wait.
 const HOLD: Nanos = SWITCH_INTERVAL + MILLISECOND / 2;
@@ -156,7 +154,9 @@ impl Python {
         }
         self.preempted.insert(call.tid);
         budget(call).spend(HOLD_COST);
-        Some(Pause::Hold(HOLD))
+        let hold = quick_switches::scaled(call, HOLD);
+        call.kernel.scheduler.time_preempted += hold;
+        Some(Pause::Hold(hold))
     }
 
     /// A thread that is asked to drop the GIL first wakes another one, and then waits.
@@ -169,7 +169,10 @@ impl Python {
         if !waits || !self.preempted.remove(&call.tid) {
             return None;
         }
-        Some(Pause::LateCall(call.kernel.seed.pick(&ABSENCES, "absence", &[self.draws])))
+        let absence = call.kernel.seed.pick(&ABSENCES, "absence", &[self.draws]);
+        let absence = quick_switches::scaled(call, absence);
+        call.kernel.scheduler.time_preempted += absence;
+        Some(Pause::LateCall(absence))
     }
 
     fn note_stop(&mut self, call: &mut Call<'_>) -> Origin {
