@@ -168,6 +168,31 @@ fn same_pause_is_classed_by_its_consequence() {
         .has(exit::SAFETY, &["race           a.out fails if a thread pauses for"]);
 }
 
+/// Python's switches between threads take long enough to break both deadlines. Only the test with
+/// two workers also loses updates.
+const SHORT_DEADLINES: &str = "import threading, time, unittest
+def one(): return 1
+class A(unittest.TestCase):
+    count = 0
+    def add(self):
+        time.sleep(0.001)
+        for _ in range(30): self.count = self.count + one()
+    def check(self, workers, deadline):
+        for _ in range(workers): threading.Thread(target=self.add).start()
+        time.sleep(deadline)
+        assert self.count == 30 * workers
+    def test_late(self): self.check(1, 0.004)
+    def test_racy(self): self.check(2, 0.02)";
+
+#[test]
+fn short_deadline_in_python_is_a_margin_and_hides_no_race() {
+    let project = with_file("test_a.py", SHORT_DEADLINES);
+    test(&project, "--seeds 0..21", "/usr/bin/python3 -m unittest").has(
+        exit::SAFETY,
+        &["margin         test_a.A.test_late fails", "race           test_a.A.test_racy fails"],
+    );
+}
+
 #[test]
 fn phase_of_the_monotonic_clock_is_neither_an_order_nor_a_race() {
     let project = with_file(
@@ -403,6 +428,8 @@ fn panic_of_rust_is_a_margin_only_in_a_check_of_the_test() {
             thread::spawn(move || sender.send(()));
             receiver.recv_timeout(Duration::from_millis(20))
         }
+        fn library() { assert!(receive().is_ok(), \"no worker\") }
+        #[test] fn calls() { for _ in 0..20 { library() } }
         #[test] fn waits() { for _ in 0..20 { receive().unwrap() } }
         #[test] fn indexes() { for _ in 0..20 { Vec::from_iter(receive())[0] } }",
     );
@@ -411,7 +438,11 @@ fn panic_of_rust_is_a_margin_only_in_a_check_of_the_test() {
     let command = "test --jobs 1 --shrink-limit 5m --seeds 0..42 -- cargo test --offline";
     project.run_with(&backtrace, command).has(
         exit::SAFETY,
-        &["crash          indexes crashes", "margin         waits fails if a thread pauses"],
+        &[
+            "crash          calls crashes",
+            "crash          indexes crashes",
+            "margin         waits fails if a thread pauses",
+        ],
     );
 }
 

@@ -13,6 +13,10 @@ use protosim_engine::engine::Span;
 const TOLERANCE_MIN: Span = Span::from_ms(50);
 const TOLERANCE_MAX: Span = Span::from_ms(500);
 
+/// A wait below that tolerance is still worth an experiment if it is this much longer than any wait
+/// of the passing run.
+const SHORT_WAIT: Span = Span::from_ms(10);
+
 /// A failing run may do this much more work, because it must report its error. Rust needs over
 /// 100 ms to print a backtrace, for example.
 const REPORTING_MAX: Span = Span::from_secs(1);
@@ -69,6 +73,12 @@ impl Timing {
             silence: timeline.silence,
             failed_after: failed_after.copied().unwrap_or_default(),
         }
+    }
+
+    /// The longest wait of all threads in this failing run, unless the `passing` run has one of
+    /// about that length.
+    pub(super) fn extra_wait(&self, passing: &Self) -> Option<Span> {
+        (self.silence > passing.silence.plus(SHORT_WAIT)).then_some(self.silence)
     }
 
     /// The aftermath of this failing run. `None` if it looks like a missed deadline, or if

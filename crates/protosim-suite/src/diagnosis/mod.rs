@@ -6,7 +6,7 @@
 //! | what remains | class |
 //! |---|---|
 //! | only the phase of the clocks | clock: see `phase` |
-//! | a schedule or stalls | a race or a margin: see `timing` |
+//! | a schedule or stalls | a race or a margin: see `timing` and `lateness` |
 //! | other tests, or their absence | order: see `order` |
 //! | a [`Circumstance`] | the class of that |
 //! | only the seed | a race if another interleaving passes, and otherwise randomness |
@@ -21,6 +21,7 @@
 
 mod aftermath;
 mod cause;
+mod lateness;
 mod native;
 mod order;
 mod origin;
@@ -230,12 +231,18 @@ impl Diagnosis<'_> {
         if is_exempt {
             return trigger;
         }
-        let slack = if trigger == CauseClass::Clock { TICK_SLACK } else { CHANCE_SLACK };
+        // The phase of the monotonic clock decides which of two timers fires first. That is how
+        // the tasks of an event loop race, and no test waits for the next second of that clock.
+        let orders_timers =
+            matches!(self.best.cluster.circumstances[..], [Circumstance::Uptime(_)]);
+        let tick_slack = if orders_timers { Span::ZERO } else { TICK_SLACK };
+        let slack = if trigger == CauseClass::Clock { tick_slack } else { CHANCE_SLACK };
         match self.aftermath(slack) {
             Some(Aftermath::Stuck(_)) => CauseClass::Hang,
             Some(Aftermath::Overdue(wait)) if wait >= self.config.drain_timeout() => {
                 CauseClass::Hang
             }
+            _ if orders_timers && self.symptom == Symptom::Mistake => CauseClass::Unknown,
             _ if trigger == CauseClass::Race && !self.has_rivals() => CauseClass::Unknown,
             _ => trigger,
         }
@@ -394,7 +401,9 @@ impl Diagnosis<'_> {
     /// The remaining circumstances that an experiment has failed to remove.
     fn plain_circumstances(&self) -> Vec<Circumstance> {
         let mut all = self.best.cluster.circumstances.clone();
-        all.retain(|other| !matches!(other, Circumstance::HashSeed(_)));
+        all.retain(|other| {
+            !matches!(other, Circumstance::HashSeed(_) | Circumstance::QuickSwitches)
+        });
         all
     }
 

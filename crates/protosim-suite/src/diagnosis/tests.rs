@@ -17,14 +17,20 @@ const TEST: &str = "test";
 
 const SEED: Seed = Seed::new(7);
 
+const PREEMPTED: Span = Span::from_ms(11);
+
 /// A suite whose [`TEST`] fails in the scenarios that a function picks.
 struct Model<F> {
     fails: F,
     finding: Finding,
     /// How a failing run spends its time. A passing one takes none.
     timeline: Timeline,
+    /// A hold of this length covers that timeline, which is then empty too.
+    covered_from: Option<Span>,
     /// The test hangs instead of passing if a hold is at least this long.
     hangs_from: Option<Span>,
+    /// Whether the test is in Python, where a schedule delays its threads by [`PREEMPTED`].
+    has_interpreter: bool,
     /// Further runs are cancelled, as by a time limit.
     runs_left: u32,
 }
@@ -32,7 +38,15 @@ struct Model<F> {
 impl<F> Model<F> {
     fn new(fails: F) -> Self {
         let timeline = Timeline::default();
-        Self { fails, finding: finding(TEST), timeline, hangs_from: None, runs_left: 50 }
+        Self {
+            fails,
+            finding: finding(TEST),
+            timeline,
+            covered_from: None,
+            hangs_from: None,
+            has_interpreter: false,
+            runs_left: 50,
+        }
     }
 }
 
@@ -47,7 +61,7 @@ impl<F: Fn(&Scenario) -> bool> Simulator for Model<F> {
             return Outcome { verdict: Verdict::unfinished(), ..run.outcome() };
         }
         self.runs_left -= 1;
-        run.results.pause = hold(scenario);
+        run.results.pause = hold(scenario).times(repeats(scenario).into());
         if !(self.fails)(scenario) {
             if self.hangs_from.is_some_and(|shortest| hold(scenario) >= shortest) {
                 let place = format!("`{TEST}`");
@@ -56,12 +70,15 @@ impl<F: Fn(&Scenario) -> bool> Simulator for Model<F> {
             }
             return run.passes(TEST).outcome();
         }
-        run.results.timeline = self.timeline.clone();
+        if self.covered_from.is_none_or(|shortest| hold(scenario) < shortest) {
+            run.results.timeline = self.timeline.clone();
+        }
+        run.results.timeline.preempted = preempted(scenario);
         Run { findings: vec![self.finding.clone()], ..run.fails(TEST) }.outcome()
     }
 
     fn has_interpreter(&self, _: Option<&str>) -> bool {
-        false
+        self.has_interpreter
     }
 
     fn native_command(&self, order: &Order) -> Option<String> {
@@ -138,6 +155,23 @@ fn hold(scenario: &Scenario) -> Span {
     }
 }
 
+/// How often the scenario holds a thread.
+fn repeats(scenario: &Scenario) -> u32 {
+    match scenario.steps.first().and_then(|step| step.action.fault()) {
+        Some(Fault::Stall { times, .. }) => *times,
+        Some(_) | None => 0,
+    }
+}
+
+fn has_schedule(scenario: &Scenario) -> bool {
+    scenario.steps.iter().any(|step| matches!(step.action.fault(), Some(Fault::Schedule { .. })))
+}
+
+fn preempted(scenario: &Scenario) -> Span {
+    let is_quick = scenario.cluster.circumstances.contains(&Circumstance::QuickSwitches);
+    if has_schedule(scenario) && !is_quick { PREEMPTED } else { Span::ZERO }
+}
+
 fn in_order(tests: Vec<String>) -> Scenario {
     let mut scenario = Scenario::empty(SEED);
     scenario.cluster.order = Some(Order::of(tests));
@@ -185,6 +219,69 @@ fn pause_does_not_excuse_what_follows_it() {
     assert_eq!(class("gave up", delayed), CauseClass::Unknown);
     assert_eq!(class("panic: send on closed channel", prompt()), CauseClass::Crash);
     assert_eq!(class("NullPointerException", prompt()), CauseClass::Race);
+}
+
+#[test]
+fn short_wait_is_a_hang_unless_a_longer_pause_covers_it() {
+    let class = |covered_from| {
+        let wait = Span::from_ms(30);
+        let timeline = Timeline { duration: wait, silence: wait, ..Timeline::default() };
+        let fails = |run: &Scenario| hold(run) >= Span::from_ms(20);
+        let model = Model { timeline, covered_from, ..Model::new(fails) };
+        diagnose_model(model, &[Variation::Threads], with_hold()).unwrap().class
+    };
+    assert_eq!(class(None), CauseClass::Hang);
+    assert_eq!(class(Some(Span::from_ms(50))), CauseClass::Margin);
+}
+
+#[test]
+fn many_holds_are_a_margin_if_one_late_thread_has_their_effect() {
+    let mut scenario = with_hold();
+    if let Some(Fault::Stall { times, .. }) = scenario.steps[0].action.fault_mut() {
+        *times = 100;
+    }
+    let class = |fails: &dyn Fn(&Scenario) -> bool| {
+        diagnose_within(200, &[Variation::Threads], scenario.clone(), fails).unwrap().class
+    };
+    let is_late = |run: &Scenario| hold(run).times(repeats(run).into()) >= Span::from_ms(2);
+    assert_eq!(class(&is_late), CauseClass::Margin);
+    assert_eq!(class(&|run| repeats(run) > 1), CauseClass::Race);
+
+    // Longer holds restore the order of two timers.
+    let window = Span::from_ms(900)..Span::from_ms(1_100);
+    let swaps = |run: &Scenario| repeats(run) > 1 && window.contains(&hold(run));
+    assert_eq!(class(&swaps), CauseClass::Race);
+    assert_eq!(class(&|run| swaps(run) || repeats(run) == 1 && is_late(run)), CauseClass::Margin);
+}
+
+/// The cause of a failure that a test in Python has under a schedule.
+fn in_python(timeline: Timeline, fails: impl Fn(&Scenario) -> bool) -> Cause {
+    let node = Selector::new("c0");
+    let schedule = Fault::Schedule { node, points: Vec::new(), random_walk: false };
+    let steps = vec![Step::at(Time::ZERO, Action::Fault(schedule))];
+    let model = Model { timeline, has_interpreter: true, runs_left: 200, ..Model::new(fails) };
+    diagnose_model(model, &[Variation::Threads], Scenario { steps, ..alone() }).unwrap()
+}
+
+#[test]
+fn deadline_that_the_switches_of_python_break_is_a_margin() {
+    let is_late = |run: &Scenario| hold(run).plus(preempted(run)) >= Span::from_ms(2);
+    let cause = in_python(Timeline::default(), is_late);
+    assert_eq!(cause.description(), "margin: test fails if a thread pauses for 2 ms");
+
+    let second = Span::from_secs(1);
+    let stuck = Timeline { duration: second, silence: second, ..Timeline::default() };
+    assert_eq!(in_python(stuck, is_late).class, CauseClass::Hang);
+}
+
+#[test]
+fn race_in_python_is_not_excused_by_a_margin_of_the_same_check() {
+    let class = |fails: &dyn Fn(&Scenario) -> bool| in_python(Timeline::default(), fails).class;
+    // Quick switches fail it too.
+    assert_eq!(class(&|run| has_schedule(run) || hold(run) >= Span::from_ms(2)), CauseClass::Race);
+    // They do not, but the schedule has delayed it by less than its margin.
+    let needs_switch = |run: &Scenario| !preempted(run).is_zero() || hold(run) >= Span::from_ms(50);
+    assert_eq!(class(&needs_switch), CauseClass::Race);
 }
 
 #[test]
@@ -240,6 +337,20 @@ fn other_test_is_not_blamed_for_shifting_the_phase_of_a_clock() {
         let cause = diagnose_within(100, &[Variation::Timers], in_order(suite()), fails).unwrap();
         assert_eq!(cause.description(), "clock: test fails if a clock ticks at the wrong moment");
     }
+}
+
+#[test]
+fn phase_of_timers_excuses_neither_a_wait_in_vain_nor_a_mistake() {
+    let class = |error: &str, silence| {
+        let finding = Finding { place: format!("`{TEST}`: {error}"), ..finding(TEST) };
+        let timeline = Timeline { duration: silence, silence, ..Timeline::default() };
+        let fails = |run: &Scenario| phase_us(run) < 500;
+        let model = Model { finding, timeline, ..Model::new(fails) };
+        diagnose_model(model, &[Variation::Timers], alone()).unwrap().class
+    };
+    assert_eq!(class("gave up", Span::ZERO), CauseClass::Clock);
+    assert_eq!(class("gave up", Span::from_ms(200)), CauseClass::Hang);
+    assert_eq!(class("InvalidStateError", Span::ZERO), CauseClass::Unknown);
 }
 
 #[test]

@@ -8,22 +8,23 @@
 //! But so do many bugs. A failure is a margin only if longer pauses cause it too, and if its
 //! shortest pause has no `aftermath`.
 
+use protosim_cluster::circumstance::Circumstance;
 use protosim_cluster::scenario::Scenario;
 use protosim_engine::engine::Span;
 use protosim_engine::faults::Fault;
 use protosim_engine::format::wall;
 use protosim_engine::run::Finding;
 
-use super::aftermath::{Aftermath, TICK_SLACK};
+use super::aftermath::{Aftermath, TICK_SLACK, Timing};
 use super::simulator::Simulator;
 use super::symptom::{Symptom, exceeded_default_timeout, has_crashed_or_hung};
 use super::{Cause, CauseClass, Diagnosis, OTHER_SEEDS};
 
 /// Linux may wake any thread this late, so holds of this length never count as a pause.
-const SHORTEST_HOLD: Span = Span::from_us(50);
+pub(super) const SHORTEST_HOLD: Span = Span::from_us(50);
 
 /// Runtimes take naps of up to this length before they hand work to another thread.
-const RUNTIME_NAP: Span = Span::from_us(500);
+pub(super) const RUNTIME_NAP: Span = Span::from_us(500);
 
 /// The same for CPython, whose threads ask for the interpreter's lock only after 5 ms.
 const INTERPRETER_NAP: Span = Span::from_ms(8);
@@ -44,9 +45,20 @@ pub(crate) fn below_margin(
     percent: u64,
 ) -> Option<Scenario> {
     change_holds(&mut scenario, |span| span.percent(percent).max(SHORTEST_HOLD));
+    if simulator.has_interpreter(scenario.cluster.test.as_deref()) {
+        scenario.cluster.circumstances.push(Circumstance::QuickSwitches);
+    }
     let outcome = simulator.run(&scenario);
     let has_finding = outcome.findings().any(|found| found.is_form_of(finding));
     (has_finding || has_crashed_or_hung(&outcome, finding)).then_some(scenario)
+}
+
+/// What the holds of a failing scenario do to the test.
+pub(super) enum Effect {
+    /// They need next to no pause, and so only reorder its threads.
+    Reordering,
+    /// They fail it for this other cause, such as a margin.
+    Other(Cause),
 }
 
 impl Diagnosis<'_> {
@@ -56,23 +68,41 @@ impl Diagnosis<'_> {
         if self.symptom != Symptom::FailedCheck {
             return Some(self.race());
         }
+        match self.effect_of_holds(self.nap())? {
+            Effect::Reordering => Some(self.reordering_only()),
+            Effect::Other(cause) => Some(cause),
+        }
+    }
+
+    /// Shortens the holds of the best scenario. A pause of up to `nap` counts as a reordering.
+    pub(super) fn effect_of_holds(&mut self, nap: Span) -> Option<Effect> {
         let longest = longest_hold(&self.best);
         if longest <= SHORTEST_HOLD || self.try_holds(SHORTEST_HOLD)? {
-            return Some(if self.may_race() { self.reordering_only() } else { self.randomness() });
+            if self.may_race() {
+                return Some(Effect::Reordering);
+            }
+            return Some(Effect::Other(self.randomness()));
         }
 
-        let nap = self.nap();
         if !self.try_holds(nap)? && !self.try_holds(longest)? {
             return None;
         }
         let passing_hold = if self.pause > nap { self.shorten_pause() } else { None };
         // The latest experiments are the two closest ones on either side of the margin.
         let aftermath = self.aftermath(Span::ZERO);
+        let passing = self.last_pass;
+        let short_wait = self.last_failure.and_then(|failing| failing.extra_wait(&passing?));
         let is_within_tick = self.aftermath(TICK_SLACK).is_none();
         let hold = longest_hold(&self.best);
         if self.pause <= nap || hold <= nap && !self.fails_with_longer_holds()? {
-            return Some(self.reordering_only());
+            return Some(Effect::Reordering);
         }
+        let aftermath = match (aftermath, short_wait, passing) {
+            (None, Some(wait), Some(passing)) if self.outlasts_longer_holds(wait, &passing)? => {
+                Some(Aftermath::Stuck(wait))
+            }
+            _ => aftermath,
+        };
 
         let trigger = condition(hold, self.pause);
         let (class, consequence) = if let Some(aftermath) = aftermath {
@@ -80,29 +110,48 @@ impl Diagnosis<'_> {
         } else if self.has_seen_worse {
             let condition = format!("{trigger}, and crashes or hangs in a similar run");
             let needed = self.plain_circumstances();
-            return Some(Cause::new(CauseClass::Unknown, Some(condition), &needed));
+            return Some(Effect::Other(Cause::new(CauseClass::Unknown, Some(condition), &needed)));
         } else if longest < hold.times(2) && self.needs_exact_hold()? {
             if let Some(cause) = self.shifted_phase() {
-                return Some(cause);
+                return Some(Effect::Other(cause));
+            }
+            // Several holds that all grow may also delay the thread that must come second.
+            if self.pause >= hold.times(2)
+                && let Some(cause) = self.lateness()
+            {
+                return Some(Effect::Other(cause));
             }
             (CauseClass::Race, "but not for longer".to_owned())
         } else {
             // A long pause breaks a deadline even if a much shorter one would show a bug. So if the
             // time has run out far from the margin, the cause is unknown.
             let is_near_margin = passing_hold?.times(2) >= hold;
-            return is_near_margin.then(|| self.margin(trigger));
+            return is_near_margin.then(|| Effect::Other(self.margin(trigger)));
         };
         let mut cause = Cause::new(class, Some(trigger), &self.plain_circumstances());
         if is_within_tick && self.needs_tick() {
-            return Some(Cause { class: CauseClass::Clock, ..cause });
+            return Some(Effect::Other(Cause { class: CauseClass::Clock, ..cause }));
         }
         cause.condition += &format!(", {consequence}");
-        Some(cause)
+        Some(Effect::Other(cause))
+    }
+
+    /// Whether a short `wait` that the `passing` run lacks also follows a much longer pause.
+    ///
+    /// A deadline that the pause has broken then runs out during the pause, and the wait is gone. A
+    /// test that has lost a wake-up still waits for its whole timeout, however short that is.
+    fn outlasts_longer_holds(&mut self, wait: Span, passing: &Timing) -> Option<bool> {
+        let longer =
+            self.changed(|scenario| change_holds(scenario, |span| span.plus(wait).times(2)));
+        if !self.fails(&longer)? {
+            return Some(false);
+        }
+        Some(self.last_failure.is_some_and(|failing| failing.extra_wait(passing).is_some()))
     }
 
     /// The cause of a failure that needs next to no pause.
     fn reordering_only(&mut self) -> Cause {
-        self.shifted_phase().unwrap_or_else(|| self.race())
+        self.shifted_phase().or_else(|| self.lateness()).unwrap_or_else(|| self.race())
     }
 
     fn margin(&self, condition: String) -> Cause {
@@ -146,12 +195,15 @@ impl Diagnosis<'_> {
     }
 
     /// The longest pause that a mere reordering may need.
-    fn nap(&self) -> Span {
+    pub(super) fn nap(&self) -> Span {
         if !self.has_rivals() {
             return SHORTEST_HOLD;
         }
-        let has_interpreter = self.simulator.has_interpreter(self.best.cluster.test.as_deref());
-        if has_interpreter { INTERPRETER_NAP } else { RUNTIME_NAP }
+        if self.has_interpreter() { INTERPRETER_NAP } else { RUNTIME_NAP }
+    }
+
+    pub(super) fn has_interpreter(&self) -> bool {
+        self.simulator.has_interpreter(self.best.cluster.test.as_deref())
     }
 
     /// Tries the best scenario with no hold longer than `limit`.
@@ -191,7 +243,7 @@ fn condition(hold: Span, pause: Span) -> String {
     format!("if a thread pauses for {length}, in steps of {}", milliseconds(hold))
 }
 
-fn change_holds(scenario: &mut Scenario, change: impl Fn(Span) -> Span) {
+pub(super) fn change_holds(scenario: &mut Scenario, change: impl Fn(Span) -> Span) {
     for step in &mut scenario.steps {
         if let Some(Fault::Stall { span, .. }) = step.action.fault_mut() {
             *span = change(*span);
