@@ -367,6 +367,10 @@ impl<S: StateMachine> Replica<S> {
             Input::Drain => self.on_drain(effects),
             Input::Remove(replica) => self.on_remove(replica, effects),
         }
+        if self.halted.is_some() {
+            // A handler that halts half-way through may still start a timer.
+            self.timers.stop_all();
+        }
         self.assert_invariants();
     }
 

@@ -529,6 +529,9 @@ impl<S: StateMachine> Replica<S> {
         let log_source = self.log_source;
         for prepare in core::mem::take(&mut self.early).into_values() {
             self.on_prepare(self.configuration.primary(self.view()), self.view(), prepare, effects);
+            if self.halted.is_some() {
+                return;
+            }
         }
         self.log_source = log_source;
         self.announce_successor(effects);
