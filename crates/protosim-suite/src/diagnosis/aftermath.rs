@@ -78,7 +78,15 @@ impl Timing {
     /// The longest wait of all threads in this failing run, unless the `passing` run has one of
     /// about that length.
     pub(super) fn extra_wait(&self, passing: &Self) -> Option<Span> {
-        (self.silence > passing.silence.plus(SHORT_WAIT)).then_some(self.silence)
+        self.waits_longer(passing, SHORT_WAIT).then_some(self.silence)
+    }
+
+    /// Whether this run has a wait that exceeds those of the `passing` run by the `tolerance`.
+    fn waits_longer(&self, passing: &Self, tolerance: Span) -> bool {
+        // A timer of the runtime may cut the test's own sleep in two, in only one of the runs.
+        let difference = Span::from_ns(self.duration.as_ns().abs_diff(passing.duration.as_ns()));
+        let is_same_sleep = difference < SHORT_WAIT && passing.silence.times(2) >= self.silence;
+        self.silence > passing.silence.plus(tolerance) && !is_same_sleep
     }
 
     /// The aftermath of this failing run. `None` if it looks like a missed deadline, or if
@@ -91,7 +99,7 @@ impl Timing {
             let overdue = excess(self.duration, expected);
             // The naps of a test that polls for a long time are no hang.
             let is_mostly_silent = self.silence >= LONG_WAIT || self.silence.times(2) >= overdue;
-            if self.silence > passing.silence.plus(tolerance) && is_mostly_silent {
+            if self.waits_longer(passing, tolerance) && is_mostly_silent {
                 return Some(Aftermath::Stuck(self.silence));
             }
             if overdue > tolerance.max(passing.duration.percent(NOISE_PERCENT)) {
@@ -135,6 +143,13 @@ mod tests {
     fn watchdog_is_noticed_even_if_it_ends_a_long_test_early() {
         let stuck = Some(Aftermath::Stuck(Span::from_ms(300)));
         assert_eq!(aftermath([30, 340, 300, 300], [29, 5_000, 40, 0]), stuck);
+    }
+
+    #[test]
+    fn sleep_of_both_runs_is_a_hang_only_if_the_passing_one_keeps_working() {
+        assert_eq!(aftermath([1, 6_980, 1_499, 0], [1, 6_981, 1_226, 0]), None);
+        let stuck = Some(Aftermath::Stuck(Span::from_ms(1_499)));
+        assert_eq!(aftermath([1, 6_980, 1_499, 0], [1, 6_981, 100, 0]), stuck);
     }
 
     #[test]
