@@ -222,6 +222,18 @@ fn pause_does_not_excuse_what_follows_it() {
 }
 
 #[test]
+fn crash_names_the_pause_that_it_needs() {
+    let cause = after_pause(20, "panic: too late", Timeline::default());
+    assert_eq!(cause.description(), "crash: test crashes if a thread pauses for 20 ms");
+
+    let mut finding = finding(TEST);
+    finding.message.push(Part::log(["panic: at once"]));
+    let model = Model { finding, ..Model::new(|run: &Scenario| hold(run) > Span::ZERO) };
+    let cause = diagnose_model(model, &[Variation::Threads], with_hold()).unwrap();
+    assert_eq!(cause.description(), "crash: test crashes under some thread schedules");
+}
+
+#[test]
 fn short_wait_is_a_hang_unless_a_longer_pause_covers_it() {
     let class = |covered_from| {
         let wait = Span::from_ms(30);
@@ -272,6 +284,17 @@ fn deadline_that_the_switches_of_python_break_is_a_margin() {
     let second = Span::from_secs(1);
     let stuck = Timeline { duration: second, silence: second, ..Timeline::default() };
     assert_eq!(in_python(stuck, is_late).class, CauseClass::Hang);
+}
+
+#[test]
+fn deadline_that_only_breaks_if_all_threads_are_late_is_a_margin() {
+    let holds_all = |run: &Scenario| {
+        let mut faults = run.steps.iter().filter_map(|step| step.action.fault());
+        faults.any(|fault| matches!(fault, Fault::Stall { all_threads: true, .. }))
+    };
+    let is_late = |run: &Scenario| holds_all(run) && hold(run) >= Span::from_ms(2);
+    let cause = in_python(Timeline::default(), |run| !preempted(run).is_zero() || is_late(run));
+    assert_eq!(cause.description(), "margin: test fails if a thread pauses for 2 ms");
 }
 
 #[test]

@@ -65,13 +65,31 @@ impl Diagnosis<'_> {
     pub(super) fn timing(&mut self) -> Option<Cause> {
         self.remove_circumstances()?;
         // No timeout excuses the other kinds of failures.
-        if self.symptom != Symptom::FailedCheck {
+        if self.symptom == Symptom::Hang {
             return Some(self.race());
+        }
+        if self.symptom != Symptom::FailedCheck {
+            let race = self.race();
+            // But the reader should know that the test crashes only after it has missed a deadline.
+            let Some(trigger) = self.needed_pause() else { return Some(race) };
+            return Some(Cause::new(race.class, Some(trigger), &self.plain_circumstances()));
         }
         match self.effect_of_holds(self.nap())? {
             Effect::Reordering => Some(self.reordering_only()),
             Effect::Other(cause) => Some(cause),
         }
+    }
+
+    /// The pause that the failure needs, as a condition. `None` if a reordering is enough, or if
+    /// the time runs out first.
+    fn needed_pause(&mut self) -> Option<String> {
+        let (longest, nap) = (longest_hold(&self.best), self.nap());
+        if longest <= nap || self.try_holds(nap)? || !self.try_holds(longest)? {
+            return None;
+        }
+        let passing_hold = self.shorten_pause()?;
+        let hold = longest_hold(&self.best);
+        (self.pause > nap && passing_hold.times(2) >= hold).then(|| condition(hold, self.pause))
     }
 
     /// Shortens the holds of the best scenario. A pause of up to `nap` counts as a reordering.
@@ -91,6 +109,7 @@ impl Diagnosis<'_> {
         // The latest experiments are the two closest ones on either side of the margin.
         let aftermath = self.aftermath(Span::ZERO);
         let passing = self.last_pass;
+        tracing::debug!(?passing, failing = ?self.last_failure, "compared the closest runs");
         let short_wait = self.last_failure.and_then(|failing| failing.extra_wait(&passing?));
         let is_within_tick = self.aftermath(TICK_SLACK).is_none();
         let hold = longest_hold(&self.best);
