@@ -24,7 +24,8 @@
 //! - `checkpoint`, `paged_map`: the state and the client table, which are equal on all replicas.
 //! - `client_table`, `state_machine`, `client`: exactly-once execution, the user's code, the
 //!   client.
-//! - `view_state`, `timeout`, `jitter`: the status and the views, and deadlines.
+//! - `standing`, `view_state`: whether the replica may vote, and its status and views.
+//! - `timeout`, `jitter`: deadlines.
 //! - `timeline`: which primary wrote which part of the log.
 //!
 //! Each part of the protocol has its own file in `replica/`:
@@ -43,7 +44,8 @@
 //! # Invariants of the code
 //!
 //! - The crate is `no_std`, and has no `unsafe` code. Its only randomness is seeded jitter.
-//! - `status`, `view` and `log_view` change only in `view_state.rs`.
+//! - `status`, `view` and `log_view` change only in `view_state.rs`, and the right to vote only in
+//!   `standing.rs`.
 //! - Matches over the crate's own enums list every variant.
 //! - Rare code is `#[cold]`, so that frequent code fits into the instruction cache.
 #![no_std]
@@ -67,6 +69,7 @@ pub mod number;
 pub mod paged_map;
 pub mod quorum;
 pub mod replica;
+pub mod standing;
 pub mod state_machine;
 pub mod superblock;
 pub mod time;

@@ -44,6 +44,7 @@ use crate::journal::Journal;
 use crate::message::{Command, Message, Prepare};
 use crate::number::{DiskId, OpNumber, REPLICA_COUNT_MAX, ReplicaIndex, ViewNumber};
 use crate::quorum::ReplicaSet;
+use crate::standing::{Change, Standing};
 use crate::state_machine::StateMachine;
 use crate::superblock::{Superblock, SuperblockWriter};
 use crate::time::Instant;
@@ -83,14 +84,12 @@ pub struct Replica<S> {
     me: ReplicaIndex,
     /// A random number that identifies this start.
     drawn: u64,
-    /// Set while this start does not trust its disk: the replicas that have replied to `Recovery`.
-    distrust: Option<ReplicaSet>,
+    /// Whether it may vote, or has halted.
+    standing: Standing,
     /// The time of the last step. It never decreases.
     now: Instant,
     /// The status, the view (v) and the log view (v').
     views: ViewState,
-    /// The reason why the replica has halted.
-    halted: Option<Halt>,
     /// The progress of reading the disk after a start. `None` once the replica participates.
     recovery: Option<Recovery>,
     /// The durable promise. `None` until it has been read.
@@ -236,10 +235,9 @@ impl<S: StateMachine> Replica<S> {
             agreement: configuration.agreement(),
             me,
             drawn: Jitter::new(!seed).next(),
-            distrust: configuration.distrusts_disk.then_some(ReplicaSet::EMPTY),
+            standing: Standing::Starting,
             now: Instant::ZERO,
             views: ViewState::unknown(),
-            halted: None,
             recovery: None,
             superblock: None,
             journal: Journal::new(&configuration),
@@ -367,7 +365,7 @@ impl<S: StateMachine> Replica<S> {
             Input::Drain => self.on_drain(effects),
             Input::Remove(replica) => self.on_remove(replica, effects),
         }
-        if self.halted.is_some() {
+        if self.standing.is_halted() {
             // A handler that halts half-way through may still start a timer.
             self.timers.stop_all();
         }
@@ -424,6 +422,27 @@ impl<S: StateMachine> Replica<S> {
         self.journal.durable()
     }
 
+    /// The last operation that is known to be committed. It may be after the head.
+    #[must_use]
+    #[doc(hidden)]
+    pub const fn commit_max(&self) -> OpNumber {
+        self.commit_max
+    }
+
+    /// The log.
+    #[must_use]
+    #[doc(hidden)]
+    pub const fn journal(&self) -> &Journal {
+        &self.journal
+    }
+
+    /// The durable version of the superblock. `None` until it has been read.
+    #[must_use]
+    #[doc(hidden)]
+    pub fn superblock(&self) -> Option<&Superblock> {
+        self.superblock.as_ref().map(SuperblockWriter::durable)
+    }
+
     /// The operation of the last durable checkpoint.
     #[must_use]
     pub fn checkpoint(&self) -> OpNumber {
@@ -444,7 +463,7 @@ impl<S: StateMachine> Replica<S> {
         let head = self.journal.head();
         [
             ("has no vote", !self.is_member()),
-            ("distrusts its disk", self.distrust.is_some()),
+            ("distrusts its disk", matches!(self.standing, Standing::Distrusted(_))),
             ("installs a log", self.install.is_some()),
             ("fetches a checkpoint", self.transfer.is_some()),
             ("fetches the log after a checkpoint", self.log_source.is_some()),
@@ -458,14 +477,20 @@ impl<S: StateMachine> Replica<S> {
             ("will stop", self.will_stop),
             ("changes the members", head.changes_members()),
             ("has removed members", head.removed != ReplicaSet::EMPTY),
-            ("has halted", self.halted.is_some()),
+            ("has halted", self.standing.is_halted()),
         ]
     }
 
     /// The reason why the replica has halted, if it has.
     #[must_use]
     pub const fn halted(&self) -> Option<Halt> {
-        self.halted
+        if let Standing::Halted(halt) = self.standing { Some(halt) } else { None }
+    }
+
+    /// Whether the replica may vote, and if not, why.
+    #[must_use]
+    pub const fn standing(&self) -> Standing {
+        self.standing
     }
 
     /// The service.
@@ -534,7 +559,7 @@ impl<S: StateMachine> Replica<S> {
 
     /// Rejects messages that no handler accepts.
     fn ignores(&self, message: &Message) -> Option<Ignored> {
-        if self.halted.is_some() || self.status() == Status::Recovering {
+        if self.standing.is_halted() || self.status() == Status::Recovering {
             return Some(Ignored::Recovering);
         }
         if message.from == self.me || message.from.get() >= self.configuration.replica_count {
@@ -588,7 +613,7 @@ impl<S: StateMachine> Replica<S> {
     /// Handles the bytes of a read. `None` means that the disk has lost some of them.
     #[cold]
     fn on_read(&mut self, subject: Subject, bytes: Option<&[u8]>, effects: &mut Effects) {
-        if self.halted.is_some() {
+        if self.standing.is_halted() {
             return;
         }
         match subject {
@@ -604,11 +629,19 @@ impl<S: StateMachine> Replica<S> {
         }
     }
 
+    fn change_standing(&mut self, change: Change) {
+        self.standing = self.standing.after(change);
+    }
+
+    fn is_member(&self) -> bool {
+        self.standing == Standing::Member
+    }
+
     /// Halts. A replica that cannot keep its promises must stay silent.
     #[cold]
     fn halt(&mut self, halt: Halt, effects: &mut Effects) {
-        if self.halted.is_none() {
-            self.halted = Some(halt);
+        if !self.standing.is_halted() {
+            self.change_standing(Change::Halt(halt));
             self.timers.stop_all();
             effects.event(Event::Halted(halt));
         }
@@ -689,12 +722,12 @@ impl<S: StateMachine> Replica<S> {
             assert_eq!(self.log_view(), self.view());
             assert_eq!(self.views.view_durable(), self.view());
         }
-        if self.is_primary() && self.halted.is_none() {
+        if self.is_primary() && !self.standing.is_halted() {
             let uncommitted = self.journal.op().get() - self.commit_max.get();
             assert_eq!(self.primary.pipeline.len() as u64, uncommitted);
             assert!(uncommitted <= u64::from(self.configuration.pipeline_max));
         } else {
-            assert!(self.primary.pipeline.is_empty() || self.halted.is_some());
+            assert!(self.primary.pipeline.is_empty() || self.standing.is_halted());
         }
     }
 }

@@ -163,7 +163,7 @@ impl<S: StateMachine> Replica<S> {
         if !writing.writer.on_written(&mut self.tokens, effects) {
             return;
         }
-        if self.halted.is_some() {
+        if self.standing.is_halted() {
             return;
         }
         let (record, origin) = (writing.record, writing.origin);

@@ -70,7 +70,7 @@ impl<S: StateMachine> Replica<S> {
     #[cold]
     pub(super) fn on_read_failed(&mut self, subject: Subject, effects: &mut Effects) {
         match &mut self.recovery {
-            Some(recovery) if self.halted.is_none() => {
+            Some(recovery) if !self.standing.is_halted() => {
                 recovery.failed_reads.subjects.push(subject);
                 self.timers.ensure(Timeout::Repair, self.now);
             }

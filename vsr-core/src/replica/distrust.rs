@@ -21,6 +21,7 @@ use crate::jitter::Jitter;
 use crate::message::{Command, RecoveryResponse};
 use crate::number::{DiskId, Nonce, ReplicaIndex};
 use crate::quorum::Quorums;
+use crate::standing::{Change, Standing};
 use crate::state_machine::StateMachine;
 
 impl<S: StateMachine> Replica<S> {
@@ -61,13 +62,13 @@ impl<S: StateMachine> Replica<S> {
         effects: &mut Effects,
     ) {
         let is_asked = response.nonce.get() == self.drawn;
-        let Some(responders) = self.distrust.as_mut().filter(|_| is_asked) else {
+        let (Standing::Distrusted(responders), true) = (&mut self.standing, is_asked) else {
             ignore(from, Ignored::NotAskedFor, effects);
             return;
         };
         responders.insert(from);
         if Quorums::among(response.members).is_replication_quorum(*responders) {
-            self.distrust = None;
+            self.change_standing(Change::QuorumReplied);
             effects.event(Event::Rejoining);
             let disk = DiskId::new(Jitter::new(self.drawn ^ self.disk().get()).next());
             self.write_version(

@@ -19,7 +19,7 @@ impl<S: StateMachine> Replica<S> {
         let before = self.commit_min;
         while self.commit_min < self.commit_max && self.commit_min < self.journal.durable() {
             let op = self.commit_min.next();
-            if self.halted.is_some()
+            if self.standing.is_halted()
                 || self.must_await_checkpoint(op)
                 || self.checkpoints.is_corrupt()
             {
@@ -121,7 +121,7 @@ impl<S: StateMachine> Replica<S> {
         if self.uncertain_head.is_some() {
             self.check_uncertain_head(effects);
         }
-        if durable == before || self.halted.is_some() {
+        if durable == before || self.standing.is_halted() {
             return;
         }
         effects.event(Event::Durable { op: durable });

@@ -22,7 +22,7 @@ impl<S: StateMachine> Replica<S> {
         self.will_stop = true;
         let can_hand_over = self.is_primary()
             && !self.primary.has_stepped_down
-            && self.halted.is_none()
+            && !self.standing.is_halted()
             && !self.is_alone();
         if can_hand_over {
             self.primary.draining_since = Some(self.now);
@@ -33,7 +33,7 @@ impl<S: StateMachine> Replica<S> {
     /// Asks the backups for the ends of their logs when the last operation is executed.
     pub(super) fn find_successor(&mut self, effects: &mut Effects) {
         let has_executed_all = self.commit_min == self.journal.op();
-        if self.primary.draining_since.is_some() && has_executed_all && self.halted.is_none() {
+        if self.primary.draining_since.is_some() && has_executed_all && !self.standing.is_halted() {
             self.send_heartbeat(effects);
         }
     }
@@ -53,7 +53,7 @@ impl<S: StateMachine> Replica<S> {
         let head = self.journal.op();
         let is_complete = self.commit_min == head && commit_ok.op >= head;
         let Some(since) = self.primary.draining_since else { return };
-        if !is_complete || self.halted.is_some() {
+        if !is_complete || self.standing.is_halted() {
             return;
         }
         // One that will stop too is better than none, but the others may just be slow.

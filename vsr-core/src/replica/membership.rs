@@ -35,8 +35,8 @@ use crate::io::{Effects, Event, Halt, Ignored, Status};
 use crate::message::{Command, Join, Removal};
 use crate::number::{ClusterId, DiskId, OpNumber, ReplicaIndex, ViewNumber};
 use crate::quorum::{Quorums, ReplicaSet};
+use crate::standing::{Change, Standing};
 use crate::state_machine::StateMachine;
-use crate::superblock::SuperblockWriter;
 use crate::time::Duration;
 use crate::timeout::Timeout;
 
@@ -60,7 +60,7 @@ impl<S: StateMachine> Replica<S> {
     #[must_use]
     pub fn votes(&self) -> bool {
         let has_cluster = self.status() != Status::Recovering && !self.cluster().is_none();
-        has_cluster && self.is_member() && self.halted.is_none()
+        has_cluster && self.is_member()
     }
 
     /// Whether the log names no other member, which could take over.
@@ -84,14 +84,6 @@ impl<S: StateMachine> Replica<S> {
         self.superblock_newest().disk
     }
 
-    /// Whether this replica may vote and acknowledge.
-    pub(super) fn is_member(&self) -> bool {
-        let is_joining =
-            |writer: &SuperblockWriter| writer.durable().is_joining || writer.newest().is_joining;
-        self.distrust.is_none()
-            && self.superblock.as_ref().is_some_and(|writer| !is_joining(writer))
-    }
-
     /// Whether votes of `from` with this disk count.
     pub(super) fn has_vote(&self, from: ReplicaIndex, disk: DiskId) -> bool {
         self.journal.head().names(from, disk)
@@ -99,27 +91,27 @@ impl<S: StateMachine> Replica<S> {
 
     /// Asks the primary to accept the disk of this replica, once its identity is durable.
     pub(super) fn ask_to_join(&self, primary: ReplicaIndex, effects: &mut Effects) {
-        let writer = self.superblock.as_ref().expect("the superblock was read");
-        if self.distrust.is_some() {
-            // Between a new identity and the join, the cluster survives one lost disk less. So the
-            // replica catches up first.
-            if self.journal.durable() >= self.known_committed(self.backup.primary_commit) {
-                self.send_recovery(effects);
+        match self.standing {
+            Standing::Distrusted(_) => {
+                // Between a new identity and the join, the cluster survives one lost disk less. So
+                // the replica catches up first.
+                if self.journal.durable() >= self.known_committed(self.backup.primary_commit) {
+                    self.send_recovery(effects);
+                }
             }
-            return;
+            Standing::Joining | Standing::Accepted => {
+                let replaces = self.journal.head().disks[self.me.index()];
+                let join = Join { replaces, op: self.journal.durable() };
+                self.send(primary, Command::Join(join), effects);
+            }
+            Standing::Starting | Standing::Renaming | Standing::Member | Standing::Halted(_) => {}
         }
-        if writer.newest().disk != writer.durable().disk {
-            return;
-        }
-        let replaces = self.journal.head().disks[self.me.index()];
-        let join = Join { replaces, op: self.journal.durable() };
-        self.send(primary, Command::Join(join), effects);
     }
 
     /// Asks all others after silence of the primary, which may need this replica for its quorum.
     #[cold]
     pub(super) fn ask_all_to_join(&mut self, effects: &mut Effects) {
-        if self.distrust.is_some() {
+        if matches!(self.standing, Standing::Distrusted(_)) {
             self.send_recovery(effects);
         } else {
             let others = self.configuration.replicas().filter(|replica| *replica != self.me);
@@ -217,7 +209,9 @@ impl<S: StateMachine> Replica<S> {
     /// Handles an operator's request to remove `replica`: passes it to the primary.
     #[cold]
     pub(super) fn on_remove(&mut self, replica: ReplicaIndex, effects: &mut Effects) {
-        let Some(disk) = self.member(replica).filter(|_| self.halted.is_none()) else { return };
+        let Some(disk) = self.member(replica).filter(|_| !self.standing.is_halted()) else {
+            return;
+        };
         let removal = Removal { replica, disk };
         if self.is_primary() {
             self.on_removal(self.me, self.view(), removal, effects);
@@ -346,16 +340,14 @@ impl<S: StateMachine> Replica<S> {
         let own = self.superblock_newest();
         let is_later = committed.op > own.joined;
         let is_initial = named.is_none() && !own.is_joining && is_later;
-        if !committed.names(self.me, own.disk)
-            && !own.is_joining
-            && self.distrust.is_none()
-            && is_later
-        {
+        let has_joined = matches!(self.standing, Standing::Accepted | Standing::Member);
+        if has_joined && is_later && !committed.names(self.me, own.disk) {
             self.halt(Halt::Replaced, effects);
         } else if (named == own.disk || is_initial) && committed.excludes(self.me) {
             self.halt(Halt::Removed, effects);
         } else if named == own.disk && own.is_joining {
             let joined = committed.op;
+            self.change_standing(Change::Named);
             self.write_version(
                 |version| (version.is_joining, version.joined) = (false, joined),
                 effects,

@@ -81,7 +81,7 @@ impl<S: StateMachine> Replica<S> {
 
     /// Answers all reads that are confirmed, and whose operations are executed.
     pub(super) fn answer_reads(&mut self, effects: &mut Effects) {
-        if self.primary.reads.is_empty() || self.is_disputed() || self.halted.is_some() {
+        if self.primary.reads.is_empty() || self.is_disputed() || self.standing.is_halted() {
             return;
         }
         let confirmed = self.confirmed_heartbeat();

@@ -12,6 +12,7 @@ use super::log_recovery::LogRecovery;
 use super::log_selection::committed_by_change;
 use crate::io::{Effects, Event, Halt, Status};
 use crate::number::{Incarnation, OpNumber};
+use crate::standing::Change;
 use crate::state_machine::StateMachine;
 use crate::superblock::{COPIES, SUPERBLOCK_FORMAT, Superblock, SuperblockWriter};
 use crate::timeout::Timeout;
@@ -87,6 +88,13 @@ impl<S: StateMachine> Replica<S> {
         // spreads the selected version to all four copies.
         let next = Superblock { incarnation: found.incarnation.plus(1), ..found.clone() };
         recovery.found = Some(found.clone());
+        self.change_standing(if self.configuration.distrusts_disk {
+            Change::ReadWithDistrust
+        } else if found.is_joining {
+            Change::ReadNewcomer
+        } else {
+            Change::ReadMember
+        });
         let mut writer = SuperblockWriter::new(&self.configuration, found);
         writer.write(next, &mut self.tokens, effects);
         self.superblock = Some(writer);
@@ -99,11 +107,16 @@ impl<S: StateMachine> Replica<S> {
     /// Handles a durable version of the superblock.
     #[cold]
     pub(super) fn on_superblock_durable(&mut self, effects: &mut Effects) {
+        let writer = self.superblock.as_ref().expect("just written");
+        let (durable, newest) = (writer.durable(), writer.newest());
+        if (durable.disk, durable.is_joining) == (newest.disk, newest.is_joining) {
+            self.change_standing(Change::Stored);
+        }
         if self.recovery.is_some() {
             self.finish_recovery(effects);
             return;
         }
-        if self.halted.is_some() {
+        if self.standing.is_halted() {
             return;
         }
         self.on_checkpoint_named(effects);
@@ -129,7 +142,7 @@ impl<S: StateMachine> Replica<S> {
     pub(super) fn finish_recovery(&mut self, effects: &mut Effects) {
         let is_read = self.recovery.as_ref().is_some_and(|recovery| recovery.log.is_done());
         let is_durable = self.superblock.as_ref().is_some_and(SuperblockWriter::is_idle);
-        if !is_read || !is_durable || self.halted.is_some() {
+        if !is_read || !is_durable || self.standing.is_halted() {
             return;
         }
         self.recovery = None;
@@ -154,7 +167,7 @@ impl<S: StateMachine> Replica<S> {
         self.views.transition_from_recovering(view, log_view, is_new);
         effects.event(Event::Started { incarnation, op: self.journal.op() });
         self.status_changed(effects);
-        let may_have_run = incarnation > Incarnation::new(1) || self.distrust.is_some();
+        let may_have_run = incarnation > Incarnation::new(1) || self.configuration.distrusts_disk;
         match self.status() {
             Status::ViewChange => self.resume_view_change(effects),
             Status::Normal if self.is_primary() && may_have_run => {

@@ -277,7 +277,7 @@ impl<S: StateMachine> Replica<S> {
         let Some(place) = op.get().checked_sub(self.journal.op().next().get()) else { return };
         if place > 0 {
             self.backup.keep_ahead(place, self.entries_at_once(), entry);
-        } else if self.halted.is_none() {
+        } else if !self.standing.is_halted() {
             effects.event(Event::GapFilled { op });
             self.append_ahead(Arc::clone(entry), effects);
         }

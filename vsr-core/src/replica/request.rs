@@ -128,7 +128,7 @@ impl<S: StateMachine> Replica<S> {
         request: &Request,
         forwarder: Option<ReplicaIndex>,
     ) -> Option<Ignored> {
-        if self.halted.is_some() || self.status() == Status::Recovering {
+        if self.standing.is_halted() || self.status() == Status::Recovering {
             return Some(Ignored::Recovering);
         }
         if request.cluster != self.cluster() || self.cluster().is_none() {
@@ -278,7 +278,7 @@ impl<S: StateMachine> Replica<S> {
         if self.primary.joining.is_some() || self.is_adding_or_removing() {
             self.prepare_members(effects);
         }
-        while !self.queue.is_empty() && self.has_room_for_requests() && self.halted.is_none() {
+        while !self.queue.is_empty() && self.has_room_for_requests() && !self.standing.is_halted() {
             match &*self.take_batch() {
                 [] => return,
                 [request] => self.prepare(request, effects),

@@ -453,7 +453,7 @@ impl<S: StateMachine> Replica<S> {
 
     /// Starts to write a complete checkpoint, unless another one is being written.
     pub(super) fn use_fetched(&mut self, effects: &mut Effects) {
-        if self.checkpoints.is_writing() || self.halted.is_some() || !self.may_change_log() {
+        if self.checkpoints.is_writing() || self.standing.is_halted() || !self.may_change_log() {
             return;
         }
         self.drop_useless_transfer();

@@ -522,14 +522,14 @@ impl<S: StateMachine> Replica<S> {
             self.send_prepare_oks(OpNumber::ZERO, effects);
             self.learn_commit(install.commit(), effects);
         }
-        if self.halted.is_some() {
+        if self.standing.is_halted() {
             return;
         }
         // Early operations don't show that this replica has caught up.
         let log_source = self.log_source;
         for prepare in core::mem::take(&mut self.early).into_values() {
             self.on_prepare(self.configuration.primary(self.view()), self.view(), prepare, effects);
-            if self.halted.is_some() {
+            if self.standing.is_halted() {
                 return;
             }
         }
