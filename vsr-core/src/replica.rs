@@ -537,7 +537,7 @@ impl<S: StateMachine> Replica<S> {
                 self.name_initial_member(from, disk, effects);
             }
             Command::Join(join) => self.on_join((from, disk), (cluster, view), join, effects),
-            Command::Joined(header) => self.on_joined(&header, effects),
+            Command::Joined(header) => self.on_joined(view, &header, effects),
             Command::Recovery(nonce) => self.on_recovery((from, disk), nonce, effects),
             Command::RecoveryResponse(reply) => self.on_recovery_response(from, reply, effects),
             Command::Remove(removal) => self.on_removal(from, view, removal, effects),

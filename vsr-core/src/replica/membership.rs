@@ -11,7 +11,8 @@
 //!    vote of the old disk counts. As the new one does not vote yet, a quorum of the other replicas
 //!    must acknowledge the entry, and with it all earlier ones.
 //! 3. When the replica has executed this entry, or another replica that has executed it replies
-//!    with `Joined`, it notes in its superblock that it is a member.
+//!    with `Joined`, it notes in its superblock that it is a member. It first enters the view of
+//!    that other replica.
 //!
 //! A view change that counts the old disk cannot miss the entry: any quorum with the old disk has a
 //! replica in common with the quorum that committed the entry. So the selected log has the entry,
@@ -172,7 +173,19 @@ impl<S: StateMachine> Replica<S> {
 
     /// Handles the header of a committed entry that names the disk of this replica, or removes it.
     #[cold]
-    pub(super) fn on_joined(&mut self, committed: &Header, effects: &mut Effects) {
+    pub(super) fn on_joined(
+        &mut self,
+        view: ViewNumber,
+        committed: &Header,
+        effects: &mut Effects,
+    ) {
+        let own = self.superblock_newest();
+        let is_accepted = own.is_joining && committed.disks[self.me.index()] == own.disk;
+        if is_accepted && view > self.view() {
+            // The lost disk may have led a view in between. As a member in an earlier view, this
+            // replica could begin that view a second time, with another log.
+            self.transition_to_view_change(view, effects);
+        }
         if !self.is_member() || committed.excludes(self.me) {
             self.learn_membership(committed, effects);
         }

@@ -107,6 +107,7 @@ impl<S: StateMachine> Replica<S> {
     /// Handles a durable version of the superblock.
     #[cold]
     pub(super) fn on_superblock_durable(&mut self, effects: &mut Effects) {
+        let was_member = self.is_member();
         let writer = self.superblock.as_ref().expect("just written");
         let (durable, newest) = (writer.durable(), writer.newest());
         if (durable.disk, durable.is_joining) == (newest.disk, newest.is_joining) {
@@ -125,6 +126,9 @@ impl<S: StateMachine> Replica<S> {
         self.views.on_view_durable(view);
         if view < self.view() {
             return;
+        }
+        if self.is_member() && !was_member {
+            self.on_became_member(effects);
         }
         if !self.promises.is_own_durable() && self.status() == Status::ViewChange {
             self.on_promise_durable(effects);

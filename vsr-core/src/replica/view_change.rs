@@ -242,17 +242,28 @@ impl<S: StateMachine> Replica<S> {
         }
     }
 
-    /// Sends the durable promise (4.2, step 2).
-    ///
-    /// Deviation: it goes to all replicas, so that they learn of the view even if its primary is
-    /// down.
+    /// Handles a durable promise.
     pub(super) fn on_promise_durable(&mut self, effects: &mut Effects) {
         assert!(!self.promises.is_own_durable);
         self.promises.is_own_durable = true;
         self.timers.start(Timeout::GetView, self.now);
-        if !self.is_member() {
-            return;
+        if self.is_member() {
+            self.send_promise(effects);
         }
+    }
+
+    /// Sends the promise that this replica had to hold back, if it has joined during a view change.
+    pub(super) fn on_became_member(&mut self, effects: &mut Effects) {
+        if self.promises.is_own_durable && self.install.is_none() {
+            self.send_promise(effects);
+        }
+    }
+
+    /// Sends the durable promise (4.2, step 2).
+    ///
+    /// Deviation: it goes to all replicas, so that they learn of the view even if its primary is
+    /// down.
+    fn send_promise(&mut self, effects: &mut Effects) {
         let promise = self.own_promise();
         self.broadcast(&Command::DoViewChange(Arc::clone(&promise)), effects);
         self.timers.start(Timeout::ResendDoViewChange, self.now);
