@@ -50,6 +50,7 @@ mod table_equal;
 mod test_support;
 mod time_bounds;
 mod timestamp_monotone;
+mod trace_validation;
 mod view_monotone;
 mod view_quorum;
 mod view_survival;
@@ -61,6 +62,7 @@ pub use protosim_engine::run::{Finding, FindingKind};
 pub use recoverable::LogEnd;
 pub use steps::StepRules;
 pub use time_bounds::{Bounds, Environment, TRIES};
+pub use trace_validation::TraceValidator;
 
 macro_rules! nested {
     ($last:ty $(,)?) => { $last };

@@ -332,6 +332,12 @@ impl<S: StateMachine> Checkers<S> {
         versions.iter().any(|version| known.is_outdated(version.disk))
     }
 
+    /// Whether `disk` of `replica` is an old copy that still has its old identity.
+    #[must_use]
+    pub fn is_old_copy(&self, replica: ReplicaIndex, disk: DiskId) -> bool {
+        self.facts.replica(replica).is_outdated(disk)
+    }
+
     /// Whether the committed log names the disk of `replica`, and that is no old copy.
     #[must_use]
     pub fn has_named_disk(&self, replica: ReplicaIndex) -> bool {

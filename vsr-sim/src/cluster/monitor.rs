@@ -21,7 +21,9 @@ use super::replica::{zone_at, zone_of};
 use super::service::{AnyService, HistoryRecorder, Machine};
 use super::wire;
 use crate::Vsr;
-use crate::checkers::{Checkers, CoverageMark, Delivery, DiskBytes, Finding, FindingKind};
+use crate::checkers::{
+    Checkers, CoverageMark, Delivery, DiskBytes, Finding, FindingKind, TraceValidator,
+};
 use protosim_disk::{Disk, SECTOR_SIZE};
 use protosim_engine::engine::Nodes;
 use protosim_engine::engine::disk::{
@@ -54,6 +56,8 @@ pub enum Departure {
 pub struct Monitor {
     configuration: Configuration,
     checkers: Checkers<Machine>,
+    /// `None` in a long run, because the specification keeps the whole log.
+    validator: Option<Box<TraceValidator>>,
     client_log: ClientLog,
     diagnosis: Diagnosis,
     /// A violation that no checker reports.
@@ -92,12 +96,19 @@ pub struct Monitor {
 }
 
 impl Monitor {
-    /// The monitor of a run that has not started.
+    /// The monitor of a run that has not started. If the cluster `bootstraps`, its disks have no
+    /// root yet.
     #[must_use]
-    pub fn new(configuration: &Configuration, service: &AnyService, client_count: u8) -> Self {
+    pub fn new(
+        configuration: &Configuration,
+        service: &AnyService,
+        client_count: u8,
+        bootstraps: bool,
+    ) -> Self {
         Self {
             configuration: *configuration,
             checkers: Checkers::new(configuration, service.machine()),
+            validator: Some(Box::new(TraceValidator::new(configuration, bootstraps))),
             client_log: ClientLog::new(service, configuration.replica_count, client_count),
             diagnosis: Diagnosis::default(),
             finding: None,
@@ -127,6 +138,15 @@ impl Monitor {
     pub fn prune(&mut self, kept_ops: u64) {
         if self.client_log.check_while_running() {
             self.checkers.prune(kept_ops);
+            self.validator = None;
+        }
+    }
+
+    /// Records that the cluster begins with a backup, whose only member has this superblock.
+    pub fn begin_restored(&mut self, first: &Superblock) {
+        self.checkers.begin_restored(first);
+        if let Some(validator) = &mut self.validator {
+            **validator = TraceValidator::restored(first);
         }
     }
 
@@ -293,6 +313,20 @@ impl Monitor {
         }
     }
 
+    /// Compares the last step of a replica with the specification.
+    fn validate_step(&mut self, now: Time, process: &Node) {
+        let (Some(validator), Some(running)) = (&mut self.validator, process.replica()) else {
+            return;
+        };
+        let replica = running.replica();
+        let is_old_copy =
+            |stored: &Superblock| self.checkers.is_old_copy(replica.me(), stored.disk);
+        let is_old_copy = replica.superblock().is_some_and(is_old_copy);
+        if let Some(finding) = validator.step_ended(now, replica, is_old_copy) {
+            self.report(finding);
+        }
+    }
+
     /// Checks the encoding of a packet.
     #[inline(never)]
     fn sample_wire(&mut self, now: Time, packet: &Packet<Frame>) {
@@ -398,6 +432,9 @@ impl Observer<Node> for Monitor {
         if let (Frame::Message(message), Some(to)) = (&packet.message, self.replica(packet.name.to))
         {
             self.checkers.message_addressed(now, message, to);
+        }
+        if let (Frame::Message(message), Some(validator)) = (&packet.message, &mut self.validator) {
+            validator.message_sent(message);
         }
         self.sent += 1;
         if let Some(count) = self.sent_by.get_mut(packet.name.from.index()) {
@@ -514,6 +551,11 @@ impl Observer<Node> for Monitor {
                 }
                 self.diagnosis.crashed(now, replica);
                 self.checkers.crashed(now, replica);
+                // The crash may have interrupted the effects of a step.
+                self.validate_step(now, process);
+                if let Some(validator) = &mut self.validator {
+                    validator.crashed(replica);
+                }
             }
             None if self.ignores(node) => {}
             None => {
@@ -611,6 +653,7 @@ impl Observer<Node> for Monitor {
             if let Some(finding) = running.rules().finding(now) {
                 self.report(finding);
             }
+            self.validate_step(now, nodes.latest(node));
         }
         if let Some(breach) = nodes.latest(node).breach() {
             let name = NodeNames::of(self.configuration.replica_count, 0).label(node);

@@ -189,7 +189,8 @@ impl Runner {
         let events_max = EVENTS_MAX.max(requests * EVENTS_PER_REQUEST_MAX);
         let events_max = self.controls.events_max.map_or(events_max, |most| most.min(events_max));
         let setup = setup(scenario, &self.controls, events_max);
-        let monitor = Monitor::new(&configuration, &self.service, clients);
+        let monitor =
+            Monitor::new(&configuration, &self.service, clients, scenario.cluster.bootstrap);
         let mut world = match self.world.take() {
             Some(mut world) => {
                 *world.blueprint_mut() = blueprint;
@@ -244,7 +245,7 @@ impl Runner {
                     world.disk_mut().overwrite(node_of(replica), zone_of(zone), offset, bytes);
                     if is_restored && (zone, offset) == (Zone::Superblock, 0) {
                         let first = Superblock::decode(0, bytes).expect("it was just formatted");
-                        world.monitor_mut().checkers_mut().begin_restored(&first);
+                        world.monitor_mut().begin_restored(&first);
                     }
                     if !is_foreign {
                         world.monitor_mut().formatted(replica, zone, offset, bytes);

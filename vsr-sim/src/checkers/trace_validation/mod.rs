@@ -1,0 +1,175 @@
+//! Trace validation: each step of a replica is a sequence of actions that the specification allows.
+//!
+//! The validator runs [`vsr_spec::Cluster`] beside the real cluster. After each step of a replica,
+//! it maps the replica's state to that of the specification, infers the actions that lead there, and
+//! performs them. The run fails if the specification refuses one, or if the replica has sent a
+//! message that its new state does not allow. etcd checks its Raft library in the same way.
+//!
+//! The state is what the replica reports as durable. Other checkers compare that with its disk.
+
+mod actions;
+mod entries;
+mod messages;
+
+use protosim_engine::engine::Time;
+use vsr_core::Replica;
+use vsr_core::configuration::Configuration;
+use vsr_core::io::{Halt, Status};
+use vsr_core::message::Message;
+use vsr_core::number::{OpNumber, REPLICA_COUNT_MAX, ReplicaIndex};
+use vsr_core::state_machine::StateMachine;
+use vsr_core::superblock::Superblock;
+use vsr_spec::{Action, Cluster, Refusal, Voter};
+
+use self::entries::Entries;
+use super::{Finding, FindingKind};
+use crate::cluster::bootstrap::FIRST_DISKS;
+
+/// The specification's side of one run.
+#[derive(Debug)]
+pub struct TraceValidator {
+    spec: Cluster,
+    entries: Entries,
+    processes: [Process; REPLICA_COUNT_MAX as usize],
+}
+
+/// What the validator has seen of a replica's process.
+#[derive(Debug, Default)]
+struct Process {
+    /// The messages of its current step.
+    sent: Vec<Message>,
+    /// Its numbers after the last step. Most steps change none of them.
+    numbers: Option<(u64, [OpNumber; 4])>,
+    /// Whether it has replaced an earlier process, and the specification does not know that yet.
+    has_restarted: bool,
+}
+
+/// A step that the specification does not allow.
+#[derive(Debug)]
+struct Mismatch {
+    /// The action or the message, with its parameters.
+    step: String,
+    rule: Refusal,
+}
+
+type Validated<T = ()> = Result<T, Box<Mismatch>>;
+
+fn mismatch<T>(step: String, rule: Refusal) -> Validated<T> {
+    Err(Box::new(Mismatch { step, rule }))
+}
+
+impl TraceValidator {
+    /// The validator of a cluster whose replicas are all members, with their first disks. If it
+    /// `bootstraps`, it begins with a view change.
+    #[must_use]
+    pub fn new(configuration: &Configuration, bootstraps: bool) -> Self {
+        let voter = |replica: ReplicaIndex| Voter {
+            replica: replica.index(),
+            disk: FIRST_DISKS[replica.index()].get(),
+        };
+        let members = configuration.replicas().map(voter).collect();
+        let size = configuration.replica_count.into();
+        let spec =
+            if bootstraps { Cluster::new(size, members) } else { Cluster::founded(size, members) };
+        Self::of(spec, OpNumber::ZERO)
+    }
+
+    /// The validator of a cluster that begins with a backup, whose only member has this superblock.
+    /// To the specification, the backup is the first entry.
+    #[must_use]
+    pub fn restored(first: &Superblock) -> Self {
+        let me = first.replica.index();
+        let member = Voter { replica: me, disk: first.disk.get() };
+        let spec = Cluster::new(first.replica_count.into(), [member].into());
+        let mut validator = Self::of(spec, first.op.minus(1));
+        validator.commit_backup(me, first).expect("a single member needs no other");
+        validator
+    }
+
+    fn of(spec: Cluster, first_op: OpNumber) -> Self {
+        let entries = Entries::new(spec.committed_log().clone(), first_op);
+        Self { spec, entries, processes: Default::default() }
+    }
+
+    /// A replica sends a message in its current step.
+    pub fn message_sent(&mut self, message: &Message) {
+        self.processes[message.from.index()].sent.push(message.clone());
+    }
+
+    /// The process of a replica has crashed.
+    pub const fn crashed(&mut self, replica: ReplicaIndex) {
+        let process = &mut self.processes[replica.index()];
+        process.has_restarted |= process.numbers.take().is_some();
+    }
+
+    /// Validates the step that `replica` has just made. If its disk `is_old_copy`, the replica has no
+    /// counterpart in the specification until it takes a new identity, and must not vote.
+    pub fn step_ended<S: StateMachine>(
+        &mut self,
+        now: Time,
+        replica: &Replica<S>,
+        is_old_copy: bool,
+    ) -> Option<Finding> {
+        let mut sent = std::mem::take(&mut self.processes[replica.me().index()].sent);
+        let validated = if is_old_copy {
+            sent.iter().try_for_each(messages::refuse_vote)
+        } else {
+            self.validate(replica, &sent)
+        };
+        sent.clear();
+        self.processes[replica.me().index()].sent = sent;
+        Some(self.finding(now, replica.me(), &*validated.err()?))
+    }
+
+    fn validate<S: StateMachine>(&mut self, replica: &Replica<S>, sent: &[Message]) -> Validated {
+        let me = replica.me().index();
+        let stored = replica.superblock().filter(|_| replica.status() != Status::Recovering);
+        let Some(stored) = stored else { return sent.iter().try_for_each(messages::refuse_vote) };
+
+        let journal = replica.journal();
+        let ops = [journal.op(), journal.durable_once(), replica.commit_max(), replica.commit()];
+        let numbers = Some((stored.sequence, ops));
+        let before = std::mem::replace(&mut self.processes[me].numbers, numbers);
+        if self.spec.replica(me).is_stopped {
+            if before.is_some() {
+                return sent.iter().try_for_each(messages::refuse_after_leaving);
+            }
+            self.perform(me, &Action::Restart)?;
+        }
+        if before != numbers || !sent.is_empty() {
+            self.follow(replica, stored, sent)?;
+        }
+        sent.iter().try_for_each(|message| self.check_message(message))?;
+        if matches!(replica.halted(), Some(Halt::Removed | Halt::Replaced)) {
+            self.perform(me, &Action::Leave)?;
+        }
+        Ok(())
+    }
+
+    fn perform(&mut self, me: usize, action: &Action) -> Validated {
+        self.spec.step(me, action).or_else(|rule| mismatch(format!("{action:?}"), rule))
+    }
+
+    fn finding(&self, now: Time, replica: ReplicaIndex, mismatch: &Mismatch) -> Finding {
+        let Mismatch { step, rule } = mismatch;
+        let name = step.split(['(', ' ']).next().unwrap_or_default();
+        let me = self.spec.replica(replica.index());
+        let log_view = me.log_view.map_or_else(|| "none".to_owned(), |view| view.to_string());
+        let message = format!(
+            "A replica takes a step that the specification does not allow.\n\n\
+             {replica}: {step}\n\
+             rule: {rule}\n\
+             before: {:?}, view {}, log view {log_view}, log {:?}\n\
+             Entries are shown as op.view.",
+            me.standing, me.view, me.log
+        );
+        Finding {
+            kind: FindingKind::Safety,
+            property: "specification",
+            test: None,
+            place: format!("{name}: {rule}"),
+            message: message.into(),
+            at: now,
+        }
+    }
+}
