@@ -24,6 +24,7 @@
 //! - `checkpoint`, `paged_map`: the state and the client table, which are equal on all replicas.
 //! - `client_table`, `state_machine`, `client`: exactly-once execution, the user's code, the
 //!   client.
+//! - `service`: a state machine with typed operations, with the feature `service`.
 //! - `standing`, `view_state`: whether the replica may vote, and its status and views.
 //! - `timeout`, `jitter`: deadlines.
 //! - `timeline`: which primary wrote which part of the log.
@@ -69,6 +70,8 @@ pub mod number;
 pub mod paged_map;
 pub mod quorum;
 pub mod replica;
+#[cfg(feature = "service")]
+pub mod service;
 pub mod standing;
 pub mod state_machine;
 pub mod superblock;

@@ -1,11 +1,38 @@
 //! Viewstamped Replication under test in the simulator `protosim`.
 //!
+//! This test replicates a [`Service`](vsr_core::service::Service) under faults, and compares the
+//! replies with those of a model:
+//!
+//! ```
+//! #[derive(Debug, Default, serde::Serialize, serde::Deserialize)]
+//! struct Sum(u64);
+//!
+//! impl vsr_core::service::Service for Sum {
+//!     type Operation = u8;
+//!     type Reply = u64;
+//!
+//!     fn apply(&mut self, number: u8) -> u64 {
+//!         self.0 += u64::from(number);
+//!         self.0
+//!     }
+//! }
+//!
+//! vsr_sim::sweep::<Sum>()
+//!     .draw(|draw| draw.small(1, 9))
+//!     .model(|sum: &mut u64, number| {
+//!         *sum += u64::from(*number);
+//!         *sum
+//!     })
+//!     .seeds(0..5)
+//!     .run();
+//! ```
+//!
 //! A run starts a cluster of [`vsr_core`] with clients, injects faults of the network, of processes
 //! and of disks, and then lets the cluster recover. [`checkers`] judge each step, and the history
 //! of the clients must be linearizable.
 //!
 //! - [`sweep()`] tests a state machine of yours in this way, inside `cargo test`. The module
-//!   [`embed`] has a complete example.
+//!   [`embed`] has an example for a state machine on bytes, and says how to replay a failure.
 //! - [`system()`] gives a service the command line of the program `vsr-sim`, which runs a key-value
 //!   store.
 //!

@@ -1,7 +1,8 @@
 //! Tests a user's own service on `vsr-core`, inside the user's own `cargo test`.
 //!
 //! A test needs the service, its operations, and a model: the sequential specification of the
-//! service.
+//! service. The [front page](crate) has an example for a [`Service`]. A state machine on bytes must
+//! also say how its operations and answers are encoded:
 //!
 //! ```
 //! use vsr_core::state_machine::StateMachine;
@@ -67,21 +68,25 @@
 mod model;
 mod operations;
 mod service;
+mod typed;
 
 use std::fmt::{self, Debug};
 use std::hash::Hash;
 
 pub use linearizability::Model;
+use vsr_core::service::Service;
 use vsr_core::state_machine::StateMachine;
 
 pub use self::operations::Operations;
 use self::service::Embedded;
+pub use self::typed::TypedOperations;
 use crate::cluster::service::AnyService;
 use protosim_engine::model::{Whole, sequential};
 #[doc(inline)]
 pub use protosim_harness::testing::{Draw, Failed, Sweep};
 
-/// Tests the service `S`. [`operations`](ServiceBuilder::operations) comes next.
+/// Tests the state machine `S`. [`draw`](ServiceBuilder::draw) comes next if it is a [`Service`],
+/// and [`operations`](ServiceBuilder::operations) if it works on bytes.
 #[must_use]
 pub const fn sweep<S>() -> ServiceBuilder<S>
 where
@@ -103,7 +108,23 @@ impl<S> ServiceBuilder<S>
 where
     S: StateMachine + Default + Debug + 'static,
 {
-    /// Sets the operations of clients. [`model`](SweepBuilder::model) comes next.
+    /// Sets the operations of clients for a [`Service`]. The result of `draw` must depend only
+    /// on its argument. [`model`](SweepBuilder::model) comes next.
+    ///
+    /// A run fails if serde cannot encode a drawn operation and decode it again.
+    #[must_use]
+    pub fn draw(
+        self,
+        draw: impl Fn(&mut Draw) -> S::Operation + Send + Sync + 'static,
+    ) -> SweepBuilder<S, TypedOperations<S>>
+    where
+        S: Service,
+    {
+        SweepBuilder { service: self.0, operations: TypedOperations(Box::new(draw)) }
+    }
+
+    /// Sets the operations of clients, and their encoding, for a state machine on bytes.
+    /// [`model`](SweepBuilder::model) comes next.
     #[must_use]
     pub fn operations<O: Operations>(self, operations: O) -> SweepBuilder<S, O> {
         SweepBuilder { service: self.0, operations }
