@@ -1,10 +1,41 @@
 //! Runs a [`vsr_core`] replica on a real machine.
 //!
+//! This program runs the first of three nodes of a replicated sum, and adds a number to it:
+//!
+//! ```no_run
+//! use vsr_node::{Node, Service, Start, typed::TypedClient};
+//!
+//! #[derive(Default, serde::Serialize, serde::Deserialize)]
+//! struct Sum(u64);
+//!
+//! impl Service for Sum {
+//!     type Operation = u64;
+//!     type Reply = u64;
+//!
+//!     fn apply(&mut self, number: u64) -> u64 {
+//!         self.0 += number;
+//!         self.0
+//!     }
+//! }
+//!
+//! #[tokio::main]
+//! async fn main() -> Result<(), Box<dyn std::error::Error>> {
+//!     let addresses = ["10.0.0.1:7100", "10.0.0.2:7100", "10.0.0.3:7100"];
+//!     // Each later start needs `Start::Restart`.
+//!     let node = Node::open("data", Start::NewCluster, 0, &addresses, Sum::default()).await?;
+//!     let client = TypedClient::<Sum>::connect(&addresses)?;
+//!     println!("the sum is {}", client.call(5).await?);
+//!     Err(node.ended().await.into())
+//! }
+//! ```
+//!
+//! For tests, a [`LocalCluster`] runs all nodes in memory.
+//!
+//! # The parts of a node
+//!
 //! A [`Node`] gives the replica a thread, a clock, a disk and a network. The replica itself is the
 //! one that the simulator tests. A [`Client`] finds the primary, repeats requests, and executes
 //! each operation once.
-//!
-//! The shortest way to start is a [`Service`], which has typed operations, in a [`LocalCluster`].
 //!
 //! [`storage`] has files and memory, and [`transport`] has TCP and channels. Both are traits, so a
 //! program can bring its own. This example puts the parts together, for a state machine on bytes:
@@ -91,6 +122,7 @@ mod level;
 mod local_cluster;
 mod log_name;
 mod node;
+mod open;
 mod state;
 pub mod storage;
 mod telemetry;
@@ -101,9 +133,10 @@ pub use client::Client;
 pub use level::Level;
 pub use local_cluster::LocalCluster;
 pub use node::{Membership, Node, StartError};
+pub use open::Start;
 pub use state::{Ended, State};
-pub use typed::Service;
 pub use vsr_core;
+pub use vsr_core::service::Service;
 
 #[cfg(doctest)]
 #[doc = include_str!("../README.md")]

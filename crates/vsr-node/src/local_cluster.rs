@@ -6,12 +6,13 @@ use std::marker::PhantomData;
 use vsr_core::configuration::Configuration;
 use vsr_core::io::Status;
 use vsr_core::number::ReplicaIndex;
+use vsr_core::service::Service;
 
 use crate::client::Client;
 use crate::node::{Node, StartError};
 use crate::storage::{self, Memory};
 use crate::transport::Local;
-use crate::typed::{Service, Typed, TypedClient};
+use crate::typed::TypedClient;
 
 /// Replicas of a [`Service`] with their disks and their network in memory. Dropping it stops them.
 #[derive(Debug)]
@@ -92,7 +93,7 @@ impl<S: Service + Default + Send + 'static> LocalCluster<S> {
     }
 
     fn start_node(&mut self, me: ReplicaIndex) -> Result<(), StartError> {
-        let service = Typed(S::default());
+        let service = S::default();
         let disk = self.disks[me.index()].clone();
         let node = Node::start(self.configuration, me, service, disk, self.network.node(me))?;
         self.nodes.insert(me, node);

@@ -2,6 +2,7 @@
 
 use std::collections::BTreeMap;
 use std::io;
+use std::path::PathBuf;
 use std::sync::Arc;
 use std::sync::mpsc::{Receiver, RecvTimeoutError, SyncSender};
 use std::thread;
@@ -83,7 +84,13 @@ pub enum StartError {
     /// The cluster has no such replica.
     #[error("r{0} does not exist in a cluster of {1} replicas")]
     NoSuchReplica(u8, u8),
-    /// The operating system refused a thread or a socket.
+    /// [`Start::Restart`](crate::Start::Restart) found no files in this directory.
+    #[error("{} does not contain the files of a replica", .0.display())]
+    NoFiles(PathBuf),
+    /// [`Start::Replacement`](crate::Start::Replacement) has no other replica to recover from.
+    #[error("a cluster of one replica cannot replace a lost disk")]
+    NoPeers,
+    /// The files cannot be used, or the operating system refused a thread or a socket.
     #[error(transparent)]
     System(#[from] io::Error),
 }

@@ -1,51 +1,13 @@
-//! Services with typed operations, whose state and messages serde encodes.
-//!
-//! The encoding is [postcard](https://docs.rs/postcard), which stores no names of fields. So it
-//! does not support `untagged`, `tag`, `flatten` and `skip_serializing_if`. To keep existing disks
-//! readable, change these types only by adding variants at the end of an enum.
+//! The client of a [`Service`], with typed operations and replies.
 
 use std::marker::PhantomData;
 
-use serde::Serialize;
-use serde::de::DeserializeOwned;
-use vsr_core::state_machine::StateMachine;
+use vsr_core::service::{self, ReplyError, Service};
 
 use crate::client::{CallError, Client};
-
-/// A deterministic service. Its serialized value is its snapshot.
-///
-/// Equal states must give equal bytes, so use a `BTreeMap` instead of a `HashMap`. For reads that
-/// bypass the log, the time, or a large state, implement [`StateMachine`] instead.
-pub trait Service: Serialize + DeserializeOwned {
-    /// A request of a client.
-    type Operation: Serialize + DeserializeOwned;
-    /// The result of an operation.
-    type Reply: Serialize + DeserializeOwned;
-
-    /// Executes an operation. It must not use a clock or random numbers.
-    fn apply(&mut self, operation: Self::Operation) -> Self::Reply;
-}
-
-/// A [`Service`] as a [`StateMachine`], for a [`Node`](crate::Node) or the simulator.
-///
-/// It panics if serde cannot encode a reply, or cannot encode or decode the state.
-#[derive(Clone, Debug, Default)]
-pub struct Typed<S>(pub S);
-
-impl<S: Service> StateMachine for Typed<S> {
-    fn apply(&mut self, operation: &[u8], reply: &mut Vec<u8>) {
-        let result = decode(operation).ok().map(|operation| self.0.apply(operation));
-        reply.extend(encode(&result).expect("postcard supports the type of the reply"));
-    }
-
-    fn snapshot(&self, snapshot: &mut Vec<u8>) {
-        snapshot.extend(encode(&self.0).expect("postcard supports the type of the state"));
-    }
-
-    fn restore(&mut self, snapshot: &[u8]) {
-        self.0 = decode(snapshot).expect("the snapshot has the type of the state");
-    }
-}
+use crate::node::StartError;
+use crate::open::cluster_at;
+use crate::transport::TcpClient;
 
 /// A [`Client`] of a [`Service`]. Clones share its sessions.
 #[derive(Debug)]
@@ -69,7 +31,20 @@ pub enum TypedError {
 }
 
 impl<S: Service> TypedClient<S> {
-    /// Wraps a client of a cluster whose nodes run [`Typed<S>`].
+    /// A client of nodes that were started with [`Node::open`](crate::Node::open), at the same
+    /// `addresses`. It has one session, so its calls run one at a time. It needs a tokio runtime.
+    ///
+    /// The nodes need not be running yet: the client connects in the background.
+    ///
+    /// # Errors
+    ///
+    /// When no cluster can have this number of addresses.
+    pub fn connect(addresses: &[impl AsRef<str>]) -> Result<Self, StartError> {
+        let (configuration, addresses) = cluster_at(addresses)?;
+        Ok(Self::new(Client::new(configuration, 1, TcpClient::new(configuration, &addresses)?)))
+    }
+
+    /// Wraps a client of a cluster whose nodes run the service `S`.
     #[must_use]
     pub const fn new(client: Client) -> Self {
         Self { client, service: PhantomData }
@@ -81,10 +56,12 @@ impl<S: Service> TypedClient<S> {
     ///
     /// When that call fails, or the service has other types.
     pub async fn call(&self, operation: S::Operation) -> Result<S::Reply, TypedError> {
-        let operation = encode(&operation).map_err(|_| TypedError::Operation)?;
+        let operation = service::encode_operation::<S>(&operation).ok_or(TypedError::Operation)?;
         let reply = self.client.call(operation).await?;
-        let reply: Option<S::Reply> = decode(&reply).map_err(|_| TypedError::Reply)?;
-        reply.ok_or(TypedError::Operation)
+        service::decode_reply::<S>(&reply).map_err(|error| match error {
+            ReplyError::Rejected => TypedError::Operation,
+            ReplyError::Unreadable => TypedError::Reply,
+        })
     }
 }
 
@@ -92,14 +69,4 @@ impl<S> Clone for TypedClient<S> {
     fn clone(&self) -> Self {
         Self { client: self.client.clone(), service: PhantomData }
     }
-}
-
-fn encode(value: &impl Serialize) -> postcard::Result<Vec<u8>> {
-    postcard::to_extend(value, Vec::new())
-}
-
-/// Decodes a value that fills all of `bytes`.
-fn decode<T: DeserializeOwned>(bytes: &[u8]) -> postcard::Result<T> {
-    let (value, rest) = postcard::take_from_bytes(bytes)?;
-    if rest.is_empty() { Ok(value) } else { Err(postcard::Error::DeserializeBadEncoding) }
 }

@@ -1,4 +1,5 @@
 //! Clusters of real nodes in one process.
 
 mod cluster;
+mod open;
 mod typed;

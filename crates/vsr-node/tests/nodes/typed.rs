@@ -3,8 +3,7 @@
 use std::collections::BTreeMap;
 
 use serde::{Deserialize, Serialize};
-use vsr_node::typed::Typed;
-use vsr_node::vsr_core::{configuration::Configuration, state_machine::StateMachine as _};
+use vsr_node::vsr_core::configuration::Configuration;
 use vsr_node::{LocalCluster, Service, StartError};
 
 type Tested = Result<(), Box<dyn std::error::Error>>;
@@ -52,15 +51,4 @@ async fn wrong_numbers_of_replicas_are_errors() -> Tested {
     let restarted = LocalCluster::<Grid>::start(1)?.restart(200).await;
     assert!(matches!(restarted, Err(StartError::NoSuchReplica(200, 1))));
     Ok(())
-}
-
-#[test]
-fn operation_of_another_type_is_not_executed() {
-    let mut grid = Typed(Grid::default());
-    for operation in [&[1][..], &[1, 2, 3]] {
-        let mut reply = Vec::new();
-        grid.apply(operation, &mut reply);
-        assert_eq!(postcard::from_bytes::<Option<u64>>(&reply), Ok(None));
-    }
-    assert!(grid.0.0.is_empty());
 }
