@@ -29,7 +29,8 @@
 //! }
 //! ```
 //!
-//! For tests, a [`LocalCluster`] runs all nodes in memory.
+//! With the feature `cli`, the function `main` is a ready-made program of this kind. For tests, a
+//! [`LocalCluster`] runs all nodes in memory.
 //!
 //! # The parts of a node
 //!
@@ -113,6 +114,8 @@
 //! partition, which the protocol survives.
 
 pub mod backup;
+#[cfg(feature = "cli")]
+mod cli;
 pub mod client;
 mod clock;
 mod clock_telemetry;
@@ -129,6 +132,8 @@ mod telemetry;
 pub mod transport;
 pub mod typed;
 
+#[cfg(feature = "cli")]
+pub use cli::main;
 pub use client::Client;
 pub use level::Level;
 pub use local_cluster::LocalCluster;
