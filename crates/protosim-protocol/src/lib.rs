@@ -12,7 +12,8 @@
 //! - `draw`, `sections`, `expectation`: the scenario of a seed, and the protocol's parts of its
 //!   file.
 //! - `node`, `client`: servers and clients as processes of the engine.
-//! - `shell`, `connection`: a server's timers, blocking writes and connections.
+//! - `shell`, `connection`, `durable`: a server's timers, blocking writes, connections and durable
+//!   value.
 //! - `runner`, `monitor`, `step_kind`: the phases of a run, its checks, and the names of failures.
 //! - `sut`: implements the engine's traits with all of these.
 
@@ -24,6 +25,7 @@
 mod client;
 mod connection;
 mod draw;
+mod durable;
 mod expectation;
 mod monitor;
 mod node;
@@ -36,6 +38,7 @@ mod step_kind;
 mod sut;
 mod test;
 
+use std::any::type_name;
 use std::fmt::Debug;
 use std::hash::Hash;
 
@@ -47,6 +50,7 @@ pub use protosim_engine::fields::{Fields, Value};
 use protosim_harness::scenario::{Expectation, Workload};
 pub use protosim_harness::testing::transactions::Accesses;
 pub use protosim_harness::testing::{Draw, DrawId};
+use serde::de::DeserializeOwned;
 use serde::{Deserialize, Serialize};
 
 pub use self::node::Node;
@@ -95,6 +99,13 @@ pub trait Protocol: Debug + Sized + 'static {
     /// when it begins and when it is over: [`Input::Connected`], [`Input::Disconnected`]. Without
     /// one, messages go nowhere. The framework opens connections by itself.
     const CONNECTIONS: bool = false;
+
+    /// The largest size in bytes of the server's durable value: see [`Output::save_and_wait`]. The
+    /// default of 0 means that the server has no such value.
+    ///
+    /// With a durable value, [`Input::Start`] arrives only after the disk has been read, and all
+    /// other inputs wait for that. Invariants can see the server before then, as it was booted.
+    const DURABLE_BYTES: u32 = 0;
 
     /// Whether a server leads, if the protocol has leaders. Then faults aim at them.
     const IS_LEADER: Option<fn(&Self) -> bool> = None;
@@ -176,7 +187,7 @@ pub enum Input<'a, P: Protocol> {
         /// What the workload has drawn. A repeated request has the same operation.
         operation: P::Operation,
     },
-    /// A write is done. It is durable if the result is `Ok`.
+    /// A write or a save is done. It is durable if the result is `Ok`.
     Written {
         /// The token of the write.
         token: Token,
@@ -286,20 +297,75 @@ impl<P: Protocol> Output<'_, '_, P> {
         self.context.charge(span);
     }
 
+    /// Returns the value that this server has saved last, also before a crash. Returns `None` if it
+    /// has never saved one. Call this method when you handle [`Input::Start`].
+    ///
+    /// If a crash has interrupted a save, you get either the old value or the new one, but never a
+    /// mix of both.
+    ///
+    /// # Panics
+    ///
+    /// When the saved value cannot be decoded as a `T`.
+    #[must_use]
+    #[track_caller]
+    pub fn load<T: DeserializeOwned>(&self) -> Option<T> {
+        let bytes = self.shell.areas.value()?;
+        match postcard::take_from_bytes(bytes) {
+            Ok((value, [])) => Some(value),
+            Ok(_) | Err(_) => panic!("the saved value cannot be decoded as `{}`", type_name::<T>()),
+        }
+    }
+
+    /// Replaces the server's durable value, and waits until the new one is durable. The effects
+    /// after this one and all later inputs wait too. If the disk refuses, the process starts again.
+    ///
+    /// Set [`Protocol::DURABLE_BYTES`] to use this method. The value is encoded with
+    /// [postcard](https://docs.rs/postcard), which does not support serde's `untagged`, `tag`,
+    /// `flatten` and `skip_serializing_if`. It survives crashes and torn writes, but not a scenario
+    /// that corrupts the disk.
+    ///
+    /// # Panics
+    ///
+    /// When the value cannot be encoded in [`Protocol::DURABLE_BYTES`] bytes, or a [`Self::save`]
+    /// has not ended yet.
+    #[track_caller]
+    pub fn save_and_wait(&mut self, value: &impl Serialize) {
+        let (offset, record) = self.shell.prepare_save(value);
+        self.shell.write_and_wait(offset, &record, self.context);
+    }
+
+    /// As [`Self::save_and_wait`], but the server keeps running. The value is durable when
+    /// [`Input::Written`] arrives with `token`. The result is always `Ok`, because the process
+    /// starts again if the disk refuses.
+    ///
+    /// # Panics
+    ///
+    /// As for [`Self::save_and_wait`].
+    #[track_caller]
+    pub fn save(&mut self, token: Token, value: &impl Serialize) {
+        let (offset, record) = self.shell.prepare_save(value);
+        self.shell.start_save(token, offset, record, self.context);
+    }
+
     /// Starts a write at `offset`, in bytes. It is durable when [`Input::Written`] arrives. A crash
     /// before that keeps, loses or tears it.
+    ///
+    /// Offsets start after the space of the durable value, so you can use both. Traces count them
+    /// from the start of the disk.
     pub fn write(&mut self, token: Token, offset: u64, bytes: &[u8]) {
+        let offset = self.after_durable_value(offset);
         self.carry_out(Effect::Write { token, zone: Zone(0), offset, bytes: bytes.to_vec() });
     }
 
     /// Writes, and waits until the bytes are durable, as code does that calls `fsync`. The effects
     /// after this one and all later inputs wait too. If the disk refuses, the process starts again.
     pub fn write_and_wait(&mut self, offset: u64, bytes: &[u8]) {
-        self.shell.write_and_wait(offset, bytes, self.context);
+        self.shell.write_and_wait(self.after_durable_value(offset), bytes, self.context);
     }
 
     /// Starts a read of `size` bytes at `offset`. [`Input::Read`] delivers them, with `token`.
     pub fn read(&mut self, token: Token, offset: u64, size: u32) {
+        let offset = self.after_durable_value(offset);
         self.carry_out(Effect::Read { token, zone: Zone(0), offset, size });
     }
 
@@ -312,6 +378,11 @@ impl<P: Protocol> Output<'_, '_, P> {
     /// Ends this process, as `exit` does. A new one boots `restart_after` later.
     pub fn exit(&mut self, restart_after: Span) {
         self.carry_out(Effect::Stop { restart_after });
+    }
+
+    /// The place on the disk of an offset that the protocol uses.
+    fn after_durable_value(&self, offset: u64) -> u64 {
+        u64::from(self.shell.areas.size()) + offset
     }
 
     fn carry_out(&mut self, effect: Effect<Node<P>>) {

@@ -2,19 +2,25 @@
 //! effects and inputs that wait for a write.
 //!
 //! The shell sits between the engine and the protocol. It makes `write_and_wait` look like a
-//! blocking call: until that write is durable, it holds back all later effects and inputs.
+//! blocking call: until that write is durable, it holds back all later effects and inputs. It
+//! blocks in the same way while it reads the durable value of a starting server.
 
 use std::collections::{BTreeMap, VecDeque};
 use std::fmt::Debug;
 
 use protosim_engine::engine::process::{self, Context, Effect};
 use protosim_engine::engine::{Boot, DiskError, LocalTime, Mutation, Token, Zone};
+use serde::Serialize;
 
 use crate::connection::Connections;
+use crate::durable::Areas;
 use crate::{Input, Node, Protocol, Request};
 
 /// The token of writes that a server waits for.
 const BLOCKING_WRITE: Token = Token(u64::MAX);
+
+/// The token of the read that loads the durable value, and of each non-blocking save.
+const DURABLE_VALUE: Token = Token(u64::MAX - 1);
 
 /// A queued input. Unlike an [`Input`], it owns its bytes.
 #[derive(Debug)]
@@ -37,7 +43,11 @@ pub(crate) struct Shell<P: Protocol> {
     pub(crate) mutation: Option<Mutation>,
     /// The request that is executed again after the next one, for [`Mutation::ExecutedTwice`].
     pub(crate) duplicate: Option<(Request, P::Operation)>,
-    is_writing: bool,
+    pub(crate) areas: Areas,
+    /// The protocol's token for the save that is under way, unless the server waits for that save.
+    saving: Option<Token>,
+    /// Whether the server waits for a write, or for its durable value.
+    is_blocked: bool,
     /// The effects after the write that the server waits for.
     held: VecDeque<Effect<Node<P>>>,
     waiting: VecDeque<Waiting<P>>,
@@ -50,7 +60,9 @@ impl<P: Protocol> Shell<P> {
             connections: P::CONNECTIONS.then(|| Connections::new(servers, P::TIMEOUT, boot)),
             mutation,
             duplicate: None,
-            is_writing: false,
+            areas: Areas::new(P::DURABLE_BYTES),
+            saving: None,
+            is_blocked: false,
             held: VecDeque::new(),
             waiting: VecDeque::new(),
         }
@@ -69,7 +81,7 @@ impl<P: Protocol> Shell<P> {
         effect: Effect<Node<P>>,
         context: &mut Context<'_, Node<P>>,
     ) {
-        if self.is_writing {
+        if self.is_blocked {
             self.held.push_back(effect);
         } else {
             context.carry_out(effect);
@@ -87,7 +99,46 @@ impl<P: Protocol> Shell<P> {
             Effect::Write { token: BLOCKING_WRITE, zone: Zone(0), offset, bytes },
             context,
         );
-        self.is_writing = true;
+        self.is_blocked = true;
+    }
+
+    /// Replaces the durable value in memory. Returns the offset and the bytes to write.
+    #[track_caller]
+    pub(crate) fn prepare_save(&mut self, value: &impl Serialize) -> (u64, Vec<u8>) {
+        assert!(P::DURABLE_BYTES > 0, "set `Protocol::DURABLE_BYTES` to save a value");
+        // With two writes under way, a crash could tear both areas.
+        assert!(
+            self.saving.is_none(),
+            "the previous save has not ended: wait for its `Input::Written`"
+        );
+        self.areas
+            .replace(postcard::to_allocvec(value).expect("postcard supports the value's type"))
+    }
+
+    pub(crate) fn start_save(
+        &mut self,
+        token: Token,
+        offset: u64,
+        bytes: Vec<u8>,
+        context: &mut Context<'_, Node<P>>,
+    ) {
+        self.saving = Some(token);
+        let write = Effect::Write { token: DURABLE_VALUE, zone: Zone(0), offset, bytes };
+        self.carry_out(write, context);
+    }
+
+    /// Reads both areas of the durable value. The protocol gets no input until they have arrived.
+    fn start_load(&mut self, context: &mut Context<'_, Node<P>>) {
+        self.is_blocked = true;
+        let size = self.areas.size();
+        context.carry_out(Effect::Read { token: DURABLE_VALUE, zone: Zone(0), offset: 0, size });
+    }
+
+    /// Ends the process after a failed write. Nothing is known about the bytes, so it cannot go on.
+    fn stop(&mut self, context: &mut Context<'_, Node<P>>) {
+        self.held.clear();
+        self.waiting.clear();
+        context.carry_out(Effect::Stop { restart_after: P::TIMEOUT });
     }
 
     /// The write that the server waits for has ended. Carries out the effects up to the next one.
@@ -96,17 +147,14 @@ impl<P: Protocol> Shell<P> {
         result: Result<(), DiskError>,
         context: &mut Context<'_, Node<P>>,
     ) {
-        self.is_writing = false;
+        self.is_blocked = false;
         if result.is_err() {
-            // Nothing is known about the bytes, so the program cannot go on.
-            self.held.clear();
-            self.waiting.clear();
-            return context.carry_out(Effect::Stop { restart_after: P::TIMEOUT });
+            return self.stop(context);
         }
         while let Some(effect) = self.held.pop_front() {
-            self.is_writing = matches!(effect, Effect::Write { token: BLOCKING_WRITE, .. });
+            self.is_blocked = matches!(effect, Effect::Write { token: BLOCKING_WRITE, .. });
             context.carry_out(effect);
-            if self.is_writing {
+            if self.is_blocked {
                 return;
             }
         }
@@ -124,6 +172,23 @@ impl<P: Protocol> Shell<P> {
                 self.resume_after_write(result, context);
                 return None;
             }
+            process::Input::Written { token: DURABLE_VALUE, result } if P::DURABLE_BYTES > 0 => {
+                if result.is_err() {
+                    self.stop(context);
+                    return None;
+                }
+                Input::Written { token: self.saving.take()?, result }
+            }
+            process::Input::Read { token: DURABLE_VALUE, result } if P::DURABLE_BYTES > 0 => {
+                let Ok(bytes) = result else {
+                    self.start_load(context);
+                    return None;
+                };
+                self.areas.recover(bytes);
+                self.is_blocked = false;
+                // The start overtakes the inputs that have waited for it.
+                return Some(Input::Start);
+            }
             process::Input::Deadline => return self.deadline_passed(now, context),
             process::Input::Message { from, message: super::node::Packet::Segment(segment) } => {
                 let connections = self.connections.as_mut()?;
@@ -133,6 +198,10 @@ impl<P: Protocol> Shell<P> {
             process::Input::Start => {
                 if let Some(connections) = &mut self.connections {
                     connections.on_deadline(now, context, &mut self.waiting);
+                }
+                if P::DURABLE_BYTES > 0 {
+                    self.start_load(context);
+                    return None;
                 }
                 Input::Start
             }
@@ -144,7 +213,7 @@ impl<P: Protocol> Shell<P> {
         };
 
         // An input must not overtake those that wait already.
-        if !self.is_writing && self.waiting.is_empty() {
+        if !self.is_blocked && self.waiting.is_empty() {
             return Some(input);
         }
         self.waiting.extend(to_waiting(input));
@@ -172,13 +241,13 @@ impl<P: Protocol> Shell<P> {
 
     /// The next input that has waited, if the server can take one.
     pub(crate) fn next(&mut self) -> Option<Waiting<P>> {
-        if self.is_writing { None } else { self.waiting.pop_front() }
+        if self.is_blocked { None } else { self.waiting.pop_front() }
     }
 
     /// When the server needs an [`process::Input::Deadline`]. `of_protocol` is
     /// [`Protocol::deadline`].
     pub(crate) fn deadline(&self, of_protocol: Option<LocalTime>) -> Option<LocalTime> {
-        if self.is_writing {
+        if self.is_blocked {
             return None;
         }
         let of_connections = self.connections.as_ref().map(Connections::deadline);

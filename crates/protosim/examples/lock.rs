@@ -14,9 +14,7 @@
 use std::collections::{BTreeMap, BTreeSet};
 use std::process::ExitCode;
 
-use protosim::{
-    Boot, Draw, Fields, Input, LocalTime, Output, Protocol, Request, Span, Test, Token, same,
-};
+use protosim::{Boot, Draw, Fields, Input, LocalTime, Output, Protocol, Request, Span, Test, same};
 use serde::{Deserialize, Serialize};
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Hash)]
@@ -61,7 +59,6 @@ enum Message {
 
 #[derive(Debug)]
 enum Role {
-    Booting,
     Follower,
     /// The servers that would vote.
     PreCandidate(BTreeSet<u8>),
@@ -97,7 +94,6 @@ struct Lock {
     expires: LocalTime,
 }
 
-const DISK: u32 = 4096;
 const HEARTBEAT: Span = Span::from_ms(30);
 const HOLD: Span = Span::from_ms(400);
 /// A leader must hear from a majority within this time.
@@ -110,9 +106,7 @@ impl Lock {
 
     /// Makes term and state durable before anything else happens.
     fn save(&self, out: &mut Output<'_, '_, Self>) {
-        let mut bytes = serde_json::to_vec(&(self.term, &self.state)).expect("plain data");
-        bytes.resize(DISK as usize, b' ');
-        out.write_and_wait(0, &bytes);
+        out.save_and_wait(&(self.term, &self.state));
     }
 
     fn copy(&mut self, now: LocalTime, out: &mut Output<'_, '_, Self>) {
@@ -270,6 +264,7 @@ impl Protocol for Lock {
     const VARIABLES: &'static [&'static str] = &["BUG"];
     const MESSAGES: &'static [&'static str] =
         &["Vote", "Voted", "Copy", "Copied", "PreVote", "PreVoted"];
+    const DURABLE_BYTES: u32 = 4_000;
     const IS_LEADER: Option<fn(&Self) -> bool> =
         Some(|server| matches!(server.role, Role::Leader { .. }));
 
@@ -280,7 +275,7 @@ impl Protocol for Lock {
             trusts_lease: false,
             term: 0,
             state: State::default(),
-            role: Role::Booting,
+            role: Role::Follower,
             deadline: LocalTime::MAX,
             // It may have promised something just before it crashed.
             promised: boot.now.plus(Self::TIMEOUT),
@@ -290,13 +285,10 @@ impl Protocol for Lock {
 
     fn step(&mut self, now: LocalTime, input: Input<'_, Self>, out: &mut Output<'_, '_, Self>) {
         match input {
-            Input::Start | Input::Read { result: Err(_), .. } => out.read(Token(0), 0, DISK),
-            Input::Read { result: Ok(bytes), .. } => {
-                // A new disk is full of zeros.
-                (self.term, self.state) = serde_json::from_slice(bytes).unwrap_or_default();
+            Input::Start => {
+                (self.term, self.state) = out.load().unwrap_or_default();
                 self.follow(now, self.term);
             }
-            _ if matches!(self.role, Role::Booting) => {}
             Input::Request { request, operation } => self.request(now, request, operation, out),
             Input::Message { from, message } => self.message(now, from, message, out),
             Input::Deadline if matches!(self.role, Role::Leader { .. }) => self.heartbeat(now, out),

@@ -16,6 +16,7 @@ mod output;
 mod redact;
 mod repeated_request;
 mod reported;
+mod saved;
 mod waiting;
 
 /// The default. Setting it lifts the limit of time, which would change a report on a slow machine.

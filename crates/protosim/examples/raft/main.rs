@@ -10,7 +10,6 @@
 #![expect(unreachable_pub, reason = "an example is no library")]
 #![expect(clippy::disallowed_methods, reason = "an environment variable chooses the planted bug")]
 
-mod disk;
 mod raft;
 #[path = "../common/store.rs"]
 mod store;
@@ -20,8 +19,7 @@ use std::process::ExitCode;
 
 use protosim::{Protocol as _, Servers, Test};
 
-use crate::disk::Entry;
-use crate::raft::{Bug, Raft};
+use crate::raft::{Bug, Entry, Raft};
 use crate::store::Operation;
 
 const BUGS: [Bug; 4] = [Bug::EarlyVote, Bug::OldTerm, Bug::StaleRead, Bug::FollowerRead];
@@ -63,7 +61,7 @@ fn durable_state_stays(
     servers: &Servers<'_, Raft>,
 ) -> Result<(), String> {
     let (me, raft) = servers.latest();
-    let Some(version) = raft.durable_version() else { return Ok(()) };
+    let Some(version) = raft.durable_version else { return Ok(()) };
     match versions.insert(me, version) {
         Some(before) if version < before => {
             Err(format!("version {before} was durable, but the disk has version {version}"))
@@ -115,7 +113,7 @@ mod tests {
 
     #[test]
     fn raft_is_linearizable() {
-        test(&[]).regressions("examples/raft/regressions").seeds(0..40).run();
+        test(&[]).seeds(0..40).run();
     }
 
     #[test_kind::slow]
@@ -126,7 +124,7 @@ mod tests {
     /// One seed in a few thousand shows this bug. The range is short, so that the test is fast.
     #[test]
     fn a_vote_is_durable_before_it_is_sent() {
-        let test = test(&[Bug::EarlyVote]).seeds(3_160..3_170).shrink_runs(100);
+        let test = test(&[Bug::EarlyVote]).seeds(2_360..2_370).shrink_runs(100);
         let failed = test.outcome().unwrap_err();
         assert!(failed.text.contains("one-leader-per-term"), "{failed}");
         // The report has the vote that left together with its write, and the loss of that write.

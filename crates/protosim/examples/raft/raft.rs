@@ -9,10 +9,27 @@
 use std::collections::BTreeSet;
 use std::fmt;
 
-use protosim::{Boot, Fields, Input, LocalTime, Output, Protocol, Request, Span, Stream};
+use protosim::{Boot, Fields, Input, LocalTime, Output, Protocol, Request, Span, Stream, Token};
+use serde::{Deserialize, Serialize};
 
-use crate::disk::{self, Entry};
 use crate::store::{Answer, Operation, Store};
+
+#[derive(Clone, PartialEq, Eq, Hash, Serialize, Deserialize)]
+pub struct Entry {
+    pub term: u64,
+    /// A new leader appends an entry without a request.
+    pub request: Option<(Request, Operation)>,
+}
+
+/// The state that a server keeps on its disk.
+#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
+pub struct State {
+    pub term: u64,
+    vote: Option<u8>,
+    pub log: Vec<Entry>,
+    /// The number of saves so far. Only an invariant needs it.
+    version: u64,
+}
 
 #[derive(Clone, Hash)]
 pub struct Message {
@@ -77,8 +94,6 @@ pub enum Bug {
 
 #[derive(Debug)]
 enum Role {
-    /// Reads its disk.
-    Booting,
     Follower,
     /// Asks for pre-votes after a failed election, and has not raised its term again.
     PreCandidate {
@@ -106,12 +121,18 @@ pub struct Raft {
     servers: u8,
     stream: Stream,
     role: Role,
-    pub durable: disk::State,
-    disk: disk::Disk,
-    /// The messages of this step.
+    pub durable: State,
+    /// The state of the last save, which may still be under way.
+    saved: State,
+    is_saving: bool,
+    /// The version of the last save that has ended. `None` until the server has read its disk.
+    pub durable_version: Option<u64>,
+    /// The length of the log in that save.
+    durable_entries: usize,
+    /// Messages that may depend on changes after the last save.
     messages: Vec<(u8, Message)>,
-    /// Messages that wait until a version of the state is durable.
-    outbox: Vec<(u64, u8, Message)>,
+    /// Messages that wait only for the last save.
+    outbox: Vec<(u8, Message)>,
     pub committed: usize,
     applied: usize,
     store: Store,
@@ -133,6 +154,7 @@ impl Protocol for Raft {
     const VARIABLES: &'static [&'static str] = &["BUG"];
     const MESSAGES: &'static [&'static str] =
         &["RequestVote", "Vote", "Append", "Appended", "RequestPreVote", "PreVote"];
+    const DURABLE_BYTES: u32 = 32_000;
     const IS_LEADER: Option<fn(&Self) -> bool> = Some(Self::is_leader);
 
     fn boot(me: u8, servers: u8, boot: &Boot) -> Self {
@@ -141,9 +163,12 @@ impl Protocol for Raft {
             me,
             servers,
             stream: boot.seed.stream("elections"),
-            role: Role::Booting,
-            durable: disk::State::default(),
-            disk: disk::Disk::default(),
+            role: Role::Follower,
+            durable: State::default(),
+            saved: State::default(),
+            is_saving: false,
+            durable_version: None,
+            durable_entries: 0,
             messages: Vec::new(),
             outbox: Vec::new(),
             committed: 0,
@@ -155,44 +180,30 @@ impl Protocol for Raft {
 
     fn step(&mut self, now: LocalTime, input: Input<'_, Self>, out: &mut Output<'_, '_, Self>) {
         match input {
-            Input::Start => disk::read(out),
-            Input::Read { result, .. } => match result {
-                Ok(bytes) => {
-                    self.durable = self.disk.recover(bytes);
-                    self.role = Role::Follower;
-                    self.wait(now);
-                }
-                Err(_) => disk::read(out),
-            },
-            _ if matches!(self.role, Role::Booting) => {}
-            Input::Written { result, .. } => self.disk.written(result.is_ok()),
+            Input::Start => {
+                self.durable = out.load().unwrap_or_default();
+                self.saved = self.durable.clone();
+                self.on_saved(out);
+                self.wait(now);
+            }
+            Input::Written { .. } => self.on_saved(out),
             Input::Deadline if self.is_leader() => self.heartbeat(now),
             Input::Deadline if matches!(self.role, Role::Follower) => self.start_election(now),
             Input::Deadline => self.request_pre_votes(now),
             Input::Request { request, operation } => self.request(request, operation, out),
             Input::Message { from, message } => self.message(now, from, message),
             Input::Drain
+            | Input::Read { .. }
             | Input::Timer { .. }
             | Input::Connected { .. }
             | Input::Disconnected { .. } => {}
         }
         self.commit(out);
-        let version = self.disk.save(&self.durable, out);
-        self.outbox.extend(self.messages.drain(..).map(|(to, message)| (version, to, message)));
-        let durable = self.disk.durable_version();
-        self.outbox.retain(|(version, to, message)| {
-            let is_early =
-                self.bugs.contains(&Bug::EarlyVote) && matches!(message.body, Body::Vote);
-            let is_ready = *version <= durable || is_early;
-            if is_ready {
-                out.send(*to, message.clone());
-            }
-            !is_ready
-        });
+        self.save_and_send(out);
     }
 
     fn deadline(&self) -> Option<LocalTime> {
-        (!matches!(self.role, Role::Booting)).then_some(self.deadline)
+        Some(self.deadline)
     }
 
     fn message_kind(message: &Message) -> u8 {
@@ -218,11 +229,6 @@ impl Raft {
         matches!(self.role, Role::Leader { .. })
     }
 
-    /// The newest version of the state that is durable, once the server has read its disk.
-    pub fn durable_version(&self) -> Option<u64> {
-        (!matches!(self.role, Role::Booting)).then(|| self.disk.durable_version())
-    }
-
     /// The same server with planted bugs.
     pub fn with(self, bugs: &[Bug]) -> Self {
         Self { bugs: bugs.to_vec(), ..self }
@@ -230,6 +236,40 @@ impl Raft {
 
     fn has(&self, bug: Bug) -> bool {
         self.bugs.contains(&bug)
+    }
+
+    /// Saves the state if it has changed, and sends the messages whose state is durable. All
+    /// changes that happen during one save share the next one.
+    fn save_and_send(&mut self, out: &mut Output<'_, '_, Self>) {
+        if !self.is_saving && self.durable != self.saved {
+            self.durable.version += 1;
+            self.saved = self.durable.clone();
+            self.is_saving = true;
+            out.save(Token(0), &self.saved);
+        }
+        if self.has(Bug::EarlyVote) {
+            let votes = self.messages.extract_if(.., |(_, sent)| matches!(sent.body, Body::Vote));
+            votes.for_each(|(to, vote)| out.send(to, vote));
+        }
+        if self.durable == self.saved {
+            self.outbox.append(&mut self.messages);
+        }
+        if !self.is_saving {
+            self.send_outbox(out);
+        }
+    }
+
+    fn on_saved(&mut self, out: &mut Output<'_, '_, Self>) {
+        self.is_saving = false;
+        self.durable_version = Some(self.saved.version);
+        self.durable_entries = self.saved.log.len();
+        self.send_outbox(out);
+    }
+
+    fn send_outbox(&mut self, out: &mut Output<'_, '_, Self>) {
+        for (to, message) in self.outbox.drain(..) {
+            out.send(to, message);
+        }
     }
 
     /// Waits for a leader, and then for a random while, so that elections rarely collide.
@@ -423,7 +463,7 @@ impl Raft {
     fn commit(&mut self, out: &mut Output<'_, '_, Self>) {
         if let Role::Leader { matched, .. } = &self.role {
             let mut matched = matched.clone();
-            matched[usize::from(self.me)] = self.disk.durable_entries();
+            matched[usize::from(self.me)] = self.durable_entries.min(self.durable.log.len());
             matched.sort_unstable();
             let majority = matched[(matched.len() - 1) / 2];
             let term = majority.checked_sub(1).map(|last| self.durable.log[last].term);
