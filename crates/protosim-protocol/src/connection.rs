@@ -27,7 +27,7 @@ const KEEPALIVE_PERCENT: u64 = 25;
 const HALF_OPEN_PPM: u32 = 500_000;
 
 /// A packet of a connection.
-#[derive(Clone, Debug, Hash)]
+#[derive(Clone, Debug)]
 pub enum Segment<M> {
     /// Opens connection `id`.
     Open { id: u32 },
@@ -49,6 +49,16 @@ impl<M> Segment<M> {
             Self::Reset { id } => format!("Reset {id}"),
             Self::Alive { id, sent } => format!("Alive {id} sent={sent}"),
             Self::Message { id, number, .. } => format!("Message {id} number={number}"),
+        }
+    }
+
+    /// Everything except the message: the kind, the connection, and a count of messages.
+    pub(crate) const fn header(&self) -> (u64, u32, u32) {
+        match *self {
+            Self::Open { id } | Self::Accept { id } | Self::Reset { id } => (self.kind(), id, 0),
+            Self::Alive { id, sent: count } | Self::Message { id, number: count, .. } => {
+                (self.kind(), id, count)
+            }
         }
     }
 

@@ -40,7 +40,7 @@ mod test;
 
 use std::any::type_name;
 use std::fmt::Debug;
-use std::hash::Hash;
+use std::hash::{Hash, Hasher};
 
 pub use linearizability::transactions::{Access, Level};
 use protosim_engine::engine::process::{Context, Effect};
@@ -68,8 +68,8 @@ pub use self::test::{Test, Untested, same, test};
 /// or hash maps of its own.
 #[expect(unused_variables, reason = "the defaults ignore their arguments")]
 pub trait Protocol: Debug + Sized + 'static {
-    /// A message between servers.
-    type Message: Clone + Debug + Hash + 'static;
+    /// A message between servers. It can be a type of another crate, as it is.
+    type Message: Clone + Debug + 'static;
     /// A client's request.
     type Operation: Clone + Debug + Eq + Hash + Send + Sync + 'static;
     /// The answer to a request.
@@ -124,6 +124,15 @@ pub trait Protocol: Debug + Sized + 'static {
     /// The index of a message's kind in [`Self::MESSAGES`].
     fn message_kind(message: &Self::Message) -> u8 {
         0
+    }
+
+    /// Feeds the content of a message to the hash of the run, which shows whether runs repeat.
+    ///
+    /// The default hashes the `Debug` text, which therefore must not contain addresses or the
+    /// entries of a hash map. If your message implements `Hash`, then `message.hash(hasher)` avoids
+    /// the formatting, and also covers the fields that a short text leaves out.
+    fn hash_message(message: &Self::Message, hasher: &mut impl Hasher) {
+        hasher.write(format!("{message:?}").as_bytes());
     }
 
     /// Names a message without regard to its content. The outcome of a packet depends on this

@@ -205,6 +205,13 @@ impl<P: Protocol> Node<P> {
         u8::try_from(kind).expect("at most 60 kinds")
     }
 
+    /// A hash of a message that is the same on every machine and in every build.
+    fn digest_of(message: &P::Message) -> u64 {
+        let mut hasher = StableHasher(SmallVec::new());
+        P::hash_message(message, &mut hasher);
+        hasher.finish()
+    }
+
     /// Whether the server applies this mutation, not the engine. A message that the engine ignores
     /// would also block all later ones of its connection.
     pub(crate) fn applies(mutation: Mutation) -> bool {
@@ -251,36 +258,26 @@ impl<P: Protocol> Process for Node<P> {
     const ZONES: &'static [&'static str] = &["disk"];
 
     fn describe(packet: &Packet<P>) -> MessageInfo {
-        let (kind, digest) = match packet {
+        let (kind, digest, identity) = match packet {
             Packet::Request { request, operation } => {
-                (message_kind::REQUEST, stable_hash(&(request, operation)))
+                (message_kind::REQUEST, stable_hash(&(request, operation)), None)
             }
             Packet::Answer { request, answer, step: _ } => {
-                (message_kind::ANSWER, stable_hash(&(request, answer)))
+                (message_kind::ANSWER, stable_hash(&(request, answer)), None)
             }
-            Packet::Server(message) => (Self::kind_of(message), stable_hash(message)),
+            Packet::Server(message) => {
+                (Self::kind_of(message), Self::digest_of(message), P::message_identity(message))
+            }
+            // The numbers of a connection depend on what was sent before, so they name no packet.
+            Packet::Segment(segment @ Segment::Message { message, .. }) => {
+                let content = Self::digest_of(message);
+                let digest = stable_hash(&(segment.header(), content));
+                (Self::kind_of(message), digest, P::message_identity(message).or(Some(content)))
+            }
             Packet::Segment(segment) => {
-                let kind = match segment {
-                    Segment::Message { message, .. } => Self::kind_of(message),
-                    Segment::Open { .. }
-                    | Segment::Accept { .. }
-                    | Segment::Reset { .. }
-                    | Segment::Alive { .. } => {
-                        u8::try_from(P::MESSAGES.len() + OWN_KINDS).expect("at most 60 kinds")
-                    }
-                };
-                (kind, stable_hash(segment))
+                let kind = u8::try_from(P::MESSAGES.len() + OWN_KINDS).expect("at most 60 kinds");
+                (kind, stable_hash(&segment.header()), Some(segment.kind()))
             }
-        };
-
-        // The numbers of a connection depend on what was sent before, so they name no packet.
-        let identity = match packet {
-            Packet::Server(message) => P::message_identity(message),
-            Packet::Segment(Segment::Message { message, .. }) => {
-                Some(P::message_identity(message).unwrap_or_else(|| stable_hash(message)))
-            }
-            Packet::Segment(segment) => Some(segment.kind()),
-            Packet::Request { .. } | Packet::Answer { .. } => None,
         };
 
         let is_resent = matches!(packet, Packet::Segment(_));

@@ -29,7 +29,7 @@ enum Operation {
 type Answer = Option<u64>;
 
 /// The replicated state. Each change replaces it as a whole.
-#[derive(Clone, Debug, Default, PartialEq, Eq, Hash, Serialize, Deserialize)]
+#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 struct State {
     /// The leader that made this version, and its number.
     version: (u64, u64),
@@ -40,7 +40,7 @@ struct State {
     answers: BTreeMap<u64, (u32, Answer)>,
 }
 
-#[derive(Clone, Debug, Hash)]
+#[derive(Clone, Debug)]
 enum Message {
     /// Asks for a vote in this term.
     Vote(u64),

@@ -17,7 +17,7 @@ enum Operation {
     Get(u8),
 }
 
-#[derive(Clone, Debug, Hash)]
+#[derive(Clone, Debug)]
 enum Message {
     Heartbeat,
     Copy(u8, u64),

@@ -3,6 +3,7 @@
 use std::cmp::Reverse;
 use std::collections::BinaryHeap;
 use std::fmt;
+use std::hash::{Hash as _, Hasher};
 use std::num::NonZeroU32;
 use std::time::Duration;
 
@@ -39,7 +40,7 @@ impl Identity for Id {
     }
 }
 
-/// A packet of the `foca` crate.
+/// A packet of the `foca` crate. Reports show its header instead of its bytes.
 #[derive(Clone, PartialEq, Eq, Hash)]
 pub(crate) struct Packet(Vec<u8>);
 
@@ -146,6 +147,11 @@ impl Protocol for Member {
             foca::Message::Gossip | foca::Message::Broadcast => 3,
             foca::Message::TurnUndead => 4,
         }
+    }
+
+    // The `Debug` text has only the header.
+    fn hash_message(packet: &Packet, hasher: &mut impl Hasher) {
+        packet.hash(hasher);
     }
 
     fn inspect(&self, fields: &mut Fields) {

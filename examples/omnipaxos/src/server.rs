@@ -14,19 +14,6 @@ use crate::store::{Answer, Operation, Store};
 /// How often a server saves its state and sends messages. So one write serves many requests.
 const TICK: Span = Span::from_ms(5);
 
-/// A message of the `omnipaxos` crate as JSON, because the trace hash needs bytes.
-#[derive(Clone, PartialEq, Eq, Hash)]
-pub struct Packet {
-    kind: u8,
-    json: String,
-}
-
-impl fmt::Debug for Packet {
-    fn fmt(&self, formatter: &mut fmt::Formatter<'_>) -> fmt::Result {
-        formatter.write_str(&self.json)
-    }
-}
-
 #[derive(Default)]
 pub struct Server {
     config: OmniPaxosConfig,
@@ -42,7 +29,7 @@ pub struct Server {
 }
 
 impl Protocol for Server {
-    type Message = Packet;
+    type Message = Message<Command>;
     type Operation = Operation;
     type Answer = Answer;
 
@@ -81,11 +68,7 @@ impl Protocol for Server {
                 self.next_tick = now.plus(TICK);
                 self.work(out);
             }
-            (Input::Message { message, .. }, Some(node)) => {
-                node.handle_incoming(
-                    serde_json::from_str(&message.json).expect("a server sent it"),
-                );
-            }
+            (Input::Message { message, .. }, Some(node)) => node.handle_incoming(message),
             (Input::Connected { peer, .. }, Some(node)) => node.reconnected(u64::from(peer) + 1),
             (Input::Request { request, operation }, Some(node)) => {
                 let command = Command { request, operation };
@@ -110,8 +93,20 @@ impl Protocol for Server {
         self.node.as_ref().map(|_| self.next_tick)
     }
 
-    fn message_kind(packet: &Packet) -> u8 {
-        packet.kind
+    fn message_kind(message: &Message<Command>) -> u8 {
+        let Message::SequencePaxos(message) = message else { return 0 };
+        match message.msg {
+            PaxosMsg::PrepareReq(_) => 1,
+            PaxosMsg::Prepare(_) => 2,
+            PaxosMsg::Promise(_) => 3,
+            PaxosMsg::AcceptSync(_) | PaxosMsg::AcceptDecide(_) => 4,
+            PaxosMsg::Accepted(_) | PaxosMsg::NotAccepted(_) => 5,
+            PaxosMsg::Decide(_) => 6,
+            PaxosMsg::ProposalForward(_)
+            | PaxosMsg::Compaction(_)
+            | PaxosMsg::AcceptStopSign(_)
+            | PaxosMsg::ForwardStopSign(_) => 7,
+        }
     }
 
     fn inspect(&self, fields: &mut Fields) {
@@ -141,8 +136,7 @@ impl Server {
         node.take_outgoing_messages(&mut messages);
         for message in messages {
             let to = u8::try_from(message.get_receiver() - 1).expect("a small cluster");
-            let json = serde_json::to_string(&message).expect("plain data");
-            out.send(to, Packet { kind: kind_of(&message), json });
+            out.send(to, message);
         }
         let entries = node.read_decided_suffix(self.decided.len()).unwrap_or_default();
         let leads = self.is_leader();
@@ -160,22 +154,5 @@ impl Server {
 impl fmt::Debug for Server {
     fn fmt(&self, formatter: &mut fmt::Formatter<'_>) -> fmt::Result {
         write!(formatter, "Server {{ decided: {} }}", self.decided.len())
-    }
-}
-
-/// The place in [`Protocol::MESSAGES`].
-fn kind_of(message: &Message<Command>) -> u8 {
-    let Message::SequencePaxos(message) = message else { return 0 };
-    match message.msg {
-        PaxosMsg::PrepareReq(_) => 1,
-        PaxosMsg::Prepare(_) => 2,
-        PaxosMsg::Promise(_) => 3,
-        PaxosMsg::AcceptSync(_) | PaxosMsg::AcceptDecide(_) => 4,
-        PaxosMsg::Accepted(_) | PaxosMsg::NotAccepted(_) => 5,
-        PaxosMsg::Decide(_) => 6,
-        PaxosMsg::ProposalForward(_)
-        | PaxosMsg::Compaction(_)
-        | PaxosMsg::AcceptStopSign(_)
-        | PaxosMsg::ForwardStopSign(_) => 7,
     }
 }

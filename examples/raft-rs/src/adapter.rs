@@ -19,21 +19,6 @@ const ELECTION_TICKS: usize = 15;
 /// The size of the log on disk.
 const DISK: u32 = 1024 * 1024;
 
-/// A message of the `raft` crate as bytes, because the trace hash needs them.
-#[derive(Clone, PartialEq, Eq, Hash)]
-pub struct Packet {
-    kind: u8,
-    bytes: Vec<u8>,
-}
-
-impl fmt::Debug for Packet {
-    fn fmt(&self, formatter: &mut fmt::Formatter<'_>) -> fmt::Result {
-        let message = Message::parse_from_bytes(&self.bytes).expect("a server encoded it");
-        write!(formatter, "{:?} term={}", message.get_msg_type(), message.term)?;
-        write!(formatter, " index={} commit={}", message.index, message.commit)
-    }
-}
-
 pub struct Server {
     me: u8,
     seed: Seed,
@@ -61,7 +46,7 @@ impl fmt::Debug for Server {
 }
 
 impl Protocol for Server {
-    type Message = Packet;
+    type Message = Message;
     type Operation = Operation;
     type Answer = Answer;
 
@@ -97,7 +82,6 @@ impl Protocol for Server {
                 self.next_tick = now.plus(TICK);
             }
             (Input::Message { message, .. }, Some(node)) => {
-                let message = Message::parse_from_bytes(&message.bytes).expect("a server sent it");
                 // An error means that the message is out of date.
                 node.step(message).ok();
             }
@@ -133,8 +117,15 @@ impl Protocol for Server {
         self.node.as_ref().map(|_| self.next_tick)
     }
 
-    fn message_kind(packet: &Packet) -> u8 {
-        packet.kind
+    fn message_kind(message: &Message) -> u8 {
+        match message.get_msg_type() {
+            MessageType::MsgAppend => 0,
+            MessageType::MsgAppendResponse => 1,
+            MessageType::MsgRequestVote | MessageType::MsgRequestPreVote => 2,
+            MessageType::MsgRequestVoteResponse | MessageType::MsgRequestPreVoteResponse => 3,
+            MessageType::MsgHeartbeat => 4,
+            _ => 5,
+        }
     }
 
     fn inspect(&self, fields: &mut Fields) {
@@ -226,17 +217,8 @@ impl Server {
 }
 
 fn send(message: Message, out: &mut Output<'_, '_, Server>) {
-    let kind = match message.get_msg_type() {
-        MessageType::MsgAppend => 0,
-        MessageType::MsgAppendResponse => 1,
-        MessageType::MsgRequestVote | MessageType::MsgRequestPreVote => 2,
-        MessageType::MsgRequestVoteResponse | MessageType::MsgRequestPreVoteResponse => 3,
-        MessageType::MsgHeartbeat => 4,
-        _ => 5,
-    };
     let to = u8::try_from(message.to - 1).expect("servers are numbered from 1");
-    let bytes = message.write_to_bytes().expect("a complete message");
-    out.send(to, Packet { kind, bytes });
+    out.send(to, message);
 }
 
 /// A record: checksum, sizes, hard state and entries.

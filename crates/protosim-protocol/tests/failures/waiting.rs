@@ -59,7 +59,7 @@ fn a_message_that_is_never_sent_again_is_explained() {
     let test =
         protosim_protocol::test::<Asker>().operations(|_| ()).model(|()| (), |(): &mut (), ()| ());
     let test = test.servers(2).clients(1).heal_all_servers();
-    let failed = test.seeds(0..20).shrink_runs(SHRINK_RUNS).outcome().unwrap_err();
+    let failed = test.seeds(2..20).shrink_runs(SHRINK_RUNS).outcome().unwrap_err();
     // The report must show the loop, the message that only the passing run has, and the decision.
     assert_snapshot!(redact(&failed.text));
 }

@@ -8,6 +8,7 @@
 
 use std::collections::BTreeSet;
 use std::fmt;
+use std::hash::{Hash as _, Hasher};
 
 use protosim::{Boot, Fields, Input, LocalTime, Output, Protocol, Request, Span, Stream, Token};
 use serde::{Deserialize, Serialize};
@@ -215,6 +216,11 @@ impl Protocol for Raft {
             Body::RequestPreVote { .. } => 4,
             Body::PreVote => 5,
         }
+    }
+
+    // The `Debug` text of an entry leaves out which request it is.
+    fn hash_message(message: &Message, hasher: &mut impl Hasher) {
+        message.hash(hasher);
     }
 
     fn inspect(&self, fields: &mut Fields) {
