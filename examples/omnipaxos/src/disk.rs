@@ -1,4 +1,4 @@
-//! The storage of `OmniPaxos`: a state in memory, and a journal on disk that restores it.
+//! The storage of `OmniPaxos`: a state in memory, which the server saves as its durable value.
 
 use std::cell::RefCell;
 use std::rc::Rc;
@@ -7,12 +7,8 @@ use omnipaxos::ballot_leader_election::Ballot;
 use omnipaxos::storage::{Entry, NoSnapshot, StopSign, Storage, StorageOp, StorageResult};
 use protosim::{Output, Protocol, Request};
 use serde::{Deserialize, Serialize};
-use xxhash_rust::xxh3::xxh3_64;
 
 use crate::store::Operation;
-
-/// The size of the journal.
-pub const SIZE: u32 = 1024 * 1024;
 
 /// An entry of the log.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
@@ -33,10 +29,8 @@ pub struct Disk(Rc<RefCell<Memory>>);
 struct Memory {
     state: State,
     log: Vec<Command>,
-    /// What the journal has of the state, and of the log.
-    saved: (State, usize),
-    /// The end of the journal.
-    end: u64,
+    /// The state and the log of the last save.
+    saved: (State, Vec<Command>),
 }
 
 #[derive(Clone, Copy, Default, PartialEq, Serialize, Deserialize)]
@@ -46,47 +40,21 @@ struct State {
     decided: usize,
 }
 
-/// A record of the journal: the state, and the log from a place on.
-type Record<'a> = (State, usize, std::borrow::Cow<'a, [Command]>);
-
 impl Disk {
-    /// Appends all changes to the journal, and waits until they are durable.
+    /// Saves any changes, and waits until they are durable.
     pub fn save<P: Protocol>(&self, out: &mut Output<'_, '_, P>) {
-        let Memory { state, log, saved, end } = &mut *self.0.borrow_mut();
-        if (*state, log.len()) != *saved {
-            let record: Record<'_> = (*state, saved.1, log[saved.1..].into());
-            let body = serde_json::to_vec(&record).expect("plain data");
-            let mut bytes = xxh3_64(&body).to_le_bytes().to_vec();
-            bytes.extend((body.len() as u64).to_le_bytes());
-            bytes.extend(body);
-            out.write_and_wait(*end, &bytes);
-            *end += bytes.len() as u64;
-            *saved = (*state, log.len());
+        let Memory { state, log, saved } = &mut *self.0.borrow_mut();
+        if *state != saved.0 || *log != saved.1 {
+            *saved = (*state, log.clone());
+            out.save_and_wait(saved);
         }
     }
 
-    /// Reads all intact records.
-    pub fn recover(&self, bytes: &[u8]) {
-        let Memory { state, log, saved, end } = &mut *self.0.borrow_mut();
-        let mut rest = bytes;
-        while let Some(((new, from, entries), after)) = decode(rest) {
-            *state = new;
-            log.truncate(from);
-            log.extend_from_slice(&entries);
-            rest = after;
-        }
-        *end = (bytes.len() - rest.len()) as u64;
-        *saved = (*state, log.len());
+    /// Continues from the last save, if there was one.
+    pub fn load<P: Protocol>(&self, out: &Output<'_, '_, P>) {
+        let saved: (State, Vec<Command>) = out.load().unwrap_or_default();
+        *self.0.borrow_mut() = Memory { state: saved.0, log: saved.1.clone(), saved };
     }
-}
-
-/// The first record, and the bytes after it.
-fn decode(bytes: &[u8]) -> Option<(Record<'static>, &[u8])> {
-    let (checksum, rest) = bytes.split_first_chunk()?;
-    let (size, rest) = rest.split_first_chunk()?;
-    let (body, rest) = rest.split_at_checked(usize::try_from(u64::from_le_bytes(*size)).ok()?)?;
-    let is_intact = xxh3_64(body) == u64::from_le_bytes(*checksum);
-    if is_intact { Some((serde_json::from_slice(body).ok()?, rest)) } else { None }
 }
 
 /// Nothing is trimmed, and the cluster never changes.
@@ -116,10 +84,9 @@ impl Storage<Command> for Disk {
     }
 
     fn append_on_prefix(&mut self, from: usize, entries: Vec<Command>) -> StorageResult<()> {
-        let Memory { log, saved, .. } = &mut *self.0.borrow_mut();
+        let log = &mut self.0.borrow_mut().log;
         log.truncate(from);
         log.extend(entries);
-        saved.1 = saved.1.min(from);
         Ok(())
     }
 

@@ -6,9 +6,9 @@ use omnipaxos::messages::Message;
 use omnipaxos::messages::sequence_paxos::PaxosMsg;
 use omnipaxos::util::LogEntry;
 use omnipaxos::{ClusterConfig, OmniPaxos, OmniPaxosConfig, ServerConfig};
-use protosim::{Boot, Fields, Input, LocalTime, Output, Protocol, Span, Token};
+use protosim::{Boot, Fields, Input, LocalTime, Output, Protocol, Span};
 
-use crate::disk::{self, Command, Disk};
+use crate::disk::{Command, Disk};
 use crate::store::{Answer, Operation, Store};
 
 /// How often a server saves its state and sends messages. So one write serves many requests.
@@ -38,6 +38,7 @@ impl Protocol for Server {
     const MESSAGES: &'static [&'static str] =
         &["Heartbeat", "PrepareReq", "Prepare", "Promise", "Accept", "Accepted", "Decide", "Other"];
     const CONNECTIONS: bool = true;
+    const DURABLE_BYTES: u32 = 128_000;
     const IS_LEADER: Option<fn(&Self) -> bool> = Some(Self::is_leader);
 
     fn boot(me: u8, servers: u8, _: &Boot) -> Self {
@@ -54,11 +55,10 @@ impl Protocol for Server {
 
     fn step(&mut self, now: LocalTime, input: Input<'_, Self>, out: &mut Output<'_, '_, Self>) {
         match (input, &mut self.node) {
-            (Input::Start | Input::Read { result: Err(_), .. }, _) => {
-                out.read(Token(0), 0, disk::SIZE);
-            }
-            (Input::Read { result: Ok(bytes), .. }, _) => {
-                self.disk.recover(if self.is_forgetful { &[] } else { bytes });
+            (Input::Start, _) => {
+                if !self.is_forgetful {
+                    self.disk.load(out);
+                }
                 let node = self.config.clone().build(self.disk.clone()).expect("a valid config");
                 self.node = Some(node);
                 self.next_tick = now.plus(TICK);
@@ -74,7 +74,7 @@ impl Protocol for Server {
                 let command = Command { request, operation };
                 node.append(command).expect("the configuration never changes");
             }
-            // Nothing to do, or too early: the others send it again.
+            // Nothing to do. The node exists from the first input on.
             (
                 Input::Deadline
                 | Input::Message { .. }
@@ -82,6 +82,7 @@ impl Protocol for Server {
                 | Input::Disconnected { .. }
                 | Input::Request { .. }
                 | Input::Written { .. }
+                | Input::Read { .. }
                 | Input::Timer { .. }
                 | Input::Drain,
                 _,
