@@ -1,6 +1,67 @@
 //! Viewstamped Replication without I/O. A replica is a function of its inputs: it has no clock, no
 //! source of randomness and no I/O of its own.
 //!
+//! This example is the event loop of a cluster with one replica, whose disk is in memory. The crate
+//! [`vsr-node`](https://docs.rs/vsr-node) has such a loop for real files and TCP.
+//!
+//! ```
+//! use std::collections::{BTreeMap, VecDeque};
+//!
+//! use vsr_core::io::{Effect, Effects, Input, Status};
+//! use vsr_core::number::{DiskId, ReplicaIndex};
+//! use vsr_core::{Replica, configuration::Configuration, time::Instant};
+//!
+//! struct Echo;
+//!
+//! impl vsr_core::state_machine::StateMachine for Echo {
+//!     fn apply(&mut self, operation: &[u8], reply: &mut Vec<u8>) {
+//!         reply.extend_from_slice(operation);
+//!     }
+//!     fn snapshot(&self, _: &mut Vec<u8>) {}
+//!     fn restore(&mut self, _: &[u8]) {}
+//! }
+//!
+//! let (configuration, me) = (Configuration::of(1), ReplicaIndex::new(0));
+//! let mut effects = Effects::new();
+//! let mut disk = BTreeMap::new(); // A byte for each zone and offset. All others are zero.
+//! vsr_core::format(&configuration, me, DiskId::new(1), &[], &[], &mut effects)?;
+//! let (writes, data) = effects.drain();
+//! for effect in writes {
+//!     if let Effect::Write { zone, offset, bytes, .. } = effect {
+//!         disk.extend((offset..).zip(&data[bytes]).map(|(at, byte)| ((zone, at), *byte)));
+//!     }
+//! }
+//!
+//! let mut replica = Replica::new(configuration, me, 42, Echo);
+//! let now = Instant::from_ns(0);
+//! let mut completions = VecDeque::new();
+//! replica.step(now, Input::Start, &mut effects);
+//! loop {
+//!     let (list, data) = effects.drain();
+//!     for effect in list {
+//!         match effect {
+//!             Effect::Write { token, zone, offset, bytes } => {
+//!                 disk.extend((offset..).zip(&data[bytes]).map(|(at, byte)| ((zone, at), *byte)));
+//!                 completions.push_back((token, None));
+//!             }
+//!             Effect::Read { token, zone, offset, size } => {
+//!                 let bytes = (offset..).map(|at| disk.get(&(zone, at)).copied().unwrap_or(0));
+//!                 completions.push_back((token, Some(Vec::from_iter(bytes.take(size as usize)))));
+//!             }
+//!             Effect::Send { .. } | Effect::Reply { .. } | Effect::Event(_) => {}
+//!         }
+//!     }
+//!     let Some((token, read)) = completions.pop_front() else { break };
+//!     let input = match &read {
+//!         Some(bytes) => Input::Read { token, result: Ok(bytes) },
+//!         None => Input::Written { token, result: Ok(()) },
+//!     };
+//!     replica.step(now, input, &mut effects);
+//! }
+//! assert_eq!(replica.status(), Status::Normal);
+//! # Ok::<(), vsr_core::FormatError>(())
+//! ```
+//!
 //! [`Replica::step`] takes a time and an [`io::Input`], and produces an ordered list of
 //! [`io::Effect`]s. It never blocks and never fails. If it ignores a message, it reports the
 //! reason. A panic means a bug in this crate.
@@ -12,7 +73,7 @@
 //!
 //! Start with `io`, the contract of a replica, and then read `on_prepare` in `replica/normal.rs`.
 //! All handlers have the same shape: they discard messages that do not apply, assert the
-//! preconditions, and do one thing. `docs/vsr/protocol.md` describes the protocol itself.
+//! preconditions, and do one thing. The repository's `docs/vsr/protocol.md` describes the protocol.
 //!
 //! - `number`, `time`, `checksum`, `configuration`: basic types.
 //! - `quorum`: the only place that counts votes.

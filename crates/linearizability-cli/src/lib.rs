@@ -1,4 +1,11 @@
 //! The command line of the checker. Another program may offer it as one of its own commands.
+//!
+//! ```sh
+//! linearizability history.edn
+//! ```
+//!
+//! To check histories from Rust, use the library
+//! [`linearizability`](https://docs.rs/linearizability).
 
 mod args;
 mod directory;

@@ -1,5 +1,14 @@
 //! The `protosim` command, which simulates unmodified Linux programs.
 //!
+//! ```sh
+//! protosim init      # writes a protosim.toml, and a small server with a bug
+//! protosim sweep     # finds the bug
+//! ```
+//!
+//! To test Rust code from `cargo test`, use the library [`protosim`](https://docs.rs/protosim).
+//!
+//! # Implementation
+//!
 //! No other crate depends on this one. `command` parses the line and dispatches it. `run`, `sweep`
 //! and the other subcommands that Rust tests have too are in `protosim-commands`, and `test` is in
 //! `protosim-suite`. This crate adds:

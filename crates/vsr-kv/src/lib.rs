@@ -1,5 +1,13 @@
 //! A replicated key-value server that speaks the Redis protocol.
 //!
+//! This starts three nodes on one machine, and sends commands to two of them:
+//!
+//! ```sh
+//! vsr-kv local
+//! redis-cli SET greeting hello      # in another terminal
+//! redis-cli -p 6380 GET greeting
+//! ```
+//!
 //! Every node accepts clients. It collects their commands into batches, and requests each batch
 //! from the cluster as one operation.
 //!
