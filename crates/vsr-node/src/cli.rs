@@ -6,7 +6,8 @@ use std::path::PathBuf;
 use std::process::ExitCode;
 use std::time::Duration;
 
-use clap::{Args, Parser, Subcommand};
+use clap::error::ErrorKind;
+use clap::{Args, CommandFactory as _, Parser, Subcommand};
 
 use crate::typed::TypedClient;
 use crate::{Node, Service, Start, StartError};
@@ -66,7 +67,7 @@ struct Serve {
 ///
 /// Both commands take `--nodes HOST:PORT,…`. The default is three nodes on this machine, at the
 /// ports 7100 to 7102. `serve` returns only if the node cannot continue, and `call` gives up after
-/// 10 seconds. The exit code is 1 after an error, and 2 for invalid options.
+/// 10 seconds. The exit code is 1 after an error, and 2 for invalid arguments.
 ///
 /// This function needs the feature `cli`, and starts its own tokio runtime. In a program with its
 /// own options, call [`Node::open`] and [`TypedClient::connect`] instead.
@@ -110,8 +111,10 @@ async fn serve<S: Service + Default + Send + 'static>(
 }
 
 async fn call<S: Service>(operation: &str, nodes: &[String]) -> Result<(), Box<dyn Error>> {
-    let operation = serde_json::from_str(operation)
-        .map_err(|error| format!("`{operation}` is not an operation in JSON: {error}"))?;
+    let operation = serde_json::from_str(operation).unwrap_or_else(|error| {
+        let text = format!("`{operation}` is not an operation in JSON: {error}");
+        Arguments::command().error(ErrorKind::InvalidValue, text).exit()
+    });
     let client = TypedClient::<S>::connect(nodes)?;
     let Ok(reply) = tokio::time::timeout(CALL_TIMEOUT, client.call(operation)).await else {
         let hint = "Check that a majority of the nodes is running";
