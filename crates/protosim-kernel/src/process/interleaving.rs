@@ -8,7 +8,7 @@ use std::collections::{BTreeMap, VecDeque};
 
 use super::operand::{Operand, Target};
 use super::runtime::{self, Actor};
-use super::{Pid, State, overtaking, tracing};
+use super::{Pid, State, overtaking, python, tracing};
 use crate::call::Call;
 use crate::platform::{Location, PlaceId, Registers, Space, Trap, Tripwire, Turn};
 
@@ -111,7 +111,8 @@ pub(super) fn run(call: &mut Call<'_>, turn: &mut Turn) -> Trap {
         return tracing::run(call, turn);
     }
     let traced = recorder.traced.clone();
-    let mut stops_left = recorder.budget.min(TRACED_PER_TURN);
+    let budget = if recorder.script_budget == 0 { 0 } else { recorder.budget };
+    let mut stops_left = budget.min(TRACED_PER_TURN);
     if let Some(previous) = recorder.running.replace(call.tid)
         && previous != call.tid
     {
@@ -211,6 +212,11 @@ fn note(call: &mut Call<'_>, action: ThreadAction, variable: Option<String>) {
         Actor::Goroutine(id) => (GOROUTINE_BIT | id as u32, format!("goroutine {id}")),
         Actor::Thread | Actor::Script | Actor::Runtime => (call.tid, overtaking::name(call)),
     };
+    if python::is_over_budget(call) {
+        let recorder = call.kernel.scheduler.recorder.as_mut().expect("the caller has checked it");
+        recorder.script_budget = 0;
+        return;
+    }
     let registers = call.thread().registers;
     let stack = call.platform.stack(call.space, &registers);
     let script = runtime::stack(call).iter().map(ToString::to_string).collect();

@@ -63,6 +63,10 @@ pub(super) fn begin(call: &mut Call<'_>, at: HeldAt, span: Nanos) {
     holds::announce(call, at, span);
     // The list is taken out for a while, because the calls below borrow the whole kernel.
     let Some(mut held) = call.kernel.scheduler.held.take() else { return };
+    if python::is_over_budget(call) {
+        // The earlier holds are not the ones that have led to the failure, so recording ends.
+        return;
+    }
     let space = call.space;
     let registers = call.thread().registers;
     let operand = match at {

@@ -10,15 +10,38 @@ use crate::platform::{Frame, Turn};
 
 const FATAL_ERROR: &str = "Py_FatalError";
 
+/// The heading of the caller's frames. Those of other threads come before and after them.
+const HEADING: &str = "Current thread";
+
+/// The cost of a stack is counted in system calls, because CPython 3.8 makes one for each character.
+/// Copying the process takes about as long as this many.
+const COST_OF_COPY: u32 = 1_000;
+
+/// The records of one run end at this cost, which is about ten seconds. A run with thousands of holds
+/// would otherwise take minutes.
+const RECORDS_COST_MAX: u32 = 500_000;
+
+/// Whether the stacks of this run have been too costly to record more of them.
+pub(super) const fn is_over_budget(call: &Call<'_>) -> bool {
+    call.kernel.scheduler.cost_of_stacks >= RECORDS_COST_MAX
+}
+
 /// The frames of the caller, innermost first. Empty for other programs.
 pub(super) fn stack(call: &mut Call<'_>) -> Vec<Frame> {
     let Some(function) = call.platform.export(call.space, FATAL_ERROR) else { return Vec::new() };
     let turn = Turn::new(call.kernel.clocks, call.kernel.seed);
-    let output = Tracee::of(call, Some(turn)).output_of(function);
+    let mut cost = COST_OF_COPY;
+    let output = Tracee::of(call, Some(turn)).output_of(function, |output| {
+        cost += 1;
+        // An empty line ends the frames of each thread.
+        output.ends_with(b"\n\n") && String::from_utf8_lossy(output).contains(HEADING)
+    });
+    let total = &mut call.kernel.scheduler.cost_of_stacks;
+    *total = total.saturating_add(cost);
     let output = String::from_utf8_lossy(&output);
 
     // Each frame below the heading has the form `  File "app.py", line 12 in handle`.
-    let lines = output.lines().skip_while(|line| !line.starts_with("Current thread")).skip(1);
+    let lines = output.lines().skip_while(|line| !line.starts_with(HEADING)).skip(1);
     let frame = |line: &str| {
         let (file, rest) = line.strip_prefix("  File \"")?.split_once("\", line ")?;
         let (line, function) = rest.split_once(" in ")?;

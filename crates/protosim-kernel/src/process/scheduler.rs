@@ -107,6 +107,8 @@ pub(crate) struct Scheduler {
     pub(crate) held: Option<Vec<HeldThread>>,
     /// Present if a report needs the interleaving.
     pub(crate) recorder: Option<Recorder>,
+    /// What the stacks of Python have cost so far: see [`python`](super::python).
+    pub(crate) cost_of_stacks: u32,
     /// Present if the platform samples the machine's memory accesses.
     pub(crate) survey: Option<Census>,
     /// The runtimes that have started a thread, but whose programs have no preemption points.

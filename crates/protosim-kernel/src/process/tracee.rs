@@ -114,14 +114,20 @@ impl Tracee {
         }
     }
 
-    /// Lets the thread call a function. Returns what that writes before it makes any other call.
-    pub(super) fn output_of(mut self, function: u64) -> Vec<u8> {
+    /// Lets the thread call a function. Returns what that writes before it makes any other call, or
+    /// until the output `is_enough`.
+    pub(super) fn output_of(
+        mut self,
+        function: u64,
+        mut is_enough: impl FnMut(&[u8]) -> bool,
+    ) -> Vec<u8> {
         const OUTPUT_MAX: usize = 1 << 20;
 
         let mut registers = self.threads[&self.tid].registers;
         let mut output = Vec::new();
         registers.enter_function(function);
         while output.len() < OUTPUT_MAX
+            && !is_enough(&output)
             && let Some(turn) = &mut self.turn
             && self.platform.run(self.space, &mut registers, turn) == Trap::Call
         {
