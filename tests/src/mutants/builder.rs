@@ -87,7 +87,12 @@ impl Mutants {
         let rustc = || built.rustc(&sources, options);
         let (core, sim) =
             ("--extern=vsr_core=libvsr_core.rlib", "--extern=vsr_sim=libvsr_sim.rlib");
-        run(rustc().args(["--crate-type=lib", "--crate-name=vsr_core", "vsr-core/src/lib.rs"]))?;
+        run(rustc().args([
+            "--crate-type=lib",
+            "--crate-name=vsr_core",
+            "--cfg=feature=\"service\"",
+            "vsr-core/src/lib.rs",
+        ]))?;
         run(rustc().args([
             "--crate-type=lib",
             "--crate-name=vsr_sim",
@@ -134,7 +139,7 @@ impl Built {
             let file = message["filenames"][0].as_str().unwrap_or_default().to_owned();
             if name == "vsr-sim" {
                 executable = message["executable"].as_str().map(PathBuf::from);
-            } else if file.ends_with(".rlib") && !name.starts_with("vsr_") {
+            } else if file.ends_with(".rlib") && !matches!(&*name, "vsr_core" | "vsr_sim") {
                 libraries.insert(name, file);
             } else if text(&message, "out_dir").contains("vsr-sim-") {
                 out_dir = text(&message, "out_dir");
