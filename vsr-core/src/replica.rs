@@ -659,6 +659,7 @@ impl<S: StateMachine> Replica<S> {
     }
 
     fn assert_invariants(&self) {
+        assert!(!self.standing.is_halted() || self.deadline().is_none());
         assert!(self.log_view() <= self.view());
         assert!(self.views.view_durable() <= self.view());
         assert!(self.commit_min <= self.commit_max);
