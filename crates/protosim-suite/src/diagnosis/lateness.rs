@@ -6,9 +6,9 @@
 //!
 //! 1. The order of the threads does not explain it. In Python, the test gets schedules with quick
 //!    switches, which take next to no time.
-//! 2. Without any schedule, the test fails in the same way if one thread wakes up late, or all
-//!    of them do, by as much as those delays have added up to. A sleeping thread has no
-//!    interpreter's lock, so its pause is judged alike in all languages.
+//! 2. Without any schedule, the test fails in the same way if one thread wakes up late, by as much
+//!    as those delays have added up to. That thread has no interpreter's lock, so its pause is
+//!    judged alike in all languages.
 
 use protosim_cluster::circumstance::Circumstance;
 use protosim_cluster::scenario::Scenario;
@@ -28,18 +28,8 @@ const ROUNDING: Span = Span::from_ms(1);
 /// Quick switches seldom repeat the order of a failing run exactly, so they get this many seeds.
 const QUICK_SEEDS: u64 = 16;
 
-/// The ways to make a thread late.
-#[derive(Clone, Copy, PartialEq, Eq)]
-enum Late {
-    Start,
-    Wakeup,
-    /// All threads that wake up meanwhile wait too. A test may check several deadlines in a row,
-    /// and one late thread would only ever break the first of them.
-    AllWakeups,
-}
-
-/// How many moments are tried for each of those.
-const MOMENTS: [(Late, u32); 3] = [(Late::Start, 8), (Late::Wakeup, 64), (Late::AllWakeups, 64)];
+/// The moments at which a thread is made late, and how many of each are tried.
+const MOMENTS: [(Activation, u32); 2] = [(Activation::Start, 8), (Activation::Wakeup, 64)];
 
 impl Diagnosis<'_> {
     /// The cause of a failure that looks like a race, if one late thread explains it.
@@ -122,8 +112,7 @@ fn total_delay(outcome: &Outcome) -> Span {
     TestResults::of(outcome).map_or(Span::ZERO, |run| run.pause.plus(run.timeline.preempted))
 }
 
-fn stall(node: Selector, late: Late, after: u32, span: Span) -> Fault {
-    let moment = if late == Late::Start { Activation::Start } else { Activation::Wakeup };
+fn stall(node: Selector, moment: Activation, after: u32, span: Span) -> Fault {
     let at = Some(moment.name().to_owned());
     Fault::Stall {
         node,
@@ -133,6 +122,6 @@ fn stall(node: Selector, late: Late, after: u32, span: Span) -> Fault {
         at,
         times: 1,
         until_overtaken: false,
-        all_threads: late == Late::AllWakeups,
+        all_threads: false,
     }
 }

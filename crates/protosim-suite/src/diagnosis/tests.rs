@@ -287,17 +287,6 @@ fn deadline_that_the_switches_of_python_break_is_a_margin() {
 }
 
 #[test]
-fn deadline_that_only_breaks_if_all_threads_are_late_is_a_margin() {
-    let holds_all = |run: &Scenario| {
-        let mut faults = run.steps.iter().filter_map(|step| step.action.fault());
-        faults.any(|fault| matches!(fault, Fault::Stall { all_threads: true, .. }))
-    };
-    let is_late = |run: &Scenario| holds_all(run) && hold(run) >= Span::from_ms(2);
-    let cause = in_python(Timeline::default(), |run| !preempted(run).is_zero() || is_late(run));
-    assert_eq!(cause.description(), "margin: test fails if a thread pauses for 2 ms");
-}
-
-#[test]
 fn race_in_python_is_not_excused_by_a_margin_of_the_same_check() {
     let class = |fails: &dyn Fn(&Scenario) -> bool| in_python(Timeline::default(), fails).class;
     // Quick switches fail it too.
