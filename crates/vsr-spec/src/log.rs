@@ -3,7 +3,7 @@
 use std::cmp::Ordering;
 use std::collections::BTreeSet;
 use std::fmt;
-use std::hash::{DefaultHasher, Hash, Hasher};
+use std::hash::{Hash, Hasher};
 use std::iter::successors;
 use std::sync::Arc;
 
@@ -61,7 +61,8 @@ impl Log {
         if let Entry::Join(voter) = entry {
             Arc::make_mut(&mut members).insert(voter);
         }
-        let mut hasher = DefaultHasher::new();
+        #[expect(clippy::disallowed_types, reason = "the hash only tells logs apart")]
+        let mut hasher = std::hash::DefaultHasher::new();
         (self, view, entry).hash(&mut hasher);
         let (length, hash) = (self.length() + 1, hasher.finish());
         Self(Arc::new(Head { length, hash, last: Some((self.clone(), view, entry)), members }))
