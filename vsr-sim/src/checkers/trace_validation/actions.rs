@@ -61,8 +61,8 @@ impl TraceValidator {
             self.prepare(replica, superblock, header)?;
         }
         if replica.is_primary() {
-            let known =
-                self.spec.replica(me).prepared.as_ref().unwrap_or(&self.spec.replica(me).log);
+            let own = self.spec.replica(me);
+            let known = own.prepared.as_ref().unwrap_or(&own.log);
             let (first, journal) = (self.entries.op_of(known).next(), replica.journal());
             for header in &journal.headers_between(first, journal.op()) {
                 self.prepare(replica, superblock, header)?;
@@ -104,8 +104,9 @@ impl TraceValidator {
             return Ok(stored);
         }
 
-        // In normal operation, the log grows without the superblock.
-        let (journal, durable) = (replica.journal(), replica.journal().durable_once());
+        // In normal operation, the log grows without the superblock. An entry counts only when the
+        // replica could acknowledge it, because a crash may still lose it before that.
+        let (journal, durable) = (replica.journal(), replica.durable());
         let checksum = journal.checksum(durable);
         if let Some(checksum) = checksum.filter(|_| durable > self.entries.op_of(&stored.log)) {
             stored.log = self.entries.log(durable, checksum)?;
@@ -211,6 +212,11 @@ impl TraceValidator {
     }
 
     fn check_executed<S: StateMachine>(&self, replica: &Replica<S>) -> Validated {
+        let length = self.entries.length(replica.commit());
+        if length > self.spec.replica(replica.me().index()).log.length() {
+            let rule = "A replica executes only entries that it has stored.";
+            return mismatch(format!("Execute of {length} entries"), rule);
+        }
         let Some(checksum) = replica.journal().checksum(replica.commit()) else { return Ok(()) };
         let log = self.entries.log(replica.commit(), checksum)?;
         if self.spec.is_committed(&log) {

@@ -126,8 +126,7 @@ impl TraceValidator {
         let stored = replica.superblock().filter(|_| replica.status() != Status::Recovering);
         let Some(stored) = stored else { return sent.iter().try_for_each(messages::refuse_vote) };
 
-        let journal = replica.journal();
-        let ops = [journal.op(), journal.durable_once(), replica.commit_max(), replica.commit()];
+        let ops = [replica.op(), replica.durable(), replica.commit_max(), replica.commit()];
         let numbers = Some((stored.sequence, ops));
         let before = std::mem::replace(&mut self.processes[me].numbers, numbers);
         if self.spec.replica(me).is_stopped {
