@@ -131,7 +131,9 @@ impl<S: StateMachine> Replica<S> {
     /// its place. Returns whether it does.
     pub(super) fn halt_if_unknown(&mut self, start: &StartView, effects: &mut Effects) -> bool {
         let own = self.superblock_newest();
-        let is_first_meeting = own.is_new || own.root != start.root;
+        // A disk that has joined is unknown only to logs from before that, which may arrive late.
+        let is_initial = own.joined == OpNumber::ZERO;
+        let is_first_meeting = is_initial && (own.is_new || own.root != start.root);
         let head = start.headers.last().unwrap_or(&start.root);
         let is_unknown = is_first_meeting && self.is_member() && !head.names(self.me, own.disk);
         if is_unknown {
