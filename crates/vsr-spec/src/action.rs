@@ -125,7 +125,9 @@ impl Cluster {
             is_majority(log.deciders(), has_entry),
             "A majority of an entry's deciders acknowledges it in the view that commits it.",
         )?;
-        self.committed.entry(log.clone()).or_insert(me.view);
+        // A deposed primary may commit an entry after its successor has.
+        let view = self.committed.entry(log.clone()).or_insert(me.view);
+        *view = me.view.min(*view);
         Ok(())
     }
 
@@ -144,7 +146,7 @@ impl Cluster {
     fn load_checkpoint(&self, me: &mut Replica, log: &Log) -> Result<(), Refusal> {
         require(!me.is_normal(), "In normal operation, a checkpoint only extends the log.")?;
         require(
-            self.committed.get(log).is_some_and(|view| *view <= me.view),
+            self.is_committed_by(log, me.view),
             "A checkpoint has only entries that were committed in this view or before.",
         )?;
         require(!me.log.contains(log), "A replica keeps a log that contains the checkpoint.")?;
@@ -240,7 +242,7 @@ impl Cluster {
         // The lost disk may have led any earlier view, and no view may begin twice.
         require(
             *view <= me.view,
-            "A new disk votes only from the view on that has committed its entry.",
+            "A new disk does not vote in a view before the one that has committed its entry.",
         )?;
         me.standing = Standing::Member;
         Ok(())

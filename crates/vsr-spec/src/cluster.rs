@@ -68,7 +68,7 @@ pub struct Messages {
 pub struct Cluster {
     pub(crate) replicas: Vec<Replica>,
     pub(crate) network: BTreeMap<View, Arc<Messages>>,
-    /// Each entry that a primary has committed, with the view in which that has happened first.
+    /// Each entry that a primary has committed, with the lowest view in which that has happened.
     pub(crate) committed: BTreeMap<Log, View>,
     pub(crate) empty_log: Log,
 }
@@ -167,6 +167,12 @@ impl Cluster {
         self.committed.contains_key(log)
     }
 
+    /// Whether that has happened in `view` or an earlier one.
+    #[must_use]
+    pub fn is_committed_by(&self, log: &Log, view: View) -> bool {
+        self.committed.get(log).is_some_and(|lowest| *lowest <= view)
+    }
+
     /// The longest committed log.
     #[must_use]
     pub fn committed_log(&self) -> &Log {
@@ -216,5 +222,22 @@ impl Cluster {
         self.network.values().all(|sent| {
             sent.logs.iter().zip(sent.logs.iter().skip(1)).all(|(log, next)| next.contains(log))
         })
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use crate::log::Entry;
+
+    /// The model checker meets this state only after another invariant has failed.
+    #[test]
+    fn two_committed_entries_at_one_position_violate_agreement() {
+        let mut cluster = Cluster::new(0, BTreeSet::new());
+        for request in [1, 2] {
+            assert!(cluster.has_agreement());
+            cluster.committed.insert(cluster.empty_log.with(0, Entry::Request(request)), 0);
+        }
+        assert!(!cluster.has_agreement());
     }
 }

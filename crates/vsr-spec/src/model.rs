@@ -102,8 +102,8 @@ impl Cluster {
         }
 
         if let Some(prepared) = &me.prepared {
-            let uncommitted = prepared.prefixes().take_while(|log| !self.is_committed(log));
-            actions.extend(uncommitted.last().cloned().map(Action::Commit));
+            let open = prepared.prefixes().take_while(|log| !self.is_committed_by(log, me.view));
+            actions.extend(open.last().cloned().map(Action::Commit));
             let joins = messages.joins.iter().copied().map(Entry::Join);
             let removals = prepared.members().iter().map(|member| Entry::Remove(member.replica));
             // The number makes each request of a view differ from all others.
@@ -120,9 +120,7 @@ impl Cluster {
         if me.standing == Standing::Joining {
             actions.push(Action::BecomeMember);
         }
-        if !self.committed_log().counts(me.voter) {
-            actions.push(Action::Leave);
-        }
+        actions.push(Action::Leave);
         actions
     }
 }

@@ -14,7 +14,8 @@ impl Cluster {
         let subsets = 1..1_u32 << self.replicas.len();
         subsets.filter_map(|bits| {
             let is_in_core = |replica: &&Replica| bits >> replica.voter.replica & 1 == 1;
-            let core = Vec::from_iter(self.running().filter(is_in_core));
+            // A replica that has stopped by itself is no excuse, so it may count for the quorum.
+            let core = Vec::from_iter(self.replicas.iter().filter(is_in_core));
             self.has_quorum(&core).then(|| self.only(&core))
         })
     }
@@ -43,7 +44,7 @@ impl Cluster {
         });
         cluster.network.clear();
         for (index, replica) in self.replicas.iter().enumerate() {
-            if core.contains(&replica) {
+            if core.contains(&replica) && !replica.is_stopped {
                 cluster.send(index);
             } else {
                 let (voter, log) = (Voter { replica: index, disk: 0 }, self.empty_log.clone());
@@ -56,8 +57,8 @@ impl Cluster {
 
     /// Whether one of the [`Cluster::cores`] recovers, if nothing fails any more.
     ///
-    /// Timeouts are fair: the members give up a view only if it is of no use. So a replica cannot
-    /// count on a view change to rescue it from a view that works for all others.
+    /// Timeouts are fair: the members give up a view only if it is of no use, or if a replica of
+    /// the core has entered a later one. So no view change rescues a replica that is left behind.
     #[must_use]
     pub fn recovers(mut self) -> bool {
         // A view may be lost to a primary that is not in the core, or whose disk is no member.
