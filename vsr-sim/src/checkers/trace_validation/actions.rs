@@ -198,15 +198,16 @@ impl TraceValidator {
 
     /// Commits the entries up to this `length`, which a replica takes for committed.
     fn commit(&mut self, me: usize, length: u64) -> Validated {
-        while self.spec.committed_log().length() < length {
-            let next = self.spec.committed_log().length() + 1;
-            let own = self.spec.replica(me);
-            let whole = own.prepared.as_ref().unwrap_or(&own.log);
-            let Some(log) = whole.prefixes().find(|log| log.length() == next).cloned() else {
-                let rule = "A replica takes only committed entries for committed.";
-                return mismatch(format!("Commit of {length} entries"), rule);
-            };
+        let own = self.spec.replica(me);
+        let believed =
+            own.prepared.iter().flat_map(Log::prefixes).filter(|it| it.length() <= length);
+        let open = believed.take_while(|log| !self.spec.is_committed_by(log, own.view));
+        for log in Vec::from_iter(open.cloned()).into_iter().rev() {
             self.perform(me, &Action::Commit(log))?;
+        }
+        if length > self.spec.committed_log().length() {
+            let rule = "A replica takes only committed entries for committed.";
+            return mismatch(format!("Commit of {length} entries"), rule);
         }
         Ok(())
     }

@@ -65,9 +65,15 @@ impl TraceValidator {
                 message.cluster.is_none() || allowed.joins.contains(&me.voter),
                 "Only a new disk that knows the cluster asks to join it.",
             ),
+            Command::Joined(header) => {
+                let log = self.entries.log(header.op, header.checksum)?;
+                require(
+                    self.spec.is_committed_by(&log, message.view.get()),
+                    "A replica announces only entries that were committed in its view or before.",
+                )
+            }
             // The specification has no counterpart for these. Their effects show in the state.
             Command::CommitOk(_)
-            | Command::Joined(_)
             | Command::Recovery(_)
             | Command::RecoveryResponse(_)
             | Command::Remove(_)
@@ -102,8 +108,8 @@ pub(super) fn refuse_vote(message: &Message) -> Validated {
     require(!is_vote(&message.command), message, rule)
 }
 
-pub(super) fn refuse_after_leaving(message: &Message) -> Validated {
-    require(false, message, "A removed replica does nothing.")
+pub(super) fn refuse_after_halt(message: &Message) -> Validated {
+    require(false, message, "A replica that has halted does nothing.")
 }
 
 const fn is_vote(command: &Command) -> bool {

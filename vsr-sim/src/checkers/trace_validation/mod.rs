@@ -42,6 +42,8 @@ struct Process {
     numbers: Option<(u64, [OpNumber; 4])>,
     /// Whether it has replaced an earlier process, and the specification does not know that yet.
     has_restarted: bool,
+    /// Whether it has halted in an earlier step.
+    has_halted: bool,
 }
 
 /// A step that the specification does not allow.
@@ -100,6 +102,7 @@ impl TraceValidator {
     pub const fn crashed(&mut self, replica: ReplicaIndex) {
         let process = &mut self.processes[replica.index()];
         process.has_restarted |= process.numbers.take().is_some();
+        process.has_halted = false;
     }
 
     /// Validates the step that `replica` has just made. If its disk `is_old_copy`, the replica has no
@@ -123,6 +126,9 @@ impl TraceValidator {
 
     fn validate<S: StateMachine>(&mut self, replica: &Replica<S>, sent: &[Message]) -> Validated {
         let me = replica.me().index();
+        if std::mem::replace(&mut self.processes[me].has_halted, replica.halted().is_some()) {
+            return sent.iter().try_for_each(messages::refuse_after_halt);
+        }
         let stored = replica.superblock().filter(|_| replica.status() != Status::Recovering);
         let Some(stored) = stored else { return sent.iter().try_for_each(messages::refuse_vote) };
 
@@ -130,9 +136,6 @@ impl TraceValidator {
         let numbers = Some((stored.sequence, ops));
         let before = std::mem::replace(&mut self.processes[me].numbers, numbers);
         if self.spec.replica(me).is_stopped {
-            if before.is_some() {
-                return sent.iter().try_for_each(messages::refuse_after_leaving);
-            }
             self.perform(me, &Action::Restart)?;
         }
         if before != numbers || !sent.is_empty() {
