@@ -217,7 +217,8 @@ struct Backup {
 impl<S: StateMachine> Replica<S> {
     /// A new replica. Its first input must be [`Input::Start`].
     ///
-    /// `seed` is its only source of randomness. Callers draw a new one for every start.
+    /// `seed` is its only source of randomness. Callers must draw a new one for every start,
+    /// because the nonces and a new identity of the disk come from it.
     ///
     /// # Panics
     ///

@@ -14,7 +14,7 @@ use crate::io::Halt;
 use crate::quorum::ReplicaSet;
 
 /// The place of a replica in its cluster. Only a [`Standing::Member`] acknowledges entries, votes
-/// and makes promises. All others that have read their disk follow the log in silence.
+/// and makes promises. A replica on its way there already follows the log.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Standing {
     /// It has not read its superblock yet.

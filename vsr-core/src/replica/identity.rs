@@ -132,8 +132,8 @@ impl<S: StateMachine> Replica<S> {
     pub(super) fn halt_if_unknown(&mut self, start: &StartView, effects: &mut Effects) -> bool {
         let own = self.superblock_newest();
         // A disk that has joined is unknown only to logs from before that, which may arrive late.
-        let is_initial = own.joined == OpNumber::ZERO;
-        let is_first_meeting = is_initial && (own.is_new || own.root != start.root);
+        let has_joined = own.joined > OpNumber::ZERO;
+        let is_first_meeting = !has_joined && (own.is_new || own.root != start.root);
         let head = start.headers.last().unwrap_or(&start.root);
         let is_unknown = is_first_meeting && self.is_member() && !head.names(self.me, own.disk);
         if is_unknown {

@@ -180,8 +180,8 @@ impl<S: StateMachine> Replica<S> {
         effects: &mut Effects,
     ) {
         let own = self.superblock_newest();
-        let is_accepted = own.is_joining && committed.disks[self.me.index()] == own.disk;
-        if is_accepted && view > self.view() {
+        let names_new_disk = own.is_joining && committed.disks[self.me.index()] == own.disk;
+        if names_new_disk && view > self.view() {
             // The lost disk may have led a view in between. As a member in an earlier view, this
             // replica could begin that view a second time, with another log.
             self.transition_to_view_change(view, effects);
