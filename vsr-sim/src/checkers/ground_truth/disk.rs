@@ -204,7 +204,13 @@ impl Disk {
     /// not send a nack for such an entry.
     pub(in super::super) fn is_bound_to(&self, entry: &EntryId) -> bool {
         let slot = self.slot(entry.op);
-        self.is_covered(entry) || is_same(slot.on_disk, entry) || is_same(slot.lost, entry)
+        // A fault that destroys the superblock also hides the checkpoint that it has named.
+        let was_covered =
+            self.superblock.sequence == 0 && entry.op <= self.established.checkpoint_op();
+        self.is_covered(entry)
+            || was_covered
+            || is_same(slot.on_disk, entry)
+            || is_same(slot.lost, entry)
     }
 
     /// The entry of `op` that is intact in its slot, and the one that a fault destroyed there.

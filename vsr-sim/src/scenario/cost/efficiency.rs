@@ -46,7 +46,9 @@ impl Run<'_> {
                 return self.broken(FindingKind::Cost, "fast-failover", message);
             }
         }
-        let changes = self.monitor().view_changes().saturating_sub(handovers + crashes);
+        // If the next primary has a slow disk, its view may begin just as the others give it up.
+        let attempts = 1 + slow_disks(self.driver.scenario);
+        let changes = self.monitor().view_changes().saturating_sub(handovers + crashes * attempts);
         if changes == 0 {
             return Ok(());
         }
@@ -183,6 +185,11 @@ pub fn crashes_if_healthy(scenario: &Scenario) -> Option<u64> {
         && is_below(heartbeat.plus(packet.times(2)), timeouts.check_quorum)
         && is_below(write.times(4), timeouts.suspect_primary);
     is_healthy.then_some(crashes as u64)
+}
+
+fn slow_disks(scenario: &Scenario) -> u64 {
+    let faults = scenario.steps.iter().filter_map(|step| step.action.fault());
+    faults.filter(|fault| matches!(fault, Fault::SlowDisk { .. })).count() as u64
 }
 
 fn is_crash_of_primary(step: &Step<Action>) -> bool {
