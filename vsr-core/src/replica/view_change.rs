@@ -599,6 +599,10 @@ impl<S: StateMachine> Replica<S> {
     pub(super) fn notice_newer_view(&mut self, message: &Message, effects: &mut Effects) {
         let seen = self.newer_view.unwrap_or_else(|| self.view());
         if message.view <= seen {
+            if message.view > self.view() {
+                // The log of an older view may have stopped the timer, and may never be complete.
+                self.timers.ensure(Timeout::GetView, self.now);
+            }
             return;
         }
         // These messages are a promise or the log itself, so no request is needed.
