@@ -253,5 +253,6 @@ fn checkpoint_counts_while_its_superblock_is_unread() {
     for copy in 0..4 {
         disk.corrupt_copy(copy, None);
     }
-    assert!(!disk.is_intact(&old) && !disk.is_bound_to(&old));
+    // Its replica then halts for good, and so never sends a nack.
+    assert!(!disk.is_intact(&old) && disk.is_bound_to(&old));
 }
