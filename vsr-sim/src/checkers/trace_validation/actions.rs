@@ -213,6 +213,10 @@ impl TraceValidator {
     }
 
     fn check_executed<S: StateMachine>(&self, replica: &Replica<S>) -> Validated {
+        if replica.commit() < replica.journal().base() {
+            // The journal has restarted at a fetched checkpoint, and no longer shows these entries.
+            return Ok(());
+        }
         let length = self.entries.length(replica.commit());
         if length > self.spec.replica(replica.me().index()).log.length() {
             let rule = "A replica executes only entries that it has stored.";
