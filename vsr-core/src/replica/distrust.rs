@@ -20,7 +20,6 @@ use crate::io::{Effects, Event, Ignored, Status};
 use crate::jitter::Jitter;
 use crate::message::{Command, RecoveryResponse};
 use crate::number::{DiskId, Nonce, ReplicaIndex};
-use crate::quorum::Quorums;
 use crate::standing::{Change, Standing};
 use crate::state_machine::StateMachine;
 
@@ -62,12 +61,16 @@ impl<S: StateMachine> Replica<S> {
         effects: &mut Effects,
     ) {
         let is_asked = response.nonce.get() == self.drawn;
+        let own = self.configuration.quorums_after(self.journal.head());
         let (Standing::Distrusted(responders), true) = (&mut self.standing, is_asked) else {
             ignore(from, Ignored::NotAskedFor, effects);
             return;
         };
-        responders.insert(from);
-        if Quorums::among(response.members).is_replication_quorum(*responders) {
+        // A reply with other members may hide a removal, after which this replica is needed.
+        if response.members == own.members() {
+            responders.insert(from);
+        }
+        if own.is_replication_quorum(*responders) {
             self.change_standing(Change::QuorumReplied);
             effects.event(Event::Rejoining);
             let disk = DiskId::new(Jitter::new(self.drawn ^ self.disk().get()).next());
