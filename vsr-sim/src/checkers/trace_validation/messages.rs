@@ -12,14 +12,7 @@ impl TraceValidator {
         let me = self.spec.replica(message.from.index());
         let allowed = self.spec.messages(me.view);
         let require = |holds, rule| require(holds, message, rule);
-        require(
-            message.view.get() <= me.view && message.disk.get() == me.voter.disk,
-            "A message names only a view and a disk that its sender has stored.",
-        )?;
-        require(
-            me.standing == Standing::Member || !is_vote(&message.command),
-            "Only a member votes, acknowledges and promises.",
-        )?;
+        check_sender(message, me)?;
 
         let is_current = message.view.get() == me.view;
         let is_normal = is_current && me.is_normal();
@@ -100,6 +93,18 @@ impl TraceValidator {
             && me.log.contains(&log)
             && (may_know_log || me.log.length() <= self.entries.length(promise.reach)))
     }
+}
+
+fn check_sender(message: &Message, me: &vsr_spec::Replica) -> Validated {
+    let require = |holds, rule| require(holds, message, rule);
+    require(
+        message.view.get() <= me.view && message.disk.get() == me.voter.disk,
+        "A message names only a view and a disk that its sender has stored.",
+    )?;
+    require(
+        me.standing == Standing::Member || !is_vote(&message.command),
+        "Only a member votes, acknowledges and promises.",
+    )
 }
 
 /// Checks a message of a replica whose state has no counterpart in the specification.
