@@ -104,7 +104,8 @@ mod tests {
 
     #[test]
     fn first_reason_for_a_halt_stays() {
-        let (removed, failed) = (Change::Halt(Halt::Removed), Change::Halt(Halt::DiskFailed));
+        let removed = Change::Halt(Halt::Removed);
+        let failed = Change::Halt(Halt::DiskFailed);
         let changes = [Change::ReadNewcomer, Change::Named, removed, Change::Stored, failed];
         assert_eq!(after(&changes), Standing::Halted(Halt::Removed));
     }

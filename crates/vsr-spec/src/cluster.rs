@@ -188,8 +188,9 @@ impl Cluster {
                 messages.acknowledgements.insert(me.voter, me.log.clone());
             }
             Standing::Member => {
-                let (from, log_view, log) = (me.voter, me.log_view, me.log.clone());
-                messages.promises.insert(Promise { from, log_view, log });
+                let promise =
+                    Promise { from: me.voter, log_view: me.log_view, log: me.log.clone() };
+                messages.promises.insert(promise);
             }
             Standing::Joining if me.knows_cluster() => {
                 messages.joins.insert(me.voter);

@@ -64,7 +64,8 @@ impl Log {
         #[expect(clippy::disallowed_types, reason = "the hash only tells logs apart")]
         let mut hasher = std::hash::DefaultHasher::new();
         (self, view, entry).hash(&mut hasher);
-        let (length, hash) = (self.length() + 1, hasher.finish());
+        let length = self.length() + 1;
+        let hash = hasher.finish();
         Self(Arc::new(Head { length, hash, last: Some((self.clone(), view, entry)), members }))
     }
 

@@ -47,8 +47,8 @@ impl Cluster {
             if core.contains(&replica) && !replica.is_stopped {
                 cluster.send(index);
             } else {
-                let (voter, log) = (Voter { replica: index, disk: 0 }, self.empty_log.clone());
-                let blank = Replica::blank(voter, Standing::Joining, log);
+                let voter = Voter { replica: index, disk: 0 };
+                let blank = Replica::blank(voter, Standing::Joining, self.empty_log.clone());
                 cluster.replicas[index] = Replica { is_stopped: true, ..blank };
             }
         }
@@ -114,7 +114,8 @@ impl Cluster {
             },
             // All replicas follow a log into its view. Only accepted ones follow a promise.
             Action::EnterView(view) => {
-                let (messages, me) = (self.messages(*view), self.replica(index));
+                let messages = self.messages(*view);
+                let me = self.replica(index);
                 let is_accepted = me.standing == Standing::Member
                     || me.knows_cluster() && self.committed_log().counts(me.voter);
                 !messages.logs.is_empty() || is_accepted && !messages.promises.is_empty()

@@ -109,7 +109,8 @@ impl<S: StateMachine> Replica<S> {
     pub(super) fn on_superblock_durable(&mut self, effects: &mut Effects) {
         let was_member = self.is_member();
         let writer = self.superblock.as_ref().expect("just written");
-        let (durable, newest) = (writer.durable(), writer.newest());
+        let durable = writer.durable();
+        let newest = writer.newest();
         if (durable.disk, durable.is_joining) == (newest.disk, newest.is_joining) {
             self.change_standing(Change::Stored);
         }

@@ -83,7 +83,8 @@ impl Diagnosis<'_> {
     /// The pause that the failure needs, as a condition. `None` if a reordering is enough, or if
     /// the time runs out first.
     fn needed_pause(&mut self) -> Option<String> {
-        let (longest, nap) = (longest_hold(&self.best), self.nap());
+        let longest = longest_hold(&self.best);
+        let nap = self.nap();
         if longest <= nap || self.try_holds(nap)? || !self.try_holds(longest)? {
             return None;
         }

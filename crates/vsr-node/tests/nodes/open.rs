@@ -29,8 +29,10 @@ fn addresses(ports: &Ports, count: usize) -> Vec<String> {
 
 #[tokio::test]
 async fn refused_start_creates_no_files() -> Tested {
-    let (ports, parent) = (Ports::reserve()?, tempfile::tempdir()?);
-    let (one, none) = (addresses(&ports, 1), addresses(&ports, 0));
+    let ports = Ports::reserve()?;
+    let parent = tempfile::tempdir()?;
+    let one = addresses(&ports, 1);
+    let none = addresses(&ports, 0);
     let missing = parent.path().join("data");
 
     for directory in [parent.path(), &missing] {
@@ -53,7 +55,8 @@ async fn refused_start_creates_no_files() -> Tested {
 
 #[tokio::test]
 async fn new_cluster_does_not_overwrite_a_replica() -> Tested {
-    let (ports, directory) = (Ports::reserve()?, tempfile::tempdir()?);
+    let ports = Ports::reserve()?;
+    let directory = tempfile::tempdir()?;
     let addresses = addresses(&ports, 1);
     let open = |start| Node::open(directory.path(), start, 0, &addresses, Sum(0));
     let client = TypedClient::<Sum>::connect(&addresses)?;
@@ -73,7 +76,8 @@ async fn new_cluster_does_not_overwrite_a_replica() -> Tested {
 
 #[tokio::test]
 async fn replacement_takes_the_place_of_a_lost_disk() -> Tested {
-    let (ports, data) = (Ports::reserve()?, tempfile::tempdir()?);
+    let ports = Ports::reserve()?;
+    let data = tempfile::tempdir()?;
     let addresses = addresses(&ports, 3);
     let open =
         |name, start, index| Node::open(data.path().join(name), start, index, &addresses, Sum(0));

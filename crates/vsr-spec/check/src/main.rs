@@ -116,7 +116,8 @@ fn main() -> ExitCode {
         let model = Vsr { start: State { cluster, left }, recovered: Mutex::default() };
         // With one thread, the search is strictly breadth-first, and its counts are repeatable.
         let checker = model.checker().finish_when(HasDiscoveries::Any).spawn_bfs().join();
-        let (states, seconds) = (checker.unique_state_count(), began.elapsed().as_secs_f32());
+        let states = checker.unique_state_count();
+        let seconds = began.elapsed().as_secs_f32();
         println!("{name}: {states} states in {seconds:.1} s");
         let shortest = checker
             .discoveries()

@@ -63,7 +63,8 @@ impl TraceValidator {
         if replica.is_primary() {
             let own = self.spec.replica(me);
             let known = own.prepared.as_ref().unwrap_or(&own.log);
-            let (first, journal) = (self.entries.op_of(known).next(), replica.journal());
+            let first = self.entries.op_of(known).next();
+            let journal = replica.journal();
             for header in &journal.headers_between(first, journal.op()) {
                 self.prepare(replica, superblock, header)?;
             }
@@ -106,7 +107,8 @@ impl TraceValidator {
 
         // In normal operation, the log grows without the superblock. An entry counts only when the
         // replica could acknowledge it, because a crash may still lose it before that.
-        let (journal, durable) = (replica.journal(), replica.durable());
+        let journal = replica.journal();
+        let durable = replica.durable();
         let checksum = journal.checksum(durable);
         if let Some(checksum) = checksum.filter(|_| durable > self.entries.op_of(&stored.log)) {
             stored.log = self.entries.log(durable, checksum)?;
