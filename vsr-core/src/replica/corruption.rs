@@ -120,10 +120,8 @@ impl<S: StateMachine> Replica<S> {
         self.checkpoints.is_corrupt() || self.journal.wanted().next().is_some()
     }
 
-    /// Requests corrupt entries, and the state if it is corrupt, from `to` or from any replica.
-    pub(super) fn request_corrupt(&mut self, to: Option<ReplicaIndex>, effects: &mut Effects) {
-        let to = to.filter(|to| *to != self.me).or_else(|| self.random_peer());
-        let Some(to) = to else { return };
+    /// Requests corrupt entries, and the state if it is corrupt.
+    pub(super) fn request_corrupt(&mut self, to: ReplicaIndex, effects: &mut Effects) {
         for (op, checksum) in self.journal.wanted().take(REQUESTED_MAX) {
             self.send(to, Command::GetPrepare(GetPrepare { op, checksum }), effects);
         }

@@ -33,9 +33,8 @@ pub(super) const HEADERS_MAX: u64 = 256;
 /// The log of a view that is being installed.
 #[derive(Debug)]
 pub(super) struct Install {
-    /// The replica that receives the requests: the one that supplied the log, or the last one that
-    /// replied.
-    source: ReplicaIndex,
+    /// The replica that supplied the log, or the last one that replied.
+    supplier: ReplicaIndex,
     /// The head of the log.
     op: OpNumber,
     /// The known commit number.
@@ -124,7 +123,7 @@ impl<S: StateMachine> Replica<S> {
     /// Starts the installation of a log with this head, commit number, last headers and root.
     pub(super) fn begin_install(
         &mut self,
-        source: ReplicaIndex,
+        supplier: ReplicaIndex,
         (op, commit): (OpNumber, OpNumber),
         headers: &[Header],
         root: &Header,
@@ -133,10 +132,8 @@ impl<S: StateMachine> Replica<S> {
         assert_eq!(self.status(), Status::ViewChange);
         assert!(self.install.is_none());
         self.begin_with(root);
-        // A primary that selected its own log needs no other source.
-        let peer = if source == self.me { None } else { self.next_log_source() };
         self.install = Some(Install {
-            source: peer.unwrap_or(source),
+            supplier,
             op,
             commit,
             headers: headers.iter().copied().collect(),
@@ -155,8 +152,10 @@ impl<S: StateMachine> Replica<S> {
         self.timers.stop(Timeout::GetView);
         self.timers.stop(Timeout::ResendDoViewChange);
         self.timers.start(Timeout::Repair, self.now);
-        if self.is_incomplete() {
-            self.request_corrupt(Some(source), effects);
+        if self.is_incomplete()
+            && let Some(peer) = self.install_peer().or_else(|| self.next_peer())
+        {
+            self.request_corrupt(peer, effects);
         }
         self.use_fetched(effects);
         self.progress_install(effects);
@@ -211,7 +210,9 @@ impl<S: StateMachine> Replica<S> {
         // The next entry, a promise and the superblock need the header of the head. So the log must
         // not end at an entry whose header is unknown.
         let Some(base) = base.filter(|base| self.journal.header(*base).is_some()) else {
-            self.request_headers(None, effects);
+            if let Some(peer) = self.install_peer() {
+                self.request_headers(peer, effects);
+            }
             return;
         };
         let must_cut = base < self.journal.op();
@@ -295,30 +296,21 @@ impl<S: StateMachine> Replica<S> {
     }
 
     fn request_newer_checkpoint(&mut self, effects: &mut Effects) {
-        let source = self.install.as_ref().expect("an installation is active").source;
-        if source == self.me {
-            self.request_checkpoint_again(effects);
-        } else {
-            self.request_checkpoint(source, effects);
+        match self.install_peer() {
+            Some(peer) => self.request_checkpoint(peer, effects),
+            None => self.request_checkpoint_again(effects),
         }
     }
 
-    /// Continues to install the log from the source of a fetched checkpoint, which keeps the
-    /// entries after it. The installation may have begun before the checkpoint was written.
-    pub(super) fn install_from_log_source(&mut self) {
-        let is_own = self.install.as_ref().is_none_or(|install| install.source == self.me);
-        if !is_own
-            && let Some(source) = self.next_log_source()
-            && let Some(install) = &mut self.install
-        {
-            install.source = source;
-        }
+    /// The receiver of the next request. `None` for a primary that has selected its own log.
+    fn install_peer(&self) -> Option<ReplicaIndex> {
+        let supplier = self.install.as_ref().expect("an installation is active").supplier;
+        Some(self.peer_after(supplier)).filter(|peer| *peer != self.me)
     }
 
     /// Starts the comparison of the logs again, because the log of this replica has restarted after
     /// a checkpoint.
     pub(super) fn restart_install(&mut self, checkpoint: &Header) {
-        let source = self.next_log_source();
         let Some(install) = &mut self.install else { return };
         if checkpoint.op >= install.op {
             // The log of the view has grown since, and a longer part of it is valid too.
@@ -327,9 +319,6 @@ impl<S: StateMachine> Replica<S> {
             install.headers.push_back(*checkpoint);
         }
         install.commit = install.commit.max(checkpoint.op);
-        if let Some(source) = source {
-            install.source = source;
-        }
         install.stage = Stage::FindBase;
         install.entries.clear();
         install.requested = OpNumber::ZERO;
@@ -360,16 +349,12 @@ impl<S: StateMachine> Replica<S> {
     }
 
     /// Requests earlier headers.
-    fn request_headers(&self, peer: Option<ReplicaIndex>, effects: &mut Effects) {
+    fn request_headers(&self, to: ReplicaIndex, effects: &mut Effects) {
         let install = self.install.as_ref().expect("an installation is active");
         let op_max = install.lowest().minus(1);
         let checksum = install.parent_of_lowest().expect("a log without headers has a common base");
         let op_min = op_max.minus(HEADERS_MAX - 1).max(self.commit_min.next());
-        let to = peer.unwrap_or(install.source);
-        if to != self.me {
-            let get_headers = GetHeaders { op_min, op_max, checksum };
-            self.send(to, Command::GetHeaders(get_headers), effects);
-        }
+        self.send(to, Command::GetHeaders(GetHeaders { op_min, op_max, checksum }), effects);
     }
 
     /// Accepts a range of headers if it ends with the requested one.
@@ -388,7 +373,7 @@ impl<S: StateMachine> Replica<S> {
         for header in headers.iter().rev() {
             install.headers.push_front(*header);
         }
-        install.source = from;
+        install.supplier = from;
         self.note_log_from(from);
         self.note_install_progress();
         self.timers.start(Timeout::Repair, self.now);
@@ -439,24 +424,19 @@ impl<S: StateMachine> Replica<S> {
             self.write_superblock(effects);
             return;
         }
-        self.request_entries(None, effects);
+        let last = install.op;
+        if let Some(peer) = self.install_peer() {
+            self.request_entries(peer, last, effects);
+        }
     }
 
-    /// Requests entries that were not requested yet, up to the size of the window. A new `peer`
-    /// first receives a few requests for the first missing entries. Its reply opens the window.
-    fn request_entries(&mut self, peer: Option<ReplicaIndex>, effects: &mut Effects) {
+    /// Requests the entries up to `last` that were not requested yet, as many as the window allows.
+    fn request_entries(&mut self, to: ReplicaIndex, last: OpNumber, effects: &mut Effects) {
         let Some(mut install) = self.install.take() else { return };
-        let to = peer.unwrap_or(install.source);
         let head = self.journal.op();
-        let mut end = install.op;
-        if peer.is_some() {
-            (install.requested, install.awaited) = (head, 0);
-            end = end.min(head.plus(PROBE_SIZE));
-        }
         install.requested = install.requested.max(head);
-        // A primary that selected its own log has all entries, and only waits for its disk.
         let window = self.configuration.fetch_window.max(1) as usize;
-        while to != self.me && install.awaited < window && install.requested < end {
+        while install.awaited < window && install.requested < last {
             let place =
                 usize::try_from(install.requested.get() - head.get()).expect("slots fit in memory");
             install.requested = install.requested.next();
@@ -499,7 +479,7 @@ impl<S: StateMachine> Replica<S> {
             return;
         }
         install.awaited = install.awaited.saturating_sub(size);
-        install.source = from;
+        install.supplier = from;
         self.note_log_from(from);
         effects.event(Event::GapFilled { op });
         self.note_install_progress();
@@ -521,26 +501,20 @@ impl<S: StateMachine> Replica<S> {
         usize::try_from(place).ok().filter(|place| *place < install.entries.len())
     }
 
-    /// Repeats the requests after a timeout, to another replica.
-    pub(super) fn on_install_repair_timeout(&mut self, effects: &mut Effects) {
-        if self.transfer.is_some() || self.lacks_room_to_install() {
-            self.request_checkpoint_again(effects);
-        }
-        if self.relies_on_transfer() || self.lacks_room_to_install() {
-            self.timers.back_off(Timeout::Repair, self.now);
-            return;
-        }
-        let Some(install) = &self.install else { return };
-        let stage = install.stage;
-        if self.is_incomplete() {
-            self.request_corrupt(None, effects);
-        }
-        let peer = self.peer_with_log();
-        match stage {
-            Stage::FindBase => self.request_headers(peer, effects),
-            Stage::Fetch => self.request_entries(peer, effects),
+    /// Repeats the requests after a timeout. The receiver may be down, so it gets only a few
+    /// requests for entries, and its reply opens the window.
+    pub(super) fn request_install_again(&mut self, to: ReplicaIndex, effects: &mut Effects) {
+        let install = self.install.as_mut().expect("an installation is active");
+        match install.stage {
+            Stage::FindBase => self.request_headers(to, effects),
+            Stage::Fetch => {
+                let head = self.journal.op();
+                install.requested = head;
+                install.awaited = 0;
+                let last = install.op.min(head.plus(PROBE_SIZE));
+                self.request_entries(to, last, effects);
+            }
             Stage::Truncate | Stage::Persist => {}
         }
-        self.timers.back_off(Timeout::Repair, self.now);
     }
 }

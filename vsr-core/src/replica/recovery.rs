@@ -188,7 +188,9 @@ impl<S: StateMachine> Replica<S> {
                 self.become_backup();
                 self.request_head(effects);
                 if self.is_incomplete() {
-                    self.request_corrupt(None, effects);
+                    if let Some(peer) = self.next_peer() {
+                        self.request_corrupt(peer, effects);
+                    }
                     self.timers.start(Timeout::Repair, self.now);
                 }
                 self.execute_committed(effects);

@@ -30,8 +30,8 @@ use alloc::sync::Arc;
 use alloc::vec::Vec;
 
 use super::checkpoint::Origin;
+use super::fetch::LogSource;
 use super::log_install::Install;
-use super::repair::LogSource;
 use super::{Replica, ignore};
 use crate::checkpoint::{Checkpoint, Incomplete};
 use crate::checksum::Checksum;
@@ -529,7 +529,6 @@ impl<S: StateMachine> Replica<S> {
             return false;
         }
         if self.journal.may_contain(header) {
-            self.install_from_log_source();
             return true;
         }
         self.keep_fetched(header.op);
