@@ -70,7 +70,11 @@ pub(super) fn is_recoverable(
             };
             (disk(facts, member).superblock().log_view, copy)
         };
-        is_settled(facts, op, &members().zip(&hidden).map(copy).collect::<Vec<_>>())
+        let copies: Vec<_> = members().zip(&hidden).map(copy).collect();
+        // A view change executes nothing, so it makes no room with a new checkpoint.
+        let lacks_room =
+            op > base.plus(slots) && copies.iter().any(|(_, copy)| matches!(copy, Copy::Intact(_)));
+        !lacks_room && is_settled(facts, op, &copies)
     })
 }
 

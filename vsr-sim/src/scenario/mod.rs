@@ -24,6 +24,7 @@ mod load;
 mod mistakes;
 mod partial_failures;
 mod phases;
+mod progress;
 pub mod run;
 mod salvage;
 pub(crate) mod survivable;

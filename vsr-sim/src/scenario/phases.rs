@@ -66,13 +66,10 @@ impl<'a> Run<'a> {
         self.safety()?;
         self.salvage(service, "salvage after faults")?;
         self.check_gauges(service)?;
-        let has_votes = self.vouch_for_disks();
+        self.vouch_for_disks();
         let healing = self.heal();
-        if let Some(damage) = self.fatal_damage() {
-            return self.run_without_progress(damage);
-        }
-        if !has_votes {
-            return self.run_without_progress("progress: too many disks had lost their votes");
+        if let Some(obstacle) = self.excuse()? {
+            return self.run_without_progress(obstacle);
         }
         self.load()?;
         self.liveness(&healing)?;
@@ -196,7 +193,8 @@ impl<'a> Run<'a> {
         let quiet = self.driver.scenario.cluster.timeouts.suspect_primary.times(QUIET_TIMEOUTS);
         let mut views_before = self.monitor().view_changes();
         let mut since = now;
-        let mut sent_before = self.monitor().sent_by(self.core);
+        // When the core was first seen at rest, and how many packets it had sent by then.
+        let mut at_rest = None;
         let mut churns = 0;
         loop {
             let core = self.core;
@@ -206,8 +204,11 @@ impl<'a> Run<'a> {
                 || !self.monitor().checkers().is_settled()
                 || self.core_view().is_none()
             {
-                (since, sent_before) = (now, self.monitor().sent_by(self.core));
+                since = now;
+                at_rest = None;
                 self.refuse_overdue("idle-settles", "the core is not normal in one view")?;
+            } else {
+                at_rest.get_or_insert((now, self.monitor().sent_by(self.core)));
             }
             let views = self.monitor().view_changes();
             if views != views_before {
@@ -218,9 +219,11 @@ impl<'a> Run<'a> {
                 let message = format!("the idle cluster changed its view {churns} times");
                 return self.broken(FindingKind::NoProgress, "no-churn", message);
             }
-            if now.since(since) >= quiet {
+            if now.since(since) >= quiet
+                && let Some((rests_since, sent_before)) = at_rest
+            {
                 let sent = self.monitor().sent_by(self.core) - sent_before;
-                return self.refuse_idle_chatter(since, sent);
+                return self.refuse_idle_chatter(rests_since, sent);
             }
         }
     }
